@@ -15,6 +15,7 @@
 #include <ostream>
 #include <stdexcept>
 #include <string>
+#include <utility>
 #include <vector>
 
 namespace klock::test {
@@ -110,19 +111,22 @@ class SentinelPlace : public Place {
   const std::unique_ptr<RedisServer> sentinel_ = RedisServer::sentinel_of(server_);
 };
 
-// Three masters without replicas.
+// Three masters without replicas. A master serves only two seconds after its start, so a test takes over
+// those of the test before it.
 class ClusterPlace : public Place {
  public:
-  ClusterPlace() {
-    constexpr int k_slots = 16384;
-    for (int first = 0; first < k_slots; first += k_share) {
-      servers_.push_back(RedisServer::cluster_node());
-      const int last = std::min(first + k_share, k_slots) - 1;
-      servers_.back()->command({"CLUSTER", "ADDSLOTSRANGE", std::to_string(first), std::to_string(last)});
+  ClusterPlace() : servers_(std::exchange(left_over(), {})) {
+    if (servers_.empty()) form();
+    for (const auto& server : servers_) {
+      server->command({"CLIENT", "KILL", "SKIPME", "yes"});
+      server->command({"SCRIPT", "FLUSH"});
+      server->command({"FLUSHALL"});
     }
-    for (const auto& server : servers_) servers_[0]->meet(*server);
     if (!eventually([this] { return is_whole(); }, 30000))
       throw std::runtime_error("the Cluster does not form");
+  }
+  ~ClusterPlace() override {
+    if (!was_stalled_) left_over() = std::move(servers_);
   }
 
   std::string url() const override {
@@ -134,6 +138,7 @@ class ClusterPlace : public Place {
     throw std::runtime_error("no such key: " + key);
   }
   void stall() override {
+    was_stalled_ = true;
     for (const auto& server : servers_) server->freeze();
   }
   void resume() override {
@@ -141,14 +146,32 @@ class ClusterPlace : public Place {
   }
 
  private:
+  using Servers = std::vector<std::unique_ptr<RedisServer>>;
+
+  static Servers& left_over() {
+    static Servers servers;
+    return servers;
+  }
+
+  void form() {
+    constexpr int k_slots = 16384;
+    constexpr int k_share = 5500;
+    for (int first = 0; first < k_slots; first += k_share) {
+      servers_.push_back(RedisServer::cluster_node());
+      const int last = std::min(first + k_share, k_slots) - 1;
+      servers_.back()->command({"CLUSTER", "ADDSLOTSRANGE", std::to_string(first), std::to_string(last)});
+    }
+    for (const auto& server : servers_) servers_[0]->meet(*server);
+  }
+
   bool is_whole() const {
     return std::all_of(servers_.begin(), servers_.end(), [](const auto& server) {
       return server->command({"CLUSTER", "INFO"}).find("cluster_state:ok") != std::string::npos;
     });
   }
 
-  static constexpr int k_share = 5500;
-  std::vector<std::unique_ptr<RedisServer>> servers_;
+  Servers servers_;
+  bool was_stalled_ = false;  // then they may still do what this test has asked for, in the next one
 };
 
 class RedlockPlace : public Place {

@@ -153,6 +153,7 @@ def test_run_that_has_joined_a_hold_without_a_process_is_dead_before_the_next_on
     command = f"trap 'sleep 0.5; echo over > {tmp_path}/end; exit 0' TERM; echo up; sleep 1000 & wait"
     joined = on_redis.start("run", *mode, "n", "--", "sh", "-c", command, env={"KLOCK_TOKEN": token, "KLOCK_HELD": token})
     wait_until(lambda: joined.out == "up\n", what="it has joined")
+    joined.await_rest()
     (waiter,) = on_redis.queue("n", 1, "cat", f"{tmp_path}/end")
     done = force(on_redis)
     assert done.status == 0, done.err

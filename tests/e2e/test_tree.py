@@ -15,7 +15,7 @@ STUBBORN = "trap \"\" TERM HUP INT QUIT;"
 
 def numbers(holder, count):
     """The process numbers that the command's daemons have printed."""
-    return wait_until(lambda: (found := [int(w) for w in holder.out.split() if w.isdigit()])[:count]
+    return wait_until(lambda: [int(w) for w in holder.out.split() if w.isdigit()][:count]
                       if len(holder.out.split()) >= count else None, what=f"{count} daemons")
 
 

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "support/redis_server.hpp"
 
+#include "util/fd.hpp"
+
 #include <hiredis/hiredis.h>
 
 #include <arpa/inet.h>
@@ -23,6 +25,12 @@
 
 namespace klock::test {
 namespace {
+
+// Below those that the kernel gives to whoever connects: such a port is somebody's at any moment. Those
+// between belong to the end-to-end tests (support/ports.py).
+constexpr int k_first_port = 10'000;
+constexpr int k_port_share = 300;
+constexpr int k_port_shares = 40;
 
 std::string text_of(const redisReply* reply) {
   switch (reply->type) {
@@ -72,24 +80,40 @@ bool is_process(redisContext* client, pid_t pid) {
   return is_error || text.find("process_id:" + std::to_string(pid) + "\r") != std::string::npos;
 }
 
+// A socket that is bound to the port; none if that is taken.
+Fd bound_to(int port) {
+  sockaddr_in address{};
+  address.sin_family = AF_INET;
+  address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+  address.sin_port = htons(static_cast<std::uint16_t>(port));
+  Fd probe(socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
+  if (bind(probe.get(), reinterpret_cast<sockaddr*>(&address), sizeof(address)) != 0) return {};
+  return probe;
+}
+
+// The first port of a share, which is ours while we are bound to that one: until the process ends.
+int claim_port_share() {
+  static Fd claim;
+  std::random_device seed;
+  std::uniform_int_distribution<int> any(0, k_port_shares - 1);
+  for (int tries = 0; tries < 1000; ++tries) {
+    const int first = k_first_port + any(seed) * k_port_share;
+    claim = bound_to(first);
+    if (claim) return first;
+  }
+  throw std::runtime_error("all shares of ports are taken");
+}
+
 }  // namespace
 
-// Below those that the kernel gives to whoever connects: such a port is somebody's at any moment. Those
-// between belong to the end-to-end tests (support/ports.py).
 std::uint16_t free_port() {
-  std::random_device seed;
-  std::uniform_int_distribution<std::uint16_t> any(12'000, 21'999);
-  for (int tries = 0; tries < 100; ++tries) {
-    sockaddr_in address{};
-    address.sin_family = AF_INET;
-    address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-    address.sin_port = htons(any(seed));
-    const int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    const bool ok = bind(fd, reinterpret_cast<sockaddr*>(&address), sizeof(address)) == 0;
-    close(fd);
-    if (ok) return ntohs(address.sin_port);
+  static const int first = claim_port_share();
+  static int given = 0;
+  for (int tries = 1; tries < k_port_share; ++tries) {
+    const int port = first + 1 + given++ % (k_port_share - 1);
+    if (bound_to(port)) return static_cast<std::uint16_t>(port);
   }
-  throw std::runtime_error("no free port");
+  throw std::runtime_error("all ports of this process are in use");
 }
 
 RedisServer::RedisServer(std::vector<std::string> options) : RedisServer(std::move(options), {}) {}

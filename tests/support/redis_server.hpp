@@ -58,7 +58,7 @@ class RedisServer {
   redisContext* client_ = nullptr;
 };
 
-// A port on which nobody listens.
+// A port on which nobody listens, and which no test in another process takes. For one thread.
 std::uint16_t free_port();
 
 }  // namespace klock::test

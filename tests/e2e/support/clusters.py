@@ -23,57 +23,41 @@ def slot_of(key):
     return crc % SLOTS
 
 
+def nodes_conf(own, ports, masters):
+    """What server number `own` would have written down of a Cluster that is formed: meeting takes seconds. `ports`: of
+    each server, for clients and for the bus."""
+    share = SLOTS // masters + 1
+    lines = []
+    for number, (port, bus) in enumerate(ports):
+        shard = number % masters
+        slots = f"{shard * share}-{min((shard + 1) * share, SLOTS) - 1}"
+        role, state = ("master -", f"connected {slots}") if number < masters else (f"slave {shard + 1:040}", "connected")
+        myself = "myself," if number == own else ""
+        lines.append(f"{number + 1:040} 127.0.0.1:{port}@{bus} {myself}{role} 0 0 {shard + 1} {state}\n")
+    return "".join(lines) + f"vars currentEpoch {masters} lastVoteEpoch 0\n"
+
+
 class Cluster:
     """`servers`: the masters, then a replica of each, as they begin."""
 
     def __init__(self, directory, masters=3, replicas=True, password=None):
         self.password = password
         login = ["--requirepass", password, "--masterauth", password] if password else []
-        self.servers, self._bus, self._copies = [], {}, 2 if replicas else 1
-        for number in range(masters * (2 if replicas else 1)):
+        self.servers, self._copies = [], 2 if replicas else 1
+        ports = [(free_port(), free_port()) for _ in range(masters * self._copies)]
+        for number, (port, bus) in enumerate(ports):
             place = directory / f"node{number}"
             place.mkdir()
-            bus = free_port()
-            server = RedisServer(place, "--cluster-enabled", "yes", "--cluster-port", str(bus),
-                                 "--cluster-node-timeout", "1500", "--repl-diskless-sync-delay", "0",
-                                 "--cluster-allow-replica-migration", "no", *login)
-            self.servers.append(server)
-            self._bus[server] = bus
-        self._form(masters)
-
-    def _form(self, masters):
-        first = self.servers[0]
-        share = SLOTS // masters + 1
-        for number in range(masters):
-            self.client(self.servers[number]).execute_command(
-                "CLUSTER", "ADDSLOTSRANGE", number * share, min((number + 1) * share, SLOTS) - 1)
-        for number, server in enumerate(self.servers):
-            self.client(server).execute_command("CLUSTER", "SET-CONFIG-EPOCH", number + 1)
-            if server is not first:
-                self.client(server).execute_command("CLUSTER", "MEET", "127.0.0.1", first.port, self._bus[first])
-        wait_until(lambda: all(self._knows(server) == len(self.servers) for server in self.servers), timeout=60,
-                   what="the servers know each other")
-        for number, server in enumerate(self.servers[masters:]):
-            master = self.id_of(self.servers[number])
-            wait_until(lambda server=server, master=master: self._replicate(server, master), timeout=30,
-                       what="a replica is taken")
+            (place / "nodes.conf").write_text(nodes_conf(number, ports, masters), encoding="ascii")
+            # A replica is named to clients only when its master has sent it something, a ping at least.
+            self.servers.append(RedisServer(place, "--cluster-enabled", "yes", "--cluster-port", str(bus),
+                                            "--cluster-node-timeout", "1500", "--repl-diskless-sync-delay", "0",
+                                            "--repl-ping-replica-period", "1", "--cluster-allow-replica-migration", "no",
+                                            *login, port=port))
         wait_until(self.is_whole, timeout=60, what="the Cluster is whole")
 
     def client(self, server, **options):
         return server.client(password=self.password, socket_timeout=2, **options)
-
-    def _knows(self, server):
-        # Without those that are still shaking hands.
-        lines = self.client(server).execute_command("CLUSTER", "NODES")
-        if isinstance(lines, dict):
-            return sum("handshake" not in node["flags"] for node in lines.values())
-        return sum("handshake" not in line for line in lines.splitlines())
-
-    def _replicate(self, server, master):
-        try:
-            return self.client(server).execute_command("CLUSTER", "REPLICATE", master) in (True, "OK")
-        except redis.exceptions.ResponseError:
-            return False
 
     def id_of(self, server):
         return self.client(server).execute_command("CLUSTER", "MYID")

@@ -10,13 +10,15 @@ SLOW = float(os.environ.get("KLOCK_TEST_SLOW", "1"))
 
 def wait_until(condition, timeout=5.0, what="the condition", pause=0.005):
     """Polls until `condition()` is true and returns its value; fails after `timeout` seconds (times SLOW)."""
-    deadline = time.monotonic() + timeout * SLOW
+    begun = time.monotonic()
     while True:
         value = condition()
         if value:
             return value
-        assert time.monotonic() < deadline, f"{what}: not within {timeout * SLOW:g} s"
-        time.sleep(pause)
+        waited = time.monotonic() - begun
+        assert waited < timeout * SLOW, f"{what}: not within {timeout * SLOW:g} s"
+        # The longer it takes the rarer the looks, as other tests want the processors too.
+        time.sleep(max(pause, min(waited / 10, 0.05)))
 
 
 def holds_for(condition, seconds):

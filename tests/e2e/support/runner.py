@@ -70,6 +70,10 @@ class Running:
     def command(self):
         return wait_until(lambda: command_of(self.pid), what="the command's process")
 
+    def await_rest(self):
+        """Until all that it has started waits for something: a shell has then set its traps and started its children."""
+        wait_until(lambda: all(p.state in "ST" for p in descendants(self.pid)), what="the command has come to rest")
+
     def send(self, number):
         self.popen.send_signal(number)
 
@@ -121,10 +125,12 @@ class Klock:
         return started
 
     def hold(self, name, *options, command="exec sleep 1000", **more):
-        """klock run NAME with a long command; returns once the command runs."""
+        """klock run NAME with a long command; returns once the command runs, and has set its traps."""
         holder = self.start("run", *options, name, "--", "sh", "-c", "echo up; " + command, **more)
         wait_until(lambda: "up" in holder.out or holder.status is not None, timeout=self.patience, what=f"{name} held")
         assert holder.status is None, f"did not hold {name}: {holder.status} {holder.err}"
+        if "trap " in command:
+            holder.await_rest()
         return holder
 
     def state(self, name, *options):

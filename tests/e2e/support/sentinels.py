@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """A master with two replicas, and three Sentinels that watch them."""
+import itertools
 import os
 import subprocess
 
@@ -50,9 +51,6 @@ class Sentinel:
         except redis.exceptions.RedisError:
             return False
 
-    def master(self):
-        return self.client().sentinel_master(NAME)
-
     def kill(self):
         if self.popen.poll() is None:
             self.popen.kill()
@@ -71,11 +69,13 @@ class Sentinels:
             self.servers.append(self._server(directory, f"replica{number}", tls, "--replicaof", "127.0.0.1",
                                              str(self.named_port(self.servers[0])), *login))
         wait_until(lambda: self._online() == replicas, timeout=20, what="the replicas are in step")
+        self.await_replicas(self.servers[0])
         self.sentinels = []
         for number in range(3):
             place = directory / f"sentinel{number}"
             place.mkdir()
             self.sentinels.append(Sentinel(place, self.named_port(self.servers[0]), 2, password, server_password, tls))
+        self._introduce()
         wait_until(self._ready, timeout=20, what="the Sentinels know each other and the replicas")
 
     @staticmethod
@@ -97,10 +97,29 @@ class Sentinels:
         info = self.client(self.servers[0]).info("replication")
         return sum(value["state"] == "online" for key, value in info.items() if key.startswith("slave") and isinstance(value, dict))
 
+    def await_replicas(self, master):
+        """Until they have all that the master has now. WAIT is only for what its own connection has written."""
+        client = self.client(master)
+        client.publish("nobody", "")
+        wait_until(lambda: client.wait(len(self.servers) - 1, 100) == len(self.servers) - 1, timeout=20,
+                   what="the replicas have it")
+
+    def _introduce(self):
+        """Says to each Sentinel what the others would say to it only after two seconds."""
+        master = self.named_port(self.servers[0])
+        for one, other in itertools.permutations(self.sentinels, 2):
+            name = one.client().execute_command("SENTINEL", "MYID")
+            hello = f"127.0.0.1,{self.named_port(one)},{name},0,{NAME},127.0.0.1,{master},0"
+            other.client().publish("__sentinel__:hello", hello)
+
     def _ready(self):
-        replicas = len(self.servers) - 1
-        return all(state["num-other-sentinels"] == 2 and state["num-slaves"] == replicas and
-                   state["flags"] == "master" for state in (one.master() for one in self.sentinels))
+        return all(self._is_in_touch(one.client()) for one in self.sentinels)
+
+    def _is_in_touch(self, sentinel):
+        replicas = [(one["flags"], one["master-link-status"]) for one in sentinel.sentinel_slaves(NAME)]
+        return (sentinel.sentinel_master(NAME)["flags"] == "master" and
+                [one["flags"] for one in sentinel.sentinel_sentinels(NAME)] == ["sentinel"] * 2 and
+                replicas == [("slave", "ok")] * (len(self.servers) - 1))
 
     @property
     def url(self):

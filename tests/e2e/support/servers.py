@@ -16,12 +16,12 @@ class RedisServer:
     """A redis-server of the test's own, on a free port and a socket, without persistence unless asked. `tls`: the
     options for another port with TLS (Authority.options)."""
 
-    def __init__(self, directory, *options, env=None, tls=None):
+    def __init__(self, directory, *options, env=None, tls=None, port=None):
         self.directory, self.options, self.env = str(directory), options, {**os.environ, **(env or {})}
         self.tls_port = free_port() if tls else None
         if tls:
             self.options += ("--tls-port", str(self.tls_port), *tls)
-        self.port = free_port()
+        self.port = port or free_port()
         self.socket = os.path.join(self.directory, "redis.sock")
         self.popen = None
         self.start()

@@ -7,6 +7,10 @@ set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 
+# Most of the time that a file takes goes into headers and templates which its neighbours need too.
+option(CMAKE_UNITY_BUILD "Compile the files of a room together" ON)
+set(CMAKE_UNITY_BUILD_BATCH_SIZE 12)
+
 option(KLOCK_DEV "Warnings are errors" OFF)
 option(KLOCK_STATIC "Link every library into the binary" OFF)
 set(KLOCK_SANITIZE "" CACHE STRING "Value for -fsanitize=, for example address,undefined")
@@ -41,6 +45,12 @@ if(KLOCK_SANITIZE)
   # Not vptr: it wants descriptors, and some tests leave none.
   add_compile_options(-fsanitize=${KLOCK_SANITIZE} -fno-sanitize=vptr -fno-omit-frame-pointer -fno-sanitize-recover=all)
   add_link_options(-fsanitize=${KLOCK_SANITIZE})
+endif()
+
+# klock parses what a network sends, often as root (tests/house/hardening.py).
+if(NOT KLOCK_SANITIZE)
+  add_compile_options(-fstack-protector-strong -fstack-clash-protection -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2)
+  add_link_options(LINKER:-z,relro,-z,now,-z,noexecstack)
 endif()
 
 # Relocations are paid at each start too: those of the places in the source that UBSan tells are a million.

@@ -39,7 +39,7 @@ if(KLOCK_STATIC)
   target_compile_definitions(klock_store_redis PRIVATE KLOCK_STATIC)
   # A start is mostly page faults and relocations: everything is linked in, at fixed addresses. Nothing here needs
   # the name service's modules (store/redis/lookup.hpp).
-  target_link_options(klock PRIVATE -static -no-pie -Wl,--gc-sections -Wl,-O1 -Wl,-z,norelro -Wl,-z,noseparate-code
+  target_link_options(klock PRIVATE -static -no-pie -Wl,--gc-sections -Wl,-O1 -Wl,-z,noseparate-code
                       -Wl,--wrap=OPENSSL_cpuid_setup)  # store/redis/tls_context.cpp
   foreach(library hiredis libmd libutf8proc)
     find_library(${library}_static lib${${library}_LIBRARIES}.a REQUIRED)

@@ -47,31 +47,6 @@ def events(klock, *arguments):
     return [json.loads(line) for line in klock.run("log", "--json", *arguments).out.splitlines()]
 
 
-def test_everything_works(calm):
-    holder = calm.hold("n", "-m", "weekly")
-    assert calm.run("run", "-n", "n", "--", "true").status == 75
-    (waiter,) = calm.queue("n", 1)
-    state = calm.state("n")
-    assert state["holders"][0]["pid"] == holder.pid and len(state["waiters"]) == 1
-    assert state["store"].startswith("redis-cluster://127.0.0.1:")
-    assert "1" in calm.run("list").out.splitlines()[1].split()
-    assert calm.run("force-release", "--yes", "--reason", "stuck", "n").status == 0
-    assert holder.wait() == 79 and "stuck" in holder.err and waiter.wait() == 0
-    kinds = [event["event"] for event in events(calm, "n")]
-    assert kinds.count("acquired") == 2 and "forced" in kinds and "waiting" in kinds
-    counted = json.loads(calm.run("stats", "--json", "n").out)[0]
-    assert (counted["acquired"], counted["forced"]) == (2, 1)
-    assert calm.run("run", "--also", "b", "a", "--", "true").status == 0
-    reader = calm.hold("r", "-s")
-    assert calm.run("run", "-s", "r", "--", "true").status == 0 and calm.run("run", "-n", "r", "--", "true").status == 75
-    reader.send(signal.SIGTERM)
-    assert reader.wait() == 143
-    assert calm.run("run", "--slots", "2", "s", "--", "true").status == 0
-    assert calm.run("run", "--once", "k", "o", "--", "true").status == 0
-    assert calm.run("once", "show", "o", "k").status == 0 and calm.run("once", "clear", "o", "k").status == 0
-    assert shells.finish(shells.hold(calm, "n")) == 0
-
-
 def test_names_all_over_the_slots(calm, common_site):
     names = [f"job{number}" for number in range(30)]
     holders = [calm.start("run", name, "--", "sh", "-c", UNTIL_GO) for name in names]
@@ -195,6 +170,7 @@ def test_the_login(make_klock, tmp_path):
         made.end()
 
 
+@pytest.mark.deep
 def test_a_user_with_few_rights(make_klock, tmp_path):
     made = Cluster(tmp_path)
     try:
@@ -233,6 +209,7 @@ def test_the_doctor(calm, common_site):
         client.config_set("maxmemory", "0")
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("how", ["kill", "freeze"])
 def test_acquire_follows_a_failover(store, site, how):
     old = site.master_of("klock:n")
@@ -241,6 +218,7 @@ def test_acquire_follows_a_failover(store, site, how):
     assert done.status == 0 and site.master_of("klock:n", but=old)
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("how", ["kill", "freeze"])
 def test_a_hold_follows_a_failover(store, site, how):
     old = site.master_of("klock:n")
@@ -256,7 +234,7 @@ def test_a_hold_follows_a_failover(store, site, how):
     assert holder.wait(60) == 143 and store.is_free("n")
 
 
-@pytest.mark.parametrize("how", ["kill", "freeze"])
+@pytest.mark.parametrize("how", ["kill", pytest.param("freeze", marks=pytest.mark.deep)])
 def test_waiters_follow_a_failover(store, site, how):
     old = site.master_of("klock:n")
     holder = store.hold("n", "--ttl", "30s", command=UNTIL_GO)
@@ -273,6 +251,7 @@ def test_waiters_follow_a_failover(store, site, how):
         assert order.read() == "0\n1\n"
 
 
+@pytest.mark.deep
 def test_a_planned_failover(store, site):
     old = site.master_of("klock:n")
     holder = store.hold("n", "--ttl", "10s", command=UNTIL_GO)
@@ -285,6 +264,7 @@ def test_a_planned_failover(store, site):
     assert holder.wait() == 0 and waiter.wait(30) == 0
 
 
+@pytest.mark.deep
 def test_a_release_follows_a_failover(store, site):
     old = site.master_of("klock:n")
     holder = store.hold("n", "--once", "k", "--ttl", "60s", command=UNTIL_GO)
@@ -295,6 +275,7 @@ def test_a_release_follows_a_failover(store, site):
     assert store.is_free("n") and store.run("once", "show", "n", "k").status == 0
 
 
+@pytest.mark.deep
 def test_a_slot_moves_while_its_lock_is_held_and_waited_for(store, site):
     source, slot = site.master_of("klock:n"), slot_of("klock:n")
     target = next(server for server in site.servers[:3] if server is not source)
@@ -312,6 +293,7 @@ def test_a_slot_moves_while_its_lock_is_held_and_waited_for(store, site):
         assert order.read() == "0\n1\n2\n"
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("where", ["source", "target"])
 def test_a_slot_is_half_moved_for_longer_than_the_lease(store, site, where):
     """Its keys lie on two servers, so that no script over all of them runs."""
@@ -346,6 +328,7 @@ def test_a_shell_checks_while_its_slot_is_about_to_be_moved(store, site):
     site.end_move(slot, source, target)
 
 
+@pytest.mark.deep
 def test_the_log_is_half_moved(store, site):
     logs, slot = site.master_of("{klock:}:events"), slot_of("{klock:}:events")
     target = next(server for server in site.servers[:3] if server is not logs)
@@ -377,6 +360,7 @@ def test_moved_back_and_forth(store, site):
     assert contenders.overlaps() == 0
 
 
+@pytest.mark.deep
 def test_a_part_without_a_majority(store, site):
     """Two masters of three and their replicas are down: nobody may say who has the slot."""
     keep = site.master_of("klock:n")
@@ -392,6 +376,7 @@ def test_a_part_without_a_majority(store, site):
     assert not os.path.exists(os.path.join(store.directory, "ran"))
 
 
+@pytest.mark.deep
 def test_the_log_is_away(store, site):
     """Its server is another than the lock's: no lock fails because of it, and what happened is told later."""
     logs = site.master_of("{klock:}:events")
@@ -406,6 +391,7 @@ def test_the_log_is_away(store, site):
     wait_until(lambda: any(event["event"] == "released" for event in events(store, name)), timeout=30, what="it is noted")
 
 
+@pytest.mark.deep
 def test_a_hold_that_the_new_master_never_knew(store, site):
     """Acknowledged writes were lost: the older holder is stopped, the fences differ and grow, and the log says so."""
     first = store.hold("n", "--ttl", "60s", command="echo $KLOCK_FENCE; exec sleep 100")
@@ -426,6 +412,7 @@ def test_a_hold_that_the_new_master_never_knew(store, site):
     assert told[-1] == "lost"
 
 
+@pytest.mark.deep
 def test_contenders_while_masters_are_killed(store, site):
     """No two at once, but where the new master had lost the hold: then the older one is stopped."""
     with Contenders(store) as contenders:

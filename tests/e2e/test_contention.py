@@ -7,8 +7,8 @@ import time
 
 from support.loops import Loops, send
 from support.proc import SLOW, wait_until
+from support.sizes import sizes
 
-HOLDS = 2000 if SLOW <= 1 else 200
 LIMIT = 180  # seconds; an idle machine needs a tenth
 
 
@@ -25,7 +25,8 @@ class Contenders(Loops):
         self.sections.check()
 
 
-def test_no_overlap_while_klocks_are_killed(store, sections):
+@sizes("holds", 200, 2000)
+def test_no_overlap_while_klocks_are_killed(store, sections, holds):
     chance = random.Random(1)
     contenders = Contenders(store, sections)
 
@@ -33,11 +34,12 @@ def test_no_overlap_while_klocks_are_killed(store, sections):
         time.sleep(chance.uniform(0.01, 0.1))
         contenders.kill_one(chance)
 
-    contenders.run_until(HOLDS, disturb, LIMIT)
+    contenders.run_until(holds, disturb, LIMIT)
     wait_until(lambda: store.is_free("n"))
 
 
-def test_no_overlap_while_klocks_are_killed_and_the_server_restarts(make_klock, make_redis, sections):
+@sizes("holds", 200, 2000)
+def test_no_overlap_while_klocks_are_killed_and_the_server_restarts(make_klock, make_redis, sections, holds):
     server = make_redis("--appendonly", "yes", "--appendfsync", "always")
     chance = random.Random(2)
     contenders = Contenders(make_klock(server.url), sections)
@@ -48,7 +50,7 @@ def test_no_overlap_while_klocks_are_killed_and_the_server_restarts(make_klock, 
         if chance.random() < 0.1:
             server.restart()
 
-    contenders.run_until(HOLDS, disturb, LIMIT)
+    contenders.run_until(holds, disturb, LIMIT)
 
 
 def test_no_overlap_while_klocks_are_frozen(on_redis, sections):

@@ -3,8 +3,9 @@
 import os
 import signal
 
-from support.proc import SLOW, marked, wait_until
+from support.proc import marked, wait_until
 from support.runner import lock_files
+from support.sizes import sizes
 
 FENCE = ("fence", "}:events", "}:groups", "}:stats:n")  # what may stay: the parts of keys
 
@@ -35,10 +36,10 @@ def test_nothing_but_the_fence_stays_in_the_database(on_redis, redis, client):
     assert 0 < client.pttl(redis.keys()[0]) <= 30 * 24 * 3600 * 1000
 
 
-def test_thousands_of_refused_runs_leave_nothing(on_redis, redis):  # R27
+@sizes("count", 200, 2000)
+def test_thousands_of_refused_runs_leave_nothing(on_redis, redis, count):  # R27
     holder = on_redis.hold("n")
     before = redis.keys()
-    count = 2000 if SLOW <= 1 else 200
     loop = f'i=0; while [ $i -lt {count // 4} ]; do "$0" run -q -n n -- true; i=$((i+1)); done'
     loops = [on_redis.start_program("sh", "-c", loop, on_redis.path) for _ in range(4)]
     assert [running.wait(180) for running in loops] == [0] * 4

@@ -9,6 +9,7 @@ import time
 import pytest
 from support.proc import SLOW, alive, wait_until
 from support.runner import NOBODY, give_away, lock_files
+from support.sizes import sizes
 
 
 def one_line(done, status):
@@ -165,8 +166,8 @@ def test_waiters_go_over_when_the_lock_file_is_removed(on_local, local_directory
     sections.check()
 
 
-def test_many_short_holds_leave_nothing_and_never_overlap(on_local, local_directory, sections):
-    count = 60 if SLOW <= 1 else 15
+@sizes("count", 15, 60)
+def test_many_short_holds_leave_nothing_and_never_overlap(on_local, local_directory, sections, count):
     loop = 'i=0; while [ $i -lt ' + str(count) + ' ]; do "$0" run n -- "$@" || exit 1; i=$((i+1)); done'
     loops = [on_local.start_program("sh", "-c", loop, on_local.path, *sections.command(f"l{i}", 0)) for i in range(8)]
     assert [running.wait(60) for running in loops] == [0] * 8

@@ -6,8 +6,8 @@ import time
 from support.loops import Loops
 from support.proc import SLOW, wait_until
 from support.sections import Sections
+from support.sizes import sizes
 
-HOLDS = 3000 if SLOW <= 1 else 300
 LIMIT = 240  # seconds; an idle machine needs a fifth
 
 
@@ -29,13 +29,14 @@ class Crowd(Loops):
     def add_kind(self, name, options, held):
         self.add(*options, "--", *self.sections.together(name, 1, *held))
 
-    def run(self, disturb):
-        ended = self.run_until(HOLDS, disturb, LIMIT, 30)
+    def run(self, holds, disturb):
+        ended = self.run_until(holds, disturb, LIMIT, 30)
         for kind in "rwsp":
             assert [name for name in ended if name.startswith(kind)], f"none of {kind} ever ran"
 
 
-def test_nobody_runs_beside_whom_he_must_not(store, child, tmp_path):
+@sizes("holds", 300, 3000)
+def test_nobody_runs_beside_whom_he_must_not(store, child, tmp_path, holds):
     chance = random.Random(4)
     crowd = Crowd(store, child, tmp_path / "log")
 
@@ -43,12 +44,13 @@ def test_nobody_runs_beside_whom_he_must_not(store, child, tmp_path):
         time.sleep(chance.uniform(0.02, 0.2))
         crowd.kill_one(chance)
 
-    crowd.run(disturb)
+    crowd.run(holds, disturb)
     for name in "ab":
         wait_until(lambda: store.is_free(name))
 
 
-def test_nobody_runs_beside_whom_he_must_not_while_the_server_restarts(make_klock, make_redis, child, tmp_path):
+@sizes("holds", 300, 3000)
+def test_nobody_runs_beside_whom_he_must_not_while_the_server_restarts(make_klock, make_redis, child, tmp_path, holds):
     server = make_redis("--appendonly", "yes", "--appendfsync", "always")
     chance = random.Random(5)
     crowd = Crowd(make_klock(server.url), child, tmp_path / "log")
@@ -59,7 +61,7 @@ def test_nobody_runs_beside_whom_he_must_not_while_the_server_restarts(make_kloc
         if chance.random() < 0.05:
             server.restart()
 
-    crowd.run(disturb)
+    crowd.run(holds, disturb)
 
 
 def test_a_writer_waits_for_the_readers_before_it_alone(store, sections):

@@ -8,6 +8,7 @@ import stat
 
 import pytest
 from support.proc import SLOW, wait_until
+from support.sizes import sizes
 
 
 UNTIL_GO = "until test -e go; do sleep 0.02; done"
@@ -86,8 +87,8 @@ def test_the_next_waiter_does_what_the_first_one_failed_to_do(store):
     assert sorted((waiter.wait(), waiter.out) for waiter in waiters) == [(0, ""), (0, ""), (0, "ran\n")]
 
 
-def test_exactly_one_of_twenty_that_start_at_once_runs(store, child, tmp_path):  # R59
-    rounds = 500 if SLOW <= 1 else 20
+@sizes("rounds", 20, 500)
+def test_exactly_one_of_twenty_that_start_at_once_runs(store, child, tmp_path, rounds):  # R59
     log = str(tmp_path / "round%r")
     rally = store.start_program(child, "rally", str(rounds), "20", store.path, "run", "--once", "r%r", "n", "--",
                                 "/bin/sh", "-c", 'echo x >> "$0"', log)

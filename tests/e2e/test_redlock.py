@@ -67,10 +67,6 @@ def test_a_hold_of_a_shell(store):
     assert store.state("n")["holders"][0]["servers"] == 5
     assert shells.finish(script) == 0
     wait_until(lambda: store.run("status", "n").status == 1, what="released")
-    text = (f'eval "$({store.path} acquire n)" || exit; {store.path} check n && {store.path} renew n && '
-            f'{store.path} run n -- echo joined && {store.path} release n; echo $?; {store.path} check n; echo $?')
-    done = store.start_program("sh", "-c", text)
-    assert done.wait() == 0 and done.out.split() == ["joined", "0", "1"], (done.out, done.err)
 
 
 def test_a_hold_for_maintenance(store, site):
@@ -78,12 +74,6 @@ def test_a_hold_for_maintenance(store, site):
     assert "closed" in store.run("run", "-n", "n", "--", "true").err
     assert store.run("force-release", "--yes", "n").status == 0
     wait_until(lambda: site.values() == [None] * 5, what="nothing is left")
-
-
-def test_several_locks_and_nested_runs(store):
-    inner = f"{store.path} run -n b -- echo in"
-    done = store.run("run", "--also", "b", "a", "--", "sh", "-c", inner)
-    assert done.status == 0 and done.out == "in\n", done.err
 
 
 @pytest.mark.parametrize("options", [["-s"], ["--slots", "3"], ["--max-waiters", "2"], ["--wait-replicas", "1"],
@@ -283,6 +273,7 @@ def test_without_scripts_there_is_no_majority(site, make_klock):
     assert store.run("run", "n", "--", "true").status == 0
 
 
+@pytest.mark.deep
 def test_no_overlap_while_servers_come_and_go(store, site):
     with Contenders(store) as contenders:
         for number in (0, 1, 2, 3, 4):
@@ -318,6 +309,7 @@ def test_node_redlock(store, site, first):
     assert waiter.wait(30) == 0 and "unlocked" in other.out
 
 
+@pytest.mark.deep
 def test_a_minority_that_knows_of_a_holder_is_obeyed(store, site):
     """Whoever would rather run without the lock when the store is away does not run beside him."""
     holder = store.hold("n", "--ttl", "30s")

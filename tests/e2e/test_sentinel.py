@@ -34,26 +34,6 @@ def store(site, make_klock):  # in this order: the servers must end after the kl
     return make_klock(site.url)
 
 
-def test_everything_works_through_the_master(store, site):
-    holder = store.hold("n", "-m", "weekly")
-    assert store.run("run", "-n", "n", "--", "true").status == 75
-    (waiter,) = store.queue("n", 1)
-    state = store.state("n")
-    assert state["holders"][0]["pid"] == holder.pid and len(state["waiters"]) == 1
-    assert state["store"].startswith("redis-sentinel://") and state["store"].endswith("/" + NAME)
-    assert "1" in store.run("list").out.splitlines()[1].split()
-    assert store.run("force-release", "--yes", "n").status == 0
-    assert holder.wait() == 79 and waiter.wait() == 0
-    assert store.run("run", "--once", "k", "o", "--", "true").status == 0
-    assert store.run("run", "--slots", "2", "s", "--", "true").status == 0
-    kinds = [json.loads(line)["event"] for line in store.run("log", "--json", "n").out.splitlines()]
-    assert kinds.count("acquired") == 2 and "forced" in kinds
-    assert json.loads(store.run("stats", "--json", "n").out)[0]["acquired"] == 2
-    assert "3 of 3 name" in store.run("doctor").out
-    script = shells.hold(store, "n")
-    assert shells.finish(script) == 0
-
-
 def test_the_login_of_the_servers_and_of_the_sentinels(make_klock, tmp_path):
     site = Sentinels(tmp_path, password="watch", server_password="geheim")
     try:
@@ -75,6 +55,7 @@ def test_the_login_of_the_servers_and_of_the_sentinels(make_klock, tmp_path):
 
 
 def test_sentinels_that_are_down_do_not_matter(store, site):
+    assert "3 of 3 name" in store.run("doctor").out
     site.sentinels[0].kill()
     assert store.run("run", "n", "--", "true").status == 0
     doctor = store.run("doctor").out
@@ -141,6 +122,7 @@ def test_a_server_that_is_no_master_is_not_used(site, make_klock):
         assert "no master" in done.err and not os.path.exists(os.path.join(klock.directory, "ran"))
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("how", ["kill", "freeze"])
 def test_acquire_follows_a_failover(store, site, how):
     old = site.servers[0]
@@ -149,11 +131,12 @@ def test_acquire_follows_a_failover(store, site, how):
     assert done.status == 0 and site.master() is not old
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("how", ["kill", "freeze"])
 def test_a_hold_follows_a_failover(store, site, how):
     old = site.servers[0]
     holder = store.hold("n", "--ttl", "30s")
-    site.client(old).wait(2, 5000)
+    site.await_replicas(old)
     getattr(old, how)()
     new = site.await_failover(old)
     wait_until(lambda: "renewed again" in holder.err or new.client().pttl("klock:n") > 25000, timeout=30,
@@ -163,12 +146,12 @@ def test_a_hold_follows_a_failover(store, site, how):
     assert holder.wait() == 143 and store.is_free("n")
 
 
-@pytest.mark.parametrize("how", ["kill", "freeze"])
+@pytest.mark.parametrize("how", ["kill", pytest.param("freeze", marks=pytest.mark.deep)])
 def test_a_waiter_follows_a_failover(store, site, how):
     old = site.servers[0]
     holder = store.hold("n", "--ttl", "30s", command="while ! test -e go; do sleep 0.02; done")
     waiters = store.queue("n", 2, "sh", "-c", "echo {} >>order")
-    site.client(old).wait(2, 5000)
+    site.await_replicas(old)
     getattr(old, how)()
     new = site.client(site.await_failover(old))
     # One that has not reconnected yet when it is its turn is passed over.
@@ -180,10 +163,11 @@ def test_a_waiter_follows_a_failover(store, site, how):
         assert order.read() == "0\n1\n"
 
 
+@pytest.mark.deep
 def test_a_release_follows_a_failover(store, site):
     old = site.servers[0]
     holder = store.hold("n", "--ttl", "60s", command="while ! test -e go; do sleep 0.02; done")
-    site.client(old).wait(2, 5000)
+    site.await_replicas(old)
     old.kill()
     store.let("go")
     assert holder.wait(40) == 0 and "could not be confirmed" not in holder.err
@@ -198,10 +182,11 @@ def fail_over(site):
     return old
 
 
+@pytest.mark.deep
 def test_a_holder_follows_a_planned_failover(store, site):
     """A master that was replaced goes on as one until it learns of it."""
     holder = store.hold("n", "--ttl", "10s")
-    site.client(site.servers[0]).wait(2, 5000)
+    site.await_replicas(site.servers[0])
     fail_over(site)
     new = site.master()
     busy = store.start("run", "-w", "12", "n", "--", "true")
@@ -211,18 +196,19 @@ def test_a_holder_follows_a_planned_failover(store, site):
 
 def test_a_release_follows_a_planned_failover(store, site):
     holder = store.hold("n", "--once", "k", "--ttl", "60s", command="while ! test -e go; do sleep 0.02; done")
-    site.client(site.servers[0]).wait(2, 5000)
+    site.await_replicas(site.servers[0])
     fail_over(site)
     store.let("go")
     assert holder.wait() == 0 and store.is_free("n")
     assert store.run("once", "show", "n", "k").status == 0
 
 
+@pytest.mark.deep
 def test_a_waiter_of_a_thawed_master_is_not_served_there(store, site):
     old = site.servers[0]
     holder = store.hold("n", "--ttl", "30s", command="while ! test -e go; do sleep 0.02; done")
     (waiter,) = store.queue("n", 1, "sh", "-c", "echo $KLOCK_FENCE; while ! test -e go2; do sleep 0.02; done")
-    site.client(old).wait(2, 5000)
+    site.await_replicas(old)
     old.freeze()
     site.await_failover(old)
     store.let("go")
@@ -234,6 +220,7 @@ def test_a_waiter_of_a_thawed_master_is_not_served_there(store, site):
     assert waiter.wait() == 0
 
 
+@pytest.mark.deep
 def test_a_replaced_master_that_comes_back_is_not_asked(store, site):
     old = site.servers[0]
     old.kill()
@@ -287,6 +274,7 @@ def test_no_replicas_on_this_host(on_local, tmp_path):
     assert on_local.run("run", "--wait-replicas", "0", "n", "--", "true").status == 0
 
 
+@pytest.mark.deep
 def test_contenders_through_failovers(store, site):
     """No two at once, but where the new master had lost the hold: then the older one is stopped."""
     with Contenders(store, 10) as contenders:

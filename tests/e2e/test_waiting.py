@@ -7,8 +7,7 @@ import time
 
 import pytest
 from support.proc import SLOW, holds_for, wait_until, wipe_out
-
-MANY = 100 if SLOW <= 1 else 30
+from support.sizes import sizes
 
 
 def release(holder):
@@ -16,12 +15,13 @@ def release(holder):
     assert holder.wait() == 143
 
 
-def test_many_waiters_are_served_in_order_of_arrival(store, sections):
+@sizes("count", 30, 100)
+def test_many_waiters_are_served_in_order_of_arrival(store, sections, count):
     holder = store.hold("n")
-    waiters = store.queue("n", MANY, *sections.command("{}", 1))
+    waiters = store.queue("n", count, *sections.command("{}", 1))
     release(holder)
-    assert [waiter.wait(30) for waiter in waiters] == [0] * MANY
-    assert [section.id for section in sections.check()] == [str(i) for i in range(MANY)]
+    assert [waiter.wait(30) for waiter in waiters] == [0] * count
+    assert [section.id for section in sections.check()] == [str(i) for i in range(count)]
     assert not any(waiter.err for waiter in waiters)
 
 
@@ -53,9 +53,10 @@ def test_frozen_waiter_in_front_holds_nobody_up(on_redis, sections):
     assert [section.id for section in sections.check()] == ["1", "2", "0"]
 
 
-def test_newcomers_never_barge_in(store, sections):  # R26
+@sizes("count", 15, 50)
+def test_newcomers_never_barge_in(store, sections, count):  # R26
     holder = store.hold("n")
-    waiters = store.queue("n", 50 if SLOW <= 1 else 15, *sections.command("{}", 2))
+    waiters = store.queue("n", count, *sections.command("{}", 2))
     over = threading.Event()
     successes = []
 

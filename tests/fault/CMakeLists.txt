@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-# The fault test (fault.py), and that it finds what it is made for. Label: fault.
+# The fault test (fault.py), and that it finds what it is made for.
 enable_language(C)
 find_program(KLOCK_PATCH patch REQUIRED)
 
@@ -10,19 +10,15 @@ target_link_options(klock_fault_job PRIVATE -static)  # it is started many thous
 add_library(klock_fault_clock MODULE clock.c)
 set_target_properties(klock_fault_clock PROPERTIES PREFIX "" C_STANDARD 11 COMPILE_OPTIONS "-O1;-Wall;-Wextra;-Werror")
 
-set(fault_programs --job $<TARGET_FILE:klock_fault_job> --clock $<TARGET_FILE:klock_fault_clock>)
-
-function(klock_fault_test name timeout)
-  add_test(NAME fault.${name} COMMAND ${KLOCK_PYTHON} ${ARGN} WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR})
-  # What else runs would only make it late, and it would be in the way of what else runs.
-  set_tests_properties(fault.${name} PROPERTIES LABELS fault TIMEOUT ${timeout} RUN_SERIAL ON
-                                                ENVIRONMENT "${test_environment}")
+# klock_fault_test(NAME KLOCK ARGUMENT...). Alone: what else runs would make it late, and being late excuses much.
+function(klock_fault_test name klock)
+  klock_test(fault.${name} DEEP ALONE COMMAND ${KLOCK_PYTHON} fault.py --seed 1 ${ARGN} --klock $<TARGET_FILE:${klock}>
+             --job $<TARGET_FILE:klock_fault_job> --clock $<TARGET_FILE:klock_fault_clock>)
 endfunction()
 
-klock_fault_test(checker 60 -m pytest -q -p no:cacheprovider -p klock_no_skips .)
+klock_test(fault.checker COMMAND ${pytest} .)
 foreach(store local direct sentinel cluster redlock)
-  klock_fault_test(${store} 600 fault.py --store ${store} --seed 1 --holds 300 --limit 400
-                   --klock $<TARGET_FILE:klock> ${fault_programs})
+  klock_fault_test(${store} klock --store ${store} --holds 300 --limit 400)
 endforeach()
 
 # klock_fault_bug(NAME SOURCE STORE): klock with bugs/NAME.patch in SOURCE, which breaks exclusion. Only that file is compiled:
@@ -36,8 +32,7 @@ function(klock_fault_bug name source store)
   add_executable(klock_bug_${name} ${PROJECT_SOURCE_DIR}/src/main.cpp ${patched})
   target_link_libraries(klock_bug_${name} PRIVATE klock_cli)
   target_link_options(klock_bug_${name} PRIVATE -Wl,--strip-debug,--allow-multiple-definition)
-  klock_fault_test(finds_${name} 300 fault.py --store ${store} --seed 1 --finds exclusion --limit 240
-                   --klock $<TARGET_FILE:klock_bug_${name}> ${fault_programs})
+  klock_fault_test(finds_${name} klock_bug_${name} --store ${store} --finds exclusion --limit 240)
 endfunction()
 
 klock_fault_bug(no_claim store/redis/session.cpp direct)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""mandoc on the manual pages, shellcheck on the scripts."""
+"""mandoc on the manual pages, shellcheck on the scripts, pyflakes on Python."""
 
 import subprocess
 import sys
@@ -7,21 +7,19 @@ import sys
 import surfaces
 
 
-def scripts():
-    """Files of the tree (not of build/) whose first line names bash, and the bash completion."""
-    found = [surfaces.ROOT / "completions/klock.bash"]
-    for directory in ("packaging", "tests", ".ci"):
-        for path in sorted((surfaces.ROOT / directory).rglob("*")):
-            if path.is_file() and path.open("rb").readline().rstrip().endswith((b"bash", b"bin/sh")):
-                found.append(path)
-    return found
+def written_in(suffix, *interpreters):
+    """Files of the tree (not of build/) that have the suffix, or whose first line names one of the interpreters."""
+    directories = ("completions", "packaging", "tests", ".ci")
+    files = [path for name in directories for path in sorted((surfaces.ROOT / name).rglob("*")) if path.is_file()]
+    return [path for path in files if path.suffix == suffix or path.read_bytes().split(b"\n")[0].endswith(interpreters)]
 
 
 def main():
+    scripts, python = written_in(".bash", b"bash", b"bin/sh"), written_in(".py", b"python3")
+    assert surfaces.ROOT / "tests/run" in scripts and surfaces.ROOT / "tests/package/clean_root" in python
     checks = [["mandoc", "-T", "lint", "-W", "warning", page] for page in sorted((surfaces.ROOT / "man").iterdir())]
-    files = scripts()
-    assert surfaces.ROOT / "tests/run" in files
-    checks += [["shellcheck", "--shell=bash", path] for path in files]
+    checks += [["shellcheck", "--shell=bash", path] for path in scripts]
+    checks += [[sys.executable, "-m", "pyflakes", *python]]
     failed = False
     for check in checks:
         ran = subprocess.run(check, capture_output=True, text=True, timeout=60)

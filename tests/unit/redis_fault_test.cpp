@@ -25,7 +25,8 @@ std::unique_ptr<LockStore> store_at(std::uint16_t port) {
 }
 
 Error error_of(std::uint16_t port, bool enqueue = false, int deadline_ms = 300) {
-  const auto attempt = store_at(port)->session(make_claim("a"))->attempt(enqueue, in_ms(deadline_ms), {});
+  const Instant deadline = in_ms(stretched(deadline_ms));
+  const auto attempt = store_at(port)->session(make_claim("a"))->attempt(enqueue, deadline, {});
   return attempt ? Error{ErrorKind::internal, "no error"} : attempt.error();
 }
 
@@ -208,7 +209,7 @@ TEST_F(RedisFault, BusyServerIsWaitedFor) {
     EXPECT_NE(std::system(command.c_str()), -1);
   });
   ASSERT_TRUE(eventually([] { return server().command({"PING"}).starts_with("BUSY"); }));
-  const Error error = error_of(server().port(), true, 200);
+  const Error error = error_of(server().port(), true, 500);
   EXPECT_EQ(error.kind, ErrorKind::not_ready);
   EXPECT_NE(error.what.find("busy"), std::string::npos) << error.what;
   std::thread killer([] {
@@ -229,7 +230,7 @@ TEST_F(RedisFault, FullServerRefusesNewHoldsButLetsOldOnesGo) {
   server().command({"CONFIG", "SET", "maxmemory", "1"});
   const Error error = error_of(server().port());
   EXPECT_EQ(error.kind, ErrorKind::internal) << error.what;  // "a" is busy: nothing need be written
-  const auto refused = session("b")->attempt(false, in_ms(500), {});
+  const auto refused = session("b")->attempt(false, in_ms(stretched(500)), {});
   ASSERT_FALSE(refused);
   EXPECT_EQ(refused.error().kind, ErrorKind::not_ready);
   EXPECT_NE(refused.error().what.find("memory"), std::string::npos) << refused.error().what;

@@ -1,0 +1,33 @@
+# SPDX-License-Identifier: MIT
+# One test of ctest's for each file, and one for each mark of pytest.ini.
+
+# klock_e2e_test(NAME [what klock_test() takes] PYTEST ARGUMENT...)
+function(klock_e2e_test name)
+  cmake_parse_arguments(PARSE_ARGV 1 e2e "" "" PYTEST)
+  # A directory of its own for each: every pytest session closes the common one to other users when it starts. Short, as
+  # sockets lie in it.
+  string(MD5 build ${PROJECT_BINARY_DIR})
+  string(SUBSTRING ${build} 0 8 build)
+  klock_test(e2e.${name} ${e2e_UNPARSED_ARGUMENTS} COMMAND ${pytest} --basetemp /tmp/klock-${build}-${name} ${e2e_PYTEST})
+endfunction()
+
+# A sanitizer makes a start of klock ten times slower, so each gets the files that show it something: where threads have
+# something to do, or where much is parsed and shown.
+if(KLOCK_SANITIZE STREQUAL "thread")
+  set(subjects guard if_unavailable lease redlock waiting)
+  set(marks "not heavy")
+elseif(KLOCK_SANITIZE)
+  set(subjects bad_input foreign_locks local_weather modes settings shell_acquire stats terminal tls tree watch)
+  set(marks "not heavy")
+else()
+  file(GLOB subjects CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} test_*.py)
+  list(TRANSFORM subjects REPLACE "^test_(.*)\\.py$" "\\1")
+  list(REMOVE_ITEM subjects valgrind)  # all of it is deep
+  set(marks "not heavy and not deep")
+  klock_e2e_test(deep DEEP COST 200 PYTEST -m deep -p xdist.plugin --numprocesses 4)
+  klock_e2e_test(heavy DEEP ALONE PYTEST -m heavy)
+endif()
+
+foreach(subject IN LISTS subjects)
+  klock_e2e_test(test_${subject} COST 30 PYTEST -m ${marks} test_${subject}.py)
+endforeach()

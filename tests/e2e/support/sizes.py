@@ -1,0 +1,8 @@
+# SPDX-License-Identifier: MIT
+"""For tests that find more the more they do."""
+import pytest
+
+
+def sizes(parameter, usual, heavy):
+    """A decorator: `parameter` is `usual` in tests/run, and `heavy` in tests/run deep."""
+    return pytest.mark.parametrize(parameter, [usual, pytest.param(heavy, marks=pytest.mark.heavy)])

@@ -1,0 +1,178 @@
+# SPDX-License-Identifier: MIT
+"""Every feature once on every store. The other files go into the details, mostly on this host and on one Redis."""
+import contextlib
+import json
+import signal
+import uuid
+
+import pytest
+from support import shells
+from support.certificates import Authority
+from support.clusters import Cluster
+from support.independent import Independent
+from support.ports import free_port
+from support.proc import SLOW, alive, wait_until
+from support.sentinels import NAME, Sentinels
+from support.servers import RedisServer
+
+SITES = {"sentinel": Sentinels, "cluster": Cluster, "redlock": lambda directory: Independent(directory, 3)}
+SCHEMES = {"local": "local:", "redis": "redis://127.0.0.1:", "unix": "unix://", "tls": "rediss://127.0.0.1:",
+           "sentinel": "redis-sentinel://127.0.0.1:", "cluster": "redis-cluster://127.0.0.1:",
+           "redlock": "redlock://127.0.0.1:"}
+
+everywhere = pytest.mark.parametrize("kind", SCHEMES)
+# That a Redlock refuses these is shown in test_redlock.py.
+but_on_redlock = pytest.mark.parametrize("kind", [kind for kind in SCHEMES if kind != "redlock"])
+
+
+@pytest.fixture(scope="module")
+def environments(tmp_path_factory):
+    """For each kind with servers, how klock gets to them."""
+    authority = Authority(tmp_path_factory.mktemp("tls") / "authority")
+    authority.sign("server")
+    with contextlib.ExitStack() as ends:
+        server = RedisServer(tmp_path_factory.mktemp("redis"), tls=authority.options())
+        ends.callback(server.kill)
+        found = {"redis": {"KLOCK_URL": server.url}, "unix": {"KLOCK_URL": server.unix_url},
+                 "tls": {"KLOCK_URL": server.tls_url, "KLOCK_TLS_CA": str(authority.ca)}}
+        for kind, make in SITES.items():
+            site = make(tmp_path_factory.mktemp(kind))
+            ends.callback(site.end)
+            found[kind] = {"KLOCK_URL": site.url}
+        yield found
+
+
+@pytest.fixture
+def store(kind, environments, on_local):
+    """The tests share the servers; each has a prefix of its own."""
+    if kind != "local":
+        on_local.env.update(environments[kind], KLOCK_PREFIX=f"{uuid.uuid4().hex}:")
+    on_local.patience = 40  # see test_redlock.py
+    return on_local
+
+
+def let_go(holder):
+    holder.send(signal.SIGTERM)
+    assert holder.wait() == 143
+
+
+@everywhere
+def test_a_stuck_holder_is_seen_and_freed(store, kind):
+    holder = store.hold("n", "-m", "weekly")
+    busy = store.run("run", "-n", "n", "--", "true")
+    assert busy.status == 75 and "weekly" in busy.err
+    assert store.run("run", "-w", "100ms", "-E", "9", "n", "--", "true").status == 9
+    assert store.run("wait", "-w", "0", "n").status == 75
+    state = store.state("n")
+    assert state["holders"][0]["pid"] == holder.pid and state["store"].startswith(SCHEMES[kind])
+    assert kind != "sentinel" or state["store"].endswith("/" + NAME)
+    assert store.run("list", "--names").out == "n\n" and str(holder.pid) in store.run("watch", "--once").out
+    waiter = store.start("run", "n", "--", "true")
+    assert store.run("force-release", "--yes", "--reason", "stuck", "n").status == 0
+    assert holder.wait() == 79 and "stuck" in holder.err and waiter.wait(40) == 0
+    assert store.run("wait", "n").status == 0
+    events = [json.loads(line)["event"] for line in store.run("log", "--json", "n").out.splitlines()]
+    assert events.count("acquired") == 2 and "forced" in events and "waiting" in events
+    counted = json.loads(store.run("stats", "--json", "n").out)[0]
+    assert (counted["acquired"], counted["forced"]) == (2, 1)
+
+
+@but_on_redlock
+def test_the_queue(store, sections):
+    holder = store.hold("n")
+    waiters = store.queue("n", 2, *sections.command("{}", 1))
+    assert store.waiters("n") == 2 and "2" in store.run("list").out.splitlines()[1].split()
+    assert store.run("run", "--max-waiters", "2", "n", "--", "true").status == 75
+    let_go(holder)
+    assert [waiter.wait() for waiter in waiters] == [0, 0]
+    assert [section.id for section in sections.check()] == ["0", "1"]
+
+
+@but_on_redlock
+def test_readers_and_slots(store):
+    reader = store.hold("r", "-s")
+    assert store.run("run", "-s", "r", "--", "true").status == 0
+    assert store.run("run", "-n", "r", "--", "true").status == 75
+    let_go(reader)
+    first, _ = store.hold("s", "--slots", "2"), store.hold("s", "--slots", "2")
+    assert store.run("run", "-n", "--slots", "2", "s", "--", "true").status == 75
+    let_go(first)
+    assert store.run("run", "-n", "--slots", "2", "s", "--", "true").status == 0
+
+
+@but_on_redlock
+def test_once(store):
+    runs = [store.run("run", "--once", "k", "n", "--", "echo", "ran") for _ in range(2)]
+    assert [(run.status, run.out) for run in runs] == [(0, "ran\n"), (0, "")]
+    assert [store.run("once", what, "n", "k").status for what in ("show", "clear", "show")] == [0, 0, 1]
+
+
+@everywhere
+def test_unless(store):
+    assert store.run("run", "--unless", "true", "--skip-exit-code", "9", "n", "--", "true").status == 9
+    assert store.run("run", "--unless", "false", "n", "--", "echo", "ran").out == "ran\n"
+
+
+@everywhere
+def test_several_locks_and_nested_runs(store):
+    done = store.run("run", "--also", "b", "a", "-c", f"{store.path} run -n b -- echo in")
+    assert (done.status, done.out) == (0, "in\n"), done.err
+
+
+@everywhere
+def test_a_key_of_ones_own(store):
+    key = uuid.uuid4().hex
+    store.hold("a", "--key", key)
+    assert store.run("run", "-n", "--key", key, "b", "--", "true").status == 75
+
+
+@everywhere
+def test_the_lease_is_renewed_until_the_longest_hold(store):
+    done = store.run("run", "--ttl", f"{SLOW}s", "--max-hold", f"{1.2 * SLOW}s", "--tree", "n", "--", "sleep", "1000")
+    assert done.status == 124, done.err
+
+
+@everywhere
+def test_a_killed_klock_leaves_neither_command_nor_hold(store):
+    holder = store.hold("n", "--ttl", "1h", command="echo $KLOCK_FENCE; exec sleep 1000")
+    (fence,), command = wait_until(lambda: holder.out.split()[1:], what="the fence"), holder.command
+    holder.send(signal.SIGKILL)
+    after = store.run("run", "n", "-c", "echo $KLOCK_FENCE")
+    assert int(after.out) > int(fence) and not alive(command)
+
+
+@everywhere
+def test_holds_without_a_process(store):
+    assert store.run("run", "--min-hold", "1h", "a", "--", "true").status == 0
+    assert store.run("acquire", "--for", "1h", "-m", "closed", "b").status == 0
+    for name, options in ("a", ["--now"]), ("b", []):
+        assert store.run("run", "-n", name, "--", "true").status == 75
+        assert store.run("force-release", "--yes", *options, name).status == 0
+        assert store.run("run", name, "--", "true").status == 0
+
+
+@everywhere
+def test_a_shell(store):
+    assert shells.finish(shells.hold(store, "n")) == 0
+    done = shells.run(store, 'eval "$(klock acquire n)" || exit; klock check n && klock renew n && '
+                             "klock run n -- echo joined && klock release n; echo $?; klock check n; echo $?", timeout=40)
+    assert (done.status, done.out.split()) == (0, ["joined", "0", "1"]), done.err
+
+
+@everywhere
+def test_reports(store, tmp_path):
+    outcome, audit = tmp_path / "outcome", tmp_path / "audit"
+    done = store.run("run", "--outcome-file", outcome, "--audit-file", audit, "--group", "batch", "n", "-c", "exit 3")
+    assert done.status == 3 and json.loads(outcome.read_text())["acquired"]
+    assert [json.loads(line)["event"] for line in audit.read_text().splitlines()] == ["acquired", "released"]
+    assert '"batch"' in store.run("stats", "--prometheus").out
+    assert "ok" in {finding["severity"] for finding in json.loads(store.run("doctor", "--json").out)}
+
+
+@pytest.mark.parametrize("url", ["redis://{}", "rediss://{}", "unix://{socket}", "redis-sentinel://{}/m", "redis-cluster://{}",
+                                 "redlock://{},{},{}"])
+def test_a_store_that_is_away(make_klock, url, tmp_path):
+    klock = make_klock(url.format(*(f"127.0.0.1:{free_port()}" for _ in range(3)), socket=tmp_path / "none"))
+    runs = [klock.run("run", "--store-timeout", "0.5", "--if-unavailable", how, "n", "--", "echo", "ran")
+            for how in ("fail", "run")]
+    assert [(run.status, run.out) for run in runs] == [(69, ""), (0, "ran\n")]

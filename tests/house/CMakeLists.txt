@@ -1,0 +1,17 @@
+# SPDX-License-Identifier: MIT
+# The rules of the house.
+foreach(rule include_direction docs_compare script_keys bench_table)
+  klock_test(house.${rule} COMMAND ${KLOCK_PYTHON} ${rule}.py)
+  klock_test(house.${rule}_finds_faults COMMAND ${KLOCK_PYTHON} ${rule}.py --self-test)
+endforeach()
+klock_test(house.completions COST 20 COMMAND ${KLOCK_PYTHON} completions.py)
+klock_test(house.lint COST 20 COMMAND ${KLOCK_PYTHON} lint.py)
+klock_test(house.format COST 20 COMMAND ${KLOCK_PYTHON} check_format.py)
+
+klock_test(house.hardening COMMAND ${KLOCK_PYTHON} hardening.py ${PROJECT_BINARY_DIR})
+klock_test(house.hardening_finds_faults COMMAND ${KLOCK_PYTHON} hardening.py --self-test)
+klock_test(house.hardening_of_release DEEP COMMAND ${KLOCK_PYTHON} hardening.py ${PROJECT_SOURCE_DIR}/build/release)
+set_tests_properties(house.hardening_of_release PROPERTIES FIXTURES_REQUIRED release)
+
+klock_test(house.tidy DEEP COST 300 COMMAND ${KLOCK_PYTHON} tidy.py ${PROJECT_BINARY_DIR})
+klock_test(house.tidy_finds_faults DEEP COMMAND ${KLOCK_PYTHON} tidy.py --self-test)

@@ -2,7 +2,7 @@
 # One static library per room; a room links only to rooms below it (tests/include_direction checks the includes).
 set(generated ${CMAKE_CURRENT_BINARY_DIR}/generated)
 klock_embed_scripts(${CMAKE_CURRENT_SOURCE_DIR}/store/redis/scripts ${generated}/store/redis/scripts.hpp)
-klock_embed_completions(${PROJECT_SOURCE_DIR}/completions ${generated}/cli/completions.hpp)
+klock_embed_completions(${PROJECT_SOURCE_DIR}/completions ${generated}/cli/completion_scripts.hpp)
 file(CONFIGURE OUTPUT ${generated}/cli/version.hpp CONTENT
      "#pragma once\n\nnamespace klock {\ninline constexpr const char* k_version = \"${PROJECT_VERSION}\";\n}\n")
 
@@ -45,4 +45,6 @@ if(KLOCK_STATIC)
     find_library(${library}_static lib${${library}_LIBRARIES}.a REQUIRED)
     set_target_properties(PkgConfig::${library} PROPERTIES INTERFACE_LINK_LIBRARIES ${${library}_static})
   endforeach()
+  # std::ios_base::Init, made and destroyed: cli/app.cpp
+  target_link_options(klock PRIVATE -Wl,--wrap=_ZNSt8ios_base4InitC1Ev,--wrap=_ZNSt8ios_base4InitD1Ev)
 endif()

@@ -1,10 +1,22 @@
 // SPDX-License-Identifier: MIT
 #include "cli/app.hpp"
 
-#include "cli/cli11.hpp"
+#include "config/setting_table.hpp"
 
-#include <algorithm>
+#include <CLI/App.hpp>
+#include <CLI/Config.hpp>
+#include <CLI/Formatter.hpp>
+
 #include <map>
+
+// CLI11 includes <iostream>, which sets up std::cout, its kin and a locale before main() begins: 2 % of a
+// start, for streams that klock never uses. In the static build the linker leads both ends of that into
+// nothing
+// (--wrap in CMakeLists.txt), so nothing of CLI11 that prints may be called, such as App::exit().
+void klock_no_stream_setup() __asm__("__wrap__ZNSt8ios_base4InitC1Ev");
+void klock_no_stream_setup() {}
+void klock_no_stream_flush() __asm__("__wrap__ZNSt8ios_base4InitD1Ev");
+void klock_no_stream_flush() {}
 
 namespace klock {
 namespace {
@@ -35,69 +47,119 @@ class HelpFormatter : public CLI::Formatter {
   const Syntax& syntax_;
 };
 
-// One of our options in CLI11's hands.
-CLI::Option* add(CLI::App& app, const OptionGroup& group, const Option& option) {
-  std::string names = option.letter != 0 ? std::string{'-', option.letter} : std::string();
-  if (!option.name.empty()) names.append(names.empty() ? "--" : ",--").append(option.name);
-  CLI::Option* const added =
-      option.value.empty()
-          ? app.add_flag(names)
-          : app.add_option(names, CLI::callback_t([](const CLI::results_t&) { return true; }));
-  added->description(std::string(option.help))->group(std::string(group.title));
-  if (!option.value.empty())
-    added->type_name(std::string(option.value))
-        ->expected(1)
-        ->multi_option_policy(CLI::MultiOptionPolicy::TakeLast);
-  return added;
+// Those of the settings, as many in a line as fit.
+std::string variable_lines() {
+  constexpr std::size_t k_width = 80;
+  std::string lines;
+  std::string line;
+  std::string remark = "  as the options of that name";
+  for (const std::string_view variable : setting_variables()) {
+    if (line.size() + 2 + variable.size() + remark.size() > k_width) {
+      lines += line + remark + '\n';
+      line.clear();
+      remark = "   likewise";
+    }
+    line.append(line.empty() ? "  " : ", ").append(variable);
+  }
+  return lines + line + remark;
 }
 
-bool is_among(const std::vector<std::string>& own, const Option& option) {
-  return std::any_of(own.begin(), own.end(), [&](const std::string& word) {
-    if (word.starts_with("--"))
-      return !option.name.empty() && std::string_view(word).substr(2).starts_with(option.name);
-    return option.letter != 0 && word.find(option.letter) != std::string::npos;
-  });
+// One of our options in CLI11's hands.
+CLI::Option* add(CLI::App& app, const Option& option) {
+  std::string names = option.letter != 0 ? std::string{'-', option.letter} : std::string();
+  if (!option.name.empty()) names.append(names.empty() ? "--" : ",--").append(option.name);
+  return option.is_switch() ? app.add_flag(names) : app.add_option(names);
+}
+
+// CLI11 compares each option that it gets with all that it has, which a start has no time for: it gets only
+// those that may be meant.
+bool may_be_in(std::string_view word, const Option& option) {
+  if (word.starts_with("--")) return !option.name.empty() && word.substr(2).starts_with(option.name);
+  return option.letter != 0 && word.find(option.letter) != std::string_view::npos;
+}
+
+// Stands for the next word, which CLI11 would parse too where it is no value. No real word has a NUL.
+constexpr std::string_view k_next_word("\0", 1);
+
+// What CLI11 finds in `word`, up to the first thing that it does not know.
+std::vector<GivenOption> options_in(const Syntax& syntax, const std::string& word) {
+  CLI::App app;
+  app.set_help_flag();
+  app.allow_extras();
+  std::map<const CLI::Option*, const Option*> ours;
+  for (const Option* option : all_options())
+    if (may_be_in(word, *option) && use_in(syntax, *option)) ours[add(app, *option)] = option;
+  app.parse(std::vector<std::string>{std::string(k_next_word), word});  // it reads from the back
+  std::vector<GivenOption> found;
+  for (const CLI::Option* parsed : app.parse_order()) {
+    const Option* const option = ours.at(parsed);
+    found.push_back({option, option->is_switch() ? std::string() : parsed->results().back()});
+  }
+  return found;
+}
+
+// CLI11 lets a switch have a value, and takes the next word for the value of `--name=`.
+Status mend_long(const std::string& word, OptionWord& parsed) {
+  const std::size_t equals = word.find('=');
+  if (parsed.options.empty()) {
+    parsed.unknown = word.substr(0, equals);
+  } else if (equals != std::string::npos) {
+    GivenOption& given = parsed.options.front();
+    if (given.option->is_switch()) return failure(ErrorKind::usage, given.written() + " takes no value");
+    if (given.value == k_next_word) given.value.clear();
+  }
+  return {};
+}
+
+// CLI11 goes on behind -h, and reads `-n-wait` as `-n --wait`.
+void mend_letters(std::string_view letters, OptionWord& parsed) {
+  for (std::size_t i = 0; i < letters.size(); ++i) {
+    if (i == parsed.options.size() || letters[i] == '-') {
+      parsed.unknown = {'-', letters[i]};
+      return;
+    }
+    const Option& option = *parsed.options[i].option;
+    if (!option.is_switch() || option.trait == Trait::ends_line) {
+      parsed.options.resize(i + 1);
+      return;
+    }
+  }
 }
 
 }  // namespace
 
-std::string GivenOption::written() const {
-  return option->name.empty() ? std::string{'-', option->letter} : "--" + std::string(option->name);
-}
-
-Result<std::vector<GivenOption>> parse_options(const Syntax& syntax, const std::vector<std::string>& own) {
-  if (own.empty()) return {};
-  CLI::App app;
-  app.set_help_flag();
-  std::map<const CLI::Option*, const Option*> ours;
-  // Only what may have been given is set up: a start should not pay for options that nobody uses.
-  for (const OptionGroup& group : syntax.groups)
-    for (const Option& option : group.options)
-      if (is_among(own, option)) ours[add(app, group, option)] = &option;
-  try {
-    app.parse(std::vector<std::string>(own.rbegin(), own.rend()));
-  } catch (const CLI::ParseError& error) {
-    return failure(ErrorKind::usage, error.what());
-  }
-  std::vector<GivenOption> given;
-  std::map<const CLI::Option*, std::size_t> seen;
-  for (const CLI::Option* option : app.parse_order()) {
-    const bool has_value = !ours[option]->value.empty();
-    given.push_back({ours[option], has_value ? option->results().at(seen[option]++) : std::string()});
-  }
-  return given;
+Result<OptionWord> parse_option_word(const Syntax& syntax, const std::string& word, const std::string* next) {
+  OptionWord parsed;
+  parsed.options = options_in(syntax, word);
+  if (word.starts_with("--"))
+    KLOCK_CHECK(mend_long(word, parsed));
+  else
+    mend_letters(std::string_view(word).substr(1), parsed);
+  if (!parsed.unknown.empty() || parsed.options.back().value != k_next_word) return parsed;
+  GivenOption& last = parsed.options.back();
+  if (!next)
+    return failure(ErrorKind::usage,
+                   last.written() + ": 1 required " + last.option->value.placeholder() + " missing");
+  last.value = *next;
+  parsed.took_next = true;
+  return parsed;
 }
 
 std::string help_text(const Syntax& syntax) {
   CLI::App app;
   app.set_help_flag();
   app.formatter(std::make_shared<HelpFormatter>(syntax));
-  for (const OptionGroup& group : syntax.groups)
-    for (const Option& option : group.options) add(app, group, option);
+  for (const Option* option : options_of(syntax)) {
+    const OptionUse& use = *use_in(syntax, *option);
+    add(app, *option)
+        ->type_name(option->value.placeholder())
+        ->description(option->help(use))
+        ->group(std::string(title_of(use.heading)));
+  }
   if (syntax.command.empty())
     for (const Syntax& command : subcommands())
       app.add_subcommand(std::string(command.command), std::string(command.summary))->group("Commands");
-  app.footer(std::string(syntax.notes));
+  app.footer(filled(syntax.notes, variable_lines()));
   return app.help();
 }
 

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// What CLI11 does for us. Only app.cpp includes it: it takes long to compile.
 #pragma once
 
 #include "cli/options.hpp"
@@ -13,14 +14,22 @@ struct GivenOption {
   const Option* option;
   std::string value;  // empty for a switch
 
-  std::string written() const;  // "--ttl", or "-c" for one without a long name: for messages
+  std::string written() const { return option->written(); }
 };
 
-// Parses our own option words (SplitWords::own) with CLI11: `--ttl 5s`, `--ttl=5s`, `-w5`, clusters such as
-// `-nq`. In the order given. Errors (usage): a value that is missing or not wanted.
-Result<std::vector<GivenOption>> parse_options(const Syntax& syntax, const std::vector<std::string>& own);
+struct OptionWord {
+  std::vector<GivenOption> options;  // in the order given; none behind --help or --version
+  bool took_next = false;            // as the value of the last one
+  std::string unknown;               // "--tt" or "-Z", if it has an option that `syntax` has not
+};
 
-// What `--help` prints: usage, options by group, notes.
+// Parses a word that begins with a dash and is neither `-` nor `--`: `--ttl`, `--ttl=5s`, `-w5`, `-nq`.
+// `next` is the word behind it, or nullptr; where a value is wanted, that is it, whatever it looks like. One
+// word at a time, because CLI11 neither stops at --help or at an unknown option nor tells which word it is
+// at. Errors (usage): a value that is missing or not wanted.
+Result<OptionWord> parse_option_word(const Syntax& syntax, const std::string& word, const std::string* next);
+
+// What `--help` prints: usage, options by heading, notes.
 std::string help_text(const Syntax& syntax);
 
 }  // namespace klock

@@ -2,7 +2,8 @@
 #include "cli/given.hpp"
 
 #include "config/duration.hpp"
-#include "config/parse_values.hpp"
+#include "config/setting_table.hpp"
+#include "config/value_forms.hpp"
 
 #include <algorithm>
 #include <utility>
@@ -35,19 +36,20 @@ Result<std::optional<Duration>> duration_of(const ParsedWords& words, std::strin
   if (!text) return std::nullopt;
   const auto duration = parse_duration(*text);
   if (duration) return duration;
-  return usage_error("--" + std::string(name) + ": '" + *text +
-                     "' is not a duration (500ms, 15s, 2m, 1.5h, 1d; at most 365d)");
+  return usage_error("--" + std::string(name) + ": " + a_duration().refusal(*text));
 }
 
 RawValues flags_of(const ParsedWords& words) {
   RawValues flags;
   for (const GivenOption& given : words.options) {
-    const std::string name(given.option->name);
-    const bool is_switch = given.option->value.empty();
-    if (given.option->setting) flags[name] = {is_switch ? "1" : given.value, Origin::flag, given.written()};
-    if (name != "quiet" && name != "verbose") continue;
-    flags.erase(name == "quiet" ? "verbose" : "quiet");
-    flags[name] = {"1", Origin::flag, given.written()};
+    const Option& option = *given.option;
+    if (find_setting(option.name) != &option) continue;
+    const auto& [setting, value] = option.stands_for;
+    if (setting.empty())
+      flags[std::string(option.name)] = {option.is_switch() ? "1" : given.value, Origin::flag,
+                                         given.written()};
+    else if (!is_given(words, setting))
+      flags[std::string(setting)] = {std::string(value), Origin::flag, given.written()};
   }
   return flags;
 }
@@ -58,39 +60,32 @@ Result<std::optional<std::string>> key_of(const ParsedWords& words) {
   return key;
 }
 
-Status add_nonblock(const ParsedWords& words, RawValues& flags) {
-  const GivenOption* const nonblock = find_given(words, "nonblock");
-  if (!nonblock) return {};
-  Setting<std::string>& wait = flags["wait"];
-  if (wait.origin == Origin::flag) {
-    const std::optional<Duration> limit = parse_duration(wait.value);
-    if (limit && *limit != Duration::zero())
-      return usage_error(nonblock->written() + " and " + wait.where + " " + wait.value +
-                         " contradict each other");
-    return {};
-  }
-  wait = {"0", Origin::flag, nonblock->written()};
-  return {};
+Status check_nonblock(const ParsedWords& words) {
+  const auto wait = value_of(words, "wait");
+  if (!wait || !is_given(words, "nonblock")) return {};
+  const std::optional<Duration> limit = parse_duration(*wait);  // what is none, load_settings() tells
+  if (!limit || *limit == Duration::zero()) return {};
+  return usage_error("--nonblock and --wait " + *wait + " contradict each other");
 }
 
-Result<ModeChoice> mode_of(const ParsedWords& words) {
-  ModeChoice choice;
-  const GivenOption* chosen = nullptr;
-  for (const auto& [name, mode] : {std::pair("exclusive", Mode::exclusive), std::pair("shared", Mode::shared),
-                                   std::pair("slots", Mode::slots)}) {
-    const GivenOption* const given = find_given(words, name);
-    if (!given) continue;
-    if (chosen) return usage_error(chosen->written() + " and " + given->written() + " contradict each other");
-    chosen = given;
-    choice.mode = mode;
-  }
-  if (choice.mode != Mode::slots) return choice;
-  const auto count = parse_count(chosen->value);
+Status check_not_both(const ParsedWords& words, std::string_view one, std::string_view other) {
+  if (!is_given(words, one) || !is_given(words, other)) return {};
+  return usage_error("--" + std::string(one) + " and --" + std::string(other) + " contradict each other");
+}
+
+Status add_mode(const ParsedWords& words, LockRequest& request) {
+  KLOCK_CHECK(check_not_both(words, "exclusive", "shared"));
+  KLOCK_CHECK(check_not_both(words, "exclusive", "slots"));
+  KLOCK_CHECK(check_not_both(words, "shared", "slots"));
+  if (is_given(words, "shared")) request.mode = Mode::shared;
+  const auto slots = value_of(words, "slots");
+  if (!slots) return {};
+  const auto count = parse_integer<std::size_t>(*slots);
   if (!count || *count == 0 || *count > k_most_slots)
-    return usage_error("--slots: '" + chosen->value + "' is not a number from 1 to " +
-                       std::to_string(k_most_slots));
-  choice.slots = *count;
-  return choice;
+    return usage_error("--slots: '" + *slots + "' is not a number from 1 to " + std::to_string(k_most_slots));
+  request.mode = Mode::slots;
+  request.slots = *count;
+  return {};
 }
 
 }  // namespace klock

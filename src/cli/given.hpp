@@ -5,7 +5,6 @@
 #include "config/settings.hpp"
 #include "util/clock.hpp"
 
-#include <cstddef>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -24,20 +23,32 @@ std::optional<std::string> value_of(const ParsedWords& words, std::string_view n
 // nullopt: not given. Errors: usage, for what is no duration.
 Result<std::optional<Duration>> duration_of(const ParsedWords& words, std::string_view name);
 
-// For load_settings().
+// For load_settings(). Of -q and -v the last one wins; -w wins over -n.
 RawValues flags_of(const ParsedWords& words);
 
 // -n is a wait of 0; a wait of more contradicts it. Errors: usage.
-Status add_nonblock(const ParsedWords& words, RawValues& flags);
+Status check_nonblock(const ParsedWords& words);
 
 // --key. Errors: usage.
 Result<std::optional<std::string>> key_of(const ParsedWords& words);
 
-// -x, -s and --slots, which exclude each other. Errors: usage.
-struct ModeChoice {
-  Mode mode = Mode::exclusive;
-  std::size_t slots = 0;  // of Mode::slots
-};
-Result<ModeChoice> mode_of(const ParsedWords& words);
+// From -x, -s and --slots, which exclude each other. Errors: usage.
+Status add_mode(const ParsedWords& words, LockRequest& request);
+
+// Errors: usage, if both options were given.
+Status check_not_both(const ParsedWords& words, std::string_view one, std::string_view other);
+
+// What all requests about one lock have: flags, name and key. Errors: usage.
+template <class Request>
+Result<Request> request_for_a_lock(const ParsedWords& words) {
+  if (words.operands.size() != 1)
+    return usage_error(std::string(words.syntax->command) + " takes exactly one NAME");
+  Request request;
+  request.flags = flags_of(words);
+  request.name = words.operands.front();
+  KLOCK_TRY(key, key_of(words));
+  request.key = std::move(key);
+  return request;
+}
 
 }  // namespace klock

@@ -1,47 +1,23 @@
 // SPDX-License-Identifier: MIT
 #pragma once
 
-#include <span>
+#include "cli/subcommands.hpp"
+#include "config/option.hpp"
+
 #include <string_view>
+#include <vector>
 
 namespace klock {
 
-// The one table of the command line: what is parsed, what --help shows, and what is a setting.
-struct Option {
-  std::string_view name;   // long name without dashes; empty: only a letter
-  char letter;             // 0: only a long name
-  std::string_view value;  // what --help calls its value; empty: a switch
-  std::string_view help;   // one line
-  bool setting = false;    // goes to load_settings() under its name
-};
+// The settings, and the options that are none. Two may have one name if no subcommand has both.
+std::vector<const Option*> all_options();
 
-struct OptionGroup {
-  std::string_view title;
-  std::span<const Option> options;
-};
+// nullptr: `syntax` does not have it.
+const OptionUse* use_in(const Syntax& syntax, const Option& option);
 
-// Where the words of a subcommand that are no options go.
-enum class Words {
-  subcommand,       // klock itself: its options end at the first word
-  operands,         // options and words in any order
-  name_and_command  // `run`: the first word is NAME, then comes a command whose words are not ours
-};
+// In the order of --help.
+std::vector<const Option*> options_of(const Syntax& syntax);
 
-struct Syntax {
-  std::string_view command;  // empty: klock itself
-  std::string_view usage;    // behind "klock COMMAND"
-  std::string_view summary;
-  std::span<const OptionGroup> groups;
-  Words words = Words::operands;
-  std::string_view notes = {};  // the end of --help
-};
-
-// nullptr: `command` is no subcommand. Empty: klock itself.
-const Syntax* find_syntax(std::string_view command);
-std::span<const Syntax> subcommands();
-
-// nullptr: not an option of `syntax`.
-const Option* find_option(const Syntax& syntax, std::string_view name);
-const Option* find_option(const Syntax& syntax, char letter);
+std::string_view title_of(Heading heading);
 
 }  // namespace klock

@@ -2,7 +2,6 @@
 #include "cli/parser.hpp"
 
 #include "cli/app.hpp"
-#include "cli/completions.hpp"
 #include "cli/requests.hpp"
 #include "cli/version.hpp"
 #include "config/nearest.hpp"
@@ -52,56 +51,10 @@ int usage_failure(const Error& error, const Syntax& syntax, CommandLine line) {
   return status;
 }
 
-int print(const std::string& text) {
-  const Status written = write_stdout(text);
-  if (written) return k_exit_ok;
-  Messenger(0).tell(written.error().what);
-  return exit_status(written.error().kind);
-}
-
-// Whether the splitting ended at --help or --version.
-bool asks_about_klock(const ParsedWords& words) {
-  if (words.options.empty()) return false;
-  const std::string_view last = words.options.back().option->name;
-  return last == "help" || last == "version";
-}
-
-int tell_about_klock(const ParsedWords& words, const Syntax& syntax) {
-  if (words.options.back().option->name == "version") return print("klock " + std::string(k_version) + "\n");
-  return print(help_text(syntax));
-}
-
-int print_completion(const std::string& shell, const Syntax& syntax, CommandLine line) {
-  if (shell == "bash") return print(std::string(k_bash_completion));
-  if (shell == "zsh") return print(std::string(k_zsh_completion));
-  if (shell == "fish") return print(std::string(k_fish_completion));
-  return usage_failure({ErrorKind::usage, "no completion for '" + shell + "': bash, zsh or fish"}, syntax,
-                       line);
-}
-
-template <class Request, class Execute>
-int execute(const Result<Request>& request, const Syntax& syntax, CommandLine line, Execute&& command) {
-  return request ? command(*request) : usage_failure(request.error(), syntax, line);
-}
-
-int dispatch(const Syntax& syntax, const ParsedWords& words, CommandLine line) {
-  const auto is = [&](std::string_view command) { return syntax.command == command; };
-  if (is("run")) return execute(run_request(words), syntax, line, run);
-  if (is("acquire")) return execute(acquire_request(words), syntax, line, acquire);
-  if (is("renew")) return execute(holding_request(words, syntax.command), syntax, line, renew);
-  if (is("check")) return execute(holding_request(words, syntax.command), syntax, line, check);
-  if (is("release")) return execute(holding_request(words, syntax.command), syntax, line, release);
-  if (is("wait")) return execute(wait_request(words), syntax, line, wait_until_free);
-  if (is("status")) return execute(status_request(words), syntax, line, status);
-  if (is("list")) return execute(list_request(words), syntax, line, list);
-  if (is("watch")) return execute(watch_request(words), syntax, line, watch);
-  if (is("once")) return execute(once_request(words), syntax, line, once);
-  if (is("log")) return execute(log_request(words), syntax, line, log);
-  if (is("stats")) return execute(stats_request(words), syntax, line, stats);
-  if (is("doctor")) return execute(doctor_request(words), syntax, line, doctor);
-  if (is("force-release")) return execute(force_release_request(words), syntax, line, force_release);
-  return execute(completion_request(words), syntax, line,
-                 [&](const std::string& shell) { return print_completion(shell, syntax, line); });
+int tell_about_klock(const ParsedWords& words) {
+  if (words.options.back().option->name == "version")
+    return print_text("klock " + std::string(k_version) + "\n");
+  return print_text(help_text(*words.syntax));
 }
 
 Result<const Syntax*> choose(std::string_view command) {
@@ -115,16 +68,16 @@ Result<const Syntax*> choose(std::string_view command) {
 // `klock help [COMMAND]`
 int help(CommandLine words) {
   const Syntax& main = *find_syntax({});
-  if (words.empty()) return print(help_text(main));
+  if (words.empty()) return print_text(help_text(main));
   const auto syntax = choose(words.front());
-  return syntax ? print(help_text(**syntax)) : usage_failure(syntax.error(), main, {});
+  return syntax ? print_text(help_text(**syntax)) : usage_failure(syntax.error(), main, {});
 }
 
 int parse_and_run(const CommandLine line) {
   const Syntax& main = *find_syntax({});
   Result<ParsedWords> before = parse_words(main, line);
   if (!before) return usage_failure(before.error(), main, line);
-  if (asks_about_klock(*before)) return tell_about_klock(*before, main);
+  if (before->asks_about_klock()) return tell_about_klock(*before);
   const CommandLine words = line.subspan(before->used);
   if (words.empty())
     return usage_failure({ErrorKind::usage, "the command is missing: run, status, list, ..."}, main, line);
@@ -134,10 +87,11 @@ int parse_and_run(const CommandLine line) {
 
   Result<ParsedWords> after = parse_words(**syntax, words.subspan(1));
   if (!after) return usage_failure(after.error(), **syntax, line);
-  if (asks_about_klock(*after)) return tell_about_klock(*after, **syntax);
+  if (after->asks_about_klock()) return tell_about_klock(*after);
   // What stands behind the subcommand comes later, and so wins.
   after->options.insert(after->options.begin(), before->options.begin(), before->options.end());
-  return dispatch(**syntax, *after, line);
+  const Result<int> status = (*syntax)->perform(*after);
+  return status ? *status : usage_failure(status.error(), **syntax, line);
 }
 
 }  // namespace

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "cli/requests.hpp"
 
+#include "cli/completion.hpp"
 #include "cli/given.hpp"
 #include "config/duration.hpp"
 #include "output/shell_quote.hpp"
@@ -45,25 +46,26 @@ Result<WatchSort> sort_of(const ParsedWords& words) {
   return usage_error("--sort: '" + text + "' is none of name, age, left, waiters");
 }
 
-}  // namespace
-
-Result<ParsedWords> parse_words(const Syntax& syntax, std::span<const std::string> words) {
-  KLOCK_TRY(split, split_words(syntax, words));
-  KLOCK_TRY(options, parse_options(syntax, split.own));
-  return ParsedWords{std::move(split), std::move(options)};
+// The one word, or empty without any. `what`: its name in the usage line.
+Result<std::string> pattern_of(const ParsedWords& words, const std::string& what) {
+  if (words.operands.size() > 1)
+    return usage_error(std::string(words.syntax->command) + " takes one " + what +
+                       "; quote it, or the shell expands it");
+  return words.operands.empty() ? std::string() : words.operands.front();
 }
+
+Status refuse_key(const ParsedWords& words) {
+  if (!is_given(words, "key")) return {};
+  return usage_error("--key is one lock: use 'klock status --key KEY NAME'");
+}
+
+}  // namespace
 
 Result<RunRequest> run_request(const ParsedWords& words) {
   if (words.operands.empty()) return usage_error("the lock's NAME is missing");
-  RunRequest request;
-  request.flags = flags_of(words);
-  KLOCK_CHECK(add_nonblock(words, request.flags));
-  request.name = words.operands.front();
-  KLOCK_TRY(key, key_of(words));
-  request.key = std::move(key);
-  KLOCK_TRY(choice, mode_of(words));
-  request.mode = choice.mode;
-  request.slots = choice.slots;
+  KLOCK_CHECK(check_nonblock(words));
+  KLOCK_TRY(request, request_for_a_lock<RunRequest>(words));
+  KLOCK_CHECK(add_mode(words, request));
   KLOCK_CHECK(add_once(words, request));
   for (const GivenOption& given : words.options)
     if (given.option->name == "also") request.also.push_back(given.value);
@@ -96,24 +98,21 @@ Result<StatusRequest> status_request(const ParsedWords& words) {
 }
 
 Result<ListRequest> list_request(const ParsedWords& words) {
-  if (is_given(words, "key")) return usage_error("--key is one lock: use 'klock status --key KEY NAME'");
-  if (words.operands.size() > 1)
-    return usage_error("list takes one PATTERN; quote it, or the shell expands it");
-  if (is_given(words, "json") && is_given(words, "names"))
-    return usage_error("--json and --names contradict each other");
+  KLOCK_CHECK(refuse_key(words));
+  KLOCK_TRY(pattern, pattern_of(words, "PATTERN"));
+  KLOCK_CHECK(check_not_both(words, "json", "names"));
   KLOCK_TRY(older_than, duration_of(words, "older-than"));
-  return ListRequest{flags_of(words), words.operands.empty() ? std::string() : words.operands.front(),
-                     is_given(words, "json"), is_given(words, "names"), older_than};
+  return ListRequest{flags_of(words), std::move(pattern), is_given(words, "json"), is_given(words, "names"),
+                     older_than};
 }
 
 Result<WatchRequest> watch_request(const ParsedWords& words) {
-  if (is_given(words, "key")) return usage_error("--key is one lock: use 'klock status --key KEY NAME'");
+  KLOCK_CHECK(refuse_key(words));
   if (is_given(words, "json")) return usage_error("watch is for people: use 'klock list --json'");
-  if (words.operands.size() > 1)
-    return usage_error("watch takes one PATTERN; quote it, or the shell expands it");
+  KLOCK_TRY(pattern, pattern_of(words, "PATTERN"));
   WatchRequest request;
   request.flags = flags_of(words);
-  if (!words.operands.empty()) request.pattern = words.operands.front();
+  request.pattern = std::move(pattern);
   KLOCK_TRY(interval, duration_of(words, "interval"));
   request.interval = interval.value_or(request.interval);
   if (request.interval < k_shortest_interval)
@@ -125,12 +124,7 @@ Result<WatchRequest> watch_request(const ParsedWords& words) {
 }
 
 Result<ForceReleaseRequest> force_release_request(const ParsedWords& words) {
-  if (words.operands.size() != 1) return usage_error("force-release takes exactly one NAME");
-  KLOCK_TRY(key, key_of(words));
-  ForceReleaseRequest request;
-  request.flags = flags_of(words);
-  request.name = words.operands.front();
-  request.key = std::move(key);
+  KLOCK_TRY(request, request_for_a_lock<ForceReleaseRequest>(words));
   request.id = value_of(words, "id");
   request.reason = value_of(words, "reason").value_or("");
   request.yes = is_given(words, "yes");
@@ -141,13 +135,12 @@ Result<ForceReleaseRequest> force_release_request(const ParsedWords& words) {
 }
 
 Result<LogRequest> log_request(const ParsedWords& words) {
-  if (words.operands.size() > 1)
-    return usage_error("log takes one NAME or pattern; quote it, or the shell expands it");
+  KLOCK_TRY(pattern, pattern_of(words, "NAME or pattern"));
   KLOCK_TRY(key, key_of(words));
   if (key && !words.operands.empty()) return usage_error("--key and a NAME contradict each other");
   LogRequest request;
   request.flags = flags_of(words);
-  request.pattern = words.operands.empty() ? std::string() : words.operands.front();
+  request.pattern = std::move(pattern);
   request.key = std::move(key);
   KLOCK_TRY(since, duration_of(words, "since"));
   request.since = since;
@@ -161,12 +154,10 @@ Result<LogRequest> log_request(const ParsedWords& words) {
 
 Result<StatsRequest> stats_request(const ParsedWords& words) {
   if (is_given(words, "key")) return usage_error("stats are of groups of locks: --key means nothing");
-  if (words.operands.size() > 1)
-    return usage_error("stats takes one GROUP or pattern; quote it, or the shell expands it");
-  StatsRequest request{flags_of(words), words.operands.empty() ? std::string() : words.operands.front(),
-                       is_given(words, "json"), is_given(words, "prometheus")};
-  if (request.json && request.prometheus) return usage_error("--json and --prometheus contradict each other");
-  return request;
+  KLOCK_TRY(pattern, pattern_of(words, "GROUP or pattern"));
+  KLOCK_CHECK(check_not_both(words, "json", "prometheus"));
+  return StatsRequest{flags_of(words), std::move(pattern), is_given(words, "json"),
+                      is_given(words, "prometheus")};
 }
 
 Result<DoctorRequest> doctor_request(const ParsedWords& words) {
@@ -179,7 +170,7 @@ Result<DoctorRequest> doctor_request(const ParsedWords& words) {
 
 Result<std::string> completion_request(const ParsedWords& words) {
   if (words.operands.size() != 1) return usage_error("completion takes one shell: bash, zsh or fish");
-  return words.operands.front();
+  return completion_text(words.operands.front());
 }
 
 }  // namespace klock

@@ -2,22 +2,18 @@
 // The subcommands for shell scripts.
 #include "cli/given.hpp"
 #include "config/duration.hpp"
-#include "config/parse_values.hpp"
+#include "config/value_forms.hpp"
 
 #include <algorithm>
-#include <limits>
 
 namespace klock {
 namespace {
 
-constexpr Duration k_shortest_lease = std::chrono::milliseconds(200);  // as of --ttl
-
 Result<std::optional<pid_t>> pid_of(const ParsedWords& words) {
   const auto text = value_of(words, "pid");
   if (!text) return std::nullopt;
-  const auto number = parse_count(*text);
-  if (number && *number > 0 && *number <= static_cast<std::size_t>(std::numeric_limits<pid_t>::max()))
-    return static_cast<pid_t>(*number);
+  const auto number = parse_integer<pid_t>(*text);
+  if (number && *number > 0) return number;
   return usage_error("--pid: '" + *text + "' is not the number of a process");
 }
 
@@ -27,8 +23,8 @@ Status add_keeper(const ParsedWords& words, AcquireRequest& request) {
   KLOCK_TRY(maintenance, duration_of(words, "for"));
   request.pid = pid;
   request.maintenance = maintenance;
-  if (maintenance && *maintenance < k_shortest_lease)
-    return usage_error("--for: a hold must last at least " + format_duration(k_shortest_lease));
+  if (maintenance && *maintenance < k_shortest_ttl)
+    return usage_error("--for: a hold must last at least " + format_duration(k_shortest_ttl));
   if (maintenance)
     for (const char* other : {"pid", "ttl", "on-lost", "signal"})
       if (is_given(words, other))
@@ -44,34 +40,20 @@ Result<Shell> shell_of(const ParsedWords& words) {
   return usage_error("--shell: '" + *shell + "' is neither sh (also bash, dash, zsh, ksh) nor fish");
 }
 
-// The part that all of them have.
-template <class Request>
-Result<Request> request_for(const ParsedWords& words, std::string_view command) {
-  if (words.operands.size() != 1) return usage_error(std::string(command) + " takes exactly one NAME");
-  Request request;
-  request.flags = flags_of(words);
-  request.name = words.operands.front();
-  KLOCK_TRY(key, key_of(words));
-  request.key = std::move(key);
-  return request;
-}
-
 }  // namespace
 
 Result<AcquireRequest> acquire_request(const ParsedWords& words) {
-  KLOCK_TRY(request, request_for<AcquireRequest>(words, "acquire"));
-  KLOCK_CHECK(add_nonblock(words, request.flags));
-  KLOCK_TRY(choice, mode_of(words));
+  KLOCK_TRY(request, request_for_a_lock<AcquireRequest>(words));
+  KLOCK_CHECK(check_nonblock(words));
+  KLOCK_CHECK(add_mode(words, request));
   KLOCK_CHECK(add_keeper(words, request));
   KLOCK_TRY(shell, shell_of(words));
-  request.mode = choice.mode;
-  request.slots = choice.slots;
   request.shell = shell;
   return request;
 }
 
-Result<HoldingRequest> holding_request(const ParsedWords& words, std::string_view command) {
-  KLOCK_TRY(request, request_for<HoldingRequest>(words, command));
+Result<HoldingRequest> holding_request(const ParsedWords& words) {
+  KLOCK_TRY(request, request_for_a_lock<HoldingRequest>(words));
   KLOCK_TRY(left, duration_of(words, "left"));
   request.left = left.value_or(Duration::zero());
   request.token = value_of(words, "token");
@@ -81,7 +63,7 @@ Result<HoldingRequest> holding_request(const ParsedWords& words, std::string_vie
 }
 
 Result<WaitRequest> wait_request(const ParsedWords& words) {
-  return request_for<WaitRequest>(words, "wait");
+  return request_for_a_lock<WaitRequest>(words);
 }
 
 Shell guess_shell(std::span<const std::string> words) {

@@ -3,7 +3,6 @@
 
 #include "config/nearest.hpp"
 
-#include <algorithm>
 #include <cstddef>
 #include <string_view>
 
@@ -14,7 +13,8 @@ class Splitter {
  public:
   Splitter(const Syntax& syntax, std::span<const std::string> words) : syntax_(syntax), words_(words) {}
 
-  Result<SplitWords> split() {
+  Result<ParsedWords> split() {
+    split_.syntax = &syntax_;
     while (at_ < words_.size() && !done_) {
       const std::string& word = words_[at_];
       if (word == "--")
@@ -66,56 +66,19 @@ class Splitter {
 
   Status take_option(const std::string& word) {
     ++at_;
-    return word.starts_with("--") ? take_long(word) : take_cluster(word);
-  }
-
-  Status take_long(const std::string& word) {
-    const std::size_t equals = std::min(word.find('='), word.size());
-    const std::string name = word.substr(0, equals);
-    const Option* const option = find_option(syntax_, std::string_view(name).substr(2));
-    if (!option) return unknown(name, word);
-    if (equals < word.size() && option->value.empty())
-      return failure(ErrorKind::usage, name + " takes no value");
-    if (equals + 1 == word.size()) {
-      // CLI11 would take the next word for the value of `--name=`.
-      split_.own.insert(split_.own.end(), {name, std::string()});
-      return {};
-    }
-    split_.own.push_back(word);
-    take_value(*option, equals < word.size());
+    KLOCK_TRY(parsed, parse_option_word(syntax_, word, at_ < words_.size() ? &words_[at_] : nullptr));
+    if (!parsed.unknown.empty()) return unknown(parsed.unknown, word);
+    if (parsed.took_next) ++at_;
+    for (GivenOption& given : parsed.options) split_.options.push_back(std::move(given));
+    done_ = split_.asks_about_klock();
     return {};
-  }
-
-  Status take_cluster(const std::string& word) {
-    for (std::size_t i = 1; i < word.size(); ++i) {
-      const Option* const option = find_option(syntax_, word[i]);
-      if (!option) return unknown(std::string{'-', word[i]}, word);
-      const bool takes_rest = !option->value.empty() && i + 1 < word.size();
-      if (!takes_rest && !ends_splitting(*option) && i + 1 < word.size()) continue;
-      split_.own.push_back(takes_rest ? word : word.substr(0, i + 1));
-      take_value(*option, takes_rest);
-      break;
-    }
-    return {};
-  }
-
-  static bool ends_splitting(const Option& option) {
-    return option.name == "help" || option.name == "version";
-  }
-
-  // The word after an option with nothing attached is its value, if it takes one. That one is missing, CLI11
-  // tells.
-  void take_value(const Option& option, bool attached) {
-    if (!option.value.empty() && !attached && at_ < words_.size()) split_.own.push_back(words_[at_++]);
-    done_ = ends_splitting(option);
   }
 
   tl::unexpected<Error> unknown(const std::string& written, const std::string& word) const {
     std::string what = "unknown option '" + written + "'";
     if (written.size() == 2 && word.size() > 2) what += " in '" + word + "'";
     std::vector<std::string_view> names;
-    for (const OptionGroup& group : syntax_.groups)
-      for (const Option& option : group.options) names.push_back(option.name);
+    for (const Option* option : options_of(syntax_)) names.push_back(option->name);
     const std::string_view close = written.starts_with("--")
                                        ? nearest_word(std::string_view(written).substr(2), names)
                                        : std::string_view();
@@ -130,12 +93,12 @@ class Splitter {
   const std::span<const std::string> words_;
   std::size_t at_ = 0;
   bool done_ = false;
-  SplitWords split_;
+  ParsedWords split_;
 };
 
 }  // namespace
 
-Result<SplitWords> split_words(const Syntax& syntax, std::span<const std::string> words) {
+Result<ParsedWords> parse_words(const Syntax& syntax, std::span<const std::string> words) {
   return Splitter(syntax, words).split();
 }
 

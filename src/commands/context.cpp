@@ -58,7 +58,7 @@ int report_failure(const Messenger& say, const std::string& name, const std::str
 }
 
 int report_failure(const RawValues& flags, const std::string& name, const Error& error) {
-  return report_failure(Messenger(flags.contains("quiet") ? -1 : 0), name, {}, error);
+  return report_failure(Messenger(asks_for_quiet(flags) ? -1 : 0), name, {}, error);
 }
 
 Instant store_deadline(const Settings& settings) {

@@ -55,7 +55,7 @@ Result<JobOptions> make_job_options(const RunRequest& request, const Settings& s
   if (request.unless) job.check = shell_command(*request.unless);
   job.stop_signal = signal;
   job.kill_after = settings.kill_after.value;
-  job.bound_forwarded = settings.kill_after_given;
+  job.bound_forwarded = settings.kill_after.given();
   job.max_hold = settings.max_hold.value;
   job.stop_at_deadline = settings.on_lost.value == OnLost::stop;
   job.tree = settings.tree.value;

@@ -3,6 +3,7 @@
 
 #include "config/config_file.hpp"
 #include "config/read_file.hpp"
+#include "config/setting_table.hpp"
 
 #include <sys/stat.h>
 
@@ -50,37 +51,21 @@ std::string user_file() {
   return {};
 }
 
-Status add_files(const RawValues& flags, RawValues& values) {
-  if (const auto flag = flags.find("config"); flag != flags.end()) {
-    if (flag->second.value.empty()) return failure(ErrorKind::usage, "--config: the file name is empty");
-    return add_file(flag->second.value, Origin::user_file, Need::required, ErrorKind::usage, "", values);
-  }
-  if (const char* const path = environment("KLOCK_CONFIG"))
-    return add_file(path, Origin::user_file, Need::required, ErrorKind::config, "KLOCK_CONFIG names it",
-                    values);
+Status add_named_file(const Setting<std::string>& path, RawValues& values) {
+  if (path.value.empty()) return failure(ErrorKind::usage, path.where + ": the file name is empty");
+  if (path.origin == Origin::flag)
+    return add_file(path.value, Origin::user_file, Need::required, ErrorKind::usage, "", values);
+  return add_file(path.value, Origin::user_file, Need::required, ErrorKind::config, "KLOCK_CONFIG names it",
+                  values);
+}
+
+Status add_usual_files(RawValues& values) {
   constexpr const char* k_hint = "KLOCK_CONFIG names another one";
   KLOCK_CHECK(
       add_file(k_system_file, Origin::system_file, Need::optional, ErrorKind::config, k_hint, values));
   const std::string path = user_file();
   if (path.empty()) return {};
   return add_file(path, Origin::user_file, Need::optional, ErrorKind::config, k_hint, values);
-}
-
-void add_environment(RawValues& values) {
-  struct Variable {
-    const char* name;
-    const char* key;
-  };
-  constexpr Variable k_variables[] = {{"KLOCK_URL", "url"},
-                                      {"KLOCK_PREFIX", "prefix"},
-                                      {"KLOCK_TTL", "ttl"},
-                                      {"KLOCK_TLS_CA", "tls-ca"},
-                                      {"KLOCK_TLS_CERT", "tls-cert"},
-                                      {"KLOCK_TLS_KEY", "tls-key"},
-                                      {"KLOCK_TLS_SERVER_NAME", "tls-server-name"}};
-  for (const Variable& variable : k_variables)
-    if (const char* const value = environment(variable.name))
-      values[variable.key] = {value, Origin::environment, variable.name};
 }
 
 // The first line of the file that `variable` names.
@@ -101,31 +86,13 @@ std::string file_of(const std::string& where) {
 }
 
 void remark_on_url_password(Settings& settings) {
-  const Origin origin = settings.url_text.origin;
-  if (origin != Origin::user_file && origin != Origin::system_file) return;
+  if (!settings.url_text.from_file()) return;
   const std::string path = file_of(settings.url_text.where);
   struct stat status {};
   if (::stat(path.c_str(), &status) == 0 && (status.st_mode & (S_IRGRP | S_IROTH)) != 0)
     settings.remarks.push_back("warning: others can read the password in " + path +
                                "; chmod 600 would hide it");
 }
-
-}  // namespace
-
-Result<RawValues> collect_values(const RawValues& flags) {
-  RawValues values;
-  KLOCK_CHECK(add_files(flags, values));
-  add_environment(values);
-  for (const auto& [name, value] : flags) {
-    if (name == "quiet" || name == "verbose")
-      values["verbosity"] = {name == "quiet" ? "-1" : "1", value.origin, value.where};
-    else
-      values[name] = value;
-  }
-  return values;
-}
-
-namespace {
 
 Status take_sentinel_password(Settings& settings, SentinelUrl& url) {
   Secret password;
@@ -144,17 +111,24 @@ Status take_sentinel_password(Settings& settings, SentinelUrl& url) {
 
 // Those that keep locks; they have the same login.
 std::vector<RedisUrl*> lock_servers(StoreUrl& url) {
-  if (auto* const server = std::get_if<RedisUrl>(&url)) return {server};
   if (auto* const sentinel = std::get_if<SentinelUrl>(&url)) return {&sentinel->server};
-  std::vector<RedisUrl*> servers;
-  if (auto* const cluster = std::get_if<ClusterUrl>(&url))
-    for (RedisUrl& node : cluster->nodes) servers.push_back(&node);
-  if (auto* const redlock = std::get_if<RedlockUrl>(&url))
-    for (RedisUrl& server : redlock->servers) servers.push_back(&server);
-  return servers;
+  return servers_of(url);
 }
 
 }  // namespace
+
+Result<RawValues> collect_values(const RawValues& flags) {
+  // The strongest first: neither insert() nor merge() replaces what is there.
+  RawValues values = flags;
+  for (const Option* setting : setting_options())
+    if (const char* const value = setting->variable ? environment(setting->variable) : nullptr)
+      values.insert({std::string(setting->name), {value, Origin::environment, setting->variable}});
+  RawValues of_files;
+  const auto named = values.find("config");
+  KLOCK_CHECK(named == values.end() ? add_usual_files(of_files) : add_named_file(named->second, of_files));
+  values.merge(of_files);
+  return values;
+}
 
 tl::unexpected<Error> password_in_flag() {
   return failure(ErrorKind::usage,

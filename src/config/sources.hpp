@@ -12,7 +12,8 @@ Result<RawValues> collect_values(const RawValues& flags);
 // The error of a --url that shows one.
 tl::unexpected<Error> password_in_flag();
 
-// Completes settings.url from KLOCK_PASSWORD_FILE or else REDISCLI_AUTH when a Redis URL has no password.
+// Completes settings.url from KLOCK_PASSWORD_FILE or else REDISCLI_AUTH when a Redis URL has no password,
+// and for Sentinels from KLOCK_SENTINEL_PASSWORD_FILE.
 // Errors: usage for a password in a --url flag; config for an unusable password file.
 Status take_password(Settings& settings);
 

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: MIT
 #include "config/store_url.hpp"
 
+#include "config/value_forms.hpp"
+
 #include <sys/un.h>
 
 #include <algorithm>
-#include <charconv>
 #include <string_view>
 
 namespace klock {
@@ -30,11 +31,8 @@ std::optional<std::string_view> after(std::string_view text, std::string_view st
 }
 
 std::optional<int> parse_number(std::string_view text, int most) {
-  int value = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
-  if (error != std::errc{} || end != text.data() + text.size()) return std::nullopt;
-  if (text.empty() || text.front() == '-' || value > most) return std::nullopt;
-  return value;
+  const std::optional<int> value = parse_integer<int>(text);
+  return value && text.front() != '-' && *value <= most ? value : std::nullopt;
 }
 
 constexpr int k_most_databases = 1'000'000;

@@ -28,7 +28,7 @@ BELOW = {
 
 # Library headers and the only rooms, or files, that may include them.
 ONLY_IN = {
-    r"CLI/": ["cli"],
+    r"CLI/": ["cli/app.cpp"],
     r"hiredis/|hiredis\.h|read\.h": ["store/redis"],
     r"openssl/": ["store/redis/tls_context.cpp", "store/redis/tls_fault.cpp", "store/redis/tls_stream.cpp"],
     r"toml\+\+/": ["config/config_file.cpp"],

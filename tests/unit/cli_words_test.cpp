@@ -99,6 +99,7 @@ TEST(RunWords, AMistypedOptionDoesNotBecomeTheCommand) {
   EXPECT_FALSE(mentions(run_error({"--bogus", "n", "x"}), "put '--' before it"));
   EXPECT_TRUE(mentions(run_error({"n", "-5"}), "'-5'"));
   EXPECT_TRUE(mentions(run_error({"-nZ", "n", "x"}), "'-Z' in '-nZ'"));
+  EXPECT_TRUE(mentions(run_error({"-n-wait", "0", "n", "x"}), "'--' in '-n-wait'"));
 }
 
 TEST(RunWords, OneModeOnly) {
@@ -146,7 +147,7 @@ TEST(RunWords, FormsOfOptions) {
     EXPECT_EQ(flag_of(good_run(words).flags, "wait"), "5") << ::testing::PrintToString(words);
   const RunRequest cluster = good_run({"-nq", "n", "x"});
   EXPECT_EQ(flag_of(cluster.flags, "wait"), "0");
-  EXPECT_EQ(flag_of(cluster.flags, "quiet"), "1");
+  EXPECT_EQ(flag_of(cluster.flags, "verbosity"), "-1");
   EXPECT_TRUE(mentions(run_error({"--nonblock=1", "n", "x"}), "takes no value"));
   EXPECT_TRUE(mentions(run_error({"n", "--ttl"}), "--ttl"));
   EXPECT_TRUE(mentions(run_error({"n", "-w"}), "--wait"));
@@ -165,8 +166,9 @@ TEST(RunWords, ValuesMayLookLikeAnything) {
 TEST(RunWords, TheLastOneWins) {
   EXPECT_EQ(flag_of(good_run({"--ttl", "1", "n", "--ttl=2", "x"}).flags, "ttl"), "2");
   const RunRequest request = good_run({"-q", "-v", "n", "x"});
-  EXPECT_EQ(flag_of(request.flags, "quiet"), "(none)");
-  EXPECT_EQ(flag_of(request.flags, "verbose"), "1");
+  EXPECT_FALSE(asks_for_quiet(request.flags));
+  EXPECT_TRUE(asks_for_quiet(good_run({"-v", "-q", "n", "x"}).flags));
+  EXPECT_EQ(flag_of(request.flags, "verbosity"), "1");
 }
 
 TEST(RunWords, TellsWhichOptionAValueCameFrom) {
@@ -304,13 +306,22 @@ TEST(Help, FitsATerminalAndNamesEveryOption) {
       EXPECT_LE(end - start, 80U) << text.substr(start, end - start);
       start = end + 1;
     }
-    for (const OptionGroup& group : syntax.groups) {
-      for (const Option& option : group.options) {
-        const std::string written =
-            option.name.empty() ? "  -c STRING " : "--" + std::string(option.name) + " ";
-        EXPECT_TRUE(mentions(text, written)) << written;
-      }
+    for (const Option* option : options_of(syntax)) {
+      const std::string written = option->name.empty() ? "  -c STRING " : option->written() + " ";
+      EXPECT_TRUE(mentions(text, written)) << written;
     }
+  }
+}
+
+TEST(OptionTables, NameOnlySubcommandsThatThereAre) {
+  for (const Option* option : all_options()) {
+    std::vector<std::string_view> lists{option->offered_in};
+    for (const OptionUse& use : option->uses)
+      if (use.subcommands != k_everywhere && use.subcommands != k_with_a_store)
+        lists.push_back(use.subcommands);
+    for (const std::string_view list : lists)
+      for (const std::string_view name : items_of(list))
+        EXPECT_NE(find_syntax(name), nullptr) << option->written() << ": " << name;
   }
 }
 

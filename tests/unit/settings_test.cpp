@@ -91,7 +91,7 @@ TEST_F(SettingsTest, Defaults) {
   EXPECT_EQ(settings.wait.value, std::nullopt);
   EXPECT_EQ(settings.ttl.value, 15s);
   EXPECT_EQ(settings.kill_after.value, 5s);
-  EXPECT_FALSE(settings.kill_after_given);
+  EXPECT_FALSE(settings.kill_after.given());
   EXPECT_EQ(settings.store_timeout.value, 5s);
   EXPECT_EQ(settings.conflict_exit_code.value, 75);
   EXPECT_EQ(settings.signal.value, "TERM");
@@ -135,7 +135,7 @@ TEST_F(SettingsTest, EveryKeyOfAFile) {
   EXPECT_EQ(settings.wait.value, Duration(90s));
   EXPECT_EQ(settings.ttl.value, 30'500ms);
   EXPECT_EQ(settings.kill_after.value, 10s);
-  EXPECT_TRUE(settings.kill_after_given);
+  EXPECT_TRUE(settings.kill_after.given());
   EXPECT_EQ(settings.store_timeout.value, 1s);
   EXPECT_EQ(settings.conflict_exit_code.value, 0);
   EXPECT_EQ(settings.signal.value, "USR1");
@@ -156,7 +156,7 @@ TEST_F(SettingsTest, Switches) {
   write_user_file("nonblock = true\nquiet = true\nverbose = false\n");
   EXPECT_EQ(load().wait.value, Duration(0s));
   EXPECT_EQ(load().verbosity.value, -1);
-  EXPECT_EQ(load({{"verbose", flag("1", "-v")}}).verbosity.value, 1);
+  EXPECT_EQ(load({{"verbosity", flag("1", "-v")}}).verbosity.value, 1);
   EXPECT_EQ(load({{"wait", flag("3", "-w")}}).wait.value, Duration(3s));
   write_user_file("tree = false\n");
   EXPECT_FALSE(load().tree.value);
@@ -204,6 +204,7 @@ TEST_F(SettingsTest, NonsenseInAFile) {
                            "signal = 'A B'",
                            "key = 'x'",
                            "json = true",
+                           "verbosity = 1",
                            "config = 'x'",
                            "shared = true",
                            "[run]\nttl = 5",
@@ -276,7 +277,7 @@ TEST_F(SettingsTest, KillAfter) {
   EXPECT_EQ(load({{"ttl", flag("1d", "--ttl")}}).kill_after.value, 5s);
   const Settings zero = load({{"kill-after", flag("0", "-k")}});
   EXPECT_EQ(zero.kill_after.value, 0s);
-  EXPECT_TRUE(zero.kill_after_given);
+  EXPECT_TRUE(zero.kill_after.given());
   EXPECT_EQ(load({{"kill-after", flag("5s", "-k")}}).kill_after.value, 5s) << "exactly a third";
   EXPECT_TRUE(check_kill_after(load({{"kill-after", flag("5s", "-k")}})));
   const Status status = check_kill_after(load({{"kill-after", flag("5001ms", "-k")}}));

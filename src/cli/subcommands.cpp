@@ -1,0 +1,319 @@
+// SPDX-License-Identifier: MIT
+#include "cli/subcommands.hpp"
+
+#include "cli/requests.hpp"
+#include "config/value_forms.hpp"
+#include "output/message.hpp"
+#include "output/stdout.hpp"
+#include "util/exit_status.hpp"
+
+#include <algorithm>
+
+namespace klock {
+namespace {
+
+constexpr std::string_view k_main_notes =
+    R"(The store is what --url, KLOCK_URL or klock.toml (in ~/.config/klock or
+/etc/klock) says, else local:, this host's own.
+'klock COMMAND --help' tells more, and so does klock(1).
+)";
+
+constexpr std::string_view k_run_notes =
+    R"(NAME is the first word that is not an option. The first other word after it,
+or everything after the first --, is the command, passed on as it is.
+D: 500ms, 15s, 2m, 1.5h, 1d; a bare number is seconds.
+
+Exit status:
+  N         the command's own status; 128+S if it died of signal S
+  64        usage
+  69        store unreachable
+  70, 71    internal error, operating system error
+  75        busy: not acquired in the time given (-E changes it)
+  77, 78    store refused us, configuration wrong
+  79        the lease was lost or forced while the command ran
+  124       --max-hold reached
+  126, 127  command not executable, not found
+  128+S     interrupted by signal S while waiting
+
+Environment:
+{}
+  KLOCK_PASSWORD_FILE, REDISCLI_AUTH                the store's password
+  KLOCK_NAME, KLOCK_TOKEN, KLOCK_FENCE, KLOCK_MODE  given to the command
+  KLOCK_HELD                                        likewise, for nested runs
+)";
+
+constexpr std::string_view k_acquire_notes =
+    R"=(In a script:
+  eval "$(klock acquire NAME)" || exit
+In fish:
+  klock acquire --shell fish NAME | source; or exit
+It prints assignments of KLOCK_NAME, KLOCK_TOKEN, KLOCK_FENCE, KLOCK_MODE and
+KLOCK_HELD, and if it fails a command that has its exit status. A small process
+keeps the lock until the shell ends or klock release NAME.
+
+Exit status:
+  0         acquired
+  64        usage
+  69        store unreachable
+  70, 71    internal error, operating system error
+  75        busy: not acquired in the time given (-E changes it)
+  77, 78    store refused us, configuration wrong
+  128+S     interrupted by signal S while waiting
+)=";
+
+constexpr std::string_view k_holding_notes =
+    R"(The token is --token, else in --token-file, else KLOCK_TOKEN, as klock acquire
+sets it. Other users can see what is given to --token.
+
+Exit status:
+  0         yes, done
+  1         the lock is not held with this token (any more)
+  64        usage, no token
+  69        store unreachable
+  77, 78    store refused us, configuration wrong
+)";
+
+constexpr std::string_view k_wait_notes =
+    R"(It does not take the lock: somebody else may have it a moment later.
+
+Exit status:
+  0         it is free
+  64        usage
+  69        store unreachable
+  75        not free in the time given (-E changes it)
+  77, 78    store refused us, configuration wrong
+  128+S     interrupted by signal S
+)";
+
+constexpr std::string_view k_status_notes = R"(Without NAME: every lock that klock list shows.
+
+Exit status:
+  0         at least one of them is held
+  1         none is
+  64        usage
+  69        store unreachable
+  77, 78    store refused us, configuration wrong
+)";
+
+constexpr std::string_view k_list_notes = R"(PATTERN is a shell pattern such as 'backup:*'; without it: all.
+--older-than leaves out what is of unknown age, such as holds of other programs.
+
+Exit status:
+  0         done, also when there is nothing to show
+  64        usage
+  69        store unreachable
+  77, 78    store refused us, configuration wrong
+)";
+
+constexpr std::string_view k_watch_notes =
+    R"(PATTERN is a shell pattern such as 'backup:*'; without it: all.
+
+Keys:
+  q, Esc        leave (so does Ctrl-C)
+  n, a, l, w    sort by name, age, time left, number of waiters
+  r             reverse the order
+  /             show only what has a text in it: Enter keeps it, Esc drops it
+  j, k, arrows, page up and down, home, end: scroll
+
+Exit status:
+  0         left by a key, or printed once
+  64        usage; no terminal and no --once
+  69        store unreachable at the first look
+  77, 78    store refused us, configuration wrong
+  128+S     ended by signal S (130: Ctrl-C)
+)";
+
+constexpr std::string_view k_once_notes =
+    R"(KEY is that of 'klock run --once KEY NAME'. show prints who completed it and
+when; clear removes the mark, so that the work is done again.
+
+Exit status:
+  0         shown, or removed
+  1         there is no such mark
+  64        usage
+  69        store unreachable
+  77, 78    store refused us, configuration wrong
+)";
+
+constexpr std::string_view k_doctor_notes =
+    R"(Prints a line for each thing it looks at: OK, UNKNOWN (the store does not tell),
+WARNING or DANGER, what it is, why that matters and what to do. Changes nothing.
+
+Exit status:
+  0         nothing to worry about
+  1         warnings
+  2         dangers: locks do not work, or two may hold one
+  64        usage
+  69        store unreachable
+  77, 78    store refused the login, configuration wrong
+)";
+
+constexpr std::string_view k_log_notes =
+    R"(NAME may be a shell pattern such as 'backup:*'; without it: all. One line an
+event, oldest first; with --json one JSON object a line. Events: waiting,
+acquired, timed_out, gave_up, skipped, renewed_late, reclaimed, released,
+forced, lost, expired, degraded, reconnected. The log is bounded: old events
+are gone.
+
+Exit status:
+  0         done, also when there is nothing to show
+  64        usage
+  69        store unreachable
+  77, 78    store refused us, configuration wrong
+)";
+
+constexpr std::string_view k_stats_notes =
+    R"(GROUP may be a shell pattern; without it: all. A group is what stands before the
+first colon of a name, or what --group says. Shows how often locks were taken,
+found busy, lost and so on, how long they were waited for and held, and advice.
+
+Exit status:
+  0         done, also when there is nothing to show
+  64        usage
+  69        store unreachable
+  77, 78    store refused us, configuration wrong
+)";
+
+constexpr std::string_view k_force_notes =
+    R"(Shows who holds NAME, asks that klock to stop its command and to release, and
+waits for it, so that nothing overlaps. Needs --yes where there is no terminal.
+Of several holders it ends all, or the one with --id.
+
+Exit status:
+  0         done
+  1         nobody holds it, or it was refused
+  64        usage
+  69        store unreachable
+  75        no answer from the holder within -w
+  77, 78    store refused us, configuration wrong
+)";
+
+constexpr std::string_view k_completion_notes = R"(For example, in ~/.bashrc: source <(klock completion bash)
+)";
+
+template <auto make_request, auto command>
+Result<int> perform(const ParsedWords& words) {
+  KLOCK_TRY(request, make_request(words));
+  return command(request);
+}
+
+constexpr Syntax k_main{.usage = "COMMAND ...",
+                        .summary = "Runs commands under named locks that hold across machines.",
+                        .notes = k_main_notes,
+                        .words = Words::subcommand};
+
+constexpr Syntax k_subcommands[] = {
+    {.command = "run",
+     .usage = "[OPTIONS] NAME [--] COMMAND [ARG...]\n       klock run [OPTIONS] NAME -c 'SHELL COMMAND'",
+     .summary = "run a command while holding a lock",
+     .notes = k_run_notes,
+     .words = Words::name_and_command,
+     .operands = {a_lock(), {.noun = "command", .offer = Offer::command}},
+     .perform = perform<run_request, run>},
+    {.command = "acquire",
+     .usage = "[OPTIONS] NAME",
+     .summary = "take a lock for a shell script",
+     .notes = k_acquire_notes,
+     .operands = {a_lock()},
+     .perform = perform<acquire_request, acquire>},
+    {.command = "renew",
+     .usage = "[OPTIONS] NAME",
+     .summary = "extend the lease of a hold",
+     .notes = k_holding_notes,
+     .operands = {a_lock()},
+     .perform = perform<holding_request, renew>},
+    {.command = "check",
+     .usage = "[OPTIONS] NAME",
+     .summary = "whether a hold still stands",
+     .notes = k_holding_notes,
+     .operands = {a_lock()},
+     .perform = perform<holding_request, check>},
+    {.command = "release",
+     .usage = "[OPTIONS] NAME",
+     .summary = "end a hold",
+     .notes = k_holding_notes,
+     .operands = {a_lock()},
+     .perform = perform<holding_request, release>},
+    {.command = "wait",
+     .usage = "[OPTIONS] NAME",
+     .summary = "wait until a lock is free",
+     .notes = k_wait_notes,
+     .operands = {a_lock()},
+     .perform = perform<wait_request, wait_until_free>},
+    {.command = "status",
+     .usage = "[OPTIONS] [NAME...]",
+     .summary = "show who holds a lock and who waits",
+     .notes = k_status_notes,
+     .operands = {a_lock()},
+     .operand_repeats = true,
+     .perform = perform<status_request, status>},
+    {.command = "list",
+     .usage = "[OPTIONS] [PATTERN]",
+     .summary = "list the locks that are held or waited for",
+     .notes = k_list_notes,
+     .operands = {a_lock("pattern")},
+     .perform = perform<list_request, list>},
+    {.command = "watch",
+     .usage = "[OPTIONS] [PATTERN]",
+     .summary = "show the locks on a live screen",
+     .notes = k_watch_notes,
+     .operands = {a_lock("pattern")},
+     .perform = perform<watch_request, watch>},
+    {.command = "force-release",
+     .usage = "[OPTIONS] NAME",
+     .summary = "end somebody else's hold",
+     .notes = k_force_notes,
+     .operands = {a_lock()},
+     .perform = perform<force_release_request, force_release>},
+    {.command = "log",
+     .usage = "[OPTIONS] [NAME]",
+     .summary = "show what happened to locks",
+     .notes = k_log_notes,
+     .operands = {a_lock()},
+     .perform = perform<log_request, log>},
+    {.command = "stats",
+     .usage = "[OPTIONS] [GROUP]",
+     .summary = "show how locks are used, with advice",
+     .notes = k_stats_notes,
+     .operands = {a_text("GROUP", "group")},
+     .perform = perform<stats_request, stats>},
+    {.command = "once",
+     .usage = "[OPTIONS] show|clear NAME KEY",
+     .summary = "show or clear the mark of once-only work",
+     .notes = k_once_notes,
+     .operands = {a_choice("show, clear"), a_lock(), a_text("KEY", "key")},
+     .perform = perform<once_request, once>},
+    {.command = "doctor",
+     .usage = "[OPTIONS]",
+     .summary = "look for what makes locks unsafe in the store",
+     .notes = k_doctor_notes,
+     .perform = perform<doctor_request, doctor>},
+    {.command = "completion",
+     .usage = "bash|zsh|fish",
+     .summary = "print a shell's completion script",
+     .notes = k_completion_notes,
+     .operands = {a_choice("bash, zsh, fish", {}, "shell")},
+     .has_store = false,
+     .perform = perform<completion_request, print_text>}};
+
+}  // namespace
+
+std::span<const Syntax> subcommands() {
+  return k_subcommands;
+}
+
+const Syntax* find_syntax(std::string_view command) {
+  if (command.empty()) return &k_main;
+  const auto* const found = std::find_if(std::begin(k_subcommands), std::end(k_subcommands),
+                                         [=](const Syntax& syntax) { return syntax.command == command; });
+  return found == std::end(k_subcommands) ? nullptr : found;
+}
+
+int print_text(const std::string& text) {
+  const Status written = write_stdout(text);
+  if (written) return k_exit_ok;
+  Messenger(0).tell(written.error().what);
+  return exit_status(written.error().kind);
+}
+
+}  // namespace klock

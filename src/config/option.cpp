@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: MIT
+#include "config/option.hpp"
+
+#include <algorithm>
+
+namespace klock {
+
+std::vector<std::string_view> items_of(std::string_view list) {
+  constexpr std::string_view k_between = ", ";
+  std::vector<std::string_view> items;
+  for (std::size_t start = 0; start < list.size(); start += items.back().size() + k_between.size())
+    items.push_back(list.substr(start, list.find(k_between, start) - start));
+  return items;
+}
+
+bool has_item(std::string_view list, std::string_view item) {
+  const std::vector<std::string_view> items = items_of(list);
+  return std::find(items.begin(), items.end(), item) != items.end();
+}
+
+std::string joined(const std::vector<std::string_view>& items, std::string_view between) {
+  std::string text;
+  for (std::size_t i = 0; i < items.size(); ++i) text.append(i == 0 ? "" : between).append(items[i]);
+  return text;
+}
+
+std::string filled(std::string_view text, std::string_view part) {
+  std::string whole(text);
+  if (const std::size_t gap = text.find("{}"); gap != std::string_view::npos) whole.replace(gap, 2, part);
+  return whole;
+}
+
+std::string ValueForm::placeholder() const {
+  return name.empty() ? joined(items_of(choices), "|") : std::string(name);
+}
+
+std::string ValueForm::refusal(std::string_view text) const {
+  const std::string start = "'" + std::string(text) + "' is not ";
+  if (!expected.empty() || choices.empty()) return start + std::string(expected);
+  std::vector<std::string_view> others = items_of(choices);
+  const std::string last(others.back());
+  others.pop_back();
+  return start + "'" + joined(others, "', '") + "' or '" + last + "'";
+}
+
+std::string Option::written() const {
+  return name.empty() ? std::string{'-', letter} : "--" + std::string(name);
+}
+
+std::string Option::help(const OptionUse& use) const {
+  return filled(use.help, preset);
+}
+
+}  // namespace klock

@@ -1,0 +1,123 @@
+// SPDX-License-Identifier: MIT
+// How an option is declared. Those that are settings stand in config/settings.def, the others in
+// cli/options.cpp. A "list" here is one text, "run, acquire", so that the tables cost a start nothing.
+#pragma once
+
+#include "config/short_list.hpp"
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace klock {
+
+std::vector<std::string_view> items_of(std::string_view list);
+bool has_item(std::string_view list, std::string_view item);
+std::string joined(const std::vector<std::string_view>& items, std::string_view between);
+
+// What a shell offers for a word.
+enum class Offer {
+  nothing,
+  choices,
+  beginnings,  // choices that the word goes on behind
+  files,
+  locks,
+  processes,
+  shell_command,
+  command  // a program, and all words behind it are its own
+};
+
+// How the configuration file writes a value. For a number a string will do too.
+enum class TomlType { text, number, on_off };
+
+// What a value looks like. The usual ones stand in config/value_forms.hpp.
+struct ValueForm {
+  std::string_view name = {};  // in --help, "D"; empty: its choices, "stop|warn"
+  std::string_view noun = {};  // when a shell asks for it, "duration"
+  Offer offer = Offer::nothing;
+  std::string_view choices = {};  // a list
+  TomlType toml = TomlType::text;
+  bool (*accepts)(std::string_view) = nullptr;  // nullptr: whatever can be read as the setting's type
+  std::string_view expected = {};               // "'x' is not ..."; empty: its choices
+  bool absolute = false;  // a path that is made absolute: a keeper changes its directory
+
+  std::string placeholder() const;                   // `name`, or what stands for it
+  std::string refusal(std::string_view text) const;  // "'x' is not a duration"
+};
+
+inline constexpr ValueForm k_switch{.toml = TomlType::on_off, .expected = "1 or 0"};
+
+// Of --help, in its order.
+enum class Heading {
+  lock,
+  waiting,
+  once,
+  lease,
+  hold,
+  command,
+  reporting,
+  output,
+  listing,
+  removing,
+  safety,
+  store,
+  general
+};
+
+// Instead of a list of subcommands. With both, the option may stand before the subcommand too.
+inline constexpr std::string_view k_everywhere = "(all)";
+inline constexpr std::string_view k_with_a_store = "(all that have a store)";
+
+// A place behind those that have a number. Where places are equal, the order of the tables decides.
+inline constexpr int k_at_the_end = 1000;
+
+// What an option is to some subcommands.
+struct OptionUse {
+  std::string_view subcommands;  // a list
+  Heading heading;
+  int place;                    // under that heading
+  std::string_view help;        // one line; {} is the default
+  std::string_view alone = {};  // for completions, if `help` needs the value's name or the line above
+};
+
+enum class Trait {
+  none,
+  repeats,        // each time counts, not only the last
+  ends_line,      // what stands behind it is not looked at
+  finds_locks,    // a completion needs it to ask the right store for names
+  is_the_command  // no other command may follow
+};
+
+// When -v tells a setting.
+enum class Told { never, always, if_given, if_changed };
+
+struct Option {
+  std::string_view name = {};  // without dashes, and the key in a file; empty: only a letter
+  char letter = 0;
+  ValueForm value = k_switch;
+
+  // Of settings only:
+  std::string_view preset = {};    // the default, as a user would write it; empty: zero, off, none
+  std::string_view if_none = {};   // what -v says for none
+  const char* variable = nullptr;  // of the environment; nullptr: that may not set it
+  bool in_file = true;             // whether a file may
+  struct {
+    std::string_view setting, value;
+  } stands_for = {};  // a switch that is short for a value of another setting
+  Told told = Told::if_given;
+  int listed = k_at_the_end;  // its place in -v, and among the variables in --help
+
+  Trait trait = Trait::none;
+  std::string_view one_of = {};      // of the options that have the same word here, a shell offers no second
+  std::string_view offered_in = {};  // a list, if it means something in only some of its subcommands
+  ShortList<OptionUse, 3> uses = {};
+
+  bool is_switch() const { return value.toml == TomlType::on_off; }
+  std::string written() const;                   // "--ttl", or "-c" for one without a long name
+  std::string help(const OptionUse& use) const;  // with the default in it
+};
+
+// `text` with `part` for its {}, if it has one.
+std::string filled(std::string_view text, std::string_view part);
+
+}  // namespace klock

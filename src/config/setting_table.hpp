@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: MIT
+// What is made of the rows of config/settings.def.
+#pragma once
+
+#include "config/option.hpp"
+#include "config/settings.hpp"
+
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace klock {
+
+// In the order of the table.
+std::span<const Option* const> setting_options();
+
+// nullptr: no setting has that name.
+const Option* find_setting(std::string_view name);
+
+// The variables of the environment that set something, in the order for people.
+std::vector<std::string_view> setting_variables();
+
+// Gives each member that has a row its value from `values`, or its default, and checks the rules. Errors:
+// those of wrong_value().
+Status read_settings(const RawValues& values, Settings& settings);
+
+// "ttl 15s (default)" for each that is to be told, in the order for people.
+std::vector<std::string> setting_lines(const Settings& settings);
+
+// "--ttl: WHY", "KLOCK_TTL: WHY", "/etc/klock/klock.toml:3: ttl: WHY": usage for a flag, else config.
+template <class T>
+tl::unexpected<Error> wrong_value(const Setting<T>& given, std::string_view name, const std::string& why,
+                                  std::string hint = {}) {
+  return failure(given.origin == Origin::flag ? ErrorKind::usage : ErrorKind::config,
+                 given.where + ": " + (given.from_file() ? std::string(name) + ": " : "") + why,
+                 std::move(hint));
+}
+
+}  // namespace klock

@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: MIT
+#pragma once
+
+#include <array>
+#include <cstddef>
+#include <initializer_list>
+
+namespace klock {
+
+// A few items within a row of a constant table, where GCC 12 refuses an initializer_list. A table with more
+// than `most` does not compile.
+template <class T, std::size_t most>
+class ShortList {
+ public:
+  constexpr ShortList() = default;
+  constexpr ShortList(std::initializer_list<T> items) {
+    for (const T& item : items) items_.at(size_++) = item;
+  }
+
+  const T* begin() const { return items_.data(); }
+  const T* end() const { return items_.data() + size_; }
+
+ private:
+  std::array<T, most> items_{};
+  std::size_t size_ = 0;
+};
+
+}  // namespace klock

@@ -1,49 +1,42 @@
 # SPDX-License-Identifier: MIT
-# bash completion for klock; needs no other package.
+# bash completion for klock; needs no other package. What there is to offer, `klock completion table` tells
+# (src/cli/completion.hpp).
 
-# Prints the options of subcommand $1, short and long.
-_klock_options() {
-  local global="--url --config --prefix --sentinel-user --tls-ca --tls-cert --tls-key --tls-server-name --store-timeout --audit-file -q --quiet -v --verbose --version -h --help"
-  case $1 in
-    run)
-      echo "$global -n --nonblock -w --wait -E --conflict-exit-code --max-waiters -x --exclusive -s --shared --slots" \
-        "--also --once --once-ttl --unless --skip-exit-code --tree --ttl -k --kill-after --signal --on-lost --on-gone" \
-        "--if-unavailable --wait-replicas --max-hold --min-hold -m --message -c --outcome-file --record-command --group --key"
-      ;;
-    acquire)
-      echo "$global -n --nonblock -w --wait -E --conflict-exit-code --max-waiters -x --exclusive -s --shared --slots" \
-        "--ttl --on-lost --signal --pid --no-keeper --for --if-unavailable --wait-replicas -m --message --group --shell --key"
-      ;;
-    renew) echo "$global --ttl --token --token-file --key" ;;
-    check) echo "$global --left --token --token-file --key" ;;
-    release) echo "$global --token --token-file --key" ;;
-    wait) echo "$global -w --wait -E --conflict-exit-code --key" ;;
-    status) echo "$global --json --key" ;;
-    list) echo "$global --json --older-than --names" ;;
-    log) echo "$global --json --key --since -f --follow --timeline" ;;
-    stats) echo "$global --json --prometheus" ;;
-    watch) echo "$global --interval --once --sort" ;;
-    once) echo "$global --json --key" ;;
-    doctor) echo "$global --json --ttl" ;;
-    force-release) echo "$global --id --reason -y --yes --now --stale -w --wait --key" ;;
-    *) echo "$global" ;;
-  esac
+# Learns from klock_table what may stand behind subcommand $1 ("klock": before one). Sets klock_subcommands and
+# klock_options; and klock_offer, klock_choices and klock_trait by an option's name or by "operand NUMBER".
+_klock_learn() {
+  local IFS=' ' kind where names offer choices trait name here
+  klock_subcommands=() klock_options=() klock_offer=() klock_choices=() klock_trait=()
+  while IFS=$'\t' read -r kind where names offer _ choices trait _; do
+    [[ " $where " == *" $1 "* || " $where " == *" klock "* ]] && here=yes || here=no
+    case $kind,$here in
+      subcommand,*) klock_subcommands+=("$names") ;;
+      operand,yes) klock_offer["operand $names"]=$offer klock_choices["operand $names"]=$choices ;;
+      option,*)
+        for name in $names; do
+          [[ $here == yes ]] && klock_options+=("$name")
+          # One that is not offered here may be typed all the same, and its value is no operand.
+          [[ $here == yes || -z ${klock_offer[$name]-} ]] || continue
+          klock_offer[$name]=$offer klock_choices[$name]=$choices klock_trait[$name]=$trait
+        done
+        ;;
+    esac
+  done <<<"$klock_table"
 }
 
-# Whether option $1 takes a value in the next word.
-_klock_takes_value() {
-  case $1 in
-    --url | --config | --prefix | --sentinel-user | --tls-ca | --tls-cert | --tls-key | --tls-server-name | --store-timeout | --audit-file | --key | --wait | \
-      --conflict-exit-code | --max-waiters | --slots | --also | --once | --once-ttl | --unless | --skip-exit-code | --ttl | --kill-after | \
-      --signal | --on-lost | --on-gone | --if-unavailable | --wait-replicas | --max-hold | --min-hold | --message | --outcome-file | \
-      --record-command | --group | --id | --reason | --pid | --for | --shell | --left | --token | --token-file | --since | --interval | \
-      --sort | --older-than)
-      return 0
-      ;;
-    --*) return 1 ;;
-  esac
-  # One that has its value already may end in such a letter: -w5m.
-  [[ $1 =~ ^-[^-wEkmc]*[wEkmc]$ ]]
+# Sets option to that one in word $1 whose value is the next word, if there is one: -w of -nw, none of -w5m.
+_klock_wants_value() {
+  local i name
+  if [[ $1 == --* ]]; then
+    [[ ${klock_offer[$1]:--} == - ]] || option=$1
+    return
+  fi
+  for ((i = 1; i < ${#1}; i++)); do
+    name=-${1:i:1}
+    [[ ${klock_offer[$name]:--} == - ]] && continue
+    ((i + 1 < ${#1})) || option=$name
+    return
+  done
 }
 
 # Sets COMPREPLY to those of the remaining arguments that begin with $1.
@@ -61,7 +54,7 @@ _klock_names() {
   while IFS= read -r name; do
     [[ $name == "$current"* ]] || continue
     COMPREPLY+=("$(printf '%q' "$name")")
-  done < <("${klock_command/#\~/$HOME}" "${klock_globals[@]}" list --names --store-timeout 1s 2>/dev/null)
+  done < <("$klock_command" "${klock_globals[@]}" list --names --store-timeout 1s 2>/dev/null)
 }
 
 # readline splits words at ':' and '=' and replaces only the last piece: leave out what stands before it.
@@ -76,23 +69,18 @@ _klock_trim() {
   done
 }
 
-# Completes the value $2 of option $1.
+# Completes $2, the value of option or operand $1.
 _klock_value() {
-  local option=$1 current=$2
-  case $option in
-    --also) _klock_names "$current" ;;
-    --on-lost) _klock_reply "$current" stop warn ;;
-    --sort) _klock_reply "$current" name age left waiters ;;
-    --on-gone) _klock_reply "$current" lost reclaim ;;
-    --if-unavailable) _klock_reply "$current" fail wait local run ;;
-    --signal) _klock_reply "$current" TERM INT QUIT HUP USR1 USR2 KILL ;;
-    --url)
-      _klock_reply "$current" local: redis:// rediss:// unix:// redis-sentinel:// rediss-sentinel:// redis-cluster:// rediss-cluster:// redlock:// redlocks://
+  local current=$2 choices
+  IFS=' ' read -ra choices <<<"${klock_choices[$1]-}"
+  case ${klock_offer[$1]-} in
+    locks) _klock_names "$current" ;;
+    choices) _klock_reply "$current" "${choices[@]}" ;;
+    beginnings)
+      _klock_reply "$current" "${choices[@]}"
       compopt -o nospace 2>/dev/null
       ;;
-    --shell) _klock_reply "$current" sh fish ;;
-    --record-command) _klock_reply "$current" name full ;;
-    --config | --outcome-file | --audit-file | --token-file | --tls-ca | --tls-cert | --tls-key)
+    files)
       mapfile -t COMPREPLY < <(compgen -f -- "$current")
       compopt -o filenames 2>/dev/null
       ;;
@@ -139,36 +127,42 @@ _klock_adjacent() {
 }
 
 _klock() {
-  local words=() starts=() klock_globals=() klock_command=${COMP_WORDS[0]}
-  local i word subcommand="" name="" count=0 option="" only_words=""
+  local words=() starts=() klock_globals=() klock_command klock_table klock_subcommands klock_options
+  local -A klock_offer klock_choices klock_trait
+  local i word name subcommand="" count=1 operand="operand 1" option="" only_words=""
   COMPREPLY=()
+  # The first word may be an alias.
+  for klock_command in "${COMP_WORDS[0]/#\~/$HOME}" klock; do
+    type -P -- "$klock_command" >/dev/null && break
+  done
+  klock_table=$("$klock_command" completion table 2>/dev/null)
+  _klock_learn klock
   _klock_words
   local last=$((${#words[@]} - 1)) current=${words[-1]}
 
   for ((i = 1; i < last; i++)); do
     word=${words[i]}
     if [[ -n $option ]]; then
+      [[ ${klock_trait[$option]} == finds_locks ]] && klock_globals+=("$option" "$word")
       option=""
-    elif [[ $subcommand == run && -n $name && $word == -- ]]; then
+    elif [[ ${klock_offer[$operand]-} == command && $word == -- ]]; then
       _klock_command "${starts[i + 1]}" "$current"
       return
     elif [[ -z $only_words && $word == -- ]]; then
       only_words=yes
+    elif [[ -z $only_words && $word == --*=* ]]; then
+      name=${word%%=*}
+      [[ ${klock_trait[$name]-} == finds_locks ]] && klock_globals+=("$word")
     elif [[ -z $only_words && $word == -?* ]]; then
-      # watch has a --once without a KEY.
-      [[ $subcommand == watch && $word == --once ]] || ! _klock_takes_value "$word" || option=$word
-      case $word in
-        --url=* | --config=* | --prefix=* | --sentinel-user=* | --tls-*=*) klock_globals+=("$word") ;;
-        --url | --config | --prefix | --sentinel-user | --tls-*) klock_globals+=("$word" "${words[i + 1]}") ;;
-      esac
+      _klock_wants_value "$word"
     elif [[ -z $subcommand ]]; then
       subcommand=$word
-    elif [[ $subcommand == run && -n $name ]]; then
+      _klock_learn "$subcommand"
+    elif [[ ${klock_offer[$operand]-} == command ]]; then
       _klock_command "${starts[i]}" "$current"
       return
     else
-      name=$word
-      count=$((count + 1))
+      operand="operand $((++count))"
     fi
   done
 
@@ -178,34 +172,15 @@ _klock() {
     _klock_value "${current%%=*}" "${current#*=}"
     current=${current#*=}
   elif [[ -z $only_words && $current == -* ]]; then
-    # shellcheck disable=SC2046  # one word for each option
-    _klock_reply "$current" $(_klock_options "$subcommand")
+    _klock_reply "$current" "${klock_options[@]}"
+  elif [[ -z $subcommand ]]; then
+    _klock_reply "$current" "${klock_subcommands[@]}"
+  elif [[ ${klock_offer[$operand]-} == command ]]; then
+    _klock_command "${starts[last]}" "$current"
+    return
   else
-    case $subcommand in
-      "")
-        _klock_reply "$current" run acquire renew check release wait status list watch force-release log stats once \
-          doctor completion
-        ;;
-      completion) [[ -n $name ]] || _klock_reply "$current" bash zsh fish ;;
-      run)
-        if [[ -z $name ]]; then
-          _klock_names "$current"
-        else
-          _klock_command "${starts[last]}" "$current"
-          return
-        fi
-        ;;
-      status) _klock_names "$current" ;;
-      once)
-        case $count in
-          0) _klock_reply "$current" show clear ;;
-          1) _klock_names "$current" ;;
-        esac
-        ;;
-      acquire | renew | check | release | wait | list | watch | force-release | log)
-        [[ -n $name ]] || _klock_names "$current"
-        ;;
-    esac
+    [[ -n ${klock_offer[$operand]-} ]] || operand="operand *"
+    _klock_value "$operand" "$current"
   fi
   _klock_trim "$current"
 }

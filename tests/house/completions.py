@@ -33,7 +33,7 @@ _klock klock "${COMP_WORDS[-1]}" ""
 printf '%s\n' "${COMPREPLY[@]}"
 """
 
-ZSH_SETUP = r"""PS1='READY> '; unset zle_bracketed_paste; fpath=(%s $fpath); autoload -Uz compinit; compinit -u -D
+ZSH_SETUP = r"""PS1='READY> '; unset zle_bracketed_paste; fpath=(%s $fpath); autoload -Uz compinit; compinit -u
 LISTMAX=0; zstyle ':completion:*' verbose no; setopt no_list_beep no_always_last_prompt list_rows_first
 unsetopt auto_menu; bindkey '^G' list-choices; print IN''IT
 """
@@ -62,7 +62,7 @@ def ask_fish(line, env):
 
 
 def ask_zsh(line, env):
-    shell = pexpect.spawn("zsh", ["-f", "-i"], env=env, encoding="utf8", timeout=60, dimensions=(300, 40))
+    shell = pexpect.spawn("zsh", ["-f", "-i"], env=env, encoding="utf8", timeout=60, dimensions=(300, 120))
     try:
         shell.send(ZSH_SETUP % COMPLETIONS)
         shell.expect("INIT\r")
@@ -115,6 +115,19 @@ def check_words(found, env):
     expect(found, "bash", "klock run --on-gone=", ask_bash("klock run --on-gone=", env), {"lost", "reclaim"})
 
 
+def check_what_the_line_says(found, env):
+    """Of the store, of options that exclude others, and of where klock is."""
+    other_store = {**env, "KLOCK_URL": env["KLOCK_URL"] + ".other"}
+    not_in_path = {**env, "PATH": "/usr/bin:/bin"}
+    for shell, ask in (("bash", ask_bash), ("zsh", ask_zsh), ("fish", ask_fish)):
+        line = f"klock --url {env['KLOCK_URL']} watch --once nig"
+        expect(found, shell, line, ask(line, other_store), {"nightly", "night:a"})
+        line = "~/bin/klock run --on-lost "
+        expect(found, shell, line, ask(line, not_in_path), {"stop", "warn"})
+    line = "klock run -x --s"
+    expect(found, "zsh", line, ask_zsh(line, env) & {"--signal", "--shared", "--slots"}, {"--signal"})
+
+
 def check_printed(found):
     for shell, file in FILES.items():
         printed = subprocess.run([KLOCK, "completion", shell], capture_output=True, timeout=30).stdout
@@ -140,6 +153,7 @@ def main():
                 assert holder.stdout.readline() == "held\n"
             check_options(found, env)
             check_words(found, env)
+            check_what_the_line_says(found, env)
         finally:
             for holder in holders:
                 holder.terminate()

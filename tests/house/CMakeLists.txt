@@ -5,6 +5,7 @@ foreach(rule include_direction docs_compare script_keys bench_table)
   klock_test(house.${rule}_finds_faults COMMAND ${KLOCK_PYTHON} ${rule}.py --self-test)
 endforeach()
 klock_test(house.completions COST 20 COMMAND ${KLOCK_PYTHON} completions.py)
+klock_test(house.new_setting COST 20 COMMAND ${KLOCK_PYTHON} new_setting.py)
 klock_test(house.lint COST 20 COMMAND ${KLOCK_PYTHON} lint.py)
 klock_test(house.format COST 20 COMMAND ${KLOCK_PYTHON} check_format.py)
 

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
 """--help, the manual pages, README.md and the sample configuration agree on options, exit statuses and keys; and what the
-pages refer to is there.
+pages refer to is there. The README and the sample may leave out options, but name none that does not exist.
 
 --self-test: the comparison finds a difference in each direction."""
 
@@ -26,6 +26,12 @@ def differences(left, left_name, right, right_name):
     return found
 
 
+def inventions(part, part_name, whole, whole_name):
+    """differences() but for what `part` leaves out."""
+    named = {item: whole[item] for item in whole if item in part} if isinstance(whole, dict) else whole & part
+    return differences(part, part_name, named, whole_name)
+
+
 def options_of(pages, subcommand):
     """Those that the page of a subcommand describes. One without a page of its own has none."""
     return surfaces.man_options(pages.get(f"klock-{subcommand}(1)", ""), subcommand)
@@ -46,7 +52,7 @@ def compare_help_with_man(helps, pages):
 
 def compare_readme(helps, readme):
     everything = {option: value for options in helps.values() for option, value in options.items()}
-    return differences(everything, "the --help texts", surfaces.readme_options(readme), "README.md")
+    return inventions(surfaces.readme_options(readme), "README.md", everything, "the --help texts")
 
 
 def compare_statuses(man, readme):
@@ -92,23 +98,31 @@ def sample_configuration(text):
 PAIRS = {"tls-cert": "tls-key", "tls-key": "tls-cert"}
 
 
-def check_sample(man):
-    lines, keys = sample_configuration((surfaces.ROOT / "packaging/klock.toml").read_text())
-    section = surfaces.man_section(man, "CONFIGURATION")
-    described = set(re.findall(r"[a-z-]+", " ".join(re.findall(r"^\.Li (.*)$", section, re.M))))
-    found = differences(keys, "packaging/klock.toml", described, "klock(1), CONFIGURATION")
+def list_with(configuration):
+    """Runs `klock list` with a file of that text."""
     with tempfile.TemporaryDirectory() as scratch:
         path = f"{scratch}/klock.toml"
-        for line in lines:
-            with open(path, "w", encoding="utf8") as out:
-                other = PAIRS.get(line.split(" = ")[0])
-                out.write("\n".join([line] + [one for one in lines if one.split(" = ")[0] == other]) + "\n")
-            ran = subprocess.run(
-                [os.environ["KLOCK"], "list", "--config", path, "--url", f"local:{scratch}/locks"],
-                capture_output=True, text=True, timeout=30, env={"PATH": "/usr/bin:/bin", "HOME": scratch},
-            )
-            if ran.returncode != 0:
-                found.append(f"packaging/klock.toml: {line}: {ran.stderr.strip()}")
+        with open(path, "w", encoding="utf8") as out:
+            out.write(configuration + "\n")
+        return subprocess.run(
+            [os.environ["KLOCK"], "list", "--config", path, "--url", f"local:{scratch}/locks"],
+            capture_output=True, text=True, timeout=30, env={"PATH": "/usr/bin:/bin", "HOME": scratch},
+        )
+
+
+def check_configuration(helps, man):
+    names = {option[2:] for options in helps.values() for option in options if option.startswith("--")}
+    known = {name for name in names if "unknown key" not in list_with(f"{name} = []").stderr}
+    section = surfaces.man_section(man, "CONFIGURATION")
+    described = set(re.findall(r"[a-z-]+", " ".join(re.findall(r"^\.Li (.*)$", section, re.M))))
+    found = differences(known, "the keys that klock knows", described, "klock(1), CONFIGURATION")
+    lines, keys = sample_configuration((surfaces.ROOT / "packaging/klock.toml").read_text())
+    found += inventions(keys, "packaging/klock.toml", known, "the keys that klock knows")
+    for line in lines:
+        other = PAIRS.get(line.split(" = ")[0])
+        ran = list_with("\n".join([line] + [one for one in lines if one.split(" = ")[0] == other]))
+        if ran.returncode != 0:
+            found.append(f"packaging/klock.toml: {line}: {ran.stderr.strip()}")
     return found
 
 
@@ -132,7 +146,7 @@ def compare_all():
         + compare_statuses(pages["klock(1)"], readme)
         + compare_subcommands(texts[None], pages)
         + broken_references(pages)
-        + check_sample(pages["klock(1)"])
+        + check_configuration(helps, pages["klock(1)"])
         + compare_keys()
     )
 
@@ -148,6 +162,8 @@ def self_test():
     assert differences({"-a": True}, "l", {}, "r") == ["-a: in l, not in r"]
     assert differences({}, "l", {"-a": True}, "r") == ["-a: in r, not in l"]
     assert len(differences({"-a": True}, "l", {"-a": False}, "r")) == 1
+    assert inventions({"a", "b"}, "l", {"b", "c"}, "r") == ["a: in l, not in r"]
+    assert len(inventions({"-a": True, "-b": True}, "l", {"-b": False, "-c": True}, "r")) == 2
     helps = {None: surfaces.man_options(pages["klock(1)"])}
     for subcommand in surfaces.SUBCOMMANDS:
         helps[subcommand] = {**helps[None], **options_of(pages, subcommand)}

@@ -2,7 +2,6 @@
 #include "store/redis/client.hpp"
 
 #include "store/redis/note_keeper.hpp"
-#include "util/random.hpp"
 
 #include <algorithm>
 #include <array>
@@ -15,18 +14,16 @@ namespace {
 constexpr std::array<std::size_t, 4> k_common_counts{5, 2, 1, 0};
 constexpr int k_most_redirections = 8;
 
-bool is_push(const Reply& reply, std::string_view kind) {
-  return reply.type == Reply::Type::array && reply.items.size() == 3 && reply.text_at(0) == kind;
-}
-
 tl::unexpected<Fault> unexpected_reply() {
   return fault(Cause::final, ErrorKind::protocol, "the server gave an answer that makes no sense");
 }
 
-// The answer to an ECHO of `mark`, which tells ours from the ones still owed. A user may not be allowed to.
-bool answers_mark(const Reply& reply, std::string_view mark) {
-  if (reply.type == Reply::Type::string) return reply.text == mark;
-  return reply.is_error() && forbids(reply.text, "echo");
+// The script's reply: as it came, or out of the transaction that it ran in.
+Io<Reply> script_reply(Received&& received) {
+  Reply& reply = received.reply;
+  if (received.asked != Asked::exec || reply.is_error()) return std::move(reply);
+  if (reply.items.size() != 2 || !is_push(reply.items[1], "subscribe")) return unexpected_reply();
+  return std::move(reply.items[0]);
 }
 
 // Of an answer to one of several commands. By itself each may be sent elsewhere.
@@ -72,7 +69,7 @@ auto Client::patiently(const Ask& ask, bool wait_for_split, Instant deadline, In
     if (answer) return answer;
     if (redirect(answer.error(), redirections)) continue;
     const Cause cause = answer.error().cause;
-    const bool is_silent = cause == Cause::timeout && reply_owed_;
+    const bool is_silent = cause == Cause::timeout && owes_reply();
     if (BootClock::now() + (is_silent ? Duration::zero() : pauses.pause()) >= deadline) return answer;
     if (cause != Cause::later && !(cause == Cause::split && wait_for_split)) {
       if (route_->leads_elsewhere(answer.error(), deadline, interrupt)) {
@@ -93,7 +90,6 @@ auto Client::patiently(const Ask& ask, bool wait_for_split, Instant deadline, In
 
 void Client::drop() {
   connection_.reset();
-  reply_owed_ = subscribed_ = subscribing_ = leaving_ = false;
 }
 
 void Client::drop_begun() {
@@ -102,7 +98,7 @@ void Client::drop_begun() {
 }
 
 Io<void> Client::ensure_connection(Instant deadline, Interrupt interrupt) {
-  if (reply_owed_) drop();
+  if (owes_reply()) drop();
   if (connection_ != nullptr && route_->is_current(deadline, interrupt)) return {};
   drop();
   KLOCK_TRY(connection, route_->open(deadline, interrupt));
@@ -111,7 +107,7 @@ Io<void> Client::ensure_connection(Instant deadline, Interrupt interrupt) {
 }
 
 // Where the common keys lie elsewhere the lock's key stands for them, see scripts/common.lua.
-void Client::add_script(Pipeline& out, const ScriptCall& call) const {
+void Client::add_script(Request& out, Asked asked, const ScriptCall& call, bool with_text) const {
   std::vector<std::string_view> keys = call.keys;
   if (!keys.empty() && !call.common_keys.empty() && route_->splits_keys())
     keys.push_back(keys.front());
@@ -120,34 +116,32 @@ void Client::add_script(Pipeline& out, const ScriptCall& call) const {
                 call.common_keys.begin() + static_cast<std::ptrdiff_t>(std::min(
                                                call.common_keys.size(), k_common_counts.at(left_out_))));
   const std::string count = std::to_string(keys.size());
-  std::vector<std::string_view> words{with_text_ ? "EVAL" : "EVALSHA",
-                                      with_text_ ? call.script.text : call.script.sha, count};
+  std::vector<std::string_view> words{with_text ? "EVAL" : "EVALSHA",
+                                      with_text ? call.script.text : call.script.sha, count};
   words.insert(words.end(), keys.begin(), keys.end());
   words.insert(words.end(), call.arguments.begin(), call.arguments.end());
-  out.add(words);
+  out.add(asked, words);
 }
 
-Io<void> Client::send(const ScriptCall& call, Instant deadline, Interrupt interrupt) {
+Io<void> Client::send(const ScriptCall& call, Tried tried, Instant deadline, Interrupt interrupt) {
   KLOCK_CHECK(ensure_connection(deadline, interrupt));
-  const bool subscribe = in_transaction(call);
-  Pipeline out;
-  if (subscribed_) out.add({"UNSUBSCRIBE"});
-  if (subscribe) out.add({"MULTI"});
-  add_script(out, call);
-  if (subscribe) {
-    out.add({"SUBSCRIBE", channel_});
-    out.add({"EXEC"});
+  Request out;
+  if (subscribed()) out.add(Asked::unsubscribe, {"UNSUBSCRIBE"});
+  if (call.subscribe && can_listen_ && !tried.no_transaction) {
+    out.add(Asked::multi, {"MULTI"});
+    add_script(out, Asked::queued_script, call, with_text_);
+    out.add(Asked::queued_subscribe, {"SUBSCRIBE", channel_});
+    out.add(Asked::exec, {"EXEC"});
+  } else {
+    add_script(out, Asked::command, call, with_text_);
   }
-  leaving_ = subscribed_;
-  subscribed_ = false;
-  reply_owed_ = true;
-  queued_ = 0;
   sent_at_ = BootClock::now();
   return write_whole(out, deadline, interrupt);
 }
 
 // What was cut within a command can be followed by nothing.
-Io<void> Client::write_whole(const Pipeline& out, Instant deadline, Interrupt interrupt) {
+template <class Commands>
+Io<void> Client::write_whole(const Commands& out, Instant deadline, Interrupt interrupt) {
   auto sent = connection_->write(out, deadline, interrupt);
   if (!sent) drop();
   return sent;
@@ -166,55 +160,37 @@ Io<Reply> Client::answer_of(const ScriptCall& call, Reply&& reply) {
   return std::move(reply.items[1]);
 }
 
-Io<void> Client::finish_unsubscribe(Instant deadline, Interrupt interrupt) {
-  // What was published before is answered by the script that follows.
-  while (leaving_) {
-    KLOCK_TRY(reply, connection_->read(deadline, interrupt));
-    if (reply.is_error()) return tl::unexpected<Fault>(fault_of(reply.text));
-    if (is_push(reply, "unsubscribe")) leaving_ = false;
+// The last reply to a request, or its first error, which tells why the rest fails. What was published
+// meanwhile is passed over: the script's answer is newer.
+Io<Received> Client::receive(Instant deadline, Interrupt interrupt) {
+  for (;;) {
+    Io<Received> received = connection_->receive(deadline, interrupt);
+    if (!received || received->reply.is_error() || !owes_reply()) return received;
   }
-  return {};
 }
 
-Io<Reply> Client::receive(const ScriptCall& call, Instant deadline, Interrupt interrupt) {
-  KLOCK_CHECK(finish_unsubscribe(deadline, interrupt));
-  if (in_transaction(call)) return receive_transaction(call, deadline, interrupt);
-  KLOCK_TRY(reply, connection_->read(deadline, interrupt));
-  reply_owed_ = false;
-  return answer_of(call, std::move(reply));
-}
-
-// The answers to MULTI, EVALSHA, SUBSCRIBE, EXEC. The first error tells why a transaction was not executed.
-Io<Reply> Client::receive_transaction(const ScriptCall& call, Instant deadline, Interrupt interrupt) {
-  enum { multi, script, subscription, exec };
-  for (; queued_ < exec; ++queued_) {
-    KLOCK_TRY(queued, connection_->read(deadline, interrupt));
-    if (!queued.is_error()) continue;
-    if (queued_ != script && forbids(queued.text)) can_listen_ = false;
-    // A full server queues nothing in a transaction, while the script by itself may well run.
-    if (queued.text.starts_with("OOM")) plain_once_ = true;
-    return tl::unexpected<Fault>(fault_of(queued.text));
+// Whether the transaction was refused while the script by itself may well run. Then send() does without.
+bool Client::gives_up_transaction(const Received& received, Tried& tried) {
+  const auto& [asked, reply] = received;
+  if (asked == Asked::exec) {
+    const Reply& subscription = reply.at(1);
+    if (reply.is_error() && forbids(reply.text, "exec")) can_listen_ = false;
+    if (subscription.is_error() && forbids(subscription.text)) can_listen_ = false;
+    return !can_listen_;
   }
-  KLOCK_TRY(executed, connection_->read(deadline, interrupt));
-  if (executed.is_error() && forbids(executed.text, "exec")) can_listen_ = false;
-  if (executed.is_error()) return tl::unexpected<Fault>(fault_of(executed.text));
-  if (executed.type != Reply::Type::array || executed.items.size() != 2) return unexpected_reply();
-  reply_owed_ = false;
-  if (!is_push(executed.items[1], "subscribe")) {
-    if (!executed.items[1].is_error() || !forbids(executed.items[1].text)) return unexpected_reply();
-    can_listen_ = false;
-    return fault(Cause::no_permission, ErrorKind::refused, "the server lets us not subscribe");
-  }
-  subscribed_ = true;
-  return answer_of(call, std::move(executed.items[0]));
+  const bool for_listening = asked == Asked::multi || asked == Asked::queued_subscribe;
+  if (!for_listening && asked != Asked::queued_script) return false;
+  if (for_listening && forbids(reply.text)) can_listen_ = false;
+  if (reply.text.starts_with("OOM")) tried.no_transaction = true;  // a full server queues nothing
+  return !can_listen_ || tried.no_transaction;
 }
 
 // Changes what stood in the way; false: nothing can be done about this fault. Each change is made at most
 // once.
-bool Client::adapt(const Fault& fault) {
+bool Client::adapt(const Fault& fault, Tried& tried) {
   switch (fault.cause) {
     case Cause::closed:
-      return !std::exchange(replaced_, true);
+      return !std::exchange(tried.new_connection, true);
     case Cause::no_script:
       return !std::exchange(with_text_, true);
     case Cause::no_permission:
@@ -227,28 +203,25 @@ bool Client::adapt(const Fault& fault) {
 }
 
 Io<Reply> Client::exchange(const ScriptCall& call, Instant deadline, Interrupt interrupt) {
-  replaced_ = false;
-  for (;;) {
-    const bool could_listen = can_listen_;
-    const bool was_plain = plain_once_;
-    Io<void> sent = begun_ ? *std::exchange(begun_, std::nullopt) : send(call, deadline, interrupt);
-    Io<Reply> reply =
-        sent ? receive(call, deadline, interrupt) : tl::unexpected<Fault>(std::move(sent).error());
-    if (reply) {
-      with_text_ = plain_once_ = false;
-      return reply;
-    }
-    if (reply.error().cause == Cause::no_scripting) no_scripts_ = reply.error().error;
-    const bool adapted =
-        (could_listen && !can_listen_) || (plain_once_ && !was_plain) || adapt(reply.error());
-    if (!may_have_run(reply.error().cause) && reply.error().cause != Cause::no_script) drop();
-    if (adapted) {
-      // Refusals come before a script does anything; a broken connection may have carried it there.
-      sent_again_ = sent_again_ || reply.error().cause == Cause::closed;
+  for (Tried tried;;) {
+    Io<void> sent = begun_ ? *std::exchange(begun_, std::nullopt) : send(call, tried, deadline, interrupt);
+    Io<Received> received = sent.and_then([&] { return receive(deadline, interrupt); });
+    if (received && gives_up_transaction(*received, tried)) {
+      drop();
       continue;
     }
-    plain_once_ = false;
-    return reply;
+    Io<Reply> reply = std::move(received).and_then(script_reply);
+    if (reply) reply = answer_of(call, *std::move(reply));
+    if (reply) {
+      with_text_ = false;
+      return reply;
+    }
+    const Cause cause = reply.error().cause;
+    if (cause == Cause::no_scripting) no_scripts_ = reply.error().error;
+    if (!may_have_run(cause) && cause != Cause::no_script) drop();
+    if (!adapt(reply.error(), tried)) return reply;
+    // Refusals come before a script does anything; a broken connection may have carried it there.
+    if (cause == Cause::closed) sent_again_ = true;
   }
 }
 
@@ -260,43 +233,22 @@ Io<Reply> Client::call(const ScriptCall& call, Instant deadline, Interrupt inter
 }
 
 void Client::begin(const ScriptCall& call, Instant deadline, Interrupt interrupt) {
-  begun_ = send(call, deadline, interrupt);
-}
-
-Io<void> Client::skip_to(const std::string& mark, Instant deadline, Interrupt interrupt) {
-  for (;;) {
-    KLOCK_TRY(reply, connection_->read(deadline, interrupt));
-    if (answers_mark(reply, mark)) return {};
-  }
-}
-
-Io<Reply> Client::receive_after(const std::string& mark, const ScriptCall& call, Instant deadline,
-                                Interrupt interrupt) {
-  KLOCK_CHECK(skip_to(mark, deadline, interrupt));
-  KLOCK_TRY(reply, connection_->read(deadline, interrupt));
-  return answer_of(call, std::move(reply));
+  begun_ = send(call, Tried{}, deadline, interrupt);
 }
 
 Io<Reply> Client::call_in_order(const ScriptCall& call, Instant deadline, Interrupt interrupt) {
-  const bool owed = connection_ != nullptr && (reply_owed_ || begun_);
   begun_.reset();
-  if (!owed) return this->call(call, deadline, interrupt);
-  // A mark that nobody else can have sent tells our answer from the ones still owed.
-  const auto mark = random_hex128();
-  if (!mark) return tl::unexpected<Fault>(Fault{Cause::final, mark.error()});
-  Pipeline out;
+  if (!owes_reply()) return this->call(call, deadline, interrupt);
+  // It has to run even if we are gone before any answer comes: so whatever became of the login and of a
+  // subscription, and with its text.
   connection_->forget_login();
-  out.add({"UNSUBSCRIBE"});
-  out.add({"ECHO", *mark});
-  with_text_ = true;
-  add_script(out, call);
-  with_text_ = false;
+  Request out;
+  out.add(Asked::unsubscribe, {"UNSUBSCRIBE"});
+  add_script(out, Asked::command, call, true);
   sent_at_ = BootClock::now();
-  Io<Reply> reply = tl::unexpected<Fault>(Fault{Cause::final, Error{}});
-  if (auto sent = connection_->write(out, deadline, interrupt); !sent)
-    reply = tl::unexpected<Fault>(std::move(sent).error());
-  else
-    reply = receive_after(*mark, call, deadline, interrupt);
+  Io<void> sent = write_whole(out, deadline, interrupt);
+  Io<Reply> reply = sent.and_then([&] { return connection_->read_last(deadline, interrupt); });
+  if (reply) reply = answer_of(call, *std::move(reply));
   drop();
   if (!reply && reply.error().cause == Cause::no_scripting) no_scripts_ = reply.error().error;
   if (!reply && route_->redirect(reply.error())) return this->call(call, deadline, interrupt);
@@ -311,19 +263,21 @@ Io<std::vector<Reply>> Client::exchange(const Pipeline& commands, Instant deadli
 }
 
 Io<std::vector<Reply>> Client::ask_here(const Pipeline& commands, Instant deadline, Interrupt interrupt) {
-  reply_owed_ = true;
   sent_at_ = BootClock::now();
   KLOCK_CHECK(write_whole(commands, deadline, interrupt));
   std::vector<Reply> replies;
   replies.reserve(commands.count());
   while (replies.size() < commands.count()) {
     KLOCK_TRY(reply, connection_->read(deadline, interrupt));
-    if (reply.is_error())
-      if (Fault meaning = fault_of(reply.text); concerns_all(meaning.cause, commands.count()))
+    if (reply.is_error()) {
+      if (Fault meaning = fault_of(reply.text); concerns_all(meaning.cause, commands.count())) {
+        // The next attempt looks for the server anew; but a release may have to follow what is still owed.
+        if (!owes_reply()) drop();
         return tl::unexpected<Fault>(std::move(meaning));
+      }
+    }
     replies.push_back(std::move(reply));
   }
-  reply_owed_ = false;
   return replies;
 }
 
@@ -340,17 +294,12 @@ Io<Reply> Client::command(const std::vector<std::string_view>& words, Instant de
   return std::move(replies[0]);
 }
 
-// Reads what is still to come over this connection; a mark that nobody else can have sent tells where it
-// ends.
+// Reads what is still to come over this connection. Over a broken one nothing is.
 Io<void> Client::finish_owed(Instant deadline, Interrupt interrupt) {
-  const auto mark = random_hex128();
-  if (!mark) return tl::unexpected<Fault>(Fault{Cause::final, mark.error()});
-  Pipeline out;
-  out.add({"ECHO", *mark});
-  KLOCK_CHECK(write_whole(out, deadline, interrupt));
-  KLOCK_CHECK(skip_to(*mark, deadline, interrupt));
-  reply_owed_ = false;
-  return {};
+  Io<Reply> last = connection_->read_last(deadline, interrupt);
+  if (last) return {};
+  if (!may_have_run(last.error().cause)) drop();
+  return tl::unexpected<Fault>(std::move(last).error());
 }
 
 Io<std::vector<Reply>> Client::transact(const std::vector<std::string_view>& watched, const Pipeline& look,
@@ -364,7 +313,7 @@ Io<std::vector<Reply>> Client::transact(const std::vector<std::string_view>& wat
   first.add(look);
   const auto ask = [&](Instant until) -> Io<std::vector<Reply>> {
     for (;;) {
-      if (in_order && connection_ != nullptr && reply_owed_) KLOCK_CHECK(finish_owed(until, interrupt));
+      if (in_order && owes_reply()) KLOCK_CHECK(finish_owed(until, interrupt));
       KLOCK_TRY(seen, exchange(first, until, interrupt));
       if (seen[0].is_error()) return tl::unexpected<Fault>(fault_of(seen[0].text));
       seen.erase(seen.begin());
@@ -392,48 +341,36 @@ Io<std::vector<Reply>> Client::transact(const std::vector<std::string_view>& wat
 Io<std::int64_t> Client::await_replicas(std::size_t count, std::chrono::milliseconds limit, Instant deadline,
                                         Interrupt interrupt) {
   if (!connected()) return fault(Cause::closed, ErrorKind::unreachable, "the connection was lost");
-  Pipeline out;
-  if (subscribed_) out.add({"UNSUBSCRIBE"});
-  const std::string number = std::to_string(count);
-  const std::string time = std::to_string(limit.count());
-  out.add({"WAIT", number, time});
-  leaving_ = std::exchange(subscribed_, false);
-  reply_owed_ = true;
+  Request out;
+  if (subscribed()) out.add(Asked::unsubscribe, {"UNSUBSCRIBE"});
+  out.add(Asked::command, {"WAIT", std::to_string(count), std::to_string(limit.count())});
   KLOCK_CHECK(write_whole(out, deadline, interrupt));
-  KLOCK_CHECK(finish_unsubscribe(deadline, interrupt));
-  KLOCK_TRY(reply, connection_->read(deadline, interrupt));
-  if (reply.is_error()) return tl::unexpected<Fault>(fault_of(reply.text));
-  reply_owed_ = false;
-  return reply.integer;
+  KLOCK_TRY(received, receive(deadline, interrupt));
+  if (received.reply.is_error()) return tl::unexpected<Fault>(fault_of(received.reply.text));
+  return received.reply.integer;
 }
 
 Io<void> Client::subscribe(Instant deadline, Interrupt interrupt) {
-  Pipeline out;
-  out.add({"SUBSCRIBE", channel_});
-  subscribing_ = reply_owed_ = true;
+  Request out;
+  out.add(Asked::subscribe, {"SUBSCRIBE", channel_});
   return write_whole(out, deadline, interrupt);
 }
 
 Io<std::string> Client::next_message(Instant until, Interrupt interrupt) {
   for (;;) {
-    Io<Reply> reply = connection_->read(until, interrupt);
-    if (!reply) {
-      const Cause cause = reply.error().cause;
+    Io<Received> received = connection_->receive(until, interrupt);
+    if (!received) {
+      const Cause cause = received.error().cause;
       const bool harmless = cause == Cause::timeout || cause == Cause::interrupted;
       if (!harmless) drop();
-      return tl::unexpected<Fault>(std::move(reply).error());
+      return tl::unexpected<Fault>(std::move(received).error());
     }
-    if (is_push(*reply, "message")) return std::move(reply->items[2].text);
-    if (!subscribing_) continue;
-    if (is_push(*reply, "subscribe")) {
-      subscribing_ = reply_owed_ = false;
-      subscribed_ = true;
-      return std::string();
-    }
-    if (!reply->is_error()) continue;
-    subscribing_ = reply_owed_ = false;
-    can_listen_ = can_listen_ && !forbids(reply->text);
-    Fault meaning = fault_of(reply->text);
+    auto& [asked, reply] = *received;
+    if (is_push(reply, "message")) return std::move(reply.items[2].text);
+    if (asked != Asked::subscribe) continue;
+    if (subscribed()) return std::string();
+    can_listen_ = can_listen_ && !forbids(reply.text);
+    Fault meaning = fault_of(reply.text);
     if (meaning.cause != Cause::no_permission) drop();
     return tl::unexpected<Fault>(std::move(meaning));
   }

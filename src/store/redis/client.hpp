@@ -79,8 +79,8 @@ class Client {
   Instant sent_at() const { return sent_at_; }
   // The answer is that of a repetition: what was sent before may have had its effect.
   bool sent_again() const { return sent_again_; }
-  bool connected() const { return connection_ != nullptr && !reply_owed_; }
-  bool subscribed() const { return subscribed_; }
+  bool connected() const { return connection_ != nullptr && !connection_->owes_reply(); }
+  bool subscribed() const { return connected() && connection_->subscribed(); }
   bool can_listen() const { return can_listen_; }
   // Why scripts are not to be had; nullopt: as far as is known they are.
   const std::optional<Error>& no_scripts() const { return no_scripts_; }
@@ -89,28 +89,33 @@ class Client {
   // Another server may come to be in charge: what is heard of this one is not all there is to hear.
   bool may_change() const { return route_->may_change(); }
   // A subscription stands or has been asked for.
-  bool listening() const { return connection_ != nullptr && (subscribed_ || subscribing_); }
+  bool listening() const {
+    return subscribed() || (owes_reply() && connection_->next_owed() == Asked::subscribe);
+  }
   // Forgets what begin() sent.
   void drop_begun();
 
  private:
+  // What has been tried to get one script through.
+  struct Tried {
+    bool new_connection = false;
+    bool no_transaction = false;
+  };
+
+  bool owes_reply() const { return connection_ != nullptr && connection_->owes_reply(); }
   Io<Reply> exchange(const ScriptCall& call, Instant deadline, Interrupt interrupt);
-  Io<void> send(const ScriptCall& call, Instant deadline, Interrupt interrupt);
-  Io<void> write_whole(const Pipeline& out, Instant deadline, Interrupt interrupt);
-  Io<Reply> receive(const ScriptCall& call, Instant deadline, Interrupt interrupt);
-  Io<Reply> receive_transaction(const ScriptCall& call, Instant deadline, Interrupt interrupt);
-  Io<Reply> receive_after(const std::string& mark, const ScriptCall& call, Instant deadline,
-                          Interrupt interrupt);
+  Io<void> send(const ScriptCall& call, Tried tried, Instant deadline, Interrupt interrupt);
+  template <class Commands>
+  Io<void> write_whole(const Commands& out, Instant deadline, Interrupt interrupt);
+  Io<Received> receive(Instant deadline, Interrupt interrupt);
   Io<std::vector<Reply>> exchange(const Pipeline& commands, Instant deadline, Interrupt interrupt);
   Io<std::vector<Reply>> ask_here(const Pipeline& commands, Instant deadline, Interrupt interrupt);
-  Io<void> skip_to(const std::string& mark, Instant deadline, Interrupt interrupt);
   Io<void> finish_owed(Instant deadline, Interrupt interrupt);
   Io<void> ensure_connection(Instant deadline, Interrupt interrupt);
-  Io<void> finish_unsubscribe(Instant deadline, Interrupt interrupt);
-  bool in_transaction(const ScriptCall& call) const { return call.subscribe && can_listen_ && !plain_once_; }
   Io<Reply> answer_of(const ScriptCall& call, Reply&& reply);
-  void add_script(Pipeline& out, const ScriptCall& call) const;
-  bool adapt(const Fault& fault);
+  void add_script(Request& out, Asked asked, const ScriptCall& call, bool with_text) const;
+  bool gives_up_transaction(const Received& received, Tried& tried);
+  bool adapt(const Fault& fault, Tried& tried);
   void drop();
   bool redirect(Fault& fault, int& redirections);
   template <class Ask>
@@ -122,17 +127,12 @@ class Client {
   std::unique_ptr<NoteKeeper> note_keeper_;  // on a Cluster, once there is something to note
   const std::string channel_;
   std::unique_ptr<Connection> connection_;
-  std::optional<Io<void>> begun_;
+  std::optional<Io<void>> begun_;  // how the sending went of a script whose answer the next call() reads
   Instant sent_at_{};
-  bool reply_owed_ = false;  // something sent has not been answered
-  int queued_ = 0;           // answers to a transaction that have come
-  bool subscribed_ = false;
-  bool subscribing_ = false;  // a plain SUBSCRIBE has not been answered
-  bool leaving_ = false;      // the answer to UNSUBSCRIBE comes first
   bool sent_again_ = false;
-  bool replaced_ = false;    // a broken connection has been replaced since the last answer
-  bool with_text_ = false;   // EVAL instead of EVALSHA
-  bool plain_once_ = false;  // without a transaction this time
+
+  // What we have learnt of the server.
+  bool with_text_ = false;  // it lacks the script: EVAL instead of EVALSHA, until that has been answered
   bool can_listen_ = true;
   std::optional<Error> no_scripts_;
   std::size_t left_out_ = 0;  // how many sorts of keys

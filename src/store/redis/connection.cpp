@@ -11,11 +11,15 @@
 namespace klock::redis {
 namespace {
 
-constexpr char k_auth = 'a';
-constexpr char k_select = 's';
-constexpr char k_set_name = 'n';
-constexpr char k_role = 'r';
-constexpr char k_member = 'm';
+bool is_login(Asked asked) {
+  return asked >= Asked::auth;
+}
+
+bool starts_subscription(Asked asked, const Reply& reply) {
+  if (asked == Asked::exec) return is_push(reply.at(1), "subscribe");
+  // Where MULTI is refused, what was to be queued is done at once.
+  return (asked == Asked::subscribe || asked == Asked::queued_subscribe) && is_push(reply, "subscribe");
+}
 
 // Everything that can be wrong in the configuration is found before there is any traffic.
 Io<std::unique_ptr<Stream>> open_stream(const RedisUrl& url, Instant deadline, Interrupt interrupt) {
@@ -30,6 +34,10 @@ Io<std::unique_ptr<Stream>> open_stream(const RedisUrl& url, Instant deadline, I
 }
 
 }  // namespace
+
+bool is_push(const Reply& reply, std::string_view kind) {
+  return reply.type == Reply::Type::array && reply.items.size() == 3 && reply.text_at(0) == kind;
+}
 
 std::string describe_endpoint(const RedisUrl& url) {
   const bool brackets = url.host.find(':') != std::string::npos;
@@ -64,28 +72,38 @@ Io<std::unique_ptr<Connection>> Connection::open(const RedisUrl& url, Login logi
   if (logs_in && !url.user.empty()) credentials.add({"AUTH", url.user, url.password.reveal()});
   if (url.database != 0) credentials.add({"SELECT", std::to_string(url.database)});
   connection->credentials_ = credentials.bytes();
-  std::string& owed = connection->login_owed_;
-  if (logs_in) owed += k_auth;
-  if (url.database != 0) owed += k_select;
+  std::deque<Asked>& owed = connection->owed_;
+  if (logs_in) owed.push_back(Asked::auth);
+  if (url.database != 0) owed.push_back(Asked::select);
   Pipeline words;
   words.add({"CLIENT", "SETNAME", "klock"});
-  owed += k_set_name;
+  owed.push_back(Asked::set_name);
   if (login == Login::master) {
     words.add({"ROLE"});
-    owed += k_role;
+    owed.push_back(Asked::role);
   } else if (login == Login::member || login == Login::asking) {
     // Changes nothing, and any other server refuses both.
     words.add({login == Login::member ? "READWRITE" : "ASKING"});
-    owed += k_member;
+    owed.push_back(Asked::member);
   }
   connection->login_ = words.bytes();
   return connection;
 }
 
+Io<void> Connection::write(const Request& request, Instant deadline, Interrupt interrupt) {
+  for (const Asked asked : request.asked) owed_.push_back(asked);
+  return write_after_login(request.commands, deadline, interrupt);
+}
+
 Io<void> Connection::write(const Pipeline& commands, Instant deadline, Interrupt interrupt) {
+  for (std::size_t i = 0; i < commands.count(); ++i) owed_.push_back(Asked::command);
+  return write_after_login(commands, deadline, interrupt);
+}
+
+Io<void> Connection::write_after_login(const Pipeline& commands, Instant deadline, Interrupt interrupt) {
   if (!credentials_.empty()) {
     KLOCK_CHECK(stream_->write(std::exchange(credentials_, {}), deadline, interrupt));
-    while (login_owed_.front() == k_auth || login_owed_.front() == k_select)
+    while (next_owed() == Asked::auth || next_owed() == Asked::select)
       KLOCK_CHECK(read_login_step(deadline, interrupt));
   }
   if (login_.empty()) return stream_->write(commands.bytes(), deadline, interrupt);
@@ -94,27 +112,55 @@ Io<void> Connection::write(const Pipeline& commands, Instant deadline, Interrupt
   return stream_->write(bytes, deadline, interrupt);
 }
 
+Io<Received> Connection::receive(Instant deadline, Interrupt interrupt) {
+  while (is_login(next_owed())) KLOCK_CHECK(read_login_step(deadline, interrupt));
+  return read_and_match(deadline, interrupt);
+}
+
 Io<Reply> Connection::read(Instant deadline, Interrupt interrupt) {
-  while (!login_owed_.empty()) KLOCK_CHECK(read_login_step(deadline, interrupt));
-  return read_reply(deadline, interrupt);
+  KLOCK_TRY(received, receive(deadline, interrupt));
+  return std::move(received.reply);
+}
+
+Io<Reply> Connection::read_last(Instant deadline, Interrupt interrupt) {
+  for (;;) {
+    Io<Reply> reply = read(deadline, interrupt);
+    if (!reply || !owes_reply()) return reply;
+  }
+}
+
+void Connection::forget_login() {
+  std::replace_if(owed_.begin(), owed_.end(), is_login, Asked::command);
+}
+
+Io<Received> Connection::read_and_match(Instant deadline, Interrupt interrupt) {
+  KLOCK_TRY(reply, read_reply(deadline, interrupt));
+  // Without a subscription, what looks like a message is a list that begins with that word.
+  if (owed_.empty() || (subscribed_ && is_push(reply, "message")))
+    return Received{Asked::nothing, std::move(reply)};
+  const Asked asked = owed_.front();
+  owed_.pop_front();
+  if (starts_subscription(asked, reply)) subscribed_ = true;
+  if (asked == Asked::unsubscribe && !reply.is_error()) subscribed_ = false;
+  return Received{asked, std::move(reply)};
 }
 
 Io<void> Connection::read_login_step(Instant deadline, Interrupt interrupt) {
-  KLOCK_TRY(reply, read_reply(deadline, interrupt));
-  const char step = login_owed_.front();
-  login_owed_.erase(0, 1);
-  if (step == k_role && !reply.is_error() && reply.text_at(0) != "master")
+  KLOCK_TRY(received, read_and_match(deadline, interrupt));
+  const auto& [step, reply] = received;
+  if (step == Asked::role && !reply.is_error() && reply.text_at(0) != "master")
     return fault(Cause::later, ErrorKind::not_ready, "the server is no master", "is a failover on its way?");
   if (!reply.is_error()) return {};
-  Fault meaning = step == k_auth ? login_fault_of(reply.text) : fault_of(reply.text);
-  if (step != k_set_name && step != k_role && meaning.cause == Cause::final) meaning.cause = Cause::login;
-  if (step == k_member && meaning.cause == Cause::no_permission) return {};
+  Fault meaning = step == Asked::auth ? login_fault_of(reply.text) : fault_of(reply.text);
+  if (step != Asked::set_name && step != Asked::role && meaning.cause == Cause::final)
+    meaning.cause = Cause::login;
+  if (step == Asked::member && meaning.cause == Cause::no_permission) return {};
   // A server that refuses just the name is fine. But it may hang up after this answer: a refusal that it
   // gives to everything (NOAUTH, DENIED, too many clients) must not be lost.
   const bool name_alone = meaning.cause == Cause::no_permission ||
                           meaning.error.kind == ErrorKind::protocol || reply.text.starts_with("ERR unknown");
   // One that does not tell its role is taken for what the others say of it.
-  if ((step == k_set_name || step == k_role) && name_alone) return {};
+  if ((step == Asked::set_name || step == Asked::role) && name_alone) return {};
   return tl::unexpected<Fault>(meaning);
 }
 

@@ -9,10 +9,12 @@
 #include "util/interrupt.hpp"
 
 #include <cstdint>
+#include <deque>
 #include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 namespace klock::redis {
 
@@ -31,11 +33,52 @@ std::optional<std::uint16_t> port_of(std::string_view text);
 // round trip or two more.
 Instant silent_until(const RedisUrl& server, Instant deadline);
 
+// What a reply is the answer to.
+enum class Asked : std::uint8_t {
+  nothing,  // it came by itself, as what is published does
+  command,  // or script
+  subscribe,
+  unsubscribe,
+  // A script and a subscription in one transaction:
+  multi,
+  queued_script,
+  queued_subscribe,
+  exec,
+  // The login, which the connection deals with itself:
+  auth,
+  select,
+  set_name,
+  role,
+  member
+};
+
+// Commands to be written at once, with what each of them asks.
+struct Request {
+  Pipeline commands;
+  std::vector<Asked> asked;
+
+  void add(Asked what, const std::vector<std::string_view>& words) {
+    commands.add(words);
+    asked.push_back(what);
+  }
+};
+
+struct Received {
+  Asked asked;
+  Reply reply;
+};
+
+// Whether `reply` is what pub/sub says, of this kind: "message", "subscribe" or "unsubscribe".
+bool is_push(const Reply& reply, std::string_view kind);
+
 // A stream of commands and replies to one server. It logs in (AUTH, SELECT) before the first write, as a
 // server that refuses goes on with what follows as another user, or in another database; with that write it
 // tells our name, and asks for the role where that matters. Every call returns by its deadline and at once
-// when interrupted. After a fault other than a timeout of a read that owed no reply, its owner drops it: what
-// arrives later belongs to nobody.
+// when interrupted.
+//
+// Each command has one reply, and replies come in order: a queue of what was asked tells what each one
+// answers, however late it comes. So a read that timed out or was interrupted can be taken up again. After a
+// failed write the connection is of no use. It listens on one channel at most.
 class Connection {
  public:
   // Faults: those of dial(); of tls_context() and open_tls(), which the deadline covers too. A server that is
@@ -43,17 +86,32 @@ class Connection {
   static Io<std::unique_ptr<Connection>> open(const RedisUrl& url, Login login, Instant deadline,
                                               Interrupt interrupt);
 
+  // Faults: those of Stream::write(); the first time also those of receive().
+  Io<void> write(const Request& request, Instant deadline, Interrupt interrupt);
+  // Each of them is an Asked::command.
   Io<void> write(const Pipeline& commands, Instant deadline, Interrupt interrupt);
 
-  // From now on the answers to the login are replies like any other.
-  void forget_login() { login_owed_.clear(); }
-
-  // The next reply, which may be an error reply. Faults: those of Stream::read(); login; protocol.
+  // The next reply after those to the login; it may be an error reply. Faults: those of Stream::read();
+  // login; protocol.
+  Io<Received> receive(Instant deadline, Interrupt interrupt);
+  // The same, for those who have sent plain commands only.
   Io<Reply> read(Instant deadline, Interrupt interrupt);
+  // The reply to what was written last; all before it is passed over. Precondition: owes_reply().
+  Io<Reply> read_last(Instant deadline, Interrupt interrupt);
+
+  // From now on the answers to the login are replies like any other.
+  void forget_login();
+
+  bool owes_reply() const { return !owed_.empty(); }
+  Asked next_owed() const { return owed_.empty() ? Asked::nothing : owed_.front(); }
+  // By the replies that have been read.
+  bool subscribed() const { return subscribed_; }
 
  private:
   explicit Connection(std::unique_ptr<Stream> stream) : stream_(std::move(stream)) {}
   Io<Reply> read_reply(Instant deadline, Interrupt interrupt);
+  Io<void> write_after_login(const Pipeline& commands, Instant deadline, Interrupt interrupt);
+  Io<Received> read_and_match(Instant deadline, Interrupt interrupt);
   Io<void> read_login_step(Instant deadline, Interrupt interrupt);
 
   const std::unique_ptr<Stream> stream_;
@@ -61,7 +119,8 @@ class Connection {
   bool may_want_tls_ = false;  // it has said nothing yet, and is spoken to without
   std::string credentials_;    // still to be written, and answered, before anything else
   std::string login_;          // still to be written, with what comes first
-  std::string login_owed_;     // a letter for each login command whose reply is to come
+  std::deque<Asked> owed_;     // the replies that are to come, oldest first
+  bool subscribed_ = false;
 };
 
 }  // namespace klock::redis

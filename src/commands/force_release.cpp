@@ -143,7 +143,7 @@ class ForcedRelease {
         worst_ = k_exit_busy;
         break;
       }
-      wait_ready(-1, 0, std::min(limit, BootClock::now() + looks.next()), {});
+      sleep_until(std::min(limit, BootClock::now() + looks.next()), {});
     }
     return {};
   }

@@ -5,8 +5,6 @@
 #include "output/message.hpp"
 #include "util/interrupt_set.hpp"
 
-#include <poll.h>
-
 #include <algorithm>
 #include <utility>
 
@@ -34,10 +32,7 @@ class InterimRenewal {
 
   // Raised by a signal, and by the end of a lock that is kept. What passes is no reason to leave the queue.
   Interrupt interrupt() const { return news_.interrupt(); }
-  bool signalled() const {
-    pollfd signal{signals_.fd, POLLIN, 0};
-    return poll(&signal, 1, 0) > 0;
-  }
+  bool signalled() const { return is_raised(signals_); }
 
   // Of the first `count` locks those that are not kept yet. One that can't be for now is tried again at the
   // next look.

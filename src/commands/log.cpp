@@ -28,7 +28,7 @@ class Log {
       return write_stdout(timeline_text(events, query_.since_wall_ms, now, screen_size().width));
     KLOCK_CHECK(print(events));
     while (request_.follow) {
-      (void)wait_ready(-1, 0, BootClock::now() + k_look, {});
+      sleep_until(BootClock::now() + k_look, {});
       KLOCK_CHECK(follow());
     }
     return {};

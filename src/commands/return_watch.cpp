@@ -30,7 +30,7 @@ ReturnWatch::~ReturnWatch() {
 void ReturnWatch::run() const {
   const Interrupt stopped{stop_.get()};
   for (Backoff pauses(std::chrono::seconds(1), std::chrono::seconds(10));;) {
-    if (wait_ready(-1, 0, BootClock::now() + pauses.next(), stopped) == Ready::interrupted) return;
+    if (!sleep_until(BootClock::now() + pauses.next(), stopped)) return;
     if (look_(stopped)) return;
   }
 }

@@ -62,7 +62,7 @@ class FreedomWatch {
         report_busy(context_, name_, busy_, true, status);
         return Interruption{status};
       }
-      if (wait_ready(-1, 0, again, Interrupt{signals_.fd()}) == Ready::interrupted)
+      if (!sleep_until(again, Interrupt{signals_.fd()}))
         return report_interruption(context_, name_, signals_);
     }
   }
@@ -84,7 +84,7 @@ class FreedomWatch {
       seen_at_ = now;
       return std::optional<LockState>(std::move(*state));
     }
-    const bool interrupted = wait_ready(-1, 0, now, Interrupt{signals_.fd()}) == Ready::interrupted;
+    const bool interrupted = is_raised(Interrupt{signals_.fd()});
     const bool passing = may_pass(state.error().kind) && seen_at_ && now - *seen_at_ < policy_.reconnect;
     if (interrupted) {
       away_.reset();

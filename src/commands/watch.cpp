@@ -129,7 +129,7 @@ class Watch {
     if (states) {
       picture_ = picture_of(*std::move(states), context_);
     } else {
-      if (wait_ready(-1, 0, Instant{}, interrupt) == Ready::interrupted) {
+      if (is_raised(interrupt)) {
         next_look_ = BootClock::now() + k_quiet;
         return {};
       }

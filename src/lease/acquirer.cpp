@@ -87,7 +87,7 @@ class Wait {
       return Result<Acquisition>(tl::unexpected(std::move(error_)));
     }
     is_away(error_);
-    if (wait_ready(-1, 0, std::min(policy_.limit, now + pauses_.next()), interrupt_) == Ready::interrupted)
+    if (!sleep_until(std::min(policy_.limit, now + pauses_.next()), interrupt_))
       return give_up(Interrupted{});
     return std::nullopt;
   }

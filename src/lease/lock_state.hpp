@@ -35,6 +35,18 @@ struct Waiter {
 
 enum class Occupancy { free, held, cooldown };  // cooldown: nobody runs, but --min-hold keeps the name taken
 
+constexpr const char* occupancy_name(Occupancy occupancy) {
+  switch (occupancy) {
+    case Occupancy::free:
+      return "free";
+    case Occupancy::held:
+      return "held";
+    case Occupancy::cooldown:
+      return "cooldown";
+  }
+  return "";
+}
+
 // A snapshot; it may be out of date when it arrives.
 struct LockState {
   LockName lock;

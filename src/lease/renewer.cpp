@@ -85,12 +85,12 @@ void Renewer::report(RenewalEvent event) {
 // Until it is time to renew or to look; false: interrupted.
 bool Renewer::rest(Instant due) {
   const Interrupt interrupt{stop_requested_.get()};
-  if (in_trouble_) return wait_ready(-1, 0, due, interrupt) != Ready::interrupted;
+  if (in_trouble_) return sleep_until(due, interrupt);
   const auto wake = session_.await_news(due, interrupt);
   if (wake) return *wake != Wake::interrupted;
   // Perhaps the connection is gone: find out by renewing, but never in a tight loop.
   const Instant soon = std::min(due, BootClock::now() + k_after_error);
-  return wait_ready(-1, 0, soon, interrupt) != Ready::interrupted;
+  return sleep_until(soon, interrupt);
 }
 
 // Counted from when the lease was asked for: the answer may have been slow, and it may have been renewed

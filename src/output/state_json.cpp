@@ -22,18 +22,6 @@ Json pid_or_null(pid_t pid) {
   return pid > 0 ? Json(pid) : Json(nullptr);
 }
 
-const char* state_word(Occupancy occupancy) {
-  switch (occupancy) {
-    case Occupancy::free:
-      return "free";
-    case Occupancy::held:
-      return "held";
-    case Occupancy::cooldown:
-      return "cooldown";
-  }
-  return "";
-}
-
 Json holder_json(const Holder& holder) {
   Json json{
       {"id", text_or_null(holder.id)},
@@ -68,7 +56,7 @@ Json lock_json(const LockState& state, const std::string& store) {
       {"name", state.lock.name},
       {"key", state.lock.key},
       {"store", store},
-      {"state", state_word(state.occupancy)},
+      {"state", occupancy_name(state.occupancy)},
       {"mode", state.occupancy == Occupancy::held ? Json(std::string(mode_name(state.mode))) : Json(nullptr)},
       {"slots", state.slots != 0 ? Json(state.slots) : Json(nullptr)},
       {"holders", Json::array()},

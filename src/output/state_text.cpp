@@ -20,18 +20,6 @@ std::string time_left(const Holder& holder) {
   return holder.expires_in ? human_duration(*holder.expires_in) + " left" : "no expiry";
 }
 
-std::string state_word(const LockState& state) {
-  switch (state.occupancy) {
-    case Occupancy::free:
-      return "free";
-    case Occupancy::held:
-      return "held";
-    case Occupancy::cooldown:
-      return "cooldown";
-  }
-  return {};
-}
-
 std::string summary(const LockState& state) {
   switch (state.occupancy) {
     case Occupancy::free:
@@ -90,7 +78,7 @@ std::string lock_text(const LockState& state, const std::string& store) {
 }
 
 Row list_row(const LockState& state) {
-  Row row{escape_text(state.lock.name),        state_word(state), "-", "-", "-",
+  Row row{escape_text(state.lock.name),        occupancy_name(state.occupancy), "-", "-", "-",
           std::to_string(state.waiters.size())};
   if (state.holders.empty()) return row;
   const auto runs = std::find_if_not(state.holders.begin(), state.holders.end(),

@@ -12,7 +12,7 @@ class UnlockedSession final : public LockSession {
     return Lease{.acquired_at = BootClock::now()};
   }
   Result<Wake> await_news(Instant until, Interrupt interrupt) override {
-    return wait_ready(-1, 0, until, interrupt) == Ready::interrupted ? Wake::interrupted : Wake::timeout;
+    return sleep_until(until, interrupt) ? Wake::timeout : Wake::interrupted;
   }
   void withdraw(Instant) override {}
   Result<Renewal> renew(Instant, Interrupt) override { return state(); }

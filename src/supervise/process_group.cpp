@@ -3,6 +3,7 @@
 
 #include "util/directory.hpp"
 #include "util/fd.hpp"
+#include "util/number.hpp"
 #include "util/procfs.hpp"
 
 #include <fcntl.h>
@@ -12,7 +13,6 @@
 
 #include <array>
 #include <cerrno>
-#include <charconv>
 #include <cstdio>
 #include <cstring>
 #include <optional>
@@ -34,9 +34,8 @@ struct Process {
 enum class Look { there, gone, unknown };
 
 std::optional<pid_t> parse_pid(std::string_view text) {
-  pid_t pid = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), pid);
-  if (error != std::errc{} || end != text.data() + text.size() || pid <= 0) return std::nullopt;
+  const auto pid = to_number<pid_t>(text);
+  if (!pid || *pid <= 0) return std::nullopt;
   return pid;
 }
 

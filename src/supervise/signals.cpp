@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "supervise/signals.hpp"
 
+#include "util/number.hpp"
 #include "util/signal_set.hpp"
 
 #include <strings.h>
@@ -9,7 +10,6 @@
 #include <unistd.h>
 
 #include <cerrno>
-#include <charconv>
 #include <cstring>
 
 namespace klock {
@@ -46,13 +46,6 @@ bool is_ignored(int signal) {
   return sigaction(signal, nullptr, &action) == 0 && action.sa_handler == SIG_IGN;
 }
 
-std::optional<int> parse_number(std::string_view text) {
-  int number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (error != std::errc{} || end != text.data() + text.size()) return std::nullopt;
-  return number;
-}
-
 bool same_name(std::string_view text, std::string_view name) {
   return text.size() == name.size() && strncasecmp(text.data(), name.data(), name.size()) == 0;
 }
@@ -61,7 +54,7 @@ bool same_name(std::string_view text, std::string_view name) {
 std::optional<int> parse_real_time(std::string_view text) {
   const auto base = text.substr(0, 5);
   const auto rest = text.size() > 5 ? text.substr(5) : std::string_view{};
-  const auto offset = rest.empty() ? 0 : parse_number(rest.substr(1));
+  const auto offset = rest.empty() ? 0 : to_number<int>(rest.substr(1));
   if (!offset || *offset < 0 || *offset > 64) return std::nullopt;
   if (same_name(base, "RTMIN") && (rest.empty() || rest[0] == '+')) return SIGRTMIN + *offset;
   if (same_name(base, "RTMAX") && (rest.empty() || rest[0] == '-')) return SIGRTMAX - *offset;
@@ -128,7 +121,7 @@ bool asks_to_end(int signal) {
 
 std::optional<int> parse_signal(std::string_view text) {
   const bool digits = !text.empty() && text[0] >= '0' && text[0] <= '9';
-  const auto signal = digits ? parse_number(text) : parse_name(text);
+  const auto signal = digits ? to_number<int>(text) : parse_name(text);
   return signal && exists(*signal) ? signal : std::nullopt;
 }
 

@@ -18,4 +18,14 @@ enum class Ready { descriptor, interrupted, timeout };
 // fd -1: only the interrupt and the deadline.
 Ready wait_ready(int fd, short events, Instant deadline, Interrupt interrupt);
 
+// Blocks until `time`. False: the interrupt was raised first.
+inline bool sleep_until(Instant time, Interrupt interrupt) {
+  return wait_ready(-1, 0, time, interrupt) != Ready::interrupted;
+}
+
+// Does not block.
+inline bool is_raised(Interrupt interrupt) {
+  return !sleep_until(Instant{}, interrupt);
+}
+
 }  // namespace klock

@@ -2,6 +2,7 @@
 #include "store/local/fence_clock.hpp"
 
 #include "util/directory.hpp"
+#include "util/number.hpp"
 #include "util/procfs.hpp"
 
 #include <unistd.h>
@@ -9,7 +10,6 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
-#include <charconv>
 #include <string_view>
 
 namespace klock {
@@ -37,11 +37,9 @@ std::optional<std::int64_t> read_link(const std::string& path) {
   std::array<char, 32> target{};
   const ssize_t length = readlink(path.c_str(), target.data(), target.size());
   if (length < 0) return std::nullopt;
-  std::int64_t value = 0;
-  const char* const end = target.data() + length;
-  const auto [stop, error] = std::from_chars(target.data(), end, value);
+  const auto value = to_number<std::int64_t>({target.data(), static_cast<std::size_t>(length)});
   errno = 0;
-  if (error != std::errc{} || stop != end || !is_plausible(value)) return std::nullopt;
+  if (!value || !is_plausible(*value)) return std::nullopt;
   return value;
 }
 

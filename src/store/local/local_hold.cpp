@@ -13,7 +13,7 @@ namespace {
 constexpr std::chrono::milliseconds k_first_look{1};
 constexpr std::chrono::milliseconds k_longest_look{50};
 
-// What those have to heed who have joined the hold. An order to release is its holder's alone, and may have
+// What those have to obey who have joined the hold. An order to release is its holder's alone, and may have
 // come on top of one that is meant for all.
 std::optional<StopRecord> read_order_to_joined(const LockFile& file, const std::string& hold, Seat seat) {
   auto stop = read_stop(file, hold, seat);
@@ -118,8 +118,7 @@ Result<bool> LocalSession::rewrite(LockFile& file, const FoundHold& hold, Instan
     if (taken) break;
     KLOCK_TRY(still, find_hold(file, claim_.token));
     if (!still) return false;
-    if (BootClock::now() >= deadline ||
-        wait_ready(-1, 0, BootClock::now() + k_first_look, interrupt) == Ready::interrupted)
+    if (BootClock::now() >= deadline || !sleep_until(BootClock::now() + k_first_look, interrupt))
       return failure(ErrorKind::system, file.path() + " is being changed by another process");
   }
   const auto change = [&]() -> Result<bool> {
@@ -196,7 +195,7 @@ Result<Released> LocalSession::ask_to_release(LockFile& file, Seat seat, Instant
   file.touch();
   for (Backoff pauses(k_first_look, k_longest_look);;) {
     const Instant next = std::min(deadline, BootClock::now() + pauses.next());
-    if (wait_ready(-1, 0, next, interrupt) == Ready::interrupted) return Released::interrupted;
+    if (!sleep_until(next, interrupt)) return Released::interrupted;
     KLOCK_TRY(still, find_hold(file, claim_.token));
     if (!still) return Released::done;
     if (BootClock::now() >= deadline)

@@ -28,7 +28,7 @@ bool pause_round(int round, Instant deadline, Interrupt interrupt) {
     return true;
   }
   const Instant until = std::min(deadline, BootClock::now() + k_pause);
-  return wait_ready(-1, 0, until, interrupt) != Ready::interrupted;
+  return sleep_until(until, interrupt);
 }
 
 // The hold that `ancestor` has, or has joined.

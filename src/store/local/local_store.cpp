@@ -92,7 +92,7 @@ Result<std::shared_ptr<LockFile>> LocalStore::open_edited(const std::string& pat
     // frozen.
     if (BootClock::now() >= deadline)
       return failure(ErrorKind::system, path + " is being changed by another process, which does not finish");
-    wait_ready(-1, 0, BootClock::now() + std::chrono::milliseconds(1), {});
+    sleep_until(BootClock::now() + std::chrono::milliseconds(1), {});
   }
 }
 
@@ -130,7 +130,7 @@ Result<Eviction> await_departure(const LockFile& file, const Holder& shown, Inst
     if (BootClock::now() >= deadline)
       return failure(ErrorKind::system, "others hold it too, and the process of this hold does not let go",
                      "it has been told; look again: klock status");
-    wait_ready(-1, 0, BootClock::now() + std::chrono::milliseconds(5), {});
+    sleep_until(BootClock::now() + std::chrono::milliseconds(5), {});
   }
 }
 

@@ -4,6 +4,7 @@
 #include "lease/stored_json.hpp"
 #include "store/local/lock_directory.hpp"
 #include "util/json_text.hpp"
+#include "util/number.hpp"
 #include "util/procfs.hpp"
 
 #include <nlohmann/json.hpp>
@@ -132,10 +133,7 @@ Status write_fence(LockFile& file, std::uint64_t fence) {
 }
 
 std::uint64_t read_fence(const LockFile& file) {
-  const std::string text = file.read(k_fence_at, k_fence_size);
-  std::uint64_t fence = 0;
-  std::from_chars(text.data(), text.data() + text.size(), fence);
-  return fence;
+  return leading_number<std::uint64_t>(file.read(k_fence_at, k_fence_size));
 }
 
 Status write_wait(LockFile& file, const WaitRecord& record) {

@@ -141,7 +141,7 @@ Result<std::vector<LockState>> survey_all(const LockDirectory& directory, const 
     return path_failure("cannot read", directory.path(), errno);
   }
   while (const dirent* entry = readdir(entries.get())) {
-    if (wait_ready(-1, 0, Instant{}, interrupt) == Ready::interrupted)
+    if (is_raised(interrupt))
       return failure(ErrorKind::system, "interrupted while reading " + directory.path());
     if (BootClock::now() >= deadline)
       return failure(ErrorKind::system, "reading " + directory.path() + " takes too long");

@@ -82,8 +82,7 @@ auto Client::patiently(const Ask& ask, bool wait_for_split, Instant deadline, In
         return answer;
       }
     }
-    if (wait_ready(-1, 0, std::min(deadline, BootClock::now() + pauses.next()), interrupt) ==
-        Ready::interrupted)
+    if (!sleep_until(std::min(deadline, BootClock::now() + pauses.next()), interrupt))
       return interrupted_fault();
   }
 }

@@ -3,10 +3,10 @@
 
 #include "store/redis/dial.hpp"
 #include "store/redis/tls_stream.hpp"
+#include "util/number.hpp"
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 
 namespace klock::redis {
 namespace {
@@ -49,9 +49,8 @@ bool is_same(const RedisUrl& a, const RedisUrl& b) {
 }
 
 std::optional<std::uint16_t> port_of(std::string_view text) {
-  std::uint16_t port = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), port);
-  if (error != std::errc{} || end != text.data() + text.size() || port == 0) return std::nullopt;
+  const auto port = to_number<std::uint16_t>(text);
+  if (port == 0) return std::nullopt;
   return port;
 }
 

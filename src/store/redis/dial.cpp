@@ -110,7 +110,7 @@ Io<Fd> connect_to(const Address& address, Instant deadline, Interrupt interrupt)
     // A Unix socket whose queue is full cannot be polled for room.
     if (BootClock::now() >= deadline) return timeout_fault();
     const auto pause = std::min(deadline, BootClock::now() + std::chrono::milliseconds(5));
-    if (wait_ready(-1, 0, pause, interrupt) == Ready::interrupted) return interrupted_fault();
+    if (!sleep_until(pause, interrupt)) return interrupted_fault();
   }
 }
 

@@ -3,9 +3,9 @@
 
 #include "store/redis/keys.hpp"
 #include "store/redis/record.hpp"
+#include "util/number.hpp"
 
 #include <algorithm>
-#include <charconv>
 
 namespace klock::redis {
 namespace {
@@ -14,18 +14,11 @@ constexpr std::size_t k_batch = 1000;
 constexpr std::int64_t k_latest_ms = 253'402'300'799'999;  // the year 9999
 constexpr std::string_view k_batch_text = "1000";
 
-template <class Number>
-Number number_in(std::string_view text) {
-  Number value = 0;
-  std::from_chars(text.data(), text.data() + text.size(), value);
-  return value;
-}
-
 // The smallest id above `id`: servers before 6.2 know no exclusive ranges.
 std::string id_after(const std::string& id) {
   const auto dash = std::min(id.find('-'), id.size());
   const std::string_view sequence = std::string_view(id).substr(std::min(dash + 1, id.size()));
-  return id.substr(0, dash) + "-" + std::to_string(number_in<std::uint64_t>(sequence) + 1);
+  return id.substr(0, dash) + "-" + std::to_string(leading_number<std::uint64_t>(sequence) + 1);
 }
 
 std::string start_of(const EventQuery& query) {
@@ -36,12 +29,12 @@ std::string start_of(const EventQuery& query) {
 void take_field(std::string_view name, std::string_view value, Event& event) {
   if (name == "key") event.lock.key = value;
   if (name == "id") event.id = value;
-  if (name == "fence") event.fence = number_in<std::uint64_t>(value);
-  if (name == "waited") event.waited = Milliseconds(number_in<std::int64_t>(value));
-  if (name == "held") event.held = Milliseconds(number_in<std::int64_t>(value));
+  if (name == "fence") event.fence = leading_number<std::uint64_t>(value);
+  if (name == "waited") event.waited = Milliseconds(leading_number<std::int64_t>(value));
+  if (name == "held") event.held = Milliseconds(leading_number<std::int64_t>(value));
   if (name == "at")  // it was noted late
-    event.wall_us = std::clamp<std::int64_t>(number_in<std::int64_t>(value), 0, k_latest_ms) * 1000;
-  if (name == "late") event.late = Milliseconds(number_in<std::int64_t>(value));
+    event.wall_us = std::clamp<std::int64_t>(leading_number<std::int64_t>(value), 0, k_latest_ms) * 1000;
+  if (name == "late") event.late = Milliseconds(leading_number<std::int64_t>(value));
   if (name == "reason" && event.reason.empty()) event.reason = value;
   if (name == "mode") {
     const ModeText mode = parse_mode(value);
@@ -66,7 +59,7 @@ std::optional<Event> parse_event_entry(const Reply& entry, const std::string& pr
   const Reply& fields = entry.at(1);
   std::optional<EventKind> kind;
   Event event;
-  event.wall_us = std::min<std::int64_t>(number_in<std::int64_t>(entry.text_at(0)), k_latest_ms) * 1000;
+  event.wall_us = std::min<std::int64_t>(leading_number<std::int64_t>(entry.text_at(0)), k_latest_ms) * 1000;
   for (std::size_t i = 0; i + 1 < fields.items.size(); i += 2) {
     if (fields.text_at(i) == "event") kind = parse_event_name(fields.text_at(i + 1));
     take_field(fields.text_at(i), fields.text_at(i + 1), event);

@@ -306,7 +306,7 @@ Io<void> LockReader::look_all(const std::vector<Look*>& looks, Instant deadline,
     if (again >= deadline)
       return fault(Cause::later, ErrorKind::not_ready, "its slot is being moved, or its master replaced",
                    "try again later");
-    if (wait_ready(-1, 0, again, interrupt) == Ready::interrupted) return interrupted_fault();
+    if (!sleep_until(again, interrupt)) return interrupted_fault();
   }
 }
 

@@ -20,14 +20,14 @@ Result<Released> release_patiently(const std::function<Io<Released>()>& once, In
     const Instant again = BootClock::now() + pauses.next();
     if (hopeless || again >= deadline)
       return outcome_of<Released>(std::move(released).error(), Released::interrupted);
-    if (wait_ready(-1, 0, again, interrupt) == Ready::interrupted) return Released::interrupted;
+    if (!sleep_until(again, interrupt)) return Released::interrupted;
   }
 }
 
 Io<Released> await_end(const std::function<Io<bool>()>& stands, Instant deadline, Interrupt interrupt) {
   for (Backoff pauses = store_pauses();;) {
     const Instant next = std::min(deadline, BootClock::now() + pauses.next());
-    if (wait_ready(-1, 0, next, interrupt) == Ready::interrupted) return Released::interrupted;
+    if (!sleep_until(next, interrupt)) return Released::interrupted;
     KLOCK_TRY(it_stands, stands());
     if (!it_stands) return Released::done;
     if (BootClock::now() >= deadline)

@@ -2,6 +2,7 @@
 #include "store/redis/plain_session.hpp"
 
 #include "store/redis/outcome.hpp"
+#include "util/number.hpp"
 #include "util/random.hpp"
 
 #include <algorithm>
@@ -18,10 +19,6 @@ constexpr const char* k_index_life = "2592000000";
 
 bool is_refused_type(const Reply& reply) {
   return reply.is_error() && reply.text.starts_with("WRONGTYPE");
-}
-
-std::int64_t to_number(const std::string& text) {
-  return std::strtoll(text.c_str(), nullptr, 10);
 }
 
 }  // namespace
@@ -158,7 +155,7 @@ Result<Attempt> PlainSession::attempt(bool, Instant deadline, Interrupt interrup
             return writes_of_renewal(seen);
           }
           if ((seen.is_taken && !is_mine(seen)) || seen.marker) return Pipeline();
-          fence = std::to_string(std::max(to_number(seen.fence) + 1, seen.now_us));
+          fence = std::to_string(std::max(leading_number<std::int64_t>(seen.fence) + 1, seen.now_us));
           return writes_of_take(seen, fence);
         },
         false, deadline, interrupt);
@@ -185,7 +182,7 @@ Result<Attempt> PlainSession::attempt(bool, Instant deadline, Interrupt interrup
     }
     fence_ = fence;
     note_in_index(whole(claim_.ttl), deadline, interrupt);
-    return Attempt(Lease{BootClock::now(), until, static_cast<std::uint64_t>(to_number(fence))});
+    return Attempt(Lease{BootClock::now(), until, leading_number<std::uint64_t>(fence)});
   }
 }
 
@@ -223,7 +220,7 @@ Result<Attempt> PlainSession::busy(const Seen& seen, Instant deadline, Interrupt
 }
 
 Result<Wake> PlainSession::await_news(Instant until, Interrupt interrupt) {
-  return wait_ready(-1, 0, until, interrupt) == Ready::interrupted ? Wake::interrupted : Wake::timeout;
+  return sleep_until(until, interrupt) ? Wake::timeout : Wake::interrupted;
 }
 
 // The lease never ends sooner by it than anybody was told, see scripts/renew.lua.
@@ -334,7 +331,8 @@ Pipeline PlainSession::writes_of_release(const Seen& seen) const {
   leave_mark();
   // A renewal of ours that is still on its way must not take the lock back.
   if (claim_.reclaim && !seen.fence.empty())
-    out.add({"SET", keys_.fence, std::to_string(to_number(seen.fence) + 1), "PX", k_fence_life});
+    out.add({"SET", keys_.fence, std::to_string(leading_number<std::int64_t>(seen.fence) + 1), "PX",
+             k_fence_life});
   if (is_of_another()) ask();
   return out;
 }

@@ -3,12 +3,12 @@
 
 #include "lease/stored_json.hpp"
 #include "store/redis/foreign.hpp"
+#include "util/number.hpp"
 #include "util/unicode.hpp"
 
 #include <nlohmann/json.hpp>
 
 #include <algorithm>
-#include <charconv>
 
 namespace klock::redis {
 namespace {
@@ -44,11 +44,9 @@ class Words {
   }
   template <class Number>
   Number number() {
-    const std::string_view word = next();
-    Number value = 0;
-    const auto [end, error] = std::from_chars(word.data(), word.data() + word.size(), value);
-    if (error != std::errc() || end != word.data() + word.size()) good_ = false;
-    return value;
+    const auto value = to_number<Number>(next());
+    if (!value) good_ = false;
+    return value.value_or(0);
   }
   std::string_view rest() const { return text_; }
   bool good() const { return good_; }
@@ -64,7 +62,7 @@ std::optional<Occupant> hold_occupant(std::string_view text, std::int64_t now_ms
   Occupant result;
   result.holder.since_wall_ms = entry->since_ms;
   result.holder.held = Milliseconds(std::max<std::int64_t>(now_ms - entry->since_ms, 0));
-  std::from_chars(entry->fence.data(), entry->fence.data() + entry->fence.size(), result.holder.fence);
+  result.holder.fence = leading_number<std::uint64_t>(entry->fence);
   take_mode(entry->mode, result);
   result.holder.cooldown = entry->state == k_cooldown;
   Details details = parse_details(entry->details);
@@ -122,7 +120,7 @@ ModeText parse_mode(std::string_view text) {
   if (!text.starts_with(k_slots)) return mode;
   mode.mode = Mode::slots;
   text.remove_prefix(k_slots.size());
-  std::from_chars(text.data(), text.data() + text.size(), mode.slots);
+  mode.slots = leading_number<std::size_t>(text);
   return mode;
 }
 

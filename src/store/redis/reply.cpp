@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: MIT
 #include "store/redis/reply.hpp"
 
+#include "util/number.hpp"
+
 #include <hiredis/read.h>
 
-#include <charconv>
 #include <new>
 
 namespace klock::redis {
@@ -84,10 +85,7 @@ std::string_view Reply::text_at(std::size_t index) const {
 
 std::int64_t Reply::number_at(std::size_t index) const {
   const Reply& item = at(index);
-  std::int64_t value = item.integer;
-  if (item.type == Type::string)
-    std::from_chars(item.text.data(), item.text.data() + item.text.size(), value);
-  return value;
+  return item.type == Type::string ? leading_number<std::int64_t>(item.text) : item.integer;
 }
 
 ReplyReader::ReplyReader() : reader_(redisReaderCreateWithFunctions(reply_functions())) {

@@ -2,9 +2,9 @@
 #include "store/redis/server_facts.hpp"
 
 #include "config/duration.hpp"
+#include "util/number.hpp"
 
 #include <algorithm>
-#include <charconv>
 #include <cstdio>
 
 namespace klock::redis {
@@ -251,9 +251,8 @@ std::optional<std::string> ServerFacts::find(const Values& values, std::string_v
 
 std::optional<std::int64_t> ServerFacts::number(const std::optional<std::string>& text) {
   if (!text) return std::nullopt;
-  std::int64_t value = 0;
-  const auto [end, error] = std::from_chars(text->data(), text->data() + text->size(), value);
-  if (error != std::errc() || end != text->data() + text->size() || value < 0) return std::nullopt;
+  const auto value = to_number<std::int64_t>(*text);
+  if (!value || *value < 0) return std::nullopt;
   return value;
 }
 

@@ -3,9 +3,9 @@
 
 #include "store/redis/outcome.hpp"
 #include "store/redis/scripts.hpp"
+#include "util/number.hpp"
 
 #include <algorithm>
-#include <charconv>
 
 namespace klock::redis {
 namespace {
@@ -208,7 +208,7 @@ Result<Wake> Session::await_as_holder(Instant until, Interrupt interrupt) {
 // Nothing to hear, but the end of the connection is noticed.
 Result<Wake> Session::watch_connection(Instant until, Interrupt interrupt) {
   if (!client_.connected()) {
-    const bool interrupted = wait_ready(-1, 0, until, interrupt) == Ready::interrupted;
+    const bool interrupted = !sleep_until(until, interrupt);
     return interrupted ? Wake::interrupted : Wake::timeout;
   }
   auto message = client_.next_message(until, interrupt);
@@ -233,9 +233,8 @@ Result<Wake> Session::listen(Instant until, Interrupt interrupt) {
     }
     const std::string_view words = *message;
     if (words.starts_with("next ")) {
-      std::int64_t wait = 0;
-      std::from_chars(words.data() + 5, words.data() + words.size(), wait);
-      wait = std::clamp<std::int64_t>(wait, 0, 86'400'000);
+      const auto wait =
+          std::clamp<std::int64_t>(leading_number<std::int64_t>(words.substr(5)), 0, 86'400'000);
       look_at_ = std::min<Instant>(look_at_, BootClock::now() + Milliseconds(wait) + k_slack);
       continue;
     }
@@ -280,7 +279,7 @@ Result<Renewal> Session::confirm_or_renew(std::string_view ttl, Instant deadline
     answer = client_.call(hold_on, deadline, interrupt);
     const Instant again = BootClock::now() + pauses.next();
     if (answer || answer.error().cause != Cause::split || again >= deadline) break;
-    if (wait_ready(-1, 0, again, interrupt) == Ready::interrupted) return Renewal(Interrupted{});
+    if (!sleep_until(again, interrupt)) return Renewal(Interrupted{});
     answer = client_.call(renew_call(ttl), deadline, interrupt);
   }
   if (!answer) return outcome_of<Renewal>(std::move(answer).error(), Interrupted{});

@@ -2,9 +2,9 @@
 #include "store/redis/statistics.hpp"
 
 #include "store/redis/keys.hpp"
+#include "util/number.hpp"
 
 #include <algorithm>
-#include <charconv>
 
 namespace klock::redis {
 namespace {
@@ -13,10 +13,8 @@ namespace {
 void take_time(std::string_view field, std::uint64_t value, Histogram& times) {
   if (field == "sum") times.sum_ms = value;
   if (field == "max") times.max_ms = value;
-  std::size_t bucket = 0;
-  const auto [end, error] = std::from_chars(field.data(), field.data() + field.size(), bucket);
-  if (error == std::errc() && end == field.data() + field.size() && bucket < Histogram::k_buckets)
-    times.counts.at(bucket) = value;
+  const auto bucket = to_number<std::size_t>(field);
+  if (bucket && *bucket < Histogram::k_buckets) times.counts.at(*bucket) = value;
 }
 
 void take_field(std::string_view field, std::uint64_t value, GroupStatistics& group) {

@@ -76,7 +76,7 @@ Result<Attempt> RedlockSession::attempt(bool enqueue, Instant deadline, Interrup
     if (*outcome) return **std::move(outcome);
     const Instant again = BootClock::now() + about(k_first_pause * tries / 2);
     if (holder_ || tries == k_tries_when_split || again >= deadline) return busy(enqueue, deadline);
-    if (wait_ready(-1, 0, again, interrupt) == Ready::interrupted) return Attempt(Interrupted{});
+    if (!sleep_until(again, interrupt)) return Attempt(Interrupted{});
   }
 }
 
@@ -174,7 +174,7 @@ Result<Attempt> RedlockSession::busy(bool enqueue, Instant deadline) {
 
 Result<Wake> RedlockSession::await_news(Instant until, Interrupt interrupt) {
   if (!holding_) {
-    const bool interrupted = wait_ready(-1, 0, until, interrupt) == Ready::interrupted;
+    const bool interrupted = !sleep_until(until, interrupt);
     return interrupted ? Wake::interrupted : Wake::timeout;
   }
   // Whatever ends this is followed by a renewal.

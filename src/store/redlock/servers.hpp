@@ -75,7 +75,7 @@ class Servers {
       const bool posted =
           member.worker.post([round, question, i, &member, over = over_, pressing = patience.pressing] {
             const Interrupt raised{over->get()};
-            if (!pressing && wait_ready(-1, 0, Instant{}, raised) == Ready::interrupted)
+            if (!pressing && is_raised(raised))
               round->put(i, failure(ErrorKind::unreachable, "interrupted"));
             else
               round->put(i, question(*member.subject, i, raised));

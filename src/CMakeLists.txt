@@ -18,13 +18,13 @@ function(klock_room room)
   target_link_libraries(${target} PUBLIC tl::expected ${ARGN})
 endfunction()
 
-klock_room(util PkgConfig::libutf8proc)
+klock_room(util PkgConfig::libmd PkgConfig::libutf8proc)
 klock_room(config klock_util)
 klock_room(lease klock_util Threads::Threads nlohmann_json::nlohmann_json)
 klock_room(output klock_lease nlohmann_json::nlohmann_json)
 klock_room(supervise klock_util)
-klock_room(store/local klock_lease PkgConfig::libmd nlohmann_json::nlohmann_json)
-klock_room(store/redis klock_lease klock_config PkgConfig::hiredis PkgConfig::libmd OpenSSL::SSL
+klock_room(store/local klock_lease nlohmann_json::nlohmann_json)
+klock_room(store/redis klock_lease klock_config PkgConfig::hiredis OpenSSL::SSL
            nlohmann_json::nlohmann_json)
 klock_room(store/redlock klock_store_redis Threads::Threads)
 klock_room(store klock_store_local klock_store_redis klock_store_redlock klock_config)

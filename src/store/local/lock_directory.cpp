@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "store/local/lock_directory.hpp"
 
+#include "util/digest.hpp"
+
 #include <linux/magic.h>
 #include <sys/stat.h>
 #include <sys/vfs.h>
@@ -61,17 +63,6 @@ std::string encode(std::string_view key) {
       out += k_hex[byte >> 4];
       out += k_hex[byte & 15];
     }
-  }
-  return out;
-}
-
-// Two 64-bit FNV-1a sums with different starts: not against an adversary, who could write to the directory
-// anyway.
-std::string digest(std::string_view key) {
-  std::string out;
-  for (std::uint64_t sum : {std::uint64_t{0xcbf29ce484222325}, std::uint64_t{0x9ae16a3b2f90404f}}) {
-    for (const char c : key) sum = (sum ^ static_cast<unsigned char>(c)) * 0x100000001b3;
-    for (int shift = 60; shift >= 0; shift -= 4) out += k_hex[(sum >> shift) & 15];
   }
   return out;
 }
@@ -167,7 +158,7 @@ std::string lock_file_name(std::string_view key) {
   std::string name = encode(key);
   if (name.size() + k_suffix.size() > k_name_max) {
     name.resize(k_name_max - k_suffix.size() - k_digest);
-    name += '~' + digest(key);
+    name += '~' + fnv_pair_hex(key);
   }
   return name.append(k_suffix);
 }

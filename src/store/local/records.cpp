@@ -3,13 +3,13 @@
 
 #include "lease/stored_json.hpp"
 #include "store/local/lock_directory.hpp"
+#include "util/digest.hpp"
 #include "util/json_text.hpp"
 #include "util/number.hpp"
 #include "util/procfs.hpp"
 
 #include <nlohmann/json.hpp>
 
-#include <sha2.h>
 #include <unistd.h>
 
 #include <array>
@@ -214,9 +214,7 @@ bool belongs_to(const HoldRecord& record, std::string_view file_name) {
 }
 
 std::string proof_of(const Token& token) {
-  std::array<char, SHA256_DIGEST_STRING_LENGTH> digest{};
-  SHA256Data(reinterpret_cast<const std::uint8_t*>(token.value.data()), token.value.size(), digest.data());
-  return digest.data();
+  return sha256_hex(token.value);
 }
 
 Joiner joiner_of(const Token& token) {

@@ -2,9 +2,9 @@
 #include "store/redis/lock_reader.hpp"
 
 #include "store/redis/cluster.hpp"
-#include "store/redis/digest.hpp"
 #include "store/redis/keys.hpp"
 #include "store/redis/record.hpp"
+#include "util/digest.hpp"
 
 #include <algorithm>
 #include <iterator>
@@ -52,7 +52,7 @@ std::int64_t milliseconds_of(const Reply& time) {
 // Who has this token, or what else the string is.
 Occupant occupant_of(std::string_view key, std::string_view token, std::int64_t size, std::int64_t pttl,
                      const Entries& holders, const Entries& waiters, std::int64_t now_ms) {
-  const std::string digest = digest_of("string", std::to_string(size) + ":" + std::string(token));
+  const std::string digest = sha1_hex("string" + std::to_string(size) + ":" + std::string(token));
   return occupant(
       {key, "string", token, size, digest, {}, pttl, find(holders, token), find(waiters, token), now_ms});
 }
@@ -194,7 +194,7 @@ const Reply* LockReader::Look::hear_closer(const Reply* answers) {
         size = answers[b_sizes + i].integer;
     const Reply& dump = answers[b_dump];
     const std::string digest =
-        digest_of(type, dump.type == Reply::Type::string ? dump.text : std::to_string(size));
+        sha1_hex(std::string(type) + (dump.type == Reply::Type::string ? dump.text : std::to_string(size)));
     // "none": it has gone by now.
     if (type != "none") {
       const auto members = members_of(answers[b_fields], answers[b_members]);

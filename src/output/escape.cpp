@@ -13,7 +13,8 @@ namespace {
 bool is_hidden(char32_t code) {
   const bool ends_line = code == 0x2028 || code == 0x2029;
   const bool annotates = code >= 0xfff9 && code <= 0xfffb;
-  return is_control(code) || is_invisible(code) || ends_line || annotates;
+  const bool picks_glyph = code >= 0xe0100 && code <= 0xe01ef;  // variation selectors that no emoji needs
+  return picks_glyph || is_control(code) || is_invisible(code) || ends_line || annotates;
 }
 
 void append_byte(std::string& out, char byte) {

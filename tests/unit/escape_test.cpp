@@ -13,7 +13,7 @@ TEST(EscapeText, LeavesOrdinaryTextAlone) {
   EXPECT_EQ(escape_text("nightly import 'x' \"y\""), "nightly import 'x' \"y\"");
   EXPECT_EQ(escape_text("Größe 日本語 🔒"), "Größe 日本語 🔒");
   EXPECT_EQ(escape_text("e\u0301"), "e\u0301");
-  EXPECT_EQ(escape_text("❤\ufe0f 葛\U000E0100"), "❤\ufe0f 葛\U000E0100") << "variation selectors";
+  EXPECT_EQ(escape_text("❤\ufe0f 葛\U000E0100"), "❤\ufe0f 葛\\u{E0100}") << "only the selectors of emoji";
 }
 
 TEST(EscapeText, ControlCharacters) {

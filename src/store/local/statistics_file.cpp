@@ -6,6 +6,7 @@
 #include "store/local/state_directory.hpp"
 #include "util/fd.hpp"
 #include "util/file_limit.hpp"
+#include "util/unicode.hpp"
 
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -130,7 +131,7 @@ StatisticsFile::StatisticsFile(const std::string& chosen, mode_t mode)
 }
 
 Status StatisticsFile::add(const std::string& name, const Event& event) const {
-  const std::string group = name.substr(0, k_longest_name);
+  const std::string group(first_bytes(name, k_longest_name));
   const Fd file = open_shared(path_, O_RDWR, mode_);
   if (!file) return path_failure("cannot write the statistics", path_, errno);
   const NoFileLimitSignal quiet;

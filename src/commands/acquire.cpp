@@ -3,6 +3,7 @@
 #include "commands/commands.hpp"
 #include "commands/keeper.hpp"
 #include "commands/make_claim.hpp"
+#include "commands/old_spelling.hpp"
 #include "commands/outage.hpp"
 #include "commands/waiting.hpp"
 #include "commands/waiting_line.hpp"
@@ -25,12 +26,6 @@ constexpr Duration k_local_release = seconds(5);
 
 bool is_kept(const AcquireRequest& request) {
   return request.keeper && !request.maintenance;
-}
-
-bool is_among(const std::vector<Holder>& holders, const std::vector<Token>& ours) {
-  return std::any_of(holders.begin(), holders.end(), [&](const Holder& holder) {
-    return std::any_of(ours.begin(), ours.end(), [&](const Token& token) { return token.id() == holder.id; });
-  });
 }
 
 // For another one, at once.
@@ -91,10 +86,13 @@ class ShellAcquisition {
   }
 
   Result<Acquisition> acquire(Interrupt interrupt) {
-    session_ = context().store->session(claim_);
     const Instant begun = BootClock::now();
     WaitPolicy policy = wait_policy(settings_, begun);
     outage_.observe(policy);
+    WaitingLine line(context().say, request_.name, context().store->describe(), begun);
+    KLOCK_TRY(end, await_old_lock(*context().store, claim_, policy, interrupt, std::ref(line)));
+    if (end) return *std::move(end);
+    session_ = context().store->session(claim_);
     const std::vector<Token> ours = ancestor_tokens();
     if (policy.wait && !ours.empty()) {
       // One of our own would be waited for for ever.
@@ -102,7 +100,6 @@ class ShellAcquisition {
       own_ = state && is_among(state->holders, ours) && !has_room(*state, claim_);
       if (own_) return Busy{};
     }
-    WaitingLine line(context().say, request_.name, context().store->describe(), begun);
     return klock::acquire(*session_, policy, interrupt, std::ref(line));
   }
 

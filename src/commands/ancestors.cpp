@@ -83,11 +83,17 @@ std::string held_tokens(const KnownToken& own) {
 std::vector<std::pair<std::string, std::string>> hold_variables(const Claim& claim, Fallback fallback,
                                                                 std::uint64_t fence) {
   const KnownToken own{claim.token, fallback};
-  return {{"KLOCK_NAME", claim.lock.name},
+  return {{"KLOCK_NAME", claim.lock.as_typed()},
           {"KLOCK_TOKEN", token_text(own)},
           {"KLOCK_FENCE", std::to_string(fence)},
           {"KLOCK_MODE", std::string(mode_name(claim.mode))},
           {"KLOCK_HELD", held_tokens(own)}};
+}
+
+bool is_among(const std::vector<Holder>& holders, const std::vector<Token>& ours) {
+  return std::any_of(holders.begin(), holders.end(), [&](const Holder& holder) {
+    return std::any_of(ours.begin(), ours.end(), [&](const Token& token) { return token.id() == holder.id; });
+  });
 }
 
 }  // namespace klock

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "lease/claim.hpp"
+#include "lease/lock_state.hpp"
 
 #include <cstdint>
 #include <optional>
@@ -41,5 +42,8 @@ std::string held_tokens(const KnownToken& own);
 // and KLOCK_HELD, each with its value.
 std::vector<std::pair<std::string, std::string>> hold_variables(const Claim& claim, Fallback fallback,
                                                                 std::uint64_t fence);
+
+// Whether one of `holders` has one of these tokens.
+bool is_among(const std::vector<Holder>& holders, const std::vector<Token>& ours);
 
 }  // namespace klock

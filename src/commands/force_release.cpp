@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "commands/commands.hpp"
 #include "commands/context.hpp"
+#include "commands/old_spelling.hpp"
 #include "util/backoff.hpp"
 #include "util/exit_status.hpp"
 
@@ -55,9 +56,22 @@ class ForcedRelease {
   }
 
  private:
+  // The lock that is meant from now on. Where its old spelling is held as well, --id decides.
+  Result<LockState> choose_spelling() {
+    KLOCK_TRY(states, inspect_spellings(store_, lock_, store_deadline(context_.settings), {}));
+    const std::vector<Holder>& last = states.back().holders;
+    const auto is_named = [&](const Holder& holder) { return holder.id == request_.id; };
+    LockState& state = std::any_of(last.begin(), last.end(), is_named) ? states.back() : states.front();
+    if (states.size() > 1 && !request_.id)
+      no("an older klock holds it too, under the name as it is typed",
+         "repeat this command to end that hold");
+    if (state.lock.key == lock_.old_key) lock_ = old_lock(lock_);
+    return std::move(state);
+  }
+
   // Those to be ended: all that hold it, or the one with --id, less those that have to be refused.
   Status find_holders() {
-    KLOCK_TRY(state, store_.inspect(lock_, store_deadline(context_.settings), {}));
+    KLOCK_TRY(state, choose_spelling());
     if (state.occupancy == Occupancy::free)
       no("nobody holds it", {});
     else if (state.holders.empty())
@@ -110,7 +124,7 @@ class ForcedRelease {
     if (*removed != Eviction::done || !holder.foreign) return {};
     if (const auto woken = store_.wake_others(lock_, holder, store_deadline(context_.settings)); !woken)
       context_.say.explain(about(
-          lock_.name, "removed, but those of its own kind who wait were not woken: " + woken.error().what,
+          request_.name, "removed, but those of its own kind who wait were not woken: " + woken.error().what,
           store_.describe(), woken.error().hint));
     return {};
   }
@@ -164,7 +178,7 @@ class ForcedRelease {
         tell(of(holder) + "ended by itself meanwhile", {});
         break;
       case Eviction::changed:
-        no(of(holder) + "somebody else holds it by now", "look again: klock status " + lock_.name);
+        no(of(holder) + "somebody else holds it by now", "look again: klock status " + request_.name);
         break;
       case Eviction::foreign:
         no(of(holder) + "held by another client, which can't be asked to stop",
@@ -204,7 +218,7 @@ class ForcedRelease {
     return several_ && !holder.id.empty() ? "id " + holder.id + ": " : std::string();
   }
   void tell(const std::string& what, const std::string& hint) const {
-    context_.say.tell(about(lock_.name, what, store_.describe(), hint));
+    context_.say.tell(about(request_.name, what, store_.describe(), hint));
   }
   void no(const std::string& what, const std::string& hint) {
     tell(what, hint);
@@ -214,7 +228,7 @@ class ForcedRelease {
   const ForceReleaseRequest& request_;
   const Context& context_;
   LockStore& store_;
-  const LockName lock_;
+  LockName lock_;
   const StopRequest order_;
   std::vector<Holder> holders_;
   bool several_ = false;  // hold it

@@ -3,6 +3,7 @@
 #include "commands/commands.hpp"
 #include "commands/context.hpp"
 #include "commands/keeper.hpp"
+#include "commands/old_spelling.hpp"
 #include "commands/outage.hpp"
 #include "commands/tokens.hpp"
 #include "config/duration.hpp"
@@ -140,6 +141,20 @@ Result<KnownToken> choose(const Context& context, Stores& stores, Claim claim,
   return tokens.front();
 }
 
+// Whether one of the tokens holds the lock under its old spelling. What is wrong with the store is told by
+// the step that follows.
+bool holds_old_lock(const Context& context, Stores& stores, Claim claim,
+                    const std::vector<KnownToken>& tokens) {
+  if (claim.lock.old_key.empty()) return false;
+  claim.lock = old_lock(claim.lock);
+  const auto known = choose(context, stores, claim, tokens);
+  if (!known) return false;
+  claim.token = known->token;
+  const auto renewal =
+      stores.of(known->fallback).session(claim)->confirm(store_deadline(context.settings), {});
+  return renewal && std::holds_alternative<Renewed>(*renewal);
+}
+
 Result<int> deal(const HoldingRequest& request, const Context& context, Result<int> (Holding::*what)()) {
   Claim claim;
   KLOCK_TRY(lock, make_lock_name(context.settings.prefix.value, request.name, request.key));
@@ -149,6 +164,7 @@ Result<int> deal(const HoldingRequest& request, const Context& context, Result<i
   claim.who = describe_self("klock", {});
   claim.by_token = true;
   Stores stores(context);
+  if (holds_old_lock(context, stores, claim, tokens)) claim.lock = old_lock(claim.lock);
   KLOCK_TRY(known, choose(context, stores, claim, tokens));
   claim.token = known.token;
   return (Holding(request, context, stores.of(known.fallback), known, std::move(claim)).*what)();

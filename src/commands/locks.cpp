@@ -88,7 +88,7 @@ Locks::Locks(LockStore& store, std::vector<Claim> claims) : store_(store), claim
             [](const Claim& a, const Claim& b) { return a.lock.key < b.lock.key; });
   for (const Claim& claim : claims_) {
     if (claim.lock.key == first) first_ = locks_.size();
-    locks_.push_back({claim.lock.name, store_.session(claim), {}});
+    locks_.push_back({claim.lock.as_typed(), store_.session(claim), {}});
   }
   last_name_ = locks_.front().name;
 }

@@ -15,7 +15,7 @@ ErrorKind kind_of_mistake(Origin origin) {
 // --group; empty: not given.
 Result<std::string> chosen_group(const Setting<std::string>& group) {
   const auto fits = group.value.empty() ? Status{} : check_once_key(group.value);
-  if (fits) return group.value;
+  if (fits) return normal_word(group.value);
   return failure(kind_of_mistake(group.origin), group.where + ": no name for a group: '" + group.value + "'",
                  "1 to 200 bytes of UTF-8 without spaces and control characters");
 }
@@ -46,6 +46,10 @@ Result<Claim> make_claim(const LockRequest& request, const Settings& settings) {
   claim.wait_replicas = replicas;
   claim.group = std::move(group);
   return claim;
+}
+
+Once make_once(const std::string& typed, bool exact, const Settings& settings) {
+  return {exact ? typed : normal_word(typed), settings.once_ttl.value, typed};
 }
 
 }  // namespace klock

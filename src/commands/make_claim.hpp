@@ -12,4 +12,7 @@ namespace klock {
 // it asks for. Errors: usage and config; system (no random numbers).
 Result<Claim> make_claim(const LockRequest& request, const Settings& settings);
 
+// The work that --once calls `typed` (checked). Under an `exact` lock (--key) its key is exact too.
+Once make_once(const std::string& typed, bool exact, const Settings& settings);
+
 }  // namespace klock

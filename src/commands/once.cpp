@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "commands/commands.hpp"
 #include "commands/context.hpp"
+#include "commands/make_claim.hpp"
+#include "commands/old_spelling.hpp"
 #include "output/escape.hpp"
 #include "output/state_text.hpp"
 #include "output/stdout.hpp"
@@ -9,8 +11,14 @@
 namespace klock {
 namespace {
 
-Result<int> show(const OnceRequest& request, const Context& context, const LockName& lock) {
-  KLOCK_TRY(marker, context.store->marker(lock, request.once, store_deadline(context.settings)));
+Result<std::optional<Marker>> find_marker(const Context& context, const LockName& lock, const Once& work) {
+  KLOCK_TRY(marker, context.store->marker(lock, work.key, store_deadline(context.settings)));
+  if (marker) return marker;
+  return old_marker(*context.store, lock, work, store_deadline(context.settings));
+}
+
+Result<int> show(const OnceRequest& request, const Context& context, const LockName& lock, const Once& work) {
+  KLOCK_TRY(marker, find_marker(context, lock, work));
   if (request.json) {
     KLOCK_CHECK(write_stdout(marker_json(lock, context.store->describe(), request.once, marker)));
   } else {
@@ -22,8 +30,13 @@ Result<int> show(const OnceRequest& request, const Context& context, const LockN
 
 Result<int> act(const OnceRequest& request, const Context& context) {
   KLOCK_TRY(lock, make_lock_name(context.settings.prefix.value, request.name, request.key));
-  if (request.what == OnceRequest::What::show) return show(request, context, lock);
-  KLOCK_TRY(cleared, context.store->clear_marker(lock, request.once, store_deadline(context.settings)));
+  const Once work = make_once(request.once, request.key.has_value(), context.settings);
+  if (request.what == OnceRequest::What::show) return show(request, context, lock, work);
+  KLOCK_TRY(cleared, context.store->clear_marker(lock, work.key, store_deadline(context.settings)));
+  if (has_old_marker_place(lock, work)) {
+    KLOCK_TRY(old, context.store->clear_marker(old_lock(lock), work.typed, store_deadline(context.settings)));
+    cleared = cleared || old;
+  }
   return cleared ? k_exit_ok : k_exit_no;
 }
 

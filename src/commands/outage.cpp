@@ -50,14 +50,14 @@ void Outage::observe(WaitPolicy& policy) {
     since_ = BootClock::now();
     static_cast<void>(note(EventKind::waiting, first(), told(error)));
     const std::string text =
-        about(first().lock.name, error.what, context_.store->describe(), "waiting for it");
+        about(first().lock.as_typed(), error.what, context_.store->describe(), "waiting for it");
     waits() ? context_.say.tell(text) : context_.say.explain(text);
   };
   policy.on_back = [this](Duration away) {
     away_ = false;
     static_cast<void>(note(EventKind::reconnected, first(), context_.store->describe(), away));
     const std::string text =
-        about(first().lock.name, "the store is back after " + human_duration(whole(away)),
+        about(first().lock.as_typed(), "the store is back after " + human_duration(whole(away)),
               context_.store->describe(), {});
     waits() ? context_.say.tell(text) : context_.say.explain(text);
   };
@@ -99,7 +99,7 @@ const char* Outage::how() const {
 
 void Outage::tell_fallback() const {
   if (fallback_ == Fallback::none) return;
-  context_.say.tell(about(first().lock.name, error_.what, context_.store->describe(),
+  context_.say.tell(about(first().lock.as_typed(), error_.what, context_.store->describe(),
                           std::string(how()) + ", as --if-unavailable says"));
 }
 
@@ -111,7 +111,7 @@ void Outage::note_fallback() {
     if (auto one = note(EventKind::degraded, claim, told(error_) + "; " + how()); !one)
       noted = std::move(one);
   // Somebody has to learn that it went on.
-  if (!noted) context_.say.tell(about(first().lock.name, noted.error(), {}));
+  if (!noted) context_.say.tell(about(first().lock.as_typed(), noted.error(), {}));
 }
 
 void Outage::note_failure(const std::string& why) {
@@ -146,7 +146,7 @@ bool Outage::note_return(Interrupt interrupt) {
     static_cast<void>(note(EventKind::reconnected, claim, store.describe() + (named ? held : ""), away));
   }
   context_.say.tell(about(
-      first().lock.name,
+      first().lock.as_typed(),
       "the store is back after " + time + (holder ? "; held meanwhile by " + describe_holder(*holder) : ""),
       store.describe(), "the command goes on without the lock there"));
   return true;

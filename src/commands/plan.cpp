@@ -43,7 +43,7 @@ Result<std::vector<Claim>> make_claims(const RunRequest& request, const Settings
   }
   if (claims.size() > k_most_holds)
     return failure(ErrorKind::usage, "at most " + std::to_string(k_most_holds) + " locks go into one run");
-  if (request.once) claims.front().once = Once{*request.once, settings.once_ttl.value};
+  if (request.once) claims.front().once = make_once(*request.once, request.key.has_value(), settings);
   return claims;
 }
 

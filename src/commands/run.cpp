@@ -5,6 +5,7 @@
 #include "commands/context.hpp"
 #include "commands/hold.hpp"
 #include "commands/locks.hpp"
+#include "commands/old_spelling.hpp"
 #include "commands/outage.hpp"
 #include "commands/plan.hpp"
 #include "commands/release.hpp"
@@ -103,6 +104,11 @@ class Run {
   // Asks for the locks, makes the guard meanwhile, and waits.
   Result<Acquisition> acquire(std::unique_ptr<Job>& job) {
     job.reset();  // the guard of an earlier attempt knows the store that is away
+    locks_.reset();
+    WaitPolicy policy = wait_policy(settings_, begun_);
+    outage_.observe(policy);
+    KLOCK_TRY(end, wait_for_old_locks(policy));
+    if (end) return *std::move(end);
     locks_.emplace(*context().store, plan_.claims);
     locks_->begin(waits(), store_deadline(settings_), Interrupt{signals_.fd()});
     auto prepared = Job::prepare(plan_.job);
@@ -111,14 +117,41 @@ class Run {
       return tl::unexpected(std::move(prepared).error());
     }
     job = *std::move(prepared);
-    return wait_for_locks();
+    KLOCK_TRY(acquisition, wait_for_locks(policy));
+    if (const auto* lease = std::get_if<Lease>(&acquisition)) return unless_done_meanwhile(*lease);
+    return acquisition;
+  }
+
+  // For all of them before any lock is taken: an older klock takes several in another order.
+  Result<std::optional<Acquisition>> wait_for_old_locks(WaitPolicy& policy) {
+    for (Claim& claim : plan_.claims) {
+      last_name_ = claim.lock.as_typed();
+      std::optional<WaitingLine> line;
+      auto end = await_old_lock(*context().store, claim, policy, Interrupt{signals_.fd()}, [&](auto& busy) {
+        if (!line) line.emplace(context().say, last_name_, context().store->describe(), begun_);
+        return (*line)(busy);
+      });
+      if (end && !*end) continue;
+      waited_ = BootClock::now() - begun_;
+      return end;
+    }
+    return std::nullopt;
+  }
+
+  // The holder that we waited for may have been an older klock, with the same work under its old spelling.
+  Result<Acquisition> unless_done_meanwhile(const Lease& lease) {
+    const Claim& claim = plan_.claims.front();
+    if (!claim.once) return lease;
+    auto marker = old_marker(*context().store, claim.lock, *claim.once, store_deadline(settings_));
+    if (marker && !*marker) return lease;
+    locks_->give_up(marker ? "the work is done" : marker.error().what);
+    if (!marker) return tl::unexpected(std::move(marker).error());
+    return Completed{**std::move(marker)};
   }
 
   bool waits() const { return settings_.wait.value != Duration::zero(); }
 
-  Result<Acquisition> wait_for_locks() {
-    WaitPolicy policy = wait_policy(settings_, begun_);
-    outage_.observe(policy);
+  Result<Acquisition> wait_for_locks(const WaitPolicy& policy) {
     std::optional<WaitingLine> line;
     std::string waited_for;
     auto acquisition = locks_->acquire(policy, Interrupt{signals_.fd()}, [&](auto& name, auto& busy) {
@@ -133,7 +166,7 @@ class Run {
   Status not_acquired(const Acquisition& acquisition) {
     if (const auto* busy = std::get_if<Busy>(&acquisition)) {
       const int status = settings_.conflict_exit_code.value;
-      report_busy(context(), locks_->last_name(), *busy, waits(), status);
+      report_busy(context(), failed_name(), *busy, waits(), status);
       verdict_.settle("busy", status);
       return {};
     }
@@ -228,7 +261,8 @@ class Run {
     verdict_.failed(error, status);
   }
   const std::string& failed_name() const {
-    return locks_ && !verdict_.report.acquired ? locks_->last_name() : request_.name;
+    if (verdict_.report.acquired) return request_.name;
+    return locks_ ? locks_->last_name() : last_name_;
   }
 
   void tell_about(const std::string& name, const std::string& what, const std::string& hint) const {
@@ -251,6 +285,7 @@ class Run {
   const Instant begun_ = BootClock::now();
   Duration waited_{};
   Plan plan_;
+  std::string last_name_ = request_.name;  // the lock that was asked about last, until `locks_` knows
   std::optional<Locks> locks_;
   Verdict verdict_;
 };

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "commands/commands.hpp"
 #include "commands/context.hpp"
+#include "commands/old_spelling.hpp"
 #include "output/escape.hpp"
 #include "output/state_text.hpp"
 #include "output/stdout.hpp"
@@ -21,8 +22,8 @@ Result<std::vector<LockState>> look_at(const Context& context, const StatusReque
   std::vector<LockState> states;
   for (const std::string& name : request.names) {
     KLOCK_TRY(lock, make_lock_name(context.settings.prefix.value, name, request.key));
-    KLOCK_TRY(state, context.store->inspect(lock, store_deadline(context.settings), {}));
-    states.push_back(std::move(state));
+    KLOCK_TRY(found, inspect_spellings(*context.store, lock, store_deadline(context.settings), {}));
+    for (LockState& state : found) states.push_back(std::move(state));
   }
   return states;
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "commands/commands.hpp"
+#include "commands/old_spelling.hpp"
 #include "commands/waiting.hpp"
 #include "commands/waiting_line.hpp"
 #include "util/backoff.hpp"
@@ -21,14 +22,6 @@ Settings with_own_wait(Settings settings) {
   if (settings.wait.origin != Origin::flag) settings.wait = {};
   if (settings.conflict_exit_code.origin != Origin::flag) settings.conflict_exit_code.value = k_exit_busy;
   return settings;
-}
-
-Busy to_busy(LockState state) {
-  Busy busy;
-  busy.cooldown = state.occupancy == Occupancy::cooldown;
-  busy.ahead = state.waiters.size();
-  if (!state.holders.empty()) busy.holder = std::move(state.holders.front());
-  return busy;
 }
 
 // Looks again and again until nobody holds the lock, and never takes it.
@@ -77,24 +70,24 @@ class FreedomWatch {
 
   // nullopt: the store is `away_` but may come back, or else a signal came.
   Result<std::optional<LockState>> look() {
-    auto state = context_.store->inspect(lock_, look_deadline(), Interrupt{signals_.fd()});
+    auto states = inspect_spellings(*context_.store, lock_, look_deadline(), Interrupt{signals_.fd()});
     const Instant now = BootClock::now();
-    if (state) {
+    if (states) {
       away_.reset();
       seen_at_ = now;
-      return std::optional<LockState>(std::move(*state));
+      return std::optional<LockState>(std::move(states->front()));
     }
     const bool interrupted = is_raised(Interrupt{signals_.fd()});
-    const bool passing = may_pass(state.error().kind) && seen_at_ && now - *seen_at_ < policy_.reconnect;
+    const bool passing = may_pass(states.error().kind) && seen_at_ && now - *seen_at_ < policy_.reconnect;
     if (interrupted) {
       away_.reset();
       return std::nullopt;
     }
     if (passing) {
-      away_ = std::move(state).error();
+      away_ = std::move(states).error();
       return std::nullopt;
     }
-    return tl::unexpected(std::move(state).error());
+    return tl::unexpected(std::move(states).error());
   }
 
   const std::string& name_;

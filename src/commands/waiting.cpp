@@ -61,4 +61,12 @@ Interruption report_interruption(const Context& context, const std::string& name
   return interruption(number);
 }
 
+Busy to_busy(LockState state) {
+  Busy busy;
+  busy.cooldown = state.occupancy == Occupancy::cooldown;
+  busy.ahead = state.waiters.size();
+  if (!state.holders.empty()) busy.holder = std::move(state.holders.front());
+  return busy;
+}
+
 }  // namespace klock

@@ -26,4 +26,7 @@ struct Interruption {
 Interruption interruption(int signal);
 Interruption report_interruption(const Context& context, const std::string& name, SignalReader& signals);
 
+// What somebody is told who waits for a lock in this state.
+Busy to_busy(LockState state);
+
 }  // namespace klock

@@ -65,7 +65,7 @@ std::string words_of(pid_t pid) {
 bool is_orphaned_guard(pid_t pid, const std::string& name) {
   if (read_small_file(in_proc(pid, "comm"), 64) != std::string(k_guard_name) + "\n") return false;
   const std::string words = words_of(pid);
-  if (words.find('\0' + name + '\0') == std::string::npos) return false;
+  if (normal_spelling(words).find('\0' + normal_spelling(name) + '\0') == std::string::npos) return false;
   // Its words are those of its main; whoever took it over when that died has others.
   const pid_t parent = parent_of(pid);
   return parent != 0 && words_of(parent) != words;  // 0: it has just ended

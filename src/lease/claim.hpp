@@ -53,7 +53,8 @@ struct Token {
 // Work that is to be done once: it is skipped if `key` is marked as completed.
 struct Once {
   std::string key;
-  Duration keep{};  // how long the marker lives
+  Duration keep{};         // how long the marker lives
+  std::string typed = {};  // `key` before it got its normal spelling
 };
 
 // What one run wants of one lock; fixed before anything is sent.

@@ -8,7 +8,7 @@ namespace {
 
 constexpr std::size_t k_longest_name = 200;
 
-// Signs that are drawn as nothing at all where a person looks for a name: zero width, direction, order marks.
+// What no stored name has, not even one that stays as typed.
 bool is_refused(char32_t code) {
   const bool hides = (code >= 0x200b && code <= 0x200f) || (code >= 0x202a && code <= 0x202e) ||
                      (code >= 0x2060 && code <= 0x206f) || code == 0xfeff;
@@ -31,7 +31,7 @@ bool looks_auxiliary(std::string_view key) {
   return false;
 }
 
-Status check_word(std::string_view word, const std::string& subject) {
+Status check_exactly(std::string_view word, const std::string& subject) {
   if (word.empty()) return failure(ErrorKind::usage, subject + " is empty", "is a shell variable unset?");
   if (word.size() > k_longest_name) return failure(ErrorKind::usage, subject + " is longer than 200 bytes");
   for (std::string_view rest = word; !rest.empty();) {
@@ -42,6 +42,20 @@ Status check_word(std::string_view word, const std::string& subject) {
                      "use letters, digits and / . : - _ @ + =");
     rest.remove_prefix(point.length);
   }
+  return {};
+}
+
+Status check_word(std::string_view word, const std::string& subject) {
+  if (check_exactly(word, subject)) return {};
+  return check_exactly(normal_word(word), subject);
+}
+
+Status check_key(std::string_view key) {
+  if (key.empty()) return failure(ErrorKind::usage, "--key is empty");
+  if (key.find_first_of("{}") != std::string_view::npos && hash_tag(key).empty())
+    return failure(ErrorKind::usage, "braces in a lock name must form a hash tag, as in job:{db1}");
+  if (looks_auxiliary(key))
+    return failure(ErrorKind::usage, "klock keeps its own records under such names", "choose another one");
   return {};
 }
 
@@ -63,15 +77,23 @@ Status check_once_key(std::string_view key) {
   return check_word(key, "the key of once-only work");
 }
 
+std::string normal_word(std::string_view word) {
+  std::string normal = normal_spelling(word);
+  if (normal.empty()) normal = word;
+  return normal;
+}
+
 Result<LockName> make_lock_name(const std::string& prefix, const std::string& name,
                                 const std::optional<std::string>& key) {
   KLOCK_CHECK(check_lock_name(name));
-  LockName lock{name, key.value_or(prefix + name)};
-  if (lock.key.empty()) return failure(ErrorKind::usage, "--key is empty");
-  if (lock.key.find_first_of("{}") != std::string::npos && hash_tag(lock.key).empty())
-    return failure(ErrorKind::usage, "braces in a lock name must form a hash tag, as in job:{db1}");
-  if (looks_auxiliary(lock.key))
-    return failure(ErrorKind::usage, "klock keeps its own records under such names", "choose another one");
+  const std::string normal = normal_word(name);
+  LockName lock{normal, key.value_or(prefix + normal)};
+  if (normal != name) {
+    lock.typed = name;
+    if (!key && check_exactly(name, {}) && check_key(prefix + name)) lock.old_key = prefix + name;
+  }
+  if (!lock.old_key.empty() && !check_key(lock.key)) return LockName{name, lock.old_key};
+  KLOCK_CHECK(check_key(lock.key));
   return lock;
 }
 

@@ -14,7 +14,8 @@ namespace {
 constexpr std::size_t k_longest_filter = 200;
 
 bool contains(const std::string& text, const std::string& part) {
-  return text.find(part) != std::string::npos;
+  return text.find(part) != std::string::npos ||
+         normal_spelling(text).find(normal_spelling(part)) != std::string::npos;
 }
 
 bool is_wanted(const LockState& state, const std::string& filter) {

@@ -4,6 +4,10 @@
 #include <utf8proc.h>
 
 #include <algorithm>
+#include <cstdlib>
+#include <memory>
+#include <new>
+#include <utility>
 
 namespace klock {
 namespace {
@@ -39,6 +43,17 @@ std::size_t length_after(unsigned char lead) {
   if (lead < 0x80) return 1;
   if (lead < 0xc2 || lead > 0xf4) return 0;
   return lead >= 0xf0 ? 4 : lead >= 0xe0 ? 3 : 2;
+}
+
+// NFC of valid UTF-8.
+std::string composed(const std::string& text) {
+  utf8proc_uint8_t* bytes = nullptr;
+  const utf8proc_ssize_t size = utf8proc_map(
+      reinterpret_cast<const utf8proc_uint8_t*>(text.data()), static_cast<utf8proc_ssize_t>(text.size()),
+      &bytes, static_cast<utf8proc_option_t>(UTF8PROC_STABLE | UTF8PROC_COMPOSE));
+  const std::unique_ptr<void, void (*)(void*)> owner(bytes, std::free);
+  if (size < 0) throw std::bad_alloc();
+  return {reinterpret_cast<const char*>(bytes), static_cast<std::size_t>(size)};
 }
 
 }  // namespace
@@ -78,6 +93,25 @@ bool is_separator(char32_t code) {
 bool is_invisible(char32_t code) {
   if (code < k_first_with_properties || is_variation_selector(code)) return false;
   return properties_of(code).ignorable != 0 || is_kept_for_invisible(code);
+}
+
+std::string normal_spelling(std::string_view text) {
+  const auto is_ascii = [](char byte) { return static_cast<unsigned char>(byte) < 0x80; };
+  if (std::all_of(text.begin(), text.end(), is_ascii)) return std::string(text);
+  // This Korean vowel composes with nothing, but libutf8proc 2.8 swallows it after a syllable.
+  constexpr char32_t k_swallowed = 0x11a7;
+  std::string done;
+  std::string to_compose;
+  while (!text.empty()) {
+    const CodePoint point = decode_utf8(text);
+    const std::string_view bytes = text.substr(0, std::max<std::size_t>(point.length, 1));
+    if (point.length == 0 || point.value == k_swallowed)
+      done.append(composed(std::exchange(to_compose, {}))).append(bytes);
+    else if (!is_invisible(point.value))
+      to_compose += bytes;
+    text.remove_prefix(bytes.size());
+  }
+  return done + composed(to_compose);
 }
 
 std::size_t columns_of(char32_t code) {

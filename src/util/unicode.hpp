@@ -32,6 +32,10 @@ bool is_separator(char32_t code);
 // like (Default_Ignorable_Code_Point). Not the variation selectors, which give an emoji its colours.
 bool is_invisible(char32_t code);
 
+// The one spelling of all that look like `text`: without what is_invisible(), and the rest composed (NFC). Up
+// to three times as long. Bytes that are not UTF-8 stay as they are.
+std::string normal_spelling(std::string_view text);
+
 // The columns that a character that can be seen takes on a terminal: 2 for a wide East Asian one or an emoji,
 // 0 for one that is drawn over or into the one before.
 std::size_t columns_of(char32_t code);

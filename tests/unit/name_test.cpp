@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "lease/name.hpp"
 
+#include "lease/name_pattern.hpp"
+
 #include <gtest/gtest.h>
 
 namespace klock {
@@ -20,9 +22,8 @@ TEST(LockNames, RefusesTheRestWithAReason) {
         std::string("\xc0\xaf"), std::string("\xed\xa0\x80"),
         std::string("a\xc2\xa0"
                     "b"),
-        std::string("a\xc2\x85"), std::string("\xe2\x80\xa8"),
-        std::string("a\xe2\x80\xae"
-                    "b")}) {
+        std::string("a\xc2\x85"), std::string("\xe2\x80\xa8"), std::string("\u200b"),
+        std::string("a\u00ad b")}) {
     const auto checked = check_lock_name(name);
     ASSERT_FALSE(checked) << name;
     EXPECT_EQ(checked.error().kind, ErrorKind::usage);
@@ -54,6 +55,42 @@ TEST(LockNames, HashTagIsWhatTheClusterHashes) {
   EXPECT_EQ(hash_tag("a{}c{d}"), "");
   EXPECT_EQ(hash_tag("abc"), "");
   EXPECT_EQ(hash_tag("{{x}}"), "{x");
+}
+
+TEST(LockNames, ThoseThatLookTheSameHaveOneKey) {
+  for (const char* name :
+       {"caf\u00e9", "cafe\u0301", "ca\u00adf\u00e9", "\ufeffcafe\u200d\u0301", "c\u202eaf\u202c\u00e9"}) {
+    const LockName lock = make_lock_name("klock:", name, {}).value();
+    EXPECT_EQ(lock.key, "klock:caf\u00e9");
+    EXPECT_EQ(lock.name, "caf\u00e9");
+    EXPECT_EQ(lock.as_typed(), name);
+    EXPECT_TRUE(matches(name, "*fe\u0301"));
+    EXPECT_FALSE(matches(name, "\u00ad"));
+  }
+}
+
+TEST(LockNames, PrefixAndKeyAreExact) {
+  EXPECT_EQ(make_lock_name("\u00ade", "\u0301", {})->key, "\u00ade\u0301");
+  EXPECT_EQ(make_lock_name("klock:", "n", "e\u0301")->key, "e\u0301");
+}
+
+TEST(LockNames, AnOldKeyOnlyWhereSomethingMayBeStored) {
+  EXPECT_EQ(make_lock_name("klock:", "e\u0301", {})->old_key, "klock:e\u0301");
+  EXPECT_EQ(make_lock_name("klock:", "e\u0301", "k")->old_key, "");
+  for (const char* name : {"a", "\u00e9", "a\u200b"})
+    EXPECT_EQ(make_lock_name("klock:", name, {})->old_key, "");
+}
+
+TEST(LockNames, WhatWouldBeNoNameStaysAsTyped) {
+  for (const std::string name : {"\u00ad", "a{\u00ad}", "{x}:klock:que\u00adue"})
+    EXPECT_EQ(make_lock_name("klock:", name, {}).value().key, "klock:" + name);
+  EXPECT_FALSE(make_lock_name("klock:", "a{\u200b}", {}));
+}
+
+TEST(LockNames, OneSpellingHasToFit) {
+  EXPECT_EQ(make_lock_name("", std::string(197, 'x') + "\u0958", {}).value().key.size(), 203U);
+  EXPECT_EQ(make_lock_name("", std::string(200, 'x') + "\u200b", {}).value().key.size(), 200U);
+  EXPECT_FALSE(make_lock_name("", std::string(201, 'x') + "\u200b", {}));
 }
 
 }  // namespace

@@ -62,5 +62,33 @@ TEST(FirstBytes, CutsWhereItMustWhatHasNoCharacters) {
   EXPECT_EQ(first_bytes(text, 7).size(), 7U);
 }
 
+TEST(IsInvisible, IsUnicodesListWithoutTheVariationSelectors) {
+  // Default_Ignorable_Code_Point less Variation_Selector, of Unicode 14.
+  const std::pair<char32_t, char32_t> ranges[] = {
+      {0xad, 0xad},       {0x34f, 0x34f},    {0x61c, 0x61c},   {0x115f, 0x1160},   {0x17b4, 0x17b5},
+      {0x180e, 0x180e},   {0x200b, 0x200f},  {0x202a, 0x202e}, {0x2060, 0x206f},   {0x3164, 0x3164},
+      {0xfeff, 0xfeff},   {0xffa0, 0xffa0},  {0xfff0, 0xfff8}, {0x1bca0, 0x1bca3}, {0x1d173, 0x1d17a},
+      {0xe0000, 0xe00ff}, {0xe01f0, 0xe0fff}};
+  for (char32_t code = 0; code <= 0x10ffff; ++code) {
+    bool listed = false;
+    for (const auto& [first, last] : ranges) listed = listed || (code >= first && code <= last);
+    ASSERT_EQ(is_invisible(code), listed) << std::hex << std::uint32_t{code};
+  }
+}
+
+TEST(NormalSpelling, DropsAndThenComposes) {
+  EXPECT_EQ(normal_spelling("e\u034f\u0301"), "\u00e9");
+  EXPECT_EQ(normal_spelling("q\u0307\u200b\u0323"), "q\u0323\u0307");
+  EXPECT_EQ(normal_spelling("\u1100\u1161\u11a8"), "\uac01");
+  EXPECT_EQ(normal_spelling("\u00ad"), "");
+  EXPECT_EQ(normal_spelling("\xff-e\u0301"), "\xff-\u00e9");
+  EXPECT_EQ(normal_spelling(std::string(1, '\0') + "\u212a"), std::string(1, '\0') + "K");
+}
+
+TEST(NormalSpelling, KeepsWhatLooksDifferent) {
+  for (const char* text : {"", "Plain", "\u2764\ufe0f", "\ufb01", "x\u00b2", "\uac00\u11a7"})
+    EXPECT_EQ(normal_spelling(text), text);
+}
+
 }  // namespace
 }  // namespace klock

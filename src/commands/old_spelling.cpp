@@ -1,0 +1,112 @@
+// SPDX-License-Identifier: MIT
+#include "commands/old_spelling.hpp"
+
+#include "commands/ancestors.hpp"
+#include "commands/waiting.hpp"
+
+#include <algorithm>
+
+namespace klock {
+namespace {
+
+constexpr Duration k_old_lock_look = Milliseconds(200);
+constexpr Duration k_one_attempt = Milliseconds(150);
+
+// Lets acquire() wait for an old lock, with all that it knows of limits and of stores that are away. Its
+// Lease only says that the way is free.
+class OldLockWatch final : public LockSession {
+ public:
+  OldLockWatch(LockStore& store, Claim& claim) : store_(store), claim_(claim) {}
+
+  Result<Attempt> attempt(bool, Instant deadline, Interrupt interrupt) override {
+    auto seen = look(deadline, interrupt);
+    if (is_raised(interrupt)) return Interrupted{};
+    if (!seen && seen.error().kind == ErrorKind::refused) return Lease{};
+    return seen;
+  }
+  Result<Wake> await_news(Instant until, Interrupt interrupt) override {
+    return sleep_until(until, interrupt) ? Wake::timeout : Wake::interrupted;
+  }
+
+  // It holds nothing.
+  void begin(bool, Instant, Interrupt) override {}
+  void withdraw(Instant) override {}
+  Result<Renewal> renew(Instant, Interrupt) override { return Gone{}; }
+  Result<Renewal> confirm(Instant, Interrupt) override { return Gone{}; }
+  Result<Released> release(Instant, Interrupt) override { return Released::gone; }
+  Result<Released> complete(Instant, Interrupt) override { return Released::gone; }
+  Status count_min_hold(bool) override { return {}; }
+
+ private:
+  Result<Attempt> look(Instant deadline, Interrupt interrupt) {
+    LockState state;
+    if (!claim_.lock.old_key.empty()) {
+      KLOCK_TRY(old, store_.inspect(old_lock(claim_.lock), deadline, interrupt));
+      state = std::move(old);
+    }
+    if (claim_.once) {
+      KLOCK_TRY(marker, old_marker(store_, claim_.lock, *claim_.once, deadline));
+      if (marker) return Completed{*std::move(marker)};
+    }
+    if (is_among(state.holders, ancestor_tokens())) {
+      claim_.lock = old_lock(claim_.lock);
+      if (claim_.once) claim_.once->key = claim_.once->typed;
+      return Lease{};
+    }
+    // Slots under two keys cannot be counted together: only a reader goes beside others.
+    const bool goes_beside = claim_.mode == Mode::shared && state.mode != Mode::exclusive;
+    if (state.occupancy == Occupancy::free || goes_beside) return Lease{};
+    Busy busy = to_busy(std::move(state));
+    busy.look_again = BootClock::now() + k_old_lock_look;
+    return busy;
+  }
+
+  LockStore& store_;
+  Claim& claim_;
+};
+
+}  // namespace
+
+LockName old_lock(const LockName& lock) {
+  return lock.old_key.empty() ? lock : LockName{lock.typed, lock.old_key};
+}
+
+Result<std::vector<LockState>> inspect_spellings(LockStore& store, const LockName& lock, Instant deadline,
+                                                 Interrupt interrupt) {
+  KLOCK_TRY(state, store.inspect(lock, deadline, interrupt));
+  std::vector<LockState> states;
+  states.push_back(std::move(state));
+  if (lock.old_key.empty()) return states;
+  auto old = store.inspect(old_lock(lock), deadline, interrupt);
+  if (!old && old.error().kind != ErrorKind::refused) return tl::unexpected(std::move(old).error());
+  if (!old || old->occupancy == Occupancy::free) return states;
+  if (states.front().occupancy == Occupancy::free) states.clear();
+  states.push_back(*std::move(old));
+  return states;
+}
+
+bool has_old_marker_place(const LockName& lock, const Once& once) {
+  return !lock.old_key.empty() || once.typed != once.key;
+}
+
+Result<std::optional<Marker>> old_marker(LockStore& store, const LockName& lock, const Once& once,
+                                         Instant deadline) {
+  if (!has_old_marker_place(lock, once)) return std::nullopt;
+  auto marker = store.marker(old_lock(lock), once.typed, deadline);
+  if (!marker && marker.error().kind == ErrorKind::refused) return std::nullopt;
+  return marker;
+}
+
+Result<std::optional<Acquisition>> await_old_lock(LockStore& store, Claim& claim, WaitPolicy& policy,
+                                                  Interrupt interrupt, const WaitObserver& observer) {
+  const bool may_be_marked = claim.once && has_old_marker_place(claim.lock, *claim.once);
+  if (claim.lock.old_key.empty() && !may_be_marked) return std::nullopt;
+  OldLockWatch watch(store, claim);
+  KLOCK_TRY(end, acquire(watch, policy, interrupt, observer));
+  if (!std::holds_alternative<Lease>(end)) return end;
+  // Without any time to answer, the store would seem to be away.
+  policy.limit = std::max(policy.limit, BootClock::now() + k_one_attempt);
+  return std::nullopt;
+}
+
+}  // namespace klock

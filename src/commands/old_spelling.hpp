@@ -1,0 +1,38 @@
+// SPDX-License-Identifier: MIT
+#pragma once
+
+#include "lease/acquirer.hpp"
+
+#include <optional>
+#include <vector>
+
+namespace klock {
+
+// The first release of klock takes names as they are typed. What it holds or has marked as done under a
+// spelling that is not the normal one lies at another key (LockName::old_key), and is found by whoever types
+// the same. For names in their normal spelling nothing here costs a question to the store. Errors: the
+// store's.
+
+// The lock as that release knows it; the same one if there is no difference.
+LockName old_lock(const LockName& lock);
+
+// The state of `lock` and that of its old_lock(), as far as they are taken; if both are free, the former
+// alone.
+Result<std::vector<LockState>> inspect_spellings(LockStore& store, const LockName& lock, Instant deadline,
+                                                 Interrupt interrupt);
+
+// Whether that release marks this work in another place: old_lock() and Once::typed.
+bool has_old_marker_place(const LockName& lock, const Once& once);
+
+// The marker in that place; nullopt: there is none, or no such place.
+Result<std::optional<Marker>> old_marker(LockStore& store, const LockName& lock, const Once& once,
+                                         Instant deadline);
+
+// To be called before anything is acquired. Blocks like acquire() while the old lock of `claim` is in the
+// way, and takes nothing. nullopt: go on, and `policy` has time left for one attempt; else how the
+// acquisition ends, never with a Lease. Where an ancestor holds the old lock, the claim becomes one for that:
+// nobody waits for himself. A user who may not look goes on.
+Result<std::optional<Acquisition>> await_old_lock(LockStore& store, Claim& claim, WaitPolicy& policy,
+                                                  Interrupt interrupt, const WaitObserver& observer);
+
+}  // namespace klock

@@ -1,0 +1,113 @@
+# SPDX-License-Identifier: MIT
+"""Names that look the same are one lock, and what the first release stored is found."""
+import json
+import re
+import signal
+
+from support.proc import wait_until
+
+NORMAL, PASTED, OTHER = "caf\u00e9", "ca\u00adfe\u0301", "\u200bcaf\u00e9"
+# With --key everything is stored where the first release has it.
+OLD = ("--key", "klock:" + PASTED)
+
+
+def lease(store, *words):
+    """The environment of a shell that has acquired."""
+    done = store.run("acquire", "--no-keeper", "--ttl", "5m", *words)
+    assert done.status == 0, done.err
+    return {"KLOCK_TOKEN": re.search("[0-9a-f]{32}", done.out)[0]}
+
+
+def assert_taken(store, name):
+    for words in (("run", "-n", name, "true"), ("run", "-n", "--also", name, "n", "true"), ("acquire", "-n", name),
+                  ("wait", "-w", "0", name)):
+        done = store.run(*words)
+        assert done.status == 75 and "busy" in done.err and "klock: n:" not in done.err, words
+    assert store.state(name)["state"] == "held"
+
+
+def test_every_spelling_is_the_same_lock(store):
+    shell = lease(store, PASTED)
+    assert_taken(store, NORMAL)
+    assert_taken(store, OTHER)
+    for words in (("list",), ("log",), ("stats",), ("watch", "--once")):
+        assert NORMAL in store.run(*words, PASTED + "*").out, words
+    assert store.run("run", "-n", *OLD, PASTED, "true").status == 0, "--key is exact"
+    for command, name in (("check", NORMAL), ("renew", OTHER), ("release", PASTED)):
+        assert store.run(command, name, env=shell).status == 0, command
+    lease(store, NORMAL)
+    assert store.run("force-release", "--yes", PASTED).status == 0
+    assert store.is_free(NORMAL)
+
+
+def test_nobody_waits_for_his_own_other_spelling(store):
+    done = store.run("run", "--also", OTHER, "--unless", f"! {store.path} check {OTHER}", NORMAL, "--",
+                     store.path, "run", PASTED, "printenv", "KLOCK_NAME")
+    assert (done.status, done.out, done.err) == (0, PASTED + "\n", "")
+
+
+def test_work_is_done_once_in_any_spelling(store):
+    assert store.run("run", "--once", PASTED, PASTED, "echo", "ran").out == "ran\n"
+    assert store.run("run", "--once", NORMAL, OTHER, "echo", "ran").out == ""
+    assert [store.run("once", what, NORMAL, OTHER).status for what in ("show", "clear", "show")] == [0, 0, 1]
+
+
+def test_odd_names_go_on(store):
+    for name in ("\u00ad", "\u00ad-n", "a{\u00ad}", "\U0001d160" * 50):
+        done = store.run("run", "--once", name, name, "-c", f'{store.path} check "$KLOCK_NAME" && {store.path} list --json')
+        assert (done.status, done.err, len(json.loads(done.out))) == (0, "", 1), ascii(name)
+
+
+def test_an_old_hold_excludes_and_its_shell_goes_on(store):
+    shell = lease(store, *OLD, PASTED)
+    assert_taken(store, PASTED)
+    assert store.run("run", PASTED, "true", env=shell).status == 0
+    assert "holds it already" in store.run("acquire", PASTED, env=shell).err
+    waiter, impatient = (store.start("run", "-v", PASTED, "echo", "ran") for _ in range(2))
+    wait_until(lambda: "waiting for" in waiter.err and "waiting for" in impatient.err, what="both wait")
+    impatient.send(signal.SIGTERM)
+    assert (impatient.wait(), waiter.out) == (143, "")
+    for command in ("check", "renew", "release"):
+        assert store.run(command, PASTED, env=shell).status == 0, command
+    assert (waiter.wait(), waiter.out) == (0, "ran\n")
+
+
+def test_an_old_reader_lets_readers_in(store):
+    lease(store, "-s", *OLD, PASTED)
+    assert [store.run("run", "-n", mode, PASTED, "true").status for mode in ("-s", "-x")] == [0, 75]
+
+
+def test_an_old_hold_beside_a_new_one_is_shown_and_freed(store):
+    lease(store, PASTED)
+    lease(store, *OLD, PASTED)
+    assert len(json.loads(store.run("status", "--json", PASTED).out)) == 2
+    first = store.run("force-release", "--yes", PASTED)
+    assert first.status == 1 and "repeat this command" in first.err
+    assert store.run("force-release", "--yes", PASTED).status == 0
+    assert store.is_free(PASTED)
+
+
+def test_an_old_mark_counts(store):
+    store.run("run", "--once", PASTED, *OLD, PASTED, "true")
+    assert store.run("run", "--once", PASTED, "--skip-exit-code", "9", PASTED, "true").status == 9
+    assert [store.run("once", what, PASTED, PASTED).status for what in ("show", "clear", "show")] == [0, 0, 1]
+
+
+def test_an_old_mark_that_is_made_while_we_wait_counts(store):
+    store.hold("n", "--key", "klock:n", "--once", PASTED, command="until test -e go; do sleep 0.02; done")
+    [waiter] = store.queue("n", 1, "echo", "ran", options=("--once", PASTED))
+    store.let("go")
+    assert (waiter.wait(), waiter.out) == (0, "")
+    assert store.is_free("n")
+
+
+def test_a_store_that_is_away_is_done_without(make_klock, tmp_path):
+    done = make_klock(f"unix://{tmp_path}/none").run("run", "--if-unavailable", "run", PASTED, "echo", "ran")
+    assert (done.status, done.out) == (0, "ran\n")
+
+
+def test_a_long_message_is_cut_between_characters(store):
+    held = store.run("run", "--once", "k", "-m", "x" + "\U0001f512" * 400, "n", store.path, "status", "--json", "n")
+    for shown in (held, store.run("log", "--json"), store.run("once", "show", "--json", "n", "k")):
+        message = json.loads(re.search('"message": ?("[^"]*")', shown.out)[1])
+        assert re.fullmatch("x\U0001f512{1,249}", message)

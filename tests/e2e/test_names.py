@@ -5,6 +5,7 @@ import re
 import signal
 
 from support.proc import wait_until
+from support.runner import lock_files
 
 NORMAL, PASTED, OTHER = "caf\u00e9", "ca\u00adfe\u0301", "\u200bcaf\u00e9"
 # With --key everything is stored where the first release has it.
@@ -111,3 +112,15 @@ def test_a_long_message_is_cut_between_characters(store):
     for shown in (held, store.run("log", "--json"), store.run("once", "show", "--json", "n", "k")):
         message = json.loads(re.search('"message": ?("[^"]*")', shown.out)[1])
         assert re.fullmatch("x\U0001f512{1,249}", message)
+
+
+def test_files_have_the_names_that_the_first_release_gives_them(on_local, local_directory):
+    """Else two releases on one host would not exclude each other."""
+    accents, slashes = "klock:" + "%C3%A9" * 35 + "%~", "klock:" + "%2F" * 70 + "%~"
+    for name in ("\u00e9" * 100, "/" * 81 + "x", "/" * 81 + "xy"):
+        on_local.run("run", "--once", "k", name, "true")
+        lease(on_local, name)
+    assert set(lock_files(local_directory)) == {
+        accents + "8B75808D1917109DA72455E3FC92FF5B.lock", accents + "EA4A790699963F9A38704E9FCA91F5D8.once",
+        "klock:" + "%2F" * 81 + "x.lock", slashes + "7C6BABFCEE26B769A949CAA5297E801F.lock",
+        slashes + "51F439FBE79652560813AE3BD0FF460C.once", slashes + "902640C8AA7E51D125D6A2A5810F03CB.once"}

@@ -106,7 +106,7 @@ TEST(RedisContact, SilentServerIsUnreachableAtTheDeadline) {
   for (const bool enqueue : {false, true}) {
     const Instant start = BootClock::now();
     EXPECT_EQ(error_of(silent.port(), enqueue).kind, ErrorKind::unreachable);
-    EXPECT_GE(ms_since(start), 295);
+    EXPECT_GE(ms_since(start), stretched(300) - 5);
     EXPECT_LT(ms_since(start), 450 * slow_factor());
   }
 }

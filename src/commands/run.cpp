@@ -292,7 +292,7 @@ class Run {
 
 int conclude(const Verdict& verdict, const Messenger& say, const std::string& outcome_file) {
   if (!outcome_file.empty())
-    if (const auto written = write_outcome(outcome_file, verdict.report); !written)
+    if (const auto written = write_outcome(outcome_file, report_json(verdict.report)); !written)
       say.tell(about(verdict.report.name, written.error(), {}));
   if (verdict.die_of != 0) die_of(verdict.die_of);
   return verdict.report.exit_status;

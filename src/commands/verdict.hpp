@@ -4,7 +4,7 @@
 #include "commands/check.hpp"
 #include "commands/hold.hpp"
 #include "commands/waiting.hpp"
-#include "journal/outcome_file.hpp"
+#include "output/run_report.hpp"
 
 #include <functional>
 #include <string>

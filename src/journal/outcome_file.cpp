@@ -6,8 +6,6 @@
 #include "util/file_limit.hpp"
 #include "util/interrupt.hpp"
 
-#include <nlohmann/json.hpp>
-
 #include <fcntl.h>
 #include <limits.h>
 #include <poll.h>
@@ -20,20 +18,6 @@
 
 namespace klock {
 namespace {
-
-std::string report_json(const RunReport& report) {
-  nlohmann::ordered_json json{{"name", report.name},       {"acquired", report.acquired},
-                              {"outcome", report.outcome}, {"exit_status", report.exit_status},
-                              {"command", nullptr},        {"waited_ms", report.waited_ms},
-                              {"held_ms", report.held_ms}, {"fence", nullptr},
-                              {"degraded", nullptr},       {"reason", nullptr}};
-  if (report.command_exit) json["command"] = {{"exit", *report.command_exit}};
-  if (!report.command_signal.empty()) json["command"] = {{"signal", report.command_signal}};
-  if (report.fence != 0) json["fence"] = report.fence;
-  if (!report.degraded.empty()) json["degraded"] = report.degraded;
-  if (!report.reason.empty()) json["reason"] = report.reason;
-  return json.dump(-1, ' ', true, nlohmann::ordered_json::error_handler_t::replace) + "\n";
-}
 
 tl::unexpected<Error> cannot_write(const std::string& path, int code) {
   return system_failure("cannot write the outcome file " + path, code);
@@ -102,8 +86,7 @@ std::string target_of(const std::string& path) {
 
 }  // namespace
 
-Status write_outcome(const std::string& path, const RunReport& report) {
-  const std::string text = report_json(report);
+Status write_outcome(const std::string& path, const std::string& text) {
   if (const auto descriptor = standard_descriptor(path)) return write_all(*descriptor, text, path);
   struct stat status {};
   if (::stat(path.c_str(), &status) != 0) {

@@ -5,8 +5,6 @@
 #include "util/json_text.hpp"
 #include "util/wall_time.hpp"
 
-#include <nlohmann/json.hpp>
-
 namespace klock {
 namespace {
 
@@ -29,9 +27,9 @@ class Line {
   JsonText text_;
 };
 
-std::optional<Milliseconds> ms_of(const nlohmann::json& json, const char* member) {
-  if (!json.contains(member)) return std::nullopt;
-  return Milliseconds(number_of(json, member));
+std::optional<Milliseconds> ms_of(const StoredJson& json, const char* member) {
+  if (!json.has(member)) return std::nullopt;
+  return Milliseconds(json.number(member));
 }
 
 }  // namespace
@@ -62,24 +60,24 @@ std::string event_json(const Event& event, std::string_view store) {
 }
 
 std::optional<Event> parse_event(std::string_view line) {
-  const nlohmann::json json = nlohmann::json::parse(line, nullptr, false);
-  const auto kind = json.is_object() ? parse_event_name(text_of(json, "event")) : std::nullopt;
-  const auto time = json.is_object() ? parse_utc_time_us(text_of(json, "time")) : std::nullopt;
+  const StoredJson json(line);
+  const auto kind = parse_event_name(json.text("event"));
+  const auto time = parse_utc_time_us(json.text("time"));
   if (!kind || !time) return std::nullopt;
   Event event;
   event.wall_us = *time;
   event.kind = *kind;
-  event.lock = {text_of(json, "name"), text_of(json, "key")};
-  event.mode = mode_of(json, "mode");
-  event.slots = static_cast<std::size_t>(number_of(json, "slots"));
-  event.id = text_of(json, "id");
-  event.fence = static_cast<std::uint64_t>(number_of(json, "fence"));
-  event.who = person_of(json);
+  event.lock = {json.text("name"), json.text("key")};
+  event.mode = json.mode("mode");
+  event.slots = static_cast<std::size_t>(json.number("slots"));
+  event.id = json.text("id");
+  event.fence = static_cast<std::uint64_t>(json.number("fence"));
+  event.who = json.person();
   event.waited = ms_of(json, "waited_ms");
   event.held = ms_of(json, "held_ms");
   event.late = ms_of(json, "late_ms");
-  event.by = text_of(json, "by");
-  event.reason = text_of(json, "reason");
+  event.by = json.text("by");
+  event.reason = json.text("reason");
   return event;
 }
 

@@ -12,42 +12,55 @@ namespace {
 
 constexpr std::size_t k_longest_text = 4096;
 
+// Most records of a lock are empty, and the parser takes its time to say what is wrong with that.
+nlohmann::json parsed(std::string_view text) {
+  return text.empty() ? nlohmann::json() : nlohmann::json::parse(text, nullptr, false);
+}
+
 }  // namespace
 
-std::string text_of(const nlohmann::json& json, const char* member) {
-  const auto found = json.find(member);
-  if (found == json.end() || !found->is_string()) return {};
+StoredJson::StoredJson(std::string_view text) : json_(std::make_unique<nlohmann::json>(parsed(text))) {}
+
+StoredJson::~StoredJson() = default;
+
+bool StoredJson::is_object() const {
+  return json_->is_object();
+}
+
+bool StoredJson::has(const char* member) const {
+  return json_->contains(member);
+}
+
+std::string StoredJson::text(const char* member) const {
+  const auto found = json_->find(member);
+  if (found == json_->end() || !found->is_string()) return {};
   return std::string(first_bytes(found->get_ref<const std::string&>(), k_longest_text));
 }
 
-std::int64_t number_of(const nlohmann::json& json, const char* member) {
-  const auto found = json.find(member);
-  if (found == json.end() || !found->is_number_unsigned()) return 0;
+std::int64_t StoredJson::number(const char* member) const {
+  const auto found = json_->find(member);
+  if (found == json_->end() || !found->is_number_unsigned()) return 0;
   const auto value = found->get<std::uint64_t>();
   return std::in_range<std::int64_t>(value) ? static_cast<std::int64_t>(value) : 0;
 }
 
-bool flag_of(const nlohmann::json& json, const char* member) {
-  const auto found = json.find(member);
-  return found != json.end() && found->is_boolean() && found->get<bool>();
+bool StoredJson::flag(const char* member) const {
+  const auto found = json_->find(member);
+  return found != json_->end() && found->is_boolean() && found->get<bool>();
 }
 
-Mode mode_of(const nlohmann::json& json, const char* member) {
-  const std::string text = text_of(json, member);
+Mode StoredJson::mode(const char* member) const {
+  const std::string name = text(member);
   for (const Mode mode : {Mode::shared, Mode::slots})
-    if (text == mode_name(mode)) return mode;
+    if (name == mode_name(mode)) return mode;
   return Mode::exclusive;
 }
 
-Person person_of(const nlohmann::json& json) {
-  const std::int64_t pid = number_of(json, "pid");
-  return {text_of(json, "user"),
-          text_of(json, "host"),
-          std::in_range<pid_t>(pid) ? static_cast<pid_t>(pid) : 0,
-          text_of(json, "program"),
-          text_of(json, "message"),
-          text_of(json, "origin"),
-          text_of(json, "command")};
+Person StoredJson::person() const {
+  const std::int64_t pid = number("pid");
+  return {text("user"),    text("host"),    std::in_range<pid_t>(pid) ? static_cast<pid_t>(pid) : 0,
+          text("program"), text("message"), text("origin"),
+          text("command")};
 }
 
 }  // namespace klock

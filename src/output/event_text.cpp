@@ -4,10 +4,9 @@
 #include "lease/event_json.hpp"
 #include "output/escape.hpp"
 #include "output/human_time.hpp"
+#include "output/json.hpp"
 #include "output/message.hpp"
 #include "util/wall_time.hpp"
-
-#include <nlohmann/json.hpp>
 
 #include <algorithm>
 
@@ -51,9 +50,8 @@ std::string event_text(const Event& event) {
 }
 
 std::string event_json_line(const Event& event) {
-  using Json = nlohmann::ordered_json;
   const Json json = Json::parse(event_json(event), nullptr, false);
-  return json.dump(-1, ' ', true, Json::error_handler_t::replace) + "\n";
+  return as_line(json);
 }
 
 }  // namespace klock

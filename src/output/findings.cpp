@@ -2,8 +2,7 @@
 #include "output/findings.hpp"
 
 #include "output/escape.hpp"
-
-#include <nlohmann/json.hpp>
+#include "output/json.hpp"
 
 #include <algorithm>
 
@@ -52,14 +51,13 @@ std::string findings_text(const std::vector<Finding>& findings) {
 }
 
 std::string findings_json(const std::vector<Finding>& findings) {
-  using Json = nlohmann::ordered_json;
   Json json = Json::array();
   for (const Finding& finding : findings)
     json.push_back({{"severity", severity_word(finding.severity)},
                     {"subject", finding.subject},
                     {"what", finding.what},
                     {"remedy", finding.remedy.empty() ? Json(nullptr) : Json(finding.remedy)}});
-  return json.dump(2, ' ', true, Json::error_handler_t::replace) + "\n";
+  return indented(json);
 }
 
 }  // namespace klock

@@ -1,14 +1,11 @@
 // SPDX-License-Identifier: MIT
 #include "output/human_time.hpp"
+#include "output/json.hpp"
 #include "output/state_text.hpp"
 #include "util/wall_time.hpp"
 
-#include <nlohmann/json.hpp>
-
 namespace klock {
 namespace {
-
-using Json = nlohmann::ordered_json;
 
 Json text_or_null(const std::string& text) {
   return text.empty() ? Json(nullptr) : Json(text);
@@ -73,7 +70,7 @@ std::string status_json(const std::vector<LockState>& states, const std::string&
   Json json = Json::array();
   for (const LockState& state : states) json.push_back(lock_json(state, store));
   // Pure ASCII: what other hosts wrote must not reach a terminal as it is.
-  return json.dump(2, ' ', true, Json::error_handler_t::replace) + "\n";
+  return indented(json);
 }
 
 std::string marker_json(const LockName& lock, const std::string& store, const std::string& once,
@@ -92,7 +89,7 @@ std::string marker_json(const LockName& lock, const std::string& store, const st
       {"message", text_or_null(known.who.message)},
       {"since", known.since_wall_ms > 0 ? text_or_null(utc_time(known.since_wall_ms)) : Json(nullptr)},
       {"expires_in_ms", ms_or_null(known.expires_in)}};
-  return json.dump(2, ' ', true, Json::error_handler_t::replace) + "\n";
+  return indented(json);
 }
 
 }  // namespace klock

@@ -1,15 +1,12 @@
 // SPDX-License-Identifier: MIT
+#include "output/json.hpp"
 #include "output/statistics.hpp"
 #include "util/wall_time.hpp"
-
-#include <nlohmann/json.hpp>
 
 #include <utility>
 
 namespace klock {
 namespace {
-
-using Json = nlohmann::ordered_json;
 
 Json percentile(const Histogram& times, double share) {
   const auto value = times.percentile(share);
@@ -51,7 +48,7 @@ Json group_json(const GroupStatistics& group) {
 std::string statistics_json(const std::vector<GroupStatistics>& groups) {
   Json json = Json::array();
   for (const GroupStatistics& group : groups) json.push_back(group_json(group));
-  return json.dump(2, ' ', true, Json::error_handler_t::replace) + "\n";
+  return indented(json);
 }
 
 }  // namespace klock

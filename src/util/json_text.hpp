@@ -11,9 +11,11 @@ namespace klock {
 // Writes one flat JSON object member by member. An uncontended start needs no more of JSON than this.
 class JsonText {
  public:
+  static constexpr std::size_t k_whole = SIZE_MAX / 2;
+
   // `limit` bounds the bytes that the escaped value takes; the rest is cut off between characters.
   // Invalid UTF-8 becomes U+FFFD.
-  void add(std::string_view member, std::string_view value, std::size_t limit);
+  void add(std::string_view member, std::string_view value, std::size_t limit = k_whole);
   void add(std::string_view member, std::int64_t value);
   void add_unsigned(std::string_view member, std::uint64_t value);
   void add_flag(std::string_view member, bool value);

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "journal/outcome_file.hpp"
 
+#include "output/run_report.hpp"
+
 #include <gtest/gtest.h>
 #include <nlohmann/json.hpp>
 
@@ -68,7 +70,7 @@ TEST_F(OutcomeFile, OfACompletedRun) {
   report_.waited_ms = 12;
   report_.held_ms = 345;
   report_.fence = 1'795'974'780'000'000;
-  ASSERT_TRUE(write_outcome(path_, report_));
+  ASSERT_TRUE(write_outcome(path_, report_json(report_)));
   EXPECT_EQ(written(),
             Json::parse(R"({"name": "import", "acquired": true, "outcome": "completed", "exit_status": 3,
       "command": {"exit": 3}, "waited_ms": 12, "held_ms": 345, "fence": 1795974780000000, "degraded": null,
@@ -78,17 +80,17 @@ TEST_F(OutcomeFile, OfACompletedRun) {
 TEST_F(OutcomeFile, OfARunThatDied) {
   report_.command_signal = "TERM";
   report_.reason = "bad \xff bytes";
-  ASSERT_TRUE(write_outcome(path_, report_));
+  ASSERT_TRUE(write_outcome(path_, report_json(report_)));
   EXPECT_EQ(written().at("command"), Json::parse(R"({"signal": "TERM"})"));
   EXPECT_EQ(written().at("reason"), "bad \uFFFD bytes");
   EXPECT_TRUE(written().at("fence").is_null());
 }
 
 TEST_F(OutcomeFile, ReplacesInOneStepAndLeavesNothingElse) {
-  ASSERT_TRUE(write_outcome(path_, report_));
+  ASSERT_TRUE(write_outcome(path_, report_json(report_)));
   const int reader = ::open(path_.c_str(), O_RDONLY | O_CLOEXEC);
   report_.name = "second";
-  ASSERT_TRUE(write_outcome(path_, report_));
+  ASSERT_TRUE(write_outcome(path_, report_json(report_)));
   std::array<char, 4096> old{};
   ASSERT_GT(::read(reader, old.data(), old.size()), 0);
   ::close(reader);
@@ -99,23 +101,23 @@ TEST_F(OutcomeFile, ReplacesInOneStepAndLeavesNothingElse) {
 
 TEST_F(OutcomeFile, RespectsTheUmaskAndKeepsAnOldMode) {
   const mode_t before = ::umask(027);
-  ASSERT_TRUE(write_outcome(path_, report_));
+  ASSERT_TRUE(write_outcome(path_, report_json(report_)));
   struct stat status {};
   ASSERT_EQ(::stat(path_.c_str(), &status), 0);
   EXPECT_EQ(status.st_mode & 0777U, 0640U);
   EXPECT_EQ(::umask(before), mode_t{027}) << "the umask was changed";
   ::chmod(path_.c_str(), 0600);
-  ASSERT_TRUE(write_outcome(path_, report_));
+  ASSERT_TRUE(write_outcome(path_, report_json(report_)));
   ASSERT_EQ(::stat(path_.c_str(), &status), 0);
   EXPECT_EQ(status.st_mode & 0777U, 0600U);
 }
 
 TEST_F(OutcomeFile, KeepsASymbolicLink) {
   const std::string link = directory_ + "/link";
-  ASSERT_TRUE(write_outcome(path_, report_));
+  ASSERT_TRUE(write_outcome(path_, report_json(report_)));
   ASSERT_EQ(::symlink("outcome.json", link.c_str()), 0);
   report_.name = "through the link";
-  ASSERT_TRUE(write_outcome(link, report_));
+  ASSERT_TRUE(write_outcome(link, report_json(report_)));
   EXPECT_EQ(written().at("name"), "through the link");
   struct stat status {};
   ASSERT_EQ(::lstat(link.c_str(), &status), 0);
@@ -127,7 +129,7 @@ TEST_F(OutcomeFile, NeverReplacesStandardErrorThatIsAFile) {
   ASSERT_EQ(::write(log, "log\n", 4), 4);
   const int saved = ::dup(STDERR_FILENO);
   ::dup2(log, STDERR_FILENO);
-  const Status done = write_outcome("/dev/stderr", report_);
+  const Status done = write_outcome("/dev/stderr", report_json(report_));
   ::dup2(saved, STDERR_FILENO);
   ::close(saved);
   ::close(log);
@@ -138,9 +140,9 @@ TEST_F(OutcomeFile, NeverReplacesStandardErrorThatIsAFile) {
 
 TEST_F(OutcomeFile, WritesToAPipe) {
   ASSERT_EQ(::mkfifo(path_.c_str(), 0600), 0);
-  EXPECT_FALSE(write_outcome(path_, report_)) << "nobody reads";
+  EXPECT_FALSE(write_outcome(path_, report_json(report_))) << "nobody reads";
   const int reader = ::open(path_.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC);
-  ASSERT_TRUE(write_outcome(path_, report_));
+  ASSERT_TRUE(write_outcome(path_, report_json(report_)));
   std::array<char, 4096> text{};
   ASSERT_GT(::read(reader, text.data(), text.size()), 0);
   ::close(reader);
@@ -149,7 +151,7 @@ TEST_F(OutcomeFile, WritesToAPipe) {
 
 TEST_F(OutcomeFile, TellsWhatCannotBeWritten) {
   for (const std::string& path : {directory_ + "/none/x", directory_, std::string("/dev/full")}) {
-    const Status done = write_outcome(path, report_);
+    const Status done = write_outcome(path, report_json(report_));
     ASSERT_FALSE(done) << path;
     EXPECT_EQ(done.error().kind, ErrorKind::system);
     EXPECT_NE(done.error().what.find(path), std::string::npos) << done.error().what;

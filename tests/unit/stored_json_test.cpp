@@ -2,18 +2,15 @@
 #include "lease/stored_json.hpp"
 
 #include <gtest/gtest.h>
-#include <nlohmann/json.hpp>
 
 namespace klock {
 namespace {
 
-nlohmann::json parsed(const char* text) {
-  return nlohmann::json::parse(text, nullptr, false);
-}
-
 TEST(StoredJson, ReadsAPerson) {
-  const Person who = person_of(parsed(
-      R"({"user":"ann","host":"alpha","pid":12,"program":"import.sh","message":"back soon","origin":"boot"})"));
+  const Person who =
+      StoredJson(
+          R"({"user":"ann","host":"alpha","pid":12,"program":"import.sh","message":"back soon","origin":"boot"})")
+          .person();
   EXPECT_EQ(who.user, "ann");
   EXPECT_EQ(who.host, "alpha");
   EXPECT_EQ(who.pid, 12);
@@ -26,13 +23,13 @@ TEST(StoredJson, WhatIsNotAsItShouldBeIsUnknown) {
   for (const char* bad :
        {"", "[]", "{", "7", R"({"pid":1e99,"user":[],"on":1})", R"({"pid":-4,"user":null,"on":"true"})",
         R"({"pid":99999999999,"user":3})", R"({"pid":"12"})", R"({"pid":18446744073709551615})"}) {
-    EXPECT_EQ(person_of(parsed(bad)).pid, 0) << bad;
-    EXPECT_EQ(text_of(parsed(bad), "user"), "") << bad;
-    EXPECT_FALSE(flag_of(parsed(bad), "on")) << bad;
+    EXPECT_EQ(StoredJson(bad).person().pid, 0) << bad;
+    EXPECT_EQ(StoredJson(bad).text("user"), "") << bad;
+    EXPECT_FALSE(StoredJson(bad).flag("on")) << bad;
   }
-  EXPECT_EQ(number_of(parsed(R"({"n":9223372036854775807})"), "n"), INT64_MAX);
-  EXPECT_EQ(number_of(parsed(R"({"n":9223372036854775808})"), "n"), 0);
-  EXPECT_EQ(text_of({{"text", std::string(5000, 'm')}}, "text").size(), 4096u);
+  EXPECT_EQ(StoredJson(R"({"n":9223372036854775807})").number("n"), INT64_MAX);
+  EXPECT_EQ(StoredJson(R"({"n":9223372036854775808})").number("n"), 0);
+  EXPECT_EQ(StoredJson(R"({"text":")" + std::string(5000, 'm') + R"("})").text("text").size(), 4096u);
 }
 
 }  // namespace

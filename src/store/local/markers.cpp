@@ -9,8 +9,6 @@
 #include "util/fd.hpp"
 #include "util/json_text.hpp"
 
-#include <nlohmann/json.hpp>
-
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -24,8 +22,6 @@
 
 namespace klock {
 namespace {
-
-using nlohmann::json;
 
 constexpr std::string_view k_mark_suffix = ".once";
 constexpr std::size_t k_largest_mark = 8192;
@@ -46,10 +42,10 @@ struct Entry {
 };
 
 std::optional<Entry> parse(const std::string& text) {
-  const json object = json::parse(text, nullptr, false);
+  const StoredJson object(text);
   if (!object.is_object()) return std::nullopt;
-  return Entry{number_of(object, "until_ms"),
-               {text_of(object, "key"), person_of(object), number_of(object, "since_ms"), std::nullopt}};
+  return Entry{object.number("until_ms"),
+               {object.text("key"), object.person(), object.number("since_ms"), std::nullopt}};
 }
 
 std::string entry_text(const std::string& lock_key, const Once& once, const Person& who) {

@@ -8,8 +8,6 @@
 #include "util/number.hpp"
 #include "util/procfs.hpp"
 
-#include <nlohmann/json.hpp>
-
 #include <unistd.h>
 
 #include <array>
@@ -17,8 +15,6 @@
 
 namespace klock {
 namespace {
-
-using nlohmann::json;
 
 constexpr off_t k_hold_at = 0;
 constexpr off_t k_stop_at = 4096;
@@ -52,14 +48,6 @@ void add_person(JsonText& text, const Person& who, const PersonLimits& limits) {
   text.add("pid", std::int64_t{who.pid});
   text.add("program", who.program, limits.program);
   text.add("origin", who.origin, limits.origin);
-}
-
-std::optional<json> read_object(const LockFile& file, off_t offset, std::size_t limit) {
-  const std::string text = file.read(offset, limit);
-  if (text.empty()) return std::nullopt;
-  json object = json::parse(text, nullptr, false);
-  if (!object.is_object()) return std::nullopt;
-  return object;
 }
 
 void add_mode(JsonText& text, Mode mode) {
@@ -102,23 +90,23 @@ Status clear_hold(LockFile& file, Seat seat) {
 }
 
 std::optional<HoldRecord> read_hold(const LockFile& file, Seat seat) {
-  const auto object = read_object(file, base_of(seat) + k_hold_at, k_region);
-  if (!object) return std::nullopt;
+  const StoredJson object(file.read(base_of(seat) + k_hold_at, k_region));
+  if (!object.is_object()) return std::nullopt;
   HoldRecord record;
-  record.id = text_of(*object, "id");
-  record.proof = text_of(*object, "proof");
-  record.name = text_of(*object, "name");
-  record.key = text_of(*object, "key");
-  record.who = person_of(*object);
-  record.since_wall_ms = number_of(*object, "since_ms");
-  record.acquired_ns = number_of(*object, "acquired_ns");
-  record.fence = static_cast<std::uint64_t>(number_of(*object, "fence"));
-  record.mode = mode_of(*object, "mode");
-  record.slots = static_cast<std::size_t>(number_of(*object, "slots"));
-  record.reserved_until_ns = number_of(*object, "reserved_until_ns");
-  record.detached = flag_of(*object, "detached");
-  record.boot_id = text_of(*object, "boot_id");
-  record.left = flag_of(*object, "left");
+  record.id = object.text("id");
+  record.proof = object.text("proof");
+  record.name = object.text("name");
+  record.key = object.text("key");
+  record.who = object.person();
+  record.since_wall_ms = object.number("since_ms");
+  record.acquired_ns = object.number("acquired_ns");
+  record.fence = static_cast<std::uint64_t>(object.number("fence"));
+  record.mode = object.mode("mode");
+  record.slots = static_cast<std::size_t>(object.number("slots"));
+  record.reserved_until_ns = object.number("reserved_until_ns");
+  record.detached = object.flag("detached");
+  record.boot_id = object.text("boot_id");
+  record.left = object.flag("left");
   if (record.id.empty()) return std::nullopt;
   return record;
 }
@@ -147,11 +135,11 @@ Status write_wait(LockFile& file, const WaitRecord& record) {
 }
 
 std::optional<WaitRecord> read_wait(const LockFile& file, Ticket ticket) {
-  const auto object = read_object(file, wait_at(ticket), k_wait_size);
+  const StoredJson object(file.read(wait_at(ticket), k_wait_size));
   // The slot may hold an earlier waiter's record: ours to find has the ticket in it.
-  if (!object || !object->contains("ticket") || number_of(*object, "ticket") != ticket) return std::nullopt;
-  return WaitRecord{ticket, person_of(*object), mode_of(*object, "mode"), number_of(*object, "since_ns"),
-                    flag_of(*object, "overtaken")};
+  if (!object.has("ticket") || object.number("ticket") != ticket) return std::nullopt;
+  return WaitRecord{ticket, object.person(), object.mode("mode"), object.number("since_ns"),
+                    object.flag("overtaken")};
 }
 
 Status write_stop(LockFile& file, const StopRecord& record, Seat seat) {
@@ -165,11 +153,10 @@ Status write_stop(LockFile& file, const StopRecord& record, Seat seat) {
 }
 
 std::optional<StopRecord> read_stop(const LockFile& file, const std::string& id, Seat seat) {
-  const auto object = read_object(file, base_of(seat) + k_stop_at, k_stop_size);
-  if (!object || text_of(*object, "id") != id) return std::nullopt;
-  return StopRecord{id,
-                    {text_of(*object, "by"), text_of(*object, "reason"), flag_of(*object, "released")},
-                    flag_of(*object, "removed")};
+  const StoredJson object(file.read(base_of(seat) + k_stop_at, k_stop_size));
+  if (!object.is_object() || object.text("id") != id) return std::nullopt;
+  return StopRecord{
+      id, {object.text("by"), object.text("reason"), object.flag("released")}, object.flag("removed")};
 }
 
 std::optional<Instant> reserved_until(const LockFile& file, const HoldRecord& record, Seat seat) {

@@ -3,24 +3,17 @@
 
 #include "lease/stored_json.hpp"
 #include "store/redis/foreign.hpp"
+#include "util/json_text.hpp"
 #include "util/number.hpp"
 #include "util/unicode.hpp"
-
-#include <nlohmann/json.hpp>
 
 #include <algorithm>
 
 namespace klock::redis {
 namespace {
 
-using Json = nlohmann::json;
-
 constexpr std::size_t k_max_text = 1000;
 constexpr std::size_t k_id_size = 12;  // as Token::id()
-
-std::string dump(const Json& json) {
-  return json.dump(-1, ' ', false, Json::error_handler_t::replace);
-}
 
 constexpr std::string_view k_slots = "slots";
 
@@ -95,18 +88,22 @@ Occupant foreign_occupant(const Sighting& seen) {
 }  // namespace
 
 std::string details_json(const LockName& lock, const Person& who, bool mute) {
-  Json json = {{"name", lock.name}, {"user", who.user}, {"host", who.host}, {"pid", who.pid}};
-  if (!who.program.empty()) json["program"] = who.program;
-  if (!who.message.empty()) json["message"] = first_bytes(who.message, k_max_text);
-  if (!who.origin.empty()) json["origin"] = who.origin;
-  if (!who.command.empty()) json["command"] = first_bytes(who.command, k_max_text);
-  if (mute) json["mute"] = true;
-  return dump(json);
+  JsonText json;
+  json.add("name", lock.name);
+  json.add("user", who.user);
+  json.add("host", who.host);
+  json.add("pid", who.pid);
+  if (!who.program.empty()) json.add("program", who.program);
+  if (!who.message.empty()) json.add("message", first_bytes(who.message, k_max_text));
+  if (!who.origin.empty()) json.add("origin", who.origin);
+  if (!who.command.empty()) json.add("command", first_bytes(who.command, k_max_text));
+  if (mute) json.add_flag("mute", true);
+  return json.take();
 }
 
 Details parse_details(std::string_view text) {
-  const Json json = Json::parse(text, nullptr, false);
-  return {text_of(json, "name"), person_of(json), flag_of(json, "mute")};
+  const StoredJson json(text);
+  return {json.text("name"), json.person(), json.flag("mute")};
 }
 
 std::string mode_text(Mode mode, std::size_t slots) {
@@ -125,32 +122,35 @@ ModeText parse_mode(std::string_view text) {
 }
 
 std::string marker_json(const Person& who) {
-  return dump({{"user", who.user},
-               {"host", who.host},
-               {"pid", who.pid},
-               {"program", who.program},
-               {"message", first_bytes(who.message, k_max_text)},
-               {"since_ms", wall_ms()}});
+  JsonText json;
+  json.add("user", who.user);
+  json.add("host", who.host);
+  json.add("pid", who.pid);
+  json.add("program", who.program);
+  json.add("message", first_bytes(who.message, k_max_text));
+  json.add("since_ms", wall_ms());
+  return json.take();
 }
 
 Marker parse_marker(std::string_view key, std::string_view text, std::int64_t pttl) {
-  const Json json = Json::parse(text, nullptr, false);
-  Marker marker{std::string(key), person_of(json), number_of(json, "since_ms"), std::nullopt};
+  const StoredJson json(text);
+  Marker marker{std::string(key), json.person(), json.number("since_ms"), std::nullopt};
   if (pttl >= 0) marker.expires_in = Milliseconds(pttl);
   return marker;
 }
 
 std::string request_json(const StopRequest& request, std::string_view id) {
-  return dump({{"by", first_bytes(request.by, k_max_text)},
-               {"reason", first_bytes(request.reason, k_max_text)},
-               {"id", std::string(id)}});
+  JsonText json;
+  json.add("by", first_bytes(request.by, k_max_text));
+  json.add("id", id);
+  json.add("reason", first_bytes(request.reason, k_max_text));
+  return json.take();
 }
 
 std::optional<StoredRequest> parse_request(std::string_view text) {
-  const Json json = Json::parse(text, nullptr, false);
+  const StoredJson json(text);
   if (!json.is_object()) return std::nullopt;
-  return StoredRequest{{text_of(json, "by"), text_of(json, "reason"), flag_of(json, "released")},
-                       text_of(json, "id")};
+  return StoredRequest{{json.text("by"), json.text("reason"), json.flag("released")}, json.text("id")};
 }
 
 std::optional<HoldEntry> parse_hold_entry(std::string_view text) {

@@ -1,0 +1,22 @@
+// SPDX-License-Identifier: MIT
+#include "output/run_report.hpp"
+
+#include "output/json.hpp"
+
+namespace klock {
+
+std::string report_json(const RunReport& report) {
+  Json json{{"name", report.name},       {"acquired", report.acquired},
+            {"outcome", report.outcome}, {"exit_status", report.exit_status},
+            {"command", nullptr},        {"waited_ms", report.waited_ms},
+            {"held_ms", report.held_ms}, {"fence", nullptr},
+            {"degraded", nullptr},       {"reason", nullptr}};
+  if (report.command_exit) json["command"] = {{"exit", *report.command_exit}};
+  if (!report.command_signal.empty()) json["command"] = {{"signal", report.command_signal}};
+  if (report.fence != 0) json["fence"] = report.fence;
+  if (!report.degraded.empty()) json["degraded"] = report.degraded;
+  if (!report.reason.empty()) json["reason"] = report.reason;
+  return as_line(json);
+}
+
+}  // namespace klock

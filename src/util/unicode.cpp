@@ -102,13 +102,15 @@ std::string normal_spelling(std::string_view text) {
   constexpr char32_t k_swallowed = 0x11a7;
   std::string done;
   std::string to_compose;
+  bool after_stray_byte = false;  // nothing is dropped there, or two such bytes might become a character
   while (!text.empty()) {
     const CodePoint point = decode_utf8(text);
     const std::string_view bytes = text.substr(0, std::max<std::size_t>(point.length, 1));
     if (point.length == 0 || point.value == k_swallowed)
       done.append(composed(std::exchange(to_compose, {}))).append(bytes);
-    else if (!is_invisible(point.value))
+    else if (after_stray_byte || !is_invisible(point.value))
       to_compose += bytes;
+    after_stray_byte = point.length == 0;
     text.remove_prefix(bytes.size());
   }
   return done + composed(to_compose);

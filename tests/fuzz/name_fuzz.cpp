@@ -21,9 +21,9 @@ int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
 
   const std::string normal = normal_spelling(text);
   fuzz::require(normal.size() <= 3 * text.size(), "at most three times as long");
+  fuzz::require(normal_spelling(normal) == normal, "what is normal stays as it is");
 
   if (!check_lock_name(text)) return 0;
-  fuzz::require(normal_spelling(normal) == normal, "what is normal stays as it is");
   const std::string hyphenated = std::string(text).insert(first_bytes(text, size / 2).size(), "\u00ad");
   fuzz::require(normal_spelling(hyphenated) == normal, "what cannot be seen makes no difference");
   fuzz::require(!text.empty() && (text.size() <= 200 || normal.size() <= 200), "1 to 200 bytes");

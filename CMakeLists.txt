@@ -9,7 +9,7 @@ set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 
 # Most of the time that a file takes goes into headers and templates which its neighbours need too.
 option(CMAKE_UNITY_BUILD "Compile the files of a room together" ON)
-set(CMAKE_UNITY_BUILD_BATCH_SIZE 12)
+set(CMAKE_UNITY_BUILD_BATCH_SIZE 0)
 
 option(KLOCK_DEV "Warnings are errors" OFF)
 option(KLOCK_STATIC "Link every library into the binary" OFF)

@@ -26,6 +26,7 @@ if(KLOCK_SANITIZE)
        "TSAN_OPTIONS=halt_on_error=1:die_after_fork=0:atexit_sleep_ms=50:exitcode=99")
 endif()
 
+set(CMAKE_UNITY_BUILD_BATCH_SIZE 16)
 # Optimising a test takes longer than running it; and nothing can be fortified without.
 add_compile_options(-O0 "SHELL:-U _FORTIFY_SOURCE")
 

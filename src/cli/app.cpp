@@ -11,8 +11,7 @@
 
 // CLI11 includes <iostream>, which sets up std::cout, its kin and a locale before main() begins: 2 % of a
 // start, for streams that klock never uses. In the static build the linker leads both ends of that into
-// nothing
-// (--wrap in CMakeLists.txt), so nothing of CLI11 that prints may be called, such as App::exit().
+// nothing (--wrap in CMakeLists.txt), so nothing of CLI11 that prints may be called, such as App::exit().
 void klock_no_stream_setup() __asm__("__wrap__ZNSt8ios_base4InitC1Ev");
 void klock_no_stream_setup() {}
 void klock_no_stream_flush() __asm__("__wrap__ZNSt8ios_base4InitD1Ev");

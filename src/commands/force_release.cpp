@@ -17,8 +17,8 @@ using std::chrono::milliseconds;
 using std::chrono::seconds;
 
 constexpr Duration k_default_patience = seconds(30);
-constexpr Duration k_first_look = milliseconds(20);
-constexpr Duration k_longest_look = milliseconds(250);
+constexpr Duration k_first_stop_look = milliseconds(20);
+constexpr Duration k_longest_stop_look = milliseconds(250);
 constexpr const char* k_no_answer_hint =
     "wait longer with -w, or remove its lock with --now: the command may then overlap with the next one";
 
@@ -136,7 +136,7 @@ class ForcedRelease {
     const Duration patience =
         wait.origin == Origin::flag ? wait.value.value_or(k_default_patience) : k_default_patience;
     const Instant limit = BootClock::now() + patience;
-    for (Backoff looks(k_first_look, k_longest_look); !asked.empty();) {
+    for (Backoff looks(k_first_stop_look, k_longest_stop_look); !asked.empty();) {
       const auto state = store_.inspect(lock_, store_deadline(context_.settings), {});
       const bool is_over = BootClock::now() >= limit;
       if (!state && (is_over || !may_pass(state.error().kind))) {

@@ -45,9 +45,11 @@ bool provably_dead(const Person& who, const std::string& name, std::string_view 
 // The secret that marks a hold as ours: made before the first byte is sent, so that a retry after a lost
 // reply recognises its own success.
 struct Token {
+  static constexpr std::size_t k_id_size = 12;
+
   std::string value;
   // Names the hold in public; gives 48 of the 128 bits away, the rest stays secret.
-  std::string id() const { return value.substr(0, 12); }
+  std::string id() const { return value.substr(0, k_id_size); }
 };
 
 // Work that is to be done once: it is skipped if `key` is marked as completed.

@@ -25,10 +25,9 @@ def common_site(tmp_path_factory):
 @pytest.fixture
 def calm(common_site, make_klock):
     """Of a Cluster to which nothing happens."""
-    klock = make_klock(common_site.url)
-    yield klock
     for server in common_site.servers[:3]:
         common_site.client(server).flushall()
+    return make_klock(common_site.url)
 
 
 @pytest.fixture

@@ -28,7 +28,7 @@ constexpr std::size_t k_slot_size = 8192;
 constexpr std::size_t k_longest_name = 200;
 constexpr std::size_t k_probes = 16;  // a full file must not slow every run
 constexpr int k_tries = 5;
-constexpr timespec k_pause{0, 1'000'000};
+constexpr timespec k_between_tries{0, 1'000'000};
 
 struct StoredHistogram {
   std::array<std::uint64_t, Histogram::k_buckets> counts;
@@ -118,7 +118,7 @@ bool lock_slot(const Fd& file, std::size_t number) {
   range.l_len = k_slot_size;
   for (int i = 0; i < k_tries; ++i) {
     if (fcntl(file.get(), F_OFD_SETLK, &range) == 0) return true;
-    nanosleep(&k_pause, nullptr);
+    nanosleep(&k_between_tries, nullptr);
   }
   return false;
 }

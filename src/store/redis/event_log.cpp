@@ -10,7 +10,7 @@
 namespace klock::redis {
 namespace {
 
-constexpr std::size_t k_batch = 1000;
+constexpr std::size_t k_events_at_once = 1000;
 constexpr std::int64_t k_latest_ms = 253'402'300'799'999;  // the year 9999
 constexpr std::string_view k_batch_text = "1000";
 
@@ -85,7 +85,7 @@ Io<EventPage> read_events(Client& client, const std::string& prefix, const Event
       if (auto event = parse_event_entry(entry, prefix)) page.events.push_back(*std::move(event));
     if (entries.items.empty()) return page;
     page.position = entries.items.back().text_at(0);
-    if (entries.items.size() < k_batch) return page;
+    if (entries.items.size() < k_events_at_once) return page;
     start = id_after(page.position);
   }
 }

@@ -10,7 +10,6 @@ namespace {
 
 constexpr std::size_t k_max_shown = 100;
 constexpr std::size_t k_members_shown = 2;
-constexpr std::size_t k_id_size = 12;  // as Token::id()
 
 constexpr const char* k_redisson = "Redisson";
 constexpr const char* k_redisson_readers = "Redisson (read lock)";
@@ -131,7 +130,8 @@ std::string tagged(const char* before, std::string_view key) {
 
 std::string describe_foreign(const ForeignKey& seen) {
   if (seen.type == "string") {
-    const std::string_view value = is_hex_token(seen.value) ? seen.value.substr(0, k_id_size) : seen.value;
+    const std::string_view value =
+        is_hex_token(seen.value) ? seen.value.substr(0, Token::k_id_size) : seen.value;
     return "string " + quoted(value, seen.size <= static_cast<std::int64_t>(value.size()));
   }
   std::string text = counted(seen.type, seen.size);

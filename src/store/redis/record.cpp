@@ -13,9 +13,8 @@ namespace klock::redis {
 namespace {
 
 constexpr std::size_t k_max_text = 1000;
-constexpr std::size_t k_id_size = 12;  // as Token::id()
 
-constexpr std::string_view k_slots = "slots";
+constexpr std::string_view k_slots_word = "slots";
 
 template <class Entry>
 void take_mode(std::string_view text, Entry& entry) {
@@ -107,16 +106,16 @@ Details parse_details(std::string_view text) {
 }
 
 std::string mode_text(Mode mode, std::size_t slots) {
-  if (mode == Mode::slots) return std::string(k_slots) + std::to_string(slots);
+  if (mode == Mode::slots) return std::string(k_slots_word) + std::to_string(slots);
   return std::string(mode_name(mode));
 }
 
 ModeText parse_mode(std::string_view text) {
   ModeText mode;
   if (text == "shared") mode.mode = Mode::shared;
-  if (!text.starts_with(k_slots)) return mode;
+  if (!text.starts_with(k_slots_word)) return mode;
   mode.mode = Mode::slots;
-  text.remove_prefix(k_slots.size());
+  text.remove_prefix(k_slots_word.size());
   mode.slots = leading_number<std::size_t>(text);
   return mode;
 }
@@ -189,7 +188,7 @@ Occupant occupant(const Sighting& seen) {
   auto known = hold_occupant(seen.hold_entry, seen.now_ms);
   if (!known) known = granted_occupant(seen.wait_entry);
   Occupant result = known ? *std::move(known) : foreign_occupant(seen);
-  result.holder.id = (result.holder.foreign ? seen.digest : seen.value).substr(0, k_id_size);
+  result.holder.id = (result.holder.foreign ? seen.digest : seen.value).substr(0, Token::k_id_size);
   result.holder.fingerprint = seen.digest;
   if (seen.pttl >= 0) result.holder.expires_in = Milliseconds(seen.pttl);
   return result;

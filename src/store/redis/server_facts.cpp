@@ -11,7 +11,7 @@ namespace klock::redis {
 namespace {
 
 constexpr std::size_t k_longest_name = 64;
-constexpr std::size_t k_longest_value = 200;
+constexpr std::size_t k_longest_fact = 200;
 constexpr std::int64_t k_least_major = 5;
 constexpr int k_full_percent = 90;
 // Replicas report once a second, in whole seconds: less says nothing.
@@ -33,10 +33,10 @@ std::string human_bytes(std::int64_t bytes) {
   return text;
 }
 
-std::string rough_duration(std::int64_t seconds) {
-  if (seconds >= 172'800) return with_unit(seconds / 86'400, "day");
-  if (seconds >= 7'200) return with_unit(seconds / 3'600, "hour");
-  return with_unit(seconds, "second");
+std::string rough_duration(std::int64_t total_s) {
+  if (total_s >= 172'800) return with_unit(total_s / 86'400, "day");
+  if (total_s >= 7'200) return with_unit(total_s / 3'600, "hour");
+  return with_unit(total_s, "second");
 }
 
 Finding unknown(std::string subject, const std::string& rights = "+info") {
@@ -236,12 +236,12 @@ void ServerFacts::add_info(std::string_view text) {
     if (colon == std::string_view::npos || colon > k_longest_name || line.starts_with('#')) continue;
     std::string_view value = line.substr(colon + 1);
     if (value.ends_with('\r')) value.remove_suffix(1);
-    info_.insert_or_assign(std::string(line.substr(0, colon)), value.substr(0, k_longest_value));
+    info_.insert_or_assign(std::string(line.substr(0, colon)), value.substr(0, k_longest_fact));
   }
 }
 
 void ServerFacts::add_setting(std::string_view name, std::string_view value) {
-  settings_.insert_or_assign(std::string(name.substr(0, k_longest_name)), value.substr(0, k_longest_value));
+  settings_.insert_or_assign(std::string(name.substr(0, k_longest_name)), value.substr(0, k_longest_fact));
 }
 
 std::optional<std::string> ServerFacts::find(const Values& values, std::string_view name) {

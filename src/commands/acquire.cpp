@@ -90,8 +90,22 @@ class ShellAcquisition {
     WaitPolicy policy = wait_policy(settings_, begun);
     outage_.observe(policy);
     WaitingLine line(context().say, request_.name, context().store->describe(), begun);
-    KLOCK_TRY(end, await_old_lock(*context().store, claim_, policy, interrupt, std::ref(line)));
-    if (end) return *std::move(end);
+    for (;;) {
+      KLOCK_TRY(end, await_old_lock(*context().store, claim_, policy, interrupt, std::ref(line)));
+      if (end) return *std::move(end);
+      KLOCK_TRY(acquisition, take(policy, interrupt, line));
+      const auto* lease = std::get_if<Lease>(&acquisition);
+      if (lease == nullptr) return acquisition;
+      auto in_the_way = is_old_lock_in_the_way(
+          *context().store, claim_, std::min(lease->deadline, store_deadline(settings_)), interrupt);
+      if (in_the_way && !*in_the_way) return acquisition;
+      session_->explain_end(EventKind::gave_up, k_old_lock_first);
+      release(*lease);
+      KLOCK_CHECK(in_the_way);
+    }
+  }
+
+  Result<Acquisition> take(const WaitPolicy& policy, Interrupt interrupt, WaitingLine& line) {
     session_ = context().store->session(claim_);
     const std::vector<Token> ours = ancestor_tokens();
     if (policy.wait && !ours.empty()) {

@@ -3,14 +3,27 @@
 
 #include "commands/ancestors.hpp"
 #include "commands/waiting.hpp"
+#include "util/backoff.hpp"
+#include "util/random.hpp"
 
 #include <algorithm>
 
 namespace klock {
 namespace {
 
-constexpr Duration k_old_lock_look = Milliseconds(200);
 constexpr Duration k_one_attempt = Milliseconds(150);
+constexpr Duration k_longest_trial = std::chrono::seconds(15);  // should we die before it is given back
+
+bool has_old_spelling(const Claim& claim) {
+  return !claim.lock.old_key.empty() || (claim.once && has_old_marker_place(claim.lock, *claim.once));
+}
+
+// As the first release makes it.
+Claim old_claim(Claim claim) {
+  claim.lock = old_lock(claim.lock);
+  if (claim.once) claim.once->key = claim.once->typed;
+  return claim;
+}
 
 // Lets acquire() wait for an old lock, with all that it knows of limits and of stores that are away. Its
 // Lease only says that the way is free.
@@ -18,10 +31,16 @@ class OldLockWatch final : public LockSession {
  public:
   OldLockWatch(LockStore& store, Claim& claim) : store_(store), claim_(claim) {}
 
-  Result<Attempt> attempt(bool, Instant deadline, Interrupt interrupt) override {
+  Result<Attempt> attempt(bool enqueue, Instant deadline, Interrupt interrupt) override {
     auto seen = look(deadline, interrupt);
+    if (!seen && seen.error().kind == ErrorKind::refused) seen = try_out(deadline, interrupt);
     if (is_raised(interrupt)) return Interrupted{};
+    // Then an older klock of this user can't hold it either.
     if (!seen && seen.error().kind == ErrorKind::refused) return Lease{};
+    if (auto* busy = seen ? std::get_if<Busy>(&*seen) : nullptr) {
+      busy->look_again = BootClock::now() + pauses_.next();
+      busy->full = enqueue && claim_.max_waiters && busy->ahead >= *claim_.max_waiters;
+    }
     return seen;
   }
   Result<Wake> await_news(Instant until, Interrupt interrupt) override {
@@ -49,20 +68,35 @@ class OldLockWatch final : public LockSession {
       if (marker) return Completed{*std::move(marker)};
     }
     if (is_among(state.holders, ancestor_tokens())) {
-      claim_.lock = old_lock(claim_.lock);
-      if (claim_.once) claim_.once->key = claim_.once->typed;
+      claim_ = old_claim(claim_);
       return Lease{};
     }
     // Slots under two keys cannot be counted together: only a reader goes beside others.
     const bool goes_beside = claim_.mode == Mode::shared && state.mode != Mode::exclusive;
     if (state.occupancy == Occupancy::free || goes_beside) return Lease{};
-    Busy busy = to_busy(std::move(state));
-    busy.look_again = BootClock::now() + k_old_lock_look;
-    return busy;
+    return to_busy(std::move(state));
+  }
+
+  // A user who may lock but not look learns the same by taking the old lock and giving it back.
+  Result<Attempt> try_out(Instant deadline, Interrupt interrupt) {
+    KLOCK_TRY(token, random_hex128());
+    Claim trial = old_claim(claim_);
+    trial.token = Token{std::move(token)};
+    trial.ttl = std::min(trial.ttl, k_longest_trial);
+    const auto session = store_.session(std::move(trial));
+    auto attempt = session->attempt(false, deadline, interrupt);
+    const auto* lease = attempt ? std::get_if<Lease>(&*attempt) : nullptr;
+    if (lease && lease->joined) claim_ = old_claim(claim_);
+    if (lease)
+      KLOCK_CHECK(session->release(deadline, {}));
+    else if (!attempt || std::holds_alternative<Interrupted>(*attempt))
+      session->withdraw(BootClock::now() + k_one_attempt);
+    return attempt;
   }
 
   LockStore& store_;
   Claim& claim_;
+  Backoff pauses_{Milliseconds(50), Milliseconds(1000)};
 };
 
 }  // namespace
@@ -99,14 +133,21 @@ Result<std::optional<Marker>> old_marker(LockStore& store, const LockName& lock,
 
 Result<std::optional<Acquisition>> await_old_lock(LockStore& store, Claim& claim, WaitPolicy& policy,
                                                   Interrupt interrupt, const WaitObserver& observer) {
-  const bool may_be_marked = claim.once && has_old_marker_place(claim.lock, *claim.once);
-  if (claim.lock.old_key.empty() && !may_be_marked) return std::nullopt;
+  if (!has_old_spelling(claim)) return std::nullopt;
   OldLockWatch watch(store, claim);
   KLOCK_TRY(end, acquire(watch, policy, interrupt, observer));
   if (!std::holds_alternative<Lease>(end)) return end;
   // Without any time to answer, the store would seem to be away.
   policy.limit = std::max(policy.limit, BootClock::now() + k_one_attempt);
   return std::nullopt;
+}
+
+Result<bool> is_old_lock_in_the_way(LockStore& store, const Claim& claim, Instant deadline,
+                                    Interrupt interrupt) {
+  if (!has_old_spelling(claim)) return false;
+  Claim copy = claim;  // the watch may change it
+  KLOCK_TRY(seen, OldLockWatch(store, copy).attempt(false, deadline, interrupt));
+  return !std::holds_alternative<Lease>(seen);
 }
 
 }  // namespace klock

@@ -29,10 +29,18 @@ Result<std::optional<Marker>> old_marker(LockStore& store, const LockName& lock,
                                          Instant deadline);
 
 // To be called before anything is acquired. Blocks like acquire() while the old lock of `claim` is in the
-// way, and takes nothing. nullopt: go on, and `policy` has time left for one attempt; else how the
+// way, and keeps nothing. nullopt: go on, and `policy` has time left for one attempt; else how the
 // acquisition ends, never with a Lease. Where an ancestor holds the old lock, the claim becomes one for that:
-// nobody waits for himself. A user who may not look goes on.
+// nobody waits for himself.
 Result<std::optional<Acquisition>> await_old_lock(LockStore& store, Claim& claim, WaitPolicy& policy,
                                                   Interrupt interrupt, const WaitObserver& observer);
+
+// To be called once all is acquired, as an older klock may have come, or done the work, while we waited.
+// True, also when interrupted: give everything back, and await_old_lock() again.
+Result<bool> is_old_lock_in_the_way(LockStore& store, const Claim& claim, Instant deadline,
+                                    Interrupt interrupt);
+
+// For the log of what is given back then.
+inline constexpr char k_old_lock_first[] = "given back: an older klock may have come first";
 
 }  // namespace klock

@@ -101,14 +101,23 @@ class Run {
     }
   }
 
-  // Asks for the locks, makes the guard meanwhile, and waits.
   Result<Acquisition> acquire(std::unique_ptr<Job>& job) {
-    job.reset();  // the guard of an earlier attempt knows the store that is away
-    locks_.reset();
     WaitPolicy policy = wait_policy(settings_, begun_);
     outage_.observe(policy);
-    KLOCK_TRY(end, wait_for_old_locks(policy));
-    if (end) return *std::move(end);
+    for (;;) {
+      job.reset();  // the guard of an earlier attempt may know another store
+      locks_.reset();
+      KLOCK_TRY(end, wait_for_old_locks(policy));
+      if (end) return *std::move(end);
+      KLOCK_TRY(acquisition, take_locks(job, policy));
+      if (!std::holds_alternative<Lease>(acquisition)) return acquisition;
+      KLOCK_TRY(yielded, yield_to_old_locks());
+      if (!yielded) return acquisition;
+    }
+  }
+
+  // Asks for the locks, makes the guard meanwhile, and waits.
+  Result<Acquisition> take_locks(std::unique_ptr<Job>& job, const WaitPolicy& policy) {
     locks_.emplace(*context().store, plan_.claims);
     locks_->begin(waits(), store_deadline(settings_), Interrupt{signals_.fd()});
     auto prepared = Job::prepare(plan_.job);
@@ -117,9 +126,7 @@ class Run {
       return tl::unexpected(std::move(prepared).error());
     }
     job = *std::move(prepared);
-    KLOCK_TRY(acquisition, wait_for_locks(policy));
-    if (const auto* lease = std::get_if<Lease>(&acquisition)) return unless_done_meanwhile(*lease);
-    return acquisition;
+    return wait_for_locks(policy);
   }
 
   // For all of them before any lock is taken: an older klock takes several in another order.
@@ -138,15 +145,16 @@ class Run {
     return std::nullopt;
   }
 
-  // The holder that we waited for may have been an older klock, with the same work under its old spelling.
-  Result<Acquisition> unless_done_meanwhile(const Lease& lease) {
-    const Claim& claim = plan_.claims.front();
-    if (!claim.once) return lease;
-    auto marker = old_marker(*context().store, claim.lock, *claim.once, store_deadline(settings_));
-    if (marker && !*marker) return lease;
-    locks_->give_up(marker ? "the work is done" : marker.error().what);
-    if (!marker) return tl::unexpected(std::move(marker).error());
-    return Completed{**std::move(marker)};
+  // Unless this is false, the locks are given back.
+  Result<bool> yield_to_old_locks() {
+    for (const Claim& claim : plan_.claims) {
+      auto in_the_way = is_old_lock_in_the_way(*context().store, claim, store_deadline(settings_),
+                                               Interrupt{signals_.fd()});
+      if (in_the_way && !*in_the_way) continue;
+      locks_->give_up(k_old_lock_first);
+      return in_the_way;
+    }
+    return false;
   }
 
   bool waits() const { return settings_.wait.value != Duration::zero(); }

@@ -4,6 +4,7 @@ import json
 import re
 import signal
 
+import pytest
 from support.proc import wait_until
 from support.runner import lock_files
 
@@ -71,6 +72,24 @@ def test_an_old_hold_excludes_and_its_shell_goes_on(store):
     for command in ("check", "renew", "release"):
         assert store.run(command, PASTED, env=shell).status == 0, command
     assert (waiter.wait(), waiter.out) == (0, "ran\n")
+
+
+@pytest.mark.parametrize("words", [("run", PASTED, "echo", "ran"), ("acquire", "--no-keeper", PASTED)], ids=["run", "acquire"])
+def test_an_old_hold_that_begins_while_we_wait_excludes(store, words):
+    first = lease(store, NORMAL)
+    waiter = store.start(*words)
+    wait_until(lambda: store.waiters(NORMAL), what="it waits")
+    old = lease(store, *OLD, PASTED)
+    assert store.run("release", NORMAL, env=first).status == 0
+    wait_until(lambda: "an older klock" in store.run("log").out, what="it has given the lock back")
+    assert (waiter.status, waiter.out) == (None, "")
+    assert store.run("release", PASTED, env=old).status == 0
+    assert waiter.wait() == 0 and waiter.out
+
+
+def test_who_must_not_queue_up_does_not_wait_for_an_old_hold(store):
+    lease(store, *OLD, PASTED)
+    assert store.run("run", "--max-waiters", "0", PASTED, "true").status == 75
 
 
 def test_an_old_reader_lets_readers_in(store):

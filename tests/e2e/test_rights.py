@@ -61,6 +61,18 @@ def take_part(klock):
     return holder, waiters
 
 
+def test_who_may_not_look_finds_holds_and_marks_in_an_old_spelling(user):
+    klock, name = user(*rights("lock")), "cafe\u0301"
+    old = ("--key", "klock:" + name)  # see test_names.py
+    assert klock.run("run", *old, name, "--", klock.path, "run", "-n", name, "true").status == 0
+    holder = klock.hold(name, *old, "--once", "k", command="read x; true", stdin=subprocess.PIPE)
+    assert klock.run("run", "-n", name, "true").status == 75
+    holder.popen.stdin.close()
+    assert holder.wait() == 0
+    assert [klock.run("run", "--once", key, name, "echo", "ran").out for key in ("k", "other")] == ["", "ran\n"]
+    assert klock.run("run", "-n", *old, name, "true").status == 0
+
+
 def test_locks(user, on_redis, redis):
     klock, seen = user(*rights("lock", "channels", "log")), set()
     with commands_of(redis, seen):

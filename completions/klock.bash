@@ -126,16 +126,27 @@ _klock_adjacent() {
   [[ -n ${COMP_WORDS[$1]} && $rest != [[:space:]]* ]]
 }
 
+# Sets klock_command and klock_table. The first word may be an alias, and begin with ~ or a variable.
+_klock_find() {
+  local alias=${BASH_ALIASES[${COMP_WORDS[0]}]-}
+  for klock_command in "${alias%% *}" "${COMP_WORDS[0]}" klock; do
+    klock_command=${klock_command//[\"\']/}
+    klock_command=${klock_command/#\~/$HOME}
+    if [[ $klock_command =~ ^\$\{?([A-Za-z_][A-Za-z0-9_]*)\}?(.*) ]]; then
+      klock_command=${!BASH_REMATCH[1]-}${BASH_REMATCH[2]}
+    fi
+    # Nothing else is run: an alias may begin with sudo.
+    [[ ${klock_command##*/} == klock* ]] && type -P -- "$klock_command" >/dev/null && break
+  done
+  klock_table=$("$klock_command" completion table 2>/dev/null)
+}
+
 _klock() {
   local words=() starts=() klock_globals=() klock_command klock_table klock_subcommands klock_options
   local -A klock_offer klock_choices klock_trait
   local i word name subcommand="" count=1 operand="operand 1" option="" only_words=""
   COMPREPLY=()
-  # The first word may be an alias.
-  for klock_command in "${COMP_WORDS[0]/#\~/$HOME}" klock; do
-    type -P -- "$klock_command" >/dev/null && break
-  done
-  klock_table=$("$klock_command" completion table 2>/dev/null)
+  _klock_find
   _klock_learn klock
   _klock_words
   local last=$((${#words[@]} - 1)) current=${words[-1]}

@@ -43,9 +43,9 @@ def environment(url, scratch):
     return {"PATH": f"{scratch}/bin:/usr/bin:/bin", "HOME": scratch, "TERM": "dumb", "LANG": "C.UTF-8", "KLOCK_URL": url}
 
 
-def ask_bash(line, env):
+def ask_bash(line, env, first=""):
     ran = subprocess.run(
-        ["bash", "--norc", "-c", ASK_BASH, "bash", COMPLETIONS / "klock.bash", line],
+        ["bash", "--norc", "-c", first + ASK_BASH, "bash", COMPLETIONS / "klock.bash", line],
         env=env, capture_output=True, text=True, timeout=60,
     )
     assert not ran.stderr, ran.stderr
@@ -124,6 +124,10 @@ def check_what_the_line_says(found, env):
         expect(found, shell, line, ask(line, other_store), {"nightly", "night:a"})
         line = "~/bin/klock run --on-lost "
         expect(found, shell, line, ask(line, not_in_path), {"stop", "warn"})
+    line = "$HOME/bin/klock run --on-lost "
+    for shell, ask in (("bash", ask_bash), ("zsh", ask_zsh)):
+        expect(found, shell, line, ask(line, not_in_path), {"stop", "warn"})
+    expect(found, "bash", "an alias", ask_bash("klock ru", not_in_path, "alias klock='~/bin/klock -v'"), {"run"})
     line = "klock run -x --s"
     expect(found, "zsh", line, ask_zsh(line, env) & {"--signal", "--shared", "--slots"}, {"--signal"})
 

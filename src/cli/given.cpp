@@ -4,6 +4,7 @@
 #include "config/duration.hpp"
 #include "config/setting_table.hpp"
 #include "config/value_forms.hpp"
+#include "util/number.hpp"
 
 #include <algorithm>
 #include <utility>
@@ -80,7 +81,7 @@ Status add_mode(const ParsedWords& words, LockRequest& request) {
   if (is_given(words, "shared")) request.mode = Mode::shared;
   const auto slots = value_of(words, "slots");
   if (!slots) return {};
-  const auto count = parse_integer<std::size_t>(*slots);
+  const auto count = to_number<std::size_t>(*slots);
   if (!count || *count == 0 || *count > k_most_slots)
     return usage_error("--slots: '" + *slots + "' is not a number from 1 to " + std::to_string(k_most_slots));
   request.mode = Mode::slots;

@@ -2,7 +2,7 @@
 // The subcommands for shell scripts.
 #include "cli/given.hpp"
 #include "config/duration.hpp"
-#include "config/value_forms.hpp"
+#include "util/number.hpp"
 
 #include <algorithm>
 
@@ -12,7 +12,7 @@ namespace {
 Result<std::optional<pid_t>> pid_of(const ParsedWords& words) {
   const auto text = value_of(words, "pid");
   if (!text) return std::nullopt;
-  const auto number = parse_integer<pid_t>(*text);
+  const auto number = to_number<pid_t>(*text);
   if (number && *number > 0) return number;
   return usage_error("--pid: '" + *text + "' is not the number of a process");
 }

@@ -3,6 +3,7 @@
 
 #include "config/duration.hpp"
 #include "config/value_forms.hpp"
+#include "util/number.hpp"
 
 #include <limits.h>
 #include <unistd.h>
@@ -48,7 +49,7 @@ std::optional<T> from_text(const Option& row, std::string_view text) {
   } else if constexpr (std::is_same_v<T, bool>) {
     return text == "1" || text == "0" ? std::optional(text == "1") : std::nullopt;
   } else if constexpr (std::is_integral_v<T>) {
-    return parse_integer<T>(text);
+    return to_number<T>(text);
   } else if constexpr (std::is_enum_v<T>) {
     const std::vector<std::string_view> words = items_of(k_choices<T>);
     const auto word = std::find(words.begin(), words.end(), text);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "config/store_url.hpp"
 
-#include "config/value_forms.hpp"
+#include "util/number.hpp"
 
 #include <sys/un.h>
 
@@ -31,7 +31,7 @@ std::optional<std::string_view> after(std::string_view text, std::string_view st
 }
 
 std::optional<int> parse_number(std::string_view text, int most) {
-  const std::optional<int> value = parse_integer<int>(text);
+  const std::optional<int> value = to_number<int>(text);
   return value && text.front() != '-' && *value <= most ? value : std::nullopt;
 }
 

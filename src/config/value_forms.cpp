@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "config/value_forms.hpp"
 
+#include "util/number.hpp"
+
 #include <algorithm>
 #include <cstdint>
 
@@ -30,7 +32,7 @@ bool is_not_empty(std::string_view text) {
 }
 
 bool is_exit_status(std::string_view text) {
-  return parse_integer<std::uint8_t>(text).has_value();
+  return to_number<std::uint8_t>(text).has_value();
 }
 
 bool is_group_name(std::string_view text) {

@@ -4,20 +4,9 @@
 
 #include "config/option.hpp"
 
-#include <charconv>
-#include <optional>
 #include <string_view>
 
 namespace klock {
-
-// Digits alone, behind a minus if T has a sign. nullopt: something else, or too much for T.
-template <class T>
-std::optional<T> parse_integer(std::string_view text) {
-  T value = 0;
-  const char* const end = text.data() + text.size();
-  const auto [stopped, error] = std::from_chars(text.data(), end, value);
-  return error == std::errc{} && stopped == end ? std::optional<T>(value) : std::nullopt;
-}
 
 bool is_not_empty(std::string_view text);
 bool is_exit_status(std::string_view text);

@@ -14,6 +14,7 @@
 #include <algorithm>
 #include <cerrno>
 #include <cstddef>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <utility>
@@ -48,6 +49,11 @@ struct Patience {
 template <class Subject>
 class Servers {
  public:
+  template <class Answer>
+  using Question = std::function<Result<Answer>(Subject&, std::size_t, Interrupt)>;
+  template <class Answer>
+  using IsEnough = std::function<Enough(const Answers<Answer>&)>;
+
   explicit Servers(std::vector<std::unique_ptr<Subject>> subjects) {
     for (auto& subject : subjects) members_.push_back(std::make_unique<Member>(std::move(subject)));
   }
@@ -62,9 +68,9 @@ class Servers {
   // until `enough(answers)` (asked after each answer) is yes, all have answered, the patience ends or the
   // caller is interrupted (then `interrupted` is set). Whoever has not answered by then goes on, and is asked
   // the next thing when it has; so `question` must own what it works with, and bound its own time.
-  template <class Answer, class Ask, class IsEnough>
-  Answers<Answer> ask(Ask question, IsEnough enough, Patience patience, Interrupt interrupt,
-                      bool& interrupted) {
+  template <class Answer>
+  Answers<Answer> ask(const Question<Answer>& question, const IsEnough<Answer>& enough, Patience patience,
+                      Interrupt interrupt, bool& interrupted) {
     const auto round = std::make_shared<Round<Answer>>(members_.size());
     if (!renew_interrupt() || !round->news) {
       const Result<Answer> none = system_failure("cannot ask the servers", errno);
@@ -125,8 +131,8 @@ class Servers {
     return static_cast<bool>(*over_);
   }
 
-  template <class Answer, class IsEnough>
-  static Answers<Answer> wait(Round<Answer>& round, const IsEnough& enough, Patience patience,
+  template <class Answer>
+  static Answers<Answer> wait(Round<Answer>& round, const IsEnough<Answer>& enough, Patience patience,
                               Interrupt interrupt, bool& interrupted) {
     std::optional<Instant> end;  // of the grace
     for (;;) {

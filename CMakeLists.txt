@@ -49,7 +49,7 @@ endif()
 
 # klock parses what a network sends, often as root (tests/house/hardening.py).
 if(NOT KLOCK_SANITIZE)
-  add_compile_options(-fstack-protector-strong -fstack-clash-protection -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2)
+  add_compile_options(-fstack-protector-strong -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2)
   add_link_options(LINKER:-z,relro,-z,now,-z,noexecstack)
 endif()
 

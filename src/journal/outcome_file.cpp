@@ -14,6 +14,7 @@
 
 #include <cerrno>
 #include <cstdio>
+#include <optional>
 #include <string_view>
 
 namespace klock {

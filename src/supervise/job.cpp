@@ -56,7 +56,7 @@ std::optional<int> reap(pid_t pid) {
 
 struct Job::Impl {
   struct Unmap {
-    void operator()(GuardPage* page) const { munmap(page, sizeof *page); }
+    void operator()(GuardPage* mapped) const { munmap(mapped, sizeof *mapped); }
   };
   using SharedPage = std::unique_ptr<GuardPage, Unmap>;
 

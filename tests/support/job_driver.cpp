@@ -96,6 +96,11 @@ class Driver {
     return static_cast<long>(std::chrono::floor<milliseconds>(deadline_ - BootClock::now()).count());
   }
 
+  // Of the check.
+  static bool asks_for_work(int status) {
+    return status != 0 && WIFEXITED(status) && WEXITSTATUS(status) != 79;
+  }
+
   int supervise(std::unique_ptr<Job> owner, SignalReader& signals) {
     Job& job = *owner;
     Fd hold;
@@ -132,10 +137,9 @@ class Driver {
         if (!event) return 71;
         if (!*event) break;
         const auto status = on_event(**event);
-        if (status && !std::exchange(checking, false)) return end(*status, std::move(owner));
-        if (status && (*status == 0 || !WIFEXITED(*status) || WEXITSTATUS(*status) == 79))
-          return end(*status, std::move(owner));
-        if (status) start_at = BootClock::now() + time("pause");
+        if (!status) continue;
+        if (!std::exchange(checking, false) || !asks_for_work(*status)) return end(*status, std::move(owner));
+        start_at = BootClock::now() + time("pause");
       }
     }
   }

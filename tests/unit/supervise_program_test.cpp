@@ -22,7 +22,7 @@ class FindProgram : public testing::Test {
 
   std::string make(const std::string& directory, const std::string& name, mode_t mode) {
     mkdir(scratch_.file(directory).c_str(), 0755);
-    const std::string path = scratch_.file(directory) + "/" + name;
+    std::string path = scratch_.file(directory) + "/" + name;
     std::ofstream(path) << "#!/bin/sh\n";
     chmod(path.c_str(), mode);
     return path;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "store/redis/foreign.hpp"
 
+#include "lease/claim.hpp"
 #include "util/unicode.hpp"
 
 #include <algorithm>

@@ -56,7 +56,7 @@ void note_refusal(Refusals& refusals, const Trial& trial, Refused what) {
     note(what == Refused::key ? refusals.keys : refusals.channels, trial.touches);
 }
 
-std::string joined(const std::vector<std::string>& names) {
+std::string enumeration(const std::vector<std::string>& names) {
   std::string text;
   for (const std::string& name : names) text += (text.empty() ? "" : ", ") + name;
   return text;
@@ -67,7 +67,7 @@ std::string describe(const Refusals& refusals) {
   const char* between = " ";
   const auto add = [&](const char* doing, const std::vector<std::string>& names) {
     if (names.empty()) return;
-    text += between + std::string(doing) + joined(names);
+    text += between + std::string(doing) + enumeration(names);
     between = ", nor ";
   };
   add("run ", refusals.commands);

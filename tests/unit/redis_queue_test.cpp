@@ -67,7 +67,7 @@ TEST_F(RedisQueue, KilledWaitersDelayNobody) {
   first.reset();
   second.reset();
   third.reset();
-  ASSERT_TRUE(eventually([this] {
+  ASSERT_TRUE(eventually([] {
     return server().command({"PUBSUB", "CHANNELS"}).find(' ') == std::string::npos;
   }));
   const Instant start = BootClock::now();
@@ -126,7 +126,7 @@ TEST_F(RedisQueue, TheFenceOfAHoldThatHasEndedDoesNotComeBackWithAGrant) {
     readers.push_back(store().session(claim));
     ASSERT_TRUE(is_busy(readers.back()->attempt(true, soon(), {})));
   }
-  ASSERT_TRUE(eventually([this] { return server().command({"EXISTS", "klock:a"}) == "0"; }));
+  ASSERT_TRUE(eventually([] { return server().command({"EXISTS", "klock:a"}) == "0"; }));
   ASSERT_TRUE(is_busy(session("a")->attempt(false, soon(), {})));
   std::uint64_t highest = 0;
   for (const auto& reader : readers) {

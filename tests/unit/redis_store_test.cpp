@@ -294,7 +294,7 @@ TEST_F(RedisStore, AWaitedForForeignLockIsListed) {
 
 TEST_F(RedisStore, TheIndexDoesNotGrowWithCrashedLocks) {
   for (int i = 0; i < 20; ++i) session("crash" + std::to_string(i), 200)->attempt(false, soon(), {});
-  ASSERT_TRUE(eventually([this] { return server().command({"EXISTS", "klock:crash19"}) == "0"; }));
+  ASSERT_TRUE(eventually([] { return server().command({"EXISTS", "klock:crash19"}) == "0"; }));
   auto mine = session("a");
   mine->attempt(false, soon(), {});
   EXPECT_EQ(server().command({"ZCARD", "{klock:}:index"}), "1");

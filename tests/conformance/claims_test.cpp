@@ -412,12 +412,13 @@ TEST_P(ClaimConformance, ADetachedHoldNeedsNobodyAndEndsByItsToken) {
 TEST_P(ClaimConformance, ADetachedHoldExpires) {
   Claim claim = claim_of("n", stretched(milliseconds(300)));
   claim.detached = true;
+  const Instant asked = BootClock::now();  // the store counts from before we have its answer
   const auto lease = take(*store_->session(claim));
   ASSERT_TRUE(lease);
   auto other = session();
   const auto next = take(*other);
   ASSERT_TRUE(next);
-  EXPECT_GE(next->acquired_at - lease->acquired_at, stretched(milliseconds(290)));
+  EXPECT_GE(next->acquired_at - asked, stretched(milliseconds(290)));
   EXPECT_LT(next->acquired_at - lease->acquired_at, stretched(seconds(2)));
 }
 

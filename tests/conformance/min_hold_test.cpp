@@ -20,6 +20,7 @@ TEST_P(MinHoldConformance, MinHoldIsACooldown) {
   Claim claim = claim_of("n");
   claim.min_hold = stretched(milliseconds(400));
   auto mine = store_->session(claim);
+  const Instant asked = BootClock::now();  // the store counts from before we have its answer
   const auto lease = take(*mine);
   ASSERT_TRUE(lease);
   ASSERT_TRUE(mine->count_min_hold(true));
@@ -32,7 +33,7 @@ TEST_P(MinHoldConformance, MinHoldIsACooldown) {
   EXPECT_TRUE(std::get<Busy>(*attempt).cooldown);
   const auto next = take(*other);
   ASSERT_TRUE(next);
-  EXPECT_GE(next->acquired_at - lease->acquired_at, stretched(milliseconds(395)));
+  EXPECT_GE(next->acquired_at - asked, stretched(milliseconds(395)));
 }
 
 TEST_P(MinHoldConformance, AHoldThatWasAskedToStopHasNoCooldown) {

@@ -221,6 +221,7 @@ TEST_P(ModeConformance, MinHoldOfAReaderKeepsWritersOutAlone) {
   Claim claim = reader();
   claim.min_hold = stretched(milliseconds(400));
   auto mine = open(claim);
+  const Instant asked = BootClock::now();  // the store counts from before we have its answer
   const auto lease = take(*mine);
   ASSERT_TRUE(lease);
   ASSERT_TRUE(mine->count_min_hold(true));
@@ -231,7 +232,7 @@ TEST_P(ModeConformance, MinHoldOfAReaderKeepsWritersOutAlone) {
   auto writer = open(claim_of("n"));
   const auto next = take(*writer);
   ASSERT_TRUE(next);
-  EXPECT_GE(next->acquired_at - lease->acquired_at, stretched(milliseconds(395)));
+  EXPECT_GE(next->acquired_at - asked, stretched(milliseconds(395)));
   EXPECT_LT(next->acquired_at - lease->acquired_at, stretched(seconds(3)));
 }
 
@@ -239,6 +240,7 @@ TEST_P(ModeConformance, MinHoldOfASlotKeepsTheSlot) {
   Claim claim = slot(2);
   claim.min_hold = stretched(milliseconds(400));
   auto mine = open(claim);
+  const Instant asked = BootClock::now();  // the store counts from before we have its answer
   const auto lease = take(*mine);
   ASSERT_TRUE(lease);
   ASSERT_TRUE(mine->count_min_hold(true));
@@ -248,7 +250,7 @@ TEST_P(ModeConformance, MinHoldOfASlotKeepsTheSlot) {
   auto third = open(slot(2));
   const auto next = take(*third);
   ASSERT_TRUE(next);
-  EXPECT_GE(next->acquired_at - lease->acquired_at, stretched(milliseconds(395)));
+  EXPECT_GE(next->acquired_at - asked, stretched(milliseconds(395)));
 }
 
 TEST_P(LeaseModeConformance, EachReadersLeaseEndsByItself) {

@@ -385,14 +385,15 @@ def test_no_color(store, watch):
 
 @pytest.mark.parametrize("width", [None, "40", "160"])
 def test_once_prints_plain_text(store, width):
-    holder = store.hold("nightly", "-m", "the reason")
+    reason = "a reason too long for 80 columns"  # however short the host's name and the pid are
+    holder = store.hold("nightly", "-m", reason)
     store.queue("nightly", 1)
     done = store.run("watch", "--once", env={"COLUMNS": width} if width else {})
     lines = done.out.splitlines()
     assert (done.status, done.err, len(lines)) == (0, "", 3) and "\x1b" not in done.out
     assert max(len(line) for line in lines) <= int(width or "80")
     assert re.match(r"..:..:..  1 held, 1 waiting  ", lines[0]) and lines[2].startswith("nightly")
-    assert (f"pid {holder.pid} " in lines[2] and "the reason" in lines[2]) == (width == "160")
+    assert (f"pid {holder.pid} " in lines[2] and reason in lines[2]) == (width == "160")
 
 
 def test_once_on_a_terminal_is_as_wide_as_it_and_plain(store, screen):

@@ -91,8 +91,8 @@ TEST_F(RedisQueue, AFrozenWaiterCostsOneGrantLife) {
   auto mine = holder();
   auto frozen = waiter();  // keeps its connection but never claims
   auto next = waiter();
-  ASSERT_EQ(mine->release(soon(), {}), Released::done);
   const Instant start = BootClock::now();
+  ASSERT_EQ(mine->release(soon(), {}), Released::done);
   ASSERT_TRUE(wait_for_lock(*next, 5000));
   EXPECT_GE(ms_since(start), 900);
   EXPECT_LT(ms_since(start), 1300 * slow_factor());

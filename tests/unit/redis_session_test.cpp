@@ -245,10 +245,10 @@ TEST_F(RedisSession, ARenewalFindsAHoldThatWasReleasedUnderMinHoldGone) {
 
 TEST_F(RedisSession, ExpiredLeaseOfACrashedHolderIsTakenSoonAfterItsEnd) {
   auto crashed = session("a", 600);
+  const Instant start = BootClock::now();
   ASSERT_TRUE(is_held(crashed->attempt(true, soon(), {})));
   crashed.reset();
   auto waiter = session("a");
-  const Instant start = BootClock::now();
   ASSERT_TRUE(wait_for_lock(*waiter, 3000));
   EXPECT_GE(ms_since(start), 500);
   EXPECT_LT(ms_since(start), 800 * slow_factor());

@@ -83,8 +83,13 @@ class OldLockWatch final : public LockSession {
     Claim trial = old_claim(claim_);
     trial.token = Token{std::move(token)};
     trial.ttl = std::min(trial.ttl, k_longest_trial);
+    if (trial.mode == Mode::slots) trial.mode = Mode::exclusive;  // a free slot will not do, see look()
     const auto session = store_.session(std::move(trial));
     auto attempt = session->attempt(false, deadline, interrupt);
+    if (!attempt && attempt.error().kind == ErrorKind::config) {  // an ancestor has it, in another mode
+      claim_ = old_claim(claim_);
+      return Lease{};
+    }
     const auto* lease = attempt ? std::get_if<Lease>(&*attempt) : nullptr;
     if (lease && lease->joined) claim_ = old_claim(claim_);
     if (lease)

@@ -71,6 +71,11 @@ def test_who_may_not_look_finds_holds_and_marks_in_an_old_spelling(user):
     assert holder.wait() == 0
     assert [klock.run("run", "--once", key, name, "echo", "ran").out for key in ("k", "other")] == ["", "ran\n"]
     assert klock.run("run", "-n", *old, name, "true").status == 0
+    slot = ("run", "-n", "--slots", "2", name, "true")
+    assert klock.run("run", "--slots", "2", *old, name, "--", klock.path, *slot).status == 0
+    assert klock.run(*slot).status == 0
+    klock.hold(name, "--slots", "2", *old)
+    assert klock.run(*slot).status == 75, "slots under two keys are not counted together"
 
 
 def test_locks(user, on_redis, redis):

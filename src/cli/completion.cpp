@@ -3,6 +3,7 @@
 
 #include "cli/completion_scripts.hpp"
 #include "cli/options.hpp"
+#include "util/join.hpp"
 
 namespace klock {
 namespace {
@@ -60,12 +61,12 @@ struct TableRow {
 std::string line_of(const TableRow& row) {
   const ValueForm& value = row.value ? *row.value : k_switch;
   const std::string_view offer = row.value ? word_for(value.offer) : "";
-  const std::string choices = joined(items_of(value.choices), " ");
+  const std::string choices = join(items_of(value.choices), " ");
   std::vector<std::string_view> fields{row.kind, row.where,           row.names,  offer,   value.noun,
                                        choices,  word_for(row.trait), row.rivals, row.help};
   for (std::string_view& field : fields)
     if (field.empty()) field = "-";  // `read` takes two tabs for one
-  return joined(fields, "\t") + '\n';
+  return join(fields, "\t") + '\n';
 }
 
 std::string names_of(const Option& option) {
@@ -82,8 +83,8 @@ std::string rivals_of(const Option& option) {
 }
 
 std::string where_offered(const Option& option, const OptionUse& use) {
-  if (!option.offered_in.empty()) return joined(items_of(option.offered_in), " ");
-  if (use_in(*find_syntax({}), option) != &use) return joined(items_of(use.subcommands), " ");
+  if (!option.offered_in.empty()) return join(items_of(option.offered_in), " ");
+  if (use_in(*find_syntax({}), option) != &use) return join(items_of(use.subcommands), " ");
   std::string everywhere(k_before_subcommand);
   for (const Syntax& syntax : subcommands()) everywhere.append(" ").append(syntax.command);
   return everywhere;

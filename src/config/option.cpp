@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "config/option.hpp"
 
+#include "util/join.hpp"
+
 #include <algorithm>
 
 namespace klock {
@@ -18,12 +20,6 @@ bool has_item(std::string_view list, std::string_view item) {
   return std::find(items.begin(), items.end(), item) != items.end();
 }
 
-std::string joined(const std::vector<std::string_view>& items, std::string_view between) {
-  std::string text;
-  for (std::size_t i = 0; i < items.size(); ++i) text.append(i == 0 ? "" : between).append(items[i]);
-  return text;
-}
-
 std::string filled(std::string_view text, std::string_view part) {
   std::string whole(text);
   if (const std::size_t gap = text.find("{}"); gap != std::string_view::npos) whole.replace(gap, 2, part);
@@ -31,7 +27,7 @@ std::string filled(std::string_view text, std::string_view part) {
 }
 
 std::string ValueForm::placeholder() const {
-  return name.empty() ? joined(items_of(choices), "|") : std::string(name);
+  return name.empty() ? join(items_of(choices), "|") : std::string(name);
 }
 
 std::string ValueForm::refusal(std::string_view text) const {
@@ -40,7 +36,7 @@ std::string ValueForm::refusal(std::string_view text) const {
   std::vector<std::string_view> others = items_of(choices);
   const std::string last(others.back());
   others.pop_back();
-  return start + "'" + joined(others, "', '") + "' or '" + last + "'";
+  return start + "'" + join(others, "', '") + "' or '" + last + "'";
 }
 
 std::string Option::written() const {

@@ -13,7 +13,6 @@ namespace klock {
 
 std::vector<std::string_view> items_of(std::string_view list);
 bool has_item(std::string_view list, std::string_view item);
-std::string joined(const std::vector<std::string_view>& items, std::string_view between);
 
 // What a shell offers for a word.
 enum class Offer {

@@ -3,6 +3,7 @@
 
 #include "config/duration.hpp"
 #include "config/value_forms.hpp"
+#include "util/join.hpp"
 #include "util/number.hpp"
 
 #include <limits.h>
@@ -125,7 +126,7 @@ void add_line(const Option& row, const Setting<T>& setting, Listed<std::string>&
   if (row.told == Told::always || (row.told == Told::if_given && setting.given()) ||
       (row.told == Told::if_changed && setting.value != default_of<T>(row)))
     lines.emplace(row.listed,
-                  joined({row.name, " ", to_text(row, setting.value), " (", setting.where, ")"}, ""));
+                  join({row.name, " ", to_text(row, setting.value), " (", setting.where, ")"}, ""));
 }
 
 }  // namespace

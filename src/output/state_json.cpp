@@ -69,7 +69,6 @@ Json lock_json(const LockState& state, const std::string& store) {
 std::string status_json(const std::vector<LockState>& states, const std::string& store) {
   Json json = Json::array();
   for (const LockState& state : states) json.push_back(lock_json(state, store));
-  // Pure ASCII: what other hosts wrote must not reach a terminal as it is.
   return indented(json);
 }
 

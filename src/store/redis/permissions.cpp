@@ -3,6 +3,7 @@
 
 #include "store/redis/keys.hpp"
 #include "store/redis/protocol.hpp"
+#include "util/join.hpp"
 
 #include <algorithm>
 #include <array>
@@ -56,18 +57,12 @@ void note_refusal(Refusals& refusals, const Trial& trial, Refused what) {
     note(what == Refused::key ? refusals.keys : refusals.channels, trial.touches);
 }
 
-std::string enumeration(const std::vector<std::string>& names) {
-  std::string text;
-  for (const std::string& name : names) text += (text.empty() ? "" : ", ") + name;
-  return text;
-}
-
 std::string describe(const Refusals& refusals) {
   std::string text = "this user may not";
   const char* between = " ";
   const auto add = [&](const char* doing, const std::vector<std::string>& names) {
     if (names.empty()) return;
-    text += between + std::string(doing) + enumeration(names);
+    text += between + std::string(doing) + join(names, ", ");
     between = ", nor ";
   };
   add("run ", refusals.commands);

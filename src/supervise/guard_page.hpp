@@ -21,6 +21,7 @@ struct GuardPage {
   std::atomic<std::int64_t> most_kill_after_ns{INT64_MAX};  // written before the start
   std::atomic<pid_t> command{0};                   // written by the command's process itself before its exec
   std::atomic<bool> in_group{false};               // likewise, once it is in its process group
+  std::atomic<std::uint64_t> missed{0};            // likewise: signals that main had by then; HUP is bit 0
   std::atomic<int> exec_error{0};                  // likewise, if the exec fails
   std::atomic<std::uint32_t> environment_size{0};  // used bytes of `environment`
   std::array<char, 32 * 1024> environment;         // NAME=VALUE\0...; memory only as far as it is used

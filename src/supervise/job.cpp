@@ -17,6 +17,7 @@
 
 #include <algorithm>
 #include <array>
+#include <bitset>
 #include <cerrno>
 #include <cstring>
 #include <iterator>
@@ -157,6 +158,11 @@ void Job::Impl::await_birth() {
     pause_briefly(k_birth_look);
   }
   sigpending(&before_birth);
+  if (!page->in_group.load()) return;
+  // On a busy machine we look late: what has come since then reached the command as well.
+  const std::bitset<64> missed(page->missed.load());
+  for (std::size_t bit = 0; bit < missed.size(); ++bit)
+    if (!missed[bit]) sigdelset(&before_birth, static_cast<int>(bit + 1));
 }
 
 void Job::bound_kill_after(Duration most) {

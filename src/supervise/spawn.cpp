@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "supervise/spawn.hpp"
 
+#include "util/fd.hpp"
+
 #include <fcntl.h>
 #include <sched.h>
 #include <signal.h>
@@ -10,6 +12,7 @@
 
 #include <array>
 #include <cerrno>
+#include <charconv>
 #include <cstring>
 #include <string_view>
 #include <vector>
@@ -60,7 +63,20 @@ struct Birth {
   const pid_t guard;
   const pid_t group;
   GuardPage& page;
+  const int mains_status;  // its file in /proc, where the command is to share its group
 };
+
+// The signals that wait for the process with this status file; all, where that is not known.
+std::uint64_t pending_signals(int status) {
+  constexpr std::string_view k_field = "\nShdPnd:\t";
+  std::array<char, 4096> buffer;
+  const ssize_t size = read(status, buffer.data(), buffer.size());
+  const std::string_view text(buffer.data(), size > 0 ? static_cast<std::size_t>(size) : 0);
+  std::uint64_t pending = UINT64_MAX;
+  if (const auto at = text.find(k_field); at != text.npos)
+    std::from_chars(text.data() + at + k_field.size(), text.data() + text.size(), pending, 16);
+  return pending;
+}
 
 bool point_stdin_to_nothing() {
   const int fd = open("/dev/null", O_RDONLY | O_CLOEXEC);
@@ -73,6 +89,7 @@ int become(void* argument) {
   const Birth& birth = *static_cast<const Birth*>(argument);
   birth.page.command.store(getpid());
   if (setpgid(0, birth.group) == 0) {
+    if (birth.group != 0) birth.page.missed.store(pending_signals(birth.mains_status));
     birth.page.in_group.store(true);
     // Should main and guard both be killed, the command itself at least goes with them.
     prctl(PR_SET_PDEATHSIG, SIGKILL);
@@ -87,7 +104,10 @@ int become(void* argument) {
 }
 
 int run_image(const Image& image, const JobOptions& options, pid_t group, GuardPage& page) {
-  Birth birth{image, options, getpid(), group, page};
+  Fd status;
+  if (group != 0)
+    status.reset(open(("/proc/" + std::to_string(getppid()) + "/status").c_str(), O_RDONLY | O_CLOEXEC));
+  Birth birth{image, options, getpid(), group, page, status.get()};
   page.exec_error.store(0);
   // As vfork(2), which the thread sanitizer replaces by a plain fork: then we would go on before the command
   // is there.

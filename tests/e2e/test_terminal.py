@@ -6,7 +6,8 @@ import time
 
 import pexpect
 import pytest
-from support.proc import SLOW, alive, children, close_terminal, command_of, group, guard_of, marked, process, wait_until
+from support.proc import (SLOW, alive, children, close_terminal, command_of, group, guard_of, holds_for, marked, process,
+                          wait_until)
 
 
 @pytest.fixture
@@ -45,20 +46,35 @@ def held(store, name):
     wait_until(lambda: store.state(name)["state"] == "held", what=f"{name} held")
 
 
+def sleeps(store):
+    wait_until(lambda: [p for p in marked(store.mark) if p.comm == "sleep"], what="the command runs")
+
+
 def test_ctrl_c_arrives_exactly_once_and_is_no_stop(store, terminal, signal_log):  # C15
-    tty = terminal(store, store.path, "run", "--ttl", "1s", "n", "--", *signal_log.command)
+    tty = terminal(store, store.path, "run", "--ttl", f"{SLOW}s", "n", "--", *signal_log.command)
     command = signal_log.wait_ready()
     tty.sendintr()
     signal_log.wait_for(signal.SIGINT)
     os.kill(tty.pid, signal.SIGUSR1)  # klock handles it after whatever it does about the SIGINT
     signal_log.wait_for(signal.SIGUSR1)
-    time.sleep(0.5)  # longer than kill-after (0.33 s): a stop would have killed it
-    assert alive(command) and signal_log.count(signal.SIGINT) == 1
+    assert holds_for(lambda: alive(command), 0.5 * SLOW), "a stop kills it after a third of the lease"
+    assert signal_log.count(signal.SIGINT) == 1
     assert signal_log.count(signal.SIGTERM) == 0 and not store.is_free("n")
     signal_log.end()
     tty.expect(pexpect.EOF)
     tty.close()
     assert tty.exitstatus == 0
+
+
+def test_ctrl_c_arrives_once_when_klock_is_slower_than_its_command(on_local, terminal, signal_log):
+    slowly = ["-D", "-o", "/dev/null", "-e", "inject=rt_sigpending:delay_enter=1s"]
+    tty = terminal(on_local, "strace", *slowly, on_local.path, "run", "n", "--", *signal_log.command)
+    signal_log.wait_ready()
+    tty.sendintr()
+    signal_log.wait_for(signal.SIGINT)
+    os.kill(tty.pid, signal.SIGUSR1)
+    signal_log.wait_for(signal.SIGUSR1)
+    assert signal_log.count(signal.SIGINT) == 1
 
 
 def test_ctrl_c_ends_a_command_and_klock_dies_of_it(store, terminal):
@@ -95,7 +111,7 @@ def test_script_reads_the_terminal_through_klock(store, terminal):  # C14
 
 def test_stop_spares_the_calling_script(store, terminal):  # the script is in the command's group
     tty = terminal(store, "sh", "-c", f"{store.path} run n -- sleep 1000; echo status $?")
-    held(store, "n")
+    sleeps(store)
     assert process(klock_under(tty.pid)).pgrp == tty.pid, "klock stays in its caller's group"  # C17
     assert store.run("force-release", "--yes", "--reason", "test", "n").status == 0
     tty.expect_exact("status 79")
@@ -104,16 +120,15 @@ def test_stop_spares_the_calling_script(store, terminal):  # the script is in th
 @pytest.mark.parametrize("how", ["forced", "klock killed", "signal", "max-hold"])
 def test_command_with_a_group_of_its_own_is_stopped_too(store, terminal, how):
     """setsid and interactive shells leave the group that they were started in."""
-    limit = ["--max-hold", "1s"] if how == "max-hold" else []
+    limit = ["--max-hold", f"{SLOW}s"] if how == "max-hold" else []
     tty = terminal(store, "sh", "-c", " ".join([store.path, "run", "--ttl", "3s", *limit, "n", "--",
                                                 "setsid", "sh", "-c", "'sleep 1001 & sleep 1002'"]) + "; echo status $?")
-    held(store, "n")
+    klock = klock_under(tty.pid)
 
     def sleepers():
         return [p for p in marked(store.mark) if p.comm == "sleep"]
 
     wait_until(lambda: len(sleepers()) == 2)
-    klock = klock_under(tty.pid)
     if how == "forced":
         assert store.run("force-release", "--yes", "n").status == 0
         assert not sleepers()
@@ -139,7 +154,7 @@ def test_stop_ends_orphans_in_the_callers_group_too(store, terminal):
 
 def test_ctrl_z_suspends_both_and_fg_resumes_them(store, shell):  # C14
     tty = shell(store)
-    tty.sendline(f"{store.path} run n -- sh -c 'echo started; sleep 1000'")
+    tty.sendline(f"{store.path} run n -- sh -c 'echo started; exec sleep 1000'")  # a shell in vfork(2) cannot stop
     tty.expect_exact("started")
     klock = klock_under(tty.pid)
     command = command_of(klock)
@@ -178,10 +193,9 @@ def test_ctrl_c_reaches_a_command_that_was_brought_to_the_front(store, shell):
     tty = shell(store)
     tty.sendline(f"{store.path} run n -- sh -c 'sleep 1000; echo no' &")
     tty.expect_exact("ready> ")
-    held(store, "n")
+    sleeps(store)
     tty.sendline("fg")
-    tty.expect_exact("run n -- sh")
-    time.sleep(0.2)  # bash hands the terminal over
+    wait_until(lambda: os.tcgetpgrp(tty.child_fd) != tty.pid, what="bash has handed the terminal over")
     tty.sendintr()
     tty.expect_exact("ready> ")
     wait_until(lambda: store.is_free("n"))
@@ -191,7 +205,7 @@ def test_waiting_line_appears_after_half_a_second(store, terminal):
     holder = store.hold("n", "-m", "the reason")
     before = time.monotonic()
     tty = terminal(store, store.path, "run", "n", "--", "echo", "mine")
-    tty.expect_exact(str(holder.pid))
+    tty.expect_exact(f"pid {holder.pid}")
     assert 0.4 < time.monotonic() - before < 1 + SLOW
     holder.send(signal.SIGTERM)
     tty.expect_exact("mine")
@@ -201,10 +215,17 @@ def test_waiting_line_appears_after_half_a_second(store, terminal):
 
 
 def test_short_wait_shows_nothing(store, terminal):
-    holder = store.hold("n", command="sleep 0.2")
-    tty = terminal(store, store.path, "run", "n", "--", "echo", "mine")
-    tty.expect(pexpect.EOF)
-    assert tty.before == "mine\r\n" and holder.wait() == 0
+    def shown_in_a_short_wait():
+        holder = store.hold("n", command="sleep 0.2")
+        before = time.monotonic()
+        tty = terminal(store, store.path, "run", "n", "--", "echo", "mine")
+        tty.expect_exact("mine")
+        was_short = time.monotonic() - before < 0.5  # not always, on a busy machine
+        shown = tty.before + "mine" + tty.read()
+        assert holder.wait() == 0
+        return was_short and shown
+
+    assert wait_until(shown_in_a_short_wait, timeout=30) == "mine\r\n"
 
 
 def test_ctrl_c_while_waiting(store, terminal):
@@ -219,7 +240,7 @@ def test_ctrl_c_while_waiting(store, terminal):
 
 def test_terminal_that_goes_away_ends_the_command_and_frees_the_lock(store, terminal):
     tty = terminal(store, store.path, "run", "n", "--", "sleep", "1000")
-    held(store, "n")
+    sleeps(store)
     tty.ptyproc.fileobj.close()  # the hang-up; klock, the leader of the session, gets the HUP and nobody else does
     wait_until(lambda: store.is_free("n"), what="the lock is free")
     wait_until(lambda: not [p for p in marked(store.mark) if p.comm == "sleep"])

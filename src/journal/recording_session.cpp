@@ -100,7 +100,7 @@ void RecordingSession::note_end(EventKind kind, Recorder::To to) {
   end.reason = reason_;
   if (order_ && kind == EventKind::forced) {
     end.by = order_->by;
-    if (!order_->reason.empty()) end.reason = order_->reason;
+    if (!order_->released) end.reason = order_->reason;
   }
   lease_.reset();
   static_cast<void>(recorder_->note(end, to));

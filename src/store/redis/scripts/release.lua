@@ -43,7 +43,7 @@ local function log_it(waiter, request)
   elseif ARGV[7] == 'lost' then
     log_end('lost', token, holder, {'reason', ARGV[8]})
   elseif ARGV[7] ~= 'released' and request and not string.find(request, '"released":true', 1, true) then
-    log_end('forced', token, holder, {'request', request, 'reason', ARGV[8]})
+    log_end('forced', token, holder, {'request', request})
   else
     log_end('released', token, holder, {'reason', ancestor and 'the last run that had joined it ended' or ARGV[8]})
   end

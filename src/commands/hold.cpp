@@ -40,6 +40,16 @@ Hold::Hold(Job& job, Locks& locks, SignalReader& signals, const Settings& settin
   }
 }
 
+Status Hold::prepare() {
+  for (const auto& renewer : renewers_) {
+    auto reserved = renewer->reserve();
+    if (reserved) continue;
+    reserved.error().what += "; the command was not started";
+    return reserved;
+  }
+  return {};
+}
+
 Result<HoldEnd> Hold::run() {
   std::vector<pollfd> fds(2 + renewers_.size());
   for (;;) {
@@ -68,8 +78,8 @@ Result<HoldEnd> Hold::run() {
 void Hold::start_renewing() {
   renewing_from_ = k_never;
   for (const auto& renewer : renewers_)
-    // Out of threads: that may pass, and the guard keeps the deadline meanwhile.
-    if (!renewer->running() && !renewer->start()) renewing_from_ = BootClock::now() + k_start_again;
+    if (!renewer->start_or_look()) renewing_from_ = BootClock::now() + k_start_again;
+  on_renewal_events();
 }
 
 // The guard gets the earliest deadline. Two threads may be here at once, and the slower one write what is

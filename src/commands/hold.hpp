@@ -32,7 +32,7 @@ struct HoldEnd {
 
 // From the command's start to its end: passes signals on, keeps the leases alive, and has the command stopped
 // when one of them is lost, somebody orders it, or its time is up. The renewal threads, one for each lock,
-// start only when there is something for them to do, so that a short command does not pay for them; they are
+// go to work only when there is something to do, so that a short command pays little for them; they are
 // joined on return, and the locks' leases are up to date.
 class Hold {
  public:
@@ -40,6 +40,9 @@ class Hold {
   using Teller = std::function<void(const std::string&, const std::string&, const std::string&)>;
 
   Hold(Job& job, Locks& locks, SignalReader& signals, const Settings& settings, Teller tell);
+
+  // Before the command is started: gets what it takes to keep the leases. Errors: system.
+  Status prepare();
 
   // Blocks until the command has ended and everything that had to die is dead. The command must have been
   // started with Job::start(). Errors: system; the job's destructor then stops the command.

@@ -79,6 +79,10 @@ class KeeperProcess {
     terminate_.reset(signalfd(-1, &terminate, SFD_CLOEXEC | SFD_NONBLOCK));
     timer_.reset(timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK));
     mark_ = mark_hold(options_.id);
+    if (const auto reserved = renewer_.reserve(); !reserved) {
+      send(line_.get(), reserved.error().what.data(), reserved.error().what.size(), MSG_NOSIGNAL);
+      return false;
+    }
     return terminate_ && timer_ && mark_ && write(line_.get(), &k_word, 1) == 1;
   }
 
@@ -100,7 +104,7 @@ class KeeperProcess {
   }
 
   void on_time(Instant now) {
-    if (now >= start_at_) start_at_ = renewer_.start() ? k_never : now + k_start_again;
+    if (now >= start_at_) start_at_ = renewer_.start_or_look() ? k_never : now + k_start_again;
     if (now >= release_at_) release_and_end("the lease could not be renewed");
     if (now < warn_at()) return;
     tell("the lease ends in " + format_duration(std::chrono::floor<milliseconds>(deadline_.load() - now)) +
@@ -189,6 +193,8 @@ Result<Keeper> Keeper::start(const KeeperOptions& options) {
   do got = read(keeper.line_.get(), &word, 1);
   while (got < 0 && errno == EINTR);
   if (got != 1) return failure(ErrorKind::system, "the keeper could not start");
+  if (word != k_word)  // it says why not
+    return failure(ErrorKind::system, word + read_all(keeper.line_.get(), 1000), k_no_thread_hint);
   return keeper;
 }
 

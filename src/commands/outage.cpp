@@ -105,7 +105,6 @@ void Outage::tell_fallback() const {
 
 void Outage::note_fallback() {
   if (fallback_ == Fallback::none) return;
-  went_on_ = true;
   Status noted;
   for (const Claim& claim : claims_)
     if (auto one = note(EventKind::degraded, claim, told(error_) + "; " + how()); !one)
@@ -154,11 +153,15 @@ bool Outage::note_return(Interrupt interrupt) {
 
 std::unique_ptr<ReturnWatch> Outage::watch_return(std::function<void()> then) {
   if (fallback_ == Fallback::none) return nullptr;
-  return ReturnWatch::start([this, then = std::move(then)](Interrupt interrupt) {
+  auto watch = ReturnWatch::start([this, then = std::move(then)](Interrupt interrupt) {
     const bool back = note_return(interrupt);
     if (back && then) then();
     return back;
   });
+  if (!watch)
+    context_.say.tell(about(first().lock.as_typed(), "cannot start the thread that looks for the store",
+                            context_.store->describe(), "its return will not be told or noted"));
+  return watch;
 }
 
 }  // namespace klock

@@ -44,7 +44,6 @@ class Outage {
   // notes it.
   void tell_fallback() const;
   void note_fallback();
-  bool went_on() const { return went_on_; }  // it was noted
   // What was noted has come to nothing.
   void note_failure(const std::string& why);
   // Looks from a thread of its own whether the store is back, and then tells and notes it once, in the
@@ -71,7 +70,6 @@ class Outage {
   Fallback fallback_ = Fallback::none;
   std::optional<Context> fallback_context_;
   bool away_ = false;  // and waited for
-  bool went_on_ = false;
 };
 
 }  // namespace klock

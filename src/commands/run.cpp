@@ -194,16 +194,18 @@ class Run {
                                                    : "acquired, fence " + std::to_string(lock.lease.fence));
     outage_.tell_fallback();
     if (request_.unless) {
-      KLOCK_CHECK(start(job));
-      KLOCK_TRY(check, hold(job));
+      KLOCK_TRY(checking, start(job));
+      KLOCK_TRY(check, checking->run());
       const Answer answer = answer_of(check);
       if (answer != Answer::not_done) return Work{std::move(check), answer};
       explain("the check of --unless says that the work is not done");
     }
-    KLOCK_CHECK(start(job));
+    KLOCK_TRY(hold, start(job));
     outage_.note_fallback();
     KLOCK_CHECK(locks_->count_min_hold(true));
-    KLOCK_TRY(end, hold(job));
+    auto watch = outage_.watch_return();
+    KLOCK_TRY(end, hold->run());
+    watch.reset();
     if (!end.wait_status) {  // it was not started
       (void)locks_->count_min_hold(false);
       outage_.note_failure(describe_end(end));
@@ -212,7 +214,11 @@ class Run {
   }
 
   // One command under the locks: the check of --unless, or the command itself.
-  Status start(Job& job) {
+  Result<std::unique_ptr<Hold>> start(Job& job) {
+    auto hold =
+        std::make_unique<Hold>(job, *locks_, signals_, settings_,
+                               [this](auto& name, auto& what, auto& hint) { tell_about(name, what, hint); });
+    KLOCK_CHECK(hold->prepare());
     std::vector<std::string> environment;
     for (const auto& [name, value] :
          hold_variables(plan_.claims.front(), outage_.fallback(), locks_->lease().fence))
@@ -223,14 +229,7 @@ class Run {
       job.bound_kill_after((locks_->deadline() - BootClock::now()) / 3);
     KLOCK_CHECK(job.start(environment, locks_->deadline(), locks_->hold_fds()));
     locks_->on_command_started();
-    return {};
-  }
-
-  Result<HoldEnd> hold(Job& job) {
-    const auto watch = outage_.went_on() ? outage_.watch_return() : nullptr;  // the check is no matter
-    return Hold(job, *locks_, signals_, settings_,
-                [this](auto& name, auto& what, auto& hint) { tell_about(name, what, hint); })
-        .run();
+    return hold;
   }
 
   void release(const Work& work) {

@@ -48,22 +48,60 @@ Renewer::~Renewer() {
   stop();
 }
 
-Status Renewer::start() {
-  stop_requested_.reset(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK));
-  events_ready_.reset(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK));
-  if (!stop_requested_ || !events_ready_) return system_failure("cannot prepare the renewal thread", errno);
+Status Renewer::make_thread() {
+  if (thread_.joinable()) return {};
+  for (Fd* event : {&stop_requested_, &events_ready_}) {
+    if (!*event) event->reset(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK));
+    if (!*event) return system_failure("cannot prepare the renewal thread", errno);
+  }
   try {
-    thread_ = std::thread([this] { run(); });
+    thread_ = std::thread([this] {
+      if (pass_gate()) run();
+    });
   } catch (const std::system_error& fault) {
     return system_failure("cannot start the renewal thread", fault.code().value());
   }
   return {};
 }
 
+void Renewer::open_gate(Gate how) {
+  {
+    const Locked locked(mutex_);
+    if (gate_ == Gate::closed) gate_ = how;
+  }
+  gate_opened_.notify_one();
+}
+
+bool Renewer::pass_gate() {
+  Locked locked(mutex_);
+  while (gate_ == Gate::closed) locked.wait(gate_opened_);
+  return gate_ == Gate::to_work;
+}
+
+Status Renewer::reserve() {
+  if (lease_.deadline == k_never) return {};
+  auto made = make_thread();
+  if (!made) made.error().hint = k_no_thread_hint;
+  return made;
+}
+
+Status Renewer::start() {
+  KLOCK_CHECK(make_thread());
+  started_ = true;
+  open_gate(Gate::to_work);
+  return {};
+}
+
+bool Renewer::start_or_look() {
+  if (!started_ && !start()) started_ = !renew_once(BootClock::now());  // a lost hold needs no more looks
+  return started_;
+}
+
 void Renewer::stop() {
   // Whoever froze us before the thread began: the first renewal is overdue.
-  if (!stop_requested_) note_awake(BootClock::now(), first_due());
+  if (!started_) note_awake(BootClock::now(), first_due());
   if (!thread_.joinable()) return;
+  open_gate(Gate::to_end);
   raise_event(stop_requested_.get());
   thread_.join();
 }
@@ -112,6 +150,7 @@ void Renewer::note_awake(Instant now, Instant due) {
 }
 
 std::string Renewer::why_expired() const {
+  if (!own_fault_.empty()) return "it could not be renewed: " + own_fault_;
   if (overslept_ == Duration::zero()) return "it could not be renewed in time";
   return "klock was suspended for " + seconds_text(overslept_) + ", longer than the lease";
 }
@@ -143,6 +182,7 @@ void Renewer::run() {
 bool Renewer::renew_once(Instant now) {
   auto renewal = session_.renew(try_deadline(now, lease_.deadline, ttl_), Interrupt{stop_requested_.get()});
   if (!renewal) {
+    own_fault_ = renewal.error().kind == ErrorKind::system ? renewal.error().what : "";
     if (!std::exchange(in_trouble_, true)) report(Trouble{std::move(renewal).error(), lease_.deadline});
     return true;
   }
@@ -156,6 +196,7 @@ bool Renewer::renew_once(Instant now) {
     return false;
   }
   auto& renewed = std::get<Renewed>(*renewal);
+  own_fault_.clear();
   lease_.deadline = renewed.deadline;
   on_extended_(renewed.deadline);
   if (std::exchange(in_trouble_, false)) report(Recovered{});

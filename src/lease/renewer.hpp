@@ -5,6 +5,7 @@
 #include "util/fd.hpp"
 #include "util/mutex.hpp"
 
+#include <condition_variable>
 #include <functional>
 #include <optional>
 #include <string>
@@ -33,6 +34,8 @@ using RenewalEvent = std::variant<Trouble, Recovered, Reclaimed, Lost, StopAsked
 
 // No thread can be had just now: that may pass.
 inline constexpr Duration k_start_again = std::chrono::milliseconds(100);
+inline constexpr char k_no_thread_hint[] =
+    "check the limits (ulimit -u, -n, -v), and that a container allows clone3";
 
 // Keeps a lease alive from a thread of its own: renews at a third of the ttl, sleeps in await_news between,
 // so that an order to stop arrives at once. While it lives it is the only user of the session. A failed
@@ -52,10 +55,16 @@ class Renewer {
   // Before start(): nothing is reported but Lost and StopAsked.
   void report_ends_only() { ends_only_ = true; }
 
-  // Starts the thread. Errors: system; the caller may try again after k_start_again.
+  // Before anything relies on the lease: gets the thread, so that start() cannot fail. The session is left
+  // alone until then. Does nothing for a hold that needs no renewal. Errors: system.
+  Status reserve();
+
+  // Sets the thread to work. Errors: system.
   Status start();
 
-  bool running() const { return thread_.joinable(); }
+  // The same after reserve(). False: a hold that needs no renewal got no thread, so this call has looked for
+  // orders in its place (see take_events()); call it again after k_start_again.
+  bool start_or_look();
 
   // Interrupts a renewal in flight and joins: when it returns nothing more will be sent. Idempotent.
   void stop();
@@ -69,6 +78,11 @@ class Renewer {
   std::string why_expired() const;
 
  private:
+  enum class Gate { closed, to_work, to_end };  // where a new thread waits
+
+  Status make_thread();
+  void open_gate(Gate how);
+  bool pass_gate();
   void run();
   bool rest(Instant due);
   Instant due_from(Instant confirmed) const;
@@ -82,12 +96,16 @@ class Renewer {
   const std::function<void(Instant)> on_extended_;
   const WhenAsked when_asked_;
   bool ends_only_ = false;
+  bool started_ = false;
   bool asked_ = false;
   bool in_trouble_ = false;
-  Duration overslept_{};  // past the time at which we meant to wake
+  std::string own_fault_;  // why the last renewal failed, if this host was the cause
+  Duration overslept_{};   // past the time at which we meant to wake
   Fd stop_requested_;
   Fd events_ready_;
   Mutex mutex_;
+  std::condition_variable gate_opened_;
+  Gate gate_ KLOCK_GUARDED_BY(mutex_) = Gate::closed;
   std::vector<RenewalEvent> events_ KLOCK_GUARDED_BY(mutex_);
   std::thread thread_;
 };

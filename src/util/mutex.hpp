@@ -32,7 +32,10 @@ class KLOCK_ANALYSED(scoped_lockable) Locked {
   void unlock() KLOCK_ANALYSED(release_capability()) { lock_.unlock(); }
   void lock() KLOCK_ANALYSED(acquire_capability()) { lock_.lock(); }
 
-  // Without the mutex meanwhile. False: the time is up.
+  // Without the mutex meanwhile.
+  void wait(std::condition_variable& news) { news.wait(lock_); }
+
+  // Likewise. False: the time is up.
   template <class Time>
   bool wait_until(std::condition_variable& news, Time time) {
     return news.wait_until(lock_, time) == std::cv_status::no_timeout;

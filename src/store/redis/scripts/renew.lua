@@ -58,6 +58,7 @@ if place then
   elseif place == K then redis.call('PEXPIRE', HOLDERS, text(life + after))
   else extend(HOLDERS, life + after) end
   note_in_index(life)
+  if request ~= '' then extend(REQUESTS, life) end  -- however long the holder takes to stop
   if joiner == '' and ARGV[9] == 'own' and gap > ttl / 2 then
     log('renewed_late', token, mine, {'late', text(gap)})
   end

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: MIT
 #include "commands/hold.hpp"
 
+#include "commands/unstoppable.hpp"
 #include "config/duration.hpp"
+#include "supervise/reach.hpp"
 
 #include <poll.h>
 
@@ -25,6 +27,7 @@ Hold::Hold(Job& job, Locks& locks, SignalReader& signals, const Settings& settin
     : job_(job),
       signals_(signals),
       locks_(locks.held()),
+      name_(locks.first().name),
       settings_(settings),
       tell_(std::move(tell)),
       deadlines_(locks_.size()),
@@ -33,8 +36,10 @@ Hold::Hold(Job& job, Locks& locks, SignalReader& signals, const Settings& settin
   for (std::size_t i = 0; i < locks_.size(); ++i) {
     HeldLock& lock = locks_[i];
     deadlines_[i] = lock.lease.deadline.time_since_epoch().count();
-    renewers_.push_back(std::make_unique<Renewer>(*lock.session, lock.lease, settings.ttl.value,
-                                                  [this, i](Instant deadline) { extend(i, deadline); }));
+    // Also after an order to stop: the command may be one that has to be waited for.
+    renewers_.push_back(std::make_unique<Renewer>(
+        *lock.session, lock.lease, settings.ttl.value, [this, i](Instant deadline) { extend(i, deadline); },
+        Renewer::WhenAsked::go_on));
     renewing_from_ =
         std::min({renewing_from_, renewers_[i]->first_due(), lock.lease.acquired_at + k_settled});
   }
@@ -50,13 +55,16 @@ Status Hold::prepare() {
   return {};
 }
 
-Result<HoldEnd> Hold::run() {
+Result<HoldEnd> Hold::run(bool warned) {
+  warned_ = warned;
+  if (!may_signal_all()) next_look_ = BootClock::now() + looks_.next();
   std::vector<pollfd> fds(2 + renewers_.size());
   for (;;) {
     fds[0] = {signals_.fd(), POLLIN, 0};
     fds[1] = {job_.event_fd(), POLLIN, 0};
     for (std::size_t i = 0; i < renewers_.size(); ++i) fds[2 + i] = {renewers_[i]->event_fd(), POLLIN, 0};
-    if (poll(fds.data(), fds.size(), poll_timeout(std::min(renewing_from_, next_resume_))) < 0 &&
+    if (poll(fds.data(), fds.size(), poll_timeout(std::min({renewing_from_, next_resume_, next_look_}))) <
+            0 &&
         errno != EINTR)
       return system_failure("cannot wait for the command", errno);
     if (fds[0].revents != 0) on_signals();
@@ -68,6 +76,8 @@ Result<HoldEnd> Hold::run() {
     }
     const Instant now = BootClock::now();
     if (now >= renewing_from_) start_renewing();
+    if (now >= next_look_) look_for_unstoppable();
+    tell_overlap();
     if (now >= next_resume_) {
       job_.resume_guard();
       next_resume_ = now + k_resume_guard;
@@ -94,6 +104,32 @@ void Hold::extend(std::size_t lock, Instant deadline) {
   } while (told != earliest());
 }
 
+void Hold::look_for_unstoppable() {
+  if (const pid_t pid = warned_ ? 0 : job_.find_unstoppable(); pid != 0) {
+    warned_ = true;
+    const Warning warning = warn_of_process(pid);
+    tell_(name_, warning.what, warning.hint);
+  }
+  next_look_ = warned_ ? k_never : BootClock::now() + looks_.next();
+}
+
+void Hold::on_refusal(const Refusal& refusal) {
+  if (refusal.of == Refusal::Of::stop) {
+    warned_ = end_.stop_refused = true;
+    start_renewing();  // if the guard is dead, we are not back in run() before the command's end
+  }
+  const Warning warning = warn_of_refusal(refusal);
+  tell_(name_, warning.what, warning.hint);
+}
+
+// At once: the verdict has to wait for the command's end.
+void Hold::tell_overlap() {
+  const auto lost =
+      std::find_if(locks_.begin(), locks_.end(), [](const HeldLock& lock) { return lock.lost; });
+  if (!end_.stop_refused || lost == locks_.end() || !std::exchange(may_tell_overlap_, false)) return;
+  tell_(lost->name, "the lock is lost, and the command still runs", "the next holder may run beside it");
+}
+
 void Hold::on_signals() {
   while (const auto signal = signals_.take()) {
     const int number = static_cast<int>(signal->ssi_signo);
@@ -111,12 +147,13 @@ void Hold::on_renewal_events() {
 void Hold::on(HeldLock& lock, const Lost& lost) {
   lock.lost = true;
   const std::string why = lost.why + (lost.now ? " (" + describe_holder(*lost.now) + ")" : "");
+  const bool is_stopping = end_.order && end_.lost.empty();
   if (end_.lost.empty() && !end_.order) {
     end_.lost = why;
     end_.lock = lock.name;
     end_.order = lost.removed;
   }
-  if (settings_.on_lost.value == OnLost::stop) return job_.stop(StopCause::lost);
+  if (is_stopping || settings_.on_lost.value == OnLost::stop) return job_.stop(StopCause::lost);
   tell_(lock.name, "the lease is lost: " + why + "; the command runs on (--on-lost warn)", {});
 }
 
@@ -131,9 +168,11 @@ void Hold::on(HeldLock& lock, const StopAsked& asked) {
 void Hold::on(HeldLock& lock, const Trouble& trouble) {
   const Duration left = std::max<Duration>(
       std::chrono::floor<milliseconds>(trouble.deadline - BootClock::now()), Duration::zero());
+  look_for_unstoppable();
+  const std::string then = warned_ ? "the lock is lost in " : "the command is dead in ";
   tell_(lock.name, "the lease can't be renewed just now: " + trouble.error.what,
         settings_.on_lost.value == OnLost::stop
-            ? "trying again; without success the command is dead in " + format_duration(left)
+            ? "trying again; without success " + then + format_duration(left)
             : "trying again");
 }
 
@@ -149,7 +188,7 @@ void Hold::on(HeldLock& lock, const Reclaimed&) {
 // True when the command has ended.
 Result<bool> Hold::on_job_event() {
   for (;;) {
-    KLOCK_TRY(event, job_.next_event());
+    KLOCK_TRY(event, job_.next_event([this](const Refusal& refusal) { on_refusal(refusal); }));
     if (!event) return false;
     if (const auto* failed = std::get_if<CommandNotStarted>(&*event)) {
       end_.exec_error = failed->error;

@@ -8,6 +8,7 @@
 #include "output/message.hpp"
 #include "supervise/job.hpp"
 #include "supervise/signals.hpp"
+#include "util/backoff.hpp"
 
 #include <atomic>
 #include <cstdint>
@@ -28,6 +29,7 @@ struct HoldEnd {
   std::optional<StopRequest> order;     // who ended the hold, or wanted to
   std::string lock;                     // the lock that `lost` or `order` is about
   int asked_to_end = 0;                 // the first INT, TERM, HUP or QUIT that klock got
+  bool stop_refused = false;            // some of it ran as another user, and had to be waited for
 };
 
 // From the command's start to its end: passes signals on, keeps the leases alive, and has the command stopped
@@ -46,11 +48,15 @@ class Hold {
 
   // Blocks until the command has ended and everything that had to die is dead. The command must have been
   // started with Job::start(). Errors: system; the job's destructor then stops the command.
-  Result<HoldEnd> run();
+  // `warned`: the user knows already that it cannot be stopped; otherwise that is looked for now and then.
+  Result<HoldEnd> run(bool warned);
 
  private:
   void start_renewing();
   void extend(std::size_t lock, Instant deadline);
+  void look_for_unstoppable();
+  void on_refusal(const Refusal& refusal);
+  void tell_overlap();
   void on_signals();
   void on_renewal_events();
   void on(HeldLock& lock, const Lost& lost);
@@ -64,12 +70,17 @@ class Hold {
   Job& job_;
   SignalReader& signals_;
   std::vector<HeldLock>& locks_;
+  const std::string& name_;
   const Settings& settings_;
   const Teller tell_;
   std::vector<std::atomic<Instant::rep>> deadlines_;  // one for each lock; written by its renewal thread
   std::vector<std::unique_ptr<Renewer>> renewers_;    // likewise
   Instant next_resume_;
-  Instant renewing_from_;  // k_never once the threads run
+  Instant renewing_from_;                                                    // k_never once the threads run
+  Backoff looks_{std::chrono::milliseconds(100), std::chrono::seconds(30)};  // for what cannot be stopped
+  Instant next_look_ = k_never;
+  bool warned_ = false;
+  bool may_tell_overlap_ = true;
   HoldEnd end_;
 };
 

@@ -9,6 +9,7 @@
 #include "commands/outage.hpp"
 #include "commands/plan.hpp"
 #include "commands/release.hpp"
+#include "commands/unstoppable.hpp"
 #include "commands/verdict.hpp"
 #include "commands/waiting.hpp"
 #include "commands/waiting_line.hpp"
@@ -87,11 +88,22 @@ class Run {
     plan_.job.original_mask = signals_.original_mask();
     plan_.job.ignore_chld = signals_.chld_was_ignored();
     plan_.job.on_main_gone = [this](bool started) { release_by_guard(started); };
+    plan_.job.on_outlived = [this](auto& refusal, Instant deadline) { keep_by_guard(refusal, deadline); };
     return {};
   }
 
+  // In the guard, once main is gone and the command cannot be stopped.
+  void keep_by_guard(const Refusal& refusal, Instant deadline) {
+    guards_renewal_.emplace();
+    for (const Claim& claim : plan_.claims)
+      if (const auto kept = guards_renewal_->keep(*context().store, claim, deadline); !kept)
+        tell_about(claim.lock.as_typed(), kept.error().what, "the lock ends with its lease");
+    warn(warn_of_refusal(refusal));
+  }
+
   // In the guard, once main is gone: fresh connections, as the old ones' replies belonged to main.
-  void release_by_guard(bool started) const {
+  void release_by_guard(bool started) {
+    guards_renewal_.reset();
     const Instant limit = BootClock::now() + k_guard_release;
     for (auto claim = plan_.claims.rbegin(); claim != plan_.claims.rend(); ++claim) {
       const auto session = context().store->session(*claim);
@@ -194,17 +206,19 @@ class Run {
                                                    : "acquired, fence " + std::to_string(lock.lease.fence));
     outage_.tell_fallback();
     if (request_.unless) {
+      const bool warned = warn(warn_of_program(plan_.job.check_program, request_.unless));
       KLOCK_TRY(checking, start(job));
-      KLOCK_TRY(check, checking->run());
+      KLOCK_TRY(check, checking->run(warned));
       const Answer answer = answer_of(check);
       if (answer != Answer::not_done) return Work{std::move(check), answer};
       explain("the check of --unless says that the work is not done");
     }
+    const bool warned = warn(warn_of_program(plan_.job.program, request_.shell_command));
     KLOCK_TRY(hold, start(job));
     outage_.note_fallback();
     KLOCK_CHECK(locks_->count_min_hold(true));
     auto watch = outage_.watch_return();
-    KLOCK_TRY(end, hold->run());
+    KLOCK_TRY(end, hold->run(warned));
     watch.reset();
     if (!end.wait_status) {  // it was not started
       (void)locks_->count_min_hold(false);
@@ -275,6 +289,10 @@ class Run {
   void tell_about(const std::string& name, const std::string& what, const std::string& hint) const {
     context().say.tell(about(name, what, context().store->describe(), hint));
   }
+  bool warn(const std::optional<Warning>& warning) const {
+    if (warning) tell_about(request_.name, warning->what, warning->hint);
+    return warning.has_value();
+  }
   Verdict::Teller teller(const std::string& name) const {
     return [this, name](auto& what, auto& hint) { tell_about(name, what, hint); };
   }
@@ -294,6 +312,7 @@ class Run {
   Plan plan_;
   std::string last_name_ = request_.name;  // the lock that was asked about last, until `locks_` knows
   std::optional<Locks> locks_;
+  std::optional<GuardsRenewal> guards_renewal_;
   Verdict verdict_;
 };
 

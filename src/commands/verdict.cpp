@@ -91,8 +91,10 @@ bool Verdict::decide_loss(const HoldEnd& end, bool ordered, const Settings& sett
     return true;
   };
   const bool ran = end.wait_status.has_value();
+  const std::string stopped = who + (end.stop_refused ? " could not be stopped" : " was stopped");
+  const std::string since = end.stop_refused ? ", but has ended by now" : "";
   const std::string stop_text = !ran                             ? "; " + who + " was not started"
-                                : end.stopped != StopCause::none ? "; " + who + " was stopped"
+                                : end.stopped != StopCause::none ? "; " + stopped + since
                                                                  : "";
   if (ordered) {
     const std::string told = describe_order(*end.order);
@@ -108,7 +110,7 @@ bool Verdict::decide_loss(const HoldEnd& end, bool ordered, const Settings& sett
                      "somebody else may have run meanwhile; check what " + who + " did");
   if (end.stopped == StopCause::max_hold)
     return settle_as("max_hold", k_exit_max_hold, {},
-                     who + " was stopped after " + format_duration(settings.max_hold.value) + " (--max-hold)",
+                     stopped + " after " + format_duration(settings.max_hold.value) + " (--max-hold)" + since,
                      {});
   if (end.stopped == StopCause::guard_gone)
     return settle_as("error", k_exit_system, "the guard process died", "the guard process died" + stop_text,

@@ -51,7 +51,9 @@ struct CommandState {
   bool asked_to_end_ = false;  // a signal that asks for it was forwarded
   Instant kill_at_ = k_never;
   bool killing_ = false;
-  Instant look_at_ = k_never;  // while waiting for the rest to die
+  std::optional<Refusal> refusal_;  // of the stop
+  int last_refused_ = 0;            // of the forwarded signals
+  Instant look_at_ = k_never;       // while waiting for the rest to die
   Backoff looks_{milliseconds(1), milliseconds(20)};
 };
 
@@ -85,14 +87,18 @@ class Guard : private CommandState {
   Instant kill_due() const;
   Instant next_due() const;
   void begin_stop(StopCause cause, Instant now);
+  void note_refusal(pid_t pid, int signal);
+  void tell_outlived();
   void settle_rest(Instant now);
   void finish();
-  void report(ReportKind kind, int value) const;
+  void report(ReportKind kind, int value, Refusal refusal = {}) const;
 
   bool closed_ = false;  // main's descriptors
   Fd line_;              // closed: main is gone
   Fd signals_;
   Fd timer_;
+  Fd stderr_;  // for on_outlived
+  bool outlived_ = false;
   std::vector<Fd> holds_;  // while they are open the locks are held (kernel locks)
   GuardPage& page_;
   const JobOptions& options_;
@@ -144,7 +150,7 @@ void Guard::settle() {
 }
 
 std::vector<int> Guard::ours() const {
-  std::vector<int> kept{line_.get(), signals_.get(), timer_.get()};
+  std::vector<int> kept{line_.get(), signals_.get(), timer_.get(), stderr_.get()};
   for (const Fd& hold : holds_) kept.push_back(hold.get());
   return kept;
 }
@@ -219,6 +225,8 @@ void Guard::start(const Order& order) {
   all_ = options_.tree ? ProcessGroup(Scope::tree, command_, group) : group_;
   if (options_.tell_start) report(ReportKind::started, command_);
   if (check_comes_) return close_mains();
+  if (options_.on_outlived && !may_signal_all() && fcntl(STDERR_FILENO, F_GETFD) == 0)  // the caller's own
+    stderr_.reset(fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1));
   release_standard(signals_.get());
   close_all_but(ours());
   closed_ = true;
@@ -232,7 +240,10 @@ void Guard::not_started(int error) {
 
 void Guard::forward(int signal) {
   if (command_ == 0) return;
-  (command_dead_ ? all_ : group_).signal(signal);
+  // Without --tree they are the same, and `all_` has to remember whom the signal does not get to.
+  const pid_t other = (command_dead_ || !options_.tree ? all_ : group_).signal(signal);
+  if (other != 0 && ends_waiting(signal) && std::exchange(last_refused_, signal) != signal)
+    report(ReportKind::refused, 0, {other, signal, Refusal::Of::forwarding});
   if (!asks_to_end(signal)) return;
   asked_to_end_ = true;
   look_at_ = k_never;
@@ -249,6 +260,7 @@ void Guard::lose_main() {
 void Guard::leave() {
   if (!closed_) close_mains();
   release_standard(signals_.get());
+  stderr_.reset();
   holds_.clear();
   if (options_.on_main_gone) options_.on_main_gone(command_ != 0 && !check_comes_);
   _exit(0);
@@ -260,9 +272,24 @@ void Guard::tend() {
   if (cause_ == StopCause::none)
     if (const StopCause cause = stop_due(now); cause != StopCause::none) begin_stop(cause, now);
   if (BootClock::now() >= kill_due()) killing_ = true;  // asking for the end takes time too
-  if (killing_) all_.signal(SIGKILL);                   // each time: a member may have been born meanwhile
+  if (killing_)
+    note_refusal(all_.signal(SIGKILL), SIGKILL);  // each time: a member may have been born meanwhile
   collect();
   if (command_dead_) settle_rest(now);
+  // Not before all else is killed: a write to stderr may block.
+  if (refusal_ && killing_ && !line_) tell_outlived();
+}
+
+void Guard::note_refusal(pid_t pid, int signal) {
+  if (pid == 0 || refusal_) return;
+  refusal_ = Refusal{pid, signal, Refusal::Of::stop};
+  report(ReportKind::refused, 0, *refusal_);
+}
+
+void Guard::tell_outlived() {
+  if (std::exchange(outlived_, true) || !options_.on_outlived) return;
+  if (stderr_) dup2(stderr_.get(), STDERR_FILENO);
+  options_.on_outlived(*refusal_, page_.deadline());
 }
 
 void Guard::collect() {
@@ -332,7 +359,7 @@ void Guard::begin_stop(StopCause cause, Instant now) {
   look_at_ = k_never;
   kill_at_ = std::min(kill_at_, now + kill_after());
   if (now >= kill_due()) return;
-  all_.signal(options_.stop_signal);
+  note_refusal(all_.signal(options_.stop_signal), options_.stop_signal);
   all_.signal(SIGCONT);
 }
 
@@ -347,7 +374,11 @@ void Guard::settle_rest(Instant now) {
   if (kill_at_ == k_never) kill_at_ = now + kill_after();
   if (look_at_ != k_never && now < look_at_) return;
   if (!all_.alive()) return finish();
-  look_at_ = now + looks_.next();
+  // A relay has ended, and left behind what it had started.
+  if (cause_ != StopCause::none && !refusal_)
+    if (const auto other = all_.unstoppable(getpid()); other && !other->relayed)
+      note_refusal(other->pid, options_.stop_signal);
+  look_at_ = now + (refusal_ && killing_ ? k_patient_look : looks_.next());
 }
 
 void Guard::finish() {
@@ -359,8 +390,8 @@ void Guard::finish() {
   static_cast<CommandState&>(*this) = CommandState{};
 }
 
-void Guard::report(ReportKind kind, int value) const {
-  const Report message{kind, value, static_cast<std::int32_t>(cause_)};
+void Guard::report(ReportKind kind, int value, Refusal refusal) const {
+  const Report message{kind, value, static_cast<std::int32_t>(cause_), refusal};
   send(line_.get(), &message, sizeof message, MSG_DONTWAIT | MSG_NOSIGNAL);
 }
 

@@ -41,12 +41,16 @@ struct Order {
   std::int32_t holds = 0;  // start: how many descriptors come with it
 };
 
-enum class ReportKind : std::int32_t { started, not_started, too_late, suspended, ended };
+enum class ReportKind : std::int32_t { started, not_started, too_late, suspended, refused, ended };
 struct Report {
   ReportKind kind{};
   std::int32_t value = 0;    // the pid; the errno; the signal; the wait status
   std::int32_t stopped = 0;  // ended: a StopCause
+  Refusal refusal{};         // refused
 };
+
+// Between looks at a process that cannot be stopped: it may run for hours.
+inline constexpr Duration k_patient_look = std::chrono::milliseconds(200);
 
 // SIGKILL comes this long before the deadline: room for a late wake-up on a busy machine and for the kernel
 // to take the group apart. It is part of the grace between the stop signal and SIGKILL where that allows it.

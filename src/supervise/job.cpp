@@ -74,11 +74,12 @@ struct Job::Impl {
   Status send(Order order, const std::vector<int>& fds = {}) const;
   void pass_on(int signal) const;
   void await_birth();
-  std::optional<JobEvent> on_report(const Report& report);
+  std::optional<JobEvent> on_report(const Report& report, const OnRefusal& on_refusal);
   void on_suspended(int signal);
   bool hand_over_terminal();
-  JobEvent take_over();
-  void stop_ourselves(const ProcessGroup& group) const;
+  ProcessGroup group_of(pid_t command) const;
+  JobEvent take_over(const OnRefusal& on_refusal);
+  void stop_ourselves(ProcessGroup group, const OnRefusal& on_refusal) const;
   void take_terminal_back();
 
   const JobOptions options;
@@ -193,6 +194,12 @@ void Job::stop(StopCause cause) {
     (void)impl_->send({OrderKind::look, 0});  // a dead guard shows in next_event()
 }
 
+pid_t Job::find_unstoppable() const {
+  const pid_t command = impl_->page->command.load();
+  if (command == 0 || impl_->over) return 0;
+  return impl_->group_of(command).unstoppable(impl_->guard).value_or(Unstoppable{}).pid;
+}
+
 void Job::resume_guard() const {
   impl_->resume_guard();
 }
@@ -201,7 +208,7 @@ int Job::event_fd() const {
   return impl_->line.get();
 }
 
-Result<std::optional<JobEvent>> Job::next_event() {
+Result<std::optional<JobEvent>> Job::next_event(const OnRefusal& on_refusal) {
   Impl& impl = *impl_;
   while (!impl.over) {
     Report report;
@@ -211,8 +218,8 @@ Result<std::optional<JobEvent>> Job::next_event() {
     if (got < 0 && (errno == EINTR || errno == ECONNRESET)) continue;
     if (got < 0 && errno == EAGAIN) return std::nullopt;
     if (got < 0) return system_failure("cannot hear the guard", errno);
-    if (got <= 0) return impl.take_over();
-    if (auto event = impl.on_report(report)) return event;
+    if (got <= 0) return impl.take_over(on_refusal);
+    if (auto event = impl.on_report(report, on_refusal)) return event;
   }
   return std::nullopt;
 }
@@ -255,7 +262,7 @@ void Job::Impl::pass_on(int signal) const {
   (void)send({OrderKind::forward, signal});
 }
 
-std::optional<JobEvent> Job::Impl::on_report(const Report& report) {
+std::optional<JobEvent> Job::Impl::on_report(const Report& report, const OnRefusal& on_refusal) {
   switch (report.kind) {
     case ReportKind::started:
       return CommandStarted{report.value};
@@ -267,6 +274,9 @@ std::optional<JobEvent> Job::Impl::on_report(const Report& report) {
       return CommandEnded{std::nullopt, StopCause::deadline};
     case ReportKind::suspended:
       on_suspended(report.value);
+      return std::nullopt;
+    case ReportKind::refused:
+      on_refusal(report.refusal);
       return std::nullopt;
     case ReportKind::ended:
       break;
@@ -299,15 +309,19 @@ void Job::Impl::take_terminal_back() {
   if (std::exchange(terminal_handed_over, false)) pass_terminal(page->command.load(), getpgrp());
 }
 
+ProcessGroup Job::Impl::group_of(pid_t command) const {
+  const Scope scope = options.tree ? Scope::tree : shares_group ? Scope::shared_group : Scope::own_group;
+  return {scope, command, shares_group ? getpgrp() : command};
+}
+
 // The guard is dead. The end of the line shows only once no child of its fork holds the line either: so
 // either the page names the command, or there is none.
-JobEvent Job::Impl::take_over() {
+JobEvent Job::Impl::take_over(const OnRefusal& on_refusal) {
   over = true;
   reap(std::exchange(guard, 0));
   const pid_t command = page->command.load();
   if (command == 0) return CommandEnded{std::nullopt, StopCause::guard_gone};
-  const Scope scope = options.tree ? Scope::tree : shares_group ? Scope::shared_group : Scope::own_group;
-  stop_ourselves(ProcessGroup(scope, command, shares_group ? getpgrp() : command));
+  stop_ourselves(group_of(command), on_refusal);
   const auto status = reap(command);
   while (waitpid(-1, nullptr, WNOHANG) > 0) {
   }
@@ -315,17 +329,25 @@ JobEvent Job::Impl::take_over() {
   return CommandEnded{status.value_or(SIGKILL), StopCause::guard_gone};
 }
 
-void Job::Impl::stop_ourselves(const ProcessGroup& group) const {
+void Job::Impl::stop_ourselves(ProcessGroup group, const OnRefusal& on_refusal) const {
   const Duration kill_after = page->kill_after(options);
   Instant kill_at = BootClock::now() + kill_after;
   if (options.stop_at_deadline) kill_at = std::min(kill_at, page->deadline() - kill_margin(kill_after));
+  bool refused = false;
+  const auto end_with = [&](int signal) {
+    const pid_t other = group.signal(signal);
+    if (other != 0 && !std::exchange(refused, true)) on_refusal({other, signal, Refusal::Of::stop});
+  };
+  // The guard may have killed a sudo already, and it alone knew what that had started.
+  group.claim_unstoppable();
   if (BootClock::now() < kill_at) {
-    group.signal(options.stop_signal);
+    end_with(options.stop_signal);
     group.signal(SIGCONT);
   }
   while (group.alive()) {
-    if (BootClock::now() >= kill_at) group.signal(SIGKILL);
-    pause_briefly();
+    const bool killing = BootClock::now() >= kill_at;
+    if (killing) end_with(SIGKILL);
+    pause_briefly(killing && refused ? k_patient_look : k_look);
   }
 }
 

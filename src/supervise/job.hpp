@@ -19,6 +19,15 @@
 
 namespace klock {
 
+// A signal did not get to a process of the command, because that runs as another user.
+struct Refusal {
+  enum class Of : std::int32_t { forwarding, stop };  // stop: the process is waited for now
+
+  pid_t pid;
+  int signal;
+  Of of;
+};
+
 struct JobOptions {
   std::vector<std::string> argv;  // the command; not empty
   std::string program;            // argv[0] resolved (find_program)
@@ -38,6 +47,9 @@ struct JobOptions {
   // Run by the guard once the command is dead, if main went first. `started`: the command was, not only its
   // check.
   std::function<void(bool started)> on_main_gone;
+  // Run by the guard before that, once, if main is gone and the command cannot be stopped. It may write to
+  // stderr, and start threads.
+  std::function<void(const Refusal& refusal, Instant deadline)> on_outlived;
 };
 
 inline constexpr std::size_t k_most_holds = 64;
@@ -65,6 +77,7 @@ using JobEvent = std::variant<CommandStarted, CommandNotStarted, CommandEnded>;
 // the foreground group of a terminal the command stays in our group and a stop goes to the guard's
 // descendants in that group; otherwise it gets a group of its own. Job control (a stop by TSTP, TTIN or TTOU,
 // the terminal after `fg`) is done here and needs nothing of the caller but that it forwards CONT.
+// What runs as another user cannot be stopped: it is waited for, however long that takes.
 class Job {
  public:
   // Forks the guard; call it while the process has one thread. Signals must be blocked already (signals.hpp).
@@ -101,14 +114,19 @@ class Job {
   // Ends the command: stop signal, CONT, kill_after, KILL. The first cause stands.
   void stop(StopCause cause);
 
+  // A process of the running command that klock could not stop; 0: none just now. Reads /proc.
+  pid_t find_unstoppable() const;
+
   // Someone may have stopped the guard (SIGSTOP), which hides the command's end: sends it a SIGCONT.
   void resume_guard() const;
 
   int event_fd() const;  // readable when next_event() has something to do
   // Does not block; nullopt: nothing yet. A dead guard is noticed here: the command's processes are then
   // stopped and waited for by this process (this blocks for at most kill_after and a bit), and CommandEnded
-  // tells guard_gone.
-  Result<std::optional<JobEvent>> next_event();
+  // tells guard_gone. `on_refusal` is called for each signal that was refused, for a stop only once; with a
+  // dead guard this call then blocks until that process has ended.
+  using OnRefusal = std::function<void(const Refusal&)>;
+  Result<std::optional<JobEvent>> next_event(const OnRefusal& on_refusal = [](const Refusal&) {});
 
  private:
   struct Impl;

@@ -23,6 +23,8 @@
 namespace klock {
 namespace {
 
+constexpr std::size_t k_looks_before_kill = 64;  // processes: a kill must not be late
+
 struct Process {
   pid_t pid = 0;
   pid_t parent = 0;
@@ -171,7 +173,23 @@ bool ProcessGroup::may_belong(pid_t pid) const {
   return group == group_ || (scope_ == Scope::shared_group && group == led_);
 }
 
-void ProcessGroup::signal(int signal) const {
+std::optional<Unstoppable> ProcessGroup::unstoppable(pid_t root, std::size_t most) const {
+  return search_.find(
+      root, [this](pid_t pid) { return may_belong(pid); }, most);
+}
+
+void ProcessGroup::claim_unstoppable() {
+  search_.find(getpid(), [](pid_t) { return true; });
+}
+
+pid_t ProcessGroup::signal(int signal) const {
+  // First: the signal may end the parent by which we know that it belongs to the command.
+  const auto other = unstoppable(getpid(), signal == SIGKILL ? k_looks_before_kill : SIZE_MAX);
+  deliver(signal);
+  return other && (signal == SIGKILL || !other->relayed) ? other->pid : 0;
+}
+
+void ProcessGroup::deliver(int signal) const {
   if (scope_ == Scope::own_group) {
     const bool elsewhere = command_ > 0 && getpgid(command_) != group_;
     kill(-group_, signal);
@@ -199,7 +217,7 @@ void ProcessGroup::signal(int signal) const {
 bool ProcessGroup::alive() const {
   // One reading of /proc is no proof: a member may be born with a number that has been passed already, and
   // its parent die before its own number is reached.
-  return any_alive() || any_alive();
+  return any_alive() || any_alive() || unstoppable(getpid());
 }
 
 bool ProcessGroup::any_alive() const {

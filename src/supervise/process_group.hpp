@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: MIT
 #pragma once
 
+#include "supervise/reach.hpp"
+
 #include <sys/types.h>
 
 #include <cstdint>
@@ -32,8 +34,15 @@ class ProcessGroup {
 
   // Sends `signal` to each living member once. Outside own_group a member that is born meanwhile may be
   // missed, and CONT is sent only to members that are stopped: a shell's `fg` has sent it to the whole group
-  // already.
-  void signal(int signal) const;
+  // already. Returns a process that it does not get to, not even through a relay; 0: none.
+  pid_t signal(int signal) const;
+
+  // A living process of the command that we may not signal. It counts for alive() from then on, whatever its
+  // group. Here `root` may be another process than the caller.
+  std::optional<Unstoppable> unstoppable(pid_t root, std::size_t most = SIZE_MAX) const;
+
+  // Every descendant that we may not signal counts from now on, daemons too.
+  void claim_unstoppable();
 
   // Whether any member lives (zombies don't), or the guard of a klock among them still does its work. Errs on
   // the side of life when the system is out of descriptors.
@@ -43,13 +52,15 @@ class ProcessGroup {
   void forget_command() { command_ = 0; }
 
  private:
+  void deliver(int signal) const;
   bool any_alive() const;
   bool may_belong(pid_t pid) const;
 
   Scope scope_ = Scope::own_group;
   pid_t command_ = 0;
   pid_t group_ = 0;
-  pid_t led_ = 0;  // the group that the command leads if it makes one
+  pid_t led_ = 0;                     // the group that the command leads if it makes one
+  mutable UnstoppableSearch search_;  // remembers what it has seen
 };
 
 }  // namespace klock

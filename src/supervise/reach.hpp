@@ -1,0 +1,43 @@
+// SPDX-License-Identifier: MIT
+#pragma once
+
+#include <sys/types.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <set>
+#include <string>
+
+namespace klock {
+
+// Whether this process may send signals to those of every user (CAP_KILL).
+bool may_signal_all();
+
+// Whether the program at `path`, started by us, gets the rights of a user whose processes we may not signal:
+// it is set-user-ID, and the bit has an effect here.
+bool runs_out_of_reach(const std::string& path);
+
+// A process of the command to which we may not send signals: it runs as another user.
+struct Unstoppable {
+  pid_t pid = 0;         // 0: there may be one below a member that /proc hides
+  bool relayed = false;  // its parent takes our signals and has the rights to pass them on, as sudo does
+};
+
+// Finds such processes below a subreaper. sudo and su put their child into a session of its own, and leave it
+// there when they are killed. So what was once found below a process of the command belongs to the command
+// from then on, and so does its process group. A daemon that had left before does not.
+class UnstoppableSearch {
+ public:
+  using IsMember = std::function<bool(pid_t)>;
+
+  // One that lives, by preference one that is not relayed. Reads /proc for at most `most` descendants of
+  // `root`, the nearest first; without /proc it finds nothing.
+  std::optional<Unstoppable> find(pid_t root, const IsMember& is_member, std::size_t most = SIZE_MAX);
+
+ private:
+  std::set<pid_t> groups_;
+};
+
+}  // namespace klock

@@ -128,6 +128,7 @@ def test_local_takes_the_lock_of_this_host(store, down, name, tmp_path):
 @pytest.mark.parametrize("options", [("-n",), ("-n", "-E", "0"), ("-w", "0.3"), ("--max-waiters", "0")])
 def test_whoever_does_not_get_the_lock_of_this_host_did_not_go_on(store, name, options):
     store.hold(name, "--url", "local:")
+    wait_until(lambda: "acquired" in kinds(store), what="the hold is in the log")
     done = store.run("run", "--if-unavailable", "local", *options, name, "--", "touch", "ran")
     assert done.status == (0 if "-E" in options else 75) and "goes on" not in done.err
     assert "degraded" not in kinds(store) and kinds(store)[-1] == "timed_out"

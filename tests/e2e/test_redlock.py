@@ -165,6 +165,7 @@ def test_a_minority_of_others_does_not_matter(store, site):
 
 def test_a_restarted_server_gets_the_hold_again(store, site):
     holder = store.hold("n", "--ttl", "3s")
+    wait_until(lambda: all(site.values()), what="the last servers have it too")
     token = site.values()[4]
     site.servers[0].restart()
     assert "DANGER   restart" in store.run("doctor", "--ttl", "1h").out

@@ -68,6 +68,23 @@ TEST_F(RedisClient, ALateReplyIsNotTakenForTheNext) {
   EXPECT_EQ(said(client.call_in_order(saying("ours"), soon(), {})), "ours");
 }
 
+TEST_F(RedisClient, OfAScriptThatWasRepeatedTheFirstRunCounts) {
+  for (const auto& [first, counts] : {std::pair("+first", "first"), std::pair("-NOSCRIPT", "second")}) {
+    const FakeServer slow([answer = std::string(first)](int fd) {
+      for (std::string heard; heard.find("return ARGV") == std::string::npos;) {
+        heard = receive_some(fd);
+        if (heard.empty()) return;
+      }
+      send_text(fd, "+OK\r\n" + answer + "\r\n+second\r\n");
+    });
+    RedisUrl url = server().redis_url();
+    url.port = slow.port();
+    redis::Client client(url, "k");
+    EXPECT_EQ(said(client.call_in_order(saying("ours"), in_ms(30000), {})), counts);
+    EXPECT_FALSE(client.sent_again());
+  }
+}
+
 TEST_F(RedisClient, ATransactionInOrderGetsOverALostReply) {
   int connection = 0;
   const FakeServer forgetful([&](int fd) {

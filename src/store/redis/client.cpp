@@ -13,6 +13,7 @@ namespace {
 // without the log, and without the index.
 constexpr std::array<std::size_t, 4> k_common_counts{5, 2, 1, 0};
 constexpr int k_most_redirections = 8;
+constexpr Duration k_silence_before_text = std::chrono::seconds(1);
 
 tl::unexpected<Fault> unexpected_reply() {
   return fault(Cause::final, ErrorKind::protocol, "the server gave an answer that makes no sense");
@@ -164,8 +165,25 @@ Io<Reply> Client::answer_of(const ScriptCall& call, Reply&& reply) {
 Io<Received> Client::receive(Instant deadline, Interrupt interrupt) {
   for (;;) {
     Io<Received> received = connection_->receive(deadline, interrupt);
+    if (received && received->asked == Asked::command && connection_->next_owed() == Asked::repetition) {
+      // Both are read, so that nothing stays on its way. The first that has run tells what it found.
+      Io<Received> second = connection_->receive(deadline, interrupt);
+      return received->reply.is_error() ? std::move(second) : std::move(received);
+    }
     if (!received || received->reply.is_error() || !owes_reply()) return received;
   }
+}
+
+// The text goes over the same connection: a new one would not get past its login without answers.
+Io<Received> Client::receive_or_repeat(const ScriptCall& call, Instant deadline, Interrupt interrupt) {
+  if (!call.must_run || with_text_) return receive(deadline, interrupt);
+  const Instant now = BootClock::now();
+  Io<Received> received = receive(now + std::min(k_silence_before_text, (deadline - now) / 2), interrupt);
+  if (received || received.error().cause != Cause::timeout) return received;
+  Request out;
+  add_script(out, Asked::repetition, call, true);
+  KLOCK_CHECK(write_whole(out, deadline, interrupt));
+  return receive(deadline, interrupt);
 }
 
 // Whether the transaction was refused while the script by itself may well run. Then send() does without.
@@ -191,7 +209,7 @@ bool Client::adapt(const Fault& fault, Tried& tried) {
     case Cause::closed:
       return !std::exchange(tried.new_connection, true);
     case Cause::no_script:
-      return !std::exchange(with_text_, true);
+      return !std::exchange(tried.text, true);
     case Cause::no_permission:
       if (left_out_ + 1 == k_common_counts.size()) return false;
       ++left_out_;
@@ -204,7 +222,7 @@ bool Client::adapt(const Fault& fault, Tried& tried) {
 Io<Reply> Client::exchange(const ScriptCall& call, Instant deadline, Interrupt interrupt) {
   for (Tried tried;;) {
     Io<void> sent = begun_ ? *std::exchange(begun_, std::nullopt) : send(call, tried, deadline, interrupt);
-    Io<Received> received = sent.and_then([&] { return receive(deadline, interrupt); });
+    Io<Received> received = sent.and_then([&] { return receive_or_repeat(call, deadline, interrupt); });
     if (received && gives_up_transaction(*received, tried)) {
       drop();
       continue;
@@ -216,6 +234,7 @@ Io<Reply> Client::exchange(const ScriptCall& call, Instant deadline, Interrupt i
       return reply;
     }
     const Cause cause = reply.error().cause;
+    if (cause == Cause::no_script || cause == Cause::closed || cause == Cause::timeout) with_text_ = true;
     if (cause == Cause::no_scripting) no_scripts_ = reply.error().error;
     if (!may_have_run(cause) && cause != Cause::no_script) drop();
     if (!adapt(reply.error(), tried)) return reply;
@@ -235,8 +254,10 @@ void Client::begin(const ScriptCall& call, Instant deadline, Interrupt interrupt
   begun_ = send(call, Tried{}, deadline, interrupt);
 }
 
-Io<Reply> Client::call_in_order(const ScriptCall& call, Instant deadline, Interrupt interrupt) {
+Io<Reply> Client::call_in_order(ScriptCall call, Instant deadline, Interrupt interrupt) {
   begun_.reset();
+  call.must_run = true;
+  if (has_one_try_ || deadline - BootClock::now() < 2 * k_silence_before_text) with_text_ = true;
   if (!owes_reply()) return this->call(call, deadline, interrupt);
   // It has to run even if we are gone before any answer comes: so whatever became of the login and of a
   // subscription, and with its text.
@@ -249,6 +270,7 @@ Io<Reply> Client::call_in_order(const ScriptCall& call, Instant deadline, Interr
   Io<Reply> reply = sent.and_then([&] { return connection_->read_last(deadline, interrupt); });
   if (reply) reply = answer_of(call, *std::move(reply));
   drop();
+  with_text_ = !reply;
   if (!reply && reply.error().cause == Cause::no_scripting) no_scripts_ = reply.error().error;
   if (!reply && route_->redirect(reply.error())) return this->call(call, deadline, interrupt);
   if (note_keeper_) note_keeper_->write();

@@ -24,7 +24,8 @@ struct ScriptCall {
   // Subscribe to the client's channel in the same transaction: nothing published after the script has run is
   // missed.
   bool subscribe = false;
-  bool patient = true;  // false: Cause::split is final
+  bool patient = true;    // false: Cause::split is final
+  bool must_run = false;  // even if no answer gets through; see Client::call_in_order()
 };
 
 // Runs scripts over a connection of its own, opened when needed, and listens on one channel in between. Knows
@@ -44,12 +45,16 @@ class Client {
   // The script's answer. A connection that breaks is replaced once, or, where another server may be in charge
   // by then (Route), again and again until the deadline, and the script sent again (see sent_again());
   // LOADING and the like are waited out until the deadline. Faults are final for this call; the next one
-  // starts over a new connection.
+  // starts over a new connection. After a lost answer, which may have been NOSCRIPT, the text is sent.
   Io<Reply> call(const ScriptCall& call, Instant deadline, Interrupt interrupt);
 
   // Like call(), but the script runs after everything sent before, even when a reply is still owed (an
-  // interrupted call may yet have its effect, which must not come after the release).
-  Io<Reply> call_in_order(const ScriptCall& call, Instant deadline, Interrupt interrupt);
+  // interrupted call may yet have its effect, which must not come after the release). It also runs
+  // when the server lacks it and no answer gets through: its text is sent at once if time is short, else
+  // after a second of silence at most. So it must do no harm when it runs twice.
+  Io<Reply> call_in_order(ScriptCall call, Instant deadline, Interrupt interrupt);
+  // From now on call_in_order() sends the text at once: for a caller who may not stay for the answer.
+  void expect_no_second_try() { has_one_try_ = true; }
 
   // Plain commands in one write; answers in order, an error reply as it is. Patient like call().
   Io<std::vector<Reply>> commands(const Pipeline& commands, Instant deadline, Interrupt interrupt);
@@ -100,6 +105,7 @@ class Client {
   struct Tried {
     bool new_connection = false;
     bool no_transaction = false;
+    bool text = false;
   };
 
   bool owes_reply() const { return connection_ != nullptr && connection_->owes_reply(); }
@@ -108,6 +114,7 @@ class Client {
   template <class Commands>
   Io<void> write_whole(const Commands& out, Instant deadline, Interrupt interrupt);
   Io<Received> receive(Instant deadline, Interrupt interrupt);
+  Io<Received> receive_or_repeat(const ScriptCall& call, Instant deadline, Interrupt interrupt);
   Io<std::vector<Reply>> exchange(const Pipeline& commands, Instant deadline, Interrupt interrupt);
   Io<std::vector<Reply>> ask_here(const Pipeline& commands, Instant deadline, Interrupt interrupt);
   Io<void> finish_owed(Instant deadline, Interrupt interrupt);
@@ -130,9 +137,10 @@ class Client {
   std::optional<Io<void>> begun_;  // how the sending went of a script whose answer the next call() reads
   Instant sent_at_{};
   bool sent_again_ = false;
+  bool has_one_try_ = false;
 
   // What we have learnt of the server.
-  bool with_text_ = false;  // it lacks the script: EVAL instead of EVALSHA, until that has been answered
+  bool with_text_ = false;  // it may lack the script: EVAL instead of EVALSHA, until that has been answered
   bool can_listen_ = true;
   std::optional<Error> no_scripts_;
   std::size_t left_out_ = 0;  // how many sorts of keys

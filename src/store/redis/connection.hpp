@@ -35,8 +35,9 @@ Instant silent_until(const RedisUrl& server, Instant deadline);
 
 // What a reply is the answer to.
 enum class Asked : std::uint8_t {
-  nothing,  // it came by itself, as what is published does
-  command,  // or script
+  nothing,     // it came by itself, as what is published does
+  command,     // or script
+  repetition,  // of the script before it, with its text
   subscribe,
   unsubscribe,
   // A script and a subscription in one transaction:

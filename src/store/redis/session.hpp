@@ -31,6 +31,8 @@ class Session final : public LockSession {
   void explain_end(EventKind kind, std::string reason) override;
   void note_lost(const std::string& reason) override;
 
+  // Once the majority has answered a release, nobody waits for this server to ask for the script.
+  void expect_no_second_try() { client_.expect_no_second_try(); }
   // This server's vote for us: like attempt() without a place in the queue, and nothing is logged. From then
   // on a renewal logs no loss, as one server does not make it.
   Result<Attempt> vote(Instant deadline, Interrupt interrupt);

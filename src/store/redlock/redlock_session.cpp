@@ -29,6 +29,7 @@ std::vector<std::unique_ptr<redis::Session>> sessions_of(const RedlockUrl& url, 
   std::vector<std::unique_ptr<redis::Session>> sessions;
   for (const RedisUrl& server : url.servers)
     sessions.push_back(std::make_unique<redis::Session>(server, prefix, part));
+  for (const auto& session : sessions) session->expect_no_second_try();
   return sessions;
 }
 

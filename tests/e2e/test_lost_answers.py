@@ -1,0 +1,81 @@
+# SPDX-License-Identifier: MIT
+"""The server has forgotten the scripts, and its NOSCRIPT does not arrive: what is given back is given back all the same."""
+import contextlib
+import signal
+import socket
+import subprocess
+import threading
+
+import pytest
+from support.proc import wait_until
+from support.servers import Proxy
+
+LONG = ("--ttl", "1h")
+
+
+class OneWay(Proxy):
+    """After lose_answers() requests still arrive. `cuts`: an answer ends its connection; else there is just silence."""
+
+    def __init__(self, server, cuts):
+        self._cuts, self._loses = cuts, False
+        super().__init__(server)
+
+    def lose_answers(self):
+        self._server.client().script_flush()
+        self._loses = True
+
+    def _pass(self, client):
+        with socket.create_connection(("127.0.0.1", self._server.port)) as upstream:
+            threading.Thread(target=self._pump, args=(client, upstream), daemon=True).start()
+            while data := upstream.recv(65536):
+                with contextlib.suppress(OSError):
+                    if not self._loses:
+                        client.sendall(data)
+                    elif self._cuts:
+                        client.shutdown(socket.SHUT_WR)
+
+
+@pytest.fixture(params=["cut", "silent"])
+def way(request, redis):
+    with OneWay(redis, cuts=request.param == "cut") as proxy:
+        yield proxy
+
+
+def hold(klock, *options):
+    return klock.hold("n", *LONG, *options, command="read x; true", stdin=subprocess.PIPE)
+
+
+def await_release(client):
+    wait_until(lambda: not client.exists("klock:n"), timeout=10, what="released")
+
+
+def test_the_end_of_a_run_with_its_mark(way, make_klock, on_redis, client):
+    holder = hold(make_klock(way.url), "--once", "k")
+    way.lose_answers()
+    holder.popen.stdin.close()
+    await_release(client)
+    assert on_redis.run("once", "show", "n", "k").status == 0
+
+
+def test_the_release_by_the_guard(way, make_klock, client):
+    holder = hold(make_klock(way.url))
+    way.lose_answers()
+    holder.send(signal.SIGKILL)
+    await_release(client)
+
+
+def test_the_release_by_a_script(way, on_redis, client):
+    assert on_redis.run("acquire", "--for", "1h", "n").status == 0
+    way.lose_answers()
+    on_redis.start("release", "--url", way.url, "n", env={"KLOCK_TOKEN": client.get("klock:n")})
+    await_release(client)
+
+
+def test_one_server_of_a_redlock(way, make_klock, make_redis, client):
+    others = [make_redis(), make_redis()]
+    holder = hold(make_klock("redlock://" + ",".join(f"127.0.0.1:{server.port}" for server in (way, *others))))
+    wait_until(lambda: client.exists("klock:n"), timeout=10, what="this server has it too")
+    way.lose_answers()
+    holder.popen.stdin.close()
+    assert holder.wait() == 0
+    await_release(client)

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "commands/commands.hpp"
 #include "commands/context.hpp"
+#include "commands/doubt.hpp"
 #include "lease/name_pattern.hpp"
 #include "output/event_text.hpp"
 #include "output/screen.hpp"
@@ -78,6 +79,7 @@ class Log {
 int log(const LogRequest& request) {
   const auto context = open_context(request.flags);
   if (!context) return report_failure(request.flags, {}, context.error());
+  show_despite_doubt(*context, {});
   if (const auto shown = Log(request, *context).show(); !shown)
     return report_failure(context->say, {}, context->store->describe(), shown.error());
   return k_exit_ok;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "commands/commands.hpp"
 #include "commands/context.hpp"
+#include "commands/doubt.hpp"
 #include "commands/make_claim.hpp"
 #include "commands/old_spelling.hpp"
 #include "output/escape.hpp"
@@ -18,6 +19,7 @@ Result<std::optional<Marker>> find_marker(const Context& context, const LockName
 }
 
 Result<int> show(const OnceRequest& request, const Context& context, const LockName& lock, const Once& work) {
+  show_despite_doubt(context, request.name);
   KLOCK_TRY(marker, find_marker(context, lock, work));
   if (request.json) {
     KLOCK_CHECK(write_stdout(marker_json(lock, context.store->describe(), request.once, marker)));

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "commands/commands.hpp"
 #include "commands/context.hpp"
+#include "commands/doubt.hpp"
 #include "lease/name_pattern.hpp"
 #include "output/statistics.hpp"
 #include "output/stdout.hpp"
@@ -14,6 +15,7 @@ int stats(const StatsRequest& request) {
   const auto context = open_context(request.flags);
   if (!context) return report_failure(request.flags, {}, context.error());
   const std::string store = context->store->describe();
+  show_despite_doubt(*context, {});
   auto groups = context->store->statistics(store_deadline(context->settings), {});
   if (!groups) return report_failure(context->say, {}, store, groups.error());
   std::erase_if(*groups,

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "commands/commands.hpp"
 #include "commands/context.hpp"
+#include "commands/doubt.hpp"
 #include "commands/old_spelling.hpp"
 #include "output/escape.hpp"
 #include "output/state_text.hpp"
@@ -56,6 +57,7 @@ int status(const StatusRequest& request) {
   const std::string subject = request.names.size() == 1 ? request.names[0] : "status";
   const auto context = open_context(request.flags);
   if (!context) return report_failure(request.flags, subject, context.error());
+  show_despite_doubt(*context, subject);
   const auto states = look_at(*context, request);
   if (!states) return report_failure(context->say, subject, context->store->describe(), states.error());
   const std::string where = context->store->describe();
@@ -71,6 +73,7 @@ int status(const StatusRequest& request) {
 int list(const ListRequest& request) {
   const auto context = open_context(request.flags);
   if (!context) return report_failure(request.flags, "list", context.error());
+  show_despite_doubt(*context, "list");
   auto states = context->store->list(request.pattern, store_deadline(context->settings), {});
   const std::string where = context->store->describe();
   if (!states) return report_failure(context->say, "list", where, states.error());

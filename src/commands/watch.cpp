@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "commands/commands.hpp"
 #include "commands/context.hpp"
+#include "commands/doubt.hpp"
 #include "commands/waiting.hpp"
 #include "output/screen.hpp"
 #include "output/stdout.hpp"
@@ -28,8 +29,8 @@ constexpr Duration k_escape_patience = std::chrono::milliseconds(100);
 // After a look that a key has ended: keys that come quickly must not make the store begin again and again.
 constexpr Duration k_quiet = std::chrono::milliseconds(200);
 
-WatchPicture picture_of(std::vector<LockState> states, const Context& context) {
-  return {std::move(states), context.store->describe(), wall_ms(), 0, {}};
+WatchPicture picture_of(std::vector<LockState> states, const Context& context, std::string doubt = {}) {
+  return {std::move(states), context.store->describe(), wall_ms(), 0, {}, std::move(doubt)};
 }
 
 // The live screen. Whatever comes first ends a look at the store: a key must not wait for a slow one.
@@ -38,6 +39,7 @@ class Watch {
   Watch(const WatchRequest& request, const Context& context, SignalReader& signals)
       : request_(request), context_(context), signals_(signals) {
     view_.sort = request.sort;
+    context.store->accept_doubt([this](const Error& doubt) { doubt_ = doubt.what; });
   }
 
   // Returns when a key or a signal ends it. The terminal is given back when this object goes.
@@ -45,7 +47,7 @@ class Watch {
     auto states = context_.store->list(request_.pattern, store_deadline(context_.settings), {signals_.fd()});
     if (const int signal = signal_to_end()) return interruption(signal);
     if (!states) return tl::unexpected(std::move(states).error());
-    picture_ = picture_of(*std::move(states), context_);
+    picture_ = picture_of(*std::move(states), context_, doubt_);
     next_look_ = BootClock::now() + request_.interval;
     KLOCK_CHECK(listen());
     for (;;) {
@@ -124,10 +126,11 @@ class Watch {
   }
 
   Status look() {
+    doubt_.clear();
     const Interrupt interrupt = keys_and_signals_.interrupt();
     auto states = context_.store->list(request_.pattern, store_deadline(context_.settings), interrupt);
     if (states) {
-      picture_ = picture_of(*std::move(states), context_);
+      picture_ = picture_of(*std::move(states), context_, doubt_);
     } else {
       if (is_raised(interrupt)) {
         next_look_ = BootClock::now() + k_quiet;
@@ -153,6 +156,7 @@ class Watch {
   WatchView view_;
   WatchReach reach_;
   WatchPicture picture_;
+  std::string doubt_;  // about the last look
   Instant next_look_{};
   std::string input_;  // the beginning of a key
 };
@@ -171,6 +175,7 @@ int watch_live(const WatchRequest& request) {
 int watch_once(const WatchRequest& request) {
   const auto context = open_context(request.flags);
   if (!context) return report_failure(request.flags, "watch", context.error());
+  show_despite_doubt(*context, "watch");
   auto states = context->store->list(request.pattern, store_deadline(context->settings), {});
   if (!states) return report_failure(context->say, "watch", context->store->describe(), states.error());
   WatchView view;

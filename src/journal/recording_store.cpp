@@ -19,6 +19,9 @@ class RecordingStore final : public LockStore {
   std::unique_ptr<LockSession> session(Claim claim) override {
     return std::make_unique<RecordingSession>(recorder_, std::move(claim));
   }
+  void accept_doubt(const std::function<void(const Error&)>& on_doubt) override {
+    inner().accept_doubt(on_doubt);
+  }
   Result<LockState> inspect(const LockName& lock, Instant deadline, Interrupt interrupt) override {
     return inner().inspect(lock, deadline, interrupt);
   }

@@ -12,6 +12,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -170,6 +171,11 @@ class LockStore {
   }
 
   virtual std::unique_ptr<LockSession> session(Claim claim) = 0;
+
+  // What is read from a server that may be out of date, such as a replica, is an error (not_ready). Whoever
+  // only shows it can have the answer all the same: from now on `on_doubt` is told why, within the call that
+  // reads, perhaps several times. Not for sessions; nor where a majority decides: there it has no vote.
+  virtual void accept_doubt(const std::function<void(const Error&)>& /*on_doubt*/) {}
 
   virtual Result<LockState> inspect(const LockName& lock, Instant deadline, Interrupt interrupt) = 0;
 

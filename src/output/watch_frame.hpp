@@ -18,6 +18,7 @@ struct WatchPicture {
   std::int64_t wall_ms = 0;         // when it was taken
   std::int64_t failed_wall_ms = 0;  // since when the store cannot be reached; 0: it can
   std::string failure;              // why
+  std::string doubt = {};           // why the states may be out of date although the store answers
 };
 
 struct FrameLine {

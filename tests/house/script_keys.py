@@ -12,7 +12,7 @@ import surfaces
 
 SCRIPTS = surfaces.ROOT / "src/store/redis/scripts"
 # The first key is the second argument, but for these.
-KEYLESS = {"TIME", "PUBLISH", "PUBSUB"}
+KEYLESS = {"TIME", "INFO", "PUBLISH", "PUBSUB"}
 CALL = re.compile(r"redis\.p?call\(([^()]*(?:\([^()]*\))?[^()]*)\)")
 STANDING_FOR_KEYS = {"place", "set", "key"}
 

@@ -40,8 +40,9 @@ bool may_have_run(Cause cause) {
 
 }  // namespace
 
-Client::Client(const Site& site, std::string_view key, std::string channel)
-    : site_(site), route_(make_route(site, key)), channel_(std::move(channel)) {}
+Client::Client(const Site& site, std::string_view key, std::string channel,
+               std::optional<StandingCheck> check)
+    : site_(site), route_(make_route(site, key)), channel_(std::move(channel)), standing_(std::move(check)) {}
 Client::~Client() = default;
 
 // After an answer that names another server: whether to ask there at once. If they send us round in circles
@@ -103,6 +104,7 @@ Io<void> Client::ensure_connection(Instant deadline, Interrupt interrupt) {
   drop();
   KLOCK_TRY(connection, route_->open(deadline, interrupt));
   connection_ = std::move(connection);
+  if (standing_) connection_->check_standing(*standing_);
   return {};
 }
 
@@ -289,7 +291,9 @@ Io<std::vector<Reply>> Client::ask_here(const Pipeline& commands, Instant deadli
   std::vector<Reply> replies;
   replies.reserve(commands.count());
   while (replies.size() < commands.count()) {
-    KLOCK_TRY(reply, connection_->read(deadline, interrupt));
+    Io<Reply> read = connection_->read(deadline, interrupt);
+    if (!read && read.error().cause == Cause::not_master) drop();  // only a new connection is checked again
+    KLOCK_TRY(reply, std::move(read));
     if (reply.is_error()) {
       if (Fault meaning = fault_of(reply.text); concerns_all(meaning.cause, commands.count())) {
         // The next attempt looks for the server anew; but a release may have to follow what is still owed.

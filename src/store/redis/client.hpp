@@ -35,8 +35,9 @@ struct ScriptCall {
 // One thread at a time.
 class Client {
  public:
-  // `key`: one of those that it works on, see make_route().
-  Client(const Site& site, std::string_view key, std::string channel = {});
+  // `key`: one of those that it works on, see make_route(). `check`: for each new connection.
+  Client(const Site& site, std::string_view key, std::string channel = {},
+         std::optional<StandingCheck> check = {});
   ~Client();
 
   // Sends without waiting for the answer; the next call() must be for the same script, and then reads it.
@@ -133,6 +134,7 @@ class Client {
   const std::unique_ptr<Route> route_;
   std::unique_ptr<NoteKeeper> note_keeper_;  // on a Cluster, once there is something to note
   const std::string channel_;
+  const std::optional<StandingCheck> standing_;
   std::unique_ptr<Connection> connection_;
   std::optional<Io<void>> begun_;  // how the sending went of a script whose answer the next call() reads
   Instant sent_at_{};

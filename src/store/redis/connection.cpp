@@ -2,6 +2,7 @@
 #include "store/redis/connection.hpp"
 
 #include "store/redis/dial.hpp"
+#include "store/redis/standing.hpp"
 #include "store/redis/tls_stream.hpp"
 #include "util/number.hpp"
 
@@ -62,7 +63,7 @@ Instant silent_until(const RedisUrl& server, Instant deadline) {
 Io<std::unique_ptr<Connection>> Connection::open(const RedisUrl& url, Login login, Instant deadline,
                                                  Interrupt interrupt) {
   KLOCK_TRY(stream, open_stream(url, deadline, interrupt));
-  std::unique_ptr<Connection> connection(new Connection(std::move(stream)));
+  std::unique_ptr<Connection> connection(new Connection(std::move(stream), login));
   connection->may_want_tls_ = !url.tls && url.socket_path.empty();
   Pipeline credentials;
   // A user without a password may be one who needs none; to go on as the default user would be somebody else.
@@ -87,6 +88,31 @@ Io<std::unique_ptr<Connection>> Connection::open(const RedisUrl& url, Login logi
   }
   connection->login_ = words.bytes();
   return connection;
+}
+
+void Connection::check_standing(const StandingCheck& check) {
+  if (kind_ == Login::asking) return;  // nothing may come between ASKING and the request
+  on_doubt_ = check.on_doubt;
+  Pipeline words;
+  if (kind_ == Login::member || check.in_cluster) {
+    words.add({"CLUSTER", "INFO"});
+  } else {
+    // HELLO needs no right. INFO tells more, and Redis 5 has it too.
+    words.add({"HELLO", "2"});
+    words.add({"INFO", "REPLICATION"});
+  }
+  login_ += words.bytes();
+  owed_.insert(owed_.end(), words.count(), Asked::standing);
+}
+
+Io<void> Connection::hear_standing(const Reply& reply) {
+  // A replica in a Cluster does not answer for its master, but names it.
+  redirects_ |= hello_field(reply, "mode") == "cluster";
+  const auto doubt = doubt_about(reply);
+  if (!doubt || redirects_) return {};
+  if (!on_doubt_) return tl::unexpected<Fault>(Fault{Cause::not_master, *doubt});
+  on_doubt_(*doubt);
+  return {};
 }
 
 Io<void> Connection::write(const Request& request, Instant deadline, Interrupt interrupt) {
@@ -147,6 +173,7 @@ Io<Received> Connection::read_and_match(Instant deadline, Interrupt interrupt) {
 Io<void> Connection::read_login_step(Instant deadline, Interrupt interrupt) {
   KLOCK_TRY(received, read_and_match(deadline, interrupt));
   const auto& [step, reply] = received;
+  if (step == Asked::standing) return hear_standing(reply);
   if (step == Asked::role && !reply.is_error() && reply.text_at(0) != "master")
     return fault(Cause::later, ErrorKind::not_ready, "the server is no master", "is a failover on its way?");
   if (!reply.is_error()) return {};

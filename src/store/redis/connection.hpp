@@ -10,6 +10,7 @@
 
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -22,6 +23,14 @@ namespace klock::redis {
 // has to be a master; that it has to belong to a Cluster; and there that the first request is for a slot
 // which it is being given (ASKING).
 enum class Login { plain, master, member, asking };
+
+// Has a server tell its standing (standing.hpp) over the very connection that is used, as one name may lead
+// to several servers. It costs no round trip. A server that does not tell is believed.
+struct StandingCheck {
+  // Is told why the server may be out of date. Empty: that is a fault (not_master).
+  std::function<void(const Error&)> on_doubt = {};
+  bool in_cluster = false;  // though it is reached by its own address
+};
 
 // "host:port", for messages.
 std::string describe_endpoint(const RedisUrl& url);
@@ -50,6 +59,7 @@ enum class Asked : std::uint8_t {
   select,
   set_name,
   role,
+  standing,
   member
 };
 
@@ -87,6 +97,9 @@ class Connection {
   static Io<std::unique_ptr<Connection>> open(const RedisUrl& url, Login login, Instant deadline,
                                               Interrupt interrupt);
 
+  // Adds it to the login. Precondition: nothing has been written.
+  void check_standing(const StandingCheck& check);
+
   // Faults: those of Stream::write(); the first time also those of receive().
   Io<void> write(const Request& request, Instant deadline, Interrupt interrupt);
   // Each of them is an Asked::command.
@@ -109,13 +122,17 @@ class Connection {
   bool subscribed() const { return subscribed_; }
 
  private:
-  explicit Connection(std::unique_ptr<Stream> stream) : stream_(std::move(stream)) {}
+  Connection(std::unique_ptr<Stream> stream, Login kind) : stream_(std::move(stream)), kind_(kind) {}
   Io<Reply> read_reply(Instant deadline, Interrupt interrupt);
   Io<void> write_after_login(const Pipeline& commands, Instant deadline, Interrupt interrupt);
   Io<Received> read_and_match(Instant deadline, Interrupt interrupt);
   Io<void> read_login_step(Instant deadline, Interrupt interrupt);
+  Io<void> hear_standing(const Reply& reply);
 
   const std::unique_ptr<Stream> stream_;
+  const Login kind_;
+  std::function<void(const Error&)> on_doubt_;
+  bool redirects_ = false;  // it has turned out to be part of a Cluster
   ReplyReader reader_;
   bool may_want_tls_ = false;  // it has said nothing yet, and is spoken to without
   std::string credentials_;    // still to be written, and answered, before anything else

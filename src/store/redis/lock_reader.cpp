@@ -263,7 +263,7 @@ Io<LockReader::Shares> LockReader::share(const std::vector<Look*>& looks, Instan
   const auto* const cluster = std::get_if<ClusterUrl>(&site_);
   if (looks.empty()) return Shares{};
   if (cluster == nullptr) {
-    Client& client = clients_.try_emplace("", site_, looks[0]->keys.key).first->second;
+    Client& client = clients_.try_emplace("", site_, looks[0]->keys.key, "", standing_).first->second;
     return Shares{{&client, looks}};
   }
   auto slots = ask_slots(cluster->nodes, nullptr, deadline, interrupt);
@@ -275,7 +275,8 @@ Io<LockReader::Shares> LockReader::share(const std::vector<Look*>& looks, Instan
   for (Look* const look : looks) {
     const std::uint16_t slot = slot_of(look->keys.key);
     if (may_not_ask) {
-      Client& client = clients_.try_emplace(std::to_string(slot), site_, look->keys.key).first->second;
+      Client& client =
+          clients_.try_emplace(std::to_string(slot), site_, look->keys.key, "", standing_).first->second;
       shares[&client].push_back(look);
       continue;
     }
@@ -284,7 +285,8 @@ Io<LockReader::Shares> LockReader::share(const std::vector<Look*>& looks, Instan
       look->fault = Fault{Cause::later, {ErrorKind::not_ready, "no server of the Cluster has its slot", ""}};
       continue;
     }
-    Client& client = clients_.try_emplace(describe_endpoint(*master), *master, look->keys.key).first->second;
+    Client& client = clients_.try_emplace(describe_endpoint(*master), *master, look->keys.key, "", standing_)
+                         .first->second;
     shares[&client].push_back(look);
   }
   return Shares(shares.begin(), shares.end());
@@ -303,6 +305,7 @@ Io<void> LockReader::look_all(const std::vector<Look*>& looks, Instant deadline,
     }
     if (looked || !is_cluster || !shares || !may_have_moved(looked.error().cause)) return looked;
     const Instant again = BootClock::now() + k_pause;
+    if (again >= deadline && looked.error().cause == Cause::not_master) return looked;
     if (again >= deadline)
       return fault(Cause::later, ErrorKind::not_ready, "its slot is being moved, or its master replaced",
                    "try again later");

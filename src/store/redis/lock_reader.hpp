@@ -17,7 +17,8 @@ namespace klock::redis {
 // connected.
 class LockReader {
  public:
-  LockReader(const Site& site, std::string_view prefix) : site_(site), prefix_(prefix) {}
+  LockReader(const Site& site, std::string_view prefix, const StandingCheck& check = {})
+      : site_(site), prefix_(prefix), standing_{check.on_doubt, std::holds_alternative<ClusterUrl>(site)} {}
 
   // Blocks until the deadline at most. One outcome for each lock, in order: a fault is that of its keys
   // alone. The name of a lock is empty where neither `locks` nor the store tells it.
@@ -40,6 +41,7 @@ class LockReader {
 
   const Site site_;
   const std::string prefix_;
+  const StandingCheck standing_;
   // One for each server, by its endpoint; of what is no Cluster a single one.
   std::map<std::string, Client> clients_;
 };

@@ -10,6 +10,13 @@ const char* entry_state(const Claim& claim) {
   return claim.detached ? k_detached : claim.for_script ? k_script : k_run;
 }
 
+std::optional<StandingCheck> standing_check(const Site& site, const Claim& claim) {
+  const auto* const sentinel = std::get_if<SentinelUrl>(&site);
+  const RedisUrl* const server = sentinel != nullptr ? &sentinel->server : std::get_if<RedisUrl>(&site);
+  if (claim.by_token || (server != nullptr && !server->user.empty())) return StandingCheck{};
+  return std::nullopt;
+}
+
 Result<Released> release_patiently(const std::function<Io<Released>()>& once, Instant deadline,
                                    Interrupt interrupt) {
   for (Backoff pauses = store_pauses();;) {

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "lease/lock_store.hpp"
-#include "store/redis/protocol.hpp"
+#include "store/redis/route.hpp"
 
 #include <functional>
 #include <string>
@@ -24,6 +24,10 @@ inline std::string text(Milliseconds duration) {
 
 // Of the entry of a hold (HoldEntry::state).
 const char* entry_state(const Claim& claim);
+
+// For a session with scripts. These look at the server's standing themselves (scripts/common.lua), but only
+// when they take or renew, and by a command that a user with a name may be without.
+std::optional<StandingCheck> standing_check(const Site& site, const Claim& claim);
 
 // An interrupt is an outcome; everything else that ends a call is an error.
 template <class Outcome, class Value>

@@ -28,7 +28,7 @@ PlainSession::PlainSession(const Site& site, const std::string& prefix, const Cl
       no_scripts_(std::move(no_scripts)),
       keys_(claim_.lock.key, prefix),
       once_key_(claim_.once ? keys_.once_key(claim_.once->key) : std::string()),
-      client_(site, keys_.key) {}
+      client_(site, keys_.key, {}, StandingCheck{}) {}
 
 Error PlainSession::needs_scripts(const std::string& what) const {
   return {ErrorKind::refused, no_scripts_.what + ", which " + what + " needs", no_scripts_.hint};

@@ -77,6 +77,9 @@ constexpr Meaning k_meanings[] = {
      "look at its log and disk", false},
     {"READONLY", Cause::not_master, ErrorKind::not_ready, "the server is a read-only replica",
      "give the master's address", false},
+    {"WRITABLE replica", Cause::not_master, ErrorKind::not_ready,  // from scripts/common.lua
+     "the server is a replica, and its master would not know of the lock", "give the master's address",
+     false},
     {"NOREPLICAS", Cause::final, ErrorKind::not_ready, "the server misses its replicas and refuses to write",
      "bring them back, or lower min-replicas-to-write there", false},
     {"ERR max number of clients", Cause::final, ErrorKind::not_ready, "the server has too many clients",

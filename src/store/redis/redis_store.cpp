@@ -35,6 +35,9 @@ class Store final : public LockStore {
   std::unique_ptr<LockSession> session(Claim claim) override {
     return std::make_unique<PermittedSession>(site_, prefix_, std::move(claim));
   }
+  void accept_doubt(const std::function<void(const Error&)>& on_doubt) override {
+    standing_.on_doubt = on_doubt;
+  }
   Result<LockState> inspect(const LockName& lock, Instant deadline, Interrupt interrupt) override;
   Result<std::vector<LockState>> list(const std::string& pattern, Instant deadline,
                                       Interrupt interrupt) override;
@@ -60,14 +63,15 @@ class Store final : public LockStore {
   Result<Eviction> evict(const Script& script, const LockName& lock, const Holder& shown,
                          const StopRequest& request, Instant deadline);
   // For what belongs to the prefix.
-  Client common_client() const { return Client(site_, index_key(prefix_)); }
+  Client common_client() const { return Client(site_, index_key(prefix_), {}, standing_); }
 
   const Site site_;
   const std::string prefix_;
+  StandingCheck standing_;  // for what is only read
 };
 
 Result<LockState> Store::inspect(const LockName& lock, Instant deadline, Interrupt interrupt) {
-  auto states = LockReader(site_, prefix_).read({lock}, deadline, interrupt);
+  auto states = LockReader(site_, prefix_, standing_).read({lock}, deadline, interrupt);
   if (!states) return tl::unexpected(plain_error(std::move(states).error()));
   auto& state = states->front();
   if (!state) return tl::unexpected(plain_error(std::move(state).error()));
@@ -93,7 +97,7 @@ Io<std::vector<LockName>> Store::known_locks(Client& client, Instant deadline, I
 Result<std::vector<LockState>> Store::list(const std::string& pattern, Instant deadline,
                                            Interrupt interrupt) {
   Client client = common_client();
-  LockReader reader(site_, prefix_);
+  LockReader reader(site_, prefix_, standing_);
   auto locks = known_locks(client, deadline, interrupt);
   if (!locks) return tl::unexpected(plain_error(std::move(locks).error()));
   std::vector<LockState> states;
@@ -104,6 +108,11 @@ Result<std::vector<LockState>> Store::list(const std::string& pattern, Instant d
     for (auto& state : *some) {
       if (!state && is_of_command(state.error()))
         return tl::unexpected(plain_error(std::move(state).error()));
+      if (!state && may_pass(state.error().error.kind)) {
+        const Error& why = state.error().error;
+        if (!standing_.on_doubt) return tl::unexpected(why);
+        standing_.on_doubt({why.kind, "a lock that may be held is left out: " + why.what, why.hint});
+      }
       // What this user may not read must not hide the other locks.
       if (!state || (state->occupancy == Occupancy::free && state->waiters.empty())) continue;
       std::string& name = state->lock.name;
@@ -121,7 +130,7 @@ Result<std::vector<LockState>> Store::list(const std::string& pattern, Instant d
 
 Result<std::optional<Marker>> Store::marker(const LockName& lock, const std::string& key, Instant deadline) {
   const std::string once = LockKeys(lock.key, prefix_).once_key(key);
-  Client client(site_, once);
+  Client client(site_, once, {}, standing_);
   auto mark = client.command({"GET", once}, deadline, Interrupt{});
   if (!mark) return tl::unexpected(plain_error(std::move(mark).error()));
   if (mark->type == Reply::Type::nil) return std::nullopt;
@@ -132,7 +141,7 @@ Result<std::optional<Marker>> Store::marker(const LockName& lock, const std::str
 
 Result<bool> Store::clear_marker(const LockName& lock, const std::string& key, Instant deadline) {
   const std::string once = LockKeys(lock.key, prefix_).once_key(key);
-  Client client(site_, once);
+  Client client(site_, once, {}, StandingCheck{});
   auto answer = client.command({"DEL", once}, deadline, Interrupt{});
   if (!answer) return tl::unexpected(plain_error(std::move(answer).error()));
   return answer->integer == 1;
@@ -176,7 +185,7 @@ Result<Eviction> Store::evict(const Script& script, const LockName& lock, const 
                               const StopRequest& request, Instant deadline) {
   const LockKeys keys(lock.key, prefix_, group_of(lock.name, {}));
   const std::string json = request_json(request, shown.id);
-  Client client(site_, keys.key);
+  Client client(site_, keys.key, {}, StandingCheck{});
   // That it is the right server is known first: the wrong one executes what is sent with the question.
   if (auto pong = client.command({"ECHO", "klock"}, deadline, Interrupt{}); !pong) {
     if (pong.error().cause != Cause::no_permission)

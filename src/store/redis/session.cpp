@@ -41,7 +41,7 @@ Session::Session(const Site& site, const std::string& prefix, Claim claim)
       token_(claim_.token.value),
       hold_mode_(mode_),
       keep_(claim_.once ? text(whole(claim_.once->keep)) : "0"),
-      client_(site, keys_.key, keys_.channel(claim_.token.id())) {}
+      client_(site, keys_.key, keys_.channel(claim_.token.id()), standing_check(site, claim_)) {}
 
 ScriptCall Session::acquire_call(How how) {
   constexpr std::array<const char*, 4> k_words{"enqueue", "once", "claim", "vote"};

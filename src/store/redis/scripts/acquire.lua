@@ -7,6 +7,8 @@
 -- proposed (its entry has 0), and neither that nor the beginning is noted before settle.lua.
 local token, ttl, how, number = ARGV[1], tonumber(ARGV[2]), ARGV[3], tonumber(ARGV[4])
 local mode, life, details = ARGV[6], tonumber(ARGV[7]), ARGV[8]
+local refusal = not_in_charge()
+if refusal then return refusal end
 
 -- Entries of those whose lease has ended while nobody came.
 local function drop_entries()

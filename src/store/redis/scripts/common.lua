@@ -116,6 +116,18 @@ local function joiners_of(token)
   return found, last
 end
 
+-- The error for a server that is not in charge and may let a script write all the same: a writable replica, and before Redis
+-- 6.2.7 a master without the replicas that min-replicas-to-write asks for. nil: it is neither, or does not tell this user.
+local function not_in_charge()
+  local asked, may = pcall(redis.acl_check_cmd, 'INFO')
+  local info = (may or not asked) and redis.pcall('INFO', 'replication')
+  if type(info) ~= 'string' then return nil end
+  if string.find(info, 'slave_read_only:0', 1, true) then return redis.error_reply('WRITABLE replica') end
+  if string.find(info, 'role:master', 1, true) and string.find(info, 'min_slaves_good_slaves:0', 1, true) then
+    return redis.error_reply('NOREPLICAS none is left')
+  end
+end
+
 -- A full server refuses ZADD and HSET as a first write, and takes them after this one.
 local function begin_writing() redis.call('HDEL', REQUESTS, '') end
 

@@ -4,6 +4,8 @@
 -- {'renewed'|'reclaimed'|'gone', request, left(ms), 'joined'|''} or {'not_mine', request, pttl, holder}; request is '' if
 -- there is none; joined: what was confirmed by the token of a run that has joined it.
 local token, ttl, fence, mode, joiner = ARGV[1], tonumber(ARGV[2]), ARGV[3], ARGV[5], ARGV[7]
+local refusal = not_in_charge()
+if refusal then return refusal end
 -- What a run that has joined it is asked with its own token alone, by its script.
 local ancestor = joiner == '' and joined_by(token)
 if ancestor then token, joiner = ancestor, token end

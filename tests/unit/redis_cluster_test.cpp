@@ -118,7 +118,7 @@ class ClusterClient : public testing::Test {
   }
 };
 
-// The answers to CLIENT SETNAME, and to READWRITE or ASKING, come first on each connection.
+// The answers to our name and to ASKING come first on each connection.
 TEST_F(ClusterClient, FollowsWhereItIsSent) {
   const FakeServer second(answering({"+OK\r\n+OK\r\n$3\r\nyes\r\n"}));
   const FakeServer first(answering({"+OK\r\n+OK\r\n" + to("MOVED", second.port())}));

@@ -2,6 +2,7 @@
 #include "store/redis/cluster.hpp"
 
 #include "store/redis/keys.hpp"
+#include "util/join.hpp"
 
 #include <algorithm>
 
@@ -56,6 +57,7 @@ SlotMap::SlotMap(const Reply& slots, const RedisUrl& asked) : told_by_(asked) {
     std::vector<RedisUrl> servers;
     for (std::size_t i = 2; i < range.items.size(); ++i) {
       const Reply& server = range.items[i];
+      ids_.insert(std::string(server.text_at(2)) + ":" + std::to_string(server.number_at(1)));
       if (auto url =
               server_at(std::string(server.text_at(0)) + ":" + std::to_string(server.number_at(1)), asked))
         servers.push_back(*std::move(url));
@@ -78,6 +80,11 @@ std::vector<RedisUrl> SlotMap::masters() const {
   for (const Range& range : ranges_)
     if (!is_among(masters, range.master)) masters.push_back(range.master);
   return masters;
+}
+
+bool SlotMap::overlaps(const SlotMap& other) const {
+  return std::any_of(ids_.begin(), ids_.end(),
+                     [&](const std::string& id) { return other.ids_.contains(id); });
 }
 
 std::size_t SlotMap::unserved() const {
@@ -193,6 +200,23 @@ bool ClusterRoute::redirect(const Fault& fault) {
   learn({*server});
   (fault.cause == Cause::moved ? owner_ : asked_) = *server;
   return true;
+}
+
+std::optional<Finding> find_strangers(const std::vector<RedisUrl>& hosts, const SlotMap& slots,
+                                      Instant deadline, Interrupt interrupt) {
+  std::vector<std::string> strangers;
+  for (const RedisUrl& host : hosts) {
+    const auto its = ask_slots({host}, nullptr, deadline, interrupt);
+    const bool of_none = !its && its.error().error.kind == ErrorKind::config;
+    const bool of_another = its && !its->servers().empty() && !its->overlaps(slots);
+    if (of_none || of_another) strangers.push_back(describe_endpoint(host));
+  }
+  if (strangers.empty()) return std::nullopt;
+  return Finding{Severity::danger, "hosts",
+                 "not in the Cluster of " + describe_endpoint(slots.told_by()) + ": " +
+                     join(strangers, ", ") +
+                     ": whoever asks there first is refused, or gets a lock that is held here",
+                 "name only servers of one Cluster in the URL"};
 }
 
 Finding judge_slots(const SlotMap& slots) {

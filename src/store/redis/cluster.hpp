@@ -6,6 +6,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -28,6 +29,8 @@ class SlotMap {
   const RedisUrl& told_by() const { return told_by_; }
   // Replicas too.
   const std::vector<RedisUrl>& servers() const { return servers_; }
+  // Whether both have a server in common. By id and port: a host has many names, and a copy has the same id.
+  bool overlaps(const SlotMap& other) const;
   // How many slots nobody has, and which masters have no replica.
   std::size_t unserved() const;
   std::vector<RedisUrl> alone() const;
@@ -42,6 +45,7 @@ class SlotMap {
   RedisUrl told_by_;
   std::vector<Range> ranges_;
   std::vector<RedisUrl> servers_;
+  std::set<std::string> ids_;
 };
 
 // Asks one server after another, each for 300 ms at most (600 with TLS), for the first answer. `except`: one
@@ -78,6 +82,11 @@ class ClusterRoute final : public Route {
   std::optional<RedisUrl> last_;   // that was opened
   bool for_once_ = false;          // that was for one request
 };
+
+// A danger if some of `hosts` belong to another Cluster than that of `slots`, or to none. Asks each as
+// ask_slots() does; one that is silent or knows of no slots gives no locks, and is passed over.
+std::optional<Finding> find_strangers(const std::vector<RedisUrl>& hosts, const SlotMap& slots,
+                                      Instant deadline, Interrupt interrupt);
 
 // Pure.
 Finding judge_slots(const SlotMap& slots);

@@ -76,14 +76,21 @@ Io<std::unique_ptr<Connection>> Connection::open(const RedisUrl& url, Login logi
   if (logs_in) owed.push_back(Asked::auth);
   if (url.database != 0) owed.push_back(Asked::select);
   Pipeline words;
-  words.add({"CLIENT", "SETNAME", "klock"});
+  if (login == Login::member) {
+    // Every server outside a Cluster refuses ASKING; its effect ends with the next command. HELLO tells a
+    // user who may not send it.
+    words.add({"ASKING"});
+    owed.push_back(Asked::member);
+    words.add({"HELLO", "2", "SETNAME", "klock"});
+  } else {
+    words.add({"CLIENT", "SETNAME", "klock"});
+  }
   owed.push_back(Asked::set_name);
   if (login == Login::master) {
     words.add({"ROLE"});
     owed.push_back(Asked::role);
-  } else if (login == Login::member || login == Login::asking) {
-    // Changes nothing, and any other server refuses both.
-    words.add({login == Login::member ? "READWRITE" : "ASKING"});
+  } else if (login == Login::asking) {
+    words.add({"ASKING"});
     owed.push_back(Asked::member);
   }
   connection->login_ = words.bytes();
@@ -176,6 +183,8 @@ Io<void> Connection::read_login_step(Instant deadline, Interrupt interrupt) {
   if (step == Asked::standing) return hear_standing(reply);
   if (step == Asked::role && !reply.is_error() && reply.text_at(0) != "master")
     return fault(Cause::later, ErrorKind::not_ready, "the server is no master", "is a failover on its way?");
+  if (kind_ == Login::member && hello_field(reply, "mode") == "standalone")
+    return fault(Cause::login, ErrorKind::config, "it is no Redis Cluster", "use redis:// with it");
   if (!reply.is_error()) return {};
   Fault meaning = step == Asked::auth ? login_fault_of(reply.text) : fault_of(reply.text);
   if (step != Asked::set_name && step != Asked::role && meaning.cause == Cause::final)

@@ -130,6 +130,11 @@ Io<std::vector<Finding>> examine_cluster(const ClusterUrl& url, Duration ttl, In
   findings.push_back(slots ? judge_slots(*slots)
                            : Finding{Severity::unknown, "cluster", "this user may not ask who has the slots",
                                      "ACL SETUSER USER +cluster|slots"});
+  if (!slots) return findings;
+  // Silent hosts must leave time for what is looked at next.
+  const Instant now = BootClock::now();
+  if (auto strangers = find_strangers(url.nodes, *slots, now + (deadline - now) / 2, interrupt))
+    findings.push_back(*std::move(strangers));
   return findings;
 }
 
@@ -187,14 +192,19 @@ std::vector<Finding> merge_findings(const std::vector<ServerFindings>& servers) 
 
 Io<std::vector<Finding>> examine(const Site& site, const std::string& prefix, Duration ttl, Instant deadline,
                                  Interrupt interrupt) {
+  std::optional<Finding> sentinels;
+  if (const auto* const sentinel = std::get_if<SentinelUrl>(&site)) {
+    const std::vector<Vote> votes = ask_sentinels(*sentinel, deadline, interrupt);
+    sentinels = judge_sentinels(votes);
+    if (is_tied(votes)) return std::vector<Finding>{*sentinels};  // there is no master to look at
+  }
   const auto* const cluster = std::get_if<ClusterUrl>(&site);
   auto findings = cluster != nullptr ? examine_cluster(*cluster, ttl, deadline, interrupt)
                                      : examine_server(site, ttl, deadline, interrupt);
   if (!findings) return findings;
   KLOCK_TRY(permissions, try_permissions(site, prefix, deadline, interrupt));
   std::move(permissions.begin(), permissions.end(), std::back_inserter(*findings));
-  if (const auto* const sentinel = std::get_if<SentinelUrl>(&site))
-    findings->push_back(judge_sentinels(ask_sentinels(*sentinel, deadline, interrupt)));
+  if (sentinels) findings->push_back(*std::move(sentinels));
   return findings;
 }
 

@@ -70,6 +70,12 @@ class Poll {
                             [](const Count& a, const Count& b) { return a.count < b.count; })
         ->server;
   }
+  bool is_tied() const {
+    std::size_t most = 0;
+    for (const Count& one : votes_) most = std::max(most, one.count);
+    return std::count_if(votes_.begin(), votes_.end(), [&](const Count& one) { return one.count == most; }) >
+           1;
+  }
   bool empty() const { return votes_.empty(); }
 
  private:
@@ -109,7 +115,7 @@ Io<SentinelRoute::Named> SentinelRoute::find_master(Instant deadline, Interrupt 
   }
   sentinels_ = std::move(answered);
   sentinels_.insert(sentinels_.end(), silent.begin(), silent.end());
-  if (!votes.empty()) return Named{votes.winner(), by_most};
+  if (!votes.empty()) return Named{votes.winner(), by_most, votes.is_tied()};
   if (unknown)
     return fault(Cause::final, ErrorKind::config, "the Sentinels know no master '" + url_.master + "'",
                  "check the name after the hosts in the URL");
@@ -118,6 +124,10 @@ Io<SentinelRoute::Named> SentinelRoute::find_master(Instant deadline, Interrupt 
 
 Io<std::unique_ptr<Connection>> SentinelRoute::open(Instant deadline, Interrupt interrupt) {
   KLOCK_TRY(named, find_master(deadline, interrupt));
+  // The order of the hosts in the URL must not decide where the lock is.
+  if (named.tied)
+    return fault(Cause::later, ErrorKind::not_ready, "the Sentinels name different masters",
+                 "unless a failover is on its way, check the hosts in the URL; klock doctor tells more");
   const RedisUrl& master = master_ = std::move(named.server);
   ask_again_ = BootClock::now() + k_fresh;
   const Instant until = std::min(deadline, BootClock::now() + patience(deadline - BootClock::now()));
@@ -156,6 +166,16 @@ std::vector<Vote> ask_sentinels(const SentinelUrl& url, Instant deadline, Interr
       vote.server = describe_endpoint(**named);
   }
   return votes;
+}
+
+bool is_tied(const std::vector<Vote>& votes) {
+  Poll poll;
+  for (const Vote& vote : votes) {
+    RedisUrl named;
+    named.host = vote.server;
+    if (!vote.server.empty()) poll.add(std::move(named));
+  }
+  return poll.is_tied();
 }
 
 Finding judge_sentinels(const std::vector<Vote>& votes) {

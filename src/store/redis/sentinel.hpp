@@ -14,7 +14,7 @@ namespace klock::redis {
 // To the master that Sentinels name, see "Guidelines for Redis clients with support for Redis Sentinel" in
 // Redis' documentation. They are asked one after another until more than half of all have named the same
 // server, so that one that is cut off from the others does not lead us to a master that has been replaced;
-// if fewer answer, the server that most of these name, of two the first. Whether it is a master it says
+// if fewer answer, the server that most of these name, and none at a tie. Whether it is a master it says
 // itself, before it answers anything else. A Sentinel that is silent costs 300 ms (600 with TLS), once: it is
 // asked last from then on.
 //
@@ -25,7 +25,7 @@ class SentinelRoute final : public Route {
   explicit SentinelRoute(const SentinelUrl& url) : url_(url), sentinels_(url.sentinels) {}
 
   // Faults besides: no_contact or timeout (no Sentinel answers), login, final (none knows the master), later
-  // (the server they name is no master, or is not to be had: a failover may be on its way).
+  // (a tie, or the server they name is no master, or is not to be had: a failover may be on its way).
   Io<std::unique_ptr<Connection>> open(Instant deadline, Interrupt interrupt) override;
   bool may_change() const override { return true; }
   bool is_current(Instant deadline, Interrupt interrupt) override;
@@ -36,6 +36,7 @@ class SentinelRoute final : public Route {
   struct Named {
     RedisUrl server;
     bool by_most = false;  // of all Sentinels
+    bool tied = false;     // as many name another
   };
   Io<Named> find_master(Instant deadline, Interrupt interrupt);
   bool is_replaced(Instant deadline, Interrupt interrupt);
@@ -54,6 +55,8 @@ struct Vote {
 
 // Pure. `votes`: one for each Sentinel of the URL.
 Finding judge_sentinels(const std::vector<Vote>& votes);
+// Pure. Whether several servers share the first place.
+bool is_tied(const std::vector<Vote>& votes);
 
 // Asks each of them, for 300 ms at most (600 with TLS).
 std::vector<Vote> ask_sentinels(const SentinelUrl& url, Instant deadline, Interrupt interrupt);

@@ -5,6 +5,7 @@
 #include "util/number.hpp"
 
 #include <algorithm>
+#include <array>
 #include <cstdio>
 
 namespace klock::redis {
@@ -195,12 +196,37 @@ Finding judge_replication(const ServerFacts& facts, Duration ttl) {
           "look at the replica, its network and its load"};
 }
 
+// Before Redis 6.2.7 a script writes whatever min-replicas-to-write says. Valkey calls itself 7.2 here.
+bool scripts_ignore_min_replicas(const ServerFacts& facts) {
+  const std::string text = facts.info("redis_version").value_or("");
+  std::string_view rest = text;
+  std::array<int, 3> version{};
+  for (int& part : version) {
+    const std::string_view digits = rest.substr(0, rest.find('.'));
+    part = leading_number<int>(digits);
+    rest.remove_prefix(std::min(digits.size() + 1, rest.size()));
+  }
+  return version[0] > 0 && version < std::array{6, 2, 7};
+}
+
 Finding judge_min_replicas(const ServerFacts& facts) {
   const Number count = facts.info_number("connected_slaves");
   const Number least = facts.setting_number("min-replicas-to-write");
   if (!least || !count) return unknown("min-replicas", "+info +config|get");
   const std::string what = "min-replicas-to-write " + std::to_string(*least);
-  if (*least > *count)
+  if (*least > 0 && facts.setting_number("min-replicas-max-lag") == 0)
+    return {Severity::warning, "min-replicas", what + ", which min-replicas-max-lag 0 turns off",
+            "min-replicas-max-lag 10"};
+  // One that lags does not count.
+  const bool too_few = *least > facts.info_number("min_slaves_good_slaves").value_or(*count);
+  if ((*least > 0 || *count > 0) && scripts_ignore_min_replicas(facts))
+    return {too_few ? Severity::danger : Severity::warning, "min-replicas",
+            what + (too_few ? ", and there are fewer" : "") +
+                ": before Redis 6.2.7 it does not hold for scripts, so a master that is cut off may go on "
+                "giving locks",
+            std::string("upgrade the server to 6.2.7 or later") +
+                (*least == 0 ? ", and min-replicas-to-write 1" : "")};
+  if (too_few)
     return {Severity::danger, "min-replicas", what + ", and there are fewer: the server refuses to write",
             "bring the replicas back"};
   if (*least > 0 || *count == 0) return {Severity::ok, "min-replicas", what};
@@ -257,8 +283,14 @@ std::optional<std::int64_t> ServerFacts::number(const std::optional<std::string>
 }
 
 std::vector<std::string_view> wanted_settings() {
-  return {"appendonly",       "appendfsync",          "save", "stop-writes-on-bgsave-error", "maxmemory",
-          "maxmemory-policy", "min-replicas-to-write"};
+  return {"appendonly",
+          "appendfsync",
+          "save",
+          "stop-writes-on-bgsave-error",
+          "maxmemory",
+          "maxmemory-policy",
+          "min-replicas-to-write",
+          "min-replicas-max-lag"};
 }
 
 std::vector<Finding> judge_server(const ServerFacts& facts, Duration ttl) {

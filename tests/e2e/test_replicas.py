@@ -21,7 +21,7 @@ def demote():
 
 
 def as_user(make_klock, server, *blocks):
-    server.client().execute_command("ACL", "SETUSER", "job", "on", ">pw", *KEYS, *rights(*blocks))
+    server.client().execute_command("ACL", "SETUSER", "job", "on", ">pw", "resetchannels", *KEYS, *rights(*blocks))
     return make_klock(f"redis://job:pw@127.0.0.1:{server.port}")
 
 

@@ -13,6 +13,7 @@ namespace {
 // without the log, and without the index.
 constexpr std::array<std::size_t, 4> k_common_counts{5, 2, 1, 0};
 constexpr int k_most_redirections = 8;
+constexpr Duration k_short_try = std::chrono::milliseconds(500);
 constexpr Duration k_silence_before_text = std::chrono::seconds(1);
 
 tl::unexpected<Fault> unexpected_reply() {
@@ -64,6 +65,7 @@ auto Client::patiently(const Ask& ask, bool wait_for_split, Instant deadline, In
     -> decltype(ask(deadline)) {
   Backoff pauses = store_pauses();
   int redirections = 0;
+  std::optional<Error> refusal;
   sent_again_ = false;
   for (;;) {
     const Instant now = BootClock::now();
@@ -71,6 +73,10 @@ auto Client::patiently(const Ask& ask, bool wait_for_split, Instant deadline, In
     if (answer) return answer;
     if (redirect(answer.error(), redirections)) continue;
     const Cause cause = answer.error().cause;
+    // A last try that had hardly any time does not turn a server that said no into one that is away.
+    Error& error = answer.error().error;
+    if (refusal && cause == Cause::timeout && deadline - now < k_short_try) error = *refusal;
+    refusal = error.kind == ErrorKind::not_ready ? std::optional(error) : std::nullopt;
     const bool is_silent = cause == Cause::timeout && owes_reply();
     if (BootClock::now() + (is_silent ? Duration::zero() : pauses.pause()) >= deadline) return answer;
     if (cause != Cause::later && !(cause == Cause::split && wait_for_split)) {

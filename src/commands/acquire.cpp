@@ -8,6 +8,7 @@
 #include "commands/waiting.hpp"
 #include "commands/waiting_line.hpp"
 #include "output/stdout.hpp"
+#include "supervise/calling_shell.hpp"
 #include "supervise/signals.hpp"
 #include "util/exit_status.hpp"
 #include "util/interrupt_set.hpp"
@@ -211,8 +212,8 @@ class ShellAcquisition {
   bool own_ = false;  // held by this shell itself
 };
 
-// Whom the hold is for. A hold without a keeper needs nobody, and can do without a shell that lives outside
-// of our pid namespace.
+// Whom the hold is for. A hold without a keeper needs nobody, and can do without a shell that cannot be
+// found.
 Result<OtherProcess> find_shell(const AcquireRequest& request) {
   if (request.pid) return OtherProcess::open(*request.pid);
   auto shell = calling_shell();

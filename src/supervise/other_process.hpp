@@ -32,8 +32,4 @@ class OtherProcess {
   Fd fd_;
 };
 
-// The shell that called us: our parent, or the shell that reads what we print if our parent is only its
-// process for a `$(...)`. Errors: usage if it lives outside of this pid namespace, else system.
-Result<OtherProcess> calling_shell();
-
 }  // namespace klock

@@ -1,0 +1,13 @@
+// SPDX-License-Identifier: MIT
+#pragma once
+
+#include "supervise/other_process.hpp"
+
+namespace klock {
+
+// The process that goes on with what we print, and so the one whose end ends a script's hold: see "Whose hold
+// it is" in klock-acquire(1). Blocks like find_output_reader(). Errors: usage if there is none, or it cannot
+// be seen from here; else system.
+Result<OtherProcess> calling_shell();
+
+}  // namespace klock

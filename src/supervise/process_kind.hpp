@@ -1,0 +1,23 @@
+// SPDX-License-Identifier: MIT
+#pragma once
+
+#include "util/process_facts.hpp"
+
+namespace klock {
+
+// What kind of program a process runs, judged by its name and its command line, which everybody may read.
+
+bool is_shell(const ProcessFacts& process);
+
+// A shell that takes its commands from a person.
+bool is_interactive_shell(const ProcessFacts& process);
+
+// It ends with the command that it runs or whose output it copies: timeout, sudo, xargs and the like.
+bool is_wrapper(const ProcessFacts& process);
+
+// `sh -c 'klock acquire NAME'`: a shell that has nothing else to do.
+bool only_acquires(const ProcessFacts& process);
+
+bool is_ssh_server(const ProcessFacts& process);
+
+}  // namespace klock

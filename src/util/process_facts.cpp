@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: MIT
+#include "util/process_facts.hpp"
+
+#include "util/number.hpp"
+#include "util/procfs.hpp"
+#include "util/split.hpp"
+
+#include <unistd.h>
+
+#include <cerrno>
+
+namespace klock {
+
+std::string ProcessFacts::path(std::string_view file) const {
+  return "/proc/" + std::to_string(pid) + "/" + std::string(file);
+}
+
+std::vector<std::string> ProcessFacts::words() const {
+  return split_at(read_small_file(path("cmdline"), std::size_t{1} << 20), '\0');
+}
+
+bool ProcessFacts::is_hidden() const {
+  char first = 0;
+  return readlink(path("exe").c_str(), &first, 1) < 0 && errno == EACCES;
+}
+
+std::optional<ProcessFacts> facts_of(pid_t pid) {
+  ProcessFacts facts;
+  facts.pid = pid;
+  const std::string text = read_small_file(facts.path("stat"), 2048);
+  // The name may contain anything, parentheses too.
+  const std::size_t name_at = text.find('(') + 1;
+  const std::size_t name_end = text.rfind(')');
+  if (name_end == std::string::npos) return std::nullopt;
+  const std::vector<std::string> rest = split_at(std::string_view(text).substr(name_end + 1), ' ');
+  if (rest.size() < 31) return std::nullopt;
+  // As proc(5) counts them.
+  const auto field = [&](std::size_t number) { return leading_number<std::int64_t>(rest[number - 3]); };
+  facts.name = text.substr(name_at, name_end - name_at);
+  facts.state = rest[0][0];
+  facts.parent = static_cast<pid_t>(field(4));
+  facts.only_forked = (field(9) & 0x40) != 0;  // PF_FORKNOEXEC
+  facts.started = Instant(std::chrono::milliseconds(field(22) * 1000 / sysconf(_SC_CLK_TCK)));
+  facts.ignored = static_cast<std::uint64_t>(field(33));
+  return facts;
+}
+
+std::vector<ProcessFacts> ancestor_processes() {
+  std::vector<ProcessFacts> line;
+  // In the /proc of another pid namespace our numbers mean other processes.
+  if (leading_number<pid_t>(read_small_file("/proc/self/stat", 16)) != getpid()) return line;
+  for (auto next = facts_of(getppid()); next; next = facts_of(next->parent)) {
+    // Younger than its child: the parent has just ended, and another process has got its number.
+    if (!line.empty() && next->started > line.back().started) break;
+    line.push_back(*next);
+  }
+  return line;
+}
+
+std::vector<ProcessFacts> child_processes(const ProcessFacts& parent) {
+  const std::string list = parent.path("task/" + std::to_string(parent.pid) + "/children");
+  std::vector<pid_t> pids;
+  for (const std::string& word : split_at(read_small_file(list, std::size_t{1} << 20), ' '))
+    pids.push_back(leading_number<pid_t>(word));
+  if (pids.empty()) pids = all_processes();  // not every kernel keeps that list
+  std::vector<ProcessFacts> children;
+  for (const pid_t pid : pids)
+    if (auto facts = facts_of(pid); facts && facts->parent == parent.pid)
+      children.push_back(*std::move(facts));
+  return children;
+}
+
+}  // namespace klock

@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: MIT
+#pragma once
+
+#include "util/clock.hpp"
+
+#include <sys/types.h>
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace klock {
+
+// What /proc tells everybody about a process. The members are a snapshot; the functions look anew.
+struct ProcessFacts {
+  pid_t pid = 0;
+  pid_t parent = 0;
+  std::string name;           // of its program or script; at most 15 bytes
+  char state = 0;             // as in ps(1): 'S' waits for something
+  bool only_forked = false;   // it still runs the program of its parent, as a subshell does
+  Instant started{};          // rounded down to a clock tick, 10 ms
+  std::uint64_t ignored = 0;  // a bit for each signal from 1 to 31
+
+  bool ignores(int signal) const { return signal < 32 && ((ignored >> (signal - 1)) & 1) != 0; }
+  std::string path(std::string_view file) const;  // /proc/PID/FILE
+  std::vector<std::string> words() const;         // its command line, without empty words
+  bool is_hidden() const;                         // we may not see its descriptors and its environment
+};
+
+// nullopt: there is no such process, or /proc does not show it.
+std::optional<ProcessFacts> facts_of(pid_t pid);
+
+// Our parent, its parent, and so on, as far as /proc shows them.
+std::vector<ProcessFacts> ancestor_processes();
+
+std::vector<ProcessFacts> child_processes(const ProcessFacts& parent);
+
+}  // namespace klock

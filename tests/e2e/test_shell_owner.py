@@ -1,0 +1,85 @@
+# SPDX-License-Identifier: MIT
+"""A script's hold belongs to the shell that evaluates the text, whatever stands in between."""
+import os
+import shutil
+import subprocess
+import sys
+
+import pytest
+from support import shells
+from support.proc import wait_until
+
+BETWEEN = ["timeout 600 klock acquire {}", "env nice timeout 600 klock acquire {} || true", "echo {} | xargs klock acquire",
+           "klock acquire {} | cat", "timeout 600 klock acquire {} | cat | grep .; true", "sh -c 'klock acquire {}; true'",
+           "ulimit -c 0; klock acquire {} | cat; true"]
+
+
+def owners(klock, script, *names):
+    """The pids that hold the locks once the script says "up"."""
+    wait_until(lambda: "up" in script.out or script.status is not None, timeout=30, what="held")
+    found = [holder["pid"] for name in names for holder in klock.state(name)["holders"]]
+    script.popen.stdin.close()
+    script.wait()
+    assert script.err == ""
+    return found
+
+
+@pytest.mark.parametrize("shell", [*shells.POSIX, "fish"])
+def test_programs_in_between(on_local, shell):
+    names = [f"n{number}" for number in range(len(BETWEEN))]
+    text = "".join(f'eval "$({form.format(name)})" || exit; ' for form, name in zip(BETWEEN, names))
+    if shell == "fish":
+        text = text.replace("acquire", "acquire --shell fish")
+    script = shells.start(on_local, text + "echo up; read line", shell)
+    assert owners(on_local, script, *names) == [script.pid] * len(names)
+
+
+@pytest.mark.parametrize("shell, text", [
+    *((shell, ". <(timeout 600 klock acquire n)") for shell in ("bash", "zsh", "ksh93")),
+    ("fish", "timeout 600 klock acquire --shell fish n | cat | source"),
+    ("bash", 'eval "$(cat <(klock acquire n))"'),
+    ("dash", "timeout 600 klock acquire n >text; . ./text")])
+def test_other_ways_to_evaluate(on_local, shell, text):
+    script = shells.start(on_local, text + "; echo up; read line", shell)
+    assert owners(on_local, script, "n") == [script.pid]
+
+
+@pytest.mark.parametrize("around", ["( {} ); true", "x=$( {} )", "( {} ) | cat"])
+def test_a_subshell_that_evaluates(on_local, around):
+    inner = 'eval "$(timeout 600 klock acquire n | cat)"; echo $BASHPID up >&3; read line'
+    script = shells.start(on_local, "exec 3>&1; " + around.format(inner))
+    assert owners(on_local, script, "n") == [int(script.out.split()[0])]
+
+
+def test_a_script_whose_own_output_is_a_pipe(on_local):
+    script = shells.start(on_local, "sh -c 'klock acquire n; echo $$ up; read line' | cat")
+    assert owners(on_local, script, "n") == [int(script.out.split()[-2])]
+
+
+@pytest.mark.parametrize("ends", ["os.pipe()", "[end.detach() for end in socket.socketpair()]"])
+def test_a_program_that_reads(on_local, ends):
+    text = (f"import os, socket, subprocess; ours, theirs = {ends};"
+            " subprocess.run('timeout 600 klock acquire n', shell=True, stdout=theirs); print('up', flush=True); os.read(0, 1)")
+    program = on_local.start_program(sys.executable, "-c", text, env=shells.environment(on_local), stdin=subprocess.PIPE)
+    assert owners(on_local, program, "n") == [program.pid]
+
+
+def test_a_sudo_that_copies_from_a_terminal(on_local):
+    os.symlink(sys.executable, f"{on_local.directory}/sudo")
+    copy = ("import os, subprocess, sys, tty; ours, theirs = os.openpty(); tty.setraw(theirs);"
+            " subprocess.run(sys.argv[1:], stdout=theirs); os.write(1, os.read(ours, 4096))")
+    script = shells.start(on_local, f"""text=$(./sudo -c '{copy}' klock acquire n; true); echo up; read line""")
+    assert owners(on_local, script, "n") == [script.pid]
+
+
+def test_no_ancestor_reads(on_local):
+    script = shells.run(on_local, "klock acquire n | cat >text; . ./text || exit; echo not reached")
+    assert (script.status, script.out) == (64, "") and "--pid $$" in script.err
+    for words in ("--pid $$ a", "--no-keeper b"):
+        assert shells.run(on_local, f"klock acquire {words} | cat >text; . ./text").status == 0
+
+
+def test_sshd_reads(on_local):
+    os.symlink(shutil.which("dash"), f"{on_local.directory}/sshd")
+    script = shells.run(on_local, """eval "$(./sshd -c 'echo "$(sh -c "klock acquire n; true")"')" || exit; echo not reached""")
+    assert (script.status, script.out) == (64, "") and "over ssh" in script.err and "--pid $$" in script.err

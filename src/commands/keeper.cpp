@@ -68,6 +68,7 @@ class KeeperProcess {
   bool settle() {
     setsid();
     prctl(PR_SET_NAME, "klock-keeper");
+    options_.shell.protect_log_file();
     release_standard(options_.shell.fd());
     close_descriptors_of_caller();
     // No file system stays busy because a shell was there once. Where that fails, one does.

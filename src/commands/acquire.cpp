@@ -24,6 +24,7 @@ namespace {
 using std::chrono::seconds;
 
 constexpr Duration k_local_release = seconds(5);
+constexpr Duration k_least_clean_up = seconds(15);  // half of what force-release waits
 
 bool is_kept(const AcquireRequest& request) {
   return request.keeper && !request.maintenance;
@@ -143,8 +144,9 @@ class ShellAcquisition {
   Result<Interruption> hand_over(const Lease& lease) {
     std::unique_ptr<ReturnWatch> watch;  // the keeper's, not ours
     auto keeper = Keeper::start({*session_, claim_.token.id(), lease, settings_.ttl.value,
-                                 std::min(settings_.kill_after.value, settings_.ttl.value / 3), shell_,
-                                 signal_, settings_.on_lost.value == OnLost::stop,
+                                 std::min(settings_.kill_after.value, settings_.ttl.value / 3),
+                                 std::max(settings_.kill_after.value, k_least_clean_up), shell_, signal_,
+                                 settings_.on_lost.value == OnLost::stop,
                                  [this](auto& what, auto& hint) { tell(what, hint); },
                                  [&] { watch = watch_return(); }});
     if (!keeper) {

@@ -6,6 +6,7 @@
 #include "lease/renewer.hpp"
 #include "output/message.hpp"
 #include "supervise/guard_descriptors.hpp"
+#include "supervise/process_kind.hpp"
 #include "supervise/signals.hpp"
 #include "util/procfs.hpp"
 #include "util/signal_set.hpp"
@@ -95,7 +96,7 @@ class KeeperProcess {
     line_.reset();
   }
 
-  Instant next_due() const { return std::min({start_at_, warn_at(), release_at_}); }
+  Instant next_due() const { return std::min({start_at_, warn_at(), release_at_, kill_at_}); }
 
   // When the shell has to be told that the lease will end, if nothing else extends it.
   Instant warn_at() const {
@@ -107,11 +108,12 @@ class KeeperProcess {
   void on_time(Instant now) {
     if (now >= start_at_) start_at_ = renewer_.start_or_look() ? k_never : now + k_start_again;
     if (now >= release_at_) release_and_end("the lease could not be renewed");
+    if (now >= kill_at_) kill_shell();
     if (now < warn_at()) return;
     tell("the lease ends in " + format_duration(std::chrono::floor<milliseconds>(deadline_.load() - now)) +
              " and could not be renewed",
          signalled());
-    options_.shell.send(options_.signal);
+    options_.shell.send(shell_signal());
     release_at_ = deadline_.load();
     renewer_.stop();
   }
@@ -128,16 +130,33 @@ class KeeperProcess {
       tell(*lost.removed);
     else if (!by_token && release_at_ == k_never)
       tell("the lease was lost: " + lost.why, wanted ? signalled() : "");
-    if (!by_token && wanted && release_at_ == k_never) options_.shell.send(options_.signal);
+    if (!by_token && wanted && release_at_ == k_never) options_.shell.send(shell_signal());
     _exit(0);  // nothing of ours is left to release
   }
   void on(const StopAsked& asked) {
     if (asked.request.released) release_and_end("klock release");
     tell(asked.request);
-    options_.shell.send(options_.signal);  // and the hold stays while it lives
+    // The hold stays while the shell lives. Only one that hears the signal can have something to clean up.
+    const auto shell = facts_of(options_.shell.pid());
+    const bool hears = shell && !shell->ignores(shell_signal()) && !is_interactive_shell(*shell);
+    options_.shell.send(shell_signal());
+    kill_at_ = std::min(kill_at_, BootClock::now() + (hears ? options_.clean_up : options_.grace));
   }
 
-  std::string signalled() const { return "this shell is sent SIG" + signal_name(options_.signal); }
+  void kill_shell() {
+    kill_at_ = k_never;
+    tell("this shell still runs after the forced release", "it is sent SIGKILL");
+    if (!options_.shell.send(SIGKILL) && !options_.shell.has_ended())
+      release_and_end("the shell is another user's and could not be stopped");
+  }
+
+  // Interactive shells ignore TERM. On HUP they end, and their jobs with them.
+  int shell_signal() const {
+    const auto shell = facts_of(options_.shell.pid());
+    return options_.signal == SIGTERM && shell && is_interactive_shell(*shell) ? SIGHUP : options_.signal;
+  }
+
+  std::string signalled() const { return "this shell is sent SIG" + signal_name(shell_signal()); }
 
   void tell(const StopRequest& order) {
     tell("the lock was released by force " + describe_order(order), signalled());
@@ -171,6 +190,7 @@ class KeeperProcess {
   Renewer renewer_;
   Instant start_at_{};            // of the renewing
   Instant release_at_ = k_never;  // set: the shell was told that the lease ends
+  Instant kill_at_ = k_never;     // set: the shell was told of a forced release
 };
 
 }  // namespace

@@ -19,6 +19,7 @@ struct KeeperOptions {
   Lease lease;
   Duration ttl{};
   Duration grace{};              // between the signal and the end of a lease that can't be renewed
+  Duration clean_up{};           // for a script that hears of a forced release; other shells get `grace`
   const OtherProcess& shell;     // whom it serves
   int signal = 0;                // sent to the shell when it has to stop
   bool signal_when_lost = true;  // false: --on-lost warn
@@ -34,7 +35,7 @@ struct KeeperOptions {
 // When the lease is lost, or cannot be renewed until shortly before its end, or somebody asks for a stop, it
 // signals the shell; on the shell's standard error it says so, who asked, and why. It can't do more: a
 // shell's commands can't be told from others. After a request to stop the hold stays until the shell has
-// ended, so that nobody overlaps with it.
+// ended, so that nobody overlaps with it; a shell that does not end in time is killed.
 class Keeper {
  public:
   // Forks it; returns once it has let go of everything of the shell's. Blocks for as long as that takes.

@@ -63,8 +63,8 @@ Fd OtherProcess::open_stderr() const {
   return fd && !has_ended() ? std::move(fd) : Fd();
 }
 
-void OtherProcess::send(int signal) const {
-  pidfd_send_signal(fd_.get(), signal, nullptr, 0);
+bool OtherProcess::send(int signal) const {
+  return pidfd_send_signal(fd_.get(), signal, nullptr, 0) == 0;
 }
 
 }  // namespace klock

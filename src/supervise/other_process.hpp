@@ -26,7 +26,7 @@ class OtherProcess {
   // Where the system forbids that sharing (Yama, seccomp): makes the file that we have inherited as standard
   // error append, for the process too.
   void protect_log_file() const;
-  void send(int signal) const;  // best effort: it may be gone, or another user's
+  bool send(int signal) const;  // false: it is gone, or another user's
 
  private:
   OtherProcess(pid_t pid, Fd fd) : pid_(pid), fd_(std::move(fd)) {}

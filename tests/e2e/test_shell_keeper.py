@@ -181,7 +181,7 @@ def test_forced_release_signals_the_shell(store):
 
 
 def test_forced_release_never_overlaps_with_the_shell(store):
-    """A shell that takes no notice keeps the lock until it ends."""
+    """A shell that traps the signal keeps the lock during its time to clean up."""
     script = shells.start(store, "trap 'true' TERM; eval \"$(klock acquire --ttl 1500ms n)\" || exit; echo up;"
                                  " while :; do read -t 0.05 line; done")
     wait_until(lambda: "up" in script.out, what="held")

@@ -5,6 +5,7 @@
 #include "commands/make_claim.hpp"
 #include "commands/old_spelling.hpp"
 #include "commands/outage.hpp"
+#include "commands/own_hold.hpp"
 #include "commands/waiting.hpp"
 #include "commands/waiting_line.hpp"
 #include "output/stdout.hpp"
@@ -91,6 +92,9 @@ class ShellAcquisition {
     const Instant begun = BootClock::now();
     WaitPolicy policy = wait_policy(settings_, begun);
     outage_.observe(policy);
+    policy.is_own = [this](const Busy& busy) {
+      return without_token_.is_in_the_way(context(), claim_, busy);
+    };
     WaitingLine line(context().say, request_.name, context().store->describe(), begun);
     for (;;) {
       KLOCK_TRY(end, await_old_lock(*context().store, claim_, policy, interrupt, std::ref(line)));
@@ -133,7 +137,8 @@ class ShellAcquisition {
                                  "klock release " + request_.name + " ends that"));
         return {busy_status()};
       }
-      report_busy(context(), request_.name, *busy, settings_.wait.value != Duration::zero(), busy_status());
+      if (!without_token_.report(context(), request_.name, true, busy_status()))
+        report_busy(context(), request_.name, *busy, settings_.wait.value != Duration::zero(), busy_status());
       return {busy_status()};
     }
     if (!shell_.has_ended()) return report_interruption(context(), request_.name, signals_);
@@ -211,7 +216,8 @@ class ShellAcquisition {
   int signal_ = SIGTERM;
   Claim claim_;
   std::unique_ptr<LockSession> session_;
-  bool own_ = false;  // held by this shell itself
+  bool own_ = false;  // held by this shell itself, as its token shows
+  OwnHold without_token_{OwnHold::Purpose::acquire, Interrupt{signals_.fd()}};
 };
 
 // Whom the hold is for. A hold without a keeper needs nobody, and can do without a shell that cannot be

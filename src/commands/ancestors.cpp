@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "commands/ancestors.hpp"
 
+#include "util/split.hpp"
+
 #include <algorithm>
 #include <cstddef>
 #include <cstdlib>
@@ -21,6 +23,11 @@ std::string_view mark_of(Fallback fallback) {
 std::string_view environment(const char* name) {
   const char* const value = std::getenv(name);
   return value != nullptr ? value : "";
+}
+
+std::string& adopted_tokens() {
+  static std::string held;
+  return held;
 }
 
 void add(std::vector<KnownToken>& tokens, std::string_view text) {
@@ -53,13 +60,18 @@ std::string token_text(const KnownToken& known) {
   return std::string(mark_of(known.fallback)) + known.token.value;
 }
 
-std::vector<KnownToken> known_tokens() {
+std::vector<KnownToken> parse_tokens(std::string_view held) {
   std::vector<KnownToken> tokens;
-  for (std::string_view held = environment("KLOCK_HELD"); !held.empty();) {
-    const std::size_t end = std::min(held.find(' '), held.size());
-    add(tokens, held.substr(0, end));
-    held.remove_prefix(std::min(end + 1, held.size()));
-  }
+  for (const std::string& word : split_at(held, ' ')) add(tokens, word);
+  return tokens;
+}
+
+void adopt_tokens(const std::vector<KnownToken>& tokens) {
+  for (const KnownToken& known : tokens) adopted_tokens() += token_text(known) + " ";
+}
+
+std::vector<KnownToken> known_tokens() {
+  std::vector<KnownToken> tokens = parse_tokens(adopted_tokens() + std::string(environment("KLOCK_HELD")));
   add(tokens, environment("KLOCK_TOKEN"));
   thin_out(tokens, k_most_ancestors);
   return tokens;

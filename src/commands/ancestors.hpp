@@ -26,6 +26,12 @@ struct KnownToken {
 std::optional<KnownToken> parse_token(std::string_view text);
 std::string token_text(const KnownToken& known);
 
+// Those in a value of KLOCK_HELD, each once.
+std::vector<KnownToken> parse_tokens(std::string_view held);
+
+// From now on they count as if they stood in KLOCK_HELD, which has lost them. For the main thread only.
+void adopt_tokens(const std::vector<KnownToken>& tokens);
+
 // The tokens of the runs that this process is part of and of the holds that its shell has, oldest first:
 // those in KLOCK_HELD, and KLOCK_TOKEN. Anyone may have written these variables: what is no token is left
 // out. At most 64: shells that acquire in a loop leave behind many whose holds have ended, so those in the

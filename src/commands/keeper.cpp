@@ -68,7 +68,7 @@ class KeeperProcess {
  private:
   bool settle() {
     setsid();
-    prctl(PR_SET_NAME, "klock-keeper");
+    prctl(PR_SET_NAME, k_keeper_name);
     options_.shell.protect_log_file();
     release_standard(options_.shell.fd());
     close_descriptors_of_caller();

@@ -7,6 +7,7 @@
 #include "commands/locks.hpp"
 #include "commands/old_spelling.hpp"
 #include "commands/outage.hpp"
+#include "commands/own_hold.hpp"
 #include "commands/plan.hpp"
 #include "commands/release.hpp"
 #include "commands/unstoppable.hpp"
@@ -15,6 +16,7 @@
 #include "commands/waiting_line.hpp"
 #include "journal/outcome_file.hpp"
 #include "lease/acquirer.hpp"
+#include "lease/hold_mark.hpp"
 #include "output/human_time.hpp"
 #include "util/exit_status.hpp"
 
@@ -116,12 +118,15 @@ class Run {
   Result<Acquisition> acquire(std::unique_ptr<Job>& job) {
     WaitPolicy policy = wait_policy(settings_, begun_);
     outage_.observe(policy);
+    policy.is_own = [this](const Busy& busy) { return own_.is_in_the_way(context(), asked_claim(), busy); };
     for (;;) {
       job.reset();  // the guard of an earlier attempt may know another store
       locks_.reset();
       KLOCK_TRY(end, wait_for_old_locks(policy));
+      if (own_.adopt(plan_.claims)) continue;
       if (end) return *std::move(end);
       KLOCK_TRY(acquisition, take_locks(job, policy));
+      if (own_.adopt(plan_.claims)) continue;
       if (!std::holds_alternative<Lease>(acquisition)) return acquisition;
       KLOCK_TRY(yielded, yield_to_old_locks());
       if (!yielded) return acquisition;
@@ -169,6 +174,11 @@ class Run {
     return false;
   }
 
+  const Claim& asked_claim() const {
+    return *std::find_if(plan_.claims.begin(), plan_.claims.end() - 1,
+                         [this](const Claim& claim) { return claim.lock.as_typed() == failed_name(); });
+  }
+
   bool waits() const { return settings_.wait.value != Duration::zero(); }
 
   Result<Acquisition> wait_for_locks(const WaitPolicy& policy) {
@@ -186,8 +196,9 @@ class Run {
   Status not_acquired(const Acquisition& acquisition) {
     if (const auto* busy = std::get_if<Busy>(&acquisition)) {
       const int status = settings_.conflict_exit_code.value;
-      report_busy(context(), failed_name(), *busy, waits(), status);
-      verdict_.settle("busy", status);
+      const auto own = own_.report(context(), failed_name(), waits(), status);
+      if (!own) report_busy(context(), failed_name(), *busy, waits(), status);
+      verdict_.settle("busy", own.value_or(status));
       return {};
     }
     if (const auto* done = std::get_if<Completed>(&acquisition)) {
@@ -237,6 +248,7 @@ class Run {
     for (const auto& [name, value] :
          hold_variables(plan_.claims.front(), outage_.fallback(), locks_->lease().fence))
       environment.push_back(name + "=" + value);
+    shown_ = show_variables(environment);
     // An ancestor may have a shorter lease than ours was to be.
     const auto joined = [](const HeldLock& lock) { return lock.lease.joined; };
     if (std::any_of(locks_->held().begin(), locks_->held().end(), joined))
@@ -307,6 +319,8 @@ class Run {
   const Settings& settings_;
   SignalReader& signals_;
   Outage outage_;
+  OwnHold own_{OwnHold::Purpose::run, Interrupt{signals_.fd()}};
+  Fd shown_;  // for a klock within the command that has lost its environment
   const Instant begun_ = BootClock::now();
   Duration waited_{};
   Plan plan_;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "commands/tokens.hpp"
 
+#include "commands/old_spelling.hpp"
 #include "config/read_file.hpp"
 
 #include <algorithm>
@@ -47,6 +48,18 @@ Result<std::vector<KnownToken>> find_tokens(const std::optional<std::string>& gi
   std::copy_if(held.rbegin(), held.rend(), std::back_inserter(tokens),
                [&](const KnownToken& other) { return other.token.value != tokens.front().token.value; });
   return tokens;
+}
+
+Result<bool> is_held_with(LockStore& store, const LockName& lock, const Token& token, Instant deadline,
+                          Interrupt interrupt) {
+  Claim claim;
+  claim.token = token;
+  claim.by_token = true;
+  for (claim.lock = lock;; claim.lock = old_lock(lock)) {
+    KLOCK_TRY(renewal, store.session(claim)->confirm(deadline, interrupt));
+    if (std::holds_alternative<Renewed>(renewal)) return true;
+    if (claim.lock.old_key.empty()) return false;
+  }
 }
 
 }  // namespace klock

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "commands/ancestors.hpp"
+#include "lease/lock_store.hpp"
 #include "util/result.hpp"
 
 #include <optional>
@@ -16,5 +17,10 @@ namespace klock {
 // token.
 Result<std::vector<KnownToken>> find_tokens(const std::optional<std::string>& given,
                                             const std::optional<std::string>& file);
+
+// Whether `token` holds the lock, in either spelling, or has joined its hold. Blocks for the store's answer.
+// Errors: the store's.
+Result<bool> is_held_with(LockStore& store, const LockName& lock, const Token& token, Instant deadline,
+                          Interrupt interrupt);
 
 }  // namespace klock

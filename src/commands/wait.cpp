@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "commands/commands.hpp"
 #include "commands/old_spelling.hpp"
+#include "commands/own_hold.hpp"
 #include "commands/waiting.hpp"
 #include "commands/waiting_line.hpp"
 #include "util/backoff.hpp"
@@ -44,6 +45,9 @@ class FreedomWatch {
       const Instant now = BootClock::now();
       Instant again = std::min(now + looks.next(), policy_.limit);
       if (state) {
+        if (policy_.wait && own_.is_in_the_way(context_, *state))
+          if (const auto status = own_.report(context_, name_, true, settings_.conflict_exit_code.value))
+            return Interruption{*status};
         busy_ = to_busy(std::move(*state));
         line_(busy_);
         if (busy_.holder && busy_.holder->expires_in)
@@ -98,6 +102,7 @@ class FreedomWatch {
   const Settings settings_;
   const WaitPolicy policy_;
   WaitingLine line_;
+  OwnHold own_{OwnHold::Purpose::wait, Interrupt{signals_.fd()}};
   Busy busy_;
   std::optional<Instant> seen_at_;
   std::optional<Error> away_;

@@ -37,7 +37,12 @@ class Wait {
       if (auto* done = std::get_if<Completed>(&*attempt)) return give_up(std::move(*done));
       busy_ = std::get<Busy>(std::move(*attempt));
       pauses_.restart();
+      const bool own = policy_.is_own && policy_.is_own(*busy_);
       if (!policy_.wait || busy_->full) return Acquisition(*busy_);
+      if (own) {
+        session_.explain_end(EventKind::gave_up, "its own caller holds the lock");
+        return give_up(*busy_);
+      }
       if (auto end = sleep()) return std::move(*end);
     }
   }

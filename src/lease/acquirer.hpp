@@ -24,6 +24,10 @@ struct WaitPolicy {
   // While it is waited for: told once when it is away, and once when it is back after that time.
   std::function<void(const Error& error)> on_away = {};
   std::function<void(Duration away)> on_back = {};
+
+  // Asked whenever the lock is found busy. True: we would wait for ourselves, and the outcome is Busy at
+  // once.
+  std::function<bool(const Busy& busy)> is_own = {};
 };
 
 // What came of it. Busy: not acquired in the time given, or not queued up (`full`); it carries what is known

@@ -99,8 +99,12 @@ Person describe_self(std::string program, std::string message) {
   return Person{user_name(), host_name(), getpid(), std::move(program), std::move(message), origin()};
 }
 
+bool is_from_here(const Person& who) {
+  return who.pid > 0 && !who.origin.empty() && who.origin == origin();
+}
+
 bool provably_dead(const Person& who, const std::string& name, std::string_view token_id) {
-  if (who.origin.empty() || who.origin != origin() || who.pid <= 0) return false;
+  if (!is_from_here(who)) return false;
   if (kill(who.pid, 0) == 0 || errno != ESRCH) return false;
   const std::vector<pid_t> processes = all_processes();
   // Those of others may be hidden (hidepid), or /proc could not be read.

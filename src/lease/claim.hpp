@@ -36,7 +36,10 @@ struct Person {
 // empty).
 Person describe_self(std::string program, std::string message);
 
-// True only if `who` ran in this very pid namespace since this boot, that process exists no more, and neither
+// Whether `who.pid` is a number of this very pid namespace, since this boot.
+bool is_from_here(const Person& who);
+
+// True only if `who` is_from_here(), that process exists no more, and neither
 // the guard of lock `name`, nor a process that marks the hold (hold_mark.hpp), nor anything started under it
 // (KLOCK_TOKEN or KLOCK_HELD has the token of `token_id`) is left. A hold without a process (pid 0) is never
 // proven dead. Reads /proc: what can't be looked into is not proven dead.

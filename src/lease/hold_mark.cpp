@@ -1,7 +1,11 @@
 // SPDX-License-Identifier: MIT
 #include "lease/hold_mark.hpp"
 
+#include "util/file_limit.hpp"
+#include "util/join.hpp"
+#include "util/process_facts.hpp"
 #include "util/procfs.hpp"
+#include "util/split.hpp"
 
 #include <sys/mman.h>
 #include <unistd.h>
@@ -12,8 +16,25 @@
 namespace klock {
 namespace {
 
+constexpr char k_shown_variables[] = "klock-variables";
+constexpr std::size_t k_largest_environment = std::size_t{4} << 20;
+
 std::string mark_name(std::string_view id) {
   return "klock-hold-" + std::string(id);
+}
+
+// Its path in /proc; empty: the process has none of that name.
+std::string find_memory_file(pid_t pid, const std::string& name) {
+  const std::string wanted = "/memfd:" + name + " ";  // then "(deleted)"
+  std::string found;
+  any_descriptor(pid, [&](const std::string& path) {
+    std::array<char, 128> target{};
+    if (readlink(path.c_str(), target.data(), target.size() - 1) > 0 &&
+        std::string_view(target.data()).starts_with(wanted))
+      found = path;
+    return !found.empty();
+  });
+  return found;
 }
 
 }  // namespace
@@ -23,13 +44,29 @@ Fd mark_hold(std::string_view id) {
 }
 
 bool marks_hold(pid_t pid, std::string_view id) {
-  const std::string wanted = "/memfd:" + mark_name(id) + " ";  // then "(deleted)"
-  return any_descriptor(pid, [&](const std::string& path) {
-    std::array<char, 128> target{};
-    const ssize_t length = readlink(path.c_str(), target.data(), target.size());
-    return length > 0 &&
-           std::string_view(target.data(), static_cast<std::size_t>(length)).starts_with(wanted);
-  });
+  return !find_memory_file(pid, mark_name(id)).empty();
+}
+
+Fd show_variables(const std::vector<std::string>& variables) {
+  const std::string text = join(variables, std::string_view("\0", 1));
+  Fd file(memfd_create(k_shown_variables, MFD_CLOEXEC));
+  const NoFileLimitSignal quiet;
+  if (file && write(file.get(), text.data(), text.size()) != std::ssize(text)) file.reset();
+  return file;
+}
+
+std::string values_among_ancestors(std::string_view variable) {
+  const std::string start = std::string(variable) + "=";
+  std::string values;
+  for (const ProcessFacts& ancestor : ancestor_processes()) {
+    // A guard has the environment of its run, which comes next.
+    const std::string path = ancestor.name == k_guard_name
+                                 ? find_memory_file(ancestor.parent, k_shown_variables)
+                                 : ancestor.path("environ");
+    for (const std::string& entry : split_at(read_small_file(path, k_largest_environment), '\0'))
+      if (entry.starts_with(start)) values.insert(0, entry.substr(start.size()) + " ");
+  }
+  return values;
 }
 
 }  // namespace klock

@@ -25,6 +25,7 @@ struct Holder {
   std::string what;                        // foreign: "string \"abc\"", "hash with 1 field", ...
   std::string client;                      // foreign: the programs that write such locks; a guess, "": none
   std::size_t servers = 0;                 // that have it, of several independent ones (LockState::servers)
+  bool shares = false;                     // a reader, or in a slot: there may be other holders
 };
 
 struct Waiter {

@@ -12,6 +12,7 @@ namespace klock {
 
 // What the guard of a command calls itself (PR_SET_NAME), for whoever looks for it.
 inline constexpr const char* k_guard_name = "lock-guard";
+inline constexpr const char* k_keeper_name = "klock-keeper";  // likewise, of a script's hold
 
 // At most `limit` bytes of a file, in particular of /proc; "" if it can't be read.
 std::string read_small_file(const std::string& path, std::size_t limit);

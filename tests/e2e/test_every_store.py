@@ -176,3 +176,9 @@ def test_a_store_that_is_away(make_klock, url, tmp_path):
     runs = [klock.run("run", "--store-timeout", "0.5", "--if-unavailable", how, "n", "--", "echo", "ran")
             for how in ("fail", "run")]
     assert [(run.status, run.out) for run in runs] == [(69, ""), (0, "ran\n")]
+
+
+@everywhere
+def test_a_run_that_has_lost_its_variables_joins(store):
+    done = store.run("run", "n", "--", "env", "-uKLOCK_HELD", "-uKLOCK_TOKEN", "-uKLOCK_FENCE", store.path, "run", "n", "echo", "in")
+    assert (done.status, done.out, done.err) == (0, "in\n", "")

@@ -187,6 +187,7 @@ Holder to_holder(const std::optional<HoldRecord>& record) {
   holder.since_wall_ms = record->since_wall_ms;
   holder.held = elapsed_since(record->acquired_ns);
   holder.fence = record->fence;
+  holder.shares = record->mode != Mode::exclusive;
   return holder;
 }
 

@@ -56,6 +56,7 @@ std::optional<Occupant> hold_occupant(std::string_view text, std::int64_t now_ms
   result.holder.held = Milliseconds(std::max<std::int64_t>(now_ms - entry->since_ms, 0));
   result.holder.fence = leading_number<std::uint64_t>(entry->fence);
   take_mode(entry->mode, result);
+  result.holder.shares = result.mode != Mode::exclusive;
   result.holder.cooldown = entry->state == k_cooldown;
   Details details = parse_details(entry->details);
   result.mute = details.mute;
@@ -70,6 +71,7 @@ std::optional<Occupant> granted_occupant(std::string_view entry) {
   Occupant result;
   result.mode = wait->mode;
   result.slots = wait->slots;
+  result.holder.shares = result.mode != Mode::exclusive;
   result.name = std::move(wait->details.name);
   result.holder.who = std::move(wait->details.who);
   return result;

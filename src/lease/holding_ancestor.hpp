@@ -1,0 +1,24 @@
+// SPDX-License-Identifier: MIT
+#pragma once
+
+#include "lease/lock_state.hpp"
+#include "util/process_facts.hpp"
+
+#include <optional>
+#include <vector>
+
+namespace klock {
+
+// A process that holds a lock and has started us under that hold.
+struct HoldingAncestor {
+  ProcessFacts process;
+  bool is_shell = false;  // it has used `acquire`; else it is a run
+  pid_t keeper = 0;       // of that shell; 0: not known for sure
+};
+
+// By what the kernel tells everybody; no token is needed. `line`: this process, then its ancestors. nullopt
+// also for a shell that started us before it had the hold, or whose keeper has gone: its hold ends without
+// us. Of a holder without an id only the pid counts. Reads /proc only if that pid is in `line`.
+std::optional<HoldingAncestor> holding_ancestor(const Holder& holder, const std::vector<ProcessFacts>& line);
+
+}  // namespace klock

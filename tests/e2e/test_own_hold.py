@@ -1,0 +1,93 @@
+# SPDX-License-Identifier: MIT
+"""Nobody waits for his own caller, even where the environment got lost."""
+import os
+import re
+import signal
+
+import pytest
+from support import shells
+from support.proc import wait_until
+
+CLEAN = 'env -i PATH="$PATH" HOME="$HOME" KLOCK_URL="$KLOCK_URL" KLOCK_TEST_MARK="$KLOCK_TEST_MARK"'
+DROPPED = "env -u KLOCK_TOKEN -u KLOCK_HELD"
+UNTIL_GO = "until test -e go; do sleep 0.02; done"
+
+
+def in_the_foreground():
+    signal.signal(signal.SIGINT, signal.SIG_DFL)
+
+
+@pytest.mark.parametrize("outer, inner", [("n", "n"), ("n", "-n n"), ("--slots 1 n", "--slots 1 n"), ("--also n z", "--also n a")])
+def test_a_run_joins_the_run_around_it(store, outer, inner):
+    done = shells.run(store, f"klock run {outer} -- {CLEAN} klock run {inner} -- klock run -n {inner} -- klock check n")
+    assert (done.status, done.err) == (0, "") and store.is_free("n")
+
+
+def test_a_run_joins_the_shell_whose_variable_an_ancestor_has(store):
+    done = shells.run(store, f'eval "$(klock acquire n)"; timeout 600 {CLEAN} klock run n -- echo in; true')
+    assert (done.out, done.err) == ("in\n", "")
+
+
+@pytest.mark.parametrize("how", ["", "exec"])
+def test_a_run_that_finds_no_token_names_the_remedy(store, how):
+    done = shells.run(store, f'eval "$(klock acquire n)"; {how} {CLEAN} klock run -E 0 n -- echo in; exit $?')
+    assert (done.status, done.out) == (75, "") and "sudo --preserve-env=KLOCK_HELD" in done.err
+    assert store.waiters("n") == 0
+
+
+def test_the_caller_is_found_among_several_readers(store):
+    for _ in range(2):
+        store.hold("n", "-s")
+    assert shells.run(store, f"klock run -s n -- {CLEAN} klock run n -- true").status == 78
+    assert shells.run(store, "klock acquire -s n; klock acquire n; exit $?").status == 75
+
+
+@pytest.mark.parametrize("inner, status", [("run -s n true", 0), ("acquire -s n", 75)])
+def test_a_reader_does_not_queue_behind_a_writer_who_waits_for_its_caller(store, inner, status):
+    outer = store.hold("n", "-s", command=f"{UNTIL_GO}; {CLEAN} {store.path} {inner}; exit $?")
+    (writer,) = store.queue("n", 1)
+    store.let("go")
+    assert (outer.wait(), writer.wait()) == (status, 0)
+
+
+def test_the_slot_of_a_stranger_is_waited_for(store):
+    stranger = store.hold("n", "--slots", "2")
+    script = shells.start(store, "for i in 1 2 3; do klock acquire --slots 2 n >/dev/null; echo $?; done")
+    wait_until(lambda: store.waiters("n"), what="the second waits")
+    stranger.send(signal.SIGTERM)
+    assert (script.wait(), script.out) == (0, "0\n0\n75\n")
+
+
+@pytest.mark.parametrize("first", ["klock acquire n >/dev/null", 'eval "$(klock acquire n)"; unset KLOCK_TOKEN KLOCK_HELD'])
+def test_a_hold_that_was_thrown_away(store, first):
+    script = shells.start(store, first + '; eval "$(klock acquire n)"; echo $?; read -r line; true')
+    assert wait_until(lambda: script.out, what="refused") == "75\n" and "holds it already" in script.err
+    named = int(re.search(r"kill (\d+)", script.err)[1])
+    assert named == shells.keeper(store)
+    os.kill(named, signal.SIGTERM)
+    wait_until(lambda: store.is_free("n"), what="released")
+    assert shells.finish(script) == 0
+
+
+@pytest.mark.parametrize("before", ["klock run n --", f"klock run -s n -- {CLEAN}", 'eval "$(klock acquire n)";'])
+def test_wait_does_not_wait_for_its_caller(store, before):
+    done = shells.run(store, before + " klock wait n; exit $?")
+    assert done.status == 75 and "holds it already" in done.err
+
+
+@pytest.mark.parametrize("text", [
+    f'eval "$(klock acquire n)"; {CLEAN} klock run -v n echo second & WORK',
+    'eval "$(klock acquire n)"; klock wait -v n && echo second & WORK',
+    f"klock run n -c '{DROPPED} setsid klock run -v n echo second & WORK'",
+    '(until test -e held; do sleep 0.02; done; env --default-signal klock run -v n echo second) &'
+    ' eval "$(klock acquire n)"; touch held; WORK'])
+def test_a_contender_in_the_background_waits_for_its_turn(store, text):
+    script = shells.start(store, text.replace("WORK", UNTIL_GO + "; echo first"), "dash", preexec_fn=in_the_foreground)
+    wait_until(lambda: "waiting for" in script.err, what="it waits")
+    store.let("go")
+    wait_until(lambda: script.out == "first\nsecond\n", what="one after the other")
+
+
+def test_who_drops_the_tokens_can_ask_as_a_stranger_but_does_not_hang(store):
+    assert shells.run(store, f"klock run n -- {DROPPED} klock run -n n true").status == 75
+    assert shells.run(store, f"klock run n -- {DROPPED} klock run n true").status == 0

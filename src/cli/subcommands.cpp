@@ -2,6 +2,7 @@
 #include "cli/subcommands.hpp"
 
 #include "cli/requests.hpp"
+#include "commands/recall.hpp"
 #include "config/value_forms.hpp"
 #include "output/message.hpp"
 #include "output/stdout.hpp"
@@ -39,7 +40,7 @@ Environment:
 {}
   KLOCK_PASSWORD_FILE, REDISCLI_AUTH                the store's password
   KLOCK_NAME, KLOCK_TOKEN, KLOCK_FENCE, KLOCK_MODE  given to the command
-  KLOCK_HELD                                        likewise, for nested runs
+  KLOCK_HELD, KLOCK_PLACES                          likewise, for nested runs
 )";
 
 constexpr std::string_view k_acquire_notes =
@@ -47,9 +48,10 @@ constexpr std::string_view k_acquire_notes =
   eval "$(klock acquire NAME)" || exit
 In fish:
   klock acquire --shell fish NAME | source; or exit
-It prints assignments of KLOCK_NAME, KLOCK_TOKEN, KLOCK_FENCE, KLOCK_MODE and
-KLOCK_HELD, and if it fails a command that has its exit status. A small process
-keeps the lock until the shell ends or klock release NAME.
+It prints assignments of KLOCK_NAME, KLOCK_TOKEN, KLOCK_FENCE, KLOCK_MODE,
+KLOCK_HELD and KLOCK_PLACES, and if it fails a command that has its exit status.
+A small process keeps the lock until the shell that reads this ends, or until
+klock release NAME.
 
 Exit status:
   0         acquired
@@ -63,7 +65,8 @@ Exit status:
 
 constexpr std::string_view k_holding_notes =
     R"(The token is --token, else in --token-file, else KLOCK_TOKEN, as klock acquire
-sets it. Other users can see what is given to --token.
+sets it. Other users can see what is given to --token. The store, prefix and key
+of a hold of this shell or command need not be given again.
 
 Exit status:
   0         yes, done
@@ -194,6 +197,7 @@ constexpr std::string_view k_completion_notes = R"(For example, in ~/.bashrc: so
 template <auto make_request, auto command>
 Result<int> perform(const ParsedWords& words) {
   KLOCK_TRY(request, make_request(words));
+  if constexpr (requires { recall_hold(request); }) recall_hold(request);
   return command(request);
 }
 

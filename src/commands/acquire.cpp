@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "commands/ancestors.hpp"
 #include "commands/commands.hpp"
+#include "commands/hold_places.hpp"
 #include "commands/keeper.hpp"
 #include "commands/make_claim.hpp"
 #include "commands/old_spelling.hpp"
@@ -182,7 +183,8 @@ class ShellAcquisition {
   Status tell_shell(const Lease& lease) {
     outage_.tell_fallback();
     std::string text;
-    for (const auto& [name, value] : hold_variables(claim_, outage_.fallback(), lease.fence))
+    for (const auto& [name, value] :
+         variables_with_place(request_, settings_, {claim_}, outage_.fallback(), lease.fence))
       text += shell_export(name, value, request_.shell);
     // One that an earlier lease left is not the end of this hold.
     const bool ends = claim_.detached && outage_.is_locked();

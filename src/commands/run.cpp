@@ -4,6 +4,7 @@
 #include "commands/commands.hpp"
 #include "commands/context.hpp"
 #include "commands/hold.hpp"
+#include "commands/hold_places.hpp"
 #include "commands/locks.hpp"
 #include "commands/old_spelling.hpp"
 #include "commands/outage.hpp"
@@ -246,7 +247,7 @@ class Run {
     KLOCK_CHECK(hold->prepare());
     std::vector<std::string> environment;
     for (const auto& [name, value] :
-         hold_variables(plan_.claims.front(), outage_.fallback(), locks_->lease().fence))
+         variables_with_place(request_, settings_, plan_.claims, outage_.fallback(), locks_->lease().fence))
       environment.push_back(name + "=" + value);
     shown_ = show_variables(environment);
     // An ancestor may have a shorter lease than ours was to be.

@@ -39,12 +39,14 @@ Result<std::vector<KnownToken>> find_tokens(const std::optional<std::string>& gi
     return std::vector<KnownToken>{std::move(token)};
   }
   const char* const ours = std::getenv("KLOCK_TOKEN");
-  if (ours == nullptr || *ours == '\0')
+  const std::vector<KnownToken> held = known_tokens();
+  if (ours == nullptr || *ours == '\0') {
+    if (!held.empty()) return std::vector(held.rbegin(), held.rend());
     return failure(ErrorKind::usage, "there is no token: KLOCK_TOKEN is not set",
                    "eval \"$(klock acquire NAME)\" sets it; or use --token-file FILE");
+  }
   KLOCK_TRY(token, checked(ours, "KLOCK_TOKEN", ErrorKind::config));
   std::vector<KnownToken> tokens{std::move(token)};
-  const std::vector<KnownToken> held = known_tokens();
   std::copy_if(held.rbegin(), held.rend(), std::back_inserter(tokens),
                [&](const KnownToken& other) { return other.token.value != tokens.front().token.value; });
   return tokens;

@@ -7,19 +7,19 @@
 
 #include <fcntl.h>
 #include <poll.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <array>
 #include <cerrno>
 #include <cstddef>
+#include <map>
 
 namespace klock {
+namespace {
 
-tl::expected<std::string, int> read_config_text(const std::string& path) {
+tl::expected<std::string, int> read_to_end(const Fd& file) {
   constexpr std::size_t k_most = 1 << 20;
-  // Not to hang in open() on a pipe that nobody writes to.
-  const Fd file(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY));
-  if (!file) return tl::unexpected<int>(errno);
   const Instant deadline = BootClock::now() + std::chrono::seconds(5);
   std::string text;
   std::array<char, 4096> part;
@@ -36,6 +36,21 @@ tl::expected<std::string, int> read_config_text(const std::string& path) {
       return tl::unexpected<int>(errno);
     }
   }
+}
+
+}  // namespace
+
+tl::expected<std::string, int> read_config_text(const std::string& path) {
+  // Not to hang in open() on a pipe that nobody writes to.
+  const Fd file(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY));
+  if (!file) return tl::unexpected<int>(errno);
+  auto text = read_to_end(file);
+  struct stat status {};
+  if (!text || ::fstat(file.get(), &status) != 0 || !S_ISFIFO(status.st_mode)) return text;
+  static std::map<std::pair<std::string, ino_t>, std::string> of_pipes;
+  std::string& last = of_pipes[{path, status.st_ino}];
+  if (!text->empty()) last = *text;
+  return last;
 }
 
 }  // namespace klock

@@ -33,13 +33,6 @@ constexpr const Option* k_rows[] = {
 #include "config/settings.def"
 };
 
-// Where the working directory is unknown, as it is.
-std::string absolute_path(std::string_view path) {
-  std::array<char, PATH_MAX> here{};
-  if (path.starts_with('/') || ::getcwd(here.data(), here.size()) == nullptr) return std::string(path);
-  return std::string(here.data()).append("/").append(path);
-}
-
 // nullopt: `text` is no T.
 template <class T>
 std::optional<T> from_text(const Option& row, std::string_view text) {
@@ -130,6 +123,12 @@ void add_line(const Option& row, const Setting<T>& setting, Listed<std::string>&
 }
 
 }  // namespace
+
+std::string absolute_path(std::string_view path) {
+  std::array<char, PATH_MAX> here{};
+  if (path.starts_with('/') || ::getcwd(here.data(), here.size()) == nullptr) return std::string(path);
+  return std::string(here.data()).append("/").append(path);
+}
 
 std::span<const Option* const> setting_options() {
   return k_rows;

@@ -12,6 +12,9 @@
 
 namespace klock {
 
+// Where the working directory is unknown, `path` as it is.
+std::string absolute_path(std::string_view path);
+
 // In the order of the table.
 std::span<const Option* const> setting_options();
 

@@ -19,7 +19,7 @@ Status refuse_tls_flags(const Settings& settings) {
   return {};
 }
 
-Status take_url(Settings& settings) {
+Status take_url(Settings& settings, bool with_password) {
   Setting<std::string>& text = settings.url_text;
   Result<StoreUrl> url = parse_store_url(text.value);
   if (!url && text.origin == Origin::flag && shows_password(text.value)) return password_in_flag();
@@ -33,8 +33,9 @@ Status take_url(Settings& settings) {
                               settings.tls_server_name.value};
   }
   if (in_the_clear) KLOCK_CHECK(refuse_tls_flags(settings));
+  settings.plain_url = without_login(text.value, Keep::user);
   text.value = redact_url(text.value);
-  return take_password(settings);
+  return take_password(settings, with_password);
 }
 
 }  // namespace
@@ -47,7 +48,7 @@ Result<Settings> load_settings(const RawValues& flags) {
     const auto third = std::chrono::floor<std::chrono::milliseconds>(settings.ttl.value / 3);
     settings.kill_after.value = std::min<Duration>(settings.kill_after.value, third);
   }
-  KLOCK_CHECK(take_url(settings));
+  KLOCK_CHECK(take_url(settings, !values.contains(k_no_password)));
   return settings;
 }
 

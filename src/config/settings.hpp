@@ -13,8 +13,8 @@
 
 namespace klock {
 
-// Where a value came from, weakest first.
-enum class Origin { built_in, system_file, user_file, environment, flag };
+// Where a value came from, weakest first. hold: remembered with a hold (config/store_place.hpp).
+enum class Origin { built_in, system_file, user_file, environment, hold, flag };
 
 template <class T>
 struct Setting {
@@ -32,6 +32,9 @@ inline constexpr Duration k_shortest_ttl = std::chrono::milliseconds(200);
 // reported with its origin. A switch is "1" or "0"; -n, -q and -v are here as what they stand for.
 using RawValues = std::map<std::string, Setting<std::string>, std::less<>>;
 
+// An entry of this name says that the passwords of the environment are meant for another server.
+inline constexpr char k_no_password[] = "no password";
+
 #define KLOCK_CHOICES(Enum, ...) enum class Enum { __VA_ARGS__ };
 #include "config/settings.def"
 
@@ -40,8 +43,11 @@ struct Settings {
 #define KLOCK_SETTING(Type, member, ...) Setting<Type> member;
 #include "config/settings.def"
 
-  StoreUrl url;                      // with passwords, and what TLS needs
-  std::vector<std::string> remarks;  // for -v: where the password comes from, who can read it
+  StoreUrl url;           // with passwords, and what TLS needs
+  std::string plain_url;  // as it was written, without the password
+  std::string url_file;   // the absolute path of the file in which it stands with a password; else empty
+  bool password_by_variable = false;  // one was taken from REDISCLI_AUTH or a file that a variable names
+  std::vector<std::string> remarks;   // for -v: where the password comes from, who can read it
 };
 
 // Flags beat the environment, the environment the user's file, that the system's file, that the defaults.

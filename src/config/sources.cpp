@@ -88,18 +88,20 @@ std::string file_of(const std::string& where) {
 void remark_on_url_password(Settings& settings) {
   if (!settings.url_text.from_file()) return;
   const std::string path = file_of(settings.url_text.where);
+  settings.url_file = absolute_path(path);
   struct stat status {};
   if (::stat(path.c_str(), &status) == 0 && (status.st_mode & (S_IRGRP | S_IROTH)) != 0)
     settings.remarks.push_back("warning: others can read the password in " + path +
                                "; chmod 600 would hide it");
 }
 
-Status take_sentinel_password(Settings& settings, SentinelUrl& url) {
+Status take_sentinel_password(Settings& settings, SentinelUrl& url, bool by_variable) {
   Secret password;
   constexpr const char* k_variable = "KLOCK_SENTINEL_PASSWORD_FILE";
-  if (const char* const path = environment(k_variable)) {
+  if (const char* const path = environment(k_variable); path && by_variable) {
     KLOCK_TRY(read, read_password(k_variable, path));
     password = std::move(read);
+    settings.password_by_variable = true;
     settings.remarks.push_back(std::string("the Sentinels' password from the file in ") + k_variable);
   }
   for (RedisUrl& sentinel : url.sentinels) {
@@ -127,6 +129,10 @@ Result<RawValues> collect_values(const RawValues& flags) {
   const auto named = values.find("config");
   KLOCK_CHECK(named == values.end() ? add_usual_files(of_files) : add_named_file(named->second, of_files));
   values.merge(of_files);
+  // What a hold was taken without is not taken from elsewhere. Only a prefix can be empty.
+  std::erase_if(values, [](const auto& entry) {
+    return entry.second.origin == Origin::hold && entry.second.value.empty() && entry.first != "prefix";
+  });
   return values;
 }
 
@@ -137,19 +143,21 @@ tl::unexpected<Error> password_in_flag() {
                  "REDISCLI_AUTH");
 }
 
-Status take_password(Settings& settings) {
+Status take_password(Settings& settings, bool by_variable) {
   if (auto* const sentinel = std::get_if<SentinelUrl>(&settings.url))
-    KLOCK_CHECK(take_sentinel_password(settings, *sentinel));
+    KLOCK_CHECK(take_sentinel_password(settings, *sentinel, by_variable));
   const std::vector<RedisUrl*> servers = lock_servers(settings.url);
   if (servers.empty()) return {};
   const auto set_password = [&](const Secret& password) {
     for (RedisUrl* const server : servers) server->password = password;
+    settings.password_by_variable = true;
   };
   if (!servers[0]->password.empty()) {
     if (settings.url_text.origin == Origin::flag) return password_in_flag();
     remark_on_url_password(settings);
     return {};
   }
+  if (!by_variable) return {};
   if (const char* const path = environment("KLOCK_PASSWORD_FILE")) {
     KLOCK_TRY(password, read_password("KLOCK_PASSWORD_FILE", path));
     set_password(password);

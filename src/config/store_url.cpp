@@ -48,24 +48,6 @@ int hex_value(char c) {
   return -1;
 }
 
-std::optional<std::string> percent_decode(std::string_view text) {
-  std::string decoded;
-  decoded.reserve(text.size());
-  for (std::size_t i = 0; i < text.size(); ++i) {
-    if (text[i] != '%') {
-      decoded += text[i];
-      continue;
-    }
-    if (i + 2 >= text.size()) return std::nullopt;
-    const int high = hex_value(text[i + 1]);
-    const int low = hex_value(text[i + 2]);
-    if (high < 0 || low < 0) return std::nullopt;
-    decoded += static_cast<char>(high * 16 + low);
-    i += 2;
-  }
-  return decoded;
-}
-
 bool is_control(char c) {
   return static_cast<unsigned char>(c) < 0x20 || c == '\x7f';
 }
@@ -359,6 +341,32 @@ std::vector<RedisUrl*> servers_of(StoreUrl& url) {
   if (auto* const redlock = std::get_if<RedlockUrl>(&url))
     for (RedisUrl& server : redlock->servers) servers.push_back(&server);
   return servers;
+}
+
+std::optional<std::string> percent_decode(std::string_view text) {
+  std::string decoded;
+  decoded.reserve(text.size());
+  for (std::size_t i = 0; i < text.size(); ++i) {
+    if (text[i] != '%') {
+      decoded += text[i];
+      continue;
+    }
+    if (i + 2 >= text.size()) return std::nullopt;
+    const int high = hex_value(text[i + 1]);
+    const int low = hex_value(text[i + 2]);
+    if (high < 0 || low < 0) return std::nullopt;
+    decoded += static_cast<char>(high * 16 + low);
+    i += 2;
+  }
+  return decoded;
+}
+
+std::string without_login(std::string text, Keep keep) {
+  const std::size_t at = text.rfind('@');
+  const std::size_t start = text.find("://") + 3;
+  if (!text.starts_with("red") || at == std::string::npos || at < start) return text;
+  const std::size_t from = keep == Keep::user ? std::min(text.find(':', start), at) : start;
+  return text.erase(from, at - from + (from == start ? 1 : 0));
 }
 
 bool shows_password(const std::string& text) {

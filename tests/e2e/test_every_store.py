@@ -182,3 +182,10 @@ def test_a_store_that_is_away(make_klock, url, tmp_path):
 def test_a_run_that_has_lost_its_variables_joins(store):
     done = store.run("run", "n", "--", "env", "-uKLOCK_HELD", "-uKLOCK_TOKEN", "-uKLOCK_FENCE", store.path, "run", "n", "echo", "in")
     assert (done.status, done.out, done.err) == (0, "in\n", "")
+
+
+@everywhere
+def test_a_hold_remembers_its_store(store):
+    done = store.run("run", "n", "--", "env", "-uKLOCK_URL", "-uKLOCK_PREFIX", "-uKLOCK_TLS_CA",
+                     store.path, "run", "-v", "n", "--", store.path, "check", "n")
+    assert done.status == 0 and "joins the hold" in done.err, done.err

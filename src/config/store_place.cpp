@@ -1,0 +1,125 @@
+// SPDX-License-Identifier: MIT
+#include "config/store_place.hpp"
+
+#include "config/config_file.hpp"
+#include "config/read_file.hpp"
+#include "config/setting_table.hpp"
+#include "config/sources.hpp"
+#include "util/digest.hpp"
+
+#include <unistd.h>
+
+#include <cstdlib>
+
+namespace klock {
+namespace {
+
+constexpr std::size_t k_digest_length = 16;
+
+// What goes with a URL.
+constexpr std::pair<const char*, Setting<std::string> Settings::*> k_ways_in[] = {
+    {"sentinel-user", &Settings::sentinel_user},
+    {"tls-ca", &Settings::tls_ca},
+    {"tls-cert", &Settings::tls_cert},
+    {"tls-key", &Settings::tls_key},
+    {"tls-server-name", &Settings::tls_server_name}};
+
+std::string variable_text(const char* name) {
+  const char* const value = std::getenv(name);
+  return value != nullptr ? value : "";
+}
+
+std::string store_variables() {
+  const std::string url = redact_url(variable_text("KLOCK_URL"));
+  return sha1_hex(url + "\n" + variable_text("KLOCK_PREFIX") + "\n" + variable_text("KLOCK_CONFIG"))
+      .substr(0, k_digest_length);
+}
+
+// Of where the passwords come from, not of what they are.
+std::string login_variables() {
+  return sha1_hex(store_variables() + variable_text("KLOCK_PASSWORD_FILE") + "\n" +
+                  variable_text("KLOCK_SENTINEL_PASSWORD_FILE"))
+      .substr(0, k_digest_length);
+}
+
+std::string part_of(const StorePlace& place, std::string_view name) {
+  const auto found = place.find(name);
+  return found != place.end() ? found->second : "";
+}
+
+Setting<std::string> remembered(std::string value) {
+  return {std::move(value), Origin::hold, "remembered with the hold"};
+}
+
+// With its password, if that stands in a file that still names the same servers.
+Setting<std::string> remembered_url(const StorePlace& place) {
+  const std::string url = part_of(place, "url");
+  const std::string path = part_of(place, "url-file");
+  const auto text = read_config_text(path);
+  RawValues file;
+  if (text && add_config_file(*text, path, Origin::user_file, file) &&
+      without_login(file["url"].value, Keep::user) == url)
+    return file["url"];
+  return remembered(url);
+}
+
+// `same_store`: the settings name its servers anyway.
+void add_way_in(const StorePlace& place, const Settings& now, bool same_store, RawValues& flags) {
+  const bool same_login = part_of(place, "login") == login_variables();
+  // A login in the configured URL is as good as the one that the hold was taken with.
+  const bool logs_in =
+      shows_password(now.url_text.value) ||
+      (!same_login && now.url_text.value != without_login(now.url_text.value, Keep::nothing));
+  const bool knows_more = now.url_text.value != part_of(place, "url") || place.contains("url-file");
+  if (!same_store || (knows_more && !logs_in)) flags.emplace("url", remembered_url(place));
+  const bool for_no_other = place.contains("login") && now.url_text.value.starts_with("local:");
+  if (!same_store && !same_login && !for_no_other) flags.emplace(k_no_password, remembered("1"));
+  // Another user may have files of his own for the same servers.
+  for (const char* file : {"tls-ca", "tls-key"})
+    if (same_store && place.contains(file) && ::access(part_of(place, file).c_str(), R_OK) != 0) return;
+  for (const auto& [name, member] : k_ways_in)
+    if ((now.*member).value != part_of(place, name)) flags.emplace(name, remembered(part_of(place, name)));
+}
+
+}  // namespace
+
+StorePlace place_of(const Settings& settings) {
+  StorePlace place{{"url", settings.plain_url},
+                   {"url-file", settings.url_file},
+                   {"prefix", settings.prefix.value},
+                   {"env", store_variables()}};
+  for (const auto& [name, member] : k_ways_in) place[name] = (settings.*member).value;
+  if (settings.password_by_variable)
+    place["login"] = login_variables();
+  else if (shows_password(settings.url_text.value))
+    place["login"] = "url";
+  std::erase_if(place, [](const auto& part) { return part.second.empty(); });
+  return place;
+}
+
+bool has_other_variables(const StorePlace& place) {
+  return part_of(place, "env") != store_variables();
+}
+
+std::optional<RawValues> flags_for(const StorePlace& place, const RawValues& flags, Origin choice) {
+  Settings now;
+  auto values = collect_values(flags);
+  if (!values || !read_settings(*values, now)) return std::nullopt;
+  const bool file_is_chosen = (*values)["config"].origin >= choice;
+  const auto is_chosen = [&](const auto& setting) {
+    return setting.origin >= choice || (file_is_chosen && setting.from_file());
+  };
+  RawValues there = flags;
+  if (now.prefix.value != part_of(place, "prefix")) {
+    if (is_chosen(now.prefix)) return std::nullopt;
+    there.emplace("prefix", remembered(part_of(place, "prefix")));
+  }
+  if (!place.contains("url")) return there;
+  const bool same_store =
+      without_login(now.url_text.value, Keep::nothing) == without_login(part_of(place, "url"), Keep::nothing);
+  if (!same_store && is_chosen(now.url_text)) return std::nullopt;
+  add_way_in(place, now, same_store, there);
+  return there;
+}
+
+}  // namespace klock

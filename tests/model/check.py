@@ -8,9 +8,9 @@ import sys
 import tempfile
 
 MODEL = pathlib.Path(__file__).with_name("handover.pml")
-FAULTS = {"safety": 3, "liveness": 2}
 SAFETY = (["-DSAFETY", "-DNOCLAIM"], [])
 LIVENESS = (["-DNFAIR=8"], ["-a", "-f"])
+PROOFS = (("safety", "FAULTS=3", SAFETY), ("liveness", "FAULTS=2", LIVENESS), ("four in a row", "ROW FAULTS=2", SAFETY))
 OVERLAP = "assertion violated"
 STUCK = "invalid end state"
 STARVED = "acceptance cycle"
@@ -24,6 +24,7 @@ MUTATIONS = (
     ("NO_GRANT", SAFETY, STUCK),  # a release wakes nobody
     ("NO_GRANT", LIVENESS, STARVED),
     ("NO_NEXT", SAFETY, STUCK),  # nobody knows when a grant ends
+    ("ROW CALL_ONE", SAFETY, STUCK),  # only the next one knows, and is frozen too
     ("SUBSCRIBE_LATER", SAFETY, STUCK),  # what is told between the look and the subscription is lost
 )
 
@@ -31,7 +32,7 @@ MUTATIONS = (
 def search(definitions, how, directory):
     """What pan says of the model."""
     compiler_options, options = how
-    spin = ["spin", *(f"-D{name}" for name in definitions), "-a", MODEL]
+    spin = ["spin", *(f"-D{name}" for name in definitions.split()), "-a", MODEL]
     compiler = ["gcc", "-w", "-O1", "-DCOLLAPSE", "-DMEMLIM=1024", *compiler_options, "-o", "pan", "pan.c"]
     pan = ["./pan", "-m100000", *options]
     for command in spin, compiler, pan:
@@ -60,13 +61,13 @@ def faults_of_proof(said):
 def main():
     faults = []
     with tempfile.TemporaryDirectory() as directory:
-        for name, how in ("safety", SAFETY), ("liveness", LIVENESS):
-            said = search([f"FAULTS={FAULTS[name]}"], how, directory)
+        for name, definitions, how in PROOFS:
+            said = search(definitions, how, directory)
             states = re.search(r"(\d+) states, stored", said).group(1)
             print(f"{name}: {states} states, {faults_of_proof(said) or 'proved'}")
             faults += faults_of_proof(said)
         for name, how, expected in MUTATIONS:
-            said = search([name], how, directory)
+            said = search(name, how, directory)
             found = errors_in(said) == 1 and re.search(rf"pan:\d+: {expected}", said)
             print(f"{name}: {expected if found else 'NOT FOUND: ' + expected}")
             faults += [] if found else [name]

@@ -5,6 +5,7 @@
 //   exclusion          two commands never run at once (the assertion);
 //   no deadlock        there is no state in which somebody waits and nothing goes on (invalid end states);
 //   no lost wake-up    whoever waits gets the lock, if he does not crash or give up (the formula `served`, weak fairness).
+// With -DROW there are four that come once, one after another: enough for two frozen waiters before one that runs.
 // With -DMUTATION it leaves out one thing that the protocol needs; check.py knows what must fail then.
 //
 // A d_step, or the atomic with acquire(), is one script of src/store/redis/scripts, since the server runs one at a time.
@@ -19,15 +20,19 @@
 //   the server's end from after it, and a process looks at its deadline before it starts the command. Both are assumptions
 //   here (NO_GUARD and NO_DEADLINE show what they are worth); other tests look after them.
 //   The net. A waiter also looks again when the lease that it saw last would have ended, however it did end. The model
-//   has that only for leases and grants that did expire: so nobody needs it after a release. (With one process more the
-//   third waiter does, when both before it die within the life of one grant.)
+//   has that only for leases and grants that did expire: so nobody needs it after a release.
+//   Who was called and has not come in time gets a grant that is shorter, or over at once: here each grant may end at any time.
 //   A process comes again when nothing of its last run is left: tokens are never used twice.
 //   Readers, slots, cooldown, forced release, other programs, and a server that forgets.
 
 #ifndef FAULTS
 #define FAULTS 2
 #endif
+#ifdef ROW
+#define N 4
+#else
 #define N 3
+#endif
 #define NOBODY N
 
 // The server: whose token is at K, and whether as a grant. The queue in the order of its numbers; whoever has a grant keeps
@@ -105,8 +110,8 @@ inline retime(expired) {
   :: else -> break \
   od
 
-// hand_over() of common.lua, for a free K: the first in the queue who still has his connection gets a grant, and the next
-// one learns when that ends. Only those in front of `me`, who takes the lock himself if there is none (NOBODY: all).
+// hand_over() of common.lua, for a free K: the first in the queue who still has his connection gets a grant, and all
+// others learn when it ends. Only those in front of `me`, who takes the lock himself if there is none (NOBODY: all).
 inline hand_over(me) {
   SKIP_DEAF(me);
   if
@@ -116,11 +121,16 @@ inline hand_over(me) {
      queued[owner] = false;
      wake[owner] = GRANTED;
 #ifndef NO_NEXT
-     SKIP_DEAF(NOBODY);
-     if
-     :: j < numbered -> wake[order[j]] = TIMER
-     :: else
-     fi
+     do
+     :: j < numbered && queued[order[j]] && listens[order[j]] ->
+        wake[order[j]] = TIMER;
+#ifdef CALL_ONE
+        break;
+#endif
+        j++
+     :: j == numbered -> break
+     :: else -> j++
+     od
 #endif
   :: else
   fi;
@@ -170,12 +180,25 @@ inline release(me) {
   fi
 }
 
+#ifdef ROW
+byte come;  // so many have asked
+#define ARRIVED come = (come == me -> come + 1 : come)
+#define HAS_COME(p) (p < come)
+#else
+#define ARRIVED skip
+#define HAS_COME(p) true
+#endif
+
 #define SERVED if :: me == 0 -> waits = false :: else fi
 
 proctype Klock(byte me) {
   do
+#ifdef ROW
+  :: come == me ->
+#else
   :: break  // it never comes again
   :: true ->
+#endif
      {
        if
        :: me == 0 -> waits = true
@@ -183,7 +206,7 @@ proctype Klock(byte me) {
        fi;
 ask:   // UNSUBSCRIBE is in front in the same write, which the server reads at once. If it does not, that is like a cut; if it
        // never did, whoever came in between each time would be served first, for ever.
-       atomic { listens[me] = false; wake[me] = AWAKE; acquire(me) };
+       atomic { listens[me] = false; wake[me] = AWAKE; acquire(me); ARRIVED };
 #ifdef SUBSCRIBE_LATER
        listens[me] = (wake[me] != AWAKE);
 #endif
@@ -204,7 +227,7 @@ start: // Who has not claimed knows no deadline.
 #if !defined(NO_DEADLINE) && !defined(NO_CLAIM)
             owner == me && !is_grant ->
 #endif
-            assert(!running[0] && !running[1] && !running[2]);
+            assert(!running[0] && !running[1] && !running[2] && !running[N - 1]);
             running[me] = true;
             SERVED
           }
@@ -235,7 +258,11 @@ leave: if
        wake[me] = AWAKE;
        absent[me] = false;
        crashed[me] = false
-     }
+     };
+#ifdef ROW
+     skip;
+     break
+#endif
   od
 }
 
@@ -260,12 +287,15 @@ end:
   :: d_step { absent[0] && queued[0] -> leave_queue(0) }
   :: d_step { absent[1] && queued[1] -> leave_queue(1) }
   :: d_step { absent[2] && queued[2] -> leave_queue(2) }
+#ifdef ROW
+  :: d_step { absent[3] && queued[3] -> leave_queue(3) }
+#endif
   od
 }
 
 inline crash(p) {
   atomic {
-    faults > 0 && !absent[p] && !crashed[p] ->
+    faults > 0 && HAS_COME(p) && !absent[p] && !crashed[p] ->
     faults--;
     crashed[p] = true;
     if
@@ -281,6 +311,9 @@ end:
   :: crash(0)
   :: crash(1)
   :: crash(2)
+#ifdef ROW
+  :: crash(3)
+#endif
   od
 }
 
@@ -289,6 +322,9 @@ init {
     run Klock(0);
     run Klock(1);
     run Klock(2);
+#ifdef ROW
+    run Klock(3);
+#endif
     run Clock();
     run Fate()
   }

@@ -98,6 +98,20 @@ TEST_F(RedisQueue, AFrozenWaiterCostsOneGrantLife) {
   EXPECT_LT(ms_since(start), 1300 * slow_factor());
 }
 
+TEST_F(RedisQueue, FrozenWaitersUseTheirTurnsUpTogetherAndKeepTheirPlaces) {
+  auto mine = holder("a", 120000);
+  std::vector<std::unique_ptr<LockSession>> frozen;
+  for (int i = 0; i < 30; ++i) frozen.push_back(waiter("a", 120000));
+  auto next = waiter("a", 120000);
+  ASSERT_EQ(mine->release(soon(), {}), Released::done);
+  ASSERT_TRUE(wait_for_lock(*next, 5000));
+  auto newest = waiter();
+  for (std::size_t i = 0; i < frozen.size(); ++i) {
+    ASSERT_EQ(frozen[i]->await_news(soon(), {}), Wake::news);
+    EXPECT_EQ(busy_of(frozen[i]->attempt(true, soon(), {})).ahead, i);
+  }
+}
+
 TEST_F(RedisQueue, AMissedGrantKeepsThePlace) {
   auto mine = holder();
   auto frozen = waiter("a", 200);  // so that its grant is short
@@ -204,18 +218,22 @@ TEST_F(RedisQueue, AHandOverCostsFewCommandsHoweverManyWait) {
   auto mine = holder();
   std::vector<std::unique_ptr<LockSession>> waiters;
   for (int i = 0; i < 50; ++i) waiters.push_back(waiter());
-  server().command({"CONFIG", "RESETSTAT"});
-  ASSERT_EQ(mine->release(soon(), {}), Released::done);
-  ASSERT_TRUE(wait_for_lock(*waiters[0], 1000));
-  const std::string stats = server().command({"INFO", "commandstats"});
-  const auto calls = [&](const std::string& command) {
-    const auto at = stats.find("cmdstat_" + command + ":calls=");
-    return at == std::string::npos ? 0 : std::stoi(stats.substr(at + command.size() + 15));
-  };
-  // Only the one who was granted the lock stirs. wait_for_lock() looks once itself before it waits.
-  EXPECT_LE(calls("evalsha"), 3) << stats;
-  EXPECT_LE(calls("publish"), 2) << stats;
-  EXPECT_LE(calls("subscribe"), 1) << stats;
+  for (std::size_t i = 0; i < 5; ++i) {
+    server().command({"CONFIG", "RESETSTAT"});
+    ASSERT_EQ(mine->release(soon(), {}), Released::done);
+    mine = std::move(waiters[i]);
+    ASSERT_TRUE(wait_for_lock(*mine, 1000));
+    const std::string stats = server().command({"INFO", "commandstats"});
+    const auto calls = [&](const std::string& command) {
+      const auto at = stats.find("cmdstat_" + command + ":calls=");
+      return at == std::string::npos ? 0 : std::stoi(stats.substr(at + command.size() + 15));
+    };
+    // Only the one who was granted the lock stirs. wait_for_lock() looks once itself before it waits.
+    EXPECT_LE(calls("evalsha"), 3) << stats;
+    // The grant, and once for each of the next 32 when to look.
+    EXPECT_LE(calls("publish"), i == 0 ? 33 : 2) << stats;
+    EXPECT_LE(calls("subscribe"), 1) << stats;
+  }
 }
 
 TEST_F(RedisQueue, AnIdleWaiterSendsNothing) {

@@ -101,7 +101,7 @@ class Session final : public LockSession {
   bool granted_ = false;  // told so, not claimed yet
   bool holding_ = false;
   bool release_sent_ = false;
-  Instant look_at_ = k_never;  // as told by whoever handed the lock to the waiter before us
+  Instant look_at_ = k_never;  // as told by whoever handed the lock to a waiter before us
   Client client_;
 };
 

@@ -214,7 +214,12 @@ local covered = join()
 if covered then return covered end
 local theirs = other_slots(mode)
 if theirs then return {'slots', theirs} end
-if held ~= 'one' and hand_over(token, mode, number > 0 and number or nil) then return hold_or_undo(nil) end
+if held ~= 'one' and hand_over(token, mode, number > 0 and number or nil) then
+  local answer = hold_or_undo(nil)
+  -- We have waited, and nobody gave it to us: nor to those behind us, who may go with us.
+  if number > 0 and held == 'several' and not answer.err then hand_over() end
+  return answer
+end
 
 local ahead = 0
 local full = how == 'enqueue' and is_full(tonumber(ARGV[9]))

@@ -73,7 +73,7 @@ if not place or not holder then leave_queue(token) end
 if held == 'one' and not place then
   if not holder then log_it(waiter) end
   -- The first one alone looks often where the holder is another client, which tells nobody of its end.
-  if was_first and not (value and holder_of(value)) then tell_next(0, 0) end
+  if was_first and not (value and holder_of(value)) then call_waiters(0, 0) end
   forget_in_index()
   return {'not_mine'}
 end
@@ -93,7 +93,7 @@ if place then
     write_holder(token, holder, rest)
     note_in_index(rest)
     mark()
-    tell_next(0, rest)
+    call_waiters(0, rest)
     return {'done'}
   end
 end

@@ -54,7 +54,7 @@ if place then
   lease(token, place, life)
   if life < left then
     if place ~= K then settle_mark() end
-    tell_next(0, life)  -- who sleeps until the end that was
+    call_waiters(0, life)  -- who sleeps until the end that was
   end
   if not holder then hold(life)
   elseif place == K then redis.call('PEXPIRE', HOLDERS, text(life + after))

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+#include "store/local/turns.hpp"
 #include "support/local_fixture.hpp"
 
 #include <sys/resource.h>
@@ -105,6 +106,28 @@ TEST_F(LocalStoreTest, WhoWaitsBehindAStoppedWaiterIsNotOvertakenByALaterOne) {
   EXPECT_EQ(stopped.line().hear(), 'h');
   release_and_join(stopped);
   EXPECT_TRUE(eventually([&] { return files().empty(); }));
+}
+
+TEST_F(LocalStoreTest, AnOlderKlockGetsTheTimeThatItNeedsUnlessItIsStopped) {
+  Child first = running_holder("x");
+  Child stopped = queued("x", "stopped");
+  stopped.stop();
+  const auto file = LockFile::open(directory_ + "/" + files().at(0), LockFile::Open::existing).value();
+  const pid_t stopped_pid = read_wait(*file, 0).value().who.pid;
+  const auto turns_with = [&](pid_t pid, const std::string& origin) {
+    WaitRecord older;
+    older.ticket = 1;
+    older.who.pid = pid;
+    older.who.origin = origin;
+    older.quick = false;
+    EXPECT_TRUE(write_wait(*file, older));
+    return length_of_turns(*file, {0, 1}, "here");
+  };
+  EXPECT_EQ(turns_with(getpid(), "here"), std::chrono::seconds(4));
+  EXPECT_EQ(turns_with(stopped_pid, "here"), 2 * k_turn);
+  EXPECT_EQ(turns_with(stopped_pid, "elsewhere"), std::chrono::seconds(4));
+  stopped.kill();
+  release_and_join(first);
 }
 
 std::chrono::nanoseconds cpu_time() {

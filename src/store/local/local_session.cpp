@@ -2,6 +2,7 @@
 #include "store/local/local_session.hpp"
 
 #include "store/local/survey.hpp"
+#include "store/local/turns.hpp"
 
 #include <sched.h>
 
@@ -52,6 +53,7 @@ LocalSession::~LocalSession() {
 
 void LocalSession::leave(Place& place) {
   if (place.watch) place.watch->abandon();
+  if (place.lookout) place.lookout->abandon();
   if (place.file) place.file->drop_all();
   place = Place{};
 }
@@ -110,7 +112,7 @@ Result<std::optional<Attempt>> LocalSession::enter_once(bool enqueue, Instant de
   KLOCK_TRY(file, LockFile::open(path_, LockFile::Open::create, directory_->file_mode()));
   if (!file) return std::nullopt;
   auto step = join(*file);
-  if (step && *step == Step::busy) step = try_newcomer(*file);
+  if (step && *step == Step::busy) step = try_newcomer(*file, enqueue);
   if (!step) {
     file.reset();
     tidy_up(path_);
@@ -143,15 +145,18 @@ Result<std::optional<Attempt>> LocalSession::go_on(std::shared_ptr<LockFile> fil
   return std::optional<Attempt>(std::move(attempt));
 }
 
-// Takes the lock if nobody holds it or waits for it.
-Result<LocalSession::Step> LocalSession::try_newcomer(LockFile& file) {
+// Takes the lock if nobody holds it or waits for it, but for those whose turns are over.
+Result<LocalSession::Step> LocalSession::try_newcomer(LockFile& file, bool enqueue) {
   KLOCK_TRY(engaged, file.is_engaged());
   if (engaged) {
     KLOCK_TRY(closing, file.is_closing());
-    return closing ? Step::again : Step::busy;
+    if (closing) return Step::again;
+    KLOCK_TRY(frozen, is_queue_frozen(file));
+    // Who may queue overtakes from there: the end of his ticket wakes the next one.
+    if (!frozen || enqueue) return Step::busy;
   }
   KLOCK_TRY(held, take_hold(file));
-  if (held) return confirm(file, std::nullopt);
+  if (held) return confirm(file, std::nullopt, engaged);
   KLOCK_TRY(kind, file.hold_kind());
   return kind == ByteLock::shared ? Step::busy : Step::again;
 }
@@ -258,7 +263,7 @@ Result<LocalSession::Step> LocalSession::reach_hold() {
   if (std::exchange(place_.overtake, false)) {
     KLOCK_TRY(taken, take_hold(file));
     mine = taken;
-    if (mine) mark_overtaken();
+    if (mine) mark_overtaken(file, place_.idle);
   }
   if (mine && place_.watch) {
     place_.watch->abandon();  // it sleeps on another's ticket: no byte of ours
@@ -406,6 +411,8 @@ Result<Busy> LocalSession::describe_busy(LockFile& file) {
   busy.ahead = before.size();
   if (holder && std::binary_search(before.begin(), before.end(), *holder)) --busy.ahead;
   place_.ahead = before.size();
+  place_.behind_holder = place_.ahead > 0 && busy.ahead == 0;
+  if (place_.file) post_lookout(before);
   return busy;
 }
 

@@ -44,13 +44,16 @@ class LocalSession final : public LockSession {
     std::shared_ptr<LockFile> file;
     std::optional<Ticket> ticket;
     std::shared_ptr<ByteWatch> watch;
+    std::shared_ptr<ByteWatch> lookout;  // from far behind: on a ticket whose end brings us near the front
+    bool behind_holder = false;          // the only ticket before ours is the holder's
     Fd changes;             // inotify: the file is removed, renamed, or touched to tell of an order to stop
     std::size_t ahead = 0;  // tickets before ours, the holder's included, when we last looked
     bool cooldown = false;  // it is our turn once the cooldown ends: no byte to sleep on
     bool no_slot = false;   // likewise once a slot is free
-    std::vector<Ticket> idle;       // these are before us, and none of them has taken the free lock
-    Instant idle_since{};           // since then
-    Instant overtake_at = k_never;  // then we wait for them no longer
+    std::vector<Ticket> idle;              // these are before us, and none of them has taken the free lock
+    Instant idle_since{};                  // since then
+    Instant looked_at = BootClock::now();  // whether the lock is open to us
+    Instant overtake_at = k_never;         // then we wait for them no longer
     bool overtake = false;
   };
   // no_slot, cooldown, joined: `hold` could be had. blind: busy, and there is no way to be woken.
@@ -65,7 +68,7 @@ class LocalSession final : public LockSession {
   Result<std::optional<Attempt>> enter_once(bool enqueue, Instant deadline, Interrupt interrupt);
   Result<std::optional<Attempt>> go_on(std::shared_ptr<LockFile> file, Step step, bool enqueue,
                                        Instant deadline, Interrupt interrupt);
-  Result<Step> try_newcomer(LockFile& file);
+  Result<Step> try_newcomer(LockFile& file, bool enqueue);
   Result<std::optional<Busy>> queue_up(std::shared_ptr<LockFile> file);
   Result<Attempt> advance(Instant deadline, Interrupt interrupt);
   Result<Step> reach_hold();
@@ -100,9 +103,10 @@ class LocalSession final : public LockSession {
   Result<bool> may_overtake();
   bool is_behind() const;
   Instant next_look() const;
-  Result<bool> is_open_to_us();
-  void show_alive();
-  void mark_overtaken();
+  Result<bool> is_open_to_us(const LockFile& file) const;
+  Result<bool> is_queue_frozen(LockFile& file) const;
+  void post_lookout(const std::vector<Ticket>& before);
+  Status move_up();
   void watch_changes();
   static void leave(Place& place);
 

@@ -128,7 +128,11 @@ Status write_wait(LockFile& file, const WaitRecord& record) {
   JsonText text;
   text.add("ticket", record.ticket);
   text.add("since_ns", record.since_ns);
-  if (record.overtaken) text.add_flag("overtaken", true);
+  if (record.overtaken)
+    text.add_flag("overtaken", true);
+  else if (record.offered_ns > 0)
+    text.add("offered_ns", record.offered_ns);
+  if (record.quick) text.add_flag("quick", true);
   add_mode(text, record.mode);
   add_person(text, record.who, {48, 80, 80, 100});
   return file.write(wait_at(record.ticket), text.take());
@@ -138,8 +142,13 @@ std::optional<WaitRecord> read_wait(const LockFile& file, Ticket ticket) {
   const StoredJson object(file.read(wait_at(ticket), k_wait_size));
   // The slot may hold an earlier waiter's record: ours to find has the ticket in it.
   if (!object.has("ticket") || object.number("ticket") != ticket) return std::nullopt;
-  return WaitRecord{ticket, object.person(), object.mode("mode"), object.number("since_ns"),
-                    object.flag("overtaken")};
+  return WaitRecord{ticket,
+                    object.person(),
+                    object.mode("mode"),
+                    object.number("since_ns"),
+                    object.flag("overtaken"),
+                    object.number("offered_ns"),
+                    object.flag("quick")};
 }
 
 Status write_stop(LockFile& file, const StopRecord& record, Seat seat) {

@@ -45,8 +45,10 @@ struct WaitRecord {
   Ticket ticket = 0;
   Person who;
   Mode mode = Mode::exclusive;
-  std::int64_t since_ns = 0;  // BootClock
-  bool overtaken = false;     // it did not take the free lock in time: others need not give it time again
+  std::int64_t since_ns = 0;    // BootClock
+  bool overtaken = false;       // it did not take the free lock in time: others need not give it time again
+  std::int64_t offered_ns = 0;  // BootClock: since then the free lock waits for it; 0: nobody has seen that
+  bool quick = true;            // it keeps to the times of turns.hpp, as an older klock does not
 };
 
 struct StopRecord {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 // The part of a session that sleeps: LocalSession::await_news.
 #include "store/local/local_session.hpp"
+#include "store/local/turns.hpp"
 
 #include <poll.h>
 #include <sys/inotify.h>
@@ -9,21 +10,20 @@
 
 #include <algorithm>
 #include <array>
+#include <utility>
 
 namespace klock {
 namespace {
 
 // How often to look at the file where nothing wakes us.
 constexpr std::chrono::seconds k_slice{1};
-// As a waiter: whoever was before us when we fell asleep may be gone by now, but for a frozen one; then we
-// have to see that the lock is open to us within a turn (k_turn), or the next one takes his before us. So
-// only far behind more rarely.
+// As a waiter: whoever was before us when we fell asleep may be gone by now, but for a frozen one, and then
+// nothing wakes us. With up to k_near tickets before ours we look often (k_near_slice); further behind, the
+// more rarely the more there are.
+constexpr std::size_t k_near = 8;
 constexpr std::chrono::milliseconds k_slice_behind{1500};
 constexpr std::chrono::seconds k_longest_slice{15};
 constexpr std::size_t k_far_behind = 16;
-// How long a free lock waits for those before us, each: one that is stopped or swapped out would keep it for
-// ever.
-constexpr std::chrono::seconds k_turn{2};
 
 bool drain(int fd) {
   alignas(inotify_event) std::array<char, 4096> events;
@@ -60,70 +60,81 @@ Result<bool> LocalSession::has_changed() {
 
 // Whether those who run and those who wait before us leave room for us, so that we wait for a frozen waiter
 // alone.
-Result<bool> LocalSession::is_open_to_us() {
-  const LockFile& file = *place_.file;
+Result<bool> LocalSession::is_open_to_us(const LockFile& file) const {
   KLOCK_TRY(kind, file.hold_kind());
+  if (kind && (kind == ByteLock::exclusive || alone())) return false;
   if (reservation(file, claim_.mode)) return false;
   KLOCK_TRY(joined, alone() ? file.is_joined() : file.is_joined(k_alone));
   if (joined) return false;
+  if (claim_.mode == Mode::slots) {
+    KLOCK_TRY(room, has_free_slot(file, claim_.slots));
+    if (!room) return false;
+  }
   if (!kind) return true;
-  if (kind == ByteLock::exclusive || alone()) return false;
-  KLOCK_TRY(before, file.tickets_before(*place_.ticket));
+  KLOCK_TRY(before, file.tickets_before(place_.ticket.value_or(LockFile::k_ticket_limit)));
   for (const Ticket other : before) {
     const auto wait = read_wait(file, other);
-    if (!wait || wait->mode == Mode::exclusive) return false;
+    if (!wait || (wait->mode == Mode::exclusive && !wait->overtaken)) return false;
   }
-  return claim_.mode == Mode::shared || has_free_slot(file, claim_.slots);
+  return true;
 }
 
-// Those behind a frozen waiter take the lock that is open to them in their own order: each gives everybody
-// before it the time of a turn, but to one that was overtaken only once. Exclusion is not touched: `hold`
-// decides. The frozen one keeps its ticket and comes first once it runs again.
+// Those behind a frozen waiter take the lock that is open to them in their own order: see turns.hpp.
 Result<bool> LocalSession::may_overtake() {
   place_.overtake_at = k_never;
   if (!place_.ticket) return false;
-  show_alive();
+  show_alive(*place_.file, *place_.ticket);
+  const Instant now = BootClock::now();
+  const Instant last_look = std::exchange(place_.looked_at, now);
   // What we, the first, wait for without a byte to sleep on.
   if (place_.cooldown && !reservation(*place_.file, claim_.mode)) return true;
-  KLOCK_TRY(open, is_open_to_us());
+  KLOCK_TRY(open, is_open_to_us(*place_.file));
   if (!open) {
     place_.idle.clear();
     return false;
   }
   if (place_.no_slot) return true;
   KLOCK_TRY(before, place_.file->tickets_before(*place_.ticket));
-  const Instant now = BootClock::now();
   if (before != place_.idle) {
     place_.idle = std::move(before);
-    place_.idle_since = now;
+    // What was noted before our last look was noted by somebody to whom it was open then, unlike to us.
+    place_.idle_since = std::max(last_look, offer_turns(*place_.file, place_.idle, now));
   }
-  const auto turns = std::count_if(place_.idle.begin(), place_.idle.end(), [this](Ticket other) {
-    const auto wait = read_wait(*place_.file, other);
-    return !wait || !wait->overtaken;
-  });
-  if (!place_.idle.empty()) place_.overtake_at = place_.idle_since + k_turn * turns;
+  if (!place_.idle.empty())
+    place_.overtake_at = place_.idle_since + length_of_turns(*place_.file, place_.idle, claim_.who.origin);
   place_.overtake = now >= place_.overtake_at;
   return place_.overtake;
 }
 
-// Whoever can read this runs again.
-void LocalSession::show_alive() {
-  auto mine = read_wait(*place_.file, *place_.ticket);
-  if (!mine || !mine->overtaken) return;
-  mine->overtaken = false;
-  (void)write_wait(*place_.file, *mine);
+// For a newcomer: whether all who wait have let their turns pass. He may not stay to see that, but the turns
+// that he begins count for whoever comes next.
+Result<bool> LocalSession::is_queue_frozen(LockFile& file) const {
+  KLOCK_TRY(open, is_open_to_us(file));
+  if (!open) return false;
+  KLOCK_TRY(waiters, file.tickets_before(LockFile::k_ticket_limit));
+  const Instant now = BootClock::now();
+  const Instant since = offer_turns(file, waiters, now);
+  const std::vector<Ticket> offered = queued_at(file, waiters, since);
+  if (offered.empty() || now < since + length_of_turns(file, offered, claim_.who.origin)) return false;
+  mark_overtaken(file, offered);
+  return offered == waiters;
 }
 
-// We took the lock before those: the next in the queue need not wait for them again. A touch wakes them
-// should they run.
-void LocalSession::mark_overtaken() {
-  for (const Ticket other : place_.idle) {
-    auto wait = read_wait(*place_.file, other);
-    if (!wait || wait->overtaken) continue;
-    wait->overtaken = true;
-    (void)write_wait(*place_.file, *wait);
-  }
-  place_.file->touch();
+// A long queue may be served between two of our looks.
+void LocalSession::post_lookout(const std::vector<Ticket>& before) {
+  if (place_.lookout || before.size() <= k_near) return;
+  const Ticket last_far = before[before.size() - k_near - 1];
+  place_.lookout = ByteWatch::start(place_.file, LockFile::ticket_byte(last_far), ByteWatch::For::learn);
+}
+
+// The lookout's ticket is gone: served, or it has given up.
+Status LocalSession::move_up() {
+  const bool failed = std::exchange(place_.lookout, nullptr)->failed();
+  if (failed || lease_) return {};
+  KLOCK_TRY(before, place_.file->tickets_before(*place_.ticket));
+  place_.ahead = before.size();
+  post_lookout(before);
+  return {};
 }
 
 bool LocalSession::is_behind() const {
@@ -134,6 +145,8 @@ bool LocalSession::is_behind() const {
 Instant LocalSession::next_look() const {
   const Instant now = BootClock::now();
   if (!is_behind()) return now + k_slice;
+  if (place_.ahead <= k_near && !place_.behind_holder)
+    return std::min(now + k_near_slice, place_.overtake_at);
   const auto far = static_cast<std::int64_t>(place_.ahead / k_far_behind);
   const auto rest = std::clamp<Duration>(k_slice_behind * far, k_slice_behind, k_longest_slice);
   return std::min(now + rest, place_.overtake_at);
@@ -153,15 +166,17 @@ Result<Wake> LocalSession::await_news(Instant until, Interrupt interrupt) {
     }
     const bool slices = place_.file && (is_behind() || !place_.changes);
     const Instant slice = slices ? std::min(until, next_look()) : until;
-    std::array<pollfd, 3> fds{pollfd{interrupt.fd, POLLIN, 0},
+    std::array<pollfd, 4> fds{pollfd{interrupt.fd, POLLIN, 0},
                               pollfd{place_.watch ? place_.watch->event_fd() : -1, POLLIN, 0},
-                              pollfd{place_.changes.get(), POLLIN, 0}};
+                              pollfd{place_.changes.get(), POLLIN, 0},
+                              pollfd{place_.lookout ? place_.lookout->event_fd() : -1, POLLIN, 0}};
     const int ready = poll(fds.data(), fds.size(), poll_timeout(slice));
     if (ready > 0) {
       if (fds[0].revents != 0) return Wake::interrupted;
       if (fds[1].revents != 0) return Wake::news;
       look = drain(place_.changes.get());
       if (look && !lease_) return Wake::news;  // the hold may end sooner than it said
+      if (fds[3].revents != 0) KLOCK_CHECK(move_up());
     }
     const Instant now = BootClock::now();
     if (until != k_never && now >= until) return Wake::timeout;

@@ -1,0 +1,79 @@
+// SPDX-License-Identifier: MIT
+#include "store/local/turns.hpp"
+
+#include "store/local/records.hpp"
+#include "util/procfs.hpp"
+
+#include <algorithm>
+
+namespace klock {
+namespace {
+
+// What an older klock gives to each waiter before it; and it takes almost as long to see that it has to.
+constexpr std::chrono::seconds k_older_turn{2};
+
+bool is_known_to_be_stopped(const Person& who, const std::string& origin) {
+  if (who.origin != origin) return false;
+  const std::string status = read_small_file("/proc/" + std::to_string(who.pid) + "/status", 256);
+  return status.find("\nState:\tT") != std::string::npos;
+}
+
+}  // namespace
+
+Instant offer_turns(LockFile& file, const std::vector<Ticket>& waiters, Instant now) {
+  for (const Ticket ticket : waiters) {
+    auto wait = read_wait(file, ticket);
+    if (!wait) break;
+    if (wait->overtaken) continue;
+    if (wait->offered_ns > 0) return std::min(now, Instant(Duration(wait->offered_ns)));
+    wait->offered_ns = now.time_since_epoch().count();
+    (void)write_wait(file, *wait);
+    break;
+  }
+  return now;
+}
+
+Duration length_of_turns(const LockFile& file, const std::vector<Ticket>& waiters,
+                         const std::string& origin) {
+  Duration length{};
+  int turns = 0;
+  for (const Ticket ticket : waiters) {
+    const auto wait = read_wait(file, ticket);
+    if (wait && wait->overtaken) continue;
+    ++turns;
+    // The first in the queue is woken by the kernel, whichever klock it is.
+    const bool slow = wait && !wait->quick && ticket != waiters.front();
+    length = slow && !is_known_to_be_stopped(wait->who, origin) ? k_older_turn * turns : length + k_turn;
+  }
+  return length;
+}
+
+std::vector<Ticket> queued_at(const LockFile& file, std::vector<Ticket> waiters, Instant time) {
+  std::erase_if(waiters, [&](Ticket ticket) {
+    const auto wait = read_wait(file, ticket);
+    return !wait || (!wait->overtaken && wait->since_ns > time.time_since_epoch().count());
+  });
+  return waiters;
+}
+
+void mark_overtaken(LockFile& file, const std::vector<Ticket>& waiters) {
+  for (const Ticket ticket : waiters) {
+    auto wait = read_wait(file, ticket);
+    if (!wait || wait->overtaken) continue;
+    wait->overtaken = true;
+    wait->offered_ns = 0;
+    (void)write_wait(file, *wait);
+  }
+  file.touch();  // wakes them, should they run
+}
+
+void show_alive(LockFile& file, Ticket mine) {
+  auto wait = read_wait(file, mine);
+  if (!wait || (!wait->overtaken && wait->offered_ns == 0)) return;
+  wait->overtaken = false;
+  wait->offered_ns = 0;
+  wait->quick = true;  // an older klock leaves it out when it overtakes us
+  (void)write_wait(file, *wait);
+}
+
+}  // namespace klock

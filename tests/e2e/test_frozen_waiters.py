@@ -1,0 +1,116 @@
+# SPDX-License-Identifier: MIT
+"""A frozen waiter costs those behind it a second at most, however many there are, and gets its turn when it runs again."""
+import signal
+import time
+
+import pytest
+from support.proc import SLOW, process, wait_until, wipe_out
+
+LEASE = ("--ttl", "120s")  # no look that a waiter makes anyway comes to the rescue
+MODES = {"x": (), "s": ("--shared",), "p": ("--slots", "1")}
+
+
+def freeze(waiter):
+    waiter.send(signal.SIGSTOP)
+    wait_until(lambda: process(waiter.pid).state == "T", what="it is stopped")
+
+
+class Row:
+    """Waiters for the lock n, a letter of MODES for each; capitals are frozen. Each writes down its number, and does `then`."""
+
+    def __init__(self, klock, letters, then="true"):
+        self._path = f"{klock.directory}/served"
+        klock.let("served")
+        self.waiters = []
+        for number, letter in enumerate(letters):
+            self.waiters.append(klock.start("run", *LEASE, *MODES[letter.lower()], "n", "--", "sh", "-c",
+                                            f"echo {number} >>served; {then}"))
+            wait_until(lambda: klock.waiters("n") == len(self.waiters), timeout=10, what="it is queued")
+        self.frozen = [number for number, letter in enumerate(letters) if letter.isupper()]
+        self.running = [number for number, letter in enumerate(letters) if letter.islower()]
+        for number in self.frozen:
+            freeze(self.waiters[number])
+
+    def served(self):
+        with open(self._path, encoding="ascii") as file:
+            return [int(line) for line in file]
+
+    def await_running(self, seconds=0):
+        """A second for each frozen one, and `seconds`; only what the machine may add is stretched."""
+        limit = len(self.frozen) + seconds + (1 + len(self.running) / 5) * SLOW
+        wait_until(lambda: len(self.served()) == len(self.running), timeout=limit / SLOW, what="those who run are served")
+        return self.served()
+
+    def thaw(self):
+        for number in self.frozen:
+            self.waiters[number].send(signal.SIGCONT)
+        assert [waiter.wait() for waiter in self.waiters] == [0] * len(self.waiters)
+        assert sorted(self.served()) == list(range(len(self.waiters)))
+
+
+def let_go(holder):
+    holder.send(signal.SIGTERM)
+    assert holder.wait() == 143
+
+
+@pytest.mark.parametrize("letters", ["XXXXxx", "xPPpSx"])
+def test_those_who_run_are_served_in_their_order(store, letters):
+    holder = store.hold("n", *LEASE)
+    row = Row(store, letters)
+    let_go(holder)
+    assert row.await_running() == row.running
+    row.thaw()
+    assert store.is_free("n")
+
+
+def test_readers_pass_frozen_writers_together(store):
+    holder = store.hold("n", "--shared", *LEASE)
+    row = Row(store, "XXsss", then="until [ -e end ]; do sleep 0.05; done")
+    let_go(holder)
+    assert sorted(row.await_running()) == row.running
+    store.let("end")
+    row.thaw()
+
+
+def test_the_holder_dies(store):
+    holder = store.hold("n", *LEASE)
+    heir = store.start("run", "--ttl", f"{SLOW + 1:g}s", "n", "--", "sh", "-c", "echo up; exec sleep 1000")
+    wait_until(lambda: store.waiters("n") == 1, timeout=10, what="it is queued")
+    others = []
+    for _ in range(3):
+        others.append(store.start("run", *LEASE, "n", "--", "true"))
+        wait_until(lambda: store.waiters("n") == 1 + len(others), timeout=10, what="it is queued")
+    for waiter in others[:2]:
+        freeze(waiter)
+    let_go(holder)
+    wait_until(lambda: "up" in heir.out, what="the first waiter has it")
+    wipe_out(heir)
+    assert others[2].wait(6) == 0
+
+
+def test_newcomers_who_do_not_wait_get_past_them(store):
+    holder = store.hold("n", *LEASE)
+    row = Row(store, "XX")
+    before = time.monotonic()
+    let_go(holder)
+    wait_until(lambda: store.run("run", "-n", "n", "--", "true").status == 0, timeout=4, what="one gets it", pause=0.1)
+    assert time.monotonic() - before > 1  # they had their turns
+    assert store.run("run", "-n", "n", "--", "true").status == 0
+    row.thaw()
+
+
+def test_frozen_ones_at_the_end_of_a_long_queue(store):
+    holder = store.hold("n", *LEASE)
+    row = Row(store, "x" * 36 + "XXx")
+    let_go(holder)
+    assert row.waiters[35].wait(30) == 0
+    assert row.waiters[-1].wait(1 + 2 / SLOW) == 0
+    row.thaw()
+
+
+def test_another_program_releases(on_redis, client):
+    client.set("klock:n", "theirs")
+    row = Row(on_redis, "Xx")
+    client.delete("klock:n")
+    assert row.await_running(1) == row.running
+    row.thaw()

@@ -20,6 +20,7 @@ klock_test(fault.checker COMMAND ${pytest} .)
 foreach(store local direct sentinel cluster redlock)
   klock_fault_test(${store} klock --store ${store} --holds 300 --limit 400)
 endforeach()
+klock_fault_test(users klock --store users --holds 150 --limit 400)
 
 # klock_fault_bug(NAME SOURCE STORE): klock with bugs/NAME.patch in SOURCE, which breaks exclusion. Only that file is compiled:
 # of what it defines the linker takes the first, which is here, and the rest from the rooms.
@@ -32,7 +33,9 @@ function(klock_fault_bug name source store)
   add_executable(klock_bug_${name} ${PROJECT_SOURCE_DIR}/src/main.cpp ${patched})
   target_link_libraries(klock_bug_${name} PRIVATE klock_cli)
   target_link_options(klock_bug_${name} PRIVATE -Wl,--strip-debug,--allow-multiple-definition)
-  klock_fault_test(finds_${name} klock_bug_${name} --store ${store} --finds exclusion --limit 240)
+  # Without faults that would only take the place of those that show these bugs.
+  klock_fault_test(finds_${name} klock_bug_${name} --store ${store} --finds exclusion --limit 240
+                   --without freeze_waiters lose_answers lose_scripts)
 endfunction()
 
 klock_fault_bug(no_claim store/redis/session.cpp direct)

@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 import excuses
 from excuses import MSEC, PROMPT, QUEUED, stalled
+from idle import waits_in_vain
 from plan import SLOT_COUNT
 
 COMMAND_STATUS = 42  # of job.c
@@ -24,15 +25,20 @@ class Verdict(NamedTuple):
 
 
 def check(journal, in_order=True):
-    """`in_order`: whether waiters are served in the order of their arrival."""
+    """`in_order`: whether waiters queue, and are served in the order of their arrival."""
     verdict = Verdict([], Counter())
     ran = sorted((hold for hold in journal.holds.values() if hold.begin is not None), key=lambda hold: hold.begin)
     for name in sorted({hold.name for hold in ran}):
         holds = [hold for hold in ran if hold.name == name]
         check_exclusion(journal, holds, verdict)
-        check_fences(journal, holds, verdict)
+        # Each user of a host has fences and a queue of his own.
+        for user in {hold.user for hold in holds}:
+            own = [hold for hold in holds if hold.user == user]
+            check_fences(journal, own, verdict)
+            if in_order:
+                check_order(journal, own, verdict)
         if in_order:
-            check_order(journal, holds, verdict)
+            check_idle(journal, name, verdict)
     for hold in ran:
         check_end(journal, hold, verdict)
     verdict.violations.sort(key=lambda violation: violation.ns)
@@ -98,6 +104,12 @@ def check_order(journal, holds, verdict):
                 continue
             verdict.violations.append(Violation("order", b.begin, f"{b} overtook {a}, who had waited "
                                                 f"{(b.start - a.start) / MSEC:.0f} ms before it came", (a.who, b.who)))
+
+
+def check_idle(journal, name, verdict):
+    for hold, begin, end, frozen in waits_in_vain(journal, name):
+        verdict.violations.append(Violation("idle", begin, f"{hold} waited {(end - begin) / MSEC:.0f} ms for a lock that was "
+                                            f"free, with {frozen} frozen waiters", (hold.who,)))
 
 
 def check_end(journal, hold, verdict):

@@ -44,10 +44,10 @@ class Snapshot:
 
 
 class Contenders:
-    def __init__(self, seed, klock, job, journal, writer, environment, environment_of, directory, modes):
-        """`environment_of`: what the host of that number has besides; `modes`: those that the store has."""
+    def __init__(self, seed, klock, job, journal, writer, environment, environment_of, directory, store):
+        """`environment_of`: what the host of that number has besides."""
         self._seed, self._klock, self._job, self._journal, self._writer = seed, klock, job, journal, writer
-        self._modes = modes
+        self._store = store
         self._environment, self._environment_of, self._directory = environment, environment_of, directory
         self._lock, self._runs, self._stop = threading.Lock(), {}, threading.Event()
         self._threads = [threading.Thread(target=self._contend, args=(number,), daemon=True) for number in range(CONTENDERS)]
@@ -61,19 +61,28 @@ class Contenders:
         with self._lock:
             return sorted(self._runs.values(), key=lambda run: (list(NAMES).index(run.step.name), run.started))
 
+    def run_of(self, number):
+        with self._lock:
+            return self._runs.get(number)
+
     def _contend(self, number):
-        env = {**self._environment, **self._environment_of(number % HOSTS)}
-        for count, step in enumerate(steps(self._seed, number, self._modes)):
+        for count, step in enumerate(steps(self._seed, number, self._store.modes)):
             if self._stop.wait(step.pause_ms / 1000):
                 return
-            self._run(number, f"c{number}.{count}", step, env)
+            self.run(number, count, step)
 
-    def _run(self, number, who, step, env):
+    def run(self, number, count, step):
+        """One `klock run` of that contender, to its end."""
+        who, host = f"c{number}.{count}", number % HOSTS
+        env = {**self._environment, **self._environment_of(host)}
         argv = [self._klock, *step.words(), "--", self._job, "hold", self._journal, who, step.name, step.mode,
                 str(step.hold_ms), step.kind]
         if step.limit:
             argv = ["prlimit", step.limit, *argv]
         self._writer.note("start", who, step.name, step.mode, step.ttl_ms, step.kill_after_ms)
+        if self._store.user(host):
+            self._writer.note("user", who, self._store.user(host))
+            argv = [*self._store.as_user(host), *argv]
         with open(os.path.join(self._directory, "errors"), "ab") as errors:
             # Away from a terminal, so that the command has a group of its own.
             popen = subprocess.Popen(argv, env=env, stdin=subprocess.DEVNULL, stdout=errors, stderr=errors,

@@ -2,8 +2,8 @@
 """The fault test: contenders on real servers, a fault every few hundred milliseconds, and a checker that believes nothing
 but the commands' own journal.
 
-    fault.py --store local|direct|sentinel|cluster|redlock [--seed N] [--holds N] [--limit SECONDS] [--klock PATH]
-             [--finds LAW] [--keep]
+    fault.py --store local|users|direct|sentinel|cluster|redlock [--seed N] [--holds N] [--limit SECONDS] [--klock PATH]
+             [--finds LAW] [--without FAULT...] [--keep]
 
 One line and status 0: that many commands came to their end and no law was violated. Else the violations, the seed and a
 timeline, and status 1. --finds: the other way round, for a klock with a fault of its own. --keep leaves the journal. The
@@ -31,12 +31,14 @@ from contenders import Contenders  # noqa: E402
 from journal import Reader, Writer, now  # noqa: E402
 from majority import Redlock  # noqa: E402
 from replicated import Cluster, Sentinel  # noqa: E402
+from row import freeze_a_row  # noqa: E402
 from storm import Storm  # noqa: E402
 from stores import Direct, Local  # noqa: E402
 from support.proc import marked, wait_until  # noqa: E402
 from support.runner import Klock  # noqa: E402
+from users import Users  # noqa: E402
 
-STORES = {"local": Local, "direct": Direct, "sentinel": Sentinel, "cluster": Cluster, "redlock": Redlock}
+STORES = {"local": Local, "users": Users, "direct": Direct, "sentinel": Sentinel, "cluster": Cluster, "redlock": Redlock}
 PATIENCE = 20  # seconds, for klocks to end by themselves
 
 
@@ -49,24 +51,34 @@ class Test:
         self._reader = Reader(self.path)
         self._store = STORES[options.store](directory)
         os.mkdir(os.path.join(directory, "klock"))
-        self._klock = Klock(os.path.abspath(options.klock), os.path.join(directory, "klock"), uuid.uuid4().hex,
-                            self._store.url(0))
-        job = os.path.abspath(options.job)
+        # Copies, where a second user can get at them.
+        os.mkdir(programs := os.path.join(directory, "bin"))
+        klock, job, clock = (shutil.copy(path, programs) for path in (options.klock, options.job, options.clock))
+        for path in klock, job, clock:
+            os.chmod(path, 0o755)
+        self._klock = Klock(klock, os.path.join(directory, "klock"), uuid.uuid4().hex)
+        self._klock.env.update(self._store.environment(0))
         self._pulses = [subprocess.Popen([job, "pulse", self.path, str(cpu)]) for cpu in sorted(os.sched_getaffinity(0))]
-        clocks = Clocks(directory, options.clock) if can_step(self._klock.path) else None
+        clocks = Clocks(directory, clock) if can_step(klock) else None
 
         def environment_of(host):
-            return {"KLOCK_URL": self._store.url(host), **(clocks.environment(host) if clocks else {})}
-        self._contenders = Contenders(options.seed, self._klock.path, job, self.path, self._writer, self._klock.env,
-                                      environment_of, directory, self._store.modes)
-        force = ["env", *(f"{name}={value}" for name, value in self._klock.env.items()), self._klock.path, "force-release",
-                 "--yes"]
-        self.storm = Storm(options.seed, self._store, clocks, self._contenders, self._writer, force)
+            return {**self._store.environment(host), **(clocks.environment(host) if clocks else {})}
+        self._contenders = Contenders(options.seed, klock, job, self.path, self._writer, self._klock.env, environment_of,
+                                      directory, self._store)
+        self.storm = Storm(options.seed, self._store, clocks, self._contenders, self._writer,
+                           lambda host: [*self._klock_of(host), "force-release", "--yes"], options.without)
         self.begun = time.monotonic()
         self.seconds = 0.0
 
+    def _klock_of(self, host):
+        """The words that call klock as on that host."""
+        env = {**self._klock.env, **self._store.environment(host)}
+        return [*self._store.as_user(host), "env", *(f"{name}={value}" for name, value in env.items()), self._klock.path]
+
     def run(self):
         """The journal, and the violations."""
+        if self._store.in_order and "freeze_waiters" not in self._options.without:
+            freeze_a_row(self._contenders, self._klock, self._writer, self._reader)
         self._contenders.start()
         self.storm.start()
         end = self.begun + self._options.limit
@@ -103,10 +115,11 @@ class Test:
         except AssertionError as error:
             found.append(self._violation("orphan", f"{error}: {marked(self._klock.mark)}"))
         # Who takes each name once more clears away who has died.
-        for name in plan.NAMES:
-            done = self._klock.run("run", "--wait", "10", name, "--", "true", timeout=20)
-            if done.status != 0:
-                found.append(self._violation("stuck", f"{name} can't be taken: {done.status} {done.err}"))
+        for host in {self._store.user(host): host for host in range(plan.HOSTS)}.values():
+            for name in plan.NAMES:
+                done = self._klock.start_program(*self._klock_of(host), "run", "--wait", "10", name, "--", "true")
+                if done.wait(20) != 0:
+                    found.append(self._violation("stuck", f"{name} can't be taken: {done.status} {done.err}"))
         listed = self._klock.run("list", "--json").out.strip()
         if listed not in ("", "[]"):
             found.append(self._violation("left", f"klock list shows {listed}"))
@@ -147,11 +160,13 @@ def main():
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--holds", type=int, default=300)
     parser.add_argument("--limit", type=float, default=3600)
-    parser.add_argument("--finds", choices=["exclusion", "fence", "order", "orphan", "truth"])
+    parser.add_argument("--finds", choices=["exclusion", "fence", "order", "idle", "orphan", "truth"])
+    parser.add_argument("--without", nargs="+", default=[])
     parser.add_argument("--keep", action="store_true")
     options = parser.parse_args()
     # Nothing frozen may stay behind.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))
+    os.umask(0o022)  # for a second user
     directory = tempfile.mkdtemp(prefix="klock-fault-")
     test = None
     try:

@@ -7,10 +7,12 @@ import signal
 import subprocess
 
 WEIGHTS = {"kill_klock": 6, "freeze_klock": 8, "freeze_waiter": 8, "kill_waiter": 4, "kill_guard": 3, "freeze_guard": 2,
-           "kill_command": 3, "freeze_command": 3, "term_klock": 8, "freeze_host": 2, "kill_host": 3, "force": 3}
+           "kill_command": 3, "freeze_command": 3, "term_klock": 8, "freeze_host": 2, "kill_host": 3, "force": 3,
+           "freeze_waiters": 6}
 # Frozen: shorter than a lease, and longer than the longest of leases and grants (ms).
 LENGTHS = {"freeze_klock": (200, 3000), "freeze_waiter": (600, 2500), "freeze_guard": (200, 3000),
-           "freeze_command": (100, 2500), "freeze_host": (500, 3500), "step_clock": (200, 4000)}
+           "freeze_command": (100, 2500), "freeze_host": (500, 3500), "step_clock": (200, 4000), "freeze_waiters": (1500, 7000)}
+MOST_FROZEN = 4  # by one fault
 
 
 def send(number, *pids):
@@ -38,7 +40,7 @@ def is_prey(kind, prey):
     # Another fault would end what is to be seen of a lease that fades away.
     if not prey.guard or prey.run.popen.poll() is not None or "fade" in hit:
         return False
-    if kind in ("freeze_waiter", "kill_waiter"):
+    if kind in ("freeze_waiter", "freeze_waiters", "kill_waiter"):
         return prey.command is None and not hit
     if kind == "force":
         return prey.command is not None
@@ -50,8 +52,16 @@ def is_prey(kind, prey):
     return prey.command is not None
 
 
+def with_others(kind, chosen, prey):
+    """Whom the fault hits. Several waiters are of one lock and in a row, and the last in the queue is spared."""
+    if kind != "freeze_waiters":
+        return [chosen]
+    row = [one for one in prey[prey.index(chosen):] if one.run.step.name == chosen.run.step.name]
+    return row[:-1][:MOST_FROZEN]
+
+
 def strike(kind, prey, force):
-    """Returns what undoes it, or None. `force`: the words of klock that release a name by force."""
+    """Returns what undoes it, or None. `force(host)`: the words that release a name by force there."""
     return globals()["_" + kind](prey, force)
 
 
@@ -71,7 +81,7 @@ def _freeze_klock(prey, _force):
     return lambda: send(signal.SIGCONT, prey.klock)
 
 
-_freeze_waiter = _freeze_klock
+_freeze_waiter = _freeze_waiters = _freeze_klock
 
 
 def _kill_guard(prey, _force):
@@ -114,7 +124,7 @@ def _kill_host(prey, _force):
 
 def _force(prey, force):
     """An administrator's wish; asked like that, the command ends before anybody else begins."""
-    popen = subprocess.Popen([*force, prey.run.step.name], stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL,
+    popen = subprocess.Popen([*force(prey.run.host), prey.run.step.name], stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL,
                              stderr=subprocess.DEVNULL)
 
     def end():

@@ -3,9 +3,10 @@
 
     begin|alive|end NS WHO NAME MODE FENCE PID      the command
     start NS WHO NAME MODE TTL_MS KILL_AFTER_MS     klock is about to be started
+    user NS WHO UID                                 ... as another user than the test's
     exit NS WHO STATUS                              it has ended
     fault NS NUMBER KIND TARGET                     TARGET: WHO, HOST or the server
-    struck NS NUMBER                                what was to be killed is dead (of servers)
+    struck NS NUMBER                                what was to be killed is dead (of servers), or frozen (of waiters)
     over NS NUMBER                                  it is undone, and what it hit is as it was
     stall NS LENGTH                                 a processor was busy with others until NS
     clock NS OFFSET                                 the servers' wall clock is so far ahead of NS (ns)
@@ -27,6 +28,7 @@ class Hold:
     def __init__(self, who):
         self.who, self.name, self.mode = who, "", ""
         self.ttl = self.kill_after = 0  # ns
+        self.user = None
         self.start, self.exit, self.status = 0, OPEN, None
         self.begin, self.last, self.end, self.fence = None, None, None, 0
 
@@ -67,6 +69,9 @@ class Journal:
         hold = self._hold(who)
         hold.start, hold.name, hold.mode = ns, words[0], words[1]
         hold.ttl, hold.kill_after = int(words[2]) * 1_000_000, int(words[3]) * 1_000_000
+
+    def _user(self, _ns, who, words):
+        self._hold(who).user = int(words[0])
 
     def _exit(self, ns, who, words):
         hold = self._hold(who)

@@ -16,10 +16,11 @@ MAJORITY = range(SERVERS // 2 + 1)
 
 class Redlock(Servers):
     """What befalls the ways of a host befalls in turn those to one server, to the next, and to a majority."""
-    weights = {"cut": 6, "blackhole": 5, "delay": 5, "restart": 3, "freeze_server": 3, "freeze_majority": 2}
+    weights = {"cut": 6, "blackhole": 5, "delay": 5, "restart": 3, "freeze_server": 3, "freeze_majority": 2,
+               "lose_answers": 4, "lose_scripts": 8}
     lengths = {"cut": (0, 300), "blackhole": (200, 3000), "delay": (500, 3000), "freeze_server": (100, 3000),
-               "freeze_majority": (100, 2500), "restart": (0, 1000)}
-    on_hosts = ("cut", "blackhole", "delay")
+               "freeze_majority": (100, 2500), "restart": (0, 1000), "lose_answers": (200, 2500), "lose_scripts": (200, 2500)}
+    on_hosts = ("cut", "blackhole", "delay", "lose_answers", "lose_scripts")
     modes = frozenset(["exclusive", "shared"])
     in_order = False  # nobody queues
 
@@ -44,6 +45,15 @@ class Redlock(Servers):
 
     def begin_blackhole(self, host):
         return self._disturb(host, "blackhole")
+
+    def begin_lose_answers(self, host):
+        return self._disturb(host, "deaf")
+
+    def begin_lose_scripts(self, host):
+        """The answer that the script is unknown is lost too."""
+        undo = self.begin_lose_answers(host)
+        self.flush_scripts()
+        return undo
 
     def begin_delay(self, host):
         return self._disturb(host, "delay", SLOW_MS)

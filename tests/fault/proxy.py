@@ -2,10 +2,11 @@
 """The ways from the hosts to one server: a TCP proxy with a port for each host, in a process of its own.
 
     proxy.py SERVER_PORT PORT...      Orders on stdin, one a line, answered by "done":
-    WAY pass|cut|blackhole|delay [MSEC]    WAY: the number of the port
+    WAY pass|cut|blackhole|deaf|delay [MSEC]    WAY: the number of the port
 
 cut: connections end, and new ones are refused at once. blackhole: what is under way is lost, and nothing comes any more,
-until `pass` ends the connections that have missed something. delay: what the server says comes later by that much."""
+until `pass` ends the connections that have missed something. deaf: the same for answers alone; requests arrive.
+delay: what the server says comes later by that much."""
 import asyncio
 import contextlib
 import sys
@@ -21,7 +22,7 @@ class Way:
         if mode == "cut" or (mode == "pass" and self._damaged):
             for writer in list(self._writers):
                 writer.transport.abort()
-        self._damaged = mode == "blackhole"
+        self._damaged = mode in ("blackhole", "deaf")
 
     async def serve(self, reader, writer):
         if self._mode == "cut":
@@ -62,7 +63,7 @@ class Way:
         await asyncio.sleep(max(last - loop.time(), 0))
 
     def _deliver(self, writer, data):
-        if self._mode != "blackhole" and not writer.is_closing():
+        if not self._damaged and not writer.is_closing():
             writer.write(data)
 
 

@@ -4,11 +4,13 @@
 A fault is a method `begin_KIND()` that returns when it has begun; what it returns undoes it, and returns when all is as it
 was. One at a time befalls a store, or a host (`begin_KIND(host)`). Network faults are for `direct` and `redlock`: Sentinels
 and a Cluster tell klock the addresses of their servers themselves."""
+import contextlib
 import pathlib
 import resource
 import time
 
 import plan
+import redis
 from support.runner import lock_files
 from support.servers import RedisServer
 from ways import Ways
@@ -30,6 +32,18 @@ class Store:
 
     def url(self, host):
         raise NotImplementedError
+
+    def environment(self, host):
+        return {"KLOCK_URL": self.url(host)}
+
+    def user(self, _host):
+        """Whose commands run there; None: ours."""
+        return None
+
+    def as_user(self, host):
+        """The words in front of a command of that host."""
+        user = self.user(host)
+        return ["setpriv", f"--reuid={user}", f"--regid={user}", "--clear-groups"] if user else []
 
     def end(self):
         pass
@@ -67,15 +81,22 @@ class Servers(Store):
     """Some RedisServers."""
     servers = ()
 
+    def flush_scripts(self):
+        for server in self.servers:
+            with contextlib.suppress(redis.RedisError):  # another fault has befallen it
+                redis.Redis(host="127.0.0.1", port=server.port, socket_timeout=0.1).execute_command("SCRIPT", "FLUSH")
+
     def leftovers(self):
         return [key for server in self.servers for key in left_in(server.client())]
 
 
 class Direct(Servers):
-    weights = {"fade": 12, "cut": 6, "blackhole": 4, "delay": 5, "restart": 2, "wipe": 1, "freeze_server": 2, "full_disk": 1}
+    weights = {"fade": 12, "cut": 6, "blackhole": 4, "delay": 5, "restart": 2, "wipe": 1, "freeze_server": 2, "full_disk": 1,
+               "lose_answers": 4, "lose_scripts": 8}
     lengths = {"cut": (0, 300), "blackhole": (200, 3000), "delay": (1500, 4000), "freeze_server": (100, 2500),
-               "restart": (0, 500), "wipe": (0, 500), "full_disk": (100, 500)}
-    on_hosts = ("fade", "cut", "blackhole", "delay")
+               "restart": (0, 500), "wipe": (0, 500), "full_disk": (100, 500), "lose_answers": (200, 2500),
+               "lose_scripts": (200, 2500)}
+    on_hosts = ("fade", "cut", "blackhole", "delay", "lose_answers", "lose_scripts")
 
     def __init__(self, directory):
         place = pathlib.Path(directory, "server")
@@ -92,6 +113,15 @@ class Direct(Servers):
 
     def begin_blackhole(self, host):
         return self._ways.disturb(host, "blackhole")
+
+    def begin_lose_answers(self, host):
+        return self._ways.disturb(host, "deaf")
+
+    def begin_lose_scripts(self, host):
+        """The answer that the script is unknown is lost too."""
+        undo = self.begin_lose_answers(host)
+        self.flush_scripts()
+        return undo
 
     def begin_delay(self, host, msec=SLOW_MS):
         return self._ways.disturb(host, "delay", msec)

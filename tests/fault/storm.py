@@ -14,11 +14,12 @@ from support.proc import wait_until
 
 
 class Storm(threading.Thread):
-    def __init__(self, seed, store, clocks, contenders, writer, force):
+    def __init__(self, seed, store, clocks, contenders, writer, force, without):
+        """`without`: kinds of faults that are left out."""
         super().__init__(daemon=True)
         self._clocks = clocks
-        weights = {"step_clock": 4} if clocks else {}
-        self._plan = plan.faults(seed, {**weights, **faults.WEIGHTS, **store.weights},
+        weights = {**({"step_clock": 4} if clocks else {}), **faults.WEIGHTS, **store.weights}
+        self._plan = plan.faults(seed, {kind: weight for kind, weight in weights.items() if kind not in without},
                                  {**faults.LENGTHS, **store.lengths})
         self._store, self._contenders, self._writer, self._force = store, contenders, writer, force
         self._over, self._undo, self._count = threading.Event(), [], 0
@@ -81,9 +82,14 @@ class Storm(threading.Thread):
         if not prey:
             return
         chosen = prey[int(fault.target ** 2 * len(prey))]  # rather the first: whose turn it is, for instance
+        for one in faults.with_others(fault.kind, chosen, prey):
+            self._strike_one(fault, one)
+
+    def _strike_one(self, fault, chosen):
         number = self._note(fault.kind, chosen.run.who)
         chosen.run.hit.add(fault.kind)
         undo = faults.strike(fault.kind, chosen, self._force)
+        self._writer.note("struck", number)
         if undo:
             self._undo_later(fault.length_ms, undo, number)
         else:

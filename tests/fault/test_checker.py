@@ -116,3 +116,31 @@ def test_orphans():
 def test_the_status_of_a_command_that_did_not_end():
     assert found(hold("c0.0", "x", 0, 10, 30, 5, end=False)) == ["truth"]
     assert found(hold("c0.0", "x", 0, 10, 30, 5, end=False, status=79)) == []
+
+
+def behind_two_frozen(begin, frozen_at=50):
+    """The lock is free from 100 ms on."""
+    parts = [hold("c0.0", "x", 0, 10, 100, 5), hold("c3.0", "x", 30, begin, begin + 10, 6)]
+    for i in 1, 2:
+        parts += [hold(f"c{i}.0", "x", 20, 9000 + 20 * i, 9010 + 20 * i, 6 + i),
+                  fault(i, "freeze_waiters", f"c{i}.0", frozen_at, 9000, struck=frozen_at + 1)]
+    return parts
+
+
+def test_a_lock_lies_free_for_a_second_for_each_frozen_waiter():
+    assert found(*behind_two_frozen(3000)) == []
+    assert found(*behind_two_frozen(3200)) == ["idle"]
+    assert found(hold("c0.0", "x", 0, 10, 100, 5), hold("c1.0", "x", 20, 1200, 1210, 6)) == ["idle"]
+
+
+def test_what_excuses_a_lock_that_seems_to_lie_free():
+    assert found(*behind_two_frozen(4000), ["stall 2000000000 300000000"]) == []
+    assert found(*behind_two_frozen(4000), fault(3, "lose_answers", "host0", 90, 200)) == []
+    assert found(*behind_two_frozen(4000, frozen_at=101)) == []  # one of them may have it
+
+
+def test_users_share_the_lock_but_neither_fences_nor_queue():
+    other = ["user 0 c1.0 65534"]
+    assert found(hold("c0.0", "x", 0, 10, 30, 5), hold("c1.0", "x", 0, 20, 40, 6), other) == ["exclusion"]
+    overtaken = hold("c0.0", "x", 0, 600, 610, 5), hold("c1.0", "x", 400, 500, 510, 6)
+    assert found(*overtaken) == ["order", "fence"] and found(*overtaken, other) == []

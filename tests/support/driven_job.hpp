@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #pragma once
 
+#include "supervise/job.hpp"
 #include "support/eventually.hpp"
 
 #include <sys/types.h>
@@ -67,6 +68,11 @@ class DrivenJob {
   pid_t main_ = -1;
   std::optional<int> status_;
 };
+
+// As the driver prints it.
+inline int cause(StopCause stop) {
+  return static_cast<int>(stop);
+}
 
 // The words of a command that runs `script` in a shell with `out` as its $1.
 std::vector<std::string> shell(const std::string& script, const std::string& out = "");

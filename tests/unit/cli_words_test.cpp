@@ -41,7 +41,7 @@ std::string flag_of(const RawValues& flags, const std::string& name) {
   return found == flags.end() ? "(none)" : found->second.value;
 }
 
-bool mentions(const std::string& text, std::string_view part) {
+bool has_words(const std::string& text, std::string_view part) {
   return text.find(part) != std::string::npos;
 }
 
@@ -83,8 +83,8 @@ TEST(RunWords, DoubleDashBeforeNameEndsTheOptions) {
   EXPECT_EQ(good_run({"--", "-n", "-v"}).name, "-n");
   EXPECT_EQ(good_run({"--", "-n", "-v"}).command, (Words_{"-v"}));
   EXPECT_EQ(good_run({"-q", "--", "n", "--", "--", "x"}).command, (Words_{"--", "x"}));
-  EXPECT_TRUE(mentions(run_error({"--"}), "NAME"));
-  EXPECT_TRUE(mentions(run_error({"--", "n"}), "no command"));
+  EXPECT_TRUE(has_words(run_error({"--"}), "NAME"));
+  EXPECT_TRUE(has_words(run_error({"--", "n"}), "no command"));
 }
 
 TEST(RunWords, ALoneDashIsAWord) {
@@ -93,13 +93,13 @@ TEST(RunWords, ALoneDashIsAWord) {
 }
 
 TEST(RunWords, AMistypedOptionDoesNotBecomeTheCommand) {
-  EXPECT_TRUE(mentions(run_error({"n", "-la"}), "'--'"));
-  EXPECT_TRUE(mentions(run_error({"n", "--tt", "5", "x"}), "'--tt', did you mean '--ttl'?"));
-  EXPECT_TRUE(mentions(run_error({"n", "--bogus", "x"}), "put '--' before it"));
-  EXPECT_FALSE(mentions(run_error({"--bogus", "n", "x"}), "put '--' before it"));
-  EXPECT_TRUE(mentions(run_error({"n", "-5"}), "'-5'"));
-  EXPECT_TRUE(mentions(run_error({"-nZ", "n", "x"}), "'-Z' in '-nZ'"));
-  EXPECT_TRUE(mentions(run_error({"-n-wait", "0", "n", "x"}), "'--' in '-n-wait'"));
+  EXPECT_TRUE(has_words(run_error({"n", "-la"}), "'--'"));
+  EXPECT_TRUE(has_words(run_error({"n", "--tt", "5", "x"}), "'--tt', did you mean '--ttl'?"));
+  EXPECT_TRUE(has_words(run_error({"n", "--bogus", "x"}), "put '--' before it"));
+  EXPECT_FALSE(has_words(run_error({"--bogus", "n", "x"}), "put '--' before it"));
+  EXPECT_TRUE(has_words(run_error({"n", "-5"}), "'-5'"));
+  EXPECT_TRUE(has_words(run_error({"-nZ", "n", "x"}), "'-Z' in '-nZ'"));
+  EXPECT_TRUE(has_words(run_error({"-n-wait", "0", "n", "x"}), "'--' in '-n-wait'"));
 }
 
 TEST(RunWords, OneModeOnly) {
@@ -109,10 +109,10 @@ TEST(RunWords, OneModeOnly) {
   const RunRequest slots = good_run({"--slots", "10000", "n", "x"});
   EXPECT_EQ(slots.mode, Mode::slots);
   EXPECT_EQ(slots.slots, 10'000u);
-  EXPECT_TRUE(mentions(run_error({"-s", "-x", "n", "x"}), "--exclusive and --shared contradict"));
-  EXPECT_TRUE(mentions(run_error({"-s", "--slots", "2", "n", "x"}), "--shared and --slots contradict"));
+  EXPECT_TRUE(has_words(run_error({"-s", "-x", "n", "x"}), "--exclusive and --shared contradict"));
+  EXPECT_TRUE(has_words(run_error({"-s", "--slots", "2", "n", "x"}), "--shared and --slots contradict"));
   for (const char* number : {"0", "10001", "-1", "", "two", "1.5", "99999999999999999999"})
-    EXPECT_TRUE(mentions(run_error({"--slots", number, "n", "x"}), "--slots")) << number;
+    EXPECT_TRUE(has_words(run_error({"--slots", number, "n", "x"}), "--slots")) << number;
 }
 
 TEST(RunWords, OnceOnlyWorkAndSeveralLocks) {
@@ -122,10 +122,10 @@ TEST(RunWords, OnceOnlyWorkAndSeveralLocks) {
   EXPECT_EQ(flag_of(request.flags, "once-ttl"), "1d");
   EXPECT_EQ(request.unless, "test -e x");
   EXPECT_EQ(request.also, (Words_{"b", "c"}));
-  EXPECT_TRUE(mentions(run_error({"--once", "", "n", "x"}), "empty"));
-  EXPECT_TRUE(mentions(run_error({"--once", "a b", "n", "x"}), "space"));
-  EXPECT_TRUE(mentions(run_error({"--once-ttl", "1d", "n", "x"}), "--once-ttl goes with --once"));
-  EXPECT_TRUE(mentions(run_error({"--unless", "", "n", "x"}), "--unless"));
+  EXPECT_TRUE(has_words(run_error({"--once", "", "n", "x"}), "empty"));
+  EXPECT_TRUE(has_words(run_error({"--once", "a b", "n", "x"}), "space"));
+  EXPECT_TRUE(has_words(run_error({"--once-ttl", "1d", "n", "x"}), "--once-ttl goes with --once"));
+  EXPECT_TRUE(has_words(run_error({"--unless", "", "n", "x"}), "--unless"));
 }
 
 TEST(OnceWords, WhatNameAndKey) {
@@ -148,10 +148,10 @@ TEST(RunWords, FormsOfOptions) {
   const RunRequest cluster = good_run({"-nq", "n", "x"});
   EXPECT_EQ(flag_of(cluster.flags, "wait"), "0");
   EXPECT_EQ(flag_of(cluster.flags, "verbosity"), "-1");
-  EXPECT_TRUE(mentions(run_error({"--nonblock=1", "n", "x"}), "takes no value"));
-  EXPECT_TRUE(mentions(run_error({"n", "--ttl"}), "--ttl"));
-  EXPECT_TRUE(mentions(run_error({"n", "-w"}), "--wait"));
-  EXPECT_TRUE(mentions(run_error({"--=x", "n"}), "unknown option"));
+  EXPECT_TRUE(has_words(run_error({"--nonblock=1", "n", "x"}), "takes no value"));
+  EXPECT_TRUE(has_words(run_error({"n", "--ttl"}), "--ttl"));
+  EXPECT_TRUE(has_words(run_error({"n", "-w"}), "--wait"));
+  EXPECT_TRUE(has_words(run_error({"--=x", "n"}), "unknown option"));
 }
 
 TEST(RunWords, ValuesMayLookLikeAnything) {
@@ -178,8 +178,8 @@ TEST(RunWords, TellsWhichOptionAValueCameFrom) {
 }
 
 TEST(RunWords, NonblockAndWait) {
-  EXPECT_TRUE(mentions(run_error({"-n", "-w5", "n", "x"}), "contradict"));
-  EXPECT_TRUE(mentions(run_error({"-w5", "--nonblock", "n", "x"}), "contradict"));
+  EXPECT_TRUE(has_words(run_error({"-n", "-w5", "n", "x"}), "contradict"));
+  EXPECT_TRUE(has_words(run_error({"-w5", "--nonblock", "n", "x"}), "contradict"));
   EXPECT_EQ(flag_of(good_run({"-n", "-w0", "n", "x"}).flags, "wait"), "0");
   EXPECT_EQ(flag_of(good_run({"-n", "-wx", "n", "x"}).flags, "wait"), "x")
       << "load_settings() tells what is wrong";
@@ -195,16 +195,16 @@ TEST(RunWords, ShellCommand) {
 
 // The reports: borgmatic#334, AlmaLinux/mirrors#80 (`-c` with several words).
 TEST(RunWords, ShellCommandWithFurtherWordsShowsTheQuoting) {
-  EXPECT_TRUE(mentions(run_error({"n", "-c", "echo", "hi", "it's"}), "klock run n -c 'echo hi it'\\''s'"));
-  EXPECT_TRUE(mentions(run_error({"n", "-c", "echo", "--", "x"}), "-c 'echo x'"));
+  EXPECT_TRUE(has_words(run_error({"n", "-c", "echo", "hi", "it's"}), "klock run n -c 'echo hi it'\\''s'"));
+  EXPECT_TRUE(has_words(run_error({"n", "-c", "echo", "--", "x"}), "-c 'echo x'"));
 }
 
 TEST(RunWords, SomethingIsMissing) {
-  EXPECT_TRUE(mentions(run_error({}), "NAME"));
-  EXPECT_TRUE(mentions(run_error({"-n"}), "NAME"));
-  EXPECT_TRUE(mentions(run_error({"n"}), "no command"));
-  EXPECT_TRUE(mentions(run_error({"n", "--"}), "no command"));
-  EXPECT_TRUE(mentions(run_error({"--key", "", "n", "x"}), "--key"));
+  EXPECT_TRUE(has_words(run_error({}), "NAME"));
+  EXPECT_TRUE(has_words(run_error({"-n"}), "NAME"));
+  EXPECT_TRUE(has_words(run_error({"n"}), "no command"));
+  EXPECT_TRUE(has_words(run_error({"n", "--"}), "no command"));
+  EXPECT_TRUE(has_words(run_error({"--key", "", "n", "x"}), "--key"));
 }
 
 TEST(RunWords, AnEmptyNameIsStillTheName) {
@@ -300,7 +300,7 @@ TEST(Syntaxes, KnowTheirSubcommandsAndNoOthers) {
 TEST(Help, FitsATerminalAndNamesEveryOption) {
   for (const Syntax& syntax : subcommands()) {
     const std::string text = help_text(syntax);
-    EXPECT_TRUE(mentions(text, "Usage: klock " + std::string(syntax.command))) << text;
+    EXPECT_TRUE(has_words(text, "Usage: klock " + std::string(syntax.command))) << text;
     for (std::size_t start = 0; start < text.size();) {
       const std::size_t end = text.find('\n', start);
       EXPECT_LE(end - start, 80U) << text.substr(start, end - start);
@@ -308,7 +308,7 @@ TEST(Help, FitsATerminalAndNamesEveryOption) {
     }
     for (const Option* option : options_of(syntax)) {
       const std::string written = option->name.empty() ? "  -c STRING " : option->written() + " ";
-      EXPECT_TRUE(mentions(text, written)) << written;
+      EXPECT_TRUE(has_words(text, written)) << written;
     }
   }
 }

@@ -19,7 +19,7 @@ namespace {
 using namespace std::chrono_literals;
 using test::FakeSession;
 
-constexpr Duration k_ttl = 200ms;
+constexpr Duration k_locks_ttl = 200ms;
 
 // Sessions answer by the scripts of their lock; those that Locks gave back are kept for their logs.
 class FakeStore : public LockStore {
@@ -31,9 +31,10 @@ class FakeStore : public LockStore {
   std::unique_ptr<LockSession> session(Claim claim) override {
     auto session = std::make_unique<FakeSession>();
     session->wakes = {test::no_news};
-    session->renewals = {[](Instant, Interrupt) { return Renewed{.deadline = BootClock::now() + k_ttl}; }};
+    session->renewals = {
+        [](Instant, Interrupt) { return Renewed{.deadline = BootClock::now() + k_locks_ttl}; }};
     session->attempts = {[](Instant, Interrupt) {
-      return Lease{BootClock::now(), BootClock::now() + k_ttl};
+      return Lease{BootClock::now(), BootClock::now() + k_locks_ttl};
     }};
     if (prepare[claim.lock.key]) prepare[claim.lock.key](*session, made[claim.lock.key]);
     ++made[claim.lock.key];
@@ -80,7 +81,7 @@ void is_free_when(FakeSession& session, const std::function<bool()>& ready) {
   }};
   session.attempts = {[ready](Instant, Interrupt) -> Result<Attempt> {
     if (!ready()) return Busy{};
-    return Lease{BootClock::now(), BootClock::now() + k_ttl};
+    return Lease{BootClock::now(), BootClock::now() + k_locks_ttl};
   }};
 }
 
@@ -93,7 +94,7 @@ class LocksTest : public testing::Test {
     for (const std::string& key : keys) {
       Claim claim;
       claim.lock = {"name of " + key, key};
-      claim.ttl = k_ttl;
+      claim.ttl = k_locks_ttl;
       claims.push_back(claim);
     }
     return {store, claims};
@@ -139,7 +140,7 @@ TEST_F(LocksTest, WhatIsHeldIsRenewedWhileWeWait) {
   store.prepare["a"] = [&](FakeSession& session, int) {
     session.renewals = {[&](Instant, Interrupt) {
       ++renewed;
-      return Renewed{.deadline = BootClock::now() + k_ttl};
+      return Renewed{.deadline = BootClock::now() + k_locks_ttl};
     }};
   };
   store.prepare["b"] = [&](FakeSession& session, int) {
@@ -159,7 +160,7 @@ TEST_F(LocksTest, ALossWhileWeWaitStartsOver) {
   store.prepare["b"] = [this](FakeSession& session, int) {
     session.attempts = {[this](Instant, Interrupt) -> Result<Attempt> {
       if (store.made["a"] < 2) return Busy{};
-      return Lease{BootClock::now(), BootClock::now() + k_ttl};
+      return Lease{BootClock::now(), BootClock::now() + k_locks_ttl};
     }};
   };
   Locks locks = make({"a", "b"});
@@ -173,7 +174,7 @@ TEST_F(LocksTest, ALeaseThatEndsWhileTheStoreIsSlowStartsOver) {
     if (made > 0) return;
     session.attempts = {[](Instant, Interrupt) {
       poll(nullptr, 0, 300);
-      return Lease{BootClock::now(), BootClock::now() + k_ttl};
+      return Lease{BootClock::now(), BootClock::now() + k_locks_ttl};
     }};
   };
   Locks locks = make({"a", "b"});

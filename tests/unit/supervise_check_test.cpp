@@ -12,10 +12,6 @@
 namespace klock::test {
 namespace {
 
-int cause(StopCause stop) {
-  return static_cast<int>(stop);
-}
-
 TEST(Check, RunsFirstAndTheCommandAfterIt) {
   DrivenJob job({"check=touch @/checked; exit 1"}, shell("test -e $1 && exit 5", "@/checked"));
   EXPECT_EQ(job.exit_code(), 5);

@@ -16,10 +16,6 @@
 namespace klock::test {
 namespace {
 
-int cause(StopCause stop) {
-  return static_cast<int>(stop);
-}
-
 // Waits for `count` pids in `file`.
 std::vector<pid_t> pids_in(const std::string& file, std::size_t count) {
   EXPECT_TRUE(eventually([&] { return lines_of(file).size() >= count; }));

@@ -28,6 +28,7 @@ Hold::Hold(Job& job, Locks& locks, SignalReader& signals, const Settings& settin
       signals_(signals),
       locks_(locks.held()),
       name_(locks.first().name),
+      hold_fds_(locks.hold_fds()),
       settings_(settings),
       tell_(std::move(tell)),
       deadlines_(locks_.size()),
@@ -102,6 +103,7 @@ void Hold::extend(std::size_t lock, Instant deadline) {
     told = earliest();
     job_.extend(Instant(Duration(told)));
   } while (told != earliest());
+  job_.keep_open(hold_fds_);  // a file that had vanished may have been made anew
 }
 
 void Hold::look_for_unstoppable() {

@@ -71,6 +71,7 @@ class Hold {
   SignalReader& signals_;
   std::vector<HeldLock>& locks_;
   const std::string& name_;
+  const std::vector<int> hold_fds_;
   const Settings& settings_;
   const Teller tell_;
   std::vector<std::atomic<Instant::rep>> deadlines_;  // one for each lock; written by its renewal thread

@@ -166,7 +166,9 @@ Instant Locks::deadline() const {
 
 std::vector<int> Locks::hold_fds() const {
   std::vector<int> fds;
-  for (const HeldLock& lock : locks_) fds.push_back(lock.session->hold_fd());
+  for (const HeldLock& lock : locks_)
+    for (const int fd : lock.session->hold_fds())
+      if (fd >= 0) fds.push_back(fd);
   return fds;
 }
 

@@ -27,7 +27,7 @@ class RecordingSession final : public LockSession {
   void on_command_started() override;
   void explain_end(EventKind kind, std::string reason) override;
   void note_lost(const std::string& reason) override;
-  int hold_fd() const override { return inner_->hold_fd(); }
+  std::vector<int> hold_fds() const override { return inner_->hold_fds(); }
 
  private:
   Event event(EventKind kind) const;

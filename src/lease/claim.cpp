@@ -20,25 +20,6 @@ namespace {
 
 constexpr std::size_t k_longest_message = 1000;
 
-// The user's name without the name service: its modules cost more than the rest of a start.
-std::string user_name() {
-  const uid_t uid = geteuid();
-  if (uid == 0) return "root";
-  const std::string wanted = ":" + std::to_string(uid) + ":";
-  const std::string accounts = read_small_file("/etc/passwd", std::size_t{1} << 20);
-  for (std::size_t at = 0; at < accounts.size();) {
-    const std::size_t end = std::min(accounts.find('\n', at), accounts.size());
-    const std::string_view line = std::string_view(accounts).substr(at, end - at);
-    const std::size_t name_end = line.find(':');
-    const std::size_t uid_at = name_end == line.npos ? line.npos : line.find(':', name_end + 1);
-    if (uid_at != line.npos && line.substr(uid_at, wanted.size()) == wanted)
-      return std::string(line.substr(0, name_end));
-    at = end + 1;
-  }
-  const char* login = std::getenv("LOGNAME");
-  return login != nullptr && *login != '\0' ? login : "uid " + std::to_string(uid);
-}
-
 std::string host_name() {
   std::array<char, 256> name{};
   return gethostname(name.data(), name.size() - 1) == 0 ? name.data() : "";
@@ -82,6 +63,24 @@ bool is_under_hold(const std::string& environment, std::string_view id) {
 
 }  // namespace
 
+// Without the name service: its modules cost more than the rest of a start.
+std::string user_name(uid_t uid) {
+  if (uid == 0) return "root";
+  const std::string wanted = ":" + std::to_string(uid) + ":";
+  const std::string accounts = read_small_file("/etc/passwd", std::size_t{1} << 20);
+  for (std::size_t at = 0; at < accounts.size();) {
+    const std::size_t end = std::min(accounts.find('\n', at), accounts.size());
+    const std::string_view line = std::string_view(accounts).substr(at, end - at);
+    const std::size_t name_end = line.find(':');
+    const std::size_t uid_at = name_end == line.npos ? line.npos : line.find(':', name_end + 1);
+    if (uid_at != line.npos && line.substr(uid_at, wanted.size()) == wanted)
+      return std::string(line.substr(0, name_end));
+    at = end + 1;
+  }
+  const char* login = uid == geteuid() ? std::getenv("LOGNAME") : nullptr;
+  return login != nullptr && *login != '\0' ? login : "uid " + std::to_string(uid);
+}
+
 std::string_view mode_name(Mode mode) {
   switch (mode) {
     case Mode::exclusive:
@@ -96,7 +95,8 @@ std::string_view mode_name(Mode mode) {
 
 Person describe_self(std::string program, std::string message) {
   message.resize(first_bytes(message, k_longest_message).size());
-  return Person{user_name(), host_name(), getpid(), std::move(program), std::move(message), origin()};
+  return Person{user_name(geteuid()), host_name(),        getpid(),
+                std::move(program),   std::move(message), origin()};
 }
 
 bool is_from_here(const Person& who) {

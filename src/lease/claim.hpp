@@ -32,6 +32,9 @@ struct Person {
   std::string command = {};  // the whole command line, only with --record-command full
 };
 
+// As /etc/passwd has it; else "uid N".
+std::string user_name(uid_t uid);
+
 // This process on this host, running `program`. Cheap enough for every start; never fails (unknown parts stay
 // empty).
 Person describe_self(std::string program, std::string message);

@@ -141,8 +141,9 @@ class LockSession {
   // told us. Ends it if it should be ours still. Best effort: takes 300 ms at most.
   virtual void note_lost(const std::string& reason) { (void)reason; }
 
-  // The descriptor whose lifetime is the hold (kernel locks), to be kept open by the guard too; else -1.
-  virtual int hold_fd() const { return -1; }
+  // The descriptors whose lifetime is the hold (kernel locks), to be kept open by the guard too: at most two,
+  // and -1 stands for none. After a renewal the same numbers may mean other files.
+  virtual std::vector<int> hold_fds() const { return {}; }
 };
 
 enum class Eviction {

@@ -176,9 +176,9 @@ bool Guard::take_holds(const msghdr& message, std::size_t count) {
   if (header == nullptr || header->cmsg_type != SCM_RIGHTS) return count == 0;
   std::vector<int> fds((header->cmsg_len - CMSG_LEN(0)) / sizeof(int));
   std::memcpy(fds.data(), CMSG_DATA(header), fds.size() * sizeof(int));
-  holds_.clear();  // those that came for the check
+  if (fds.size() == count) holds_.clear();  // those that came before
   for (const int fd : fds) holds_.push_back(off_standard(Fd(fd)));
-  return holds_.size() == count &&
+  return fds.size() == count &&
          std::all_of(holds_.begin(), holds_.end(), [](const Fd& hold) { return bool(hold); });
 }
 
@@ -188,7 +188,7 @@ void Guard::hear(short events) {
     if (command_ == 0) make_room();
     Order order;
     iovec data{&order, sizeof order};
-    alignas(cmsghdr) std::array<char, CMSG_SPACE(sizeof(int) * k_most_holds)> control{};
+    alignas(cmsghdr) std::array<char, CMSG_SPACE(sizeof(int) * k_most_hold_fds)> control{};
     msghdr message{};
     message.msg_iov = &data;
     message.msg_iovlen = 1;
@@ -198,7 +198,8 @@ void Guard::hear(short events) {
     if (got < 0 && errno == EINTR) continue;
     if (got < 0 && errno == EAGAIN) return;
     if (got <= 0) return lose_main();
-    if (!take_holds(message, static_cast<std::size_t>(order.holds))) return not_started(EMFILE);
+    const bool taken = take_holds(message, static_cast<std::size_t>(order.holds));
+    if (!taken && order.kind == OrderKind::start) return not_started(EMFILE);
     if (order.kind == OrderKind::start && main_is_there) start(order);
     if (order.kind == OrderKind::forward) forward(order.value);
   }

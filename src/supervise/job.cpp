@@ -71,6 +71,7 @@ struct Job::Impl {
   Impl(JobOptions with, SharedPage shared) : options(std::move(with)), page(std::move(shared)) {}
 
   void resume_guard() const;
+  Status write_order(Order order, const std::vector<int>& fds) const;
   Status send(Order order, const std::vector<int>& fds = {}) const;
   void pass_on(int signal) const;
   void await_birth();
@@ -174,6 +175,11 @@ void Job::extend(Instant deadline) {
   impl_->page->deadline_ns.store(deadline.time_since_epoch().count(), std::memory_order_relaxed);
 }
 
+void Job::keep_open(const std::vector<int>& hold_fds) const {
+  // Not by send(): the guard's pid is the main thread's. A dead guard shows in next_event().
+  if (!hold_fds.empty()) (void)impl_->write_order({OrderKind::look, 0}, hold_fds);
+}
+
 void Job::forward(const signalfd_siginfo& info) {
   Impl& impl = *impl_;
   const int signal = static_cast<int>(info.ssi_signo);
@@ -232,14 +238,20 @@ void Job::Impl::resume_guard() const {
 }
 
 Status Job::Impl::send(Order order, const std::vector<int>& fds) const {
+  resume_guard();
+  return write_order(order, fds);
+}
+
+Status Job::Impl::write_order(Order order, const std::vector<int>& fds) const {
   iovec data{&order, sizeof order};
   msghdr message{};
   message.msg_iov = &data;
   message.msg_iovlen = 1;
-  alignas(cmsghdr) std::array<char, CMSG_SPACE(sizeof(int) * k_most_holds)> control{};
+  alignas(cmsghdr) std::array<char, CMSG_SPACE(sizeof(int) * k_most_hold_fds)> control{};
   std::vector<int> sent;
   std::copy_if(fds.begin(), fds.end(), std::back_inserter(sent), [](int fd) { return fd >= 0; });
-  if (sent.size() > k_most_holds) return failure(ErrorKind::system, "these are too many locks for the guard");
+  if (sent.size() > k_most_hold_fds)
+    return failure(ErrorKind::system, "these are too many locks for the guard");
   if (!sent.empty()) {
     const std::size_t size = sizeof(int) * sent.size();
     message.msg_control = control.data();
@@ -251,7 +263,6 @@ Status Job::Impl::send(Order order, const std::vector<int>& fds) const {
     std::memcpy(CMSG_DATA(header), sent.data(), size);
   }
   order.holds = static_cast<std::int32_t>(sent.size());
-  resume_guard();
   for (;;) {
     if (sendmsg(line.get(), &message, MSG_DONTWAIT | MSG_NOSIGNAL) >= 0) return {};
     if (errno != EINTR) return system_failure("the guard process is gone", errno);

@@ -53,6 +53,7 @@ struct JobOptions {
 };
 
 inline constexpr std::size_t k_most_holds = 64;
+inline constexpr std::size_t k_most_hold_fds = 2 * k_most_holds;
 
 // Why klock ended the command; `none` when it did not.
 enum class StopCause : std::uint8_t { none, lost, forced, max_hold, deadline, main_gone, guard_gone };
@@ -92,8 +93,8 @@ class Job {
   Job& operator=(const Job&) = delete;
 
   // Tells the guard to run the command with `environment` (NAME=VALUE) added, dead by `deadline` unless
-  // extended. The guard keeps copies of `hold_fds` (at most k_most_holds; -1: none) open as long as anything
-  // of the command may live. If `deadline` is too near to run anything, the only event is
+  // extended. The guard keeps copies of `hold_fds` (at most k_most_hold_fds; -1: none) open as long as
+  // anything of the command may live. If `deadline` is too near to run anything, the only event is
   // CommandEnded{nullopt, deadline}; if the guard has no room for the copies,
   // CommandNotStarted{EMFILE}. Does not block, but that in the foreground group of a terminal it waits
   // until the command's process is there (a second at most). Errors: system; nothing was started then.
@@ -106,6 +107,9 @@ class Job {
 
   // Thread-safe, wait-free: the deadline after which nothing of the command may live.
   void extend(Instant deadline);
+
+  // The guard keeps these in place of the `hold_fds` of start(). From any thread.
+  void keep_open(const std::vector<int>& hold_fds) const;
 
   // A signal that main received: passed to the command's group, unless the terminal sent it to that group
   // itself. Before start(): kept, and passed on right after it.

@@ -370,7 +370,7 @@ TEST_P(ModeConformance, MixedThreadsNeverBreakTheRules) {
 }
 
 INSTANTIATE_TEST_SUITE_P(Stores, ModeConformance,
-                         testing::Values(k_local, k_redis, k_sentinel, k_cluster, k_tls), by_place);
+                         testing::Values(k_local, k_host, k_redis, k_sentinel, k_cluster, k_tls), by_place);
 INSTANTIATE_TEST_SUITE_P(Stores, LeaseModeConformance, testing::Values(k_redis, k_sentinel, k_cluster, k_tls),
                          by_place);
 

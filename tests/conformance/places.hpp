@@ -3,6 +3,7 @@
 
 #include "config/store_url.hpp"
 #include "lease/lock_store.hpp"
+#include "store/local/local_store.hpp"
 #include "store/open.hpp"
 #include "support/redis_server.hpp"
 #include "support/self_signed.hpp"
@@ -51,8 +52,28 @@ class LocalPlace : public Place {
       std::filesystem::remove(entry.path());
   }
 
+ protected:
+  const std::filesystem::path& directory() const { return directory_; }
+
  private:
   std::filesystem::path directory_;
+};
+
+// As the default store is: with a directory for all users.
+class HostPlace : public LocalPlace {
+ public:
+  ~HostPlace() override { std::filesystem::remove_all(common()); }
+
+  std::unique_ptr<LockStore> open() const override {
+    return open_local_store(directory(), "klock:", common());
+  }
+  void lose_record(const std::string& key) override {
+    LocalPlace::lose_record(key);
+    std::filesystem::remove_all(common());
+  }
+
+ private:
+  std::string common() const { return directory().string() + ".all"; }
 };
 
 class RedisPlace : public Place {
@@ -207,6 +228,7 @@ inline void PrintTo(const PlaceMaker& maker, std::ostream* out) {
 }
 
 inline const PlaceMaker k_local{"Local", [] { return std::unique_ptr<Place>(new LocalPlace); }};
+inline const PlaceMaker k_host{"Host", [] { return std::unique_ptr<Place>(new HostPlace); }};
 inline const PlaceMaker k_redis{"Redis", [] { return std::unique_ptr<Place>(new RedisPlace(false)); }};
 inline const PlaceMaker k_tls{"Tls", [] { return std::unique_ptr<Place>(new TlsPlace); }};
 inline const PlaceMaker k_sentinel{"Sentinel", [] { return std::unique_ptr<Place>(new SentinelPlace); }};

@@ -10,6 +10,7 @@ import subprocess
 import uuid
 
 import pytest
+from support.hosts import Host
 from support.proc import marked, wait_until
 from support.runner import NOBODY, Klock, give_away
 from support.sections import Sections
@@ -157,6 +158,16 @@ def as_nobody(klock_path, tmp_path):
         return klock.start_program(str(binary), *words, env=env, **nobody)
 
     return start
+
+
+@pytest.fixture
+def host(klock_path, make_klock):
+    """Three users with the default store, which no other test sees."""
+    if subprocess.run(["unshare", "--mount", "true"], check=False).returncode != 0:
+        pytest.skip("needs root, and a mount namespace")
+    made = Host(klock_path, make_klock)
+    yield made
+    made.end()
 
 
 @pytest.fixture

@@ -73,7 +73,7 @@ def test_few_descriptors_end_in_a_message_or_in_success(store, limit):
 
 def test_default_directory_of_a_user_is_private(make_klock, as_nobody):
     klock = make_klock()
-    done = as_nobody(klock, "run", "n", "--", "echo", "ran")
+    done = as_nobody(klock, "run", f"klock-test-{klock.mark}", "--", "echo", "ran")
     assert done.wait() == 0, done.err
     assert stat.S_IMODE(os.stat(f"{klock.directory}/runtime/klock").st_mode) == 0o700
 

@@ -72,24 +72,29 @@ def remove_store(root):
     for link in directory.glob(".epoch-*"):
         link.unlink()
     directory.rmdir()
+    root.file("/run/lock/klock.all").rmdir()
+
+
+def store_directories(root):
+    return [directory_of(root, path) for path in ("/run/lock/klock", "/run/lock/klock.all")]
 
 
 def check_local_store(root):
-    """The directory that the package makes is the one that klock makes."""
-    made = directory_of(root, "/run/lock/klock")
+    """The directories that the package makes are those that klock makes."""
+    made = store_directories(root)
     root.run("systemd-tmpfiles", "--clean")
     assert root.run("klock", "run", "job", "--", "echo", "hi") == "hi\n"
     remove_store(root)
     assert root.run("klock", "run", "job", "--", "echo", "hi") == "hi\n"
-    assert directory_of(root, "/run/lock/klock") == made
+    assert store_directories(root) == made
     remove_store(root)
     root.run("systemd-tmpfiles", "--create", "--boot", "klock.conf")
-    assert directory_of(root, "/run/lock/klock") == made
+    assert store_directories(root) == made
     holder = Holder(root, "job")
     assert "job" in root.run("klock", "status", "job")
     root.run("klock", "run", "-n", "-q", "job", "--", "echo", "hi", status=75)
+    root.run("klock", "run", "-n", "-q", "job", "--", "echo", "hi", status=75, user="worker")
     holder.end()
-    # Somebody else has locks of his own.
     assert root.run("klock", "run", "job", "--", "id", "-un", user="worker") == "worker\n"
     assert root.file("/run/lock/klock-1000").stat().st_uid == 1000
     root.run("klock", "status", "job", status=1)

@@ -46,7 +46,7 @@ TEST_F(LocalStoreTest, ReleaseFreesThoughACopyOfTheDescriptorIsOpen) {
     ASSERT_TRUE(wait_for_lock(*session));
     std::optional<Child> waiter;
     if (with_waiter) waiter.emplace(queued("x", "waiter"));
-    const Fd copy(fcntl(session->hold_fd(), F_DUPFD_CLOEXEC, 0));
+    const Fd copy(fcntl(session->hold_fds().at(0), F_DUPFD_CLOEXEC, 0));
     EXPECT_EQ(session->release(soon(), {}).value(), Released::done);
     if (with_waiter) {
       EXPECT_EQ(waiter->line().hear(), 'h');
@@ -259,7 +259,7 @@ TEST_F(LocalStoreTest, ALockWonInARemovedFileDoesNotCount) {
   EXPECT_EQ(first->release(soon(), {}).value(), Released::gone);
   ASSERT_TRUE(wait_for_lock(*second));
   struct stat info {};
-  ASSERT_EQ(fstat(second->hold_fd(), &info), 0);
+  ASSERT_EQ(fstat(second->hold_fds().at(0), &info), 0);
   EXPECT_EQ(info.st_nlink, 1U);
   EXPECT_TRUE(is_busy("x"));
   EXPECT_EQ(second->release(soon(), {}).value(), Released::done);

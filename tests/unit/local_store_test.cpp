@@ -12,11 +12,11 @@ TEST_F(LocalStoreTest, LeavesNothingBehind) {
   ASSERT_TRUE(std::holds_alternative<Lease>(*attempt));
   EXPECT_EQ(std::get<Lease>(*attempt).deadline, k_never);
   EXPECT_GT(std::get<Lease>(*attempt).fence, 0U);
-  EXPECT_GE(session->hold_fd(), 0);
+  EXPECT_GE(session->hold_fds().at(0), 0);
   EXPECT_EQ(files().size(), 1U);
   EXPECT_EQ(session->release(soon(), {}).value(), Released::done);
   EXPECT_TRUE(files().empty());
-  EXPECT_EQ(session->hold_fd(), -1);
+  EXPECT_TRUE(session->hold_fds().empty());
   EXPECT_TRUE(session->release(soon(), {}));
 }
 

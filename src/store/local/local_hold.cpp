@@ -23,6 +23,14 @@ std::optional<StopRecord> read_order_to_joined(const LockFile& file, const std::
   return stop;
 }
 
+tl::unexpected<Error> held_elsewhere(const Occupant& hold) {
+  if (hold.uid == geteuid())
+    return failure(ErrorKind::refused, "the hold was taken by another user or with another XDG_RUNTIME_DIR",
+                   "repeat this where it was taken");
+  return failure(ErrorKind::refused, "the hold was taken by another user",
+                 "repeat this as " + user_name(hold.uid));
+}
+
 }  // namespace
 
 Result<Renewal> LocalSession::renew(Instant deadline, Interrupt interrupt) {
@@ -33,14 +41,21 @@ Result<Renewal> LocalSession::confirm(Instant deadline, Interrupt interrupt) {
   return lease_ ? renew_kept() : renew_by_token(false, deadline, interrupt);
 }
 
+// A guest has nothing in it that could be taken away.
+Result<bool> LocalSession::is_file_current() {
+  return guest_ ? true : place_.file->is_current();
+}
+
 Result<Renewal> LocalSession::renew_kept() {
-  KLOCK_TRY(current, place_.file->is_current());
+  KLOCK_TRY(current, is_file_current());
   auto stop = read_order();
   if (!current || (stop && stop->removed)) {
     Gone gone;
     if (stop && stop->removed) gone.removed = std::move(stop->request);
     return gone;
   }
+  KLOCK_TRY(kept, common_.restore());
+  if (!kept) return lost_to_others();
   Renewed renewed;
   if (joined_) {
     const auto record = read_hold(*place_.file, seat_);
@@ -79,6 +94,9 @@ Result<Renewal> LocalSession::confirm_without_hold(const LockFile& file) const {
 
 // A hold with a process needs no renewal, whoever asks.
 Result<Renewal> LocalSession::renew_by_token(bool extend, Instant deadline, Interrupt interrupt) {
+  KLOCK_TRY(elsewhere, find_elsewhere({claim_.token}));
+  if (elsewhere && elsewhere->until && extend) return held_elsewhere(*elsewhere);
+  if (elsewhere) return Renewed{.deadline = elsewhere->until.value_or(k_never), .joined = elsewhere->joined};
   KLOCK_TRY(file, LockFile::open(path_, extend ? LockFile::Open::existing : LockFile::Open::look));
   if (!file) return Gone{};
   KLOCK_TRY(hold, find_hold(*file, claim_.token));
@@ -88,6 +106,8 @@ Result<Renewal> LocalSession::renew_by_token(bool extend, Instant deadline, Inte
     if (auto stop = read_stop(*file, claim_.token.id(), hold->seat)) renewed.stop = std::move(stop->request);
     return renewed;
   }
+  KLOCK_TRY(excludes, still_excludes(hold->record));
+  if (!excludes) return lost_to_others();
   if (!extend) return Renewed{.deadline = *hold->until, .since = Instant(Duration(hold->record.acquired_ns))};
   return extend_detached(*file, *hold, deadline, interrupt);
 }
@@ -125,6 +145,8 @@ Result<bool> LocalSession::rewrite(LockFile& file, const FoundHold& hold, Instan
     KLOCK_TRY(still, find_hold(file, claim_.token));
     KLOCK_TRY(current, file.is_current());
     if (!still || !current) return false;
+    KLOCK_TRY(linked, update_link(record));
+    if (!linked && !record.left) return false;
     KLOCK_CHECK(write_hold(file, record, hold.seat));
     return true;
   };
@@ -157,14 +179,21 @@ Result<Released> LocalSession::complete(Instant deadline, Interrupt interrupt) {
 // The record tells it from now on, as it may outlive us.
 Status LocalSession::count_min_hold(bool counts) {
   if (!lease_ || joined_ || claim_.min_hold == Duration::zero()) return {};
-  reserve(record_, counts ? lease_->acquired_at + claim_.min_hold : Instant{});
+  const Instant until = counts ? lease_->acquired_at + claim_.min_hold : Instant{};
+  reserve(record_, until);
+  KLOCK_CHECK(common_.reserve(record_.id, until, true));
   return write_hold(*place_.file, record_, seat_);
 }
 
 Result<Released> LocalSession::end_hold() {
   const std::shared_ptr<LockFile> file = place_.file;
-  const bool current = file->is_current().value_or(false);
+  const bool current = is_file_current().value_or(false);
   const bool cooling = !joined_ && reserved_until(*file, record_, seat_);
+  const bool undisturbed = current && common_.restore().value_or(true);
+  if (record_.reserved_until_ns != 0 && !(current && cooling)) (void)common_.reserve(record_.id, {}, true);
+  // First, or the next of our own queue would find it taken.
+  common_.leave();
+  guest_ = false;
   bool closing = false;
   if (current && alone() && !joined_) {
     const bool closed = !cooling && file->try_close().value_or(false);
@@ -182,7 +211,7 @@ Result<Released> LocalSession::end_hold() {
   if (current && !cooling && !closing) tidy_up(path_);
   // Our own file stays for the cooldown: whoever does this has left some before.
   if (cooling) sweep_all(*directory_);
-  return current ? Released::done : Released::gone;
+  return undisturbed ? Released::done : Released::gone;
 }
 
 // The process that keeps it may have a command to stop first.
@@ -206,6 +235,9 @@ Result<Released> LocalSession::ask_to_release(LockFile& file, Seat seat, Instant
 // Of a detached hold the record is all. Any other is kept by a process: one that lives is asked to give it
 // up; or it has just ended with the last copy of its descriptor (the guard's release).
 Result<Released> LocalSession::release_by_token(Instant deadline, Interrupt interrupt) {
+  KLOCK_TRY(elsewhere, find_elsewhere({claim_.token}));
+  if (elsewhere && claim_.by_token) return held_elsewhere(*elsewhere);
+  common_.tidy(claim_.slots);
   KLOCK_TRY(file, LockFile::open(path_, LockFile::Open::existing));
   if (!file) return Released::gone;
   KLOCK_TRY(hold, find_hold(*file, claim_.token));

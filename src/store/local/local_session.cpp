@@ -19,8 +19,8 @@ constexpr milliseconds k_poll{50};
 constexpr int k_yields = 8;
 constexpr int k_rounds = 40;
 constexpr milliseconds k_pause{2};
-// A slot is given up with a touch of the file, but not if its holder and its guard were both killed.
-constexpr milliseconds k_slot_poll{250};
+// The end of a slot or of another user's hold wakes us, but not if its holder and its guard were both killed.
+constexpr milliseconds k_room_poll{250};
 
 // False: interrupted.
 bool pause_round(int round, Instant deadline, Interrupt interrupt) {
@@ -32,12 +32,6 @@ bool pause_round(int round, Instant deadline, Interrupt interrupt) {
   return sleep_until(until, interrupt);
 }
 
-// The hold that `ancestor` has, or has joined.
-Result<std::optional<FoundHold>> find_covering(const LockFile& file, const Token& ancestor) {
-  auto hold = find_hold(file, ancestor);
-  return !hold || *hold ? std::move(hold) : find_joined(file, ancestor);
-}
-
 }  // namespace
 
 LocalSession::LocalSession(std::shared_ptr<const LockDirectory> directory, Markers markers, Claim claim)
@@ -45,7 +39,8 @@ LocalSession::LocalSession(std::shared_ptr<const LockDirectory> directory, Marke
       markers_(std::move(markers)),
       fence_clock_(directory_->path()),
       claim_(std::move(claim)),
-      path_(directory_->file_path(claim_.lock.key)) {}
+      path_(directory_->file_path(claim_.lock.key)),
+      common_(directory_->common(), lock_file_name(claim_.lock.key)) {}
 
 LocalSession::~LocalSession() {
   if (!lease_) leave(place_);
@@ -58,8 +53,9 @@ void LocalSession::leave(Place& place) {
   place = Place{};
 }
 
-int LocalSession::hold_fd() const {
-  return lease_ ? place_.file->fd() : -1;
+std::vector<int> LocalSession::hold_fds() const {
+  if (!lease_) return {};
+  return {place_.file->fd(), common_.fd()};
 }
 
 Result<Attempt> LocalSession::attempt(bool enqueue, Instant deadline, Interrupt interrupt) {
@@ -89,6 +85,7 @@ Attempt LocalSession::outcome() {
 // The record keeps the lock from now on.
 void LocalSession::detach() {
   lease_.reset();
+  common_.leave();
   leave(place_);
   // Nobody may ever look at those that have run out meanwhile.
   sweep_all(*directory_);
@@ -136,6 +133,7 @@ Result<std::optional<Attempt>> LocalSession::go_on(std::shared_ptr<LockFile> fil
   }
   if (!enqueue) {
     KLOCK_TRY(busy, describe_busy(*file));
+    if (step == Step::no_room) tidy_up(path_);  // another user has it: we may have made the file
     return Attempt(std::move(busy));
   }
   KLOCK_TRY(full, queue_up(std::move(file)));
@@ -161,49 +159,6 @@ Result<LocalSession::Step> LocalSession::try_newcomer(LockFile& file, bool enque
   return kind == ByteLock::shared ? Step::busy : Step::again;
 }
 
-// A hold that covers an ancestor covers us, unless ours asks for more. busy: there is none.
-Result<LocalSession::Step> LocalSession::join(LockFile& file) {
-  for (const Token& ancestor : claim_.ancestors) {
-    KLOCK_TRY(step, join(file, ancestor));
-    if (step != Step::busy) return step;
-  }
-  return Step::busy;
-}
-
-// A reader goes beside a hold that is not exclusive, past the queue: whoever waits there may wait for our
-// ancestor. Others note themselves, so that the hold stays for them.
-Result<LocalSession::Step> LocalSession::join(LockFile& file, const Token& ancestor) {
-  KLOCK_TRY(hold, find_covering(file, ancestor));
-  if (!hold) return Step::busy;
-  const HoldRecord& record = hold->record;
-  const bool beside = claim_.mode == Mode::shared && record.mode != Mode::exclusive;
-  if (!beside && record.mode != Mode::exclusive && (alone() || record.mode == Mode::shared))
-    return failure(ErrorKind::config,
-                   "it is held as " + std::string(mode_name(record.mode)) +
-                       " by a run around this one, which wants more",
-                   "take it as " + std::string(mode_name(claim_.mode)) + " in the first place");
-  if (!beside && record.mode == Mode::slots && record.slots != claim_.slots)
-    return other_slots(record.slots, claim_.slots);
-  KLOCK_TRY(noted, beside ? file.try_share() : file.try_join(hold->seat, joiner_of(claim_.token)));
-  if (!noted) return Step::again;  // someone just looks whether all who have joined are gone
-  // Only now, as seats.hpp tells.
-  KLOCK_TRY(closing, file.is_closing());
-  KLOCK_TRY(current, file.is_current());
-  KLOCK_TRY(still, find_covering(file, ancestor));
-  if (closing || !current || !still || still->record.id != record.id) {
-    file.drop_all();
-    return Step::again;
-  }
-  if (beside) {
-    KLOCK_TRY(step, confirm(file, std::nullopt, true));
-    return step == Step::held ? step : Step::busy;
-  }
-  seat_ = hold->seat;
-  joined_ = record.id;
-  lease_ = Lease{BootClock::now(), still->until.value_or(k_never), record.fence, true, record.id};
-  return Step::held;
-}
-
 // Busy: there is a queue, and it is full. Nothing, and no ticket: the file is about to go, or gone.
 Result<std::optional<Busy>> LocalSession::queue_up(std::shared_ptr<LockFile> file) {
   KLOCK_TRY(ticket, file->take_ticket());
@@ -222,6 +177,7 @@ Result<std::optional<Busy>> LocalSession::queue_up(std::shared_ptr<LockFile> fil
     place_ = Place{};
     if (!busy || busy->ahead >= *claim_.max_waiters) {
       file->drop_all();
+      tidy_up(path_);
       if (!busy) return tl::unexpected(std::move(busy).error());
       busy->full = true;
       return *std::move(busy);
@@ -244,13 +200,13 @@ Result<Attempt> LocalSession::advance(Instant deadline, Interrupt interrupt) {
   KLOCK_TRY(busy, describe_busy(*place_.file));
   const Instant now = BootClock::now();
   place_.cooldown = step == Step::cooldown;
-  place_.no_slot = step == Step::no_slot;
+  place_.no_room = step == Step::no_room;
   if (place_.watch) {
     busy.look_again = k_never;
   } else if (step == Step::blind) {
     busy.look_again = std::min(busy.look_again, now + k_poll);
-  } else if (place_.no_slot) {
-    busy.look_again = now + k_slot_poll;
+  } else if (place_.no_room) {
+    busy.look_again = std::min(busy.look_again, now + k_room_poll);
   } else if (!place_.cooldown) {
     busy.look_again = now + k_pause;
   }
@@ -314,11 +270,14 @@ Result<LocalSession::Step> LocalSession::get_in(LockFile& file, std::optional<Ti
   const auto last = condition.size > 0 ? read_hold(file) : std::nullopt;
   if (last && reserved_until(file, *last)) return Step::cooldown;
   if (alone() && condition.size > 0 && !reserved_seats(file).empty()) return Step::cooldown;
+  // A waiter comes here again and again: he is not to be seen as the holder each time.
+  if (ticket && !others_leave_room()) return Step::no_room;
   KLOCK_TRY(sat, sit_down(file));
   if (sat != Step::held) return sat;
   const auto before = alone() ? last : read_hold(file, seat_);
   KLOCK_CHECK(write_record(file, last));
-  KLOCK_TRY(step, look_back(file, ticket || beside));
+  auto step = look_back(file, ticket || beside);
+  if (step == Step::held) step = exclude_others();
   if (step != Step::held) {
     (void)(before ? write_hold(file, *before, seat_) : clear_hold(file, seat_));
     return step;
@@ -336,7 +295,7 @@ Result<LocalSession::Step> LocalSession::sit_down(LockFile& file) {
   if (joined) return Step::joined;
   if (!alone()) {
     KLOCK_TRY(seat, take_seat(file, claim_.mode, claim_.slots));
-    if (!seat) return Step::no_slot;
+    if (!seat) return Step::no_room;
     seat_ = *seat;
   }
   KLOCK_TRY(completed, is_completed());
@@ -405,6 +364,7 @@ Result<Busy> LocalSession::describe_busy(LockFile& file) {
   if (!busy.holder && claim_.mode == Mode::slots)
     if (const auto reserved = reserved_seats(file); !reserved.empty())
       busy.holder = to_holder(reserved.front().record, reserved.front().until);
+  if (!busy.holder) name_other_user(busy);
   const Ticket mine = place_.ticket.value_or(LockFile::k_ticket_limit);
   KLOCK_TRY(before, file.tickets_before(mine));
   KLOCK_TRY(holder, file.holder_ticket());
@@ -441,6 +401,7 @@ void LocalSession::withdraw(Instant) {
   leave(place_);
   // The holder may have given up removing the file because of our ticket: the last to leave removes it.
   tidy_up(path_);
+  common_.leave();
 }
 
 }  // namespace klock

@@ -3,6 +3,7 @@
 
 #include "lease/lock_store.hpp"
 #include "store/local/byte_watch.hpp"
+#include "store/local/common_lock.hpp"
 #include "store/local/fence_clock.hpp"
 #include "store/local/lock_directory.hpp"
 #include "store/local/lock_file.hpp"
@@ -23,7 +24,7 @@ namespace klock {
 class LocalSession final : public LockSession {
  public:
   LocalSession(std::shared_ptr<const LockDirectory> directory, Markers markers, Claim claim);
-  // Leaves the queue. A hold ends with the last copy of hold_fd().
+  // Leaves the queue. A hold ends with the last copies of hold_fds().
   ~LocalSession() override;
 
   void begin(bool, Instant, Interrupt) override {}  // an attempt takes microseconds
@@ -36,7 +37,7 @@ class LocalSession final : public LockSession {
   Result<Released> complete(Instant deadline, Interrupt interrupt) override;
   Status count_min_hold(bool counts) override;
   bool stays() const override { return stays_; }
-  int hold_fd() const override;
+  std::vector<int> hold_fds() const override;
 
  private:
   // Where we stand: in this file, with this ticket, asleep on that byte.
@@ -49,19 +50,17 @@ class LocalSession final : public LockSession {
     Fd changes;             // inotify: the file is removed, renamed, or touched to tell of an order to stop
     std::size_t ahead = 0;  // tickets before ours, the holder's included, when we last looked
     bool cooldown = false;  // it is our turn once the cooldown ends: no byte to sleep on
-    bool no_slot = false;   // likewise once a slot is free
+    bool no_room = false;   // likewise once a slot is free, or another user has let go
     std::vector<Ticket> idle;              // these are before us, and none of them has taken the free lock
     Instant idle_since{};                  // since then
     Instant looked_at = BootClock::now();  // whether the lock is open to us
     Instant overtake_at = k_never;         // then we wait for them no longer
     bool overtake = false;
   };
-  // no_slot, cooldown, joined: `hold` could be had. blind: busy, and there is no way to be woken.
-  enum class Step { held, busy, no_slot, cooldown, joined, completed, again, blind };
+  // no_room, cooldown, joined: `hold` could be had. blind: busy, and there is no way to be woken.
+  enum class Step { held, busy, no_room, cooldown, joined, completed, again, blind };
 
   bool alone() const { return claim_.mode == Mode::exclusive; }
-  Result<Step> join(LockFile& file);
-  Result<Step> join(LockFile& file, const Token& ancestor);
   Result<bool> is_completed();
   Attempt outcome();
   Result<Attempt> enter(bool enqueue, Instant deadline, Interrupt interrupt);
@@ -86,7 +85,25 @@ class LocalSession final : public LockSession {
   Status write_record(LockFile& file, const std::optional<HoldRecord>& last);
   void detach();
 
+  // local_join.cpp
+  Result<Step> join(LockFile& file);
+  Result<Step> join(LockFile& file, const Token& ancestor);
+  Result<Step> join_as_guest();
+  Result<bool> enter_common(Mode mode, std::uint64_t fence);
+
+  // session_common.cpp
+  Occupant as_occupant(std::uint64_t fence) const;
+  Occupant as_occupant(const HoldRecord& record) const;
+  bool others_leave_room();
+  Result<Step> exclude_others();
+  void name_other_user(Busy& busy);
+  Result<std::optional<Occupant>> find_elsewhere(const std::vector<Token>& tokens);
+  Result<bool> update_link(const HoldRecord& record);
+  Result<bool> still_excludes(const HoldRecord& record);
+  Renewal lost_to_others() const;
+
   // local_hold.cpp
+  Result<bool> is_file_current();
   Result<Renewal> renew_kept();
   Result<Renewal> confirm_without_hold(const LockFile& file) const;
   Result<Renewal> extend_detached(LockFile& file, const FoundHold& hold, Instant deadline,
@@ -103,8 +120,8 @@ class LocalSession final : public LockSession {
   Result<bool> may_overtake();
   bool is_behind() const;
   Instant next_look() const;
-  Result<bool> is_open_to_us(const LockFile& file) const;
-  Result<bool> is_queue_frozen(LockFile& file) const;
+  Result<bool> is_open_to_us(const LockFile& file);
+  Result<bool> is_queue_frozen(LockFile& file);
   void post_lookout(const std::vector<Ticket>& before);
   Status move_up();
   void watch_changes();
@@ -115,10 +132,12 @@ class LocalSession final : public LockSession {
   const FenceClock fence_clock_;
   const Claim claim_;
   const std::string path_;
+  CommonLock common_;
   Place place_;
   std::optional<Lease> lease_;
   Seat seat_ = k_alone;
   std::optional<std::string> joined_;  // the id of the hold that we have joined
+  bool guest_ = false;                 // it is another user's
   std::optional<Marker> completed_;
   HoldRecord record_;   // of our own hold
   bool stays_ = false;  // our hold, after our release

@@ -10,7 +10,14 @@ namespace klock {
 
 // Locks of this host, from the kernel's open-file-description locks: no server, no lease, nothing to renew.
 // `directory` empty: /run/lock/klock for root, else /run/lock/klock-UID, or $XDG_RUNTIME_DIR/klock where that
-// is not just the session's own /run/user/UID.
+// is not just the session's own /run/user/UID. Locks in these exclude all users of the host.
 std::unique_ptr<LockStore> open_local_store(const std::string& directory, const std::string& prefix);
+
+// One whose locks exclude those of all that have the same `common` directory; empty: of no others.
+std::unique_ptr<LockStore> open_local_store(const std::string& directory, const std::string& prefix,
+                                            const std::string& common);
+
+// Why the locks in `directory` do not exclude other users though they should; nullopt: all is well.
+std::optional<Finding> missing_exclusion(const std::string& directory);
 
 }  // namespace klock

@@ -2,6 +2,7 @@
 #include "store/local/lock_directory.hpp"
 
 #include "util/digest.hpp"
+#include "util/number.hpp"
 
 #include <linux/magic.h>
 #include <sys/stat.h>
@@ -92,8 +93,19 @@ Status check_file_system(const std::string& path, std::uint32_t type) {
   return {};
 }
 
-LockDirectory::LockDirectory(const std::string& chosen)
-    : path_(chosen.empty() ? default_directory() : chosen), ours_alone_(chosen.empty()) {
+bool is_default_directory(const std::string& chosen) {
+  constexpr std::string_view k_users = "/run/lock/klock-";
+  if (chosen.empty()) return true;
+  std::string path = chosen.substr(0, chosen.find_last_not_of('/') + 1);
+  if (path.starts_with("/var/lock/")) path.replace(0, 4, "/run");  // a link, wherever there is a /run/lock
+  return path == "/run/lock/klock" || path == default_directory() ||
+         (path.starts_with(k_users) && to_number<uid_t>(std::string_view(path).substr(k_users.size())));
+}
+
+LockDirectory::LockDirectory(const std::string& chosen, std::string common)
+    : path_(chosen.empty() ? default_directory() : chosen),
+      common_(std::move(common)),
+      ours_alone_(chosen.empty()) {
   while (path_.size() > 1 && path_.back() == '/') path_.pop_back();
 }
 

@@ -17,9 +17,11 @@ namespace klock {
 class LockDirectory {
  public:
   // `chosen` empty: the default directory of this user (see local_store.hpp); it must belong to us alone.
-  explicit LockDirectory(const std::string& chosen);
+  // `common`: where its users exclude those of other directories (common_lock.hpp); empty: they do not.
+  explicit LockDirectory(const std::string& chosen, std::string common = {});
 
   const std::string& path() const { return path_; }
+  const std::string& common() const { return common_; }
   std::string file_path(const std::string& key) const;
   // Of a new lock file, whatever the umask: who may use the directory may use the lock.
   mode_t file_mode() const;
@@ -37,8 +39,12 @@ class LockDirectory {
   Status check_owner() const;
 
   std::string path_;
+  std::string common_;
   bool ours_alone_ = false;
 };
+
+// Whether `chosen` means the default directory of some user: it is empty, or the path that messages show.
+bool is_default_directory(const std::string& chosen);
 
 // What to do about a directory that won't do.
 inline constexpr char k_choose_another[] = "choose a directory on a local disk with --url local:/DIR";

@@ -4,6 +4,7 @@
 #include "store/local/lock_directory.hpp"
 #include "store/local/seats.hpp"
 #include "util/file_limit.hpp"
+#include "util/umask.hpp"
 
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -53,9 +54,10 @@ Result<std::shared_ptr<LockFile>> LockFile::open(const std::string& path, Open h
   // NONBLOCK: a FIFO in this place must not hang us.
   const int flags = O_CLOEXEC | O_NOFOLLOW | O_NOCTTY | O_NONBLOCK | (how == Open::look ? O_RDONLY : O_RDWR);
   const bool shared = how == Open::create && (mode & 077) != 0;
-  const mode_t before = shared ? umask(0) : 0;
-  Fd fd(::open(path.c_str(), how == Open::create ? flags | O_CREAT : flags, mode));
-  if (shared) umask(before);  // leaves errno alone
+  const auto open_it = [&] {
+    return ::open(path.c_str(), how == Open::create ? flags | O_CREAT : flags, mode);
+  };
+  Fd fd(shared ? without_umask(open_it) : open_it());
   // In a sticky directory open(2) with O_CREAT refuses another user's file (fs.protected_regular).
   if (!fd && errno == EACCES && how == Open::create) {
     fd.reset(::open(path.c_str(), flags));

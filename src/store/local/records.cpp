@@ -170,10 +170,10 @@ std::optional<StopRecord> read_stop(const LockFile& file, const std::string& id,
 
 std::optional<Instant> reserved_until(const LockFile& file, const HoldRecord& record, Seat seat) {
   if (record.reserved_until_ns == 0) return std::nullopt;
-  constexpr Duration k_longest = std::chrono::hours(24 * 366);  // more than that is damage
   const Instant until{Duration(record.reserved_until_ns)};
   const Duration left = until - BootClock::now();
-  if (left <= Duration::zero() || left > k_longest || record.boot_id != boot_id()) return std::nullopt;
+  if (left <= Duration::zero() || left > k_longest_reservation || record.boot_id != boot_id())
+    return std::nullopt;
   if (!record.detached && read_stop(file, record.id, seat)) return std::nullopt;
   return until;
 }

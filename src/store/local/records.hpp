@@ -22,6 +22,8 @@ namespace klock {
 //   from 8192      waiters, 512 bytes each, at ticket % 1024
 //   from 532480    those who hold it with others: for each seat 4096 bytes as at 0 and 4096 as at 4096
 
+inline constexpr Duration k_longest_reservation = std::chrono::hours(24 * 366);  // more than that is damage
+
 struct HoldRecord {
   std::string id;
   std::string proof;  // see proof_of()

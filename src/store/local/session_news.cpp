@@ -10,6 +10,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cstring>
 #include <utility>
 
 namespace klock {
@@ -25,11 +26,18 @@ constexpr std::chrono::milliseconds k_slice_behind{1500};
 constexpr std::chrono::seconds k_longest_slice{15};
 constexpr std::size_t k_far_behind = 16;
 
-bool drain(int fd) {
-  alignas(inotify_event) std::array<char, 4096> events;
-  bool any = false;
-  while (read(fd, events.data(), events.size()) > 0) any = true;
-  return any;
+// The kinds of all events that have come.
+std::uint32_t drain(int fd) {
+  std::array<char, 4096> events;
+  std::uint32_t kinds = 0;
+  for (ssize_t size = 0; (size = read(fd, events.data(), events.size())) > 0;)
+    for (std::size_t at = 0; at < static_cast<std::size_t>(size); at += sizeof(inotify_event)) {
+      inotify_event event{};
+      std::memcpy(&event, events.data() + at, sizeof event);
+      kinds |= event.mask;
+      at += event.len;
+    }
+  return kinds;
 }
 
 }  // namespace
@@ -37,11 +45,22 @@ bool drain(int fd) {
 // Not IN_MODIFY: each new waiter writes to the file. An order to stop also touches its times: IN_ATTRIB, as
 // unlink does.
 void LocalSession::watch_changes() {
-  if (place_.changes || !place_.file) return;
-  Fd changes(inotify_init1(IN_CLOEXEC | IN_NONBLOCK));
-  if (changes &&
-      inotify_add_watch(changes.get(), path_.c_str(), IN_ATTRIB | IN_DELETE_SELF | IN_MOVE_SELF) >= 0)
-    place_.changes = std::move(changes);
+  constexpr std::uint32_t k_changes = IN_ATTRIB | IN_DELETE_SELF | IN_MOVE_SELF;
+  const auto watch = [&](const std::string& path, std::uint32_t kinds) {
+    return inotify_add_watch(place_.changes.get(), path.c_str(), kinds | IN_DONT_FOLLOW) >= 0;
+  };
+  if (!place_.file) return;
+  if (!place_.changes) {
+    place_.changes.reset(inotify_init1(IN_CLOEXEC | IN_NONBLOCK));
+    if (!watch(path_, k_changes)) return place_.changes.reset();
+  }
+  // Each time: the common file may be another one by now.
+  if (common_.fd() >= 0) {
+    if (!watch(common_.path(), k_changes) || !watch(directory_->common(), IN_MOVE_SELF))
+      place_.changes.reset();
+  } else if (place_.no_room && !lease_) {
+    watch(common_.path(), k_changes | IN_CLOSE_NOWRITE);
+  }
 }
 
 // Something that renew() or attempt() would say for the first time.
@@ -51,8 +70,8 @@ Result<bool> LocalSession::has_changed() {
     if (moving) return true;
     return may_overtake();
   }
-  KLOCK_TRY(current, place_.file->is_current());
-  if (!current) return true;
+  KLOCK_TRY(current, is_file_current());
+  if (!current || common_.has_vanished()) return true;
   if (stop_reported_ && release_reported_) return false;
   const auto stop = read_order();
   return stop && !(stop->request.released ? release_reported_ : stop_reported_);
@@ -60,7 +79,7 @@ Result<bool> LocalSession::has_changed() {
 
 // Whether those who run and those who wait before us leave room for us, so that we wait for a frozen waiter
 // alone.
-Result<bool> LocalSession::is_open_to_us(const LockFile& file) const {
+Result<bool> LocalSession::is_open_to_us(const LockFile& file) {
   KLOCK_TRY(kind, file.hold_kind());
   if (kind && (kind == ByteLock::exclusive || alone())) return false;
   if (reservation(file, claim_.mode)) return false;
@@ -70,6 +89,7 @@ Result<bool> LocalSession::is_open_to_us(const LockFile& file) const {
     KLOCK_TRY(room, has_free_slot(file, claim_.slots));
     if (!room) return false;
   }
+  if (!others_leave_room()) return false;
   if (!kind) return true;
   KLOCK_TRY(before, file.tickets_before(place_.ticket.value_or(LockFile::k_ticket_limit)));
   for (const Ticket other : before) {
@@ -93,7 +113,7 @@ Result<bool> LocalSession::may_overtake() {
     place_.idle.clear();
     return false;
   }
-  if (place_.no_slot) return true;
+  if (place_.no_room) return true;
   KLOCK_TRY(before, place_.file->tickets_before(*place_.ticket));
   if (before != place_.idle) {
     place_.idle = std::move(before);
@@ -108,7 +128,7 @@ Result<bool> LocalSession::may_overtake() {
 
 // For a newcomer: whether all who wait have let their turns pass. He may not stay to see that, but the turns
 // that he begins count for whoever comes next.
-Result<bool> LocalSession::is_queue_frozen(LockFile& file) const {
+Result<bool> LocalSession::is_queue_frozen(LockFile& file) {
   KLOCK_TRY(open, is_open_to_us(file));
   if (!open) return false;
   KLOCK_TRY(waiters, file.tickets_before(LockFile::k_ticket_limit));
@@ -174,8 +194,10 @@ Result<Wake> LocalSession::await_news(Instant until, Interrupt interrupt) {
     if (ready > 0) {
       if (fds[0].revents != 0) return Wake::interrupted;
       if (fds[1].revents != 0) return Wake::news;
-      look = drain(place_.changes.get());
-      if (look && !lease_) return Wake::news;  // the hold may end sooner than it said
+      const std::uint32_t changes = drain(place_.changes.get());
+      look = changes != 0;
+      // The hold may end sooner than it said. But anybody closes the common file who has looked at it.
+      if (!lease_ && (changes & ~std::uint32_t{IN_CLOSE_NOWRITE}) != 0) return Wake::news;
       if (fds[3].revents != 0) KLOCK_CHECK(move_up());
     }
     const Instant now = BootClock::now();

@@ -2,6 +2,7 @@
 #include "store/local/survey.hpp"
 
 #include "lease/name_pattern.hpp"
+#include "store/local/common_lock.hpp"
 #include "store/local/lock_file.hpp"
 #include "store/local/seats.hpp"
 #include "util/directory.hpp"
@@ -150,8 +151,6 @@ Result<std::vector<LockState>> survey_all(const LockDirectory& directory, const 
     KLOCK_TRY(state, survey_entry(directory, file_name, prefix, pattern));
     if (state) states.push_back(*std::move(state));
   }
-  std::sort(states.begin(), states.end(),
-            [](const LockState& a, const LockState& b) { return a.lock.name < b.lock.name; });
   return states;
 }
 
@@ -161,7 +160,10 @@ void sweep(const LockDirectory& directory, const std::string& file_name) {
   if (!file || !*file || (*file)->is_engaged().value_or(true)) return;
   // Others keep lock files too, of any name: only a record of ours shows that this one is ours to remove.
   const auto record = some_record(**file);
-  if (record && belongs_to(*record, file_name)) tidy_up(path);
+  if (!record || !belongs_to(*record, file_name)) return;
+  tidy_up(path);
+  if (!directory.common().empty() && !is_regular(path))
+    CommonLock(directory.common(), file_name).tidy(record->slots);
 }
 
 void sweep_all(const LockDirectory& directory, const std::vector<LockState>& in_use) {

@@ -17,8 +17,8 @@ namespace klock {
 // Errors: refused, system.
 Result<LockState> survey(const LockDirectory& directory, const LockName& lock);
 
-// See LockStore::list. What cannot be a lock file is left out. Errors: refused, system; system too when
-// interrupted or late.
+// See LockStore::list, but in any order. What cannot be a lock file is left out. Errors: refused, system;
+// system too when interrupted or late.
 Result<std::vector<LockState>> survey_all(const LockDirectory& directory, const std::string& prefix,
                                           const std::string& pattern, Instant deadline, Interrupt interrupt);
 

@@ -98,6 +98,7 @@ class Klock:
         self.path, self.directory, self.mark, self.url = path, str(directory), mark, url
         self.env = self._environment()
         self.started = []
+        self.through = []  # words in front of each program
 
     def _environment(self):
         passed = {name: value for name, value in os.environ.items() if name.endswith("SAN_OPTIONS")}
@@ -109,7 +110,8 @@ class Klock:
         return {**env, "KLOCK_URL": self.url} if self.url else env
 
     def start_program(self, *argv, env=None, stdin=None, **options):
-        started = Running(list(argv), {**self.env, **(env or {})}, self.directory, len(self.started), stdin, **options)
+        started = Running([*self.through, *argv], {**self.env, **(env or {})}, self.directory, len(self.started), stdin,
+                          **options)
         self.started.append(started)
         return started
 

@@ -1,0 +1,32 @@
+// SPDX-License-Identifier: MIT
+#pragma once
+
+#include "store/local/occupant.hpp"
+
+#include <optional>
+#include <vector>
+
+namespace klock {
+
+// A badge shows that a process has a lock, on a file that nobody may write to: shared locks on single bytes
+// (byte_locks.hpp), whose offsets are the message. It goes with the last copy of the descriptor, however the
+// process ends. flock(2) alone would not do: runs that have joined a hold cannot share it, and /proc/locks
+// names neither the shell of a keeper nor anybody in another container.
+//
+//   0 | place (14 bits) | id (48)                     is there: 0 alone, 1 a reader, 2 + n in slot n
+//   1 | detail (3) | start of the id (27) | value (32)     who it is
+//
+// Nothing blocks, and nothing here sees the badge of `fd` itself. What a badge says is not proven.
+
+// 0 or an errno.
+int show_badge(int fd, const Occupant& occupant);
+void remove_badge(int fd);
+
+// Whether a badge excludes `occupant`. Yes, if the kernel does not tell.
+bool is_badge_in_the_way(int fd, const Occupant& occupant);
+
+// Any one badge of this mode, or all badges.
+std::optional<Occupant> some_badge(int fd, Mode mode);
+std::vector<Occupant> all_badges(int fd);
+
+}  // namespace klock

@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: MIT
+#pragma once
+
+#include "lease/diagnosis.hpp"
+#include "util/fd.hpp"
+
+#include <string>
+#include <vector>
+
+namespace klock {
+
+// The directory in which the users of a host exclude each other. Everybody may put anything there: no link is
+// followed, nothing is written to, and nothing blocks. `parent` is a descriptor of a directory, or AT_FDCWD.
+// A descriptor that is not open: errno says why.
+inline constexpr char k_common_directory[] = "/run/lock/klock.all";
+
+// make: also if it is missing. Root then takes over what another user has made, and clears away what is of
+// the wrong kind, so that no user can take root's lock away.
+enum class Want { existing, make };
+
+// A directory, 1777.
+Fd open_common_directory(int parent, const std::string& name, Want want);
+
+// An empty file, 0444: that is enough for flock(2). EEXIST: something else has the name.
+Fd open_common_file(int parent, const std::string& name, Want want);
+
+// Whether `name` still leads to the file that is open.
+bool leads_to(int parent, const std::string& name, const Fd& file);
+
+std::vector<std::string> names_in(const Fd& directory);
+
+// Whether our holds exclude other users by the directory at `path`. Makes nothing.
+Finding examine_common_directory(const std::string& path);
+
+}  // namespace klock

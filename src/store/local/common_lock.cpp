@@ -1,0 +1,277 @@
+// SPDX-License-Identifier: MIT
+#include "store/local/common_lock.hpp"
+
+#include "store/local/badges.hpp"
+#include "store/local/lock_directory.hpp"
+#include "store/local/seats.hpp"
+#include "util/backoff.hpp"
+#include "util/interrupt.hpp"
+#include "util/random.hpp"
+
+#include <fcntl.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+
+namespace klock {
+namespace {
+
+// Somebody who gets in or tidies up needs microseconds, unless the machine is busy.
+constexpr Duration k_settling = std::chrono::milliseconds(80);
+
+// As against a failure that may pass, which is no reason to run without excluding the others.
+bool is_closed_to_us(int code) {
+  return code == ENOENT || code == EACCES || code == EPERM || code == EROFS || code == ENOTDIR;
+}
+
+tl::unexpected<Error> common_failure(const std::string& path, int code) {
+  if (code != EEXIST) return path_failure("cannot open", path, code);
+  return failure(ErrorKind::refused, path + " is not an empty file that everybody may read",
+                 "ask its owner or root to remove it");
+}
+
+// A file that is taken away on purpose is not to be made anew. Its time tells that: 1970.
+void mark_evicted(const Fd& file) {
+  const std::array<timespec, 2> times{};
+  futimens(file.get(), times.data());
+}
+
+bool is_evicted(const Fd& file) {
+  struct stat info {};
+  return fstat(file.get(), &info) == 0 && info.st_mtime == 0;
+}
+
+}  // namespace
+
+Occupant as_visitor(Occupant hold) {
+  hold.id = Token{random_hex128().value_or("0")}.id();
+  hold.joined = true;
+  return hold;
+}
+
+CommonLock::CommonLock(std::string directory, const std::string& file_name)
+    : directory_path_(std::move(directory)),
+      name_(file_name),
+      stem_(file_name.substr(0, file_name.rfind('.'))),
+      path_(directory_path_.empty() ? "" : directory_path_ + "/" + file_name) {}
+
+// What is not to be had stays closed.
+Status CommonLock::open(Want want) {
+  if (path_.empty() || me_) return {};
+  if (want == Want::existing && file_ && leads_to(AT_FDCWD, path_, file_)) return {};
+  file_.reset();
+  directory_ = open_common_directory(AT_FDCWD, directory_path_, want);
+  if (!directory_) return is_closed_to_us(errno) ? Status() : common_failure(directory_path_, errno);
+  file_ = open_common_file(directory_.get(), name_, want);
+  if (file_ || is_closed_to_us(errno) || (errno == EEXIST && want == Want::existing)) return {};
+  return common_failure(path_, errno);
+}
+
+// Badges first: a process that leaves a reservation makes the link before it removes its badge.
+std::vector<Occupant> CommonLock::look() const {
+  std::vector<Occupant> all;
+  if (file_) all = all_badges(file_.get());
+  if (directory_)
+    for (Occupant& reservation : links().read()) all.push_back(std::move(reservation));
+  return all;
+}
+
+Result<std::vector<Occupant>> CommonLock::occupants() {
+  KLOCK_CHECK(open(Want::existing));
+  return look();
+}
+
+bool CommonLock::is_excluded(const Occupant& me, const std::vector<Occupant>& reservations) const {
+  const auto excludes = [&](const Occupant& other) { return exclude_each_other(me, other); };
+  return std::any_of(reservations.begin(), reservations.end(), excludes) ||
+         (file_ && is_badge_in_the_way(file_.get(), me));
+}
+
+// Sets the slot of `me`.
+Result<bool> CommonLock::find_room(Occupant& me, bool lock_slot) {
+  std::vector<Occupant> others = links().read();
+  if (me.mode != Mode::slots) return !is_excluded(me, others);
+  if (auto one = some_badge(file_.get(), Mode::slots)) others.push_back(*std::move(one));
+  for (const Occupant& other : others)
+    if (other.mode == Mode::slots && other.slots != me.slots) return other_slots(other.slots, me.slots);
+  for (me.slot = 0; me.slot < me.slots; ++me.slot) {
+    if (is_excluded(me, others)) continue;
+    if (!lock_slot) return true;
+    // Without the slot's file the badge alone keeps others out.
+    slot_ = open_common_file(directory_.get(), slot_name(me.slot), Want::make);
+    if (!slot_ || flock(slot_.get(), LOCK_EX | LOCK_NB) == 0) return true;
+    slot_.reset();
+  }
+  return false;
+}
+
+bool CommonLock::lock_file(Mode mode) {
+  return flock(file_.get(), (mode == Mode::exclusive ? LOCK_EX : LOCK_SH) | LOCK_NB) == 0;
+}
+
+Status CommonLock::show(const Occupant& me) {
+  const int code = show_badge(file_.get(), me);
+  return code == 0 ? Status() : path_failure("cannot lock", path_, code);
+}
+
+// The badge last: as long as it is there, others know whom they wait for.
+void CommonLock::unlock(std::size_t slot) {
+  if (slot_) {
+    unlinkat(directory_.get(), slot_name(slot).c_str(), 0);
+    flock(slot_.get(), LOCK_UN);
+    slot_.reset();
+  }
+  flock(file_.get(), LOCK_UN);
+  remove_badge(file_.get());
+}
+
+Result<bool> CommonLock::has_room(Occupant me) {
+  KLOCK_CHECK(open(Want::existing));
+  if (!directory_) return true;
+  KLOCK_TRY(room, find_room(me, false));
+  if (!room || !file_) return room;
+  // Another program shows no badge.
+  if (!lock_file(me.mode)) return false;
+  flock(file_.get(), LOCK_UN);
+  return true;
+}
+
+Result<CommonLock::Try> CommonLock::try_take(Occupant& me) {
+  KLOCK_TRY(room, find_room(me, true));
+  if (!room) return Try::busy;
+  if (!lock_file(me.mode)) return Try::unsettled;
+  KLOCK_CHECK(show(me));
+  return is_excluded(me, links().read()) ? Try::unsettled : Try::in;
+}
+
+Result<CommonLock::Try> CommonLock::try_enter(Occupant& me) {
+  const auto is_kin = [&](const Occupant& other) { return other.fence == me.fence; };
+  const std::vector<Occupant> before = look();
+  const auto has_our_place = [&](const Occupant& other) { return is_kin(other) && other.mode == me.mode; };
+  if (const auto kin = std::find_if(before.begin(), before.end(), has_our_place); kin != before.end()) {
+    me.slot = kin->slot;
+  } else {
+    KLOCK_TRY(room, find_room(me, false));
+    if (!room) return Try::unsettled;  // it may be one of the same hold who has just come
+  }
+  // Either this or a badge of the same hold keeps the file from being removed.
+  bool file_stays = lock_file(me.mode);
+  KLOCK_CHECK(show(me));
+  for (const Occupant& other : look()) {
+    if (is_kin(other))
+      file_stays |= !other.until;
+    else if (exclude_each_other(me, other))
+      return Try::unsettled;
+  }
+  return file_stays ? Try::in : Try::unsettled;
+}
+
+Result<bool> CommonLock::get_in(Occupant me, Result<Try> (CommonLock::*try_once)(Occupant&)) {
+  const Instant limit = BootClock::now() + k_settling;
+  for (Backoff pauses(std::chrono::microseconds(100), std::chrono::milliseconds(10));;) {
+    const bool last = BootClock::now() >= limit;
+    KLOCK_CHECK(open(Want::make));
+    if (!file_) return directory_ ? find_room(me, false) : true;
+    const auto tried = (this->*try_once)(me);
+    if (tried == Try::in && leads_to(AT_FDCWD, path_, file_)) {
+      me_ = std::move(me);
+      return true;
+    }
+    unlock(me.slot);
+    if (!tried) return tl::unexpected(tried.error());
+    if (tried == Try::busy || last) return false;
+    sleep_until(BootClock::now() + pauses.next(), {});
+  }
+}
+
+Result<bool> CommonLock::take(Occupant me) {
+  return get_in(std::move(me), &CommonLock::try_take);
+}
+
+Result<bool> CommonLock::enter(Occupant me) {
+  return get_in(std::move(me), &CommonLock::try_enter);
+}
+
+bool CommonLock::has_vanished() const {
+  return me_ && !leads_to(AT_FDCWD, path_, file_);
+}
+
+Result<bool> CommonLock::restore() {
+  if (!has_vanished()) return true;
+  if (is_evicted(file_)) return false;
+  CommonLock anew(directory_path_, name_);
+  KLOCK_TRY(in, anew.enter(*me_));
+  if (!in) return false;
+  if (!anew.me_) return failure(ErrorKind::refused, path_ + " was removed, and we may not make it again");
+  if (dup3(anew.file_.get(), file_.get(), O_CLOEXEC) < 0) return path_failure("cannot keep", path_, errno);
+  directory_ = std::move(anew.directory_);
+  me_ = std::move(anew.me_);
+  slot_.reset();
+  if (const auto made = reservation_) KLOCK_CHECK(reserve(made->id, *made->until, made->cooldown));
+  return true;
+}
+
+Status CommonLock::reserve(const std::string& id, Instant until, bool cooldown) {
+  if (!me_) return {};
+  if (until <= BootClock::now()) {
+    reservation_.reset();
+    links().remove(id);
+    return {};
+  }
+  reservation_ = me_;
+  reservation_->id = id;
+  reservation_->until = until;
+  reservation_->cooldown = cooldown;
+  const int code = links().put(*reservation_);
+  return code == 0 ? Status() : path_failure("cannot leave a reservation beside", path_, code);
+}
+
+void CommonLock::leave() {
+  if (me_) unlock(me_->slot);
+  me_.reset();
+  reservation_.reset();
+  remove_unused(0);
+}
+
+Result<bool> CommonLock::evict(const Occupant& hold) {
+  const auto is_kin = [&](const Occupant& one) { return one.fence == hold.fence; };
+  // From within, so that it is not the next holder's file that goes. Another program lets nobody in.
+  KLOCK_CHECK(open(Want::existing));
+  if (!hold.id.empty()) KLOCK_CHECK(enter(as_visitor(hold)));
+  for (const Occupant& reservation : links().read())
+    if (is_kin(reservation)) links().remove(reservation.id);
+  const std::vector<Occupant> processes = all_badges(file_.get());
+  bool gone = hold.id.empty() ? !file_ || !processes.empty()
+                              : std::none_of(processes.begin(), processes.end(), is_kin);
+  if (!gone && std::all_of(processes.begin(), processes.end(), is_kin) && leads_to(AT_FDCWD, path_, file_)) {
+    mark_evicted(file_);
+    if (hold.mode == Mode::slots) unlinkat(directory_.get(), slot_name(hold.slot).c_str(), 0);
+    gone = unlinkat(directory_.get(), name_.c_str(), 0) == 0 || errno == ENOENT;
+  }
+  leave();
+  return gone;
+}
+
+void CommonLock::tidy(std::size_t slots) {
+  if (open(Want::existing)) remove_unused(slots);
+}
+
+// The file stays as long as a reservation, so that there is something to lock for tidying that up.
+void CommonLock::remove_unused(std::size_t slots) {
+  const auto has_badge = [&] { return is_badge_in_the_way(file_.get(), Occupant{}); };
+  if (file_ && !has_badge() && lock_file(Mode::exclusive)) {
+    if (!has_badge() && leads_to(directory_.get(), name_, file_)) {
+      for (std::size_t slot = 0; slot < slots; ++slot) unlinkat(directory_.get(), slot_name(slot).c_str(), 0);
+      links().tidy();
+      if (links().read().empty()) unlinkat(directory_.get(), name_.c_str(), 0);
+    }
+    flock(file_.get(), LOCK_UN);
+  }
+  file_.reset();
+  directory_.reset();
+}
+
+}  // namespace klock

@@ -1,0 +1,96 @@
+// SPDX-License-Identifier: MIT
+#pragma once
+
+#include "store/local/common_directory.hpp"
+#include "store/local/occupant.hpp"
+#include "store/local/reservation_links.hpp"
+#include "util/fd.hpp"
+#include "util/result.hpp"
+
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace klock {
+
+// What makes one name one lock for all users of a host: flock(2) on STEM.lock in the common directory, shared
+// for readers and slots, and on STEM.n for slot n. There is no queue here; each user has his own.
+//
+// To get in:  1. flock(2)  2. show a badge  3. find no badge and no reservation in the way  4. find that the
+// path still leads to the file. Whoever enters a hold that stands already does without 1. Of two who come at
+// once, at least one sees the other in 3. The file is removed under an exclusive flock(2) and without a badge
+// on it; 4 sees that.
+//
+// Where we may not make the directory or the file, we get in without them, unless somebody is in the way.
+// Nothing blocks for more than a tenth of a second. One thread at a time. Errors: refused, if what has the
+// file's name is not klock's; system.
+class CommonLock {
+ public:
+  // `directory` empty: there are no other users, and everybody gets in. `file_name`: see lock_file_name().
+  CommonLock(std::string directory, const std::string& file_name);
+
+  const std::string& path() const { return path_; }
+  // What we have lasts until leave(), or until the last copy of this is closed. -1: we have nothing.
+  int fd() const { return me_ ? file_.get() : -1; }
+
+  // Processes and reservations; not we ourselves, nor another program that has the file locked.
+  Result<std::vector<Occupant>> occupants();
+  // Whether take() looks promising.
+  Result<bool> has_room(Occupant me);
+
+  // A new hold, in any slot that is free. False: others are in the way. Errors: config too, for slots that
+  // are held by another number.
+  Result<bool> take(Occupant me);
+  // Into the hold that has the fence of `me`. False: it was not here, and others have come meanwhile.
+  Result<bool> enter(Occupant me);
+
+  // Whether the file of what we have was removed.
+  bool has_vanished() const;
+  // Then makes it anew; fd() keeps its number. False: somebody was faster, or has evicted us.
+  Result<bool> restore();
+
+  // Keeps what we have taken until then, also when we are gone; a time that is past ends that.
+  Status reserve(const std::string& id, Instant until, bool cooldown);
+
+  void leave();
+
+  // Takes `hold` away, also from a frozen process. False: it stays until that process lets go,
+  // as others hold the lock too, or the file is not ours to remove.
+  Result<bool> evict(const Occupant& hold);
+
+  // Removes what nobody uses, with the files of so many slots. Best effort. Precondition: we have nothing.
+  void tidy(std::size_t slots = 0);
+
+ private:
+  // unsettled: the file was just being removed, or is locked by somebody who shows no badge (yet).
+  enum class Try { in, busy, unsettled };
+
+  Status open(Want want);
+  Result<bool> get_in(Occupant me, Result<Try> (CommonLock::*try_once)(Occupant&));
+  Result<Try> try_take(Occupant& me);
+  Result<Try> try_enter(Occupant& me);
+  Result<bool> find_room(Occupant& me, bool lock_slot);
+  bool is_excluded(const Occupant& me, const std::vector<Occupant>& reservations) const;
+  std::vector<Occupant> look() const;
+  Status show(const Occupant& me);
+  bool lock_file(Mode mode);
+  void unlock(std::size_t slot);
+  void remove_unused(std::size_t slots);
+  std::string slot_name(std::size_t slot) const { return stem_ + "." + std::to_string(slot); }
+  ReservationLinks links() const { return {directory_, stem_}; }
+
+  const std::string directory_path_;
+  const std::string name_;
+  const std::string stem_;
+  const std::string path_;
+  Fd directory_;
+  Fd file_;  // stays open while we wait: closing it wakes the others who wait
+  Fd slot_;
+  std::optional<Occupant> me_;           // set: we are in
+  std::optional<Occupant> reservation_;  // that we have made since
+};
+
+// `hold` for somebody who enters it for a moment, beside any others who do.
+Occupant as_visitor(Occupant hold);
+
+}  // namespace klock

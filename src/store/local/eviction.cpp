@@ -1,0 +1,168 @@
+// SPDX-License-Identifier: MIT
+#include "store/local/eviction.hpp"
+
+#include "store/local/other_users.hpp"
+#include "store/local/seats.hpp"
+#include "store/local/survey.hpp"
+
+#include <sys/fsuid.h>
+
+#include <algorithm>
+
+namespace klock {
+namespace {
+
+// Nobody but us may remove the file or become its holder while it is open: `edit` is ours. nullptr: there is
+// none.
+Result<std::shared_ptr<LockFile>> open_edited(const std::string& path, Instant deadline) {
+  for (;;) {
+    KLOCK_TRY(file, LockFile::open(path, LockFile::Open::existing));
+    if (!file) return nullptr;
+    KLOCK_TRY(edited, file->try_edit());
+    if (edited) {
+      KLOCK_TRY(current, file->is_current());
+      if (current) return file;
+    }
+    // Another administrator, or a holder that is removing the file: a matter of microseconds unless it is
+    // frozen.
+    if (BootClock::now() >= deadline)
+      return failure(ErrorKind::system, path + " is being changed by another process, which does not finish");
+    sleep_until(BootClock::now() + std::chrono::milliseconds(1), {});
+  }
+}
+
+// The hold that was shown, if it is still there.
+struct Shown {
+  Seat seat = k_alone;
+  bool kept = false;    // by a process
+  bool others = false;  // hold it too
+};
+
+Result<std::optional<Shown>> find_shown(const LockFile& file, const Holder& shown) {
+  KLOCK_TRY(kind, file.hold_kind());
+  KLOCK_TRY(seats, kept_seats(file));
+  const std::vector<Reservation> reserved = unkept_reservations(file, seats);
+  const bool others = seats.size() + reserved.size() > 1;
+  // A holder whose record nobody can read has no id either.
+  if (kind == ByteLock::exclusive) {
+    const auto record = read_hold(file);
+    if ((record ? record->id : std::string()) != shown.id) return std::nullopt;
+    return Shown{k_alone, true, false};
+  }
+  for (const Seat seat : seats)
+    if (const auto record = read_hold(file, seat); record && record->id == shown.id)
+      return Shown{seat, true, others};
+  for (const Reservation& one : reserved)
+    if (one.record.id == shown.id) return Shown{one.seat, false, others || kind};
+  return std::nullopt;
+}
+
+// The share of one of several can't be taken from its process: it has been told that it is without the lock.
+Result<Eviction> await_departure(const LockFile& file, const Holder& shown, Instant deadline) {
+  for (;;) {
+    KLOCK_TRY(still, find_shown(file, shown));
+    if (!still) return Eviction::done;
+    if (BootClock::now() >= deadline)
+      return failure(ErrorKind::system, "others hold it too, and the process of this hold does not let go",
+                     "it has been told; look again: klock status");
+    sleep_until(BootClock::now() + std::chrono::milliseconds(5), {});
+  }
+}
+
+Result<Eviction> remove_one(LockFile& file, const Shown& found, const Holder& shown,
+                            const StopRequest& request, Instant deadline) {
+  KLOCK_CHECK(found.kept ? write_stop(file, {shown.id, request, true}, found.seat)
+                         : clear_hold(file, found.seat));
+  file.touch();
+  return found.kept ? await_departure(file, shown, deadline) : Eviction::done;
+}
+
+Result<Eviction> remove_in(const LockDirectory& directory, const LockName& lock, const Holder& shown,
+                           const StopRequest& request, Instant deadline) {
+  KLOCK_TRY(exists, directory.check());
+  if (!exists) return Eviction::gone;
+  KLOCK_TRY(file, open_edited(directory.file_path(lock.key), deadline));
+  if (!file) return Eviction::gone;
+  KLOCK_TRY(found, find_shown(*file, shown));
+  if (!found) {
+    KLOCK_TRY(held, file->is_held());
+    KLOCK_TRY(joined, file->is_joined());
+    return held || joined || reservation(*file, Mode::exclusive) ? Eviction::changed : Eviction::gone;
+  }
+  if (found->others) return remove_one(*file, *found, shown, request, deadline);
+  if (found->kept) (void)write_stop(*file, {shown.id, request, true}, found->seat);
+  // Newcomers start with a new file; whoever waits in this one notices, and follows in order of arrival.
+  KLOCK_CHECK(file->unlink_now());
+  return Eviction::done;
+}
+
+Result<Eviction> ask_in(const LockDirectory& directory, const LockName& lock, const Holder& shown,
+                        const StopRequest& request, Instant deadline) {
+  KLOCK_TRY(exists, directory.check());
+  if (!exists) return Eviction::gone;
+  KLOCK_TRY(file, LockFile::open(directory.file_path(lock.key), LockFile::Open::existing));
+  if (!file) return Eviction::gone;
+  KLOCK_TRY(found, find_shown(*file, shown));
+  // Nobody runs under a reservation: ending it is all there is to ask for.
+  if (!found || !found->kept) return remove_in(directory, lock, shown, request, deadline);
+  if (shown.id.empty()) return Eviction::foreign;
+  KLOCK_CHECK(write_stop(*file, {shown.id, request, false}, found->seat));
+  file->touch();  // wakes the holder; one that is blind to it looks once in a while
+  return Eviction::done;
+}
+
+// While it lives, this thread opens files with the rights of that user: he has named them.
+class AsUser {
+ public:
+  explicit AsUser(uid_t uid) { setfsuid(uid); }
+  ~AsUser() { setfsuid(geteuid()); }
+  AsUser(const AsUser&) = delete;
+  AsUser& operator=(const AsUser&) = delete;
+};
+
+Result<std::optional<Occupant>> find_common(CommonLock& common, const Holder& shown) {
+  KLOCK_TRY(holds, holds_of(common));
+  for (Occupant& hold : holds)
+    if (hold.fence == shown.fence && (hold.fence != 0 || hold.pid == shown.who.pid)) return std::move(hold);
+  return std::nullopt;
+}
+
+Result<Eviction> evict_common(CommonLock& common, const Occupant& hold, Instant deadline) {
+  for (;;) {
+    KLOCK_TRY(gone, common.evict(hold));
+    if (gone) return Eviction::done;
+    if (BootClock::now() >= deadline)
+      return failure(ErrorKind::system, "the process of this hold keeps " + common.path() + " locked",
+                     "it has been told; look again: klock status");
+    sleep_until(BootClock::now() + std::chrono::milliseconds(5), {});
+  }
+}
+
+}  // namespace
+
+Result<Eviction> end_by_force(Force force, const LockDirectory& directory, const LockName& lock,
+                              const Holder& shown, const StopRequest& request, Instant deadline) {
+  const auto end_in = [&](const LockDirectory& where, const Holder& holder) {
+    return (force == Force::ask ? ask_in : remove_in)(where, lock, holder, request, deadline);
+  };
+  const std::string file_name = lock_file_name(lock.key);
+  CommonLock common(directory.common(), file_name);
+  KLOCK_TRY(ours, end_in(directory, shown));
+  KLOCK_TRY(hold, find_common(common, shown));
+  if (!hold || ours == Eviction::foreign) return ours;
+  bool told = ours == Eviction::done;
+  if (!told && geteuid() != 0 && geteuid() != hold->uid)
+    return failure(ErrorKind::refused, "the hold is another user's", "repeat this as that user, or as root");
+  for (const std::string& path : told ? std::set<std::string>() : directories_of(*hold, file_name)) {
+    const AsUser user(hold->uid);
+    const LockDirectory theirs(path);
+    for (const Holder& holder : survey(theirs, lock).value_or(LockState{}).holders)
+      if (holder.fence == hold->fence) told |= end_in(theirs, holder) == Eviction::done;
+  }
+  if (hold->until || force == Force::remove) return evict_common(common, *hold, deadline);
+  if (told) return Eviction::done;
+  KLOCK_TRY(still, find_common(common, shown));
+  return still ? Eviction::foreign : Eviction::gone;
+}
+
+}  // namespace klock

@@ -1,0 +1,43 @@
+// SPDX-License-Identifier: MIT
+#pragma once
+
+#include "lease/claim.hpp"
+#include "util/clock.hpp"
+
+#include <sys/types.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+
+namespace klock {
+
+// What all users of a host may know of somebody who has a lock: of a process (badges.hpp) or of a reservation
+// (reservation_links.hpp).
+struct Occupant {
+  std::string id;  // Token::id
+  Mode mode = Mode::exclusive;
+  std::size_t slot = 0;     // of Mode::slots: which one
+  std::size_t slots = 0;    // and of how many
+  std::uint64_t fence = 0;  // the same for a holder and those who have joined it
+  Instant since{};          // to a tenth of a second
+  uid_t uid = 0;
+
+  // Of a process.
+  pid_t pid = 0;
+  std::uint32_t pid_namespace = 0;  // in which `pid` means it; 0: unknown
+  bool joined = false;
+
+  // Of a reservation.
+  std::optional<Instant> until = {};
+  bool cooldown = false;       // --min-hold; else it is the hold itself
+  std::string directory = {};  // its user's own, where its record lies
+};
+
+inline bool exclude_each_other(const Occupant& a, const Occupant& b) {
+  if (a.mode == Mode::exclusive || b.mode == Mode::exclusive) return true;
+  return a.mode == Mode::slots && b.mode == Mode::slots && a.slot == b.slot;
+}
+
+}  // namespace klock

@@ -1,0 +1,100 @@
+// SPDX-License-Identifier: MIT
+// The part of a session that deals with the other users of the host: see common_lock.hpp.
+#include "store/local/local_session.hpp"
+#include "store/local/other_users.hpp"
+#include "store/local/survey.hpp"
+
+#include <algorithm>
+
+namespace klock {
+
+Occupant LocalSession::as_occupant(std::uint64_t fence) const {
+  return {.id = claim_.token.id(),
+          .mode = claim_.mode,
+          .slots = claim_.slots,
+          .fence = fence,
+          .since = BootClock::now(),
+          .uid = geteuid(),
+          .pid = claim_.who.pid,
+          .pid_namespace = pid_namespace_of(claim_.who),
+          .directory = directory_->path()};
+}
+
+// A fresh session knows no more of its hold than the token.
+Occupant LocalSession::as_occupant(const HoldRecord& record) const {
+  Occupant occupant = as_occupant(record.fence);
+  occupant.mode = record.mode;
+  occupant.slots = record.slots;
+  occupant.since = Instant(Duration(record.acquired_ns));
+  return occupant;
+}
+
+// What is wrong is told by the attempt that follows.
+bool LocalSession::others_leave_room() {
+  return common_.has_room(as_occupant(0)).value_or(true);
+}
+
+// The last step of getting in.
+Result<LocalSession::Step> LocalSession::exclude_others() {
+  KLOCK_TRY(taken, common_.take(as_occupant(record_)));
+  if (!taken) return Step::no_room;
+  if (!claim_.detached) return Step::held;
+  auto reserved = common_.reserve(record_.id, lease_->deadline, false);
+  if (reserved) return Step::held;
+  common_.leave();
+  return tl::unexpected(std::move(reserved).error());
+}
+
+void LocalSession::name_other_user(Busy& busy) {
+  const auto holds = holds_of(common_);
+  if (!holds || holds->empty()) return;
+  const auto runs =
+      std::find_if(holds->begin(), holds->end(), [](const Occupant& one) { return !one.cooldown; });
+  const Occupant& shown = runs != holds->end() ? *runs : holds->front();
+  busy.holder = as_holder(shown);
+  busy.cooldown = shown.cooldown;
+  busy.look_again = shown.until.value_or(k_never);
+}
+
+// A hold with one of these tokens, whose record is in another directory than ours.
+Result<std::optional<Occupant>> LocalSession::find_elsewhere(const std::vector<Token>& tokens) {
+  if (tokens.empty()) return std::nullopt;
+  KLOCK_TRY(occupants, common_.occupants());
+  for (Occupant& one : occupants) {
+    const auto is_its = [&](const Token& token) { return token.id() == one.id; };
+    if (one.cooldown || std::none_of(tokens.begin(), tokens.end(), is_its)) continue;
+    // Only the id can be compared here. Where the record is, all of the token has been.
+    KLOCK_TRY(ours, survey(*directory_, claim_.lock));
+    const auto is_it = [&](const Holder& holder) { return holder.fence == one.fence; };
+    if (std::none_of(ours.holders.begin(), ours.holders.end(), is_it)) return std::move(one);
+  }
+  return std::nullopt;
+}
+
+// Has the link of a detached hold say what its record is going to. False: it had vanished, and another user
+// has the lock.
+Result<bool> LocalSession::update_link(const HoldRecord& record) {
+  KLOCK_TRY(entered, common_.enter(as_visitor(as_occupant(record))));
+  auto reserved = common_.reserve(record.id, Instant(Duration(record.reserved_until_ns)), false);
+  common_.leave();
+  KLOCK_CHECK(reserved);
+  return entered;
+}
+
+// Likewise, and changes nothing.
+Result<bool> LocalSession::still_excludes(const HoldRecord& record) {
+  KLOCK_TRY(occupants, common_.occupants());
+  const auto is_it = [&](const Occupant& one) { return one.fence == record.fence; };
+  if (occupants.empty() || std::any_of(occupants.begin(), occupants.end(), is_it)) return true;
+  return common_.has_room(as_occupant(record)).value_or(false);
+}
+
+// After our common file has gone for good.
+Renewal LocalSession::lost_to_others() const {
+  CommonLock now(directory_->common(), lock_file_name(claim_.lock.key));
+  const auto holds = holds_of(now);
+  if (!holds || holds->empty()) return Gone{};
+  return NotMine{as_holder(holds->front())};
+}
+
+}  // namespace klock

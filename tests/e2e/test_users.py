@@ -1,0 +1,282 @@
+# SPDX-License-Identifier: MIT
+"""The default store: one name is one lock for all users of a host."""
+import json
+import os
+import re
+import signal
+import stat
+
+import pytest
+from support.hosts import DAEMON, become
+from support.proc import alive, guard_of, holds_for, wait_until, wipe_out
+from support.runner import NOBODY
+
+FILE = "/run/lock/klock.all/klock:n.lock"
+AS_NOBODY = " ".join(become(NOBODY))
+UNTIL_LET = "until [ -e let ]; do sleep 0.02; done"
+
+
+@pytest.fixture(params=["root nobody", "nobody root", "nobody daemon"])
+def two(request, host):
+    return [getattr(host, name) for name in request.param.split()]
+
+
+def gets(user, *options):
+    done = user.run("run", "-n", *options, "n", "--", "true")
+    assert done.status in (0, 75), done.err
+    return done.status == 0
+
+
+def shell(user, script):
+    done = user.start_program("sh", "-ec", script)
+    assert done.wait() == 0, done.err
+    return done
+
+
+def end(holder):
+    holder.send(signal.SIGTERM)
+    assert holder.wait() == 143, holder.err
+
+
+def reserve(user, *options):
+    done = user.run("acquire", "-n", *options, "n")
+    assert done.status == 0, done.err
+    return re.search("KLOCK_TOKEN=.?([0-9a-f]{32})", done.out)[1]
+
+
+def owner_and_mode(path):
+    return path.lstat().st_uid, stat.S_IMODE(path.lstat().st_mode)
+
+
+def test_the_second_user_waits_and_nothing_is_left(host, two):
+    first, second = two
+    holder = first.hold("n", umask=0o077)
+    assert not gets(second) and second.run("wait", "-w", "0.05", "n").status == 75
+    waiters = second.queue("n", 3, "sh", "-c", "echo {} >>order")
+    assert holds_for(lambda: not (host.work / "order").exists(), 0.3)
+    end(holder)
+    assert [(waiter.wait(), waiter.err) for waiter in waiters] == [(0, "")] * 3
+    assert (host.work / "order").read_text().split() == ["0", "1", "2"]
+    assert host.root.run("list").out == "" and host.entries() == []
+
+
+@pytest.mark.parametrize("options", [[], ["-s"], ["--slots", "2"], ["--also", "m"]])
+def test_a_run_takes_its_files_away(host, options):
+    assert gets(host.nobody, *options) and host.entries() == []
+
+
+def test_others_see_who_holds_but_not_his_message(host):
+    holder = host.root.hold("n", "-m", "a secret")
+    (own,), (seen,) = host.root.state("n")["holders"], host.nobody.state("n")["holders"]
+    assert (seen["user"], seen["pid"], seen["id"]) == ("root", holder.pid, own["id"])
+    for words in ["status", "n"], ["list"], ["run", "-n", "n", "true"]:
+        done = host.nobody.run(*words)
+        assert f"pid {holder.pid}" in done.out + done.err and "secret" not in done.out + done.err
+    assert host.nobody.run("list", "x*").out == ""
+    assert owner_and_mode(host.common) == (0, 0o1777) and owner_and_mode(host.path(FILE)) == (0, 0o444)
+    assert host.entries() == ["klock:n.lock"] and host.path(FILE).read_bytes() == b""
+    assert not list(host.path(f"/run/lock/klock-{NOBODY}").glob("*.lock"))
+
+
+def test_readers_and_slots_are_counted_together(host, two):
+    first, second = two
+    reader = first.hold("n", "-s")
+    assert gets(second, "-s") and not gets(second)
+    slots = [first.hold("n", "--slots", "2")]
+    assert second.run("run", "--slots", "3", "n", "true").status == 78
+    slots.append(second.hold("n", "--slots", "2"))
+    assert not gets(first, "--slots", "2") and not gets(second, "--slots", "2") and gets(second, "-s")
+    assert len(second.state("n")["holders"]) == 3
+    (waiter,) = second.queue("n", 1, options=["--slots", "2"])
+    end(slots[0])
+    assert waiter.wait() == 0 and reader.status is None
+
+
+def test_a_shell_holds_against_others(two):
+    first, second = two
+    script = first.start_program("sh", "-c", 'eval "$(klock acquire n)" && echo up && exec sleep 1000')
+    wait_until(lambda: "up" in script.out)
+    assert not gets(second) and second.state("n")["holders"][0]["pid"] == script.pid
+    end(script)
+    wait_until(lambda: gets(second))
+
+
+@pytest.mark.parametrize("options", [["--for", "1h"], ["--no-keeper", "--ttl", "1h"]])
+def test_a_hold_without_a_process_is_a_link(host, two, options):
+    first, second = two
+    token = reserve(first, "-m", "a secret", *options)
+    text = os.readlink(host.common / "klock:n.held")
+    assert token not in text and "secret" not in text and not gets(second)
+    assert first.run("renew", "--token", token, "--ttl", "2h", "n").status == 0
+    assert second.state("n")["holders"][0]["expires_in_ms"] > 3_600_000
+    assert second.run("check", "--token", token, "n").status == 0
+    for verb in "renew", "release":
+        refused = second.run(verb, "--token", token, "n")
+        assert refused.status == 77 and "another user" in refused.err
+    (waiter,) = second.queue("n", 1)
+    assert first.run("release", "--token", token, "n").status == 0
+    assert waiter.wait() == 0
+
+
+def test_an_old_link_of_another_user_is_in_nobodys_way(host):
+    reserve(host.root, "--for", "1s")
+    assert host.nobody.run("run", "n", "true").status == 0
+    tokens = [reserve(user, "-s", "--for", "1h") for user in (host.nobody, host.daemon)]
+    for user, token in zip((host.nobody, host.daemon), tokens):
+        assert not gets(host.root)
+        assert user.run("release", "--token", token, "n").status == 0
+    assert gets(host.root) and host.entries() == []
+
+
+def test_min_hold_keeps_others_out_until_it_is_freed(two):
+    first, second = two
+    assert gets(first, "--min-hold", "1h")
+    assert "--min-hold" in second.run("run", "-n", "n", "true").err and second.state("n")["state"] == "cooldown"
+    assert first.run("force-release", "--yes", "--now", "n").status == 0
+    assert gets(second)
+
+
+@pytest.mark.parametrize("inner", ["", AS_NOBODY], ids=["same user", "another user"])
+@pytest.mark.parametrize("mode", [[], ["--slots", "1"]], ids=["alone", "slot"])
+def test_a_run_that_has_joined_keeps_others_out(host, inner, mode):
+    job = f"klock check n && touch joined; {UNTIL_LET}"
+    outer = f"{inner} klock run {' '.join(mode)} n -- sh -c '{job}' & until [ -e joined ]; do sleep 0.02; done"
+    assert host.root.run("run", *mode, "n", "--", "sh", "-c", outer).status == 0
+    assert not any(gets(user, *mode) for user in (host.root, host.nobody, host.daemon))
+    (host.work / "let").touch()
+    wait_until(lambda: gets(host.daemon, *mode))
+
+
+def test_another_user_joins_past_his_own_queue(host):
+    job = "sh -c 'echo $KLOCK_FENCE'"
+    holder = host.root.hold("n", command=f"{UNTIL_LET}; {job}; {AS_NOBODY} klock run n -- {job}")
+    (waiter,) = host.nobody.queue("n", 1)
+    (host.work / "let").touch()
+    assert (holder.wait(), waiter.wait()) == (0, 0)
+    _, outer, inner = holder.out.split()
+    assert outer == inner
+
+
+def test_another_user_does_not_wait_for_his_parent(host):
+    lost = host.root.run("run", "n", "--", *become(NOBODY), "env", "-i", host.root.path, "run", "n", "true")
+    assert lost.status != 0 and "--preserve-env=KLOCK_HELD" in lost.err
+    assert host.root.run("run", "-s", "n", "--", *become(NOBODY), "klock", "run", "n", "true").status == 78
+
+
+def test_the_lock_lasts_while_the_guard_stops_the_command(host):
+    holder = host.root.hold("n", "--ttl", "3m", "-k", "1m", command=f"trap '' TERM; {UNTIL_LET}")
+    command, guard = holder.command, guard_of(holder.pid)
+    host.path(FILE).unlink()
+    wait_until(lambda: FILE in [os.path.realpath(f"/proc/{guard}/fd/{fd}") for fd in range(32)], what="a new file")
+    holder.send(signal.SIGKILL)
+    holder.wait()
+    assert not gets(host.nobody) and alive(command)
+    (host.work / "let").touch()
+    wait_until(lambda: host.entries() == [])
+
+
+def test_a_crash_leaves_nothing_stuck(two):
+    first, second = two
+    holder = first.hold("n")
+    (waiter,) = second.queue("n", 1)
+    wipe_out(holder)
+    assert waiter.wait() == 0
+
+
+@pytest.mark.parametrize("how", [f"rm {FILE}", "mv /run/lock/klock.all /run/lock/away"])
+def test_a_file_that_vanishes_is_made_anew(host, how):
+    holder = host.nobody.hold("n")
+    for round_ in range(2):
+        shell(host.root, how.replace("away", f"away{round_}"))
+        wait_until(lambda: not host.daemon.is_free("n"))
+        assert not gets(host.daemon)
+    end(holder)
+    assert holder.err == ""
+
+
+def test_the_hold_is_lost_if_somebody_was_faster(host):
+    holder = host.nobody.hold("n")
+    holder.send(signal.SIGSTOP)
+    host.path(FILE).unlink()
+    host.root.hold("n")
+    holder.send(signal.SIGCONT)
+    assert holder.wait() == 79 and "root@" in holder.err
+
+
+def test_root_ends_the_holds_of_others_and_they_not_his(host):
+    holder = host.nobody.hold("n", "--min-hold", "1h", env={"XDG_RUNTIME_DIR": "/var/lib/work/runtime"})
+    refused = host.daemon.run("force-release", "--yes", "--now", "n")
+    assert refused.status == 77 and "as root" in refused.err and not gets(host.daemon)
+    assert host.root.run("force-release", "--yes", "--reason", "stuck", "n").status == 0
+    assert holder.wait() == 79 and "stuck" in holder.err
+    token = reserve(host.nobody, "--for", "1h")
+    assert host.root.run("force-release", "--yes", "n").status == 0
+    assert host.nobody.run("check", "--token", token, "n").status == 1 and gets(host.nobody)
+
+
+@pytest.mark.parametrize("by", ["nobody", "root"])
+@pytest.mark.parametrize("mode", [[], ["--slots", "1"]], ids=["alone", "slot"])
+def test_a_frozen_holder_is_removed_for_everybody(host, by, mode):
+    holder = host.nobody.hold("n", *mode)
+    holder.send(signal.SIGSTOP)
+    assert getattr(host, by).run("force-release", "--yes", "--now", "n").status == 0
+    assert gets(host.daemon, *mode) and gets(host.nobody, *mode)
+    holder.send(signal.SIGCONT)
+    assert holder.wait() == 79
+
+
+def test_frozen_waiters_hold_nobody_up(host):
+    holder = host.root.hold("n")
+    frozen, behind = host.nobody.queue("n", 2)
+    (other,) = host.daemon.queue("n", 1)
+    frozen.send(signal.SIGSTOP)
+    end(holder)
+    assert (behind.wait(), other.wait()) == (0, 0)
+
+
+def test_flock_on_the_file_holds_the_lock_and_is_named(host):
+    assert gets(host.root)
+    other = host.nobody.start_program("flock", "--no-fork", FILE, "sh", "-c", "echo up; exec sleep 1000", umask=0o022)
+    wait_until(lambda: "up" in other.out)
+    (seen,) = host.daemon.state("n")["holders"]
+    assert (seen["user"], seen["pid"]) == ("nobody", other.pid) and not gets(host.root)
+    (waiter,) = host.daemon.queue("n", 1)
+    end(other)
+    assert waiter.wait() == 0
+
+
+@pytest.mark.parametrize("made", [
+    "mkdir -m 700 $D", "ln -s /var/lib/work $D", "echo text >$D", "mkdir $D; touch $F; chmod 0 $F", "mkdir -p $F/x",
+    "mkdir $D; mkfifo $F", "mkdir $D; ln -s /run/lock/victim $F", "mkdir $D; ln /run/lock/victim $F"])
+def test_root_takes_over_what_another_user_has_made(host, made):
+    shell(host.nobody, f"D=/run/lock/klock.all F={FILE}; install -m 600 /dev/null /run/lock/victim; {made}")
+    host.root.hold("n")
+    assert owner_and_mode(host.common) == (0, 0o1777) and owner_and_mode(host.path(FILE)) == (0, 0o444)
+    assert owner_and_mode(host.path("/run/lock/victim")) == (NOBODY, 0o600) and not gets(host.nobody)
+
+
+def test_what_is_no_lock_file_is_refused_to_others(host):
+    assert gets(host.root)
+    shell(host.nobody, f"mkfifo {FILE}")
+    done = host.daemon.run("run", "n", "true")
+    assert done.status == 77 and FILE in done.err
+
+
+def test_where_the_directory_cannot_be_made_that_is_told(host):
+    def finding():
+        found = json.loads(host.daemon.run("doctor", "--json").out)
+        return next(one for one in found if one["subject"] == "other users")
+
+    shell(host.root, f"chmod 755 /run/lock; install -d -o {DAEMON} -m 700 /run/lock/klock-{DAEMON}")
+    quiet = host.daemon.run("run", "n", "true")
+    assert (quiet.status, quiet.err) == (0, "")
+    assert "other users are not excluded" in host.daemon.run("run", "-v", "n", "true").err
+    assert finding()["severity"] == "warning"
+    shell(host.root, finding()["remedy"].split(": ")[1])
+    assert finding()["severity"] == "ok" and "excluded" not in host.daemon.run("run", "-v", "n", "true").err
+
+
+def test_only_the_default_directories_take_part(host):
+    host.nobody.hold("n")
+    assert gets(host.root, "--url", "local:/var/lib/locks")
+    assert not gets(host.root, "--url", "local:/run/lock/klock")

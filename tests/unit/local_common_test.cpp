@@ -1,0 +1,126 @@
+// SPDX-License-Identifier: MIT
+// What the users of a host share. Here a directory stands for a user; tests/e2e/test_users.py has real ones.
+#include "store/local/badges.hpp"
+#include "store/local/common_lock.hpp"
+#include "support/local_fixture.hpp"
+#include "util/digest.hpp"
+
+#include <atomic>
+#include <filesystem>
+#include <random>
+#include <thread>
+#include <tuple>
+
+namespace klock::test {
+namespace {
+
+class CommonLockTest : public testing::Test {
+ protected:
+  void SetUp() override { ASSERT_NE(mkdtemp(directory_.data()), nullptr); }
+  void TearDown() override { std::filesystem::remove_all(directory_); }
+
+  CommonLock lock() const { return {directory_, "x.lock"}; }
+  Fd file() const { return open_common_file(AT_FDCWD, directory_ + "/x.lock", Want::make); }
+
+  static Occupant occupant(std::uint64_t fence, Mode mode = Mode::exclusive) {
+    const Token token{sha1_hex(std::to_string(fence))};
+    return {.id = token.id(), .mode = mode, .slots = mode == Mode::slots ? 2U : 0U, .fence = fence};
+  }
+
+  // Takes the lock if it can, and leaves it to one who joins. `count` hears of the start (1) and the end
+  // (-1).
+  void visit(const Occupant& me, const std::function<void(int)>& count) const {
+    CommonLock holder = lock();
+    CommonLock joiner = lock();
+    if (!holder.take(me).value()) return holder.leave();
+    count(1);
+    EXPECT_TRUE(joiner.enter(as_visitor(me)).value());
+    holder.leave();
+    std::this_thread::yield();
+    EXPECT_FALSE(joiner.has_vanished());
+    count(-1);
+    joiner.leave();
+  }
+
+  std::string directory_ = testing::TempDir() + "klock-common-XXXXXX";
+};
+
+TEST_F(CommonLockTest, BadgesAreReadAsTheyWereShown) {
+  const auto facts = [](const Occupant& one) {
+    return std::tuple(one.id, one.mode, one.slot, one.slots, one.fence, one.uid, one.pid, one.pid_namespace,
+                      one.joined);
+  };
+  std::mt19937_64 random(14);
+  std::vector<Fd> files;
+  std::vector<Occupant> shown;
+  for (int i = 0; i < 100; ++i) {
+    Occupant& one = shown.emplace_back(occupant(random() >> 11, static_cast<Mode>(i % 3)));
+    if (one.mode == Mode::slots) one.slot = i == 2 ? k_most_slots - 1 : random() % k_most_slots;
+    one.uid = i % 5 == 0 ? 0 : static_cast<uid_t>(random());
+    one.pid = static_cast<pid_t>(random() % (1 << 22));
+    one.pid_namespace = static_cast<std::uint32_t>(random());
+    one.joined = i % 2 == 0;
+    ASSERT_EQ(show_badge(files.emplace_back(file()).get(), one), 0);
+  }
+  const std::vector<Occupant> found = all_badges(file().get());
+  EXPECT_TRUE(
+      std::is_permutation(shown.begin(), shown.end(), found.begin(), found.end(),
+                          [&](const Occupant& a, const Occupant& b) { return facts(a) == facts(b); }));
+  files.clear();
+  EXPECT_TRUE(all_badges(file().get()).empty());
+}
+
+TEST_F(CommonLockTest, ADamagedLinkIsNoReservationOrASaneOne) {
+  CommonLock first = lock();
+  ASSERT_TRUE(first.take(occupant(1, Mode::slots)).value());
+  ASSERT_TRUE(first.reserve(occupant(1).id, BootClock::now() + std::chrono::hours(1), false));
+  first.leave();
+  const std::string link = directory_ + "/x.held";
+  const std::string sound = std::filesystem::read_symlink(link);
+  std::mt19937 random(14);
+  int believed = 0;
+  for (int i = 0; i < 1000; ++i) {
+    std::string text = sound;
+    text.replace(random() % text.size(), random() % 3, random() % 8, "9-/\"{\xff"[random() % 6]);
+    std::filesystem::remove(link);
+    std::filesystem::create_symlink(text, link);
+    const auto found = lock().occupants().value();
+    for (const Occupant& one : found) {
+      ++believed;
+      EXPECT_TRUE(one.slot < k_most_slots && one.id.find('/') == std::string::npos) << text;
+      EXPECT_LE(*one.until - BootClock::now(), k_longest_reservation) << text;
+    }
+  }
+  EXPECT_GT(believed, 0);
+  EXPECT_LT(believed, 1000);
+}
+
+TEST_F(CommonLockTest, NobodyGetsInBesideAHoldThatExcludesHim) {
+  constexpr std::uint64_t k_holds = 1500;
+  std::array<std::atomic<int>, 3> inside{};  // by mode
+  std::atomic<std::uint64_t> fences{0};
+  std::atomic<std::uint64_t> holds{0};
+  const auto contend = [&] {
+    while (holds < k_holds) {
+      const std::uint64_t fence = ++fences;
+      visit(occupant(fence, static_cast<Mode>(fence % 3)), [&](int step) {
+        if (step > 0) {
+          ++inside[fence % 3];
+          ++holds;
+        }
+        EXPECT_EQ(inside[0], fence % 3 == 0 ? 1 : 0);
+        EXPECT_LE(inside[2], 2);
+        if (step < 0) --inside[fence % 3];
+      });
+      std::this_thread::yield();
+    }
+  };
+  std::array<std::thread, 4> users;
+  for (std::thread& user : users) user = std::thread(contend);
+  for (std::thread& user : users) user.join();
+  lock().tidy();
+  EXPECT_TRUE(std::filesystem::is_empty(directory_));
+}
+
+}  // namespace
+}  // namespace klock::test

@@ -1,17 +1,21 @@
 # SPDX-License-Identifier: MIT
-# Embeds the Lua scripts of src/store/redis/scripts: log.lua and common.lua are put in front of each of the others, but for
-# those that begin with "-- On its own" or "-- With log.lua alone". What follows common.lua is a function whose answer
-# is returned with the notes that common.lua has taken. The SHA-1 that EVALSHA wants is computed here, so that no start of
-# the program has to.
+# Embeds the Lua scripts of src/store/redis/scripts. The files of `library` are put in front of each of the others, but for
+# those that begin with "-- On its own" or "-- With log.lua alone". What follows them is a function whose answer is returned
+# with the notes that were taken. The SHA-1 that EVALSHA wants is computed here, so that no start of the program has to.
 function(klock_embed_scripts directory output)
-  file(READ ${directory}/common.lua common)
+  set(library log common queue holds)
+  set(front "")
+  foreach(name IN LISTS library)
+    file(READ ${directory}/${name}.lua part)
+    string(APPEND front "${part}")
+  endforeach()
   file(READ ${directory}/log.lua log)
   file(GLOB scripts CONFIGURE_DEPENDS ${directory}/*.lua)
   set(text "// Generated from ${directory}; do not edit.\n#pragma once\n\n#include \"store/redis/script.hpp\"\n\nnamespace klock::redis::scripts {\n\n")
   foreach(script IN LISTS scripts)
     set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${script})
     get_filename_component(name ${script} NAME_WE)
-    if(name STREQUAL "common" OR name STREQUAL "log")
+    if(name IN_LIST library)
       continue()
     endif()
     file(READ ${script} body)
@@ -20,7 +24,7 @@ function(klock_embed_scripts directory output)
     elseif(body MATCHES "^-- With log.lua alone")
       set(whole "${log}${body}")
     else()
-      set(whole "${log}${common}local function main()\n${body}end\nreturn with_notes(main())\n")
+      set(whole "${front}local function main()\n${body}end\nreturn with_notes(main())\n")
     endif()
     string(REGEX REPLACE "--[^\n]*" "" whole "${whole}")
     string(REGEX REPLACE "\n[ \t]+" "\n" whole "${whole}")

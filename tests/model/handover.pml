@@ -110,7 +110,7 @@ inline retime(expired) {
   :: else -> break \
   od
 
-// hand_over() of common.lua, for a free K: the first in the queue who still has his connection gets a grant, and all
+// hand_over() of queue.lua, for a free K: the first in the queue who still has his connection gets a grant, and all
 // others learn when it ends. Only those in front of `me`, who takes the lock himself if there is none (NOBODY: all).
 inline hand_over(me) {
   SKIP_DEAF(me);

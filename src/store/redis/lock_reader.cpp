@@ -17,7 +17,7 @@ namespace {
 // A lock that changes hands between two commands is read again.
 constexpr int k_tries = 5;
 constexpr Duration k_pause = std::chrono::milliseconds(50);
-constexpr std::string_view k_longest_value = "4095";  // the last byte that is read; as in common.lua
+constexpr std::string_view k_longest_value = "4095";  // the last byte that is read; as in holds.lua
 
 // A hash as HGETALL gives it; what is none is empty.
 using Entries = std::unordered_map<std::string_view, std::string_view>;

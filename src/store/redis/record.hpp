@@ -98,7 +98,7 @@ struct Sighting {
   std::int64_t now_ms = 0;           // by the server's clock
 };
 Occupant occupant(const Sighting& seen);
-// As describe() in common.lua tells it.
+// As describe() in holds.lua tells it.
 Occupant parse_occupant(std::string_view key, const Reply& answer, std::int64_t pttl);
 
 }  // namespace klock::redis

@@ -9,7 +9,7 @@
 
 namespace klock::redis {
 
-// Reads what the scripts count (count() in scripts/common.lua). See LockStore::statistics().
+// Reads what the scripts count (count() in scripts/log.lua). See LockStore::statistics().
 Io<std::vector<GroupStatistics>> read_statistics(Client& client, const std::string& prefix, Instant deadline,
                                                  Interrupt interrupt);
 

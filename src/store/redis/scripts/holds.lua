@@ -1,0 +1,125 @@
+-- Behind queue.lua: who holds a lock, and the end of a hold by force or by expiry.
+local sizes = {hash = 'HLEN', list = 'LLEN', set = 'SCARD', zset = 'ZCARD', stream = 'XLEN'}
+
+-- {source, type, id or value, digest, size, now(ms), entry}: the entry is that of HOLDERS ('held', 'cooldown') or of
+-- WAITERS ('granted'). Never a whole token of klock's.
+local function describe_string(text_at_k)
+  local digest = redis.sha1hex('string' .. #text_at_k .. ':' .. string.sub(text_at_k, 1, 4096))
+  local id, size = id_of(text_at_k), #text_at_k
+  local holder = holder_of(text_at_k)
+  if holder then return {holder.state == '1' and 'cooldown' or 'held', 'string', id, digest, size, text(now), holder.entry} end
+  local waiter = waiter_of(text_at_k)
+  if waiter then return {'granted', 'string', id, digest, size, text(now), waiter.entry} end
+  return {'foreign', 'string', string.sub(text_at_k, 1, 100), digest, size}
+end
+
+local function members()
+  local tokens = redis.call('ZRANGE', READERS, 0, -1)
+  for _, token in ipairs(redis.call('ZRANGE', SLOTS, 0, -1)) do tokens[#tokens + 1] = token end
+  return tokens
+end
+
+-- Whoever has the lock; of several one, if possible one that runs.
+local function describe()
+  if held == 'several' then
+    local some
+    for _, token in ipairs(members()) do
+      some = describe_string(token)
+      if some[1] ~= 'cooldown' then break end
+    end
+    return some or describe_string(MARK)
+  end
+  if kind == 'string' then return describe_string(value) end
+  local size = sizes[kind] and redis.pcall(sizes[kind], K)
+  if type(size) ~= 'number' then size = -1 end
+  local dump = redis.pcall('DUMP', K)
+  if type(dump) ~= 'string' then dump = tostring(size) end
+  return {'foreign', kind, '', redis.sha1hex(kind .. dump), size}
+end
+
+-- The description that has this digest, and its token; nil: whoever was shown has gone.
+local function find_shown(digest)
+  if held ~= 'several' then
+    local shown = describe()
+    if shown[4] == digest then return shown, value end
+    return nil
+  end
+  local tokens = members()
+  for _, token in ipairs(tokens) do
+    local shown = describe_string(token)
+    if shown[4] == digest then return shown, token end
+  end
+  -- A mark without holders, whose entries somebody has deleted.
+  local shown = #tokens == 0 and describe()
+  return shown and shown[4] == digest and shown or nil
+end
+
+-- Takes a hold away, of whatever type. The first write is one that a full server accepts.
+local function evict(token)
+  local place = token and held == 'several' and place_of(token)
+  if place then
+    take_out(token, place)
+  elseif held ~= 'several' or #members() == 0 then
+    redis.call('DEL', K)
+    kind, value, held = 'none', nil, 'none'
+  end
+  if token then
+    redis.call('HDEL', HOLDERS, token)
+    redis.call('HDEL', WAITERS, token)
+  end
+end
+
+-- Of what was shown. The end of a hold that is in its cooldown was told before: then only that, who and why.
+local function log_removal(shown, token, holder, request)
+  if holder and holder.state == '1' then return log('forced', token, holder, {'request', request}) end
+  if holder then return log_end('forced', token, holder, {'request', request}) end
+  log('forced', shown[4], {mode = 'exclusive', details = shown[1] == 'granted' and shown[7] or ''}, {'request', request})
+end
+
+-- `left`: of the lease. Whoever hears nothing finds it at the next renewal.
+local function put_request(token, request, left)
+  -- A full server refuses HSET as a first write, and here it must not.
+  redis.call('HDEL', REQUESTS, id_of(token))
+  redis.call('HSET', REQUESTS, id_of(token), request)
+  extend(REQUESTS, math.max(60000, left))
+  tell(token, 'stop')
+end
+
+-- A forced release ends the runs that have joined as well.
+local function order_stop(token, request, left)
+  put_request(token, request, left)
+  for _, joiner in ipairs(joiners_of(token)) do tell(joiner, 'stop') end
+end
+
+local function drop_expired(set)
+  local expired = redis.call('ZRANGEBYSCORE', set, '-inf', text(now))
+  for _, token in ipairs(expired) do
+    local holder, ended = holder_of(token), tonumber(redis.call('ZSCORE', set, token))
+    redis.call('ZREM', set, token)
+    redis.call('HDEL', HOLDERS, token)
+    log_end('expired', token, holder, nil, ended)
+  end
+end
+
+local function look()
+  kind, value = redis.call('TYPE', K)['ok'], nil
+  if kind == 'string' then value = redis.call('GET', K) end
+  held = kind == 'none' and 'none' or 'one'
+  if redis.call('EXISTS', READERS, SLOTS, JOINED) > 0 then
+    drop_expired(READERS)
+    drop_expired(SLOTS)
+    drop_expired(JOINED)
+    joined = redis.call('EXISTS', JOINED) > 0
+    -- Somebody may have deleted the mark; the holders are none the less there.
+    if kind == 'none' and redis.call('EXISTS', READERS, SLOTS) > 0 then held = 'several' end
+  end
+  if value == MARK then held = 'several' end
+end
+
+-- What is returned, see above.
+local function with_notes(answer)
+  if not notes then return answer end
+  return {#notes > 0 and cmsgpack.pack(notes) or '', answer}
+end
+
+look()

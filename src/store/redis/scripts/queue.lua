@@ -1,0 +1,149 @@
+-- Behind common.lua: the waiters, and the hand-over to them.
+local function leave_queue(token)
+  redis.call('ZREM', QUEUE, token)
+  redis.call('HDEL', WAITERS, token)
+end
+
+-- Whose process is gone.
+local function drop_waiter(token, waiter)
+  leave_queue(token)
+  if waiter then
+    log('gave_up', token, waiter, {'waited', text(now - waiter.since), 'reason', 'its process is gone'})
+  end
+end
+
+-- A waiter's or holder's own channel, next to its queue in the same Cluster slot.
+local function channel_of(token) return string.sub(QUEUE, 1, -6) .. 'wake:' .. id_of(token) end
+
+-- Whether somebody received it. A user who may not publish reaches nobody.
+local function tell(token, message)
+  local receivers = redis.pcall('PUBLISH', channel_of(token), message)
+  return type(receivers) == 'number' and receivers > 0
+end
+
+-- Whether the waiter still has its connection; where that may not be asked, it counts as alive.
+local function listens(token)
+  local answer = redis.pcall('PUBSUB', 'NUMSUB', channel_of(token))
+  return type(answer[2]) ~= 'number' or answer[2] > 0
+end
+
+local function note_in_index(life)
+  if notes then notes[#notes + 1] = {now, life, K} else write_index(K, life) end
+end
+
+-- On a Cluster it could come after the note of whoever has taken the lock since: there an entry ends by its score.
+local function forget_in_index()
+  if INDEX and not notes and redis.pcall('EXISTS', K, QUEUE) == 0 then redis.pcall('ZREM', INDEX, K) end
+end
+
+-- How long (ms) the lock waits for a waiter: so that the next one has it within a second.
+local TURN = 950
+-- So many are told when to look. With a second for each of them, those behind look in time by themselves, at the usual lease.
+local CALLED = 32
+
+-- Has a waiter look in `wait` ms at the latest. False: he does not listen. One who will anyway is left asleep: so where the
+-- lock goes from hand to hand quickly, each is told once.
+local function call_waiter(token, wait)
+  local entry = redis.call('HGET', WAITERS, token) or ''
+  local due = string.match(entry, '^[%w ]+' .. DUE)
+  if due and tonumber(due) <= now + wait then return true end
+  local polls = string.find(entry, '^%d+ %d+ %d+ 1 ')
+  if not polls and not tell(token, 'next ' .. text(wait)) then return false end
+  local noted, count = string.gsub(entry, due and DUE or '{', '{"due":' .. text(now + wait) .. ',', 1)
+  if count > 0 then redis.pcall('HSET', WAITERS, token, noted) end  -- a full server may refuse
+  return true
+end
+
+-- Tells the first waiters from position `at` when to look: not one alone, as any of them may be frozen.
+local function call_waiters(at, wait)
+  local left = CALLED
+  repeat
+    local tokens = redis.call('ZRANGE', QUEUE, at, at + left - 1)
+    local all = #tokens < left
+    for _, token in ipairs(tokens) do
+      if call_waiter(token, wait) then left = left - 1 end
+    end
+    at = at + #tokens
+  until all or left == 0
+end
+
+-- The number of slots by which others hold slots, if it is not the one of `mode`.
+local function other_slots(mode)
+  local cap = held == 'several' and cap_of(mode)
+  local other = cap and redis.call('ZRANGE', SLOTS, 0, 0)[1]
+  local entry = other and (holder_of(other) or waiter_of(other))
+  local theirs = entry and cap_of(entry.mode)
+  return theirs ~= cap and theirs or nil
+end
+
+-- Whether a claim of this mode goes together with those who have the lock.
+local function admits(mode)
+  if held ~= 'several' then return held == 'none' end
+  if mode == 'exclusive' then return false end
+  local cap = cap_of(mode)
+  return not cap or (redis.call('ZCARD', SLOTS) < cap and not other_slots(mode))
+end
+
+-- When it may be free for a claim of this mode without anyone telling (ms). A reader may stand behind one who wants a slot.
+local function wait_for(mode)
+  if held == 'several' and mode ~= 'exclusive' then
+    local first = redis.call('ZRANGE', SLOTS, 0, 0, 'WITHSCORES')[2]
+    if first then return math.max(tonumber(first) - now, 0) end
+  end
+  return redis.call('PTTL', K)
+end
+
+-- How long (ms) a grant lasts. Where the lock has lain free, the turn began when the waiter should have come for it: so
+-- frozen ones use theirs up together.
+local function turn_of(waiter, lay_free)
+  local late = lay_free and waiter.due and math.max(now - waiter.due, 0) or 0
+  return math.min(TURN - late, waiter.polls and TURN or waiter.ttl)
+end
+
+-- False: he does not listen. One whose turn is over is told all the same, so that he asks as soon as he runs again.
+local function grant(token, waiter, life)
+  if not waiter.polls and not tell(token, 'grant') then return false end
+  if life > 0 then lease(token, place_for(waiter.mode), life) end
+  redis.call('ZREM', QUEUE, token)
+  return true
+end
+
+-- Gives the lock to those waiters whose turn it is, who go together and who still have a connection, for the short time
+-- in which a running waiter claims it: so nobody barges in, and a frozen one delays the others little. One without a
+-- connection keeps its place, as it may be reconnecting. `me`, whose place is before the one with a number above
+-- `my_number`, takes it himself: true if he may.
+local function hand_over(me, my_mode, my_number)
+  local at, granted, called = 0, nil, false
+  while true do
+    local entry = redis.call('ZRANGE', QUEUE, at, at, 'WITHSCORES')
+    local token = entry[1]
+    if not token or token == me or (my_number and tonumber(entry[2]) > my_number) then
+      return me and admits(my_mode)
+    end
+    local waiter = waiter_of(token)
+    if not waiter or not waiter.alive then
+      drop_waiter(token, waiter)
+    elseif not admits(waiter.mode) then
+      if waiter.polls or listens(token) then
+        -- What they knew of when to look holds no more: some were granted and may be frozen, or the longest lease is over.
+        local news = granted or (not me and wait_for(waiter.mode))
+        if news then call_waiters(at, news) end
+        -- It has to learn at once that others count the slots differently.
+        if other_slots(waiter.mode) then call_waiter(token, 0) end
+        return false
+      end
+      at = at + 1
+    elseif waiter.polls or listens(token) then
+      local life = turn_of(waiter, me)
+      local alone = life > 0 and waiter.mode == 'exclusive'
+      -- Before the grant, since the server sends first what was published last.
+      if alone and not called then call_waiters(at + 1, life) end
+      called = called or alone
+      if not grant(token, waiter, life) then at = at + 1
+      elseif alone then return false
+      elseif life > 0 then granted = math.min(granted or life, life) end
+    else
+      at = at + 1
+    end
+  end
+end

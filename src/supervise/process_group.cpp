@@ -47,11 +47,7 @@ std::optional<pid_t> parse_pid(std::string_view text) {
 class Processes {
  public:
   Processes() {
-    // An empty directory, or the procfs of another pid namespace, would tell us about nobody or about
-    // strangers.
-    std::array<char, 16> self{};
-    const ssize_t length = readlink("/proc/self", self.data(), self.size());
-    if (length <= 0 || parse_pid({self.data(), static_cast<std::size_t>(length)}) != getpid()) return;
+    if (!is_our_proc()) return;
     const Directory directory = open_directory("/proc");
     usable_ = directory != nullptr;
     while (const dirent* entry = directory ? readdir(directory.get()) : nullptr)

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: MIT
 #include "supervise/reach.hpp"
 
-#include "util/directory.hpp"
 #include "util/fd.hpp"
 #include "util/interrupt.hpp"
+#include "util/process_facts.hpp"
 #include "util/procfs.hpp"
 
 #include <linux/capability.h>
@@ -18,7 +18,6 @@
 #include <array>
 #include <cerrno>
 #include <cstdlib>
-#include <map>
 #include <vector>
 
 namespace klock {
@@ -49,36 +48,6 @@ bool is_mapped(uid_t user) {
   return map.empty();
 }
 
-// Who is whose child. Most kernels have a list for each thread; otherwise every process has to be read.
-class Family {
- public:
-  Family() {
-    if (access("/proc/thread-self/children", R_OK) == 0) return;
-    for (const pid_t pid : all_processes()) by_parent_[parent_of(pid)].push_back(pid);
-  }
-
-  std::vector<pid_t> children_of(pid_t parent) {
-    if (!by_parent_.empty()) return by_parent_[parent];
-    std::vector<pid_t> found;
-    const std::string path = proc_path(parent) + "/task/";
-    const Directory threads = open_directory(path);
-    while (const dirent* entry = threads ? readdir(threads.get()) : nullptr) {
-      if (entry->d_name[0] == '.') continue;
-      for (const auto pid : numbers_in(path + entry->d_name + "/children"))
-        found.push_back(static_cast<pid_t>(pid));
-    }
-    return found;
-  }
-
- private:
-  std::map<pid_t, std::vector<pid_t>> by_parent_;
-};
-
-// That of another pid namespace would tell us about strangers.
-bool is_our_proc() {
-  return std::atoi(read_small_file("/proc/self/stat", 16).c_str()) == getpid();
-}
-
 bool refuses_signals(pid_t pid) {
   return kill(pid, 0) != 0 && errno == EPERM;
 }
@@ -87,9 +56,8 @@ bool refuses_signals(pid_t pid) {
 bool has_died(pid_t pid) {
   const Fd process(static_cast<int>(syscall(SYS_pidfd_open, pid, 0)));
   if (process) return wait_ready(process.get(), POLLIN, BootClock::now(), {}) == Ready::descriptor;
-  const std::string text = read_small_file(proc_path(pid) + "/stat", 128);
-  const auto name_end = text.rfind(')');
-  return name_end == std::string::npos || text.compare(name_end, 3, ") Z") == 0;
+  const auto facts = facts_of(pid);
+  return !facts || facts->state == 'Z';
 }
 
 // With the mount option hidepid.

@@ -47,8 +47,7 @@ std::optional<ProcessFacts> facts_of(pid_t pid) {
 
 std::vector<ProcessFacts> ancestor_processes() {
   std::vector<ProcessFacts> line;
-  // In the /proc of another pid namespace our numbers mean other processes.
-  if (leading_number<pid_t>(read_small_file("/proc/self/stat", 16)) != getpid()) return line;
+  if (!is_our_proc()) return line;
   for (auto next = facts_of(getppid()); next; next = facts_of(next->parent)) {
     // Younger than its child: the parent has just ended, and another process has got its number.
     if (!line.empty() && next->started > line.back().started) break;
@@ -58,13 +57,8 @@ std::vector<ProcessFacts> ancestor_processes() {
 }
 
 std::vector<ProcessFacts> child_processes(const ProcessFacts& parent) {
-  const std::string list = parent.path("task/" + std::to_string(parent.pid) + "/children");
-  std::vector<pid_t> pids;
-  for (const std::string& word : split_at(read_small_file(list, std::size_t{1} << 20), ' '))
-    pids.push_back(leading_number<pid_t>(word));
-  if (pids.empty()) pids = all_processes();  // not every kernel keeps that list
   std::vector<ProcessFacts> children;
-  for (const pid_t pid : pids)
+  for (const pid_t pid : Family().children_of(parent.pid))
     if (auto facts = facts_of(pid); facts && facts->parent == parent.pid)
       children.push_back(*std::move(facts));
   return children;

@@ -3,11 +3,14 @@
 
 #include "util/directory.hpp"
 #include "util/fd.hpp"
+#include "util/number.hpp"
+#include "util/split.hpp"
 
 #include <fcntl.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <cerrno>
 #include <cstdlib>
 
@@ -38,6 +41,12 @@ std::string read_all(int fd, std::size_t limit) {
   return text;
 }
 
+bool is_our_proc() {
+  std::array<char, 16> self{};
+  return readlink("/proc/self", self.data(), self.size() - 1) > 0 &&
+         to_number<pid_t>(self.data()) == getpid();
+}
+
 pid_t parent_of(pid_t pid) {
   const std::string stat = read_small_file("/proc/" + std::to_string(pid) + "/stat", 1024);
   // The name may contain anything: the fields begin after the last parenthesis, with the state.
@@ -54,6 +63,24 @@ std::vector<pid_t> all_processes() {
     if (entry->d_name[0] >= '1' && entry->d_name[0] <= '9')
       pids.push_back(static_cast<pid_t>(std::strtol(entry->d_name, nullptr, 10)));
   return pids;
+}
+
+Family::Family() {
+  if (access("/proc/thread-self/children", R_OK) == 0) return;
+  for (const pid_t pid : all_processes()) by_parent_[parent_of(pid)].push_back(pid);
+}
+
+std::vector<pid_t> Family::children_of(pid_t parent) {
+  if (!by_parent_.empty()) return by_parent_[parent];
+  std::vector<pid_t> found;
+  const std::string path = "/proc/" + std::to_string(parent) + "/task/";
+  const Directory threads = open_directory(path);
+  while (const dirent* entry = threads ? readdir(threads.get()) : nullptr) {
+    if (entry->d_name[0] == '.') continue;
+    const std::string list = read_small_file(path + entry->d_name + "/children", std::size_t{1} << 20);
+    for (const std::string& word : split_at(list, ' ')) found.push_back(leading_number<pid_t>(word));
+  }
+  return found;
 }
 
 bool any_descriptor(pid_t pid, const std::function<bool(const std::string& path)>& matches) {

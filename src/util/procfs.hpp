@@ -5,6 +5,7 @@
 
 #include <cstddef>
 #include <functional>
+#include <map>
 #include <string>
 #include <vector>
 
@@ -23,11 +24,24 @@ std::string read_all(int fd, std::size_t limit);
 // This boot of this kernel; empty if /proc does not tell. It is asked once.
 const std::string& boot_id();
 
+// Whether /proc is that of our pid namespace. In another one our numbers mean other processes.
+bool is_our_proc();
+
 // 0: there is no such process, or it cannot be known.
 pid_t parent_of(pid_t pid);
 
 // The processes that /proc shows.
 std::vector<pid_t> all_processes();
+
+// Who is whose child. Most kernels have a list for each thread; otherwise this reads every process, once.
+class Family {
+ public:
+  Family();
+  std::vector<pid_t> children_of(pid_t parent);
+
+ private:
+  std::map<pid_t, std::vector<pid_t>> by_parent_;
+};
 
 // Whether `matches` says so of any descriptor of the process, by the path of its link in /proc. False where
 // we may not look.

@@ -18,6 +18,8 @@ using std::chrono::seconds;
 
 // Shorter runs need neither a renewal nor a watch for orders.
 constexpr Duration k_settled = seconds(1);
+// Until then, between looks at lock files: one that is removed lets others in.
+constexpr Duration k_file_look = milliseconds(50);
 // How long a frozen guard can keep us from seeing the command's end.
 constexpr Duration k_resume_guard = seconds(5);
 
@@ -64,9 +66,7 @@ Result<HoldEnd> Hold::run(bool warned) {
     fds[0] = {signals_.fd(), POLLIN, 0};
     fds[1] = {job_.event_fd(), POLLIN, 0};
     for (std::size_t i = 0; i < renewers_.size(); ++i) fds[2 + i] = {renewers_[i]->event_fd(), POLLIN, 0};
-    if (poll(fds.data(), fds.size(), poll_timeout(std::min({renewing_from_, next_resume_, next_look_}))) <
-            0 &&
-        errno != EINTR)
+    if (poll(fds.data(), fds.size(), poll_timeout(next_due())) < 0 && errno != EINTR)
       return system_failure("cannot wait for the command", errno);
     if (fds[0].revents != 0) on_signals();
     if (std::any_of(fds.begin() + 2, fds.end(), [](const pollfd& fd) { return fd.revents != 0; }))
@@ -76,7 +76,10 @@ Result<HoldEnd> Hold::run(bool warned) {
       if (ended) return finish();
     }
     const Instant now = BootClock::now();
-    if (now >= renewing_from_) start_renewing();
+    if (now >= renewing_from_)
+      start_renewing();
+    else if (has_unwatched_files())
+      look_at_files();
     if (now >= next_look_) look_for_unstoppable();
     tell_overlap();
     if (now >= next_resume_) {
@@ -84,6 +87,16 @@ Result<HoldEnd> Hold::run(bool warned) {
       next_resume_ = now + k_resume_guard;
     }
   }
+}
+
+Instant Hold::next_due() const {
+  const Instant files = has_unwatched_files() ? BootClock::now() + k_file_look : k_never;
+  return std::min({renewing_from_, next_resume_, next_look_, files});
+}
+
+void Hold::look_at_files() {
+  for (const auto& renewer : renewers_) renewer->look();
+  on_renewal_events();
 }
 
 void Hold::start_renewing() {
@@ -168,6 +181,7 @@ void Hold::on(HeldLock& lock, const StopAsked& asked) {
 }
 
 void Hold::on(HeldLock& lock, const Trouble& trouble) {
+  if (trouble.deadline == k_never) return tell_(lock.name, trouble.error.what, "trying again");
   const Duration left = std::max<Duration>(
       std::chrono::floor<milliseconds>(trouble.deadline - BootClock::now()), Duration::zero());
   look_for_unstoppable();

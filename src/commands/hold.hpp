@@ -52,6 +52,9 @@ class Hold {
   Result<HoldEnd> run(bool warned);
 
  private:
+  Instant next_due() const;
+  bool has_unwatched_files() const { return !hold_fds_.empty() && renewing_from_ != k_never; }
+  void look_at_files();
   void start_renewing();
   void extend(std::size_t lock, Instant deadline);
   void look_for_unstoppable();

@@ -93,8 +93,13 @@ Status Renewer::start() {
 }
 
 bool Renewer::start_or_look() {
-  if (!started_ && !start()) started_ = !renew_once(BootClock::now());  // a lost hold needs no more looks
+  if (!started_ && !start()) look();
   return started_;
+}
+
+void Renewer::look() {
+  if (!started_ && lease_.deadline == k_never)
+    started_ = !renew_once(BootClock::now());  // a lost hold needs no more looks
 }
 
 void Renewer::stop() {

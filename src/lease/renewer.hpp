@@ -66,6 +66,9 @@ class Renewer {
   // orders in its place (see take_events()); call it again after k_start_again.
   bool start_or_look();
 
+  // Only that look, until the thread has started; it costs microseconds. Nothing for a hold with a lease.
+  void look();
+
   // Interrupts a renewal in flight and joins: when it returns nothing more will be sent. Idempotent.
   void stop();
 

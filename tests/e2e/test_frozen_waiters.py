@@ -4,7 +4,7 @@ import signal
 import time
 
 import pytest
-from support.proc import SLOW, process, wait_until, wipe_out
+from support.proc import SLOW, holds_for, process, wait_until, wipe_out
 
 LEASE = ("--ttl", "120s")  # no look that a waiter makes anyway comes to the rescue
 MODES = {"x": (), "s": ("--shared",), "p": ("--slots", "1")}
@@ -70,6 +70,12 @@ def test_readers_pass_frozen_writers_together(store):
     assert sorted(row.await_running()) == row.running
     store.let("end")
     row.thaw()
+
+
+def test_a_writer_who_cannot_get_in_is_not_taken_for_frozen(store):
+    assert store.run("run", "--shared", "--min-hold", "10m", "n", "--", "true").status == 0
+    row = Row(store, "xs")
+    assert holds_for(lambda: not row.served(), 2.5)
 
 
 def test_the_holder_dies(store):

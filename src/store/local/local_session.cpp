@@ -271,7 +271,7 @@ Result<LocalSession::Step> LocalSession::get_in(LockFile& file, std::optional<Ti
   if (last && reserved_until(file, *last)) return Step::cooldown;
   if (alone() && condition.size > 0 && !reserved_seats(file).empty()) return Step::cooldown;
   // A waiter comes here again and again: he is not to be seen as the holder each time.
-  if (ticket && !others_leave_room()) return Step::no_room;
+  if (ticket && !others_leave_room(claim_.mode)) return Step::no_room;
   KLOCK_TRY(sat, sit_down(file));
   if (sat != Step::held) return sat;
   const auto before = alone() ? last : read_hold(file, seat_);

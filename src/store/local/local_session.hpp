@@ -94,7 +94,7 @@ class LocalSession final : public LockSession {
   // session_common.cpp
   Occupant as_occupant(std::uint64_t fence) const;
   Occupant as_occupant(const HoldRecord& record) const;
-  bool others_leave_room();
+  bool others_leave_room(Mode mode);
   Result<Step> exclude_others();
   void name_other_user(Busy& busy);
   Result<std::optional<Occupant>> find_elsewhere(const std::vector<Token>& tokens);

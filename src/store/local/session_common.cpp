@@ -30,8 +30,10 @@ Occupant LocalSession::as_occupant(const HoldRecord& record) const {
 }
 
 // What is wrong is told by the attempt that follows.
-bool LocalSession::others_leave_room() {
-  return common_.has_room(as_occupant(0)).value_or(true);
+bool LocalSession::others_leave_room(Mode mode) {
+  Occupant wanted = as_occupant(0);
+  wanted.mode = mode;
+  return common_.has_room(wanted).value_or(true);
 }
 
 // The last step of getting in.

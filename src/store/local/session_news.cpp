@@ -89,12 +89,15 @@ Result<bool> LocalSession::is_open_to_us(const LockFile& file) {
     KLOCK_TRY(room, has_free_slot(file, claim_.slots));
     if (!room) return false;
   }
-  if (!others_leave_room()) return false;
-  if (!kind) return true;
+  if (!others_leave_room(claim_.mode)) return false;
+  if (alone()) return true;
   KLOCK_TRY(before, file.tickets_before(place_.ticket.value_or(LockFile::k_ticket_limit)));
   for (const Ticket other : before) {
     const auto wait = read_wait(file, other);
-    if (!wait || (wait->mode == Mode::exclusive && !wait->overtaken)) return false;
+    if (wait && (wait->mode != Mode::exclusive || wait->overtaken)) continue;
+    // A writer before us has his turn only when nobody has the lock at all.
+    KLOCK_TRY(kept, file.is_joined());
+    return !kind && !kept && !reservation(file, Mode::exclusive) && others_leave_room(Mode::exclusive);
   }
   return true;
 }

@@ -2,7 +2,6 @@
 #include "commands/context.hpp"
 
 #include "journal/recording_store.hpp"
-#include "store/local/local_store.hpp"
 #include "store/open.hpp"
 #include "supervise/signals.hpp"
 #include "util/exit_status.hpp"
@@ -24,9 +23,8 @@ void tell_once(const Messenger& say, const std::string& text) {
 std::unique_ptr<LockStore> open_recorded_store(const StoreUrl& url, const Settings& settings,
                                                const Messenger& say) {
   auto store = open_store(url, settings.prefix.value);
-  if (const auto* local = std::get_if<LocalUrl>(&url); local != nullptr && say.verbose())
-    if (const auto missing = missing_exclusion(local->directory))
-      say.explain(about({}, missing->what, store->describe(), missing->remedy));
+  if (const auto gap = say.verbose() ? gap_of(url) : std::nullopt)
+    say.explain(about({}, gap->what, store->describe(), gap->remedy));
   const std::string& file = settings.audit_file.value;
   if (store->notes_events() && file.empty()) return store;
   return record_events(std::move(store),

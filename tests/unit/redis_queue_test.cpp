@@ -112,6 +112,14 @@ TEST_F(RedisQueue, FrozenWaitersUseTheirTurnsUpTogetherAndKeepTheirPlaces) {
   }
 }
 
+TEST_F(RedisQueue, FarBehindAWaiterLooksAfterASecondForEachBeforeIt) {
+  auto mine = holder("a", 3'600'000);
+  std::vector<std::unique_ptr<LockSession>> waiters(41);
+  for (auto& one : waiters) one = waiter("a", 3'600'000);
+  const Instant look = busy_of(waiters.back()->attempt(true, soon(), {})).look_again;
+  EXPECT_LE(look - BootClock::now(), std::chrono::seconds(41));
+}
+
 TEST_F(RedisQueue, AMissedGrantKeepsThePlace) {
   auto mine = holder();
   auto frozen = waiter("a", 200);  // so that its grant is short

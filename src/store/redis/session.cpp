@@ -13,10 +13,11 @@ namespace {
 constexpr auto k_slack = Milliseconds(5);  // past an expiry, before looking
 constexpr auto k_step = Milliseconds(20);  // between the waiters' looks
 constexpr auto k_longest_step = Milliseconds(500);
-constexpr auto k_foreign_poll = Milliseconds(100);   // a foreign release tells nobody
-constexpr auto k_foreign_step = Milliseconds(1000);  // for each one before us, who may be frozen
-constexpr auto k_own_poll = Milliseconds(250);       // where we may not subscribe
-constexpr auto k_quiet_start = Milliseconds(1000);   // short holds are not worth a subscription
+constexpr auto k_foreign_poll = Milliseconds(100);  // a foreign release tells nobody
+constexpr auto k_frozen_step = Milliseconds(1000);  // for each one before us, who may be frozen
+constexpr std::size_t k_called = 32;                // are told when to look, as in queue.lua
+constexpr auto k_own_poll = Milliseconds(250);      // where we may not subscribe
+constexpr auto k_quiet_start = Milliseconds(1000);  // short holds are not worth a subscription
 constexpr auto k_longest_sleep = Milliseconds(15000);
 constexpr auto k_shortest_life = Milliseconds(30000);  // a waiter's entry must outlive a reconnection
 constexpr std::string_view k_confirm_only = "0";
@@ -180,9 +181,9 @@ Instant Session::when_to_look(const Busy& busy, bool is_mute, std::int64_t pttl)
     wait = std::min(wait, Milliseconds(std::min<std::int64_t>(pttl, 86'400'000)) + step);
   }
   if (client_.may_change()) wait = std::min(wait, std::max(whole(claim_.ttl) / 3, k_shortest_watch));
-  if (busy.holder->foreign) {
+  if (busy.holder->foreign || busy.ahead > k_called) {
     const int ahead = static_cast<int>(std::min<std::size_t>(busy.ahead, 86'400));
-    wait = std::min<Milliseconds>(wait, head ? k_foreign_poll : k_foreign_step * ahead);
+    wait = std::min<Milliseconds>(wait, head ? k_foreign_poll : k_frozen_step * ahead);
   }
   if (!client_.can_listen() || is_mute)
     wait =

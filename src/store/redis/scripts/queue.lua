@@ -38,7 +38,7 @@ end
 
 -- How long (ms) the lock waits for a waiter: so that the next one has it within a second.
 local TURN = 950
--- So many are told when to look. With a second for each of them, those behind look in time by themselves, at the usual lease.
+-- So many are told when to look. Those behind look by themselves, after a second for each one before them.
 local CALLED = 32
 
 -- Has a waiter look in `wait` ms at the latest. False: he does not listen. One who will anyway is left asleep: so where the

@@ -164,8 +164,9 @@ class ForcedRelease {
 
   static bool stands(const LockState& state, const Holder& holder) {
     return std::any_of(state.holders.begin(), state.holders.end(), [&](const Holder& now) {
-      // What was shown may have been a grant, which had no fence yet.
-      return now.id == holder.id && (holder.fence == 0 || now.fence == holder.fence) && !now.cooldown;
+      // What was shown may have been a grant, which had no fence yet. A hold that is left to another user's
+      // run has that one's id.
+      return (holder.fence == 0 ? now.id == holder.id : now.fence == holder.fence) && !now.cooldown;
     });
   }
 

@@ -214,6 +214,19 @@ def test_root_ends_the_holds_of_others_and_they_not_his(host):
     assert host.nobody.run("check", "--token", token, "n").status == 1 and gets(host.nobody)
 
 
+@pytest.mark.parametrize("user", ["root", "nobody"])
+def test_a_forced_release_waits_for_a_run_that_has_joined_a_reservation(host, user):
+    token = reserve(host.root, "--for", "1h")
+    joined = getattr(host, user).hold("n", "--ttl", "3m", "-k", "1m", env={"KLOCK_HELD": token},
+                                      command=f"trap 'echo told' TERM; {UNTIL_LET}")
+    forcing = host.root.start("force-release", "--yes", "n")
+    wait_until(lambda: "told" in joined.out)
+    assert not gets(host.daemon) and forcing.status is None
+    (host.work / "let").touch()
+    assert (forcing.wait(), joined.wait()) == (0, 79) and "by force" in joined.err
+    assert gets(host.root) and gets(host.daemon)
+
+
 @pytest.mark.parametrize("by", ["nobody", "root"])
 @pytest.mark.parametrize("mode", [[], ["--slots", "1"]], ids=["alone", "slot"])
 def test_a_frozen_holder_is_removed_for_everybody(host, by, mode):

@@ -33,15 +33,23 @@ tl::unexpected<Error> common_failure(const std::string& path, int code) {
                  "ask its owner or root to remove it");
 }
 
-// A file that is taken away on purpose is not to be made anew. Its time tells that: 1970.
-void mark_evicted(const Fd& file) {
-  const std::array<timespec, 2> times{};
+// An order stands in the file's times, which its owner and root may set: read in 1970, and changed at the
+// microsecond that is the fence of the hold that is to stop.
+constexpr std::uint64_t k_evicted = 0;  // the file is taken away on purpose, and is not to be made anew
+
+timespec time_of(std::uint64_t fence) {
+  return {static_cast<time_t>(fence / 1'000'000), static_cast<long>(fence % 1'000'000 * 1000)};
+}
+
+void put_order(const Fd& file, std::uint64_t fence) {
+  const std::array<timespec, 2> times{timespec{}, time_of(fence)};
   futimens(file.get(), times.data());
 }
 
-bool is_evicted(const Fd& file) {
+bool has_order(const Fd& file, std::uint64_t fence) {
   struct stat info {};
-  return fstat(file.get(), &info) == 0 && info.st_mtime == 0;
+  return fstat(file.get(), &info) == 0 && info.st_atime == 0 &&
+         info.st_mtim.tv_sec == time_of(fence).tv_sec && info.st_mtim.tv_nsec == time_of(fence).tv_nsec;
 }
 
 }  // namespace
@@ -201,7 +209,7 @@ bool CommonLock::has_vanished() const {
 
 Result<bool> CommonLock::restore() {
   if (!has_vanished()) return true;
-  if (is_evicted(file_)) return false;
+  if (has_order(file_, k_evicted)) return false;
   CommonLock anew(directory_path_, name_);
   KLOCK_TRY(in, anew.enter(*me_));
   if (!in) return false;
@@ -236,18 +244,34 @@ void CommonLock::leave() {
   remove_unused(0);
 }
 
-Result<bool> CommonLock::evict(const Occupant& hold) {
-  const auto is_kin = [&](const Occupant& one) { return one.fence == hold.fence; };
-  // From within, so that it is not the next holder's file that goes. Another program lets nobody in.
+// From within, so that it is not the next holder's link or file that goes. Another program lets nobody in.
+Status CommonLock::enter_to_end(const Occupant& hold) {
   KLOCK_CHECK(open(Want::existing));
   if (!hold.id.empty()) KLOCK_CHECK(enter(as_visitor(hold)));
   for (const Occupant& reservation : links().read())
-    if (is_kin(reservation)) links().remove(reservation.id);
+    if (reservation.fence == hold.fence) links().remove(reservation.id);
+  return {};
+}
+
+Status CommonLock::ask_stop(const Occupant& hold) {
+  KLOCK_CHECK(enter_to_end(hold));
+  put_order(file_, hold.fence);
+  leave();
+  return {};
+}
+
+bool CommonLock::is_asked_to_stop() const {
+  return me_ && has_order(file_, me_->fence);
+}
+
+Result<bool> CommonLock::evict(const Occupant& hold) {
+  const auto is_kin = [&](const Occupant& one) { return one.fence == hold.fence; };
+  KLOCK_CHECK(enter_to_end(hold));
   const std::vector<Occupant> processes = all_badges(file_.get());
   bool gone = hold.id.empty() ? !file_ || !processes.empty()
                               : std::none_of(processes.begin(), processes.end(), is_kin);
   if (!gone && std::all_of(processes.begin(), processes.end(), is_kin) && leads_to(AT_FDCWD, path_, file_)) {
-    mark_evicted(file_);
+    put_order(file_, k_evicted);
     if (hold.mode == Mode::slots) unlinkat(directory_.get(), slot_name(hold.slot).c_str(), 0);
     gone = unlinkat(directory_.get(), name_.c_str(), 0) == 0 || errno == ENOENT;
   }

@@ -54,6 +54,11 @@ class CommonLock {
 
   void leave();
 
+  // Ends what `hold` has reserved, and tells its processes to stop, if the file is ours or we are root. Only
+  // the last order stands.
+  Status ask_stop(const Occupant& hold);
+  bool is_asked_to_stop() const;
+
   // Takes `hold` away, also from a frozen process. False: it stays until that process lets go,
   // as others hold the lock too, or the file is not ours to remove.
   Result<bool> evict(const Occupant& hold);
@@ -69,6 +74,7 @@ class CommonLock {
   Result<bool> get_in(Occupant me, Result<Try> (CommonLock::*try_once)(Occupant&));
   Result<Try> try_take(Occupant& me);
   Result<Try> try_enter(Occupant& me);
+  Status enter_to_end(const Occupant& hold);
   Result<bool> find_room(Occupant& me, bool lock_slot);
   bool is_excluded(const Occupant& me, const std::vector<Occupant>& reservations) const;
   std::vector<Occupant> look() const;

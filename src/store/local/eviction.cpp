@@ -150,19 +150,19 @@ Result<Eviction> end_by_force(Force force, const LockDirectory& directory, const
   KLOCK_TRY(ours, end_in(directory, shown));
   KLOCK_TRY(hold, find_common(common, shown));
   if (!hold || ours == Eviction::foreign) return ours;
-  bool told = ours == Eviction::done;
+  const bool told = ours == Eviction::done;
   if (!told && geteuid() != 0 && geteuid() != hold->uid)
     return failure(ErrorKind::refused, "the hold is another user's", "repeat this as that user, or as root");
   for (const std::string& path : told ? std::set<std::string>() : directories_of(*hold, file_name)) {
     const AsUser user(hold->uid);
     const LockDirectory theirs(path);
     for (const Holder& holder : survey(theirs, lock).value_or(LockState{}).holders)
-      if (holder.fence == hold->fence) told |= end_in(theirs, holder) == Eviction::done;
+      if (holder.fence == hold->fence) KLOCK_CHECK(end_in(theirs, holder));
   }
-  if (hold->until || force == Force::remove) return evict_common(common, *hold, deadline);
-  if (told) return Eviction::done;
-  KLOCK_TRY(still, find_common(common, shown));
-  return still ? Eviction::foreign : Eviction::gone;
+  if (force == Force::remove) return evict_common(common, *hold, deadline);
+  if (hold->id.empty()) return Eviction::foreign;
+  KLOCK_CHECK(common.ask_stop(*hold));  // for runs of other users that have joined it
+  return Eviction::done;
 }
 
 }  // namespace klock

@@ -71,6 +71,14 @@ Result<Renewal> LocalSession::renew_kept() {
 
 // The order that is meant for us.
 std::optional<StopRecord> LocalSession::read_order() const {
+  // In this order: who asks writes the record first, which tells more.
+  const bool asked = common_.is_asked_to_stop();
+  auto order = read_written_order();
+  if (!order && asked) order = StopRecord{{}, {"another user", {}}};
+  return order;
+}
+
+std::optional<StopRecord> LocalSession::read_written_order() const {
   if (joined_) return read_order_to_joined(*place_.file, *joined_, seat_);
   auto stop = read_stop(*place_.file, claim_.token.id(), seat_);
   if (stop && stop->request.released) stop->request = {{}, {}, true};

@@ -110,6 +110,7 @@ class LocalSession final : public LockSession {
                                   Interrupt interrupt);
   Result<Renewal> renew_by_token(bool extend, Instant deadline, Interrupt interrupt);
   std::optional<StopRecord> read_order() const;
+  std::optional<StopRecord> read_written_order() const;
   Result<bool> rewrite(LockFile& file, const FoundHold& hold, Instant deadline, Interrupt interrupt,
                        const HoldRecord& record);
   Result<Released> end_hold();

@@ -174,7 +174,7 @@ std::optional<Instant> reserved_until(const LockFile& file, const HoldRecord& re
   const Duration left = until - BootClock::now();
   if (left <= Duration::zero() || left > k_longest_reservation || record.boot_id != boot_id())
     return std::nullopt;
-  if (!record.detached && read_stop(file, record.id, seat)) return std::nullopt;
+  if (read_stop(file, record.id, seat)) return std::nullopt;
   return until;
 }
 

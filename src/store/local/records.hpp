@@ -75,8 +75,7 @@ Status write_stop(LockFile& file, const StopRecord& record, Seat seat = k_alone)
 // nullopt also if it is meant for another hold than `id`.
 std::optional<StopRecord> read_stop(const LockFile& file, const std::string& id, Seat seat = k_alone);
 
-// When what `record` reserves ends, if that is still to come. A cooldown of a hold that was asked to stop is
-// none.
+// When what `record` reserves ends, if that is still to come. A hold that was asked to stop reserves nothing.
 std::optional<Instant> reserved_until(const LockFile& file, const HoldRecord& record, Seat seat = k_alone);
 
 // Until when a detached hold lasts; nullopt: it is over, or the hold is not detached.

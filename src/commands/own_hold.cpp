@@ -4,6 +4,7 @@
 #include "commands/old_spelling.hpp"
 #include "commands/tokens.hpp"
 #include "lease/hold_mark.hpp"
+#include "supervise/process_kind.hpp"
 #include "util/exit_status.hpp"
 
 #include <signal.h>
@@ -119,6 +120,7 @@ std::size_t OwnHold::count_own(const Context& context, const LockState& state) {
 // Whether we were sent to the background in order to go on after the hold.
 bool OwnHold::is_contender(const ProcessFacts& holder, bool of_a_shell) {
   if (!of_a_shell && purpose_ != Purpose::wait && !dropped_on_purpose()) return false;
+  if (is_interactive_shell(holder)) return false;  // with job control the signals tell nothing
   return looks_like_background(line().front()) && !looks_like_background(holder);
 }
 

@@ -228,6 +228,12 @@ def test_short_wait_shows_nothing(store, terminal):
     assert wait_until(shown_in_a_short_wait, timeout=30) == "mine\r\n"
 
 
+def test_a_shell_that_was_started_in_the_background_does_not_wait_for_itself(on_local, terminal):
+    tty = terminal(on_local, "env", "--ignore-signal=INT,QUIT", "bash", "--norc", "--noprofile", "--noediting", "-i")
+    tty.sendline(f'{on_local.path} acquire n; eval "$({on_local.path} acquire n)"; echo status $?')
+    tty.expect_exact("status 75")
+
+
 def test_ctrl_c_while_waiting(store, terminal):
     store.hold("n")
     tty = terminal(store, store.path, "run", "n", "--", "true")

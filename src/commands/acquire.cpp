@@ -190,12 +190,24 @@ class ShellAcquisition {
     const bool ends = claim_.detached && outage_.is_locked();
     text += ends ? shell_export("KLOCK_UNTIL", std::to_string(end_of(lease)), request_.shell)
                  : shell_unset("KLOCK_UNTIL", request_.shell);
+    text += owner_check();
     auto told = write_stdout(text);
     if (told)
       outage_.note_fallback();
     else
       told.error().hint = "the lock is released again";
     return told;
+  }
+
+  // A command that fails where the text has outlived the process that the hold belonged to.
+  std::string owner_check() const {
+    if (claim_.detached || request_.pid || request_.shell == Shell::fish || !may_pass_text_on(shell_.pid()))
+      return {};
+    const std::string message =
+        "klock: " + about(request_.name, "the hold has ended with the subshell or script that acquired it",
+                          {}, "name the shell with --pid $$");
+    return "test -d /proc/" + std::to_string(shell_.pid()) + " || { echo " +
+           shell_quoted(message, request_.shell) + " >&2; (exit " + std::to_string(k_exit_usage) + "); };\n";
   }
 
   // When a lease that nobody renews ends, in seconds since 1970.

@@ -4,6 +4,7 @@
 #include "supervise/output_reader.hpp"
 #include "supervise/process_kind.hpp"
 
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -74,6 +75,15 @@ Result<OtherProcess> calling_shell() {
   if (shell && now && now->started != caller.started)
     return no_calling_shell("the calling process has ended");
   return shell;
+}
+
+bool may_pass_text_on(pid_t shell) {
+  const auto facts = facts_of(shell);
+  if (!facts || !is_shell(*facts)) return false;
+  const auto parent = facts_of(facts->parent);
+  struct stat output {};
+  return facts->only_forked || (parent && is_shell(*parent) &&
+                                stat(facts->path("fd/1").c_str(), &output) == 0 && S_ISFIFO(output.st_mode));
 }
 
 }  // namespace klock

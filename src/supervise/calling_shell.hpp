@@ -10,4 +10,8 @@ namespace klock {
 // be seen from here; else system.
 Result<OtherProcess> calling_shell();
 
+// Whether that process may only catch our text, print it for another shell, and end: a subshell, or a script
+// that another shell reads from.
+bool may_pass_text_on(pid_t shell);
+
 }  // namespace klock

@@ -83,3 +83,11 @@ def test_sshd_reads(on_local):
     os.symlink(shutil.which("dash"), f"{on_local.directory}/sshd")
     script = shells.run(on_local, """eval "$(./sshd -c 'echo "$(sh -c "klock acquire n; true")"')" || exit; echo not reached""")
     assert (script.status, script.out) == (64, "") and "over ssh" in script.err and "--pid $$" in script.err
+
+
+@pytest.mark.parametrize("text", ['f() { x=$(klock acquire n) && echo "$x"; }; eval "$(f)"',
+                                  """eval "$(sh -c 'x=$(klock acquire n); echo "$x"')" """,
+                                  "(klock acquire n; :) >text; . ./text"])
+def test_text_that_has_outlived_its_hold_fails(on_local, text):
+    script = shells.run(on_local, text + " || exit; echo went on")
+    assert (script.status, script.out) == (64, "") and "--pid $$" in script.err

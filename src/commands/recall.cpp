@@ -78,6 +78,25 @@ void recall_names(const std::vector<std::string>& names, RawValues& flags, std::
   }
 }
 
+// For those who take the lock. They may want another one of the same name, and must not run beside its
+// holder: if an option says where it is, or if it is for all hosts while ours is for this one.
+void recall_to_take(const std::vector<std::string>& names, LockRequest& request) {
+  if (known_tokens().empty()) return;
+  RawValues flags = request.flags;
+  std::optional<std::string> key = request.key;
+  recall_names(names, flags, key);
+  const auto is_recalled = [&](const char* option) {
+    return flags.contains(option) && !request.flags.contains(option);
+  };
+  if (request.flags.contains("url") && (is_recalled("prefix") || key != request.key)) return;
+  if (is_recalled("url") && flags["url"].value.starts_with("local:"))
+    if (const auto usual = load_settings(request.flags);
+        usual && !std::holds_alternative<LocalUrl>(usual->url))
+      return;
+  request.flags = std::move(flags);
+  request.key = std::move(key);
+}
+
 }  // namespace
 
 void recall_hold(HoldingRequest& request) {
@@ -98,7 +117,7 @@ void recall_hold(HoldingRequest& request) {
 void recall_hold(RunRequest& request) {
   std::vector<std::string> names = request.also;
   names.insert(names.begin(), request.name);
-  recall_names(names, request.flags, request.key);
+  recall_to_take(names, request);
 }
 
 void recall_hold(StatusRequest& request) {
@@ -113,7 +132,7 @@ void recall_hold(LogRequest& request) {
 }
 
 void recall_hold(AcquireRequest& request) {
-  recall_names({request.name}, request.flags, request.key);
+  recall_to_take({request.name}, request);
 }
 
 void recall_hold(WaitRequest& request) {

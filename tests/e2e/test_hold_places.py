@@ -80,3 +80,9 @@ def test_junk_is_left_out(on_local):
     text = """eval "$(klock acquire n)"; id=${KLOCK_TOKEN:0:12}
         for junk in , "$id," "$id,name=%" "$id,name=n,url" "$id,key=k"; do KLOCK_PLACES=$junk klock run n klock check n; done"""
     says(on_local, text)
+
+
+@pytest.mark.parametrize("outer, inner", [("--url local:$PWD/locks", ""), ("--prefix a:", "--url $KLOCK_URL")])
+def test_a_run_that_means_another_lock_of_the_name_does_not_join(on_redis, outer, inner):
+    on_redis.hold("n")
+    assert says(on_redis, f"klock run {outer} n -- klock run -qn {inner} n true || echo $?") == "75\n"

@@ -134,8 +134,8 @@ void Guard::run() {
 void Guard::settle() {
   // A group of its own: what the terminal or a shell sends to klock's whole group (KILL, STOP, Ctrl-Z) must
   // not take the guard along. The name: `killall klock` must not either.
-  setpgid(0, 0);
   prctl(PR_SET_NAME, k_guard_name);
+  setpgid(0, 0);
   prctl(PR_SET_CHILD_SUBREAPER, 1);
   const sigset_t all = all_signals();
   sigprocmask(SIG_SETMASK, &all, nullptr);
@@ -242,7 +242,8 @@ void Guard::not_started(int error) {
 void Guard::forward(int signal) {
   if (command_ == 0) return;
   // Without --tree they are the same, and `all_` has to remember whom the signal does not get to.
-  const pid_t other = (command_dead_ || !options_.tree ? all_ : group_).signal(signal);
+  ProcessGroup& whom = command_dead_ || !options_.tree ? all_ : group_;
+  const pid_t other = asks_to_end(signal) ? whom.end_with(signal) : whom.signal(signal);
   if (other != 0 && ends_waiting(signal) && std::exchange(last_refused_, signal) != signal)
     report(ReportKind::refused, 0, {other, signal, Refusal::Of::forwarding});
   if (!asks_to_end(signal)) return;
@@ -274,7 +275,7 @@ void Guard::tend() {
     if (const StopCause cause = stop_due(now); cause != StopCause::none) begin_stop(cause, now);
   if (BootClock::now() >= kill_due()) killing_ = true;  // asking for the end takes time too
   if (killing_)
-    note_refusal(all_.signal(SIGKILL), SIGKILL);  // each time: a member may have been born meanwhile
+    note_refusal(all_.end_with(SIGKILL), SIGKILL);  // each time: a member may have been born meanwhile
   collect();
   if (command_dead_) settle_rest(now);
   // Not before all else is killed: a write to stderr may block.
@@ -360,7 +361,7 @@ void Guard::begin_stop(StopCause cause, Instant now) {
   look_at_ = k_never;
   kill_at_ = std::min(kill_at_, now + kill_after());
   if (now >= kill_due()) return;
-  note_refusal(all_.signal(options_.stop_signal), options_.stop_signal);
+  note_refusal(all_.end_with(options_.stop_signal), options_.stop_signal);
   all_.signal(SIGCONT);
 }
 

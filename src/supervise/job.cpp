@@ -346,7 +346,7 @@ void Job::Impl::stop_ourselves(ProcessGroup group, const OnRefusal& on_refusal) 
   if (options.stop_at_deadline) kill_at = std::min(kill_at, page->deadline() - kill_margin(kill_after));
   bool refused = false;
   const auto end_with = [&](int signal) {
-    const pid_t other = group.signal(signal);
+    const pid_t other = group.end_with(signal);
     if (other != 0 && !std::exchange(refused, true)) on_refusal({other, signal, Refusal::Of::stop});
   };
   // The guard may have killed a sudo already, and it alone knew what that had started.

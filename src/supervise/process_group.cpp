@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "supervise/process_group.hpp"
 
+#include "supervise/process_kind.hpp"
+#include "supervise/signals.hpp"
 #include "util/directory.hpp"
 #include "util/fd.hpp"
 #include "util/number.hpp"
@@ -11,6 +13,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <cstdio>
@@ -24,6 +27,7 @@ namespace klock {
 namespace {
 
 constexpr std::size_t k_looks_before_kill = 64;  // processes: a kill must not be late
+constexpr std::size_t k_looks_before_stop = 1000;
 
 struct Process {
   pid_t pid = 0;
@@ -151,6 +155,18 @@ bool is_orphaned_guard(Processes& processes, pid_t pid) {
          process.parent == getpid();
 }
 
+bool is_relay(pid_t pid) {
+  const auto facts = facts_of(pid);
+  return facts && changes_user(*facts);
+}
+
+// Whether the other group of `child` is still at work for `parent`. Who leaves the session by himself wants
+// to be a daemon; and the guard of a klock within the command stops its command itself.
+bool is_subgroup(pid_t parent, pid_t child) {
+  const auto facts = facts_of(child);
+  return facts && facts->name != k_guard_name && (getsid(child) == getsid(parent) || is_relay(parent));
+}
+
 enum class Children { none, living, some_dead };
 
 Children children() {
@@ -166,7 +182,25 @@ Children children() {
 bool ProcessGroup::may_belong(pid_t pid) const {
   if (scope_ == Scope::tree || pid == command_) return true;
   const pid_t group = getpgid(pid);
-  return group == group_ || (scope_ == Scope::shared_group && group == led_);
+  return group == group_ || (scope_ == Scope::shared_group && group == led_) || subgroups_.contains(group);
+}
+
+void ProcessGroup::find_subgroups(std::size_t most) {
+  if (scope_ == Scope::tree || !is_our_proc()) return;
+  Family family;
+  std::vector<pid_t> members = family.children_of(getpid());
+  std::erase_if(members, [this](pid_t pid) { return !may_belong(pid); });
+  for (std::size_t i = 0; i < std::min(members.size(), most); ++i)
+    for (const pid_t child : family.children_of(members[i])) {
+      const pid_t group = getpgid(child);
+      if (group > 0 && !may_belong(child) && is_subgroup(members[i], child)) subgroups_.insert(group);
+      if (may_belong(child)) members.push_back(child);
+    }
+}
+
+// The number of a subgroup may be given to strangers.
+Scope ProcessGroup::scope_of(pid_t pid) const {
+  return subgroups_.contains(getpgid(pid)) ? Scope::shared_group : scope_;
 }
 
 std::optional<Unstoppable> ProcessGroup::unstoppable(pid_t root, std::size_t most) const {
@@ -176,6 +210,12 @@ std::optional<Unstoppable> ProcessGroup::unstoppable(pid_t root, std::size_t mos
 
 void ProcessGroup::claim_unstoppable() {
   search_.find(getpid(), [](pid_t) { return true; });
+}
+
+pid_t ProcessGroup::end_with(int signal) {
+  // First: the signal may end the parents by which we know them.
+  find_subgroups(signal == SIGKILL ? k_looks_before_kill : k_looks_before_stop);
+  return this->signal(signal);
 }
 
 pid_t ProcessGroup::signal(int signal) const {
@@ -190,7 +230,7 @@ void ProcessGroup::deliver(int signal) const {
     const bool elsewhere = command_ > 0 && getpgid(command_) != group_;
     kill(-group_, signal);
     if (elsewhere) kill(command_, signal);
-    return;
+    if (subgroups_.empty()) return;
   }
   // Most are in its group, and what has to be dead at a certain time should not wait until we have read
   // /proc.
@@ -205,7 +245,10 @@ void ProcessGroup::deliver(int signal) const {
   }
   for (const pid_t pid : processes.pids()) {
     Process process;
-    if (!may_belong(pid) || examine(processes, scope_, pid, process) != Member::yes) continue;
+    if (!may_belong(pid) || scope_of(pid) == Scope::own_group) continue;  // that group has got it
+    if (examine(processes, scope_of(pid), pid, process) != Member::yes) continue;
+    if (asks_to_end(signal) && subgroups_.contains(getpgid(pid)) && is_relay(process.parent))
+      continue;  // not twice
     if (signal != SIGCONT || process.stopped) kill(pid, signal);
   }
 }
@@ -231,7 +274,7 @@ bool ProcessGroup::any_alive() const {
   }
   for (const pid_t pid : processes.pids()) {
     Process process;
-    if (may_belong(pid) && examine(processes, scope_, pid, process) != Member::no) return true;
+    if (may_belong(pid) && examine(processes, scope_of(pid), pid, process) != Member::no) return true;
     if (is_orphaned_guard(processes, pid)) return true;
   }
   return false;

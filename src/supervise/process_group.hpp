@@ -6,6 +6,7 @@
 #include <sys/types.h>
 
 #include <cstdint>
+#include <set>
 
 namespace klock {
 
@@ -37,6 +38,10 @@ class ProcessGroup {
   // already. Returns a process that it does not get to, not even through a relay; 0: none.
   pid_t signal(int signal) const;
 
+  // The same for a signal that is to end the command. The groups that timeout(1), su(1) or a shell with job
+  // control have made below a living member count as members from now on.
+  pid_t end_with(int signal);
+
   // A living process of the command that we may not signal. It counts for alive() from then on, whatever its
   // group. Here `root` may be another process than the caller.
   std::optional<Unstoppable> unstoppable(pid_t root, std::size_t most = SIZE_MAX) const;
@@ -53,13 +58,16 @@ class ProcessGroup {
 
  private:
   void deliver(int signal) const;
+  void find_subgroups(std::size_t most);
+  Scope scope_of(pid_t pid) const;
   bool any_alive() const;
   bool may_belong(pid_t pid) const;
 
   Scope scope_ = Scope::own_group;
   pid_t command_ = 0;
   pid_t group_ = 0;
-  pid_t led_ = 0;                     // the group that the command leads if it makes one
+  pid_t led_ = 0;  // the group that the command leads if it makes one
+  std::set<pid_t> subgroups_;
   mutable UnstoppableSearch search_;  // remembers what it has seen
 };
 

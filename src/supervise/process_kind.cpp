@@ -57,8 +57,12 @@ bool is_interactive_shell(const ProcessFacts& process) {
   return call.has('i') || (call.operand.empty() && !is_fed);
 }
 
+bool changes_user(const ProcessFacts& process) {
+  return is_any_of(process.name, {"sudo", "doas", "su", "runuser"});
+}
+
 bool is_wrapper(const ProcessFacts& process) {
-  return is_any_of(process.name, {"timeout", "time", "xargs", "sudo", "doas", "su", "runuser", "cat", "tee"});
+  return changes_user(process) || is_any_of(process.name, {"timeout", "time", "xargs", "cat", "tee"});
 }
 
 bool only_acquires(const ProcessFacts& process) {

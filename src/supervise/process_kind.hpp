@@ -12,6 +12,9 @@ bool is_shell(const ProcessFacts& process);
 // A shell that takes its commands from a person.
 bool is_interactive_shell(const ProcessFacts& process);
 
+// sudo, su and their like.
+bool changes_user(const ProcessFacts& process);
+
 // It ends with the command that it runs or whose output it copies: timeout, sudo, xargs and the like.
 bool is_wrapper(const ProcessFacts& process);
 

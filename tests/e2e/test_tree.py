@@ -2,6 +2,7 @@
 """--tree: every descendant of the command counts, whatever group or session it has moved to."""
 import json
 import os
+import shutil
 import signal
 import time
 
@@ -168,3 +169,20 @@ def test_outcome_file_tells_the_commands_status_after_the_last_daemon(store, tmp
     assert holder.wait() == 4
     report = json.loads(path.read_text())
     assert (report["command"], report["outcome"]) == ({"exit": 4}, "completed") and report["held_ms"] >= 300
+
+
+@pytest.mark.parametrize("how", ["forced", "TERM", "KILL"])
+@pytest.mark.parametrize("through", ["timeout 1000 sh", "bash -c 'set -m; . ./$0'", "./su -fw sh"])
+def test_without_tree_a_stop_reaches_the_groups_that_work_for_the_command(on_local, through, how):
+    os.symlink(shutil.which("setsid"), f"{on_local.directory}/su")  # the real one does that too, but needs root
+    with open(f"{on_local.directory}/job", "w", encoding="ascii") as job:
+        job.write("""sh -c 'trap "" TERM HUP; echo $$; exec sleep 1000'; :\n""")
+    holder = on_local.start("run", "-k", "0.1", "n", "-c", f"{through} job; :", start_new_session=True)
+    (worker,) = numbers(holder, 1)
+    assert process(worker).pgrp != process(holder.command).pgrp
+    if how == "forced":
+        assert on_local.run("force-release", "--yes", "n").status == 0
+    else:
+        holder.send(signal.Signals["SIG" + how])
+    wait_until(lambda: on_local.is_free("n"))
+    assert not alive(worker)

@@ -88,11 +88,11 @@ def test_stale_refuses_the_living(store):
 
 
 def test_stale_removes_the_dead(on_redis, client):
-    holder = on_redis.hold("n", "--ttl", "60s")
+    holder = on_redis.hold(on_redis.mark, "--ttl", "60s")
     wipe_out(holder)
-    assert client.exists("klock:n")
-    done = on_redis.run("force-release", "--yes", "--stale", "n")
-    assert done.status == 0 and not client.exists("klock:n"), done.err
+    assert client.exists(f"klock:{on_redis.mark}")
+    done = on_redis.run("force-release", "--yes", "--stale", on_redis.mark)
+    assert done.status == 0 and not client.exists(f"klock:{on_redis.mark}"), done.err
 
 
 def test_stale_refuses_a_foreign_holder(on_redis, client):

@@ -16,13 +16,13 @@ EACH_WAY = pytest.mark.parametrize("how", [(), ("--now",)])
 TOLD = (getpass.getuser(), socket.gethostname(), "it hangs")
 
 
-def force(store, *words):
-    return store.run("force-release", "--yes", *words, "n", timeout=20)
+def force(store, *words, name="n"):
+    return store.run("force-release", "--yes", *words, name, timeout=20)
 
 
-def ids(store):
+def ids(store, name="n"):
     """{pid: id} of the holders."""
-    return {holder["pid"]: holder["id"] for holder in store.state("n")["holders"]}
+    return {holder["pid"]: holder["id"] for holder in store.state(name)["holders"]}
 
 
 @SEVERAL
@@ -237,11 +237,12 @@ def test_shell_whose_messages_nobody_reads_is_stopped_all_the_same(store):
 
 
 def test_stale_removes_the_dead_of_several(on_redis):
-    dead, alive = (on_redis.hold("n", "-s", "--ttl", "60s") for _ in range(2))
-    shown = ids(on_redis)
+    name = on_redis.mark
+    dead, alive = (on_redis.hold(name, "-s", "--ttl", "60s") for _ in range(2))
+    shown = ids(on_redis, name)
     wipe_out(dead)
-    done = force(on_redis, "--stale")
+    done = force(on_redis, "--stale", name=name)
     assert done.status == 1, "one is left"
     assert f"id {shown[dead.pid]}: removed" in done.err and f"id {shown[alive.pid]}: not proven dead" in done.err
-    assert set(ids(on_redis)) == {alive.pid} and alive.status is None
-    assert force(on_redis, "--stale", "--id", shown[dead.pid]).status == 1
+    assert set(ids(on_redis, name)) == {alive.pid} and alive.status is None
+    assert force(on_redis, "--stale", "--id", shown[dead.pid], name=name).status == 1

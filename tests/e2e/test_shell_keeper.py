@@ -217,34 +217,34 @@ def test_release_ends_the_keeper_and_signals_nobody(store):  # needs the stores'
 
 
 def test_stale_means_shell_and_keeper(on_redis):
-    script = shells.hold(on_redis, "--ttl 60s n")
+    script = shells.hold(on_redis, f"--ttl 60s {on_redis.mark}")
     pid = shells.keeper(on_redis)
     os.kill(pid, signal.SIGSTOP)
-    refused = on_redis.run("force-release", "--yes", "--stale", "n")
+    refused = on_redis.run("force-release", "--yes", "--stale", on_redis.mark)
     assert refused.status == 1  # the shell lives
     script.send(signal.SIGKILL)
     script.wait()
-    assert on_redis.run("force-release", "--yes", "--stale", "n").status == 1  # the keeper lives
+    assert on_redis.run("force-release", "--yes", "--stale", on_redis.mark).status == 1  # the keeper lives
     os.kill(pid, signal.SIGKILL)
     wait_until(lambda: not alive(pid), what="the keeper is dead")
-    assert on_redis.run("force-release", "--yes", "--stale", "n").status == 0
-    assert on_redis.is_free("n")
+    assert on_redis.run("force-release", "--yes", "--stale", on_redis.mark).status == 0
+    assert on_redis.is_free(on_redis.mark)
 
 
 def test_stale_sees_what_was_started_under_an_earlier_hold(on_redis):
     """Its KLOCK_TOKEN is the second lock's by then; KLOCK_HELD has both."""
-    script = shells.start(on_redis, 'eval "$(klock acquire --ttl 60s a)"; eval "$(klock acquire --ttl 60s b)";'
-                                    " sleep 1000 & echo up; read -r line")
+    script = shells.start(on_redis, 'eval "$(klock acquire --ttl 60s $KLOCK_TEST_MARK)";'
+                                    ' eval "$(klock acquire --ttl 60s b)"; sleep 1000 & echo up; read -r line')
     wait_until(lambda: "up" in script.out, what="held")
     (sleeper,) = wait_until(lambda: [p for p in children(script.pid) if p.comm == "sleep"], what="sleep runs")
     for pid in shells.keepers(on_redis):
         os.kill(pid, signal.SIGKILL)
     script.send(signal.SIGKILL)
     script.wait()
-    assert on_redis.run("force-release", "--yes", "--stale", "a").status == 1
+    assert on_redis.run("force-release", "--yes", "--stale", on_redis.mark).status == 1
     os.kill(sleeper.pid, signal.SIGKILL)
     wait_until(lambda: not alive(sleeper.pid), what="it is dead")
-    assert on_redis.run("force-release", "--yes", "--stale", "a").status == 0
+    assert on_redis.run("force-release", "--yes", "--stale", on_redis.mark).status == 0
 
 
 def test_keeper_under_run_does_not_keep_the_run(store):

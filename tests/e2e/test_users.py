@@ -238,6 +238,14 @@ def test_a_frozen_holder_is_removed_for_everybody(host, by, mode):
     assert holder.wait() == 79
 
 
+def test_a_holder_whose_record_is_damaged_is_named_and_removed(host):
+    holder = host.root.hold("n")
+    holder.send(signal.SIGSTOP)
+    host.path("/run/lock/klock/klock:n.lock").write_text("damaged")
+    done = host.root.run("force-release", "--yes", "--now", "n")
+    assert done.status == 0 and f"pid {holder.pid}" in done.err and gets(host.root)
+
+
 def test_frozen_waiters_hold_nobody_up(host):
     holder = host.root.hold("n")
     frozen, behind = host.nobody.queue("n", 2)

@@ -157,7 +157,8 @@ Result<Eviction> end_by_force(Force force, const LockDirectory& directory, const
     const AsUser user(hold->uid);
     const LockDirectory theirs(path);
     for (const Holder& holder : survey(theirs, lock).value_or(LockState{}).holders)
-      if (holder.fence == hold->fence) KLOCK_CHECK(end_in(theirs, holder));
+      // Without an id: its record is damaged.
+      if (holder.fence == hold->fence || holder.id.empty()) KLOCK_CHECK(end_in(theirs, holder));
   }
   if (force == Force::remove) return evict_common(common, *hold, deadline);
   if (hold->id.empty()) return Eviction::foreign;

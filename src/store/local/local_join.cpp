@@ -57,14 +57,18 @@ Result<LocalSession::Step> LocalSession::join(LockFile& file, const Token& ances
     KLOCK_TRY(step, confirm(file, std::nullopt, true));
     return step == Step::held ? step : Step::busy;
   }
-  KLOCK_TRY(entered, enter_common(record.mode, record.fence));
+  return become_part_of(file, *still);
+}
+
+Result<LocalSession::Step> LocalSession::become_part_of(LockFile& file, const FoundHold& hold) {
+  KLOCK_TRY(entered, enter_common(hold.record.mode, hold.record.fence));
   if (!entered) {
     file.drop_all();
     return Step::busy;
   }
-  seat_ = hold->seat;
-  joined_ = record.id;
-  lease_ = Lease{BootClock::now(), still->until.value_or(k_never), record.fence, true, record.id};
+  seat_ = hold.seat;
+  joined_ = hold.record.id;
+  lease_ = Lease{BootClock::now(), hold.until.value_or(k_never), hold.record.fence, true, hold.record.id};
   return Step::held;
 }
 

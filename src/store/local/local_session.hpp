@@ -88,6 +88,7 @@ class LocalSession final : public LockSession {
   // local_join.cpp
   Result<Step> join(LockFile& file);
   Result<Step> join(LockFile& file, const Token& ancestor);
+  Result<Step> become_part_of(LockFile& file, const FoundHold& hold);
   Result<Step> join_as_guest();
   Result<bool> enter_common(Mode mode, std::uint64_t fence);
 

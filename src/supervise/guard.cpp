@@ -87,6 +87,7 @@ class Guard : private CommandState {
   Instant kill_due() const;
   Instant next_due() const;
   void begin_stop(StopCause cause, Instant now);
+  bool is_lock_going(Instant now) const;
   void note_refusal(pid_t pid, int signal);
   void tell_outlived();
   void settle_rest(Instant now);
@@ -274,12 +275,19 @@ void Guard::tend() {
   if (cause_ == StopCause::none)
     if (const StopCause cause = stop_due(now); cause != StopCause::none) begin_stop(cause, now);
   if (BootClock::now() >= kill_due()) killing_ = true;  // asking for the end takes time too
+  if (killing_ && is_lock_going(now)) all_.include_inner_runs();
   if (killing_)
     note_refusal(all_.end_with(SIGKILL), SIGKILL);  // each time: a member may have been born meanwhile
   collect();
   if (command_dead_) settle_rest(now);
   // Not before all else is killed: a write to stderr may block.
   if (refusal_ && killing_ && !line_) tell_outlived();
+}
+
+// Nothing can be waited for under the lock any longer. Twice the margin, as the next look may be that far
+// off.
+bool Guard::is_lock_going(Instant now) const {
+  return cause_ == StopCause::lost || (options_.stop_at_deadline && now >= page_.deadline() - 2 * margin());
 }
 
 void Guard::note_refusal(pid_t pid, int signal) {

@@ -357,6 +357,7 @@ void Job::Impl::stop_ourselves(ProcessGroup group, const OnRefusal& on_refusal) 
   }
   while (group.alive()) {
     const bool killing = BootClock::now() >= kill_at;
+    if (killing && page->deadline() != k_never) group.include_inner_runs();  // the lease may end meanwhile
     if (killing) end_with(SIGKILL);
     pause_briefly(killing && refused ? k_patient_look : k_look);
   }

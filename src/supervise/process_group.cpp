@@ -155,6 +155,11 @@ bool is_orphaned_guard(Processes& processes, pid_t pid) {
          process.parent == getpid();
 }
 
+bool is_a_guard(pid_t pid) {
+  const auto facts = facts_of(pid);
+  return facts && facts->name == k_guard_name;
+}
+
 bool is_relay(pid_t pid) {
   const auto facts = facts_of(pid);
   return facts && changes_user(*facts);
@@ -163,8 +168,7 @@ bool is_relay(pid_t pid) {
 // Whether the other group of `child` is still at work for `parent`. Who leaves the session by himself wants
 // to be a daemon; and the guard of a klock within the command stops its command itself.
 bool is_subgroup(pid_t parent, pid_t child) {
-  const auto facts = facts_of(child);
-  return facts && facts->name != k_guard_name && (getsid(child) == getsid(parent) || is_relay(parent));
+  return !is_a_guard(child) && (getsid(child) == getsid(parent) || is_relay(parent));
 }
 
 enum class Children { none, living, some_dead };
@@ -189,12 +193,15 @@ void ProcessGroup::find_subgroups(std::size_t most) {
   if (scope_ == Scope::tree || !is_our_proc()) return;
   Family family;
   std::vector<pid_t> members = family.children_of(getpid());
-  std::erase_if(members, [this](pid_t pid) { return !may_belong(pid); });
+  const auto leads_on = [this](pid_t pid) {
+    return may_belong(pid) || (with_inner_runs_ && is_a_guard(pid));
+  };
+  std::erase_if(members, [&](pid_t pid) { return !leads_on(pid); });
   for (std::size_t i = 0; i < std::min(members.size(), most); ++i)
     for (const pid_t child : family.children_of(members[i])) {
       const pid_t group = getpgid(child);
       if (group > 0 && !may_belong(child) && is_subgroup(members[i], child)) subgroups_.insert(group);
-      if (may_belong(child)) members.push_back(child);
+      if (leads_on(child)) members.push_back(child);
     }
 }
 

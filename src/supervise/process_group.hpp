@@ -42,6 +42,10 @@ class ProcessGroup {
   // control have made below a living member count as members from now on.
   pid_t end_with(int signal);
 
+  // From now on end_with() also reaches the commands of klocks within the command, which otherwise have the
+  // time that their own guards give them.
+  void include_inner_runs() { with_inner_runs_ = true; }
+
   // A living process of the command that we may not signal. It counts for alive() from then on, whatever its
   // group. Here `root` may be another process than the caller.
   std::optional<Unstoppable> unstoppable(pid_t root, std::size_t most = SIZE_MAX) const;
@@ -68,6 +72,7 @@ class ProcessGroup {
   pid_t group_ = 0;
   pid_t led_ = 0;  // the group that the command leads if it makes one
   std::set<pid_t> subgroups_;
+  bool with_inner_runs_ = false;
   mutable UnstoppableSearch search_;  // remembers what it has seen
 };
 

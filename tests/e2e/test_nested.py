@@ -311,3 +311,13 @@ def test_killed_outer_run_leaves_its_hold_to_one_in_the_background(on_local):
     wait_until(lambda: "joined" in holder.out, what="joined through the one that has joined")
     os.kill(int(pid), signal.SIGTERM)
     wait_until(lambda: store.is_free("n"), what="the last one has released")
+
+
+@pytest.mark.parametrize("how", [signal.SIGKILL, signal.SIGSTOP])
+def test_the_command_of_an_inner_run_does_not_outlive_the_outer_lease(on_redis, how):
+    inner = f"{on_redis.path} run --ttl 5m -k 1m other -c 'trap \"\" TERM; echo $$; exec sleep 1000'; :"
+    outer = on_redis.start("run", "--ttl", f"{1.5 * SLOW}s", "n", "-c", inner, start_new_session=True)
+    work = int(wait_until(lambda: outer.out))
+    outer.send(how)
+    wait_until(lambda: on_redis.is_free("n"))
+    wait_until(lambda: not alive(work), timeout=0.5, what="the kill has taken effect")

@@ -62,7 +62,8 @@ bool changes_user(const ProcessFacts& process) {
 }
 
 bool is_wrapper(const ProcessFacts& process) {
-  return changes_user(process) || is_any_of(process.name, {"timeout", "time", "xargs", "cat", "tee"});
+  return changes_user(process) || is_any_of(process.name, {"timeout", "time", "xargs", "flock", "setsid",
+                                                           "unshare", "strace", "cat", "tee"});
 }
 
 bool only_acquires(const ProcessFacts& process) {

@@ -5,6 +5,7 @@
 #include "store/local/turns.hpp"
 
 #include <sched.h>
+#include <unistd.h>
 
 #include <algorithm>
 
@@ -185,9 +186,12 @@ Result<std::optional<Busy>> LocalSession::queue_up(std::shared_ptr<LockFile> fil
   }
   place_.file = std::move(file);
   place_.ticket = *ticket;
-  // For people's eyes only: a full disk must not keep us from waiting.
-  (void)write_wait(*place_.file,
-                   {*ticket, claim_.who, claim_.mode, BootClock::now().time_since_epoch().count()});
+  // A full disk must not keep us from waiting.
+  (void)write_wait(*place_.file, {.ticket = *ticket,
+                                  .who = claim_.who,
+                                  .mode = claim_.mode,
+                                  .since_ns = BootClock::now().time_since_epoch().count(),
+                                  .process = getpid()});
   return std::nullopt;
 }
 

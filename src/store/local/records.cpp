@@ -133,6 +133,7 @@ Status write_wait(LockFile& file, const WaitRecord& record) {
   else if (record.offered_ns > 0)
     text.add("offered_ns", record.offered_ns);
   if (record.quick) text.add_flag("quick", true);
+  if (record.process > 0) text.add("process", record.process);
   add_mode(text, record.mode);
   add_person(text, record.who, {48, 80, 80, 100});
   return file.write(wait_at(record.ticket), text.take());
@@ -148,7 +149,8 @@ std::optional<WaitRecord> read_wait(const LockFile& file, Ticket ticket) {
                     object.number("since_ns"),
                     object.flag("overtaken"),
                     object.number("offered_ns"),
-                    object.flag("quick")};
+                    object.flag("quick"),
+                    object.number("process")};
 }
 
 Status write_stop(LockFile& file, const StopRecord& record, Seat seat) {

@@ -51,6 +51,7 @@ struct WaitRecord {
   bool overtaken = false;       // it did not take the free lock in time: others need not give it time again
   std::int64_t offered_ns = 0;  // BootClock: since then the free lock waits for it; 0: nobody has seen that
   bool quick = true;            // it keeps to the times of turns.hpp, as an older klock does not
+  std::int64_t process = 0;     // the pid of the klock that waits, as `who` may be its shell; 0: unknown
 };
 
 struct StopRecord {

@@ -97,7 +97,9 @@ Result<bool> LocalSession::is_open_to_us(const LockFile& file) {
     if (wait && (wait->mode != Mode::exclusive || wait->overtaken)) continue;
     // A writer before us has his turn only when nobody has the lock at all.
     KLOCK_TRY(kept, file.is_joined());
-    return !kind && !kept && !reservation(file, Mode::exclusive) && others_leave_room(Mode::exclusive);
+    if (!kind && !kept && !reservation(file, Mode::exclusive) && others_leave_room(Mode::exclusive)) break;
+    // Until then he sleeps, frozen or not: only the kernel can tell.
+    if (!wait || !is_known_to_be_stopped(*wait, claim_.who.origin)) return false;
   }
   return true;
 }
@@ -121,7 +123,7 @@ Result<bool> LocalSession::may_overtake() {
   if (before != place_.idle) {
     place_.idle = std::move(before);
     // What was noted before our last look was noted by somebody to whom it was open then, unlike to us.
-    place_.idle_since = std::max(last_look, offer_turns(*place_.file, place_.idle, now));
+    place_.idle_since = std::max(last_look, offer_turns(*place_.file, place_.idle, now, claim_.who.origin));
   }
   if (!place_.idle.empty())
     place_.overtake_at = place_.idle_since + length_of_turns(*place_.file, place_.idle, claim_.who.origin);
@@ -136,7 +138,7 @@ Result<bool> LocalSession::is_queue_frozen(LockFile& file) {
   if (!open) return false;
   KLOCK_TRY(waiters, file.tickets_before(LockFile::k_ticket_limit));
   const Instant now = BootClock::now();
-  const Instant since = offer_turns(file, waiters, now);
+  const Instant since = offer_turns(file, waiters, now, claim_.who.origin);
   const std::vector<Ticket> offered = queued_at(file, waiters, since);
   if (offered.empty() || now < since + length_of_turns(file, offered, claim_.who.origin)) return false;
   mark_overtaken(file, offered);

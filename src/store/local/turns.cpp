@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: MIT
 #include "store/local/turns.hpp"
 
-#include "store/local/records.hpp"
 #include "util/procfs.hpp"
+
+#include <unistd.h>
 
 #include <algorithm>
 
@@ -12,15 +13,17 @@ namespace {
 // What an older klock gives to each waiter before it; and it takes almost as long to see that it has to.
 constexpr std::chrono::seconds k_older_turn{2};
 
-bool is_known_to_be_stopped(const Person& who, const std::string& origin) {
-  if (who.origin != origin) return false;
-  const std::string status = read_small_file("/proc/" + std::to_string(who.pid) + "/status", 256);
+}  // namespace
+
+bool is_known_to_be_stopped(const WaitRecord& wait, const std::string& origin) {
+  if (wait.who.origin != origin) return false;
+  const std::int64_t pid = wait.process > 0 ? wait.process : wait.who.pid;
+  const std::string status = read_small_file("/proc/" + std::to_string(pid) + "/status", 256);
   return status.find("\nState:\tT") != std::string::npos;
 }
 
-}  // namespace
-
-Instant offer_turns(LockFile& file, const std::vector<Ticket>& waiters, Instant now) {
+Instant offer_turns(LockFile& file, const std::vector<Ticket>& waiters, Instant now,
+                    const std::string& origin) {
   for (const Ticket ticket : waiters) {
     auto wait = read_wait(file, ticket);
     if (!wait) break;
@@ -28,6 +31,8 @@ Instant offer_turns(LockFile& file, const std::vector<Ticket>& waiters, Instant 
     if (wait->offered_ns > 0) return std::min(now, Instant(Duration(wait->offered_ns)));
     wait->offered_ns = now.time_since_epoch().count();
     (void)write_wait(file, *wait);
+    // So that it takes this back if it goes on in time, and the lock is not free for it yet.
+    if (is_known_to_be_stopped(*wait, origin)) file.touch();
     break;
   }
   return now;
@@ -43,7 +48,7 @@ Duration length_of_turns(const LockFile& file, const std::vector<Ticket>& waiter
     ++turns;
     // The first in the queue is woken by the kernel, whichever klock it is.
     const bool slow = wait && !wait->quick && ticket != waiters.front();
-    length = slow && !is_known_to_be_stopped(wait->who, origin) ? k_older_turn * turns : length + k_turn;
+    length = slow && !is_known_to_be_stopped(*wait, origin) ? k_older_turn * turns : length + k_turn;
   }
   return length;
 }
@@ -72,7 +77,9 @@ void show_alive(LockFile& file, Ticket mine) {
   if (!wait || (!wait->overtaken && wait->offered_ns == 0)) return;
   wait->overtaken = false;
   wait->offered_ns = 0;
-  wait->quick = true;  // an older klock leaves it out when it overtakes us
+  // An older klock leaves these out when it overtakes us.
+  wait->quick = true;
+  wait->process = getpid();
   (void)write_wait(file, *wait);
 }
 

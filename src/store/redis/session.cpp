@@ -25,6 +25,7 @@ constexpr auto k_shortest_watch = Milliseconds(500);
 constexpr auto k_undo_time = Milliseconds(500);
 constexpr auto k_replica_time = Milliseconds(1000);  // Claim::wait_replicas
 
+// From this queue.lua tells when a waiter has looked last.
 Milliseconds waiter_life(Duration ttl) {
   return std::max<Milliseconds>(k_shortest_life, whole(ttl)) + whole(ttl) + Milliseconds(1000);
 }
@@ -163,6 +164,8 @@ Busy Session::busy(const Reply& answer, How how) {
   result.full = answer.text_at(5) == "full";
   if (how == How::enqueue && !result.full) number_ = answer.text_at(1);
   result.look_again = when_to_look(result, holder.mute, pttl);
+  if (const std::int64_t answer_in = std::min<std::int64_t>(answer.number_at(6), 86'400'000); answer_in > 0)
+    result.look_again = std::min(result.look_again, BootClock::now() + Milliseconds(answer_in) + k_slack);
   if (!client_.can_listen()) result.why_polling = "the server does not let this user subscribe";
   return result;
 }

@@ -1,7 +1,8 @@
 -- Try, claim and look in one. ARGV: token, ttl(ms), enqueue|once|claim|vote, our number in the queue (0: none yet),
 -- polls(0|1), mode, life of a waiter's entry(ms), details, most waiters ('': any number), state of the holder's entry,
 -- then the tokens of our ancestors' holds.
--- {'held', fence}, {'joined', fence, left(ms), its token, its mode}, {'busy', number, ahead, wait(ms), holder, 'full'|''},
+-- {'held', fence}, {'joined', fence, left(ms), its token, its mode},
+-- {'busy', number, ahead, wait(ms), holder, 'full'|'', when a waiter in our way has to have answered (ms; 0: none was asked)},
 -- {'completed', marker, left(ms)}, {'upgrade'}, or {'slots', their number}.
 -- vote: of several independent servers that decide by majority this one's part. It is no hold yet: the fence is only
 -- proposed (its entry has 0), and neither that nor the beginning is noted before settle.lua.
@@ -214,7 +215,9 @@ local covered = join()
 if covered then return covered end
 local theirs = other_slots(mode)
 if theirs then return {'slots', theirs} end
-if held ~= 'one' and hand_over(token, mode, number > 0 and number or nil) then
+local our_turn, look_in
+if held ~= 'one' then our_turn, look_in = hand_over(token, mode, number > 0 and number or nil) end
+if our_turn then
   local answer = hold_or_undo(nil)
   -- We have waited, and nobody gave it to us: nor to those behind us, who may go with us.
   if number > 0 and held == 'several' and not answer.err then hand_over() end
@@ -235,4 +238,4 @@ else
   number = text(number)
   ahead = redis.call('ZCARD', QUEUE)
 end
-return {'busy', number, ahead, wait_for(mode), describe(), full and 'full' or ''}
+return {'busy', number, ahead, wait_for(mode), describe(), full and 'full' or '', look_in or 0}

@@ -108,10 +108,44 @@ local function grant(token, waiter, life)
   return true
 end
 
+-- A waiter who can't get in gets no grant that would show whether he is frozen. So where he keeps out others who could, he
+-- is told to look, and they pass him if he does not within this time (ms). One who polls does not hear that.
+local function time_to_answer(waiter) return waiter.polls and 2 * TURN or TURN end
+
+local function is_silent(waiter) return waiter.due and now >= waiter.due + time_to_answer(waiter) end
+
+-- Returns when his answer has to be there (ms from now).
+local function ask_for_sign(token, waiter)
+  call_waiter(token, 0)
+  return math.min((waiter.due or now) - now, 0) + time_to_answer(waiter)
+end
+
+-- Whether he has looked just now, and since `me` came. Without this the two would wake each other every second.
+local function has_answered(waiter, me)
+  local mine = waiter_of(me)
+  if not mine or (waiter.due and waiter.due <= now) then return false end
+  local life = math.max(30000, waiter.ttl) + waiter.ttl + 1000  -- waiter_life() of session.cpp
+  local looked = tonumber(string.match(waiter.entry, '^%d+')) - life
+  return looked >= math.max(mine.since, now - 3 * TURN)
+end
+
+-- Asks the waiter at position `at` if some behind him could get in, and has them look for the answer.
+local function ask_for_those_behind(at, token, waiter)
+  local wait
+  for _, other in ipairs(redis.call('ZRANGE', QUEUE, at + 1, at + CALLED)) do
+    local behind = waiter_of(other)
+    if behind and admits(behind.mode) then
+      wait = wait or ask_for_sign(token, waiter)
+      call_waiter(other, wait)
+    end
+  end
+end
+
 -- Gives the lock to those waiters whose turn it is, who go together and who still have a connection, for the short time
 -- in which a running waiter claims it: so nobody barges in, and a frozen one delays the others little. One without a
 -- connection keeps its place, as it may be reconnecting. `me`, whose place is before the one with a number above
--- `my_number`, takes it himself: true if he may.
+-- `my_number`, takes it himself: true if he may. If not, and a waiter in his way was asked for a sign of life: also when to
+-- look again (ms).
 local function hand_over(me, my_mode, my_number)
   local at, granted, called = 0, nil, false
   while true do
@@ -124,12 +158,14 @@ local function hand_over(me, my_mode, my_number)
     if not waiter or not waiter.alive then
       drop_waiter(token, waiter)
     elseif not admits(waiter.mode) then
-      if waiter.polls or listens(token) then
+      if not is_silent(waiter) and (waiter.polls or listens(token)) then
         -- What they knew of when to look holds no more: some were granted and may be frozen, or the longest lease is over.
         local news = granted or (not me and wait_for(waiter.mode))
         if news then call_waiters(at, news) end
         -- It has to learn at once that others count the slots differently.
         if other_slots(waiter.mode) then call_waiter(token, 0) end
+        if not me then ask_for_those_behind(at, token, waiter)
+        elseif admits(my_mode) and not has_answered(waiter, me) then return false, ask_for_sign(token, waiter) end
         return false
       end
       at = at + 1

@@ -1,0 +1,66 @@
+# SPDX-License-Identifier: MIT
+"""A frozen waiter who could not get in anyway does not keep out those who could. One who runs does."""
+import signal
+
+import pytest
+from support.proc import SLOW, holds_for, wait_until
+from test_frozen_waiters import LEASE, MODES, Row, freeze, let_go
+
+
+def reader_gets_in(klock):
+    return klock.run("run", "--shared", "-n", "n", "--", "true").status == 0
+
+
+@pytest.mark.parametrize("held, letters, comes", [("s", "X", "s"), ("s", "XX", "p"), ("p", "P", "s")])
+def test_each_costs_a_second(store, held, letters, comes):
+    holder = store.hold("n", *MODES[held], *LEASE)
+    row = Row(store, letters)
+    late = store.start("run", *MODES[comes], *LEASE, "n", "--", "true")
+    assert late.wait(1 + len(letters) / SLOW) == 0
+    assert reader_gets_in(store)  # and only once
+    let_go(holder)
+    row.thaw()
+
+
+def test_a_slot_becomes_free_behind_him(store):
+    store.hold("n", "--shared", *LEASE)
+    slot = store.hold("n", *MODES["p"], *LEASE)
+    row = Row(store, "Xp")
+    let_go(slot)
+    assert row.await_running() == row.running
+
+
+def test_he_waits_for_a_script(store):
+    store.hold("n", "--shared", *LEASE)
+    writer = store.start("acquire", *LEASE, "n")
+    wait_until(lambda: store.waiters("n") == 1, timeout=10, what="it is queued")
+    freeze(writer)
+    wait_until(lambda: reader_gets_in(store), timeout=3, what="a reader passes", pause=0.1)
+
+
+def test_thawed_he_has_his_place(store):
+    holder = store.hold("n", "--shared", *LEASE)
+    row = Row(store, "X")
+    wait_until(lambda: reader_gets_in(store), timeout=3, what="a reader passes", pause=0.1)
+    row.waiters[0].send(signal.SIGCONT)
+    wait_until(lambda: not reader_gets_in(store), what="he keeps readers out again")
+    late = store.start("run", "--shared", *LEASE, "n", "--", "test", "-s", "served")
+    wait_until(lambda: store.waiters("n") == 2, timeout=10, what="it is queued")
+    let_go(holder)
+    assert late.wait() == 0
+
+
+def test_a_writer_who_runs_is_not_passed_with_him(store):
+    store.hold("n", "--shared", *LEASE)
+    row = Row(store, "Xxs")
+    assert holds_for(lambda: not reader_gets_in(store) and not row.served(), 3)
+
+
+def test_asking_does_not_go_on_and_on(on_redis, client):
+    def are_quiet():
+        entries = client.hgetall("{klock:n}:waiters")  # each look changes one
+        return len(entries) == 2 and holds_for(lambda: client.hgetall("{klock:n}:waiters") == entries, 4)
+
+    on_redis.hold("n", "--shared", *LEASE)
+    Row(on_redis, "xs")
+    wait_until(are_quiet, timeout=10, what="both sleep")

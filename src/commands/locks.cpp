@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "commands/locks.hpp"
 
+#include "commands/turns.hpp"
 #include "lease/renewer.hpp"
 #include "output/message.hpp"
 #include "util/interrupt_set.hpp"
@@ -186,10 +187,9 @@ void Locks::give_up(const std::string& why) {
 }
 
 void Locks::release_first(std::size_t count, Instant limit, const std::string& why) {
-  while (count-- > 0) {
-    locks_[count].session->explain_end(EventKind::gave_up, why);
-    (void)locks_[count].session->release(limit, {});
-  }
+  std::vector<LockSession*> sessions(count);
+  for (std::size_t i = 0; i < count; ++i) sessions[i] = locks_[i].session.get();
+  give_back(sessions, limit, why);
 }
 
 // Gives back the first `count` locks, which can then be asked for anew.

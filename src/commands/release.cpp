@@ -1,6 +1,10 @@
 // SPDX-License-Identifier: MIT
 #include "commands/release.hpp"
 
+#include "commands/turns.hpp"
+
+#include <algorithm>
+
 namespace klock {
 namespace {
 
@@ -8,7 +12,7 @@ constexpr Duration k_unleased_time = std::chrono::seconds(5);
 
 }  // namespace
 
-Release::End Release::release(HeldLock& lock, bool complete) {
+std::optional<Release::End> Release::release(HeldLock& lock, bool complete, Instant until) {
   const auto ends = [&](End how, const char* what) {
     if (context_.say.verbose()) context_.say.explain(about(lock.name, what, context_.store->describe(), {}));
     return how;
@@ -19,18 +23,25 @@ Release::End Release::release(HeldLock& lock, bool complete) {
     return End::unknown;
   }
   const Instant now = BootClock::now();
+  std::string& doubt = doubts_[&lock];
+  if (!doubt.empty() && (given_up_ || now >= lock.lease.deadline)) return unconfirmed(lock, complete, doubt);
   if (now >= lock.lease.deadline) {
     constexpr char k_ended[] = "the lease ended by itself before the release";
     lock.session->note_lost(k_ended);
     return complete ? unconfirmed(lock, complete, k_ended) : ends(End::unknown, k_ended);
   }
   const Instant limit = lock.lease.deadline == k_never ? now + k_unleased_time : lock.lease.deadline;
+  const Instant end = std::min(until, limit);
   for (;;) {
     const Interrupt interrupt{signals_.fd()};
-    const auto released =
-        complete ? lock.session->complete(limit, interrupt) : lock.session->release(limit, interrupt);
-    if (!released)
-      return unconfirmed(lock, complete, "the release could not be confirmed: " + released.error().what);
+    auto released = complete ? lock.session->complete(end, interrupt) : lock.session->release(end, interrupt);
+    if (!released) {
+      doubt = "the release could not be confirmed: " + released.error().what;
+      if (needs_another_turn(released, until, limit)) return std::nullopt;
+      return unconfirmed(lock, complete, doubt);
+    }
+    // An earlier turn may have ended the hold: that is no loss.
+    if (!doubt.empty() && *released != Released::interrupted) released = Released::done;
     if (*released == Released::done && lock.lease.joined) return ends(End::kept, "left to its holder");
     if (*released == Released::done) return ends(End::free, "released");
     if (*released != Released::interrupted) return ends(End::not_ours, "not released");
@@ -50,6 +61,7 @@ Release::End Release::unconfirmed(const HeldLock& lock, bool complete, const std
 bool Release::gives_up() {
   bool give_up = false;
   while (const auto signal = signals_.take()) give_up |= ends_waiting(static_cast<int>(signal->ssi_signo));
+  given_up_ |= give_up;
   return give_up;
 }
 

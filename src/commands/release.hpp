@@ -5,6 +5,8 @@
 #include "commands/locks.hpp"
 #include "supervise/signals.hpp"
 
+#include <map>
+#include <optional>
 #include <string>
 
 namespace klock {
@@ -24,8 +26,8 @@ class Release {
   };
 
   // Releases `lock`; with `complete` the work of Claim::once is marked in the same step. What can't be
-  // confirmed is told.
-  End release(HeldLock& lock, bool complete);
+  // confirmed is told. nullopt: its turn, `until` then, was too short; call again (turns.hpp).
+  std::optional<End> release(HeldLock& lock, bool complete, Instant until);
 
  private:
   End unconfirmed(const HeldLock& lock, bool complete, const std::string& why) const;
@@ -35,6 +37,8 @@ class Release {
   SignalReader& signals_;
   const EventKind how_;
   const std::string why_;
+  std::map<const HeldLock*, std::string> doubts_;  // what went wrong in the last turn
+  bool given_up_ = false;                          // by a signal: no lock gets a second turn
 };
 
 }  // namespace klock

@@ -11,6 +11,7 @@
 #include "commands/own_hold.hpp"
 #include "commands/plan.hpp"
 #include "commands/release.hpp"
+#include "commands/turns.hpp"
 #include "commands/unstoppable.hpp"
 #include "commands/verdict.hpp"
 #include "commands/waiting.hpp"
@@ -107,13 +108,13 @@ class Run {
   // In the guard, once main is gone: fresh connections, as the old ones' replies belonged to main.
   void release_by_guard(bool started) {
     guards_renewal_.reset();
-    const Instant limit = BootClock::now() + k_guard_release;
-    for (auto claim = plan_.claims.rbegin(); claim != plan_.claims.rend(); ++claim) {
-      const auto session = context().store->session(*claim);
-      (void)session->count_min_hold(started);
-      session->explain_end(EventKind::gave_up, "klock was killed");
-      (void)session->release(limit, {});
+    std::vector<std::unique_ptr<LockSession>> fresh;
+    std::vector<LockSession*> sessions;
+    for (const Claim& claim : plan_.claims) {
+      sessions.push_back(fresh.emplace_back(context().store->session(claim)).get());
+      (void)sessions.back()->count_min_hold(started);
     }
+    give_back(sessions, BootClock::now() + k_guard_release, "klock was killed");
   }
 
   Result<Acquisition> acquire(std::unique_ptr<Job>& job) {
@@ -267,18 +268,22 @@ class Run {
     const bool done = work.answer == Answer::work_is_done;
     Release ending(context(), signals_, ordered ? EventKind::forced : EventKind::released,
                    done ? "the check of --unless says that the work is done" : describe_end(work.end));
+    // NAME last: its mark is not left when another one turns out to be lost.
+    std::vector<HeldLock*> order{&locks_->first()};
+    for (HeldLock& lock : locks_->held())
+      if (!locks_->is_first(lock)) order.insert(order.begin(), &lock);
     bool free = true;
-    const auto end = [&](HeldLock& lock, bool complete) {
-      const Release::End how = ending.release(lock, complete);
+    take_turns(order.size(), locks_->deadline(), [&](std::size_t index, Instant until) {
+      HeldLock& lock = *order[index];
+      const auto how = ending.release(lock, locks_->is_first(lock) && request_.once && went_well, until);
+      if (!how) return false;
       free &= how == Release::End::free;
-      if (how != Release::End::not_ours) return;
-      verdict_.found_lost_at_release();
-      went_well = false;
-    };
-    // NAME last: its mark is left only when all were held to the end.
-    for (auto lock = locks_->held().rbegin(); lock != locks_->held().rend(); ++lock)
-      if (!locks_->is_first(*lock)) end(*lock, false);
-    end(locks_->first(), request_.once && went_well);
+      if (how == Release::End::not_ours) {
+        verdict_.found_lost_at_release();
+        went_well = false;
+      }
+      return true;
+    });
     if (free) verdict_.found_free();
   }
 

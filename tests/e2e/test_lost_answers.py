@@ -24,6 +24,12 @@ class OneWay(Proxy):
         self._server.client().script_flush()
         self._loses = True
 
+    def mend(self):
+        self._loses = False
+        for connection in list(self._open):
+            with contextlib.suppress(OSError):
+                connection.shutdown(socket.SHUT_RDWR)
+
     def _pass(self, client):
         with socket.create_connection(("127.0.0.1", self._server.port)) as upstream:
             threading.Thread(target=self._pump, args=(client, upstream), daemon=True).start()
@@ -36,9 +42,16 @@ class OneWay(Proxy):
 
 
 @pytest.fixture(params=["cut", "silent"])
-def way(request, redis):
+def one_way(request, redis):
     with OneWay(redis, cuts=request.param == "cut") as proxy:
         yield proxy
+
+
+@pytest.fixture
+def way(one_way, make_klock):
+    """Answers come again before the test's processes are waited for: a guard would go on trying for ten seconds."""
+    yield one_way
+    one_way.mend()
 
 
 def hold(klock, *options):
@@ -79,3 +92,27 @@ def test_one_server_of_a_redlock(way, make_klock, make_redis, client):
     holder.popen.stdin.close()
     assert holder.wait() == 0
     await_release(client)
+
+
+@pytest.mark.parametrize("killed", [False, True])
+def test_all_locks_of_a_run(way, make_klock, client, killed):
+    holder = hold(make_klock(way.url), "--also", "m", "--also", "o")
+    way.lose_answers()
+    if killed:
+        holder.send(signal.SIGKILL)
+    else:
+        holder.popen.stdin.close()
+    wait_until(lambda: not client.exists("klock:m", "klock:n", "klock:o"), timeout=15, what="all are released")
+    if not killed:
+        holder.send(signal.SIGTERM)
+        assert holder.wait() == 0
+        assert all(f"klock: {name}: " in holder.err for name in "mno"), holder.err
+
+
+def test_locks_that_are_given_back(way, make_klock, on_redis, client):
+    on_redis.hold("z", *LONG)
+    waiter = make_klock(way.url).start("run", *LONG, "n", "--also", "m", "--also", "z", "--", "true")
+    wait_until(lambda: on_redis.waiters("z") == 1, what="it has the others")
+    way.lose_answers()
+    waiter.send(signal.SIGTERM)
+    wait_until(lambda: not client.exists("klock:m", "klock:n"), timeout=10, what="both are given back")

@@ -265,7 +265,7 @@ void Client::begin(const ScriptCall& call, Instant deadline, Interrupt interrupt
 Io<Reply> Client::call_in_order(ScriptCall call, Instant deadline, Interrupt interrupt) {
   begun_.reset();
   call.must_run = true;
-  if (has_one_try_ || deadline - BootClock::now() < 2 * k_silence_before_text) with_text_ = true;
+  if (has_one_try_ || deadline - BootClock::now() < k_short_try) with_text_ = true;
   if (!owes_reply()) return this->call(call, deadline, interrupt);
   // It has to run even if we are gone before any answer comes: so whatever became of the login and of a
   // subscription, and with its text.

@@ -116,3 +116,17 @@ def test_locks_that_are_given_back(way, make_klock, on_redis, client):
     way.lose_answers()
     waiter.send(signal.SIGTERM)
     wait_until(lambda: not client.exists("klock:m", "klock:n"), timeout=10, what="both are given back")
+
+
+@pytest.mark.parametrize("killed", [False, True])
+@pytest.mark.parametrize("login, database", [("", 3), ("job:pw@", 0)])
+def test_a_login_needs_no_answer(way, make_klock, redis, client, login, database, killed):
+    client.execute_command("ACL", "SETUSER", "job", "on", ">pw", "~*", "&*", "+@all")
+    holder = hold(make_klock(f"redis://{login}127.0.0.1:{way.port}/{database}"))
+    assert redis.client(db=database).exists("klock:n")
+    way.lose_answers()
+    if killed:
+        holder.send(signal.SIGKILL)
+    else:
+        holder.popen.stdin.close()
+    await_release(redis.client(db=database))

@@ -14,7 +14,7 @@ namespace {
 constexpr std::array<std::size_t, 4> k_common_counts{5, 2, 1, 0};
 constexpr int k_most_redirections = 8;
 constexpr Duration k_short_try = std::chrono::milliseconds(500);
-constexpr Duration k_silence_before_text = std::chrono::seconds(1);
+constexpr Duration k_longest_silence = std::chrono::seconds(1);
 
 tl::unexpected<Fault> unexpected_reply() {
   return fault(Cause::final, ErrorKind::protocol, "the server gave an answer that makes no sense");
@@ -37,6 +37,12 @@ bool concerns_all(Cause cause, std::size_t commands) {
 // Then the connection is kept with its answer owed: a release that follows must come after what was sent.
 bool may_have_run(Cause cause) {
   return cause == Cause::interrupted || cause == Cause::timeout || cause == Cause::login;
+}
+
+// When to stop waiting for an answer that may be lost, with time left to do without it.
+Instant end_of_silence(Instant deadline) {
+  const Instant now = BootClock::now();
+  return now + std::min(k_longest_silence, (deadline - now) / 2);
 }
 
 }  // namespace
@@ -144,6 +150,9 @@ Io<void> Client::send(const ScriptCall& call, Tried tried, Instant deadline, Int
     add_script(out, Asked::command, call, with_text_);
   }
   sent_at_ = BootClock::now();
+  // What has cut the last connection may cut this one too, at its first answer.
+  if (call.must_run && !was_refused_)
+    out.anyway_at = tried.new_connection ? sent_at_ : end_of_silence(deadline);
   return write_whole(out, deadline, interrupt);
 }
 
@@ -152,6 +161,7 @@ template <class Commands>
 Io<void> Client::write_whole(const Commands& out, Instant deadline, Interrupt interrupt) {
   auto sent = connection_->write(out, deadline, interrupt);
   if (!sent) drop();
+  was_refused_ = !sent && !may_pass(sent.error().error.kind);
   return sent;
 }
 
@@ -182,11 +192,10 @@ Io<Received> Client::receive(Instant deadline, Interrupt interrupt) {
   }
 }
 
-// The text goes over the same connection: a new one would not get past its login without answers.
+// The text goes over the same connection, so that it cannot overtake the first try.
 Io<Received> Client::receive_or_repeat(const ScriptCall& call, Instant deadline, Interrupt interrupt) {
   if (!call.must_run || with_text_) return receive(deadline, interrupt);
-  const Instant now = BootClock::now();
-  Io<Received> received = receive(now + std::min(k_silence_before_text, (deadline - now) / 2), interrupt);
+  Io<Received> received = receive(end_of_silence(deadline), interrupt);
   if (received || received.error().cause != Cause::timeout) return received;
   Request out;
   add_script(out, Asked::repetition, call, true);

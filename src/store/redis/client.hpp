@@ -52,7 +52,8 @@ class Client {
   // Like call(), but the script runs after everything sent before, even when a reply is still owed (an
   // interrupted call may yet have its effect, which must not come after the release). It also runs
   // when the server lacks it and no answer gets through: its text is sent at once if time is short, else
-  // after a second of silence at most. So it must do no harm when it runs twice.
+  // after a second of silence at most. Nor does it wait longer for the answer to a login. So it must do no
+  // harm when it runs twice, as another user or in another database.
   Io<Reply> call_in_order(ScriptCall call, Instant deadline, Interrupt interrupt);
   // From now on call_in_order() sends the text at once: for a caller who may not stay for the answer.
   void expect_no_second_try() { has_one_try_ = true; }
@@ -142,7 +143,8 @@ class Client {
   bool has_one_try_ = false;
 
   // What we have learnt of the server.
-  bool with_text_ = false;  // it may lack the script: EVAL instead of EVALSHA, until that has been answered
+  bool with_text_ = false;    // it may lack the script: EVAL instead of EVALSHA, until that has been answered
+  bool was_refused_ = false;  // our last login
   bool can_listen_ = true;
   std::optional<Error> no_scripts_;
   std::size_t left_out_ = 0;  // how many sorts of keys

@@ -124,23 +124,26 @@ Io<void> Connection::hear_standing(const Reply& reply) {
 
 Io<void> Connection::write(const Request& request, Instant deadline, Interrupt interrupt) {
   for (const Asked asked : request.asked) owed_.push_back(asked);
-  return write_after_login(request.commands, deadline, interrupt);
+  return write_after_login(request.commands, request.anyway_at, deadline, interrupt);
 }
 
 Io<void> Connection::write(const Pipeline& commands, Instant deadline, Interrupt interrupt) {
   for (std::size_t i = 0; i < commands.count(); ++i) owed_.push_back(Asked::command);
-  return write_after_login(commands, deadline, interrupt);
+  return write_after_login(commands, k_never, deadline, interrupt);
 }
 
-Io<void> Connection::write_after_login(const Pipeline& commands, Instant deadline, Interrupt interrupt) {
-  if (!credentials_.empty()) {
+Io<void> Connection::write_after_login(const Pipeline& commands, Instant anyway_at, Instant deadline,
+                                       Interrupt interrupt) {
+  if (!credentials_.empty() && BootClock::now() < anyway_at) {
     KLOCK_CHECK(stream_->write(std::exchange(credentials_, {}), deadline, interrupt));
-    while (next_owed() == Asked::auth || next_owed() == Asked::select)
-      KLOCK_CHECK(read_login_step(deadline, interrupt));
+    while (next_owed() == Asked::auth || next_owed() == Asked::select) {
+      auto step = read_login_step(std::min(anyway_at, deadline), interrupt);
+      if (!step && step.error().cause == Cause::timeout && anyway_at < deadline) break;
+      if (!step) return step;
+    }
   }
   if (login_.empty()) return stream_->write(commands.bytes(), deadline, interrupt);
-  const std::string bytes = login_ + commands.bytes();
-  login_.clear();
+  const std::string bytes = std::exchange(credentials_, {}) + std::exchange(login_, {}) + commands.bytes();
   return stream_->write(bytes, deadline, interrupt);
 }
 

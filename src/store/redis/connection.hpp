@@ -67,6 +67,9 @@ enum class Asked : std::uint8_t {
 struct Request {
   Pipeline commands;
   std::vector<Asked> asked;
+  // Then it is written even if the login has no answer yet: only for what does no harm as another user or in
+  // another database.
+  Instant anyway_at = k_never;
 
   void add(Asked what, const std::vector<std::string_view>& words) {
     commands.add(words);
@@ -124,7 +127,8 @@ class Connection {
  private:
   Connection(std::unique_ptr<Stream> stream, Login kind) : stream_(std::move(stream)), kind_(kind) {}
   Io<Reply> read_reply(Instant deadline, Interrupt interrupt);
-  Io<void> write_after_login(const Pipeline& commands, Instant deadline, Interrupt interrupt);
+  Io<void> write_after_login(const Pipeline& commands, Instant anyway_at, Instant deadline,
+                             Interrupt interrupt);
   Io<Received> read_and_match(Instant deadline, Interrupt interrupt);
   Io<void> read_login_step(Instant deadline, Interrupt interrupt);
   Io<void> hear_standing(const Reply& reply);

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """A server that may be out of date decides nothing, and who shows its answer says where it comes from."""
 import json
+import os
 
 import pexpect
 import pytest
@@ -29,9 +30,11 @@ def assert_refused(done, why="replica"):
     assert (done.status, done.out) == (69, "") and why in done.err, (done.argv, done.err)
 
 
-@pytest.mark.parametrize("kind", ["usual", "few rights", "no HELLO", "audit file"])
+@pytest.mark.parametrize("kind", ["usual", "few rights", "no HELLO", "nor INFO", "audit file"])
 def test_wait_refuses_and_the_others_tell(make_klock, make_redis, demote, kind):
-    server = make_redis(*(("--rename-command", "HELLO", "") if kind == "no HELLO" else ()))
+    server = make_redis(*(("--rename-command", "HELLO", "") if kind in ("no HELLO", "nor INFO") else ()))
+    if kind == "nor INFO":
+        server.client().execute_command("ACL", "SETUSER", "default", "-info")
     klock = as_user(make_klock, server, "read") if kind == "few rights" else make_klock(server.url)
     if kind == "audit file":
         klock.env["KLOCK_AUDIT_FILE"] = f"{klock.directory}/audit"
@@ -97,6 +100,31 @@ def test_a_master_that_has_lost_its_replicas(on_redis, client):
     assert "lost its replicas" in on_redis.run("status", "n").err
 
 
+def test_a_master_with_too_few_replicas(make_klock, make_redis, on_redis, redis, client):
+    client.config_set("repl-diskless-sync-delay", 0)
+    client.config_set("min-replicas-max-lag", 3600)
+    client.config_set("min-replicas-to-write", 2)
+    make_redis("--replicaof", "127.0.0.1", str(redis.port))
+    wait_until(lambda: client.info("replication")["min_slaves_good_slaves"] == 1, timeout=20, what="one is in step")
+    for klock in (on_redis, as_user(make_klock, redis, "lock", "read")):
+        assert_refused(klock.run("wait", "-w", "0", "n"))
+        assert "replicas" in klock.run("status", "n").err
+
+
+@pytest.mark.parametrize("trouble", ["full", "cannot save"])
+def test_other_refusals_to_write_leave_no_doubt(on_redis, redis, client, trouble):
+    if trouble == "full":
+        client.config_set("maxmemory", 1)
+    else:
+        os.mkdir(f"{redis.directory}/dump.rdb")
+        client.config_set("save", "3600 1")
+        client.bgsave()
+        wait_until(lambda: client.info("persistence")["rdb_last_bgsave_status"] == "err", timeout=10, what="not saved")
+    assert on_redis.run("run", "-n", "n", "--", "true").status == 69
+    assert on_redis.run("wait", "-w", "0", "n").status == 0
+    assert on_redis.run("status", "n").err == ""
+
+
 def test_replicas_have_no_vote_in_a_redlock(make_klock, make_redis, demote):
     servers = [make_redis("--replica-read-only", "no") for _ in range(3)]
     klock = make_klock("redlock://" + ",".join(f"127.0.0.1:{server.port}" for server in servers))
@@ -117,8 +145,9 @@ def test_a_cluster_that_is_down_and_allows_reads(make_klock, tmp_path):
         server.client().config_set("cluster-allow-reads-when-down", "yes")
         server.client().execute_command("CLUSTER", "DELSLOTS", slot_of("klock:unserved"))
         wait_until(lambda: site.info(server)["cluster_state"] == "fail", what="the Cluster is down")
-        assert klock.run("wait", "--store-timeout", "1s", "n").status == 69
-        assert "Cluster is down" in klock.run("status", "n").err
+        for asker in (klock, make_klock(server.url), as_user(make_klock, server, "lock", "read")):
+            assert asker.run("wait", "--store-timeout", "1s", "n").status == 69
+            assert "Cluster is down" in asker.run("status", "n").err
         server.client().config_set("cluster-require-full-coverage", "no")
         wait_until(site.is_whole, timeout=30, what="the rest of it works")
         assert "left out" in klock.run("list").err

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "store/redis/client.hpp"
 
+#include "store/redis/keys.hpp"
 #include "store/redis/note_keeper.hpp"
 
 #include <algorithm>
@@ -49,7 +50,11 @@ Instant end_of_silence(Instant deadline) {
 
 Client::Client(const Site& site, std::string_view key, std::string channel,
                std::optional<StandingCheck> check)
-    : site_(site), route_(make_route(site, key)), channel_(std::move(channel)), standing_(std::move(check)) {}
+    : site_(site),
+      route_(make_route(site, key)),
+      channel_(std::move(channel)),
+      probe_key_(LockKeys(key, {}).requests),
+      standing_(std::move(check)) {}
 Client::~Client() = default;
 
 // After an answer that names another server: whether to ask there at once. If they send us round in circles
@@ -110,13 +115,13 @@ void Client::drop_begun() {
   drop();
 }
 
-Io<void> Client::ensure_connection(Instant deadline, Interrupt interrupt) {
+Io<void> Client::ensure_connection(bool with_probe, Instant deadline, Interrupt interrupt) {
   if (owes_reply()) drop();
   if (connection_ != nullptr && route_->is_current(deadline, interrupt)) return {};
   drop();
   KLOCK_TRY(connection, route_->open(deadline, interrupt));
   connection_ = std::move(connection);
-  if (standing_) connection_->check_standing(*standing_);
+  if (standing_) connection_->check_standing(*standing_, with_probe ? probe_key_ : std::string_view());
   return {};
 }
 
@@ -138,7 +143,7 @@ void Client::add_script(Request& out, Asked asked, const ScriptCall& call, bool 
 }
 
 Io<void> Client::send(const ScriptCall& call, Tried tried, Instant deadline, Interrupt interrupt) {
-  KLOCK_CHECK(ensure_connection(deadline, interrupt));
+  KLOCK_CHECK(ensure_connection(false, deadline, interrupt));
   Request out;
   if (subscribed()) out.add(Asked::unsubscribe, {"UNSUBSCRIBE"});
   if (call.subscribe && can_listen_ && !tried.no_transaction) {
@@ -296,7 +301,7 @@ Io<Reply> Client::call_in_order(ScriptCall call, Instant deadline, Interrupt int
 
 Io<std::vector<Reply>> Client::exchange(const Pipeline& commands, Instant deadline, Interrupt interrupt) {
   begun_.reset();
-  KLOCK_CHECK(ensure_connection(deadline, interrupt));
+  KLOCK_CHECK(ensure_connection(true, deadline, interrupt));
   return ask_here(commands, deadline, interrupt);
 }
 

@@ -120,7 +120,7 @@ class Client {
   Io<std::vector<Reply>> exchange(const Pipeline& commands, Instant deadline, Interrupt interrupt);
   Io<std::vector<Reply>> ask_here(const Pipeline& commands, Instant deadline, Interrupt interrupt);
   Io<void> finish_owed(Instant deadline, Interrupt interrupt);
-  Io<void> ensure_connection(Instant deadline, Interrupt interrupt);
+  Io<void> ensure_connection(bool with_probe, Instant deadline, Interrupt interrupt);
   Io<Reply> answer_of(const ScriptCall& call, Reply&& reply);
   void add_script(Request& out, Asked asked, const ScriptCall& call, bool with_text) const;
   bool gives_up_transaction(const Received& received, Tried& tried);
@@ -135,6 +135,7 @@ class Client {
   const std::unique_ptr<Route> route_;
   std::unique_ptr<NoteKeeper> note_keeper_;  // on a Cluster, once there is something to note
   const std::string channel_;
+  const std::string probe_key_;  // see probe_of()
   const std::optional<StandingCheck> standing_;
   std::unique_ptr<Connection> connection_;
   std::optional<Io<void>> begun_;  // how the sending went of a script whose answer the next call() reads

@@ -97,26 +97,25 @@ Io<std::unique_ptr<Connection>> Connection::open(const RedisUrl& url, Login logi
   return connection;
 }
 
-void Connection::check_standing(const StandingCheck& check) {
+void Connection::check_standing(const StandingCheck& check, std::string_view probe_key) {
   if (kind_ == Login::asking) return;  // nothing may come between ASKING and the request
   on_doubt_ = check.on_doubt;
   Pipeline words;
-  if (kind_ == Login::member || check.in_cluster) {
-    words.add({"CLUSTER", "INFO"});
-  } else {
+  if (kind_ != Login::member && !check.in_cluster) {
     // HELLO needs no right. INFO tells more, and Redis 5 has it too.
     words.add({"HELLO", "2"});
     words.add({"INFO", "REPLICATION"});
   }
+  words.add({"CLUSTER", "INFO"});
+  if (!probe_key.empty()) words.add(probe_of(probe_key));
   login_ += words.bytes();
   owed_.insert(owed_.end(), words.count(), Asked::standing);
 }
 
 Io<void> Connection::hear_standing(const Reply& reply) {
-  // A replica in a Cluster does not answer for its master, but names it.
   redirects_ |= hello_field(reply, "mode") == "cluster";
-  const auto doubt = doubt_about(reply);
-  if (!doubt || redirects_) return {};
+  const auto doubt = doubt_about(reply, redirects_);
+  if (!doubt) return {};
   if (!on_doubt_) return tl::unexpected<Fault>(Fault{Cause::not_master, *doubt});
   on_doubt_(*doubt);
   return {};

@@ -100,8 +100,8 @@ class Connection {
   static Io<std::unique_ptr<Connection>> open(const RedisUrl& url, Login login, Instant deadline,
                                               Interrupt interrupt);
 
-  // Adds it to the login. Precondition: nothing has been written.
-  void check_standing(const StandingCheck& check);
+  // Adds it to the login, with a probe unless `probe_key` is empty. Precondition: nothing has been written.
+  void check_standing(const StandingCheck& check, std::string_view probe_key);
 
   // Faults: those of Stream::write(); the first time also those of receive().
   Io<void> write(const Request& request, Instant deadline, Interrupt interrupt);

@@ -1,8 +1,13 @@
 # SPDX-License-Identifier: MIT
 """Where min-replicas-to-write holds, and where it does not."""
+import contextlib
+import socket
+
 import pytest
-from support.servers import FalseServer, commands
+from support.proc import wait_until
+from support.servers import FalseServer, Proxy, commands
 from test_doctor import examine
+from test_rights import KEYS, rights
 
 
 def master(version, good):
@@ -39,3 +44,33 @@ def test_klock_refuses_without_relying_on_the_server(on_redis, client):
     done = on_redis.run("run", "-n", "n", "--", "echo", "ran")
     assert (done.status, done.out) == (69, "") and "replicas" in done.err
     assert "cmdstat_set" not in client.info("commandstats"), "it has not even tried"
+
+
+class OldServer(Proxy):
+    """Makes a server look like Redis 6.2.6: when it `lacks_replicas` it refuses a plain write, but no script."""
+    lacks_replicas = False
+
+    def _pump(self, source, target):
+        with contextlib.suppress(OSError, ValueError):
+            for words in commands(source):
+                if self.lacks_replicas and words[0] == b"HDEL":
+                    words = [b"EVAL", b"return redis.error_reply('NOREPLICAS Not enough good replicas')", b"0"]
+                words = [word.replace(b"redis.acl_check_cmd", b"redis.not_there_yet") for word in words]
+                target.sendall(b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in words))
+            target.shutdown(socket.SHUT_WR)
+
+
+@pytest.mark.parametrize("login", ["", "job:pw@"])
+def test_a_server_that_lets_scripts_write(make_klock, redis, client, login):
+    client.execute_command("ACL", "SETUSER", "job", "on", ">pw", "resetchannels", *KEYS, *rights("lock"))
+    client.execute_command("ACL", "SETUSER", "default", "-info")
+    with OldServer(redis) as server:
+        klock = make_klock(f"redis://{login}127.0.0.1:{server.port}")
+        assert klock.run("run", "-n", "n", "--", "true").status == 0
+        holder = klock.hold("held", "--ttl", "3s")
+        server.lacks_replicas = True
+        for options in ((), ("-n",), ("-s",)):
+            done = klock.run("run", "--ttl", "1h", *options, "n", "--", "echo", "ran")
+            assert (done.status, done.out) == (69, "") and "replicas" in done.err, done.err
+            wait_until(lambda: not client.exists("klock:n"), what="given back")
+        assert holder.wait() == 79

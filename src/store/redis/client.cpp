@@ -146,6 +146,7 @@ Io<void> Client::send(const ScriptCall& call, Tried tried, Instant deadline, Int
   KLOCK_CHECK(ensure_connection(false, deadline, interrupt));
   Request out;
   if (subscribed()) out.add(Asked::unsubscribe, {"UNSUBSCRIBE"});
+  if (call.probe) connection_->add_probe(out, probe_key_);
   if (call.subscribe && can_listen_ && !tried.no_transaction) {
     out.add(Asked::multi, {"MULTI"});
     add_script(out, Asked::queued_script, call, with_text_);

@@ -24,7 +24,10 @@ struct ScriptCall {
   // Subscribe to the client's channel in the same transaction: nothing published after the script has run is
   // missed.
   bool subscribe = false;
-  bool patient = true;    // false: Cause::split is final
+  bool patient = true;  // false: Cause::split is final
+  // Fail if the server refuses plain writes (standing.hpp). Before Redis 6.2.7 the script has run all the
+  // same, whatever min-replicas-to-write says: Cause::login.
+  bool probe = false;
   bool must_run = false;  // even if no answer gets through; see Client::call_in_order()
 };
 

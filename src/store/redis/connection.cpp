@@ -112,6 +112,11 @@ void Connection::check_standing(const StandingCheck& check, std::string_view pro
   owed_.insert(owed_.end(), words.count(), Asked::standing);
 }
 
+void Connection::add_probe(Request& out, std::string_view key) const {
+  out.add(Asked::probe, probe_of(key));
+  if (kind_ == Login::asking) out.add(Asked::member, {"ASKING"});  // it holds for one command
+}
+
 Io<void> Connection::hear_standing(const Reply& reply) {
   redirects_ |= hello_field(reply, "mode") == "cluster";
   const auto doubt = doubt_about(reply, redirects_);
@@ -183,6 +188,7 @@ Io<void> Connection::read_login_step(Instant deadline, Interrupt interrupt) {
   KLOCK_TRY(received, read_and_match(deadline, interrupt));
   const auto& [step, reply] = received;
   if (step == Asked::standing) return hear_standing(reply);
+  if (step == Asked::probe && !doubt_about(reply, redirects_)) return {};
   if (step == Asked::role && !reply.is_error() && reply.text_at(0) != "master")
     return fault(Cause::later, ErrorKind::not_ready, "the server is no master", "is a failover on its way?");
   if (kind_ == Login::member && hello_field(reply, "mode") == "standalone")

@@ -54,12 +54,13 @@ enum class Asked : std::uint8_t {
   queued_script,
   queued_subscribe,
   exec,
-  // The login, which the connection deals with itself:
+  // The login and the probe, which the connection deals with itself:
   auth,
   select,
   set_name,
   role,
   standing,
+  probe,
   member
 };
 
@@ -102,6 +103,8 @@ class Connection {
 
   // Adds it to the login, with a probe unless `probe_key` is empty. Precondition: nothing has been written.
   void check_standing(const StandingCheck& check, std::string_view probe_key);
+  // Adds a probe (standing.hpp) to `out`. If it puts the server in doubt, that is a fault of receive().
+  void add_probe(Request& out, std::string_view key) const;
 
   // Faults: those of Stream::write(); the first time also those of receive().
   Io<void> write(const Request& request, Instant deadline, Interrupt interrupt);

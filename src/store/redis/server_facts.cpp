@@ -223,7 +223,7 @@ Finding judge_min_replicas(const ServerFacts& facts) {
     return {too_few ? Severity::danger : Severity::warning, "min-replicas",
             what + (too_few ? ", and there are fewer" : "") +
                 ": before Redis 6.2.7 it does not hold for scripts, so a master that is cut off may go on "
-                "giving locks",
+                "giving locks to other programs and to an older klock; this one takes none there",
             std::string("upgrade the server to 6.2.7 or later") +
                 (*least == 0 ? ", and min-replicas-to-write 1" : "")};
   if (too_few)

@@ -44,17 +44,20 @@ Session::Session(const Site& site, const std::string& prefix, Claim claim)
       token_(claim_.token.value),
       hold_mode_(mode_),
       keep_(claim_.once ? text(whole(claim_.once->keep)) : "0"),
+      always_probes_(standing_check(site, claim_).has_value()),
       client_(site, keys_.key, keys_.channel(claim_.token.id()), standing_check(site, claim_)) {}
 
 ScriptCall Session::acquire_call(How how) {
   constexpr std::array<const char*, 4> k_words{"enqueue", "once", "claim", "vote"};
-  const char* word = k_words.at(static_cast<std::size_t>(how));
+  const bool probe = always_probes_ || how != How::once;
+  const char* word = probe ? k_words.at(static_cast<std::size_t>(how)) : "unprobed";
   ScriptCall call{scripts::k_acquire,
                   keys_.own(once_key_),
                   keys_.common(),
                   {claim_.token.value, ttl_, word, number_, client_.can_listen() ? "0" : "1", mode_,
                    waiter_life_, details_, max_waiters_, entry_state(claim_)},
                   how == How::enqueue};
+  call.probe = probe;
   for (const Token& ancestor : claim_.ancestors) call.arguments.push_back(ancestor.value);
   tried_ = true;
   return call;
@@ -83,9 +86,12 @@ Result<Attempt> Session::take(How how, Instant deadline, Interrupt interrupt) {
     Io<Reply> answer = client_.call(acquire_call(how), deadline, interrupt);
     if (!answer) {
       // What was sent to a server that turned out to be the wrong one may have run there.
+      silent_ = how == How::vote;
       if (answer.error().cause == Cause::login) withdraw(std::min(deadline, BootClock::now() + k_undo_time));
+      silent_ = false;
       return outcome_of<Attempt>(std::move(answer).error(), Interrupted{});
     }
+    if (answer->text_at(0) == "probe" && !std::exchange(always_probes_, true)) continue;
     KLOCK_TRY(attempt, hear(*answer, how));
     if (claim_.wait_replicas > 0 && attempt && std::holds_alternative<Lease>(*attempt) && !has_joined())
       if (auto enough = check_replicas(deadline, interrupt); !enough)
@@ -268,7 +274,8 @@ ScriptCall Session::renew_call(std::string_view ttl) {
           {token_, ttl, fence_, reclaim(), hold_mode_, details_,
            has_joined() ? claim_.token.value : std::string_view(), entry_state(claim_), whose()},
           client_.subscribed(),
-          false};
+          false,
+          true};
 }
 
 Result<Renewal> Session::renew(Instant deadline, Interrupt interrupt) {
@@ -283,7 +290,7 @@ Result<Renewal> Session::confirm_or_renew(std::string_view ttl, Instant deadline
   Io<Reply> answer = client_.call(renew_call(ttl), deadline, interrupt);
   // Then the lock's key alone tells that it is ours; else only all of them together tell more.
   for (Backoff pauses = store_pauses(); !answer && answer.error().cause == Cause::split;) {
-    const ScriptCall hold_on{scripts::k_hold_on, {keys_.key}, {}, {token_, ttl}, false, false};
+    const ScriptCall hold_on{scripts::k_hold_on, {keys_.key}, {}, {token_, ttl}, false, false, true};
     answer = client_.call(hold_on, deadline, interrupt);
     const Instant again = BootClock::now() + pauses.next();
     if (answer || answer.error().cause != Cause::split || again >= deadline) break;

@@ -96,6 +96,7 @@ class Session final : public LockSession {
   bool one_of_several_ = false;  // servers; see vote()
   bool adds_ = false;            // the hold, where the server does not have it
   bool silent_ = false;          // the release is not logged
+  bool always_probes_;  // else a single try is one command, and the script says if that is not enough
   std::optional<How> begun_;
   bool tried_ = false;    // else whatever hold our token has is kept by another process
   bool granted_ = false;  // told so, not claimed yet

@@ -6,10 +6,15 @@
 -- {'completed', marker, left(ms)}, {'upgrade'}, or {'slots', their number}.
 -- vote: of several independent servers that decide by majority this one's part. It is no hold yet: the fence is only
 -- proposed (its entry has 0), and neither that nor the beginning is noted before settle.lua.
+-- unprobed: once, with no plain write sent before it. {'probe'}: this server needs one; nothing was done.
 local token, ttl, how, number = ARGV[1], tonumber(ARGV[2]), ARGV[3], tonumber(ARGV[4])
 local mode, life, details = ARGV[6], tonumber(ARGV[7]), ARGV[8]
-local refusal = not_in_charge()
+local refusal, needs_probe = not_in_charge()
 if refusal then return refusal end
+if how == 'unprobed' then
+  if needs_probe then return {'probe'} end
+  how = 'once'
+end
 
 -- Entries of those whose lease has ended while nobody came.
 local function drop_entries()

@@ -117,15 +117,18 @@ local function joiners_of(token)
 end
 
 -- The error for a server that is not in charge and may let a script write all the same: a writable replica, and before Redis
--- 6.2.7 a master without the replicas that min-replicas-to-write asks for. nil: it is neither, or does not tell this user.
+-- 6.2.7 a master with min-replicas-to-write and no replica. Else nil, and whether only a plain write can tell if it has enough:
+-- scripts cannot read that setting.
 local function not_in_charge()
   local asked, may = pcall(redis.acl_check_cmd, 'INFO')
   local info = (may or not asked) and redis.pcall('INFO', 'replication')
-  if type(info) ~= 'string' then return nil end
+  local old = not redis.acl_check_cmd  -- before 7.0
+  if type(info) ~= 'string' then return nil, old end
   if string.find(info, 'slave_read_only:0', 1, true) then return redis.error_reply('WRITABLE replica') end
   if string.find(info, 'role:master', 1, true) and string.find(info, 'min_slaves_good_slaves:0', 1, true) then
     return redis.error_reply('NOREPLICAS none is left')
   end
+  return nil, old and string.find(info, 'min_slaves_good_slaves', 1, true)
 end
 
 -- A full server refuses ZADD and HSET as a first write, and takes them after this one.

@@ -16,6 +16,7 @@
 #include <filesystem>
 #include <fstream>
 #include <sstream>
+#include <stdexcept>
 #include <thread>
 
 namespace klock::test {
@@ -126,11 +127,13 @@ DrivenJob::~DrivenJob() {
 
 pid_t DrivenJob::guard() {
   pid_t found = 0;
-  EXPECT_TRUE(eventually([&] {
+  eventually([&] {
     for (const pid_t child : children_of(main_))
       if (name_of(child) == "lock-guard") found = child;
     return found != 0;
-  }));
+  });
+  // Not 0: a signal to that would hit all tests that run.
+  if (found == 0) throw std::runtime_error("the driver has no guard");
   return found;
 }
 

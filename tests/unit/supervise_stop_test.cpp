@@ -258,21 +258,22 @@ TEST(Guard, OutlivesWhatHitsTheWholeGroup) {
 }
 
 TEST(Guard, AFrozenOneIsWokenToDoItsWork) {
-  DrivenJob job({"stop=500", "kill_after=200"}, {"sleep", "60"});
+  DrivenJob job({"stop=2000", "kill_after=200"}, {"sleep", "60"});
   job.command();
   const pid_t guard = job.guard();
   kill(guard, SIGSTOP);
   ASSERT_TRUE(eventually([&] { return state_of(guard) == 'T'; }));
-  EXPECT_EQ(job.exit_code(3000), 79);
+  EXPECT_EQ(job.exit_code(4500), 79);
   EXPECT_EQ(job.ended_cause(), cause(StopCause::forced));
 }
 
 TEST(Guard, IsNotImpressedBySignals) {
-  DrivenJob job({}, {"sleep", "0.5"});
+  DrivenJob job({}, shell("until test -e $1; do sleep 0.02; done", "@/go"));
   const pid_t guard = job.guard();
   job.command();
   for (const int signal : {SIGTERM, SIGINT, SIGHUP, SIGQUIT, SIGUSR1, SIGTSTP, SIGTTIN, SIGRTMAX})
     kill(guard, signal);
+  ASSERT_EQ(symlink("/", job.out("go").c_str()), 0);
   EXPECT_EQ(job.exit_code(), 0);
 }
 

@@ -243,8 +243,7 @@ void Guard::not_started(int error) {
 void Guard::forward(int signal) {
   if (command_ == 0) return;
   // Without --tree they are the same, and `all_` has to remember whom the signal does not get to.
-  ProcessGroup& whom = command_dead_ || !options_.tree ? all_ : group_;
-  const pid_t other = asks_to_end(signal) ? whom.end_with(signal) : whom.signal(signal);
+  const pid_t other = (command_dead_ || !options_.tree ? all_ : group_).signal(signal);
   if (other != 0 && ends_waiting(signal) && std::exchange(last_refused_, signal) != signal)
     report(ReportKind::refused, 0, {other, signal, Refusal::Of::forwarding});
   if (!asks_to_end(signal)) return;

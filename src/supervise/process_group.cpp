@@ -189,7 +189,7 @@ bool ProcessGroup::may_belong(pid_t pid) const {
   return group == group_ || (scope_ == Scope::shared_group && group == led_) || subgroups_.contains(group);
 }
 
-void ProcessGroup::find_subgroups(std::size_t most) {
+void ProcessGroup::find_subgroups(std::size_t most) const {
   if (scope_ == Scope::tree || !is_our_proc()) return;
   Family family;
   std::vector<pid_t> members = family.children_of(getpid());
@@ -222,22 +222,28 @@ void ProcessGroup::claim_unstoppable() {
 pid_t ProcessGroup::end_with(int signal) {
   // First: the signal may end the parents by which we know them.
   find_subgroups(signal == SIGKILL ? k_looks_before_kill : k_looks_before_stop);
-  return this->signal(signal);
+  return send(signal, true);
 }
 
 pid_t ProcessGroup::signal(int signal) const {
+  if (asks_to_end(signal)) find_subgroups(k_looks_before_stop);
+  // A HUP or INT may well be one that the command lives through.
+  return send(signal, signal == SIGTERM || signal == SIGCONT);
+}
+
+pid_t ProcessGroup::send(int signal, bool to_subgroups) const {
   // First: the signal may end the parent by which we know that it belongs to the command.
   const auto other = unstoppable(getpid(), signal == SIGKILL ? k_looks_before_kill : SIZE_MAX);
-  deliver(signal);
+  deliver(signal, to_subgroups);
   return other && (signal == SIGKILL || !other->relayed) ? other->pid : 0;
 }
 
-void ProcessGroup::deliver(int signal) const {
+void ProcessGroup::deliver(int signal, bool to_subgroups) const {
   if (scope_ == Scope::own_group) {
     const bool elsewhere = command_ > 0 && getpgid(command_) != group_;
     kill(-group_, signal);
     if (elsewhere) kill(command_, signal);
-    if (subgroups_.empty()) return;
+    if (!to_subgroups || subgroups_.empty()) return;
   }
   // Most are in its group, and what has to be dead at a certain time should not wait until we have read
   // /proc.
@@ -254,8 +260,10 @@ void ProcessGroup::deliver(int signal) const {
     Process process;
     if (!may_belong(pid) || scope_of(pid) == Scope::own_group) continue;  // that group has got it
     if (examine(processes, scope_of(pid), pid, process) != Member::yes) continue;
-    if (asks_to_end(signal) && subgroups_.contains(getpgid(pid)) && is_relay(process.parent))
-      continue;  // not twice
+    // sudo and su pass on themselves what asks for the end.
+    if (subgroups_.contains(getpgid(pid)) &&
+        (!to_subgroups || (asks_to_end(signal) && is_relay(process.parent))))
+      continue;
     if (signal != SIGCONT || process.stopped) kill(pid, signal);
   }
 }

@@ -36,10 +36,12 @@ class ProcessGroup {
   // Sends `signal` to each living member once. Outside own_group a member that is born meanwhile may be
   // missed, and CONT is sent only to members that are stopped: a shell's `fg` has sent it to the whole group
   // already. Returns a process that it does not get to, not even through a relay; 0: none.
+  //
+  // From a signal on that asks for the end, the subgroups count as members too: those that timeout(1), su(1)
+  // or a shell with job control have made below a living member. Here they get only TERM and CONT.
   pid_t signal(int signal) const;
 
-  // The same for a signal that is to end the command. The groups that timeout(1), su(1) or a shell with job
-  // control have made below a living member count as members from now on.
+  // The same for a stop: whatever the signal, the subgroups count and get it.
   pid_t end_with(int signal);
 
   // From now on end_with() also reaches the commands of klocks within the command, which otherwise have the
@@ -61,8 +63,9 @@ class ProcessGroup {
   void forget_command() { command_ = 0; }
 
  private:
-  void deliver(int signal) const;
-  void find_subgroups(std::size_t most);
+  pid_t send(int signal, bool to_subgroups) const;
+  void deliver(int signal, bool to_subgroups) const;
+  void find_subgroups(std::size_t most) const;
   Scope scope_of(pid_t pid) const;
   bool any_alive() const;
   bool may_belong(pid_t pid) const;
@@ -71,7 +74,7 @@ class ProcessGroup {
   pid_t command_ = 0;
   pid_t group_ = 0;
   pid_t led_ = 0;  // the group that the command leads if it makes one
-  std::set<pid_t> subgroups_;
+  mutable std::set<pid_t> subgroups_;
   bool with_inner_runs_ = false;
   mutable UnstoppableSearch search_;  // remembers what it has seen
 };

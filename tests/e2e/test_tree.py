@@ -186,3 +186,13 @@ def test_without_tree_a_stop_reaches_the_groups_that_work_for_the_command(on_loc
         holder.send(signal.Signals["SIG" + how])
     wait_until(lambda: on_local.is_free("n"))
     assert not alive(worker)
+
+
+def test_a_hup_that_the_command_lives_through_spares_these_groups(on_local):
+    worker = "timeout 1000 sh -c 'echo working; until test -e go; do sleep 0.02; done; echo done'"
+    holder = on_local.hold("n", command=f"trap 'echo reload' HUP; {worker} & wait; wait")
+    wait_until(lambda: "working" in holder.out)
+    holder.send(signal.SIGHUP)
+    wait_until(lambda: "reload" in holder.out)
+    on_local.let("go")
+    assert holder.wait() == 0 and "done" in holder.out

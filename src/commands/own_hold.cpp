@@ -6,6 +6,7 @@
 #include "lease/hold_mark.hpp"
 #include "supervise/process_kind.hpp"
 #include "util/exit_status.hpp"
+#include "util/procfs.hpp"
 
 #include <signal.h>
 #include <unistd.h>
@@ -33,6 +34,20 @@ bool dropped_on_purpose() {
 // A script starts `command &` with these two signals ignored.
 bool looks_like_background(const ProcessFacts& process) {
   return process.ignores(SIGINT) && process.ignores(SIGQUIT);
+}
+
+// Whether we are part of a daemon that the command of the run `holder` has started, such as a cron that it
+// has restarted. The guard has adopted it, but only with --tree does the run wait for it.
+bool is_left_behind(const std::vector<ProcessFacts>& line, const ProcessFacts& holder) {
+  const auto guard = std::find_if(line.begin() + 1, line.end(), [&](const ProcessFacts& one) {
+    return one.parent == holder.pid && one.name == k_guard_name;
+  });
+  if (guard == line.end()) return false;
+  const pid_t ours = (guard - 1)->pid;
+  const std::vector<pid_t> children = Family().children_of(guard->pid);  // the command comes first
+  const std::vector<std::string> words = holder.words();
+  return getsid(ours) != getsid(guard->pid) && !children.empty() && children.front() != ours &&
+         std::find(words.begin(), words.end(), "--tree") == words.end();
 }
 
 // A hold that was released is still shown as its holder's while a run that has joined it goes on.
@@ -119,6 +134,7 @@ std::size_t OwnHold::count_own(const Context& context, const LockState& state) {
 
 // Whether we were sent to the background in order to go on after the hold.
 bool OwnHold::is_contender(const ProcessFacts& holder, bool of_a_shell) {
+  if (is_left_behind(line(), holder)) return true;
   if (!of_a_shell && purpose_ != Purpose::wait && !dropped_on_purpose()) return false;
   if (is_interactive_shell(holder)) return false;  // with job control the signals tell nothing
   return looks_like_background(line().front()) && !looks_like_background(holder);

@@ -91,3 +91,10 @@ def test_a_contender_in_the_background_waits_for_its_turn(store, text):
 def test_who_drops_the_tokens_can_ask_as_a_stranger_but_does_not_hang(store):
     assert shells.run(store, f"klock run n -- {DROPPED} klock run -n n true").status == 75
     assert shells.run(store, f"klock run n -- {DROPPED} klock run n true").status == 0
+
+
+@pytest.mark.parametrize("tree, status", [("", "75"), ("--tree", "0")])
+def test_a_daemon_of_the_run_is_a_stranger_unless_it_is_waited_for(store, tree, status):
+    daemon = f"{UNTIL_GO}; {CLEAN} klock run -n n true; echo $? >status"
+    command = 'setsid -f sh -c "$DAEMON"; touch go; until test -s status; do sleep 0.02; done; cat status'
+    assert shells.run(store, f"klock run {tree} n -c '{command}'", env={"DAEMON": daemon}).out.strip() == status

@@ -206,7 +206,7 @@ class ShellAcquisition {
     const std::string message =
         "klock: " + about(request_.name, "the hold has ended with the subshell or script that acquired it",
                           {}, "name the shell with --pid $$");
-    return "test -d /proc/" + std::to_string(shell_.pid()) + " || { echo " +
+    return "test -d /proc/" + std::to_string(shell_.pid()) + " || { printf '%s\\n' " +
            shell_quoted(message, request_.shell) + " >&2; (exit " + std::to_string(k_exit_usage) + "); };\n";
   }
 

@@ -111,7 +111,7 @@ bool OwnHold::can_join(const Context& context, const LockState& state) {
   return std::any_of(state.holders.begin(), state.holders.end(), [&](const Holder& holder) {
     const auto fits = [&](const KnownToken& one) { return one.token.id() == holder.id; };
     return std::any_of(lost_->begin(), lost_->end(), fits) &&
-           !is_contender(facts_of(holder.who.pid).value_or(ProcessFacts{}), false);
+           !is_contender(context, facts_of(holder.who.pid).value_or(ProcessFacts{}), false);
   });
 }
 
@@ -120,7 +120,7 @@ std::size_t OwnHold::count_own(const Context& context, const LockState& state) {
   for (const Holder& holder : state.holders) {
     if (holder.id == passed_ && !passed_.empty()) continue;
     const auto ancestor = holding_ancestor(holder, line());
-    if (!ancestor || is_contender(ancestor->process, ancestor->is_shell) ||
+    if (!ancestor || is_contender(context, ancestor->process, ancestor->is_shell) ||
         was_released(context, state.lock, holder, interrupt_)) {
       passed_ = holder.id;
       continue;
@@ -133,8 +133,10 @@ std::size_t OwnHold::count_own(const Context& context, const LockState& state) {
 }
 
 // Whether we were sent to the background in order to go on after the hold.
-bool OwnHold::is_contender(const ProcessFacts& holder, bool of_a_shell) {
-  if (is_left_behind(line(), holder)) return true;
+bool OwnHold::is_contender(const Context& context, const ProcessFacts& holder, bool of_a_shell) {
+  // What a file says about --tree holds for that run too.
+  const bool tree = context.settings.tree.value && context.settings.tree.from_file();
+  if (!tree && is_left_behind(line(), holder)) return true;
   if (!of_a_shell && purpose_ != Purpose::wait && !dropped_on_purpose()) return false;
   if (is_interactive_shell(holder)) return false;  // with job control the signals tell nothing
   return looks_like_background(line().front()) && !looks_like_background(holder);

@@ -40,7 +40,7 @@ class OwnHold {
   const std::vector<ProcessFacts>& line();
   bool can_join(const Context& context, const LockState& state);
   std::size_t count_own(const Context& context, const LockState& state);
-  bool is_contender(const ProcessFacts& holder, bool of_a_shell);
+  bool is_contender(const Context& context, const ProcessFacts& holder, bool of_a_shell);
   std::string remedy(const std::string& name) const;
 
   const Purpose purpose_;

@@ -36,6 +36,7 @@ def test_he_waits_for_a_script(store):
     wait_until(lambda: store.waiters("n") == 1, timeout=10, what="it is queued")
     freeze(writer)
     wait_until(lambda: reader_gets_in(store), timeout=3, what="a reader passes", pause=0.1)
+    writer.send(signal.SIGKILL)  # thawed he might get the lock, for as long as pytest lives
 
 
 def test_thawed_he_has_his_place(store):

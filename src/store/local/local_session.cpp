@@ -241,6 +241,8 @@ Result<LocalSession::Step> LocalSession::reach_hold() {
     if (before) {
       return sleep_on(LockFile::ticket_byte(*before), ByteWatch::For::learn);
     }
+    // Behind another user we come here again and again: frozen with `hold`, we would stop our whole queue.
+    if (place_.no_room && !others_leave_room(claim_.mode)) return Step::no_room;
     KLOCK_TRY(taken, take_hold(file));
     if (!taken)
       return sleep_on(LockFile::hold_byte(), alone() ? ByteWatch::For::take : ByteWatch::For::share);
@@ -274,7 +276,7 @@ Result<LocalSession::Step> LocalSession::get_in(LockFile& file, std::optional<Ti
   const auto last = condition.size > 0 ? read_hold(file) : std::nullopt;
   if (last && reserved_until(file, *last)) return Step::cooldown;
   if (alone() && condition.size > 0 && !reserved_seats(file).empty()) return Step::cooldown;
-  // A waiter comes here again and again: he is not to be seen as the holder each time.
+  // Before our record is written: a waiter is not to be seen as the holder.
   if (ticket && !others_leave_room(claim_.mode)) return Step::no_room;
   KLOCK_TRY(sat, sit_down(file));
   if (sat != Step::held) return sat;

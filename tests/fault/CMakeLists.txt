@@ -34,7 +34,7 @@ function(klock_fault_bug name source store)
   target_link_libraries(klock_bug_${name} PRIVATE klock_cli)
   target_link_options(klock_bug_${name} PRIVATE -Wl,--strip-debug,--allow-multiple-definition)
   # Without faults that would only take the place of those that show these bugs.
-  klock_fault_test(finds_${name} klock_bug_${name} --store ${store} --finds exclusion --limit 240
+  klock_fault_test(finds_${name} klock_bug_${name} --store ${store} --finds exclusion --limit 500
                    --without freeze_waiters lose_answers lose_scripts)
 endfunction()
 

@@ -11,6 +11,7 @@ MODES = {"x": (), "s": ("--shared",), "p": ("--slots", "1")}
 
 
 def freeze(waiter):
+    wait_until(lambda: process(waiter.pid).state == "S", what="it has written its record, and sleeps")
     waiter.send(signal.SIGSTOP)
     wait_until(lambda: process(waiter.pid).state == "T", what="it is stopped")
 

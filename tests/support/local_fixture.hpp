@@ -213,7 +213,11 @@ class LocalStoreTest : public testing::Test {
   Child queued(const std::string& name, const std::string& token) const {
     const std::size_t before = waiters_of(name);
     Child child = holder(name, token);
-    EXPECT_TRUE(eventually([&] { return waiters_of(name) == before + 1; }));
+    EXPECT_TRUE(eventually([&] {
+      // Its record comes a moment after its ticket.
+      const std::vector<Waiter> waiters = state_of(name).waiters;
+      return waiters.size() == before + 1 && waiters.back().who.pid != 0;
+    }));
     return child;
   }
   Result<Attempt> attempt_once(const std::string& name) const {

@@ -16,6 +16,7 @@ constexpr Duration k_longest_time = Milliseconds(2000);
 constexpr Duration k_first_pause = Milliseconds(40);  // between attempts
 constexpr Duration k_longest_pause = Milliseconds(320);
 constexpr int k_tries_when_split = 4;
+constexpr int k_silent_rounds = 16;  // times of an answer, for which a silent server is not waited for
 constexpr Duration k_grace = Milliseconds(100);  // for those that a release may yet reach
 // A renewal finds out who lacks a new hold, and the next gives it to them.
 constexpr int k_early_renewals = 2;
@@ -65,6 +66,7 @@ RedlockSession::RedlockSession(const RedlockUrl& url, const std::string& prefix,
       servers_(sessions_of(url, prefix, claim_)),
       ours_(names_.size()),
       unheard_(names_.size()),
+      silent_until_(names_.size()),
       lacking_(names_.size()),
       pauses_(k_first_pause, k_longest_pause) {}
 
@@ -81,6 +83,21 @@ Result<Attempt> RedlockSession::attempt(bool enqueue, Instant deadline, Interrup
   }
 }
 
+// Whoever waits for a silent server keeps the votes that he has. If all did so each time, they would take
+// turns at single servers, and nobody would ever have a majority.
+Enough RedlockSession::enough_votes(const Answers<Attempt>& votes) const {
+  const Enough enough = enough_of(votes);
+  if (enough != Enough::no || !is_quorate(votes)) return enough;
+  for (std::size_t i = 0; i < votes.size(); ++i)
+    if (!votes[i] && BootClock::now() >= silent_until_[i]) return Enough::no;
+  return Enough::yes;
+}
+
+void RedlockSession::note_silent(const Answers<Attempt>& votes) {
+  for (std::size_t i = 0; i < votes.size(); ++i)
+    if (!votes[i] || !*votes[i]) silent_until_[i] = BootClock::now() + k_silent_rounds * server_time_;
+}
+
 RedlockSession::Try RedlockSession::try_once(Instant deadline, Interrupt interrupt) {
   servers_.interrupt();
   asked_ = true;
@@ -89,7 +106,9 @@ RedlockSession::Try RedlockSession::try_once(Instant deadline, Interrupt interru
   bool interrupted = false;
   const auto votes = servers_.ask<Attempt>(
       [until](redis::Session& session, std::size_t, Interrupt over) { return session.vote(until, over); },
-      enough_of, {until, k_grace}, interrupt, interrupted);
+      [this](const Answers<Attempt>& some) { return enough_votes(some); }, {until, k_grace}, interrupt,
+      interrupted);
+  if (BootClock::now() >= sent + server_time_) note_silent(votes);
   for (std::size_t i = 0; i < votes.size(); ++i) {
     ours_[i] = votes[i] && *votes[i] && std::holds_alternative<Lease>(**votes[i]);
     unheard_[i] = !votes[i];

@@ -40,6 +40,8 @@ class RedlockSession final : public LockSession {
   // How one try ended, if not as the caller wants to hear of it. nullopt: another one may do better.
   using Try = Result<std::optional<Attempt>>;
 
+  Enough enough_votes(const Answers<Attempt>& votes) const;
+  void note_silent(const Answers<Attempt>& votes);
   Try try_once(Instant deadline, Interrupt interrupt);
   Try settle(const Election& election, Instant sent, Interrupt interrupt);
   Lease joined(const Answers<Attempt>& votes, const Election& election);
@@ -55,8 +57,9 @@ class RedlockSession final : public LockSession {
   const std::vector<std::string> names_;  // of the servers
   const Duration server_time_;            // that one may take for an answer
   Servers<redis::Session> servers_;
-  std::vector<bool> ours_;        // which servers have confirmed our vote, hold, or what we have joined
-  std::vector<bool> unheard_;     // which have not answered yet: they may have something of ours too
+  std::vector<bool> ours_;             // which servers have confirmed our vote, hold, or what we have joined
+  std::vector<bool> unheard_;          // which have not answered yet: they may have something of ours too
+  std::vector<Instant> silent_until_;  // until then a split vote does not wait for it
   std::vector<bool> lacking_;     // which have told a renewal that was confirmed that they have nothing of it
   std::optional<Holder> holder_;  // as the last try saw it
   bool cooldown_ = false;

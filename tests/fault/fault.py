@@ -114,7 +114,15 @@ class Test:
             wait_until(lambda: not marked(self._klock.mark), timeout=10, what="no process is left")
         except AssertionError as error:
             found.append(self._violation("orphan", f"{error}: {marked(self._klock.mark)}"))
-        # Who takes each name once more clears away who has died.
+        left = self._clear_store()
+        # A majority does not wait for a stray vote to run out. The entry of that vote goes with the next hold after it.
+        if self._options.store == "redlock" and left and all(violation.law == "left" for violation in left):
+            left = self._clear_store()
+        return found + left
+
+    def _clear_store(self):
+        """Who takes each name once more clears away who has died."""
+        found = []
         for host in {self._store.user(host): host for host in range(plan.HOSTS)}.values():
             for name in plan.NAMES:
                 done = self._klock.start_program(*self._klock_of(host), "run", "--wait", "10", name, "--", "true")

@@ -4,6 +4,7 @@
 #include "config/setting_table.hpp"
 #include "lease/hold_mark.hpp"
 #include "util/join.hpp"
+#include "util/percent.hpp"
 #include "util/split.hpp"
 
 #include <algorithm>
@@ -18,14 +19,13 @@ constexpr std::size_t k_room_for_places = 14'000;  // in each of two variables; 
 
 // Nothing is left that a shell would split or expand.
 std::string field_text(std::string_view name, std::string_view value) {
-  constexpr std::string_view k_digits = "0123456789ABCDEF";
   std::string text = "," + std::string(name) + "=";
   for (const char c : value) {
     const auto byte = static_cast<unsigned char>(c);
     if (std::isalnum(byte) != 0 || std::string_view("/:.-_@+").find(c) != std::string_view::npos)
       text += c;
     else
-      text += {'%', k_digits[byte / 16], k_digits[byte % 16]};
+      text += percent_escape(c);
   }
   return text;
 }

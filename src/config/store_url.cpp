@@ -2,6 +2,7 @@
 #include "config/store_url.hpp"
 
 #include "util/number.hpp"
+#include "util/percent.hpp"
 
 #include <sys/un.h>
 
@@ -341,24 +342,6 @@ std::vector<RedisUrl*> servers_of(StoreUrl& url) {
   if (auto* const redlock = std::get_if<RedlockUrl>(&url))
     for (RedisUrl& server : redlock->servers) servers.push_back(&server);
   return servers;
-}
-
-std::optional<std::string> percent_decode(std::string_view text) {
-  std::string decoded;
-  decoded.reserve(text.size());
-  for (std::size_t i = 0; i < text.size(); ++i) {
-    if (text[i] != '%') {
-      decoded += text[i];
-      continue;
-    }
-    if (i + 2 >= text.size()) return std::nullopt;
-    const int high = hex_value(text[i + 1]);
-    const int low = hex_value(text[i + 2]);
-    if (high < 0 || low < 0) return std::nullopt;
-    decoded += static_cast<char>(high * 16 + low);
-    i += 2;
-  }
-  return decoded;
 }
 
 std::string without_login(std::string text, Keep keep) {

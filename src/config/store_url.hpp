@@ -78,9 +78,6 @@ Result<StoreUrl> parse_store_url(const std::string& text);
 // Every server that the URL tells how to reach, also the one whose host is to be found out.
 std::vector<RedisUrl*> servers_of(StoreUrl& url);
 
-// "%41" is "A". nullopt: a % without two hexadecimal digits.
-std::optional<std::string> percent_decode(std::string_view text);
-
 // A well-formed URL without its password, and with or without its user.
 enum class Keep { nothing, user };
 std::string without_login(std::string text, Keep keep);

@@ -3,6 +3,7 @@
 
 #include "util/digest.hpp"
 #include "util/number.hpp"
+#include "util/percent.hpp"
 
 #include <linux/magic.h>
 #include <sys/stat.h>
@@ -45,7 +46,6 @@ bool is_network_file_system(std::uint32_t type) {
 
 constexpr std::string_view k_suffix = ".lock";
 constexpr std::size_t k_name_max = 255;
-constexpr char k_hex[] = "0123456789ABCDEF";
 
 bool is_plain(char c) {
   return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
@@ -59,19 +59,10 @@ std::string encode(std::string_view key) {
     if (c != '\0' && is_plain(c) && !(c == '.' && out.empty())) {
       out += c;
     } else {
-      const auto byte = static_cast<unsigned char>(c);
-      out += '%';
-      out += k_hex[byte >> 4];
-      out += k_hex[byte & 15];
+      out += percent_escape(c);
     }
   }
   return out;
-}
-
-int hex_value(char c) {
-  if (c >= '0' && c <= '9') return c - '0';
-  if (c >= 'A' && c <= 'F') return c - 'A' + 10;
-  return -1;
 }
 
 }  // namespace
@@ -183,21 +174,9 @@ bool is_lock_file_name(std::string_view file_name) {
 std::optional<std::string> lock_file_key(std::string_view file_name) {
   if (!is_lock_file_name(file_name)) return std::nullopt;
   const std::string_view text = file_name.substr(0, file_name.size() - k_suffix.size());
-  std::string key;
-  for (std::size_t i = 0; i < text.size(); ++i) {
-    if (text[i] != '%') {
-      key += text[i];
-    } else {
-      if (i + 2 >= text.size()) return std::nullopt;
-      const int high = hex_value(text[i + 1]);
-      const int low = hex_value(text[i + 2]);
-      if (high < 0 || low < 0) return std::nullopt;
-      key += static_cast<char>(high * 16 + low);
-      i += 2;
-    }
-  }
+  auto key = percent_decode(text);
   // Whatever this encoding would not have written is somebody else's file.
-  if (lock_file_name(key) != file_name) return std::nullopt;
+  if (!key || lock_file_name(*key) != file_name) return std::nullopt;
   return key;
 }
 

@@ -263,7 +263,7 @@ TEST_F(LocalStoreTest, DamagedContentChangesNeitherExclusionNorOrder) {
 
 TEST_F(LocalStoreTest, ALeftOverFileIsNoObstacle) {
   ASSERT_EQ(mkdir(directory_.c_str(), 0755), 0);
-  const Fd fd(open(file_of("x").c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0600));
+  const Fd fd(open(file_of("x").c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, S_ISVTX | 0600));
   ASSERT_EQ(write(fd.get(), "garbage", 7), 7);
   EXPECT_EQ(state_of("x").occupancy, Occupancy::free);
   Child holder = running_holder("x");

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "store/local/eviction.hpp"
 
+#include "store/local/file_origin.hpp"
 #include "store/local/other_users.hpp"
 #include "store/local/seats.hpp"
 #include "store/local/survey.hpp"
@@ -18,6 +19,7 @@ Result<std::shared_ptr<LockFile>> open_edited(const std::string& path, Instant d
   for (;;) {
     KLOCK_TRY(file, LockFile::open(path, LockFile::Open::existing));
     if (!file) return nullptr;
+    KLOCK_CHECK(refuse_foreign(*file));
     KLOCK_TRY(edited, file->try_edit());
     if (edited) {
       KLOCK_TRY(current, file->is_current());
@@ -57,13 +59,14 @@ Result<std::optional<Shown>> find_shown(const LockFile& file, const Holder& show
   return std::nullopt;
 }
 
-// The share of one of several can't be taken from its process: it has been told that it is without the lock.
+// Where the file has to stay, a hold can't be taken from its process: that is told that it has lost the lock.
 Result<Eviction> await_departure(const LockFile& file, const Holder& shown, Instant deadline) {
   for (;;) {
     KLOCK_TRY(still, find_shown(file, shown));
     if (!still) return Eviction::done;
     if (BootClock::now() >= deadline)
-      return failure(ErrorKind::system, "others hold it too, and the process of this hold does not let go",
+      return failure(ErrorKind::system,
+                     "others use the lock file too, and the process of this hold does not let go",
                      "it has been told; look again: klock status");
     sleep_until(BootClock::now() + std::chrono::milliseconds(5), {});
   }
@@ -89,7 +92,12 @@ Result<Eviction> remove_in(const LockDirectory& directory, const LockName& lock,
     KLOCK_TRY(joined, file->is_joined());
     return held || joined || reservation(*file, Mode::exclusive) ? Eviction::changed : Eviction::gone;
   }
-  if (found->others) return remove_one(*file, *found, shown, request, deadline);
+  if (found->others || origin_of(*file) != FileOrigin::klock) {
+    auto removed = remove_one(*file, *found, shown, request, deadline);
+    file.reset();
+    tidy_up(directory.file_path(lock.key));
+    return removed;
+  }
   if (found->kept) (void)write_stop(*file, {shown.id, request, true}, found->seat);
   // Newcomers start with a new file; whoever waits in this one notices, and follows in order of arrival.
   KLOCK_CHECK(file->unlink_now());
@@ -102,6 +110,7 @@ Result<Eviction> ask_in(const LockDirectory& directory, const LockName& lock, co
   if (!exists) return Eviction::gone;
   KLOCK_TRY(file, LockFile::open(directory.file_path(lock.key), LockFile::Open::existing));
   if (!file) return Eviction::gone;
+  KLOCK_CHECK(refuse_foreign(*file));
   KLOCK_TRY(found, find_shown(*file, shown));
   // Nobody runs under a reservation: ending it is all there is to ask for.
   if (!found || !found->kept) return remove_in(directory, lock, shown, request, deadline);

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 // The part of a session that has a hold, or knows one by its token.
+#include "store/local/file_origin.hpp"
 #include "store/local/local_session.hpp"
 #include "store/local/survey.hpp"
 #include "util/backoff.hpp"
@@ -210,8 +211,7 @@ Result<Released> LocalSession::end_hold() {
     closing = closed && !kept;
     stays_ = kept;
   }
-  // A file that cannot be removed is no more than litter.
-  if (closing) (void)file->unlink_now();
+  if (closing) dispose_of(*file);
   lease_.reset();
   joined_.reset();
   leave(place_);

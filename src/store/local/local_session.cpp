@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "store/local/local_session.hpp"
 
+#include "store/local/file_origin.hpp"
 #include "store/local/survey.hpp"
 #include "store/local/turns.hpp"
 
@@ -109,6 +110,7 @@ Result<std::optional<Attempt>> LocalSession::enter_once(bool enqueue, Instant de
   KLOCK_CHECK(directory_->prepare());
   KLOCK_TRY(file, LockFile::open(path_, LockFile::Open::create, directory_->file_mode()));
   if (!file) return std::nullopt;
+  KLOCK_CHECK(refuse_foreign(*file));
   auto step = join(*file);
   if (step && *step == Step::busy) step = try_newcomer(*file, enqueue);
   if (!step) {
@@ -273,6 +275,7 @@ Result<LocalSession::Step> LocalSession::get_in(LockFile& file, std::optional<Ti
   if (ticket && alone()) KLOCK_CHECK(file.try_mark(*ticket));
   KLOCK_TRY(condition, file.condition());
   if (!condition.linked) return Step::again;
+  if (ticket) KLOCK_CHECK(refuse_foreign(file));  // it may have become so while we waited
   const auto last = condition.size > 0 ? read_hold(file) : std::nullopt;
   if (last && reserved_until(file, *last)) return Step::cooldown;
   if (alone() && condition.size > 0 && !reserved_seats(file).empty()) return Step::cooldown;

@@ -2,8 +2,6 @@
 #include "store/local/lock_file.hpp"
 
 #include "store/local/lock_directory.hpp"
-#include "store/local/seats.hpp"
-#include "util/file_limit.hpp"
 #include "util/umask.hpp"
 
 #include <fcntl.h>
@@ -55,7 +53,7 @@ Result<std::shared_ptr<LockFile>> LockFile::open(const std::string& path, Open h
   const int flags = O_CLOEXEC | O_NOFOLLOW | O_NOCTTY | O_NONBLOCK | (how == Open::look ? O_RDONLY : O_RDWR);
   const bool shared = how == Open::create && (mode & 077) != 0;
   const auto open_it = [&] {
-    return ::open(path.c_str(), how == Open::create ? flags | O_CREAT : flags, mode);
+    return ::open(path.c_str(), how == Open::create ? flags | O_CREAT : flags, mode | S_ISVTX);
   };
   Fd fd(shared ? without_umask(open_it) : open_it());
   // In a sticky directory open(2) with O_CREAT refuses another user's file (fs.protected_regular).
@@ -104,6 +102,9 @@ Result<std::optional<ForeignLock>> LockFile::find(ByteRange range, ByteLock kind
   std::optional<ForeignLock> found;
   if (const int code = find_lock(fd(), range, kind, found); code != 0)
     return path_failure("cannot query the locks of", path_, code);
+  if (found && found->range.start < k_fence)
+    return failure(ErrorKind::refused, "another program has locked " + path_,
+                   "choose another name or directory");
   return found;
 }
 
@@ -205,6 +206,11 @@ ByteRange LockFile::join_bytes() {
 
 Result<bool> LockFile::is_engaged() const {
   KLOCK_TRY(found, find(k_from_hold, ByteLock::shared));
+  return found.has_value();
+}
+
+Result<bool> LockFile::is_in_use() const {
+  KLOCK_TRY(found, find(k_from_hold, ByteLock::exclusive));
   return found.has_value();
 }
 
@@ -328,41 +334,6 @@ void LockFile::touch() const {
 Status LockFile::unlink_now() {
   if (unlink(path_.c_str()) != 0 && errno != ENOENT) return path_failure("cannot remove", path_, errno);
   return {};
-}
-
-std::string LockFile::read(off_t offset, std::size_t limit) const {
-  std::string text(limit, '\0');
-  ssize_t got = -1;
-  do got = pread(fd(), text.data(), limit, offset);
-  while (got < 0 && errno == EINTR);
-  text.resize(got < 0 ? 0 : static_cast<std::size_t>(got));
-  text.resize(std::min(text.size(), text.find('\0')));
-  return text;
-}
-
-Status LockFile::write(off_t offset, std::string_view text) {
-  std::string bytes(text);
-  bytes += '\0';
-  const NoFileLimitSignal quiet;
-  ssize_t put = -1;
-  do put = pwrite(fd(), bytes.data(), bytes.size(), offset);
-  while (put < 0 && errno == EINTR);
-  if (put != static_cast<ssize_t>(bytes.size()))
-    return path_failure("cannot write to", path_, put < 0 ? errno : ENOSPC);
-  return {};
-}
-
-void tidy_up(const std::string& path) {
-  const auto opened = LockFile::open(path, LockFile::Open::existing);
-  if (!opened || !*opened) return;
-  LockFile& file = **opened;
-  if (file.is_engaged().value_or(true)) return;
-  // `close` before `hold`: a newcomer that meets our hold sees that it is about to pass, and does not call it
-  // busy.
-  if (!file.try_close().value_or(false) || !file.try_hold().value_or(false)) return;
-  if (!file.condition() || !file.is_current().value_or(false)) return;
-  if (file.is_joined().value_or(true) || reservation(file, Mode::exclusive)) return;
-  (void)file.unlink_now();
 }
 
 }  // namespace klock

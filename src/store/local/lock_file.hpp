@@ -54,8 +54,8 @@ class LockFile {
   enum class Open { create, existing, look };  // look: read only
 
   // nullptr: there is no such file (never with `create`, unless the directory is missing too). A new file
-  // gets `mode` whatever the umask, which is the process's: with `create` no other thread may make files
-  // meanwhile.
+  // gets `mode` and the sticky bit whatever the umask, which is the process's: with `create` no other thread
+  // may make files meanwhile.
   static Result<std::shared_ptr<LockFile>> open(const std::string& path, Open how, mode_t mode = 0600);
   LockFile(std::string path, Fd fd) : path_(std::move(path)), fd_(std::move(fd)) {}
 
@@ -91,7 +91,7 @@ class LockFile {
   void drop_ticket(Ticket ticket);
   void drop_all();  // everything of ours, also where a copy of the descriptor is open elsewhere
 
-  // What others have.
+  // What others have. Errors: refused too, if another program has locked the whole file with fcntl(2).
   Result<bool> is_held() const;
   Result<std::optional<ByteLock>> hold_kind() const;
   Result<std::optional<std::size_t>> other_cap(std::size_t slots) const;  // held with another number of slots
@@ -101,6 +101,7 @@ class LockFile {
   Result<bool> is_joined(Seat seat, Joiner joiner) const;  // by that one
   Result<std::vector<Seat>> joined_seats() const;          // ascending, k_alone too
   Result<bool> is_engaged() const;                         // held, edited, or waited for
+  Result<bool> is_in_use() const;                          // likewise, or shared
   Result<bool> is_edited() const;
   Result<bool> is_closing() const;
   Result<bool> is_contested() const;  // edited or waited for
@@ -116,7 +117,10 @@ class LockFile {
 
   // Content. Reading stops at the first NUL or at `limit`; failures and nothing there give "".
   std::string read(off_t offset, std::size_t limit) const;
-  Status write(off_t offset, std::string_view text);  // and a NUL behind it
+  Status write(off_t offset, std::string_view text);              // and a NUL behind it
+  std::string read_bytes(off_t offset, std::size_t limit) const;  // NULs too
+  // It was somebody else's empty file before the first write(): see file_origin.hpp.
+  bool is_marked_borrowed() const;
 
   static constexpr Seat k_seat_limit = Seat{1} << 20;
   static constexpr Ticket k_ticket_limit = Ticket{1} << 39;
@@ -140,9 +144,5 @@ class LockFile {
   Fd fd_;
   std::optional<Identity> identity_;  // known once looked at
 };
-
-// Removes the file at `path` if nobody holds it, waits for it or is kept out by its cooldown. Best effort,
-// never blocks.
-void tidy_up(const std::string& path);
 
 }  // namespace klock

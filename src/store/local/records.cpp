@@ -22,7 +22,7 @@ constexpr off_t k_fence_at = 8128;
 constexpr off_t k_waits_at = 8192;
 constexpr std::size_t k_region = 4096;
 constexpr std::size_t k_stop_size = 4032;
-constexpr std::size_t k_fence_size = 64;
+constexpr std::size_t k_fence_size = 32;
 constexpr std::size_t k_wait_size = 512;
 constexpr Ticket k_wait_slots = 1024;
 
@@ -109,6 +109,11 @@ std::optional<HoldRecord> read_hold(const LockFile& file, Seat seat) {
   record.left = object.flag("left");
   if (record.id.empty()) return std::nullopt;
   return record;
+}
+
+bool was_hold_written(const LockFile& file, Seat seat) {
+  const std::string start = file.read(base_of(seat) + k_hold_at + 1, 32);
+  return start.starts_with(R"("id":")") && start.find(R"(","proof":")") != std::string::npos;
 }
 
 Seat seat_records(const LockFile& file) {

@@ -18,7 +18,8 @@ namespace klock {
 //
 //   [0, 4096)      the exclusive holder, or the last one
 //   [4096, 8128)   the last order to stop it
-//   [8128, 8192)   the last fence of those who held it together with others
+//   [8128, 8160)   the last fence of those who held it together with others
+//   [8160, 8192)   that the file is borrowed
 //   from 8192      waiters, 512 bytes each, at ticket % 1024
 //   from 532480    those who hold it with others: for each seat 4096 bytes as at 0 and 4096 as at 4096
 
@@ -63,6 +64,8 @@ struct StopRecord {
 Status write_hold(LockFile& file, const HoldRecord& record, Seat seat = k_alone);
 Status clear_hold(LockFile& file, Seat seat = k_alone);
 std::optional<HoldRecord> read_hold(const LockFile& file, Seat seat = k_alone);
+// Also if it is cut short or cleared by now.
+bool was_hold_written(const LockFile& file, Seat seat);
 // Seats that have a record, or had one, lie below this.
 Seat seat_records(const LockFile& file);
 

@@ -3,6 +3,7 @@
 
 #include "lease/name_pattern.hpp"
 #include "store/local/common_lock.hpp"
+#include "store/local/file_origin.hpp"
 #include "store/local/lock_file.hpp"
 #include "store/local/seats.hpp"
 #include "util/directory.hpp"
@@ -108,7 +109,8 @@ Result<std::optional<LockState>> survey_entry(const LockDirectory& directory, co
   KLOCK_TRY(file, std::move(opened));
   if (!file) return std::nullopt;
   const auto condition = file->condition();
-  if (!condition || !condition->linked) return std::nullopt;
+  if (!condition || !condition->linked || !refuse_foreign(*file) || !file->is_in_use().has_value())
+    return std::nullopt;
   const auto record = some_record(*file);
   auto lock = name_of(file_name, record, prefix);
   if (!lock || !matches(lock->name, pattern)) return std::nullopt;

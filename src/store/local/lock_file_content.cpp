@@ -1,0 +1,60 @@
+// SPDX-License-Identifier: MIT
+// The part of a LockFile that reads and writes.
+#include "store/local/lock_directory.hpp"
+#include "store/local/lock_file.hpp"
+#include "util/file_limit.hpp"
+
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+
+namespace klock {
+namespace {
+
+constexpr off_t k_borrowed_at = 8160;  // see records.hpp
+constexpr std::string_view k_borrowed = "borrowed by klock";
+
+// 0 or an errno.
+int write_with_nul(int fd, off_t offset, std::string_view text) {
+  const std::string bytes(text);
+  const NoFileLimitSignal quiet;
+  ssize_t put = -1;
+  do put = pwrite(fd, bytes.c_str(), bytes.size() + 1, offset);
+  while (put < 0 && errno == EINTR);
+  if (put > static_cast<ssize_t>(bytes.size())) return 0;
+  if (put > 0) put = pwrite(fd, "", 1, offset + put - 1);  // what is cut short ends with a NUL too
+  return put < 0 ? errno : ENOSPC;
+}
+
+}  // namespace
+
+std::string LockFile::read_bytes(off_t offset, std::size_t limit) const {
+  std::string bytes(limit, '\0');
+  ssize_t got = -1;
+  do got = pread(fd(), bytes.data(), limit, offset);
+  while (got < 0 && errno == EINTR);
+  bytes.resize(got < 0 ? 0 : static_cast<std::size_t>(got));
+  return bytes;
+}
+
+std::string LockFile::read(off_t offset, std::size_t limit) const {
+  std::string text = read_bytes(offset, limit);
+  text.resize(std::min(text.size(), text.find('\0')));
+  return text;
+}
+
+Status LockFile::write(off_t offset, std::string_view text) {
+  struct stat info {};
+  const bool borrows = fstat(fd(), &info) == 0 && info.st_size == 0 && (info.st_mode & S_ISVTX) == 0;
+  int code = borrows ? write_with_nul(fd(), k_borrowed_at, k_borrowed) : 0;
+  if (code == 0) code = write_with_nul(fd(), offset, text);
+  return code == 0 ? Status() : path_failure("cannot write to", path_, code);
+}
+
+bool LockFile::is_marked_borrowed() const {
+  return read(k_borrowed_at, k_borrowed.size()) == k_borrowed;
+}
+
+}  // namespace klock

@@ -25,6 +25,12 @@ constexpr Duration k_resume_guard = seconds(5);
 
 }  // namespace
 
+void HoldEnd::note_order(const std::string& name, StopRequest request) {
+  if (order || !lost.empty()) return;
+  order = std::move(request);
+  lock = name;
+}
+
 Hold::Hold(Job& job, Locks& locks, SignalReader& signals, const Settings& settings, Teller tell)
     : job_(job),
       signals_(signals),
@@ -173,10 +179,7 @@ void Hold::on(HeldLock& lock, const Lost& lost) {
 }
 
 void Hold::on(HeldLock& lock, const StopAsked& asked) {
-  if (!end_.order && end_.lost.empty()) {
-    end_.order = asked.request;
-    end_.lock = lock.name;
-  }
+  end_.note_order(lock.name, asked.request);
   job_.stop(StopCause::forced);
 }
 

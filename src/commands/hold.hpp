@@ -22,6 +22,9 @@ namespace klock {
 
 // How the time under the locks ended.
 struct HoldEnd {
+  // The first order or loss stands.
+  void note_order(const std::string& name, StopRequest request);
+
   std::optional<int> wait_status;       // the command's; nullopt: it was not started
   std::optional<int> exec_error;        // errno, if it could not be
   StopCause stopped = StopCause::none;  // why klock ended it

@@ -17,7 +17,7 @@ std::optional<Release::End> Release::release(HeldLock& lock, bool complete, Inst
     if (context_.say.verbose()) context_.say.explain(about(lock.name, what, context_.store->describe(), {}));
     return how;
   };
-  lock.session->explain_end(how_, why_);
+  lock.session->explain_end(EventKind::released, why_);
   if (lock.lost) {
     lock.session->note_lost(why_);
     return End::unknown;

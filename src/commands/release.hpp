@@ -14,9 +14,9 @@ namespace klock {
 // How the locks of a run end once everything that had to die is dead.
 class Release {
  public:
-  // For the log: how the holds end (released or forced), and why.
-  Release(const Context& context, SignalReader& signals, EventKind how, std::string why)
-      : context_(context), signals_(signals), how_(how), why_(std::move(why)) {}
+  // `why` the holds end is for the log.
+  Release(const Context& context, SignalReader& signals, std::string why)
+      : context_(context), signals_(signals), why_(std::move(why)) {}
 
   enum class End {
     free,     // for others, but for a cooldown
@@ -35,7 +35,6 @@ class Release {
 
   const Context& context_;
   SignalReader& signals_;
-  const EventKind how_;
   const std::string why_;
   std::map<const HeldLock*, std::string> doubts_;  // what went wrong in the last turn
   bool given_up_ = false;                          // by a signal: no lock gets a second turn

@@ -260,13 +260,12 @@ class Run {
     return hold;
   }
 
-  void release(const Work& work) {
+  void release(Work& work) {
     if (!outage_.is_locked()) return;
     bool went_well = !work.answer && work.end.wait_status == 0 && work.end.stopped == StopCause::none &&
                      work.end.lost.empty();
-    const bool ordered = work.end.order && (work.end.stopped != StopCause::none || !work.end.lost.empty());
     const bool done = work.answer == Answer::work_is_done;
-    Release ending(context(), signals_, ordered ? EventKind::forced : EventKind::released,
+    Release ending(context(), signals_,
                    done ? "the check of --unless says that the work is done" : describe_end(work.end));
     // NAME last: its mark is not left when another one turns out to be lost.
     std::vector<HeldLock*> order{&locks_->first()};
@@ -277,6 +276,7 @@ class Run {
       HeldLock& lock = *order[index];
       const auto how = ending.release(lock, locks_->is_first(lock) && request_.once && went_well, until);
       if (!how) return false;
+      if (auto found = lock.session->order_at_release()) work.end.note_order(lock.name, *std::move(found));
       free &= how == Release::End::free;
       if (how == Release::End::not_ours) {
         verdict_.found_lost_at_release();

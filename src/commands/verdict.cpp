@@ -137,8 +137,9 @@ void Verdict::decide(const HoldEnd& end, const Settings& settings, const std::st
     return cannot_run(program, *end.exec_error, hint, tell);
   }
   if (end.wait_status) command_ended(*end.wait_status);
-  // One that came when the command had ended by itself is none.
-  const bool ordered = end.order && (!end.lost.empty() || end.stopped != StopCause::none);
+  // A `klock release` that stopped nothing is no more than our own release.
+  const bool ordered =
+      end.order && (!end.order->released || !end.lost.empty() || end.stopped != StopCause::none);
   decide_loss(end, ordered, settings, "the command", tell);
 }
 

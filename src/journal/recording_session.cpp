@@ -107,9 +107,9 @@ void RecordingSession::note_end(EventKind kind, Recorder::To to) {
 }
 
 // What was removed was told in the store's log by whoever did it.
-void RecordingSession::note_loss(std::optional<StopRequest> order, const char* reason) {
+void RecordingSession::note_loss(std::optional<StopRequest> order, std::string reason) {
   order_ = std::move(order);
-  reason_ = reason;
+  reason_ = std::move(reason);
   if (order_) return note_end(EventKind::forced, Recorder::To::audit_file);
   note_end(EventKind::lost);
 }
@@ -191,7 +191,7 @@ void RecordingSession::note_end_of_joined(const Holder& hold) const {
   end.who = hold.who;
   end.held = hold.held;
   end.reason = "the last run that had joined it ended";
-  if (order_ && end_kind_ != EventKind::released) {
+  if (order_) {
     end.kind = EventKind::forced;
     end.by = order_->by;
     end.reason = order_->reason;
@@ -203,9 +203,8 @@ void RecordingSession::note_release(Released released, bool unattended, Instant 
                                     Interrupt interrupt) {
   if (released == Released::interrupted) return;
   if (inner_->stays()) return lease_.reset();
-  if (released != Released::done) return note_end(EventKind::lost);
-  if (lease_)
-    return note_end(order_ && end_kind_ != EventKind::released ? EventKind::forced : EventKind::released);
+  if (released != Released::done) return note_loss(order_, reason_);
+  if (lease_) return note_end(order_ ? EventKind::forced : EventKind::released);
   // The log is read for what has ended alone: many killed waiters would keep those who live from their turn.
   if (!unattended || (is_guards_release() && !has_begun(deadline, interrupt))) return;
   Event end = event(EventKind::released);
@@ -215,23 +214,24 @@ void RecordingSession::note_release(Released released, bool unattended, Instant 
   static_cast<void>(recorder_->note(end));
 }
 
-Result<Released> RecordingSession::release(Instant deadline, Interrupt interrupt) {
+Result<Released> RecordingSession::end_hold(Ending ending, Instant deadline, Interrupt interrupt) {
   tell_start();
   const bool unattended = is_unattended(deadline, interrupt);
   const auto joined = joined_hold(deadline, interrupt);
   ends_at_us_ = wall_us();
-  auto released = inner_->release(deadline, interrupt);
-  if (joined && released && !joined_hold(deadline, interrupt)) note_end_of_joined(*joined);
-  if (released) note_release(*released, unattended, deadline, interrupt);
+  KLOCK_TRY(released, (*inner_.*ending)(deadline, interrupt));
+  if (auto order = order_at_release(); order && !order->released) order_ = std::move(order);
+  if (joined && !joined_hold(deadline, interrupt)) note_end_of_joined(*joined);
+  note_release(released, unattended, deadline, interrupt);
   return released;
 }
 
+Result<Released> RecordingSession::release(Instant deadline, Interrupt interrupt) {
+  return end_hold(&LockSession::release, deadline, interrupt);
+}
+
 Result<Released> RecordingSession::complete(Instant deadline, Interrupt interrupt) {
-  tell_start();
-  ends_at_us_ = wall_us();
-  auto released = inner_->complete(deadline, interrupt);
-  if (released) note_release(*released, false, deadline, interrupt);
-  return released;
+  return end_hold(&LockSession::complete, deadline, interrupt);
 }
 
 void RecordingSession::note_lost(const std::string& reason) {

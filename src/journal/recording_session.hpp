@@ -27,16 +27,20 @@ class RecordingSession final : public LockSession {
   void on_command_started() override;
   void explain_end(EventKind kind, std::string reason) override;
   void note_lost(const std::string& reason) override;
+  std::optional<StopRequest> order_at_release() const override { return inner_->order_at_release(); }
   std::vector<int> hold_fds() const override { return inner_->hold_fds(); }
 
  private:
+  using Ending = Result<Released> (LockSession::*)(Instant, Interrupt);
+
+  Result<Released> end_hold(Ending ending, Instant deadline, Interrupt interrupt);
   Event event(EventKind kind) const;
   void begin_hold(const Lease& lease);
   void tell_start();
   void note_end(EventKind kind, Recorder::To to = Recorder::To::all);
   void note_no_lock(EventKind kind);
   void note_renewal(const Renewal& renewal);
-  void note_loss(std::optional<StopRequest> order, const char* reason);
+  void note_loss(std::optional<StopRequest> order, std::string reason);
   bool is_unattended(Instant deadline, Interrupt interrupt);
   bool is_guards_release() const;
   bool has_begun(Instant deadline, Interrupt interrupt) const;

@@ -127,11 +127,15 @@ class LockSession {
   virtual void on_command_started() {}
 
   // What the log is to tell of the end that comes: of a waiter what has become of it (timed_out, gave_up), of
-  // a hold why it ends, and released if that was by itself, whatever order to stop may have come.
+  // a hold why it ends, unless an order to stop is found.
   virtual void explain_end(EventKind kind, std::string reason) {
     (void)kind;
     (void)reason;
   }
+
+  // After a release: the order to stop or to remove the hold that was found in the same step. A short hold
+  // may not have heard of it before.
+  virtual std::optional<StopRequest> order_at_release() const { return std::nullopt; }
 
   // After a release: whether the hold stays for those who have joined it, and the last of them ends it. For
   // whoever notes the end, where the store does not (LockStore::notes_events()).

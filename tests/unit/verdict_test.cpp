@@ -58,9 +58,11 @@ TEST_F(VerdictTest, WhatWasNotStartedWasNotStoppedEither) {
   EXPECT_EQ(verdict.die_of, 0);
 }
 
-TEST_F(VerdictTest, AnOrderThatCameTooLateIsNone) {
+TEST_F(VerdictTest, AnOrderCountsThoughItStoppedNothingButAReleaseDoesNot) {
   HoldEnd end = end_with(exited(3));
   end.order = StopRequest{"root@a", "why"};
+  EXPECT_EQ(decide(end).report.outcome, "forced");
+  end.order->released = true;
   EXPECT_EQ(decide(end).report.outcome, "completed");
 }
 

@@ -198,7 +198,9 @@ Result<Released> LocalSession::end_hold() {
   const std::shared_ptr<LockFile> file = place_.file;
   const bool current = is_file_current().value_or(false);
   const bool cooling = !joined_ && reserved_until(*file, record_, seat_);
-  const bool undisturbed = current && common_.restore().value_or(true);
+  const auto order = read_order();
+  if (order) order_at_release_ = order->request;
+  const bool undisturbed = current && !(order && order->removed) && common_.restore().value_or(true);
   if (record_.reserved_until_ns != 0 && !(current && cooling)) (void)common_.reserve(record_.id, {}, true);
   // First, or the next of our own queue would find it taken.
   common_.leave();

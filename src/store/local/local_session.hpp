@@ -36,6 +36,7 @@ class LocalSession final : public LockSession {
   Result<Released> release(Instant deadline, Interrupt interrupt) override;
   Result<Released> complete(Instant deadline, Interrupt interrupt) override;
   Status count_min_hold(bool counts) override;
+  std::optional<StopRequest> order_at_release() const override { return order_at_release_; }
   bool stays() const override { return stays_; }
   std::vector<int> hold_fds() const override;
 
@@ -143,6 +144,7 @@ class LocalSession final : public LockSession {
   std::optional<Marker> completed_;
   HoldRecord record_;   // of our own hold
   bool stays_ = false;  // our hold, after our release
+  std::optional<StopRequest> order_at_release_;
   bool stop_reported_ = false;
   bool release_reported_ = false;  // StopRequest::released
 };

@@ -28,6 +28,9 @@ class PermittedSession final : public LockSession {
   Status count_min_hold(bool counts) override;
   void explain_end(EventKind kind, std::string reason) override;
   void note_lost(const std::string& reason) override;
+  std::optional<StopRequest> order_at_release() const override {
+    return plain_ ? plain_->order_at_release() : scripted_.order_at_release();
+  }
 
  private:
   template <class Call>

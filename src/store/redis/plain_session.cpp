@@ -358,6 +358,7 @@ Io<Released> PlainSession::release_once(Instant deadline, Interrupt interrupt) {
   }
   if (is_mine(seen) && !over && seen.joined_until == 0 && !seen.first_waiter.empty())
     publish(seen.first_waiter, "look", deadline);
+  order_at_release_ = stop_request(seen);
   // Of a release whose answer was lost only this much can be known: the hold is over.
   if (retry || is_mine(seen)) return Released::done;
   return seen.is_taken ? Released::not_mine : Released::gone;

@@ -35,6 +35,7 @@ class PlainSession final : public LockSession {
   Result<Released> complete(Instant deadline, Interrupt interrupt) override;
   Status count_min_hold(bool counts) override;
   void note_lost(const std::string& reason) override;
+  std::optional<StopRequest> order_at_release() const override { return order_at_release_; }
 
  private:
   // What stands at the lock's keys, as one look shows it.
@@ -92,7 +93,8 @@ class PlainSession final : public LockSession {
   const std::string once_key_;
   std::string marker_;  // to be left at the release; empty: none
   bool min_hold_counts_ = false;
-  bool tried_ = false;         // else whatever hold our token has is kept by another process
+  bool tried_ = false;  // else whatever hold our token has is kept by another process
+  std::optional<StopRequest> order_at_release_;
   bool release_sent_ = false;  // and the answer was lost
   std::string fence_;          // of our hold
   Client client_;

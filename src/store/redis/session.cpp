@@ -337,6 +337,7 @@ Io<Released> Session::release_once(Instant deadline, Interrupt interrupt) {
     };
     return await_end(stands, deadline, interrupt);
   }
+  if (auto stored = parse_request(answer.text_at(1))) order_at_release_ = std::move(stored->request);
   // Of a release whose answer was lost only this much can be known: the hold is over.
   if (retry || client_.sent_again() || answer.text_at(0) == "done") return Released::done;
   return answer.text_at(0) == "gone" ? Released::gone : Released::not_mine;

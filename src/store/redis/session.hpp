@@ -30,6 +30,7 @@ class Session final : public LockSession {
   Status count_min_hold(bool counts) override;
   void explain_end(EventKind kind, std::string reason) override;
   void note_lost(const std::string& reason) override;
+  std::optional<StopRequest> order_at_release() const override { return order_at_release_; }
 
   // Once the majority has answered a release, nobody waits for this server to ask for the script.
   void expect_no_second_try() { client_.expect_no_second_try(); }
@@ -92,6 +93,7 @@ class Session final : public LockSession {
   std::string min_hold_ = "0";               // as far as it counts
   EventKind end_kind_ = EventKind::gave_up;  // for the log
   std::string end_reason_;
+  std::optional<StopRequest> order_at_release_;
   bool loss_told_ = false;       // by the renewal that found it out
   bool one_of_several_ = false;  // servers; see vote()
   bool adds_ = false;            // the hold, where the server does not have it

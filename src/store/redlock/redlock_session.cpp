@@ -327,19 +327,26 @@ Enough RedlockSession::with_all_of_ours(bool decided, const std::vector<bool>& a
 Result<Released> RedlockSession::release(Instant deadline, Interrupt interrupt) {
   servers_.interrupt();
   bool interrupted = false;
+  // Each server's thread writes its own, which is read only once it has answered.
+  const auto orders = std::make_shared<std::vector<std::optional<StopRequest>>>(servers_.size());
   const auto answers = servers_.ask<Released>(
-      [deadline, settled = settled_fence(), kind = end_kind_, reason = end_reason_,
-       counts = min_hold_counts_](redis::Session& session, std::size_t, Interrupt over) -> Result<Released> {
+      [deadline, orders, settled = settled_fence(), kind = end_kind_, reason = end_reason_,
+       counts = min_hold_counts_](redis::Session& session, std::size_t index,
+                                  Interrupt over) -> Result<Released> {
         if (settled) session.hold_as(*settled, false);
         KLOCK_CHECK(session.count_min_hold(counts));
         if (kind) session.explain_end(*kind, reason);
-        return session.release(deadline, over);
+        auto answer = session.release(deadline, over);
+        (*orders)[index] = session.order_at_release();
+        return answer;
       },
       [this](const Answers<Released>& some) {
         return with_all_of_ours(is_decided(some), has_answered(some));
       },
       {deadline, k_grace, true}, interrupt, interrupted);
   if (interrupted) return Released::interrupted;
+  for (std::size_t i = 0; i < answers.size(); ++i)
+    if (answers[i] && (*orders)[i]) order_at_release_ = (*orders)[i];
   const auto released = judge_release(answers);
   if (!released) return no_quorum_of(names_, answers);
   ours_.assign(names_.size(), false);

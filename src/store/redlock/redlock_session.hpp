@@ -35,6 +35,7 @@ class RedlockSession final : public LockSession {
   Status count_min_hold(bool counts) override;
   void explain_end(EventKind kind, std::string reason) override;
   void note_lost(const std::string& reason) override;
+  std::optional<StopRequest> order_at_release() const override { return order_at_release_; }
 
  private:
   // How one try ended, if not as the caller wants to hear of it. nullopt: another one may do better.
@@ -72,6 +73,7 @@ class RedlockSession final : public LockSession {
   Backoff pauses_;
   std::optional<EventKind> end_kind_;
   std::string end_reason_;
+  std::optional<StopRequest> order_at_release_;
   bool min_hold_counts_ = false;
 };
 

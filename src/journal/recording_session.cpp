@@ -185,6 +185,7 @@ std::optional<Holder> RecordingSession::joined_hold(Instant deadline, Interrupt 
 
 // Its holder has left it to those who had joined it, and we were the last of them.
 void RecordingSession::note_end_of_joined(const Holder& hold) const {
+  if (order_ && hold.who.pid == 0) return;  // whoever forces a hold without a process notes that himself
   Event end = event(EventKind::released);
   end.id = hold.id;
   end.fence = hold.fence;

@@ -33,3 +33,36 @@ def test_a_request_is_found_at_the_release(store, how):
 @HOW
 def test_a_request_is_found_at_the_release_of_a_redlock(make_klock, make_redis, how):
     force_from_within(make_klock("redlock://" + ",".join(f"127.0.0.1:{make_redis().port}" for _ in range(3))), *how)
+
+
+MODES = pytest.mark.parametrize("mode", [(), ("--slots", "2")], ids=["exclusive", "slots"])
+
+
+def token_of(acquired):
+    return acquired.out.split("KLOCK_TOKEN=")[1].strip("'")[:32]
+
+
+@MODES
+@pytest.mark.parametrize("kind", [("--for", "60"), ("--no-keeper", "--ttl", "60")], ids=["for", "no keeper"])
+def test_a_joined_hold_without_a_process_is_forced_at_once(store, kind, mode):
+    token = token_of(store.run("acquire", *kind, *mode, "n"))
+    inner = store.hold("n", *mode, env={"KLOCK_HELD": token})
+    assert store.run("force-release", "--yes", "--reason", "stuck", "n").status == 0
+    assert inner.wait() == 79 and store.is_free("n")
+    assert store.run("check", "--token", token, "n").status != 0
+    assert ends(store) == [("forced", "stuck")]
+
+
+@MODES
+@pytest.mark.parametrize("end", [signal.SIGKILL, signal.SIGTERM])
+def test_a_joined_hold_whose_outer_run_has_gone_is_released_once(store, end, mode):
+    outer = store.hold("n", *mode, command="echo $KLOCK_HELD; exec sleep 1000")
+    wait_until(lambda: outer.out.count("\n") == 2)
+    outers = {process.pid for process in store.leftovers()}
+    inner = store.hold("n", *mode, env={"KLOCK_HELD": outer.out.splitlines()[1]})
+    outer.send(end)
+    outer.wait()
+    wait_until(lambda: not outers & {process.pid for process in store.leftovers()}, what="its guard has ended")
+    inner.send(signal.SIGTERM)
+    assert inner.wait() == 143
+    assert ends(store) == [("released", "the last run that had joined it ended")]

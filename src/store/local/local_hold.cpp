@@ -212,6 +212,8 @@ Result<Released> LocalSession::end_hold() {
     const bool kept = note_left(*file, k_alone).value_or(true);
     closing = closed && !kept;
     stays_ = kept;
+  } else if (current && !joined_) {
+    stays_ = file->is_joined(seat_).value_or(false);
   }
   if (closing) dispose_of(*file);
   lease_.reset();
@@ -251,6 +253,8 @@ Result<Released> LocalSession::release_by_token(Instant deadline, Interrupt inte
   KLOCK_TRY(file, LockFile::open(path_, LockFile::Open::existing));
   if (!file) return Released::gone;
   KLOCK_TRY(hold, find_hold(*file, claim_.token));
+  const auto seat = seat_of(*file, claim_.token.id());
+  stays_ = seat && file->is_joined(*seat).value_or(false);
   if (hold && hold->until) {
     HoldRecord ended = hold->record;
     reserve(ended, Instant{});
@@ -265,12 +269,10 @@ Result<Released> LocalSession::release_by_token(Instant deadline, Interrupt inte
   if (hold && !claim_.by_token) return Released::done;
   if (hold) return ask_to_release(*file, hold->seat, deadline, interrupt);
   KLOCK_TRY(kind, file->hold_kind());
-  const auto record = read_hold(*file);
-  const bool ours = record && record->id == claim_.token.id() && !claim_.by_token;
   if (claim_.mode == Mode::slots) file->touch();
   file.reset();
   tidy_up(path_);
-  if (ours) return Released::done;
+  if (seat && !claim_.by_token) return Released::done;
   return kind == ByteLock::exclusive ? Released::not_mine : Released::gone;
 }
 

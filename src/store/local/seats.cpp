@@ -184,6 +184,13 @@ std::vector<Reservation> unkept_reservations(const LockFile& file, const std::ve
   return reserved;
 }
 
+std::optional<Seat> seat_of(const LockFile& file, const std::string& id) {
+  const Seat limit = seat_records(file);
+  for (Seat seat = k_alone; seat < limit; ++seat)
+    if (const auto record = read_hold(file, seat); record && record->id == id) return seat;
+  return std::nullopt;
+}
+
 std::optional<HoldRecord> some_record(const LockFile& file) {
   for (const Seat seat : {k_alone, Seat{0}, Seat{1}})
     if (auto record = read_hold(file, seat)) return record;

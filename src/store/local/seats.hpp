@@ -73,6 +73,9 @@ Result<std::vector<Seat>> kept_seats(const LockFile& file);
 // What is reserved and nobody keeps, k_alone too. `kept`: see above.
 std::vector<Reservation> unkept_reservations(const LockFile& file, const std::vector<Seat>& kept);
 
+// Where the record of the hold with this id is, whether or not that has ended.
+std::optional<Seat> seat_of(const LockFile& file, const std::string& id);
+
 // The record that tells whose lock this file is.
 std::optional<HoldRecord> some_record(const LockFile& file);
 

@@ -7,6 +7,7 @@
 #include "util/exit_status.hpp"
 
 #include <atomic>
+#include <utility>
 
 namespace klock {
 
@@ -61,6 +62,13 @@ int report_failure(const Messenger& say, const std::string& name, const std::str
 
 int report_failure(const RawValues& flags, const std::string& name, const Error& error) {
   return report_failure(Messenger(asks_for_quiet(flags) ? -1 : 0), name, {}, error);
+}
+
+void tell_unwritten(const Context& context, const std::string& name, const std::string& why) {
+  static bool told = false;
+  if (why.empty() || std::exchange(told, true)) return;
+  context.say.tell(about(name, "the lock is held, but its details could not be written: " + why,
+                         context.store->describe(), "make room there"));
 }
 
 Instant store_deadline(const Settings& settings) {

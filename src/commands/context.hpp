@@ -41,4 +41,7 @@ Result<int> stop_signal(const Settings& settings);
 // user@host of this process, for orders to others.
 std::string who_am_i();
 
+// See Lease::unwritten; nothing is told if `why` is empty, nor a second time. Main thread only.
+void tell_unwritten(const Context& context, const std::string& name, const std::string& why);
+
 }  // namespace klock

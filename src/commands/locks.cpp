@@ -174,8 +174,10 @@ std::vector<int> Locks::hold_fds() const {
 }
 
 Status Locks::count_min_hold(bool counts) {
-  for (const HeldLock& lock : locks_) KLOCK_CHECK(lock.session->count_min_hold(counts));
-  return {};
+  Status all;
+  for (const HeldLock& lock : locks_)
+    if (auto counted = lock.session->count_min_hold(counts); !counted) all = std::move(counted);
+  return all;
 }
 
 void Locks::on_command_started() {

@@ -217,6 +217,7 @@ class Run {
       if (outage_.is_locked())
         explain_about(lock.name, lock.lease.joined ? "joins the hold of an ancestor"
                                                    : "acquired, fence " + std::to_string(lock.lease.fence));
+    for (const HeldLock& lock : locks_->held()) tell_unwritten(context(), lock.name, lock.lease.unwritten);
     outage_.tell_fallback();
     if (request_.unless) {
       const bool warned = warn(warn_of_program(plan_.job.check_program, request_.unless));
@@ -229,7 +230,8 @@ class Run {
     const bool warned = warn(warn_of_program(plan_.job.program, request_.shell_command));
     KLOCK_TRY(hold, start(job));
     outage_.note_fallback();
-    KLOCK_CHECK(locks_->count_min_hold(true));
+    if (const auto counted = locks_->count_min_hold(true); !counted)
+      tell_unwritten(context(), request_.name, counted.error().what);
     auto watch = outage_.watch_return();
     KLOCK_TRY(end, hold->run(warned));
     watch.reset();

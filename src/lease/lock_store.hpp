@@ -30,6 +30,7 @@ struct Lease {
   std::uint64_t fence = 0;
   bool joined = false;  // an ancestor's hold (Claim::ancestors): its holder renews it, and it stays for us
   std::string joined_id = {};  // the id of that hold, where it is known
+  std::string unwritten = {};  // why the details of the hold could not be stored; it excludes all the same
 };
 
 // A safe deadline for a request sent at `sent` that gives the lease `ttl`.

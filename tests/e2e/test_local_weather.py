@@ -45,7 +45,7 @@ def test_directory_that_is_a_file_is_an_error_with_its_path(make_klock, tmp_path
     assert f"{tmp_path}/file" in done.err
 
 
-def test_full_disk_is_71_with_its_path(make_klock, tmp_path):
+def test_no_room_even_for_an_empty_file_is_71_with_its_path(make_klock, tmp_path):
     directory = tmp_path / "full"
     directory.mkdir()
     if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=4k,nr_inodes=1", "none", directory], check=False).returncode != 0:
@@ -58,9 +58,9 @@ def test_full_disk_is_71_with_its_path(make_klock, tmp_path):
         subprocess.run(["umount", directory], check=True)
 
 
-def test_file_size_limit_of_0_never_ends_in_silence(on_local):
+def test_file_size_limit_of_0_keeps_no_job_from_running(on_local):
     done = on_local.start_program("sh", "-c", f'ulimit -f 0; exec "{on_local.path}" run n -- true 2>/dev/null')
-    assert done.wait() in (0, 71)
+    assert done.wait() == 0
 
 
 @pytest.mark.parametrize("limit", [3, 4, 5, 6, 7, 8, 9, 10, 12])

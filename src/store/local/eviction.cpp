@@ -72,10 +72,17 @@ Result<Eviction> await_departure(const LockFile& file, const Holder& shown, Inst
   }
 }
 
+// A pinned order ends with `file`. A holder that is not frozen reads it within a second.
+void keep_order_up(const LockFile& file, const Holder& shown, Instant deadline) {
+  (void)await_departure(file, shown, std::min(deadline, BootClock::now() + std::chrono::seconds(3)));
+}
+
 Result<Eviction> remove_one(LockFile& file, const Shown& found, const Holder& shown,
                             const StopRequest& request, Instant deadline) {
-  KLOCK_CHECK(found.kept ? write_stop(file, {shown.id, request, true}, found.seat)
-                         : clear_hold(file, found.seat));
+  if (found.kept)
+    put_stop(file, {shown.id, request, true}, found.seat);
+  else
+    KLOCK_CHECK(clear_hold(file, found.seat));
   file.touch();
   return found.kept ? await_departure(file, shown, deadline) : Eviction::done;
 }
@@ -98,9 +105,11 @@ Result<Eviction> remove_in(const LockDirectory& directory, const LockName& lock,
     tidy_up(directory.file_path(lock.key));
     return removed;
   }
-  if (found->kept) (void)write_stop(*file, {shown.id, request, true}, found->seat);
+  const bool pinned =
+      found->kept && put_stop(*file, {shown.id, request, true}, found->seat) == Delivery::pinned;
   // Newcomers start with a new file; whoever waits in this one notices, and follows in order of arrival.
   KLOCK_CHECK(file->unlink_now());
+  if (pinned) keep_order_up(*file, shown, deadline);
   return Eviction::done;
 }
 
@@ -115,8 +124,9 @@ Result<Eviction> ask_in(const LockDirectory& directory, const LockName& lock, co
   // Nobody runs under a reservation: ending it is all there is to ask for.
   if (!found || !found->kept) return remove_in(directory, lock, shown, request, deadline);
   if (shown.id.empty()) return Eviction::foreign;
-  KLOCK_CHECK(write_stop(*file, {shown.id, request, false}, found->seat));
+  const Delivery delivery = put_stop(*file, {shown.id, request, false}, found->seat);
   file->touch();  // wakes the holder; one that is blind to it looks once in a while
+  if (delivery == Delivery::pinned) keep_order_up(*file, shown, deadline);
   return Eviction::done;
 }
 

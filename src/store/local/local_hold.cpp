@@ -190,14 +190,17 @@ Status LocalSession::count_min_hold(bool counts) {
   if (!lease_ || joined_ || claim_.min_hold == Duration::zero()) return {};
   const Instant until = counts ? lease_->acquired_at + claim_.min_hold : Instant{};
   reserve(record_, until);
-  KLOCK_CHECK(common_.reserve(record_.id, until, true));
-  return write_hold(*place_.file, record_, seat_);
+  auto linked = common_.reserve(record_.id, until, true);
+  KLOCK_CHECK(write_hold(*place_.file, record_, seat_));
+  return linked;
 }
 
 Result<Released> LocalSession::end_hold() {
   const std::shared_ptr<LockFile> file = place_.file;
   const bool current = is_file_current().value_or(false);
-  const bool cooling = !joined_ && reserved_until(*file, record_, seat_);
+  bool cooling = !joined_ && reserved_until(*file, record_, seat_);
+  // The command may have made room on the disk.
+  if (cooling && !lease_->unwritten.empty()) cooling = count_min_hold(true).has_value();
   const auto order = read_order();
   if (order) order_at_release_ = order->request;
   const bool undisturbed = current && !(order && order->removed) && common_.restore().value_or(true);
@@ -232,7 +235,7 @@ Result<Released> LocalSession::ask_to_release(LockFile& file, Seat seat, Instant
   const std::string id = claim_.token.id();
   StopRecord order = read_stop(file, id, seat).value_or(StopRecord{id, {}});
   order.request.released = true;
-  KLOCK_CHECK(write_stop(file, order, seat));
+  put_stop(file, order, seat);
   file.touch();
   for (Backoff pauses(k_first_look, k_longest_look);;) {
     const Instant next = std::min(deadline, BootClock::now() + pauses.next());

@@ -66,6 +66,7 @@ Result<LocalSession::Step> LocalSession::become_part_of(LockFile& file, const Fo
     file.drop_all();
     return Step::busy;
   }
+  keep_pinned(file, hold.seat);
   seat_ = hold.seat;
   joined_ = hold.record.id;
   lease_ = Lease{BootClock::now(), hold.until.value_or(k_never), hold.record.fence, true, hold.record.id};

@@ -349,8 +349,16 @@ Status LocalSession::write_record(LockFile& file, const std::optional<HoldRecord
   record.detached = claim_.detached;
   const Instant end = claim_.detached ? now + claim_.ttl : k_never;
   if (claim_.detached) reserve(record, end);
-  KLOCK_CHECK(write_hold(file, record, seat_));
+  auto written = write_hold(file, record, seat_);
+  if (!written && claim_.detached) {
+    written.error().hint = "a hold without a process needs room there; 'klock run' does not";
+    return written;
+  }
   lease_ = Lease{now, end, record.fence};
+  if (!written) {
+    pin_hold(file, record, seat_);
+    lease_->unwritten = written.error().what;
+  }
   record_ = std::move(record);
   return {};
 }

@@ -2,6 +2,7 @@
 #include "store/local/lock_file.hpp"
 
 #include "store/local/lock_directory.hpp"
+#include "store/local/pinned_text.hpp"
 #include "util/umask.hpp"
 
 #include <fcntl.h>
@@ -137,6 +138,7 @@ Result<bool> LockFile::try_mark(Ticket ticket) {
 }
 
 void LockFile::drop_hold() {
+  unpin_texts(fd());
   unlock_bytes(fd(), k_of_holder);
 }
 void LockFile::drop_fence() {

@@ -42,6 +42,7 @@ inline constexpr int k_joiner_bits = 40;
 //             several gives its ticket up when it gets in, so that the next one comes along
 //   [edit, join) shared: someone who holds is about to unlink the file; nobody may queue up any more
 //   join n,i  exclusive: run i has joined the hold at seat n; it stays for all who have
+//   pins      shared: records for which the disk has no room (pinned_text.hpp)
 //
 // A shared lock on one ticket is a successor that just learned that the ticket is free: it means nothing.
 // A file is unlinked only under hold + [edit, join), so whoever gets a lock and then finds the file still

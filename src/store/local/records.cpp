@@ -3,6 +3,7 @@
 
 #include "lease/stored_json.hpp"
 #include "store/local/lock_directory.hpp"
+#include "store/local/pinned_text.hpp"
 #include "util/digest.hpp"
 #include "util/json_text.hpp"
 #include "util/number.hpp"
@@ -60,9 +61,23 @@ std::optional<Milliseconds> elapsed_since(std::int64_t instant_ns) {
   return std::chrono::duration_cast<Milliseconds>(elapsed);
 }
 
-}  // namespace
+// What is pinned comes first: the file may still have the record before it.
+std::string read_record(const LockFile& file, off_t offset, std::size_t limit) {
+  std::string pinned = pinned_text(file.fd(), offset);
+  return pinned.empty() ? file.read(offset, limit) : pinned;
+}
 
-Status write_hold(LockFile& file, const HoldRecord& record, Seat seat) {
+std::string text_of(const StopRecord& record, std::size_t longest_reason) {
+  JsonText text;
+  text.add("id", record.id, 64);
+  text.add("by", record.request.by, 512);
+  text.add_flag("removed", record.removed);
+  if (record.request.released) text.add_flag("released", true);
+  text.add("reason", record.request.reason, longest_reason);
+  return text.take();
+}
+
+std::string text_of(const HoldRecord& record) {
   JsonText text;
   text.add("id", record.id, 64);
   text.add("proof", record.proof, 64);
@@ -82,7 +97,23 @@ Status write_hold(LockFile& file, const HoldRecord& record, Seat seat) {
   if (record.left) text.add_flag("left", true);
   constexpr std::size_t k_frame = 20;  // of the last member, and the NUL
   text.add("message", record.who.message, k_region - k_frame - text.size());
-  return file.write(base_of(seat) + k_hold_at, text.take());
+  return text.take();
+}
+
+}  // namespace
+
+Status write_hold(LockFile& file, const HoldRecord& record, Seat seat) {
+  return file.write(base_of(seat) + k_hold_at, text_of(record));
+}
+
+void pin_hold(LockFile& file, HoldRecord record, Seat seat) {
+  record.name = record.key = record.who.message = {};
+  pin_text(file.fd(), base_of(seat) + k_hold_at, text_of(record));
+}
+
+void keep_pinned(LockFile& file, Seat seat) {
+  const off_t offset = base_of(seat) + k_hold_at;
+  pin_text(file.fd(), offset, pinned_text(file.fd(), offset));
 }
 
 Status clear_hold(LockFile& file, Seat seat) {
@@ -90,7 +121,7 @@ Status clear_hold(LockFile& file, Seat seat) {
 }
 
 std::optional<HoldRecord> read_hold(const LockFile& file, Seat seat) {
-  const StoredJson object(file.read(base_of(seat) + k_hold_at, k_region));
+  const StoredJson object(read_record(file, base_of(seat) + k_hold_at, k_region));
   if (!object.is_object()) return std::nullopt;
   HoldRecord record;
   record.id = object.text("id");
@@ -158,18 +189,15 @@ std::optional<WaitRecord> read_wait(const LockFile& file, Ticket ticket) {
                     object.number("process")};
 }
 
-Status write_stop(LockFile& file, const StopRecord& record, Seat seat) {
-  JsonText text;
-  text.add("id", record.id, 64);
-  text.add("by", record.request.by, 512);
-  text.add_flag("removed", record.removed);
-  if (record.request.released) text.add_flag("released", true);
-  text.add("reason", record.request.reason, 2000);
-  return file.write(base_of(seat) + k_stop_at, text.take());
+Delivery put_stop(LockFile& file, const StopRecord& record, Seat seat) {
+  const off_t offset = base_of(seat) + k_stop_at;
+  if (file.write(offset, text_of(record, 2000))) return Delivery::written;
+  pin_text(file.fd(), offset, text_of(record, k_longest_pinned / 3));
+  return Delivery::pinned;
 }
 
 std::optional<StopRecord> read_stop(const LockFile& file, const std::string& id, Seat seat) {
-  const StoredJson object(file.read(base_of(seat) + k_stop_at, k_stop_size));
+  const StoredJson object(read_record(file, base_of(seat) + k_stop_at, k_stop_size));
   if (!object.is_object() || object.text("id") != id) return std::nullopt;
   return StopRecord{
       id, {object.text("by"), object.text("reason"), object.flag("released")}, object.flag("removed")};

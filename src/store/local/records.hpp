@@ -62,6 +62,10 @@ struct StopRecord {
 };
 
 Status write_hold(LockFile& file, const HoldRecord& record, Seat seat = k_alone);
+// Where that fails: keeps what others need to join, show and end the hold, as long as `file` holds it.
+void pin_hold(LockFile& file, HoldRecord record, Seat seat);
+// Keeps that too, if the holder at `seat` has done so.
+void keep_pinned(LockFile& file, Seat seat);
 Status clear_hold(LockFile& file, Seat seat = k_alone);
 std::optional<HoldRecord> read_hold(const LockFile& file, Seat seat = k_alone);
 // Also if it is cut short or cleared by now.
@@ -75,7 +79,9 @@ std::uint64_t read_fence(const LockFile& file);  // 0: none
 Status write_wait(LockFile& file, const WaitRecord& record);
 std::optional<WaitRecord> read_wait(const LockFile& file, Ticket ticket);
 
-Status write_stop(LockFile& file, const StopRecord& record, Seat seat = k_alone);
+// pinned: the disk is full, and the order stands only while `file` is open.
+enum class Delivery { written, pinned };
+Delivery put_stop(LockFile& file, const StopRecord& record, Seat seat = k_alone);
 // nullopt also if it is meant for another hold than `id`.
 std::optional<StopRecord> read_stop(const LockFile& file, const std::string& id, Seat seat = k_alone);
 

@@ -35,7 +35,7 @@ Result<std::optional<Seat>> take_seat(LockFile& file, Mode mode, std::size_t slo
 tl::unexpected<Error> other_slots(std::size_t theirs, std::size_t ours);
 Result<bool> has_free_slot(const LockFile& file, std::size_t slots);
 
-// A fence above all that were given before. Precondition: `hold` is ours, shared or not. Errors: of writing.
+// A fence above all that were given before. Precondition: `hold` is ours, shared or not.
 Result<std::uint64_t> next_fence(LockFile& file, Mode mode, std::uint64_t last, const FenceClock& clock);
 
 // Runs that have joined a hold keep it when its holder has gone; the holder's token is void then. The kernel

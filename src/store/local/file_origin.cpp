@@ -50,6 +50,7 @@ void dispose_of(LockFile& file) {
   if (origin == FileOrigin::klock) (void)file.unlink_now();
   if (origin != FileOrigin::borrowed) return;
   [[maybe_unused]] const int emptied = ftruncate(file.fd(), 0);
+  futimens(file.fd(), nullptr);  // it may be dated ahead
 }
 
 void tidy_up(const std::string& path) {

@@ -329,10 +329,6 @@ Result<std::optional<Ticket>> LockFile::take_ticket() {
   }
 }
 
-void LockFile::touch() const {
-  futimens(fd(), nullptr);
-}
-
 Status LockFile::unlink_now() {
   if (unlink(path_.c_str()) != 0 && errno != ENOENT) return path_failure("cannot remove", path_, errno);
   return {};

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "store/local/byte_locks.hpp"
+#include "util/clock.hpp"
 #include "util/fd.hpp"
 #include "util/result.hpp"
 
@@ -112,6 +113,8 @@ class LockFile {
 
   // Wakes everybody who looks at the file. Best effort.
   void touch() const;
+  // Dates the file ahead, so that cleaners do not take it for unused before `until`. May wake them too.
+  void keep_fresh(Instant until) const;
 
   // Unlinks the file. Precondition: try_hold() and try_close(), or try_edit(), said yes and it is current.
   Status unlink_now();

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// The part of a LockFile that reads and writes.
+// The part of a LockFile that reads and writes its content and its times.
 #include "store/local/lock_directory.hpp"
 #include "store/local/lock_file.hpp"
 #include "util/file_limit.hpp"
@@ -8,11 +8,13 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <cerrno>
 
 namespace klock {
 namespace {
 
+constexpr time_t k_fresh_margin = 60;  // seconds
 constexpr off_t k_borrowed_at = 8160;  // see records.hpp
 constexpr std::string_view k_borrowed = "borrowed by klock";
 
@@ -28,7 +30,30 @@ int write_with_nul(int fd, off_t offset, std::string_view text) {
   return put < 0 ? errno : ENOSPC;
 }
 
+// Only the owner may choose the time; others make it now. The access time is the later one, so that reading
+// the file does not set it back (relatime).
+void date_file(int fd, time_t time) {
+  const std::array<timespec, 2> times{timespec{time + 1, 0}, timespec{time, 0}};
+  if (time <= wall_ms() / 1000 || futimens(fd, times.data()) != 0) futimens(fd, nullptr);
+}
+
 }  // namespace
+
+void LockFile::touch() const {
+  struct stat info {};
+  date_file(fd(), fstat(fd(), &info) == 0 ? info.st_atime - 1 : 0);
+}
+
+void LockFile::keep_fresh(Instant until) const {
+  struct stat info {};
+  if (fstat(fd(), &info) != 0) return;
+  const time_t now = wall_ms() / 1000;
+  const time_t end = now + std::chrono::ceil<std::chrono::seconds>(until - BootClock::now()).count();
+  // Not each time: it wakes us too.
+  const time_t enough = info.st_uid == geteuid() ? end : now - k_fresh_margin;
+  if (std::min(info.st_atime, info.st_mtime) < enough)
+    date_file(fd(), std::max(info.st_atime - 1, end + k_fresh_margin));
+}
 
 std::string LockFile::read_bytes(off_t offset, std::size_t limit) const {
   std::string bytes(limit, '\0');

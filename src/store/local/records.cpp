@@ -103,7 +103,9 @@ std::string text_of(const HoldRecord& record) {
 }  // namespace
 
 Status write_hold(LockFile& file, const HoldRecord& record, Seat seat) {
-  return file.write(base_of(seat) + k_hold_at, text_of(record));
+  KLOCK_CHECK(file.write(base_of(seat) + k_hold_at, text_of(record)));
+  if (record.reserved_until_ns != 0) file.keep_fresh(Instant(Duration(record.reserved_until_ns)));
+  return {};
 }
 
 void pin_hold(LockFile& file, HoldRecord record, Seat seat) {

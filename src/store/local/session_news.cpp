@@ -18,6 +18,8 @@ namespace {
 
 // How often to look at the file where nothing wakes us.
 constexpr std::chrono::seconds k_slice{1};
+// And where something does: only to keep it fresh.
+constexpr std::chrono::minutes k_freshen{10};
 // As a waiter: whoever was before us when we fell asleep may be gone by now, but for a frozen one, and then
 // nothing wakes us. With up to k_near tickets before ours we look often (k_near_slice); further behind, the
 // more rarely the more there are.
@@ -72,6 +74,7 @@ Result<bool> LocalSession::has_changed() {
   }
   KLOCK_TRY(current, is_file_current());
   if (!current || common_.has_vanished()) return true;
+  place_.file->keep_fresh(BootClock::now() + k_freshen);
   if (stop_reported_ && release_reported_) return false;
   const auto stop = read_order();
   return stop && !(stop->request.released ? release_reported_ : stop_reported_);
@@ -169,7 +172,7 @@ bool LocalSession::is_behind() const {
 // When to look at the file though nothing wakes us.
 Instant LocalSession::next_look() const {
   const Instant now = BootClock::now();
-  if (!is_behind()) return now + k_slice;
+  if (!is_behind()) return now + (place_.changes ? Duration(k_freshen) : k_slice);
   if (place_.ahead <= k_near && !place_.behind_holder)
     return std::min(now + k_near_slice, place_.overtake_at);
   const auto far = static_cast<std::int64_t>(place_.ahead / k_far_behind);
@@ -189,8 +192,7 @@ Result<Wake> LocalSession::await_news(Instant until, Interrupt interrupt) {
       if (changed) return Wake::news;
       look = false;
     }
-    const bool slices = place_.file && (is_behind() || !place_.changes);
-    const Instant slice = slices ? std::min(until, next_look()) : until;
+    const Instant slice = place_.file ? std::min(until, next_look()) : until;
     std::array<pollfd, 4> fds{pollfd{interrupt.fd, POLLIN, 0},
                               pollfd{place_.watch ? place_.watch->event_fd() : -1, POLLIN, 0},
                               pollfd{place_.changes.get(), POLLIN, 0},
@@ -207,7 +209,7 @@ Result<Wake> LocalSession::await_news(Instant until, Interrupt interrupt) {
     }
     const Instant now = BootClock::now();
     if (until != k_never && now >= until) return Wake::timeout;
-    if (slices && now >= slice) look = true;
+    if (place_.file && now >= slice) look = true;
   }
 }
 

@@ -224,6 +224,8 @@ Result<bool> Hold::on_job_event() {
 HoldEnd Hold::finish() {
   for (const auto& renewer : renewers_) renewer->stop();
   on_renewal_events();
+  // The release would take a removed file back too, but without a word.
+  if (settings_.on_gone.value == OnGone::reclaim) look_at_files();
   std::size_t first = 0;  // to expire
   for (std::size_t i = 0; i < renewers_.size(); ++i) {
     locks_[i].lease.deadline = renewers_[i]->deadline();

@@ -1,11 +1,13 @@
 # SPDX-License-Identifier: MIT
 """Those who remove lock files: cleaners, and people."""
 import os
+import shutil
+import signal
 import subprocess
 import time
 
 import pytest
-from support.proc import wait_until
+from support.proc import descendants, wait_until
 from support.runner import lock_files
 
 MONTH = 30 * 86400
@@ -40,3 +42,53 @@ def test_without_a_process_the_file_is_dated_to_the_end(on_local, path, words):
 def test_the_file_of_a_cooldown_goes_with_the_next_list(on_local, path):
     assert on_local.run("run", "--min-hold", "300ms", "n", "true").status == 0
     wait_until(lambda: on_local.run("list").status == 0 and not path.exists())
+
+
+RECLAIM = ("--on-gone", "reclaim")
+
+
+@pytest.mark.parametrize("mode", [(), ("-s",), ("--slots", "1")], ids=["exclusive", "shared", "slots"])
+def test_reclaim_makes_the_file_anew_and_the_queue_follows(on_local, local_directory, path, mode):
+    holder = on_local.hold("n", *RECLAIM, *mode)
+    waiters = on_local.queue("n", 2)
+    fence = on_local.state("n")["holders"][0]["fence"]
+    for count in (1, 2):
+        path.unlink()
+        wait_until(lambda n=count: holder.err.count("\n") == n and on_local.waiters("n") == 2)
+    state = on_local.state("n")
+    assert [one["fence"] for one in state["holders"]] == [fence]
+    holder.send(signal.SIGTERM)
+    assert [one.wait() for one in (holder, *waiters)] == [143, 0, 0]
+    assert on_local.run("log").out.count("reclaimed") == 2
+
+
+def test_a_run_within_follows_its_holder(on_local, local_directory):
+    holder = on_local.hold("n", *RECLAIM, command=f'exec "{on_local.path}" run n -c "echo in; read x; exit 3"', stdin=-1)
+    wait_until(lambda: "in" in holder.out)
+    shutil.move(local_directory, local_directory.with_name("away"))
+    (local_directory.with_name("away") / "klock:n.lock").unlink()
+    wait_until(lambda: holder.err)
+    holder.popen.stdin.close()
+    assert holder.wait() == 3, holder.err
+
+
+def test_reclaim_as_the_last_act_of_the_command(on_local, path):
+    done = on_local.run("run", *RECLAIM, "n", "--", "rm", str(path))
+    assert done.status == 0 and "record" in done.err and not path.exists()
+
+
+def test_no_reclaim_after_another_had_it(on_local, path):
+    holder = on_local.hold("n", *RECLAIM)
+    (waiter,) = on_local.queue("n", 1)
+    holder.send(signal.SIGSTOP)
+    wait_until(lambda: any(p.pid == holder.pid and p.state == "T" for p in descendants(os.getpid())))
+    path.unlink()
+    assert waiter.wait() == 0
+    holder.send(signal.SIGCONT)
+    assert holder.wait() == 79
+
+
+def test_no_reclaim_of_what_was_removed_by_force(on_local):
+    holder = on_local.hold("n", *RECLAIM)
+    assert on_local.run("force-release", "--yes", "--now", "n").status == 0
+    assert holder.wait() == 79 and on_local.is_free("n")

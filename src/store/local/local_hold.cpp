@@ -50,14 +50,12 @@ Result<bool> LocalSession::is_file_current() {
 Result<Renewal> LocalSession::renew_kept() {
   KLOCK_TRY(current, is_file_current());
   auto stop = read_order();
-  if (!current || (stop && stop->removed)) {
-    Gone gone;
-    if (stop && stop->removed) gone.removed = std::move(stop->request);
-    return gone;
-  }
+  if (stop && stop->removed) return Gone{std::move(stop->request)};
+  if (!current && !reclaim()) return Gone{};
   KLOCK_TRY(kept, common_.restore());
   if (!kept) return lost_to_others();
   Renewed renewed;
+  renewed.reclaimed = !current && !joined_;
   if (joined_) {
     const auto record = read_hold(*place_.file, seat_);
     if (record && record->id == *joined_)
@@ -197,13 +195,15 @@ Status LocalSession::count_min_hold(bool counts) {
 
 Result<Released> LocalSession::end_hold() {
   const std::shared_ptr<LockFile> file = place_.file;
-  const bool current = is_file_current().value_or(false);
+  const bool in_place = is_file_current().value_or(false);  // first: who removes it writes his order before
+  const auto order = read_order();
+  if (order) order_at_release_ = order->request;
+  const bool removed = order && order->removed;
+  const bool current = in_place || (!removed && reclaim());
   bool cooling = !joined_ && reserved_until(*file, record_, seat_);
   // The command may have made room on the disk.
   if (cooling && !lease_->unwritten.empty()) cooling = count_min_hold(true).has_value();
-  const auto order = read_order();
-  if (order) order_at_release_ = order->request;
-  const bool undisturbed = current && !(order && order->removed) && common_.restore().value_or(true);
+  const bool undisturbed = current && !removed && common_.restore().value_or(true);
   if (record_.reserved_until_ns != 0 && !(current && cooling)) (void)common_.reserve(record_.id, {}, true);
   // First, or the next of our own queue would find it taken.
   common_.leave();

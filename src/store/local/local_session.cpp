@@ -36,9 +36,11 @@ bool pause_round(int round, Instant deadline, Interrupt interrupt) {
 
 }  // namespace
 
-LocalSession::LocalSession(std::shared_ptr<const LockDirectory> directory, Markers markers, Claim claim)
+LocalSession::LocalSession(std::shared_ptr<const LockDirectory> directory, Markers markers, EventFile events,
+                           Claim claim)
     : directory_(std::move(directory)),
       markers_(std::move(markers)),
+      events_(std::move(events)),
       fence_clock_(directory_->path()),
       claim_(std::move(claim)),
       path_(directory_->file_path(claim_.lock.key)),
@@ -346,6 +348,7 @@ Status LocalSession::write_record(LockFile& file, const std::optional<HoldRecord
   record.acquired_ns = now.time_since_epoch().count();
   KLOCK_TRY(fence, next_fence(file, claim_.mode, last ? last->fence : 0, fence_clock_));
   record.fence = fence;
+  record.reclaims = claim_.reclaim;
   record.detached = claim_.detached;
   const Instant end = claim_.detached ? now + claim_.ttl : k_never;
   if (claim_.detached) reserve(record, end);
@@ -396,7 +399,7 @@ Result<Busy> LocalSession::describe_busy(LockFile& file) {
 // The file was taken away, and nobody who waits in it came before us: time to go where newcomers go.
 Result<bool> LocalSession::must_move() {
   KLOCK_TRY(current, place_.file->is_current());
-  if (current) return false;
+  if (current || awaits_return()) return false;
   KLOCK_TRY(before, place_.file->last_ticket_before(*place_.ticket));
   if (!before) return true;
   KLOCK_TRY(holder, place_.file->holder_ticket());

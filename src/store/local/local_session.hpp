@@ -4,6 +4,7 @@
 #include "lease/lock_store.hpp"
 #include "store/local/byte_watch.hpp"
 #include "store/local/common_lock.hpp"
+#include "store/local/event_file.hpp"
 #include "store/local/fence_clock.hpp"
 #include "store/local/lock_directory.hpp"
 #include "store/local/lock_file.hpp"
@@ -23,7 +24,8 @@ namespace klock {
 // taken away. A detached hold is known by its record alone: having got it the session is outside again.
 class LocalSession final : public LockSession {
  public:
-  LocalSession(std::shared_ptr<const LockDirectory> directory, Markers markers, Claim claim);
+  LocalSession(std::shared_ptr<const LockDirectory> directory, Markers markers, EventFile events,
+               Claim claim);
   // Leaves the queue. A hold ends with the last copies of hold_fds().
   ~LocalSession() override;
 
@@ -57,6 +59,7 @@ class LocalSession final : public LockSession {
     Instant looked_at = BootClock::now();  // whether the lock is open to us
     Instant overtake_at = k_never;         // then we wait for them no longer
     bool overtake = false;
+    Instant move_at = k_never;  // the file is removed: until then its holder may take the new one first
   };
   // no_room, cooldown, joined: `hold` could be had. blind: busy, and there is no way to be woken.
   enum class Step { held, busy, no_room, cooldown, joined, completed, again, blind };
@@ -104,6 +107,14 @@ class LocalSession final : public LockSession {
   Result<bool> still_excludes(const HoldRecord& record);
   Renewal lost_to_others() const;
 
+  // local_reclaim.cpp
+  bool reclaim();
+  Result<bool> reclaim_once();
+  Result<std::optional<Seat>> hold_again(LockFile& file);
+  Result<std::optional<Seat>> join_again(LockFile& file);
+  bool was_held_in_between() const;
+  bool awaits_return();
+
   // local_hold.cpp
   Result<bool> is_file_current();
   Result<Renewal> renew_kept();
@@ -119,6 +130,7 @@ class LocalSession final : public LockSession {
   Result<Released> release_by_token(Instant deadline, Interrupt interrupt);
   Result<Released> ask_to_release(LockFile& file, Seat seat, Instant deadline, Interrupt interrupt) const;
 
+  // session_news.cpp
   Result<bool> has_changed();
   Result<bool> may_overtake();
   bool is_behind() const;
@@ -132,6 +144,7 @@ class LocalSession final : public LockSession {
 
   const std::shared_ptr<const LockDirectory> directory_;
   const Markers markers_;
+  const EventFile events_;
   const FenceClock fence_clock_;
   const Claim claim_;
   const std::string path_;

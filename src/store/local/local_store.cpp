@@ -31,7 +31,7 @@ class LocalStore final : public LockStore {
   bool has_leases() const override { return false; }
 
   std::unique_ptr<LockSession> session(Claim claim) override {
-    return std::make_unique<LocalSession>(directory_, markers_, std::move(claim));
+    return std::make_unique<LocalSession>(directory_, markers_, events_, std::move(claim));
   }
 
   Result<LockState> inspect(const LockName& lock, Instant, Interrupt) override;

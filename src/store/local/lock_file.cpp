@@ -88,6 +88,12 @@ Result<bool> LockFile::is_current() {
   return there.st_ino == identity_->inode && there.st_dev == identity_->device;
 }
 
+Status LockFile::become(const LockFile& other) {
+  if (dup3(other.fd(), fd(), O_CLOEXEC) < 0) return path_failure("cannot keep", path_, errno);
+  identity_ = other.identity_;
+  return {};
+}
+
 off_t LockFile::size() const {
   struct stat info {};
   return fstat(fd(), &info) == 0 ? info.st_size : 0;

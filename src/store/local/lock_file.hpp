@@ -73,6 +73,8 @@ class LockFile {
   // The path still leads here.
   Result<bool> is_current();
   off_t size() const;
+  // From now on this is the file of `other`, with its locks, under the same fd().
+  Status become(const LockFile& other);
 
   // Each true: it is ours now.
   Result<bool> try_hold();

@@ -51,8 +51,7 @@ void LockFile::keep_fresh(Instant until) const {
   const time_t end = now + std::chrono::ceil<std::chrono::seconds>(until - BootClock::now()).count();
   // Not each time: it wakes us too.
   const time_t enough = info.st_uid == geteuid() ? end : now - k_fresh_margin;
-  if (std::min(info.st_atime, info.st_mtime) < enough)
-    date_file(fd(), std::max(info.st_atime - 1, end + k_fresh_margin));
+  if (info.st_mtime < enough) date_file(fd(), std::max(info.st_atime - 1, end + k_fresh_margin));
 }
 
 std::string LockFile::read_bytes(off_t offset, std::size_t limit) const {

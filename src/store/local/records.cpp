@@ -94,6 +94,7 @@ std::string text_of(const HoldRecord& record) {
     if (record.detached) text.add_flag("detached", true);
     text.add("boot_id", record.boot_id, 64);
   }
+  if (record.reclaims) text.add_flag("reclaims", true);
   if (record.left) text.add_flag("left", true);
   constexpr std::size_t k_frame = 20;  // of the last member, and the NUL
   text.add("message", record.who.message, k_region - k_frame - text.size());
@@ -139,6 +140,7 @@ std::optional<HoldRecord> read_hold(const LockFile& file, Seat seat) {
   record.reserved_until_ns = object.number("reserved_until_ns");
   record.detached = object.flag("detached");
   record.boot_id = object.text("boot_id");
+  record.reclaims = object.flag("reclaims");
   record.left = object.flag("left");
   if (record.id.empty()) return std::nullopt;
   return record;

@@ -41,7 +41,8 @@ struct HoldRecord {
   std::int64_t reserved_until_ns = 0;
   bool detached = false;
   std::string boot_id;
-  bool left = false;  // the holder has released it: it stands for the runs that have joined it
+  bool reclaims = false;  // see Claim::reclaim
+  bool left = false;      // the holder has released it: it stands for the runs that have joined it
 };
 
 struct WaitRecord {

@@ -172,6 +172,7 @@ bool LocalSession::is_behind() const {
 // When to look at the file though nothing wakes us.
 Instant LocalSession::next_look() const {
   const Instant now = BootClock::now();
+  if (place_.move_at != k_never) return now + k_near_slice;
   if (!is_behind()) return now + (place_.changes ? Duration(k_freshen) : k_slice);
   if (place_.ahead <= k_near && !place_.behind_holder)
     return std::min(now + k_near_slice, place_.overtake_at);

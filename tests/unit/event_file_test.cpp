@@ -41,7 +41,7 @@ class EventFileTest : public testing::Test {
   using Names = std::vector<std::string>;
   const test::ScratchDirectory scratch_;
   const std::string path_ = scratch_.file("events.log");
-  const EventFile file_{scratch_.file(""), 0600};
+  const EventFile file_{scratch_.file("")};
   std::string position_;
 };
 
@@ -59,9 +59,9 @@ TEST_F(EventFileTest, WhatIsAppendedIsRead) {
 }
 
 TEST_F(EventFileTest, NewFilesHaveTheModeWhateverTheUmask) {
-  const EventFile shared(scratch_.file(""), 0666);
+  ASSERT_EQ(chmod(scratch_.file("").c_str(), 01777), 0);
   const mode_t before = umask(077);
-  EXPECT_TRUE(shared.append(named("a")));
+  EXPECT_TRUE(file_.append(named("a")));
   umask(before);
   EXPECT_EQ(std::filesystem::status(path_).permissions(), std::filesystem::perms(0666));
 }
@@ -128,6 +128,7 @@ TEST_F(EventFileTest, AHalfLineIsNotThereYet) {
 }
 
 TEST_F(EventFileTest, ManyWritersLoseNothing) {
+  ASSERT_TRUE(file_.append(named("first")));
   fill();
   std::vector<std::thread> writers;
   for (int i = 0; i < 4; ++i)
@@ -135,7 +136,7 @@ TEST_F(EventFileTest, ManyWritersLoseNothing) {
       for (int k = 0; k < 200; ++k) EXPECT_TRUE(file_.append(named("n")));
     });
   for (std::thread& writer : writers) writer.join();
-  EXPECT_EQ(names().size(), 800U);
+  EXPECT_EQ(names().size(), 801U);
 }
 
 TEST_F(EventFileTest, WhatIsNoFileIsAnError) {

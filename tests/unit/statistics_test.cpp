@@ -152,7 +152,7 @@ TEST(StatisticsText, SaysWhatWasCounted) {
 class StatisticsFileTest : public testing::Test {
  protected:
   const test::ScratchDirectory scratch_;
-  const StatisticsFile file_{scratch_.file(""), 0600};
+  const StatisticsFile file_{scratch_.file("")};
 };
 
 TEST_F(StatisticsFileTest, WhatIsAddedIsRead) {

@@ -102,8 +102,10 @@ Finding judge_space(const struct statvfs& system, bool root) {
   if (counts_files) what += " and " + std::to_string(files) + " files";
   what += " free";
   const char* remedy = "make room there";
-  if (bytes == 0 || (counts_files && files == 0))
-    return {Severity::danger, "space", what + ": no lock can be taken", remedy};
+  if (counts_files && files == 0) return {Severity::danger, "space", what + ": no lock can be taken", remedy};
+  if (bytes == 0)
+    return {Severity::danger, "space",
+            what + ": no hold without a process can be taken, and --min-hold is lost", remedy};
   if (bytes < k_little_space || (counts_files && files < k_few_files))
     return {Severity::warning, "space", what, remedy};
   return {Severity::ok, "space", what};

@@ -3,8 +3,6 @@
 
 #include "lease/event_json.hpp"
 #include "store/local/lock_directory.hpp"
-#include "store/local/shared_file.hpp"
-#include "store/local/state_directory.hpp"
 #include "util/line_file.hpp"
 
 #include <fcntl.h>
@@ -17,7 +15,6 @@
 #include <cerrno>
 #include <charconv>
 #include <cstdio>
-#include <filesystem>
 #include <string_view>
 
 namespace klock {
@@ -82,58 +79,57 @@ Position parse_position(std::string_view text) {
   return position;
 }
 
+// By the first members of one of its first lines.
+bool is_event_log(const Fd& file, off_t) {
+  std::array<char, 2048> block;
+  const ssize_t got = pread(file.get(), block.data(), block.size(), 0);
+  const std::string_view start(block.data(), got < 0 ? 0 : static_cast<std::size_t>(got));
+  std::size_t at = 0;
+  for (const char* part : {R"({"time":")", R"(Z","event":")", R"(","name":")", R"(","key":")"})
+    at = start.find(part, at);
+  return at != std::string_view::npos;
+}
+
 }  // namespace
 
-EventFile::EventFile(const std::string& chosen, mode_t mode)
-    : path_(chosen.empty() ? state_directory() : chosen), mode_(mode), make_directory_(chosen.empty()) {
-  if (!path_.empty()) path_ += "/events.log";
-}
-
-Fd EventFile::open_current() const {
-  Fd file = open_shared(path_, O_WRONLY | O_APPEND, mode_);
-  if (file || errno != ENOENT || !make_directory_) return file;
-  std::error_code error;
-  std::filesystem::create_directories(std::filesystem::path(path_).parent_path(), error);
-  return open_shared(path_, O_WRONLY | O_APPEND, mode_);
-}
+EventFile::EventFile(const std::string& chosen) : file_(chosen, "events.log", "log", is_event_log) {}
 
 // Whoever finds the file full and is alone with it renames it. A line that another has still to write goes to
 // the renamed file: read() looks there too.
 void EventFile::make_room(const Fd& file) const {
   if (flock(file.get(), LOCK_EX | LOCK_NB) != 0) return;
-  if (inode_of(open_to_read(path_)) != inode_of(file)) return;
-  // In a sticky directory another user's file can't be renamed; what it holds is then gone.
-  if (rename(path_.c_str(), (path_ + ".1").c_str()) == 0) return;
+  if (inode_of(open_to_read(file_.path())) != inode_of(file)) return;
+  const std::string last = file_.path() + ".1";
+  if (file_.may_replace(last) && rename(file_.path().c_str(), last.c_str()) == 0) return;
+  // That name is another program's, or the directory is sticky and the file another user's.
   [[maybe_unused]] const int emptied = ftruncate(file.get(), 0);
 }
 
 Status EventFile::append(const Event& event) const {
-  if (path_.empty())
-    return failure(ErrorKind::system, "there is no place for the log: HOME is not set",
-                   "set HOME or XDG_STATE_HOME, or choose a directory with --url local:/DIR");
-  Fd file = open_current();
-  struct stat facts {};
-  if (file && fstat(file.get(), &facts) == 0 && facts.st_size >= k_largest_log) {
-    make_room(file);
-    file = open_current();
+  auto opened = file_.open(O_APPEND);
+  if (opened && opened->size >= k_largest_log) {
+    make_room(opened->file);
+    opened = file_.open(O_APPEND);
   }
-  if (!file) return path_failure("cannot write the log", path_, errno);
-  if (!has_room(file)) return failure(ErrorKind::system, path_ + " would take the space that locks need");
+  if (!opened) return tl::unexpected(std::move(opened).error());
+  const Fd& file = opened->file;
+  if (!has_room(file))
+    return failure(ErrorKind::system, file_.path() + " would take the space that locks need");
   if (const int error = append_line(file, event_json(event)); error != 0)
-    return path_failure("cannot write the log", path_, error);
+    return path_failure("cannot write the log", file_.path(), error);
   return {};
 }
 
 Result<EventPage> EventFile::read(const EventQuery& query) const {
   EventPage page;
-  if (path_.empty()) return page;
+  if (file_.path().empty()) return page;
   Fd current;
   Fd last;
   // The current one first: one that is renamed meanwhile is then found as the last one, and we look again.
   for (int round = 0; round < k_append_rounds; ++round) {
-    current = open_to_read(path_);
-    if (!current && errno != ENOENT) return path_failure("cannot read the log", path_, errno);
-    last = open_to_read(path_ + ".1");
+    current = open_to_read(file_.path());
+    if (!current && errno != ENOENT) return path_failure("cannot read the log", file_.path(), errno);
+    last = open_to_read(file_.path() + ".1");
     if (!last || inode_of(last) != inode_of(current)) break;
   }
   const Position from = parse_position(query.position);
@@ -144,10 +140,10 @@ Result<EventPage> EventFile::read(const EventQuery& query) const {
   if (goes_on && from.offset <= size_of(newest)) to.offset = from.offset;
   if (!goes_on && current) {
     off_t start = from.file != 0 && from.file == inode_of(last) ? from.offset : 0;
-    KLOCK_TRY(lines, read_lines(last, start, path_ + ".1"));
+    KLOCK_TRY(lines, read_lines(last, start, file_.path() + ".1"));
     add_events(lines, query.since_wall_ms, page.events);
   }
-  KLOCK_TRY(lines, read_lines(newest, to.offset, path_));
+  KLOCK_TRY(lines, read_lines(newest, to.offset, file_.path()));
   add_events(lines, query.since_wall_ms, page.events);
   // Who lets go tells it directly afterwards: the next one may have told first.
   std::stable_sort(page.events.begin(), page.events.end(),

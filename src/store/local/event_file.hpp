@@ -2,10 +2,8 @@
 #pragma once
 
 #include "lease/event.hpp"
-#include "util/fd.hpp"
+#include "store/local/shared_file.hpp"
 #include "util/result.hpp"
-
-#include <sys/types.h>
 
 #include <string>
 
@@ -16,8 +14,8 @@ namespace klock {
 // and what that was is gone. Thread-safe; many processes write at once.
 class EventFile {
  public:
-  // `chosen`: as for LockDirectory. `mode`: of new files. Touches nothing.
-  EventFile(const std::string& chosen, mode_t mode);
+  // `chosen`: as for LockDirectory. Touches nothing.
+  explicit EventFile(const std::string& chosen);
 
   // Errors: refused, system; also where none can be kept.
   Status append(const Event& event) const;
@@ -25,13 +23,12 @@ class EventFile {
   // Lines that are no events are left out; a file that is not there has none. Errors as above.
   Result<EventPage> read(const EventQuery& query) const;
 
+  std::optional<Finding> examine() const { return file_.examine(); }
+
  private:
-  Fd open_current() const;
   void make_room(const Fd& file) const;
 
-  std::string path_;  // empty: there is none
-  mode_t mode_;
-  bool make_directory_;
+  SharedFile file_;
 };
 
 }  // namespace klock

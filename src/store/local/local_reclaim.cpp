@@ -63,7 +63,7 @@ Result<std::optional<Seat>> LocalSession::join_again(LockFile& file) {
 
 Result<bool> LocalSession::reclaim_once() {
   KLOCK_CHECK(directory_->prepare());
-  KLOCK_TRY(file, LockFile::open(path_, LockFile::Open::create, directory_->file_mode()));
+  KLOCK_TRY(file, LockFile::open(path_, LockFile::Open::create, directory_->access()));
   if (!file) return false;
   KLOCK_CHECK(file->condition());
   KLOCK_CHECK(refuse_foreign(*file));

@@ -110,7 +110,7 @@ Result<Attempt> LocalSession::enter(bool enqueue, Instant deadline, Interrupt in
 // nullopt: the file or its directory is just going away.
 Result<std::optional<Attempt>> LocalSession::enter_once(bool enqueue, Instant deadline, Interrupt interrupt) {
   KLOCK_CHECK(directory_->prepare());
-  KLOCK_TRY(file, LockFile::open(path_, LockFile::Open::create, directory_->file_mode()));
+  KLOCK_TRY(file, LockFile::open(path_, LockFile::Open::create, directory_->access()));
   if (!file) return std::nullopt;
   KLOCK_CHECK(refuse_foreign(*file));
   auto step = join(*file);

@@ -23,8 +23,8 @@ class LocalStore final : public LockStore {
   LocalStore(const std::string& directory, std::string prefix, const std::string& common)
       : directory_(std::make_shared<const LockDirectory>(directory, common)),
         markers_(directory),
-        events_(directory, directory_->file_mode()),
-        statistics_(directory, directory_->file_mode()),
+        events_(directory),
+        statistics_(directory),
         prefix_(std::move(prefix)) {}
 
   std::string describe() const override { return "local:" + directory_->path(); }
@@ -54,14 +54,17 @@ class LocalStore final : public LockStore {
   }
   Result<std::vector<Finding>> examine(Duration, Instant, Interrupt) override {
     std::vector<Finding> findings = examine_directory(*directory_);
+    for (const auto& fault : {events_.examine(), statistics_.examine(), markers_.examine()})
+      if (fault) findings.push_back(*fault);
     if (!directory_->common().empty()) findings.push_back(examine_common_directory(directory_->common()));
     return findings;
   }
   Result<std::vector<GroupStatistics>> statistics(Instant, Interrupt) override { return statistics_.read(); }
   bool notes_events() const override { return false; }
   Status note(const Event& event, Instant, Interrupt) override {
-    KLOCK_CHECK(events_.append(event));
-    return statistics_.add(group_of(event.lock.name, event.group), event);
+    auto logged = events_.append(event);
+    auto counted = statistics_.add(group_of(event.lock.name, event.group), event);
+    return logged ? counted : logged;
   }
   Result<EventPage> events(const EventQuery& query, Instant, Interrupt) override {
     return events_.read(query);

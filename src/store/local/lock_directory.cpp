@@ -104,10 +104,8 @@ std::string LockDirectory::file_path(const std::string& key) const {
   return path_ + "/" + lock_file_name(key);
 }
 
-mode_t LockDirectory::file_mode() const {
-  struct stat info {};
-  if (ours_alone_ || stat(path_.c_str(), &info) != 0) return 0600;
-  return (info.st_mode & 0666) | 0600;
+Access LockDirectory::access() const {
+  return ours_alone_ ? Access{} : access_in(path_);
 }
 
 Status LockDirectory::prepare() const {
@@ -131,14 +129,9 @@ Result<bool> LockDirectory::check() const {
 }
 
 Status LockDirectory::create() const {
-  const mode_t mode = ours_alone_ ? 0700 : 0777;
-  if (mkdir(path_.c_str(), mode) == 0 || errno == EEXIST) return {};
-  if (errno == ENOENT && ours_alone_) {
-    // A minimal container has no /run/lock.
-    const std::string parent = path_.substr(0, path_.rfind('/'));
-    mkdir(parent.c_str(), 0755);
-    if (mkdir(path_.c_str(), mode) == 0 || errno == EEXIST) return {};
-  }
+  const std::string parent = path_.substr(0, path_.rfind('/') + 1);
+  if (ours_alone_) make_directory(parent, 0755);  // a minimal container has no /run/lock
+  if (make_directory(path_, ours_alone_ ? 0700 : mode_of_directory_in(parent))) return {};
   return path_failure("cannot create the lock directory", path_, errno);
 }
 

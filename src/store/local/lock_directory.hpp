@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #pragma once
 
+#include "store/local/access.hpp"
 #include "util/result.hpp"
 
 #include <sys/types.h>
@@ -23,8 +24,7 @@ class LockDirectory {
   const std::string& path() const { return path_; }
   const std::string& common() const { return common_; }
   std::string file_path(const std::string& key) const;
-  // Of a new lock file, whatever the umask: who may use the directory may use the lock.
-  mode_t file_mode() const;
+  Access access() const;  // to a new lock file
 
   // Before something is locked: makes the directory if need be, and refuses one that cannot be trusted
   // (a network file system or one of the kernel's own; a default directory that others could write to).

@@ -47,21 +47,27 @@ ByteRange tickets_from(Ticket ticket) {
   return {k_tickets + ticket, k_joins - k_tickets - ticket};
 }
 
+bool is_made_by_root(const Fd& file) {
+  struct stat info {};
+  return file && fstat(file.get(), &info) == 0 && S_ISREG(info.st_mode) && (info.st_mode & S_ISVTX) != 0 &&
+         info.st_uid == 0 && info.st_nlink == 1 && info.st_size == 0;
+}
+
 }  // namespace
 
-Result<std::shared_ptr<LockFile>> LockFile::open(const std::string& path, Open how, mode_t mode) {
+Result<std::shared_ptr<LockFile>> LockFile::open(const std::string& path, Open how, const Access& access) {
   // NONBLOCK: a FIFO in this place must not hang us.
   const int flags = O_CLOEXEC | O_NOFOLLOW | O_NOCTTY | O_NONBLOCK | (how == Open::look ? O_RDONLY : O_RDWR);
-  const bool shared = how == Open::create && (mode & 077) != 0;
   const auto open_it = [&] {
-    return ::open(path.c_str(), how == Open::create ? flags | O_CREAT : flags, mode | S_ISVTX);
+    return ::open(path.c_str(), how == Open::create ? flags | O_CREAT : flags, access.mode | S_ISVTX);
   };
-  Fd fd(shared ? without_umask(open_it) : open_it());
+  Fd fd(how == Open::create ? without_umask(open_it) : open_it());
   // In a sticky directory open(2) with O_CREAT refuses another user's file (fs.protected_regular).
   if (!fd && errno == EACCES && how == Open::create) {
     fd.reset(::open(path.c_str(), flags));
     if (!fd && errno == ENOENT) errno = EACCES;
   }
+  if (access.owner && is_made_by_root(fd)) access.hand_over(fd.get());
   if (fd) return std::make_shared<LockFile>(path, std::move(fd));
   if (errno == ENOENT) return nullptr;
   return path_failure("cannot open", path, errno);

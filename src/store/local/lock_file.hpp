@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #pragma once
 
+#include "store/local/access.hpp"
 #include "store/local/byte_locks.hpp"
 #include "util/clock.hpp"
 #include "util/fd.hpp"
@@ -56,9 +57,9 @@ class LockFile {
   enum class Open { create, existing, look };  // look: read only
 
   // nullptr: there is no such file (never with `create`, unless the directory is missing too). A new file
-  // gets `mode` and the sticky bit whatever the umask, which is the process's: with `create` no other thread
-  // may make files meanwhile.
-  static Result<std::shared_ptr<LockFile>> open(const std::string& path, Open how, mode_t mode = 0600);
+  // gets `access` and the sticky bit whatever the umask, which is the process's: with `create` no other
+  // thread may make files meanwhile.
+  static Result<std::shared_ptr<LockFile>> open(const std::string& path, Open how, const Access& access = {});
   LockFile(std::string path, Fd fd) : path_(std::move(path)), fd_(std::move(fd)) {}
 
   int fd() const { return fd_.get(); }
@@ -116,7 +117,7 @@ class LockFile {
   // Wakes everybody who looks at the file. Best effort.
   void touch() const;
   // Dates the file ahead, so that cleaners do not take it for unused before `until`. May wake them too.
-  void keep_fresh(Instant until) const;
+  void keep_fresh(Instant until);
 
   // Unlinks the file. Precondition: try_hold() and try_close(), or try_edit(), said yes and it is current.
   Status unlink_now();
@@ -149,6 +150,7 @@ class LockFile {
   std::string path_;
   Fd fd_;
   std::optional<Identity> identity_;  // known once looked at
+  bool ahead_refused_ = false;        // we may not date it ahead
 };
 
 }  // namespace klock

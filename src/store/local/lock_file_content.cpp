@@ -8,7 +8,6 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <array>
 #include <cerrno>
 
 namespace klock {
@@ -30,13 +29,6 @@ int write_with_nul(int fd, off_t offset, std::string_view text) {
   return put < 0 ? errno : ENOSPC;
 }
 
-// Only the owner may choose the time; others make it now. The access time is the later one, so that reading
-// the file does not set it back (relatime).
-void date_file(int fd, time_t time) {
-  const std::array<timespec, 2> times{timespec{time + 1, 0}, timespec{time, 0}};
-  if (time <= wall_ms() / 1000 || futimens(fd, times.data()) != 0) futimens(fd, nullptr);
-}
-
 }  // namespace
 
 void LockFile::touch() const {
@@ -44,14 +36,15 @@ void LockFile::touch() const {
   date_file(fd(), fstat(fd(), &info) == 0 ? info.st_atime - 1 : 0);
 }
 
-void LockFile::keep_fresh(Instant until) const {
+void LockFile::keep_fresh(Instant until) {
   struct stat info {};
   if (fstat(fd(), &info) != 0) return;
   const time_t now = wall_ms() / 1000;
   const time_t end = now + std::chrono::ceil<std::chrono::seconds>(until - BootClock::now()).count();
   // Not each time: it wakes us too.
-  const time_t enough = info.st_uid == geteuid() ? end : now - k_fresh_margin;
-  if (info.st_mtime < enough) date_file(fd(), std::max(info.st_atime - 1, end + k_fresh_margin));
+  const time_t enough = ahead_refused_ ? now - k_fresh_margin : end;
+  if (info.st_mtime < enough && end > now)
+    ahead_refused_ = !date_file(fd(), std::max(info.st_atime - 1, end + k_fresh_margin));
 }
 
 std::string LockFile::read_bytes(off_t offset, std::size_t limit) const {

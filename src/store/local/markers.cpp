@@ -7,6 +7,7 @@
 #include "util/clock.hpp"
 #include "util/directory.hpp"
 #include "util/fd.hpp"
+#include "util/file_limit.hpp"
 #include "util/json_text.hpp"
 
 #include <fcntl.h>
@@ -17,35 +18,35 @@
 #include <array>
 #include <cerrno>
 #include <chrono>
-#include <filesystem>
-#include <system_error>
+#include <cstdio>
 
 namespace klock {
 namespace {
 
 constexpr std::string_view k_mark_suffix = ".once";
 constexpr std::size_t k_largest_mark = 8192;
-
-std::optional<std::string> read_whole(const std::string& path, int& error) {
-  const Fd fd(open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK));
-  std::string text(k_largest_mark, '\0');
-  const ssize_t got = fd ? read(fd.get(), text.data(), text.size()) : -1;
-  error = errno;
-  if (got < 0) return std::nullopt;
-  text.resize(static_cast<std::size_t>(got));
-  return text;
-}
+constexpr int k_sticky_places = 64;
 
 struct Entry {
-  std::int64_t until_ms = 0;
+  std::int64_t until_ms = 0;  // 0: it is damaged, or no mark at all
   Marker marker;
+  bool is_json = false;
+  bool trusted = false;  // see is_trusted()
 };
 
-std::optional<Entry> parse(const std::string& text) {
-  const StoredJson object(text);
-  if (!object.is_object()) return std::nullopt;
+// nullopt: there is no such file.
+Result<std::optional<Entry>> read_entry(const std::string& path) {
+  const Fd fd(open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK));
+  if (!fd && errno == ENOENT) return std::nullopt;
+  std::array<char, k_largest_mark> text;
+  struct stat info {};
+  const ssize_t got = fd && fstat(fd.get(), &info) == 0 ? read(fd.get(), text.data(), text.size()) : -1;
+  if (got < 0) return path_failure("cannot read the marker", path, errno);
+  const StoredJson object({text.data(), static_cast<std::size_t>(got)});
   return Entry{object.number("until_ms"),
-               {object.text("key"), object.person(), object.number("since_ms"), std::nullopt}};
+               {object.text("key"), object.person(), object.number("since_ms"), std::nullopt},
+               object.is_object(),
+               is_trusted(info)};
 }
 
 std::string entry_text(const std::string& lock_key, const Once& once, const Person& who) {
@@ -63,25 +64,25 @@ std::string entry_text(const std::string& lock_key, const Once& once, const Pers
   return text.take() + "\n";
 }
 
-// A file under its final name is whole, whatever happens meanwhile.
-int write_file(const std::string& directory, const std::string& path, const std::string& text, mode_t mode) {
-  const std::string temporary = directory + "/." + std::to_string(getpid()) + "-" +
-                                std::to_string(BootClock::now().time_since_epoch().count());
-  const auto fail = [&] {
-    const int error = errno;
-    unlink(temporary.c_str());
-    return error;
-  };
-  const Fd fd(open(temporary.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600));
-  if (!fd) return errno;
-  if (fchmod(fd.get(), mode) != 0) return fail();  // whatever the umask
-  const ssize_t put = write(fd.get(), text.data(), text.size());
-  if (put >= 0 && put != static_cast<ssize_t>(text.size())) errno = ENOSPC;
-  if (put != static_cast<ssize_t>(text.size()) || fsync(fd.get()) != 0) return fail();
-  if (rename(temporary.c_str(), path.c_str()) != 0) return fail();
-  const Fd above(open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-  if (above) fsync(above.get());
-  return 0;
+// 0 or an errno. For `keep` it is dated ahead, so that no cleaner removes it.
+int fill_mark(const Fd& file, const std::string& text, const Access& access, Duration keep) {
+  if (fchmod(file.get(), access.mode) != 0) return errno;
+  access.hand_over(file.get());
+  const NoFileLimitSignal quiet;
+  const ssize_t put = write(file.get(), text.data(), text.size());
+  if (put != static_cast<ssize_t>(text.size())) return put < 0 ? errno : ENOSPC;
+  if (keep > Duration::zero())
+    date_file(file.get(), wall_ms() / 1000 + std::chrono::ceil<std::chrono::seconds>(keep).count());
+  return fsync(file.get()) == 0 ? 0 : errno;
+}
+
+// To the first of `places` that we may replace. 0 or an errno.
+int move_mark(const std::string& from, const std::vector<std::string>& places) {
+  for (const std::string& place : places) {
+    if (rename(from.c_str(), place.c_str()) == 0) return 0;
+    if (errno != EPERM) break;
+  }
+  return errno;
 }
 
 }  // namespace
@@ -91,59 +92,88 @@ Markers::Markers(const std::string& chosen)
   if (!in_lock_directory_ && !directory_.empty()) directory_ += "/once";
 }
 
-// A lock's name and a key, told apart by a byte that no name has.
-Result<std::string> Markers::path(const std::string& lock_key, const std::string& once_key) const {
+// In a sticky directory nobody can replace another user's mark, not even an expired one: there a mark has
+// several places.
+Result<std::vector<std::string>> Markers::places(const std::string& lock_key,
+                                                 const std::string& once_key) const {
   if (directory_.empty())
     return failure(ErrorKind::system, "there is no place for the markers of --once: HOME is not set",
                    "set HOME or XDG_STATE_HOME, or choose a directory with --url local:/DIR");
-  std::string name = lock_file_name(lock_key + '\n' + once_key);
-  name.resize(name.rfind('.'));
-  return directory_ + "/" + name.append(k_mark_suffix);
+  struct stat info {};
+  const bool sticky = stat(directory_.c_str(), &info) == 0 && (info.st_mode & S_ISVTX) != 0;
+  const std::string both = lock_key + '\n' + once_key;  // no name has that byte
+  std::vector<std::string> paths;
+  for (int place = 0; place < (sticky ? k_sticky_places : 1); ++place) {
+    std::string name = lock_file_name(place == 0 ? both : both + '\n' + std::to_string(place));
+    name.resize(name.rfind('.'));
+    paths.push_back(directory_ + "/" + name.append(k_mark_suffix));
+  }
+  return paths;
 }
 
-Result<std::optional<Marker>> Markers::find(const std::string& lock_key, const std::string& once_key) const {
-  KLOCK_TRY(file, path(lock_key, once_key));
-  int error = 0;
-  const auto text = read_whole(file, error);
-  if (!text && error == ENOENT) return std::nullopt;
-  if (!text) return path_failure("cannot read the marker", file, error);
-  auto entry = parse(*text);
+Result<std::optional<Marker>> Markers::find_at(const std::string& path, const std::string& once_key) const {
+  KLOCK_TRY(entry, read_entry(path));
+  if (!entry || !(in_lock_directory_ || entry->trusted)) return std::nullopt;
   // Whatever is wrong with it: somebody was here.
-  if (!entry) return Marker{once_key, {}, 0, std::nullopt};
+  if (!entry->is_json) return Marker{once_key, {}, 0, std::nullopt};
   const std::int64_t left = entry->until_ms - wall_ms();
   if (left <= 0) return std::nullopt;
   entry->marker.expires_in = Milliseconds(left);
   return std::move(entry->marker);
 }
 
+Result<std::optional<Marker>> Markers::find(const std::string& lock_key, const std::string& once_key) const {
+  KLOCK_TRY(paths, places(lock_key, once_key));
+  for (const std::string& path : paths)
+    if (auto found = find_at(path, once_key); !found || *found) return found;
+  return std::nullopt;
+}
+
+// A file under its final name is whole, whatever happens meanwhile.
 Status Markers::put(const std::string& lock_key, const Once& once, const Person& who) const {
-  KLOCK_TRY(file, path(lock_key, once.key));
+  KLOCK_TRY(paths, places(lock_key, once.key));
   KLOCK_CHECK(prepare());
   sweep();
   // Who shares the locks has to see what is done. Else nobody has to, and it tells as much as the log.
-  const mode_t mode = in_lock_directory_ ? 0644 : 0600;
-  if (const int error = write_file(directory_, file, entry_text(lock_key, once, who), mode); error != 0)
-    return path_failure("cannot write the marker", file, error);
+  const Access access = in_lock_directory_ ? Access{0644, access_in(directory_).owner} : Access{};
+  std::string temporary = directory_ + "/.mark-XXXXXX";
+  const Fd file(mkostemp(temporary.data(), O_CLOEXEC));
+  if (!file) return path_failure("cannot write the marker", paths.front(), errno);
+  int error =
+      fill_mark(file, entry_text(lock_key, once, who), access, in_lock_directory_ ? once.keep : Duration());
+  if (error == 0) error = move_mark(temporary, paths);
+  if (error != 0) {
+    unlink(temporary.c_str());
+    return path_failure("cannot write the marker", paths.front(), error);
+  }
+  const Fd above(open(directory_.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  if (above) fsync(above.get());
   return {};
 }
 
 // The names of the files tell locks and keys: they are for this user alone too.
 Status Markers::prepare() const {
   if (in_lock_directory_) return {};
-  std::error_code error;
-  std::filesystem::create_directories(std::filesystem::path(directory_).parent_path(), error);
-  if (!error && mkdir(directory_.c_str(), 0700) != 0 && errno != EEXIST)
-    error.assign(errno, std::generic_category());
-  if (error) return path_failure("cannot create the directory of markers", directory_, error.value());
+  struct stat info {};
+  if (!make_private_directories(state_directory()) || !make_directory(directory_, 0700) ||
+      lstat(directory_.c_str(), &info) != 0)
+    return path_failure("cannot create the directory of markers", directory_, errno);
+  if (!is_trusted(info))
+    return failure(ErrorKind::refused, directory_ + " belongs to another user", "remove it");
   return {};
 }
 
 Result<bool> Markers::clear(const std::string& lock_key, const std::string& once_key) const {
-  KLOCK_TRY(found, find(lock_key, once_key));
-  KLOCK_TRY(file, path(lock_key, once_key));
-  if (unlink(file.c_str()) == 0) return found.has_value();
-  if (errno == ENOENT) return false;
-  return path_failure("cannot remove the marker", file, errno);
+  KLOCK_TRY(paths, places(lock_key, once_key));
+  bool any = false;
+  for (const std::string& path : paths) {
+    KLOCK_TRY(found, find_at(path, once_key));
+    if (!found) continue;
+    if (unlink(path.c_str()) != 0 && errno != ENOENT)
+      return path_failure("cannot remove the marker", path, errno);
+    any = true;
+  }
+  return any;
 }
 
 void Markers::sweep() const {
@@ -151,13 +181,26 @@ void Markers::sweep() const {
   if (!entries) return;
   while (const dirent* entry = readdir(entries.get())) {
     const std::string_view name = entry->d_name;
-    if (!name.ends_with(k_mark_suffix)) continue;
+    if (!name.ends_with(k_mark_suffix) || name.find_first_of("%~") == std::string_view::npos) continue;
     const std::string file = directory_ + "/" + std::string(name);
-    int error = 0;
-    const auto text = read_whole(file, error);
-    const auto marker = text ? parse(*text) : std::nullopt;
-    if (marker && marker->until_ms != 0 && marker->until_ms <= wall_ms()) unlink(file.c_str());
+    const auto mark = read_entry(file).value_or(std::nullopt);
+    if (mark && mark->until_ms != 0 && mark->until_ms <= wall_ms()) unlink(file.c_str());
   }
+}
+
+std::optional<Finding> Markers::examine() const {
+  if (in_lock_directory_) return std::nullopt;
+  for (const std::string& path : {state_directory(), directory_}) {
+    struct stat info {};
+    if (stat(path.c_str(), &info) != 0) break;
+    if (!is_trusted(info))
+      return Finding{Severity::warning, "marks", path + " belongs to another user",
+                     "remove it, or set HOME to your own"};
+    if ((info.st_mode & (S_IWGRP | S_IWOTH)) != 0)
+      return Finding{Severity::warning, "marks",
+                     "others can write to " + path + ", and so remove marks of --once", "chmod 700 " + path};
+  }
+  return std::nullopt;
 }
 
 }  // namespace klock

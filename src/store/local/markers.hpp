@@ -2,11 +2,13 @@
 #pragma once
 
 #include "lease/claim.hpp"
+#include "lease/diagnosis.hpp"
 #include "lease/lock_state.hpp"
 #include "util/result.hpp"
 
 #include <optional>
 #include <string>
+#include <vector>
 
 namespace klock {
 
@@ -28,8 +30,12 @@ class Markers {
   // False: there was none.
   Result<bool> clear(const std::string& lock_key, const std::string& once_key) const;
 
+  // For the doctor: whether other users have a hold on the state directory. Their marks do not count there.
+  std::optional<Finding> examine() const;
+
  private:
-  Result<std::string> path(const std::string& lock_key, const std::string& once_key) const;
+  Result<std::vector<std::string>> places(const std::string& lock_key, const std::string& once_key) const;
+  Result<std::optional<Marker>> find_at(const std::string& path, const std::string& once_key) const;
   Status prepare() const;
   void sweep() const;
 

@@ -1,19 +1,53 @@
 // SPDX-License-Identifier: MIT
 #pragma once
 
+#include "lease/diagnosis.hpp"
 #include "util/fd.hpp"
+#include "util/result.hpp"
 
 #include <sys/types.h>
 
+#include <optional>
 #include <string>
 
 namespace klock {
 
-// Opens `path` with `flags` (without O_CREAT), and makes it if it is not there: with exactly `mode`, whatever
-// the umask, as who may use a lock directory may write its log. Another user's file in a sticky directory
-// will do too (fs.protected_regular refuses it to O_CREAT). Does not follow links, nor blocks on a pipe.
-// Empty with errno: it can't be opened. Thread-safe.
-Fd open_shared(const std::string& path, int flags, mode_t mode);
+// A file that all runs write to: the log, or the statistics. It lies in the lock directory that was chosen,
+// where another program may have a file of the same name, or else in the state directory. Thread-safe.
+class SharedFile {
+ public:
+  // Whether a file that is not empty has klock's content.
+  using IsOurs = bool (*)(const Fd& file, off_t size);
+
+  // `chosen`: as for LockDirectory. `subject`: "log", for messages. Touches nothing.
+  SharedFile(const std::string& chosen, const char* name, const char* subject, IsOurs is_ours);
+
+  const std::string& path() const { return path_; }  // empty: there is no place for it
+
+  struct Opened {
+    Fd file;
+    off_t size;
+  };
+  // To read and write, with more `flags`; makes it if need be (access.hpp). Does not follow a link, nor block
+  // on a pipe. Errors: refused, also for what is not klock's; system.
+  Result<Opened> open(int flags) const;
+
+  // Whether there is nothing at `path`, or a file that open() would accept.
+  bool may_replace(const std::string& path) const;
+
+  // For the doctor: what keeps us, or others who share the directory, from writing to it. Creates nothing.
+  std::optional<Finding> examine() const;
+
+ private:
+  Result<Opened> accept(Fd file) const;
+  Fd make(int flags) const;
+
+  bool is_private_;
+  std::string directory_;
+  std::string path_;
+  const char* subject_;
+  IsOurs is_ours_;
+};
 
 // Whether the file system has room for more than the locks, which may share it and come first: an eighth of
 // it, or 16 MiB.

@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: MIT
 #include "store/local/state_directory.hpp"
 
+#include "store/local/access.hpp"
+
 #include <unistd.h>
 
+#include <cerrno>
 #include <cstdlib>
 
 namespace klock {
@@ -14,6 +17,16 @@ std::string state_directory() {
   const char* home = std::getenv("HOME");
   if (home != nullptr && home[0] == '/') return std::string(home) + "/.local/state/klock";
   return {};
+}
+
+bool make_private_directories(const std::string& path) {
+  if (make_directory(path, 0700)) return true;
+  if (errno != ENOENT) return false;
+  // Root's are those of the system.
+  const mode_t above = geteuid() == 0 ? 0755 : 0700;
+  for (std::size_t slash = path.find('/', 1); slash != std::string::npos; slash = path.find('/', slash + 1))
+    if (!make_directory(path.substr(0, slash), above)) return false;
+  return make_directory(path, 0700);
 }
 
 }  // namespace klock

@@ -2,8 +2,6 @@
 #include "store/local/statistics_file.hpp"
 
 #include "store/local/lock_directory.hpp"
-#include "store/local/shared_file.hpp"
-#include "store/local/state_directory.hpp"
 #include "util/fd.hpp"
 #include "util/file_limit.hpp"
 #include "util/unicode.hpp"
@@ -123,43 +121,49 @@ bool lock_slot(const Fd& file, std::size_t number) {
   return false;
 }
 
+// The file ends with the last slot in use.
+bool is_statistics(const Fd& file, off_t size) {
+  std::uint64_t version = 0;
+  const off_t last = offset_of(static_cast<std::size_t>(size - 1) / k_slot_size);
+  return pread(file.get(), &version, sizeof version, last) > 0 && version == k_version;
+}
+
 }  // namespace
 
-StatisticsFile::StatisticsFile(const std::string& chosen, mode_t mode)
-    : path_(chosen.empty() ? state_directory() : chosen), mode_(mode) {
-  if (!path_.empty()) path_ += "/statistics";
-}
+StatisticsFile::StatisticsFile(const std::string& chosen)
+    : file_(chosen, "statistics", "statistics", is_statistics) {}
 
 Status StatisticsFile::add(const std::string& name, const Event& event) const {
   const std::string group(first_bytes(name, k_longest_name));
-  const Fd file = open_shared(path_, O_RDWR, mode_);
-  if (!file) return path_failure("cannot write the statistics", path_, errno);
+  KLOCK_TRY(opened, file_.open(0));
+  const Fd& file = opened.file;
   const NoFileLimitSignal quiet;
   // A slot that was free when it was found may be another group's once it is locked.
   for (int round = 0; round < k_tries; ++round) {
     const std::size_t number = find_slot(file, group);
-    if (!lock_slot(file, number)) return failure(ErrorKind::system, path_ + " is kept by another process");
+    if (!lock_slot(file, number))
+      return failure(ErrorKind::system, file_.path() + " is kept by another process");
     const auto slot = read_slot(file, number);
     if (slot && number != 0 && !has_name(*slot, group)) continue;
     if (!slot && !has_room(file))
-      return failure(ErrorKind::system, path_ + " would take the space that locks need");
+      return failure(ErrorKind::system, file_.path() + " would take the space that locks need");
     GroupStatistics counted = slot ? group_of(*slot) : GroupStatistics{};
     counted.group = number == 0 ? std::string(k_other_group) : group;
     counted.add(event);
     const Slot changed = slot_of(counted);
     const ssize_t put = pwrite(file.get(), &changed, sizeof changed, offset_of(number));
     if (put != static_cast<ssize_t>(sizeof changed))
-      return path_failure("cannot write the statistics", path_, put < 0 ? errno : ENOSPC);
+      return path_failure("cannot write the statistics", file_.path(), put < 0 ? errno : ENOSPC);
     return {};
   }
-  return failure(ErrorKind::system, path_ + " is changed by others all the time");
+  return failure(ErrorKind::system, file_.path() + " is changed by others all the time");
 }
 
 Result<std::vector<GroupStatistics>> StatisticsFile::read() const {
   std::vector<GroupStatistics> groups;
-  const Fd file(open(path_.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY));
+  const Fd file(open(file_.path().c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY));
   if (!file && errno == ENOENT) return groups;
-  if (!file) return path_failure("cannot read the statistics", path_, errno);
+  if (!file) return path_failure("cannot read the statistics", file_.path(), errno);
   for (std::size_t number = 0; number <= k_most_groups; ++number)
     if (const auto slot = read_slot(file, number)) groups.push_back(group_of(*slot));
   std::sort(groups.begin(), groups.end(), [](const auto& a, const auto& b) { return a.group < b.group; });

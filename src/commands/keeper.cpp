@@ -6,6 +6,7 @@
 #include "lease/renewer.hpp"
 #include "output/message.hpp"
 #include "supervise/guard_descriptors.hpp"
+#include "supervise/others_stderr.hpp"
 #include "supervise/process_kind.hpp"
 #include "supervise/signals.hpp"
 #include "util/procfs.hpp"
@@ -69,7 +70,6 @@ class KeeperProcess {
   bool settle() {
     setsid();
     prctl(PR_SET_NAME, k_keeper_name);
-    options_.shell.protect_log_file();
     release_standard(options_.shell.fd());
     close_descriptors_of_caller();
     // No file system stays busy because a shell was there once. Where that fails, one does.
@@ -163,7 +163,7 @@ class KeeperProcess {
   }
 
   void tell(const std::string& what, const std::string& hint) {
-    const Fd shells = options_.shell.open_stderr();
+    const Fd shells = stderr_.open();
     if (!shells || dup2(shells.get(), STDERR_FILENO) < 0) return;
     options_.tell(what, hint);
     release_standard(options_.shell.fd());
@@ -182,6 +182,7 @@ class KeeperProcess {
   }
 
   const KeeperOptions& options_;
+  const OthersStderr stderr_{options_.shell};
   Fd line_;
   Fd terminate_;
   Fd mark_;   // the hold is not dead while we live

@@ -11,6 +11,7 @@
 #include <poll.h>
 #include <stdlib.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 
 #include <cerrno>
 #include <cstdio>
@@ -41,7 +42,7 @@ Status write_all(int fd, std::string_view text, const std::string& path) {
 }
 
 Status write_in_place(const std::string& path, const std::string& text, int flags) {
-  const Fd file(::open(path.c_str(), O_WRONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK | flags));
+  const Fd file(::open(path.c_str(), O_WRONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK | flags, 0666));
   if (!file) return cannot_write(path, errno);
   return write_all(file.get(), text, path);
 }
@@ -62,18 +63,23 @@ mode_t new_file_mode() {
   return 0666 & ~mask;
 }
 
+// Whether `file` can stand in for the old one without anybody losing anything.
+bool make_like(const Fd& file, const std::string& path, const struct stat& old) {
+  return old.st_nlink == 1 && ::getxattr(path.c_str(), "system.posix_acl_access", nullptr, 0) <= 0 &&
+         ::fchown(file.get(), old.st_uid, old.st_gid) == 0 && ::fchmod(file.get(), old.st_mode & 0777) == 0;
+}
+
 Status replace(const std::string& path, const std::string& text, const struct stat* old) {
   std::string temporary = path + ".XXXXXX";
   const Fd file(::mkostemp(temporary.data(), O_CLOEXEC));
-  if (!file && old)
-    return write_in_place(path, text, O_TRUNC);  // the directory is closed to us, the file is not
-  if (!file) return cannot_write(path, errno);
-  Status written = write_all(file.get(), text, path);
-  if (written && ::fchmod(file.get(), old ? old->st_mode & 0777 : new_file_mode()) != 0)
-    written = cannot_write(path, errno);
-  if (written && ::rename(temporary.c_str(), path.c_str()) != 0) written = cannot_write(path, errno);
-  if (!written) ::unlink(temporary.c_str());
-  return written;
+  if (file) {
+    const bool alike = old ? make_like(file, path, *old) : ::fchmod(file.get(), new_file_mode()) == 0;
+    Status written = write_all(file.get(), text, path);
+    if (alike && written && ::rename(temporary.c_str(), path.c_str()) == 0) return {};
+    ::unlink(temporary.c_str());
+    if (!written) return written;
+  }
+  return write_in_place(path, text, old ? O_TRUNC : O_CREAT | O_EXCL);
 }
 
 // Where a chain of symbolic links ends, so that the links survive the replacing.
@@ -92,7 +98,8 @@ Status write_outcome(const std::string& path, const std::string& text) {
   struct stat status {};
   if (::stat(path.c_str(), &status) != 0) {
     if (errno != ENOENT) return cannot_write(path, errno);
-    return replace(path, text, nullptr);
+    const bool is_link = ::lstat(path.c_str(), &status) == 0;
+    return is_link ? write_in_place(path, text, O_CREAT | O_TRUNC) : replace(path, text, nullptr);
   }
   if (!S_ISREG(status.st_mode)) return write_in_place(path, text, 0);
   if (path.starts_with("/dev/fd/") || path.starts_with("/proc/")) return write_in_place(path, text, O_APPEND);

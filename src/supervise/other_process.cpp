@@ -4,9 +4,7 @@
 #include "util/interrupt.hpp"
 #include "util/procfs.hpp"
 
-#include <fcntl.h>
 #include <poll.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -16,14 +14,6 @@ extern "C" {  // which the header of glibc 2.36 forgot (bug 29655)
 }
 
 namespace klock {
-namespace {
-
-bool is_regular_file(int fd) {
-  struct stat file {};
-  return fstat(fd, &file) == 0 && S_ISREG(file.st_mode);
-}
-
-}  // namespace
 
 Result<OtherProcess> OtherProcess::open(pid_t pid) {
   Fd fd(pidfd_open(pid, 0));
@@ -44,23 +34,8 @@ std::string OtherProcess::program() const {
   return name;
 }
 
-Fd OtherProcess::share_log_file() const {
-  Fd fd(pidfd_getfd(fd_.get(), STDERR_FILENO, 0));
-  return is_regular_file(fd.get()) ? std::move(fd) : Fd();
-}
-
-void OtherProcess::protect_log_file() const {
-  if (is_regular_file(STDERR_FILENO) && !share_log_file())
-    fcntl(STDERR_FILENO, F_SETFL, fcntl(STDERR_FILENO, F_GETFL) | O_APPEND);
-}
-
-Fd OtherProcess::open_stderr() const {
-  if (Fd log = share_log_file()) return log;
-  const std::string path = "/proc/" + std::to_string(pid_) + "/fd/2";
-  // In a file it must not overwrite what is there.
-  Fd fd(::open(path.c_str(), O_WRONLY | O_APPEND | O_NONBLOCK | O_NOCTTY | O_CLOEXEC));
-  // As long as it lives, nobody else has its number.
-  return fd && !has_ended() ? std::move(fd) : Fd();
+Fd OtherProcess::copy_descriptor(int fd) const {
+  return Fd(pidfd_getfd(fd_.get(), fd, 0));
 }
 
 bool OtherProcess::send(int signal) const {

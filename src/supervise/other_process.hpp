@@ -20,17 +20,12 @@ class OtherProcess {
   int fd() const { return fd_.get(); }  // readable once it has ended
   bool has_ended() const;
   std::string program() const;  // its name, without its arguments; "" if unknown
-  // What its standard error is open for; writing never blocks. In a file we share its offset, so that neither
-  // writes over the other. Invalid: it may not be had.
-  Fd open_stderr() const;
-  // Where the system forbids that sharing (Yama, seccomp): makes the file that we have inherited as standard
-  // error append, for the process too.
-  void protect_log_file() const;
+  // As dup(2) of its `fd`. Invalid: it has none, or the system forbids it (Yama, seccomp).
+  Fd copy_descriptor(int fd) const;
   bool send(int signal) const;  // false: it is gone, or another user's
 
  private:
   OtherProcess(pid_t pid, Fd fd) : pid_(pid), fd_(std::move(fd)) {}
-  Fd share_log_file() const;
 
   pid_t pid_;
   Fd fd_;

@@ -17,7 +17,7 @@ namespace klock {
 // Made with `mode` if there is none. Empty with errno: it can't be opened.
 Fd open_for_lines(const std::string& path, mode_t mode);
 
-// Adds the line's end. 0, or errno; a line that a full disk cut short is ended.
+// Adds the line's end. 0, or errno; a line that a full disk cut short is taken back, or else ended.
 int append_line(const Fd& file, std::string_view line);
 
 }  // namespace klock

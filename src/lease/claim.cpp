@@ -119,4 +119,12 @@ bool provably_dead(const Person& who, const std::string& name, std::string_view 
   return true;
 }
 
+tl::unexpected<Error> asks_for_more(Mode held, Mode wanted) {
+  const std::string how = wanted == Mode::slots ? "with --slots" : "exclusively";
+  return failure(ErrorKind::config,
+                 std::string("the outer run holds it ") + (held == Mode::slots ? "with --slots" : "shared") +
+                     "; this run wants it " + how,
+                 "take it " + how + " in the first place");
+}
+
 }  // namespace klock

@@ -89,6 +89,9 @@ struct Claim {
   std::string group = {};  // for the statistics; empty: that of the name
 };
 
+// The error (config) of a claim that asks for more than an ancestor holds.
+tl::unexpected<Error> asks_for_more(Mode held, Mode wanted);
+
 inline constexpr std::size_t k_most_slots = 10'000;
 
 }  // namespace klock

@@ -21,7 +21,7 @@ class Line {
   void add(const char* member, const std::optional<Milliseconds>& value) {
     if (value) text_.add(member, std::int64_t{value->count()});
   }
-  std::string take() { return text_.take(); }
+  std::string take() { return in_ascii(text_.take()); }
 
  private:
   JsonText text_;

@@ -10,6 +10,20 @@ namespace {
 
 constexpr double k_buckets_per_octave = 4;
 
+void add_up(GroupStatistics& sum, const GroupStatistics& more) {
+  sum.since_wall_ms = std::min(sum.since_wall_ms, more.since_wall_ms);
+  for (std::size_t i = 0; i < sum.counts.size(); ++i) sum.counts.at(i) += more.counts.at(i);
+  sum.refused += more.refused;
+  for (const auto times : {&GroupStatistics::waited, &GroupStatistics::held, &GroupStatistics::unrenewed,
+                           &GroupStatistics::late}) {
+    Histogram& to = sum.*times;
+    const Histogram& from = more.*times;
+    for (std::size_t i = 0; i < to.counts.size(); ++i) to.counts.at(i) += from.counts.at(i);
+    to.sum_ms += from.sum_ms;
+    to.max_ms = std::max(to.max_ms, from.max_ms);
+  }
+}
+
 }  // namespace
 
 std::size_t Histogram::bucket_of(Milliseconds time) {
@@ -63,6 +77,18 @@ void GroupStatistics::add(const Event& event) {
   if (event.ttl)
     (event.unrenewed ? unrenewed_ttl_ms : ttl_ms) =
         static_cast<std::uint64_t>(std::max<std::int64_t>(event.ttl->count(), 0));
+}
+
+std::vector<GroupStatistics> merged(std::vector<GroupStatistics> groups) {
+  std::sort(groups.begin(), groups.end(), [](const auto& a, const auto& b) { return a.group < b.group; });
+  std::vector<GroupStatistics> sums;
+  for (GroupStatistics& group : groups) {
+    if (!sums.empty() && sums.back().group == group.group)
+      add_up(sums.back(), group);
+    else
+      sums.push_back(std::move(group));
+  }
+  return sums;
 }
 
 std::string group_of(std::string_view name, std::string_view chosen) {

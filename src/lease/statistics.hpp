@@ -58,10 +58,10 @@ struct GroupStatistics {
 inline constexpr std::size_t k_most_groups = 500;
 inline constexpr std::string_view k_other_group = "(other)";
 
+// Sorted by name, and those of one name added up.
+std::vector<GroupStatistics> merged(std::vector<GroupStatistics> groups);
+
 // The group of a name: `chosen` (--group), else the name up to the first colon.
 std::string group_of(std::string_view name, std::string_view chosen);
-
-// What the figures suggest: a sentence for each thing that could be set better; empty: nothing.
-std::vector<std::string> advice_for(const GroupStatistics& group);
 
 }  // namespace klock

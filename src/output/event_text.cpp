@@ -4,7 +4,6 @@
 #include "lease/event_json.hpp"
 #include "output/escape.hpp"
 #include "output/human_time.hpp"
-#include "output/json.hpp"
 #include "output/message.hpp"
 #include "util/wall_time.hpp"
 
@@ -50,8 +49,7 @@ std::string event_text(const Event& event) {
 }
 
 std::string event_json_line(const Event& event) {
-  const Json json = Json::parse(event_json(event), nullptr, false);
-  return as_line(json);
+  return event_json(event) + '\n';
 }
 
 }  // namespace klock

@@ -18,4 +18,7 @@ std::string statistics_json(const std::vector<GroupStatistics>& groups);
 // Prometheus documentation, "Exposition formats". `store`: a label.
 std::string statistics_prometheus(const std::vector<GroupStatistics>& groups, const std::string& store);
 
+// What the figures suggest: a sentence for each thing that could be set better; empty: nothing.
+std::vector<std::string> advice_for(const GroupStatistics& group);
+
 }  // namespace klock

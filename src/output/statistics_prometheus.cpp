@@ -63,7 +63,7 @@ class Exposition {
 
  private:
   std::string labels(const GroupStatistics& group, const std::string& more = {}) const {
-    return "{store=\"" + store_ + "\",group=\"" + label_value(group.group) + "\"" + more + "}";
+    return "{store=\"" + store_ + "\",group=\"" + group.group + "\"" + more + "}";
   }
 
   void events() {
@@ -111,7 +111,10 @@ class Exposition {
 }  // namespace
 
 std::string statistics_prometheus(const std::vector<GroupStatistics>& groups, const std::string& store) {
-  return Exposition(groups, store).text();
+  std::vector<GroupStatistics> labelled = groups;
+  for (GroupStatistics& group : labelled) group.group = label_value(group.group);
+  // Two names may give one label, and a series that comes twice spoils the whole scrape.
+  return Exposition(merged(std::move(labelled)), store).text();
 }
 
 }  // namespace klock

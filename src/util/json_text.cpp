@@ -20,9 +20,10 @@ std::size_t plain_length(std::string_view text) {
   return length;
 }
 
-std::string escape_control(unsigned char byte) {
-  static constexpr char k_digits[] = "0123456789abcdef";
-  return std::string("\\u00") + k_digits[byte >> 4] + k_digits[byte & 15];
+std::string escape_unit(char32_t unit) {
+  std::string text = "\\u";
+  for (int shift = 12; shift >= 0; shift -= 4) text += "0123456789abcdef"[(unit >> shift) & 15];
+  return text;
 }
 
 }  // namespace
@@ -49,7 +50,7 @@ void JsonText::add(std::string_view member, std::string_view value, std::size_t 
     if (length == 0)
       piece = "\xEF\xBF\xBD";
     else if (byte < 0x20)
-      piece = escape_control(byte);
+      piece = escape_unit(byte);
     else if (byte == '"' || byte == '\\')
       piece.insert(0, 1, '\\');
     if (text_.size() + piece.size() > end) break;
@@ -77,6 +78,21 @@ void JsonText::add_flag(std::string_view member, bool value) {
 std::string JsonText::take() {
   text_ += '}';
   return std::exchange(text_, "{");
+}
+
+std::string in_ascii(std::string_view json) {
+  std::string text;
+  for (;;) {
+    const auto is_other = [](char byte) { return static_cast<unsigned char>(byte) >= 0x7f; };
+    const auto plain =
+        static_cast<std::size_t>(std::find_if(json.begin(), json.end(), is_other) - json.begin());
+    text += json.substr(0, plain);
+    if (plain == json.size()) return text;
+    const auto [code, length] = decode_utf8(json.substr(plain));
+    if (code > 0xffff) text += escape_unit(0xd800 + ((code - 0x10000) >> 10));
+    text += escape_unit(code > 0xffff ? 0xdc00 + (code & 0x3ff) : code);
+    json.remove_prefix(plain + std::max<std::size_t>(length, 1));
+  }
 }
 
 }  // namespace klock

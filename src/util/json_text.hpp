@@ -29,4 +29,7 @@ class JsonText {
   std::string text_ = "{";
 };
 
+// The same JSON in printable ASCII: other characters as \uNNNN. Precondition: JsonText has made it.
+std::string in_ascii(std::string_view json);
+
 }  // namespace klock

@@ -191,6 +191,12 @@ def test_a_certificate_of_another_host(make_klock, make_redis, authority):
     refused(klock, "not for example.com, but")
 
 
+def test_a_certificate_with_the_address_as_a_name(make_klock, make_redis, authority):
+    authority.sign("other", "DNS:127.0.0.1")
+    server = make_redis(tls=authority.options("other"))
+    refused(with_tls(make_klock(server.tls_url), authority), "not as an IP address", "IP:127.0.0.1")
+
+
 def test_a_certificate_that_is_signed_by_itself(make_klock, make_redis, authority, tmp_path):
     own = Authority(tmp_path / "own")
     shutil.copy(own.directory / "ca.crt", own.directory / "server.crt")

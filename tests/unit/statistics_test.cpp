@@ -105,6 +105,12 @@ TEST(Advice, MaxHoldForOutliers) {
   EXPECT_TRUE(advice_for(few).empty()) << "too few to tell";
 }
 
+TEST(Advice, QuotesTheFiguresAsTheyAreShown) {
+  GroupStatistics group = holds(100, 30'000);
+  group.add(event_of(EventKind::released, 18'720'000));
+  EXPECT_NE(only_advice(group).find("the longest hold took 5h12m,"), std::string::npos) << only_advice(group);
+}
+
 TEST(Advice, ALeaseThatOutagesComeCloseTo) {
   GroupStatistics group = holds(1, 1000);
   group.ttl_ms = 3000;
@@ -176,6 +182,16 @@ TEST_F(StatisticsFileTest, ItDoesNotGrowWithTheNumberOfGroups) {
   EXPECT_LE(groups->size(), k_most_groups + 1);
   EXPECT_EQ(groups->front().group, k_other_group);
   EXPECT_EQ(groups->front().count(EventKind::acquired) + groups->size() - 1, k_most_groups + 100);
+}
+
+TEST_F(StatisticsFileTest, AGroupThatIsCalledAsTheRestIsOneWithIt) {
+  ASSERT_TRUE(file_.add(std::string(k_other_group), event_of(EventKind::acquired)));
+  for (std::size_t i = 0; i < k_most_groups + 10; ++i)
+    ASSERT_TRUE(file_.add(std::to_string(i), event_of(EventKind::acquired)));
+  const auto groups = file_.read().value();
+  EXPECT_EQ(groups.at(0).group, k_other_group);
+  EXPECT_NE(groups.at(1).group, k_other_group);
+  EXPECT_GE(groups.at(0).count(EventKind::acquired), 12U);
 }
 
 TEST_F(StatisticsFileTest, ManyCountAtOnce) {

@@ -16,11 +16,7 @@ Result<std::optional<FoundHold>> find_covering(const LockFile& file, const Token
 Result<bool> goes_beside(const Claim& claim, Mode mode, std::size_t slots) {
   if (mode == Mode::exclusive) return false;
   if (claim.mode == Mode::shared) return true;
-  if (claim.mode != mode)
-    return failure(
-        ErrorKind::config,
-        "it is held as " + std::string(mode_name(mode)) + " by a run around this one, which wants more",
-        "take it as " + std::string(mode_name(claim.mode)) + " in the first place");
+  if (claim.mode != mode) return asks_for_more(mode, claim.mode);
   if (slots != claim.slots) return other_slots(slots, claim.slots);
   return false;
 }

@@ -133,9 +133,7 @@ Result<std::optional<Attempt>> Session::hear(const Reply& answer, How how) {
   if (word == "completed")
     return Attempt(Completed{parse_marker(claim_.once->key, answer.text_at(1), answer.number_at(2))});
   if (word == "upgrade")
-    return failure(ErrorKind::config,
-                   "it is held as shared by a run around this one, which wants it exclusively",
-                   "take it exclusively in the first place");
+    return asks_for_more(answer.text_at(1) == "shared" ? Mode::shared : Mode::slots, claim_.mode);
   if (word == "slots")
     return failure(ErrorKind::config,
                    "it is held with " + std::to_string(answer.number_at(1)) + " slots, not " +

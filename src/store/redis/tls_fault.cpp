@@ -115,8 +115,13 @@ Error refusal_of(X509_STORE_CTX* checking, const std::string& wanted_name) {
     case X509_V_ERR_CERT_NOT_YET_VALID:
       return refused(whose + " is not valid yet, only from " + date_text(X509_get0_notBefore(certificate)),
                      "is the clock of this host wrong?");
-    case X509_V_ERR_HOSTNAME_MISMATCH:
     case X509_V_ERR_IP_ADDRESS_MISMATCH:
+      if ((", " + names_in(certificate) + ",").find(", " + wanted_name + ",") != std::string::npos)
+        return refused(
+            "the server's certificate has " + wanted_name + " as a host name, not as an IP address",
+            "issue it with subjectAltName=IP:" + wanted_name);
+      [[fallthrough]];
+    case X509_V_ERR_HOSTNAME_MISMATCH:
       return refused(
           "the server's certificate is not for " + wanted_name + ", but for " + names_in(certificate),
           "use such a name in the URL, or in --tls-server-name");

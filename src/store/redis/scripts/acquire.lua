@@ -199,7 +199,7 @@ local function join()
     local holder = place and holder_of(ancestor)
     if covers(ancestor, holder) then
       if place ~= K and mode == 'shared' then return hold_or_undo(nil) end
-      if place ~= K and (mode == 'exclusive' or place == READERS) then return {'upgrade'} end
+      if place ~= K and (mode == 'exclusive' or place == READERS) then return {'upgrade', holder.mode} end
       if place == SLOTS and holder.mode ~= mode then return {'slots', cap_of(holder.mode)} end
       return {'joined', holder.fence, text(note_join(ancestor, place, token, ttl)), ancestor, holder.mode}
     end

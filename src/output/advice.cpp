@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
-#include "lease/statistics.hpp"
+#include "output/human_time.hpp"
+#include "output/statistics.hpp"
 
 #include <algorithm>
 #include <cmath>
@@ -18,7 +19,12 @@ std::string as_option(std::uint64_t ms) {
   return up(3'600'000) + "h";
 }
 
-std::uint64_t percentile(const Histogram& times, double share) {
+// As in the figures above the advice.
+std::string as_measured(std::uint64_t ms) {
+  return human_duration(Milliseconds(static_cast<std::int64_t>(ms)));
+}
+
+std::uint64_t percentile_ms(const Histogram& times, double share) {
   const auto value = times.percentile(share);
   return value ? static_cast<std::uint64_t>(value->count()) : 0;
 }
@@ -30,28 +36,28 @@ std::string on_lease(const GroupStatistics& group) {
   const std::uint64_t lost = group.count(EventKind::lost) + group.count(EventKind::expired);
   // A renewal is tried every third of the lease, so an outage may begin up to a third after the last one.
   if (outage * 3 > ttl)
-    return "the store was away for up to " + as_option(outage) + " of the " + as_option(ttl) +
+    return "the store was away for up to " + as_measured(outage) + " of the " + as_measured(ttl) +
            " lease: --ttl " + as_option(outage * 3) + " would leave room";
   if (lost > 0 && ttl < 10'000)
-    return std::to_string(lost) + " leases were lost or ended by themselves: one of " + as_option(ttl) +
+    return std::to_string(lost) + " leases were lost or ended by themselves: one of " + as_measured(ttl) +
            " leaves little time for a restart of the store; --ttl 15s rides out more";
   return {};
 }
 
 std::string on_unrenewed(const GroupStatistics& group) {
   if (group.unrenewed.total() < k_enough || group.unrenewed_ttl_ms == 0) return {};
-  const std::uint64_t longest = percentile(group.unrenewed, 0.99);
+  const std::uint64_t longest = percentile_ms(group.unrenewed, 0.99);
   if (longest * 10 < group.unrenewed_ttl_ms * 9) return {};
-  return "leases that nobody renews are held for " + as_option(longest) + " (p99), and last " +
-         as_option(group.unrenewed_ttl_ms) + ": --ttl " + as_option(longest * 3 / 2) + " or klock renew";
+  return "leases that nobody renews are held for " + as_measured(longest) + " (p99), and last " +
+         as_measured(group.unrenewed_ttl_ms) + ": --ttl " + as_option(longest * 3 / 2) + " or klock renew";
 }
 
 std::string on_outliers(const GroupStatistics& group) {
   if (group.held.total() < k_enough) return {};
-  const std::uint64_t usual = std::max<std::uint64_t>(percentile(group.held, 0.95), 1000);
+  const std::uint64_t usual = std::max<std::uint64_t>(percentile_ms(group.held, 0.95), 1000);
   if (group.held.max_ms < usual * 4) return {};
-  return "the longest hold took " + as_option(group.held.max_ms) + ", 95 of 100 at most " + as_option(usual) +
-         ": --max-hold " + as_option(usual * 2) + " would have stopped the outliers";
+  return "the longest hold took " + as_measured(group.held.max_ms) + ", 95 of 100 at most " +
+         as_measured(usual) + ": --max-hold " + as_option(usual * 2) + " would have stopped the outliers";
 }
 
 std::string on_time_outs(const GroupStatistics& group) {
@@ -59,7 +65,8 @@ std::string on_time_outs(const GroupStatistics& group) {
       group.count(EventKind::timed_out) - std::min(group.refused, group.count(EventKind::timed_out));
   if (waited < k_enough / 4 || waited * 10 < group.attempts()) return {};
   return "one in " + std::to_string(group.attempts() / waited) + " gave up waiting: the usual hold takes " +
-         as_option(std::max<std::uint64_t>(percentile(group.held, 0.95), 1)) + " (p95), choose --wait by it";
+         as_measured(std::max<std::uint64_t>(percentile_ms(group.held, 0.95), 1)) +
+         " (p95), choose --wait by it";
 }
 
 }  // namespace

@@ -1,0 +1,28 @@
+# SPDX-License-Identifier: MIT
+"""What klock writes for people and for other programs says what is so, and does them no harm."""
+import json
+
+import pytest
+
+
+def test_audit_file_and_log_are_as_log_json_prints_them(on_local, local_directory, tmp_path):
+    text, audit = "\x7f\x9b\u202e\u00e4\U0001f512", tmp_path / "audit"
+    assert on_local.run("run", "--audit-file", str(audit), "-m", text, "n", "true").status == 0
+    assert (local_directory / "events.log").read_text() == on_local.run("log", "--json").out
+    for line in audit.read_text().splitlines():
+        assert line.isascii() and line.isprintable() and json.loads(line)["message"] == text
+
+
+def test_no_series_comes_twice(on_redis, client):
+    for group in (b"a\xfe", b"a\xff"):
+        client.zadd("{klock:}:groups", {b"{klock:}:stats:" + group: 2**50})
+        client.hset(b"{klock:}:stats:" + group, "acquired", 2)
+    lines = on_redis.run("stats", "--prometheus").out.splitlines()
+    assert [line.split()[-1] for line in lines if 'event="acquired"' in line] == ["4"]
+
+
+@pytest.mark.parametrize("outer, inner, words", [("-s", "--slots=2", "holds it shared; this run wants it with --slots"),
+                                                 ("--slots=2", "-x", "with --slots; this run wants it exclusively")])
+def test_a_run_within_that_wants_more_names_both_modes(store, outer, inner, words):
+    done = store.run("run", outer, "n", "--", store.path, "run", inner, "n", "true")
+    assert done.status == 78 and words in done.err

@@ -55,7 +55,7 @@ class ShellAcquisition {
     const auto* lease = std::get_if<Lease>(&acquisition);
     if (lease == nullptr) return not_acquired(acquisition);
     if (outage_.is_locked()) explain("acquired, fence " + std::to_string(lease->fence));
-    tell_unwritten(context(), request_.name, lease->unwritten);
+    tell_flaws(context(), request_.name, *lease);
     if (shell_.has_ended()) {
       release(*lease);
       return interruption(SIGHUP);

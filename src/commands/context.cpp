@@ -71,6 +71,14 @@ void tell_unwritten(const Context& context, const std::string& name, const std::
                          context.store->describe(), "make room there"));
 }
 
+void tell_flaws(const Context& context, const std::string& name, const Lease& lease) {
+  tell_unwritten(context, name, lease.unwritten);
+  if (lease.fence_restarted)
+    context.say.tell(about(name,
+                           "the stored fence was too large; fences go on from " + std::to_string(lease.fence),
+                           context.store->describe(), "reset whatever has seen a greater one"));
+}
+
 Instant store_deadline(const Settings& settings) {
   return BootClock::now() + settings.store_timeout.value;
 }

@@ -44,4 +44,7 @@ std::string who_am_i();
 // See Lease::unwritten; nothing is told if `why` is empty, nor a second time. Main thread only.
 void tell_unwritten(const Context& context, const std::string& name, const std::string& why);
 
+// That, and whatever else is wrong with a lease that can be used all the same.
+void tell_flaws(const Context& context, const std::string& name, const Lease& lease);
+
 }  // namespace klock

@@ -217,7 +217,7 @@ class Run {
       if (outage_.is_locked())
         explain_about(lock.name, lock.lease.joined ? "joins the hold of an ancestor"
                                                    : "acquired, fence " + std::to_string(lock.lease.fence));
-    for (const HeldLock& lock : locks_->held()) tell_unwritten(context(), lock.name, lock.lease.unwritten);
+    for (const HeldLock& lock : locks_->held()) tell_flaws(context(), lock.name, lock.lease);
     outage_.tell_fallback();
     if (request_.unless) {
       const bool warned = warn(warn_of_program(plan_.job.check_program, request_.unless));

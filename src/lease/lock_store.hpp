@@ -29,9 +29,13 @@ struct Lease {
   Instant deadline = k_never;
   std::uint64_t fence = 0;
   bool joined = false;  // an ancestor's hold (Claim::ancestors): its holder renews it, and it stays for us
-  std::string joined_id = {};  // the id of that hold, where it is known
-  std::string unwritten = {};  // why the details of the hold could not be stored; it excludes all the same
+  std::string joined_id = {};    // the id of that hold, where it is known
+  std::string unwritten = {};    // why the details of the hold could not be stored; it excludes all the same
+  bool fence_restarted = false;  // the last fence was beyond k_fence_limit: this one goes by the clock
 };
+
+// Lua and JavaScript count exactly up to here. The clock reaches it in the year 2255.
+inline constexpr std::uint64_t k_fence_limit = (std::uint64_t{1} << 53) - 2;
 
 // A safe deadline for a request sent at `sent` that gives the lease `ttl`.
 Instant lease_deadline(Instant sent, Duration ttl);

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """What klock writes for people and for other programs says what is so, and does them no harm."""
 import json
+import re
 
 import pytest
 
@@ -26,3 +27,32 @@ def test_no_series_comes_twice(on_redis, client):
 def test_a_run_within_that_wants_more_names_both_modes(store, outer, inner, words):
     done = store.run("run", outer, "n", "--", store.path, "run", inner, "n", "true")
     assert done.status == 78 and words in done.err
+
+
+def goes_on_from_a_sane_fence(klock):
+    first, second = (klock.run("run", "n", "printenv", "KLOCK_FENCE") for _ in range(2))
+    assert 0 < int(first.out) < int(second.out) < 2**53
+    assert "fence was too large" in first.err
+    return second
+
+
+@pytest.mark.parametrize("fence", [2**53, 2**63 - 1, 10**30])
+@pytest.mark.parametrize("scripts", ["+@scripting", "-@scripting"])
+def test_too_large_a_fence_on_redis(on_redis, client, fence, scripts):
+    client.set("{klock:n}:fence", fence)
+    client.execute_command("ACL", "SETUSER", "default", scripts)
+    assert goes_on_from_a_sane_fence(on_redis).err == ""
+
+
+def test_too_large_a_fence_on_a_redlock(make_klock, make_redis):
+    servers = [make_redis() for _ in range(3)]
+    for server in servers:
+        server.client().set("{klock:n}:fence", 10**30)
+    goes_on_from_a_sane_fence(make_klock("redlock://" + ",".join(f"127.0.0.1:{server.port}" for server in servers)))
+
+
+def test_too_large_a_fence_in_a_file(on_local, local_directory):
+    on_local.run("acquire", "--for", "1h", "n")
+    path = local_directory / "klock:n.lock"
+    path.write_text(re.sub(r'"fence":\d+,"reserved_until_ns":\d+', f'"fence":{2**63 - 1}', path.read_text()))
+    assert goes_on_from_a_sane_fence(on_local).err == ""

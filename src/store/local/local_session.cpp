@@ -347,7 +347,7 @@ Status LocalSession::write_record(LockFile& file, const std::optional<HoldRecord
   record.since_wall_ms = wall_ms();
   record.acquired_ns = now.time_since_epoch().count();
   KLOCK_TRY(fence, next_fence(file, claim_.mode, last ? last->fence : 0, fence_clock_));
-  record.fence = fence;
+  record.fence = fence.value;
   record.reclaims = claim_.reclaim;
   record.detached = claim_.detached;
   const Instant end = claim_.detached ? now + claim_.ttl : k_never;
@@ -358,6 +358,7 @@ Status LocalSession::write_record(LockFile& file, const std::optional<HoldRecord
     return written;
   }
   lease_ = Lease{now, end, record.fence};
+  lease_->fence_restarted = fence.restarted;
   if (!written) {
     pin_hold(file, record, seat_);
     lease_->unwritten = written.error().what;

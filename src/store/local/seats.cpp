@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "store/local/seats.hpp"
 
+#include "lease/lock_store.hpp"
+
 #include <sched.h>
 #include <time.h>
 
@@ -106,8 +108,12 @@ Result<bool> has_free_slot(const LockFile& file, std::size_t slots) {
 
 // Several may count at once: each adds one to what it read under a byte lock. Whoever is frozen while it has
 // that byte does not hold the others up: the clock alone then keeps the order.
-Result<std::uint64_t> next_fence(LockFile& file, Mode mode, std::uint64_t last, const FenceClock& clock) {
-  const auto above = [&] { return std::max(clock.now_us(), std::max(last, read_fence(file)) + 1); };
+Result<NextFence> next_fence(LockFile& file, Mode mode, std::uint64_t last, const FenceClock& clock) {
+  const auto above = [&] {
+    const std::uint64_t greatest = std::max(last, read_fence(file));
+    const bool restarted = greatest >= k_fence_limit;
+    return NextFence{std::max(clock.now_us(), restarted ? 0 : greatest + 1), restarted};
+  };
   if (mode == Mode::exclusive) return above();
   bool locked = false;
   for (int i = 0; i < k_fence_tries && !locked; ++i) {
@@ -115,8 +121,8 @@ Result<std::uint64_t> next_fence(LockFile& file, Mode mode, std::uint64_t last, 
     KLOCK_TRY(taken, file.try_fence());
     locked = taken;
   }
-  const std::uint64_t fence = above();
-  (void)write_fence(file, fence);  // on a full disk too the clock alone keeps the order
+  const NextFence fence = above();
+  (void)write_fence(file, fence.value);  // on a full disk too the clock alone keeps the order
   if (locked) file.drop_fence();
   return fence;
 }

@@ -21,6 +21,12 @@ bool is_refused_type(const Reply& reply) {
   return reply.is_error() && reply.text.starts_with("WRONGTYPE");
 }
 
+// As in scripts/holds.lua. nullopt: it is too large.
+std::optional<std::int64_t> last_fence(const std::string& stored) {
+  if (std::strtod(stored.c_str(), nullptr) >= static_cast<double>(k_fence_limit)) return std::nullopt;
+  return leading_number<std::int64_t>(stored);
+}
+
 }  // namespace
 
 PlainSession::PlainSession(const Site& site, const std::string& prefix, const Claim& claim, Error no_scripts)
@@ -155,7 +161,7 @@ Result<Attempt> PlainSession::attempt(bool, Instant deadline, Interrupt interrup
             return writes_of_renewal(seen);
           }
           if ((seen.is_taken && !is_mine(seen)) || seen.marker) return Pipeline();
-          fence = std::to_string(std::max(leading_number<std::int64_t>(seen.fence) + 1, seen.now_us));
+          fence = std::to_string(std::max(last_fence(seen.fence).value_or(0) + 1, seen.now_us));
           return writes_of_take(seen, fence);
         },
         false, deadline, interrupt);
@@ -182,7 +188,10 @@ Result<Attempt> PlainSession::attempt(bool, Instant deadline, Interrupt interrup
     }
     fence_ = fence;
     note_in_index(whole(claim_.ttl), deadline, interrupt);
-    return Attempt(Lease{BootClock::now(), until, leading_number<std::uint64_t>(fence)});
+    return Attempt(Lease{.acquired_at = BootClock::now(),
+                         .deadline = until,
+                         .fence = leading_number<std::uint64_t>(fence),
+                         .fence_restarted = !last_fence(seen.fence)});
   }
 }
 
@@ -331,8 +340,7 @@ Pipeline PlainSession::writes_of_release(const Seen& seen) const {
   leave_mark();
   // A renewal of ours that is still on its way must not take the lock back.
   if (claim_.reclaim && !seen.fence.empty())
-    out.add({"SET", keys_.fence, std::to_string(leading_number<std::int64_t>(seen.fence) + 1), "PX",
-             k_fence_life});
+    out.add({"SET", keys_.fence, std::to_string(last_fence(seen.fence).value_or(0) + 1), "PX", k_fence_life});
   if (is_of_another()) ask();
   return out;
 }

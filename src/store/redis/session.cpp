@@ -145,8 +145,10 @@ Result<std::optional<Attempt>> Session::hear(const Reply& answer, How how) {
 Lease Session::held(const Reply& answer) {
   fence_ = answer.text_at(1);
   holding_ = true;
-  return Lease{BootClock::now(), lease_deadline(client_.sent_at(), claim_.ttl),
-               static_cast<std::uint64_t>(answer.number_at(1))};
+  return Lease{.acquired_at = BootClock::now(),
+               .deadline = lease_deadline(client_.sent_at(), claim_.ttl),
+               .fence = static_cast<std::uint64_t>(answer.number_at(1)),
+               .fence_restarted = answer.text_at(2) == "restarted"};
 }
 
 Lease Session::joined(const Reply& answer) {

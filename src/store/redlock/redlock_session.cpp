@@ -112,6 +112,7 @@ RedlockSession::Try RedlockSession::try_once(Instant deadline, Interrupt interru
   for (std::size_t i = 0; i < votes.size(); ++i) {
     ours_[i] = votes[i] && *votes[i] && std::holds_alternative<Lease>(**votes[i]);
     unheard_[i] = !votes[i];
+    fence_restarted_ |= ours_[i] && std::get<Lease>(**votes[i]).fence_restarted;
   }
   if (interrupted) return Attempt(Interrupted{});
   const Election election = elect(votes);
@@ -133,7 +134,8 @@ RedlockSession::Try RedlockSession::try_once(Instant deadline, Interrupt interru
 // The majority is ours: before anything runs a majority has to know the fence, so that whoever comes next
 // gets a greater one.
 RedlockSession::Try RedlockSession::settle(const Election& election, Instant sent, Interrupt interrupt) {
-  const Lease lease{BootClock::now(), lease_deadline(sent, claim_.ttl), holding_ ? fence_ : election.fence};
+  Lease lease{BootClock::now(), lease_deadline(sent, claim_.ttl), holding_ ? fence_ : election.fence};
+  lease.fence_restarted = fence_restarted_;
   const Instant until = std::min(lease.deadline, lease.acquired_at + server_time_);
   const auto is_done = [](bool done, std::size_t) { return done; };
   bool interrupted = false;

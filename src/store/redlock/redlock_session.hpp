@@ -65,6 +65,7 @@ class RedlockSession final : public LockSession {
   std::optional<Holder> holder_;  // as the last try saw it
   bool cooldown_ = false;
   bool holding_ = false;
+  bool fence_restarted_ = false;
   std::uint64_t fence_ = 0;  // while holding
   int early_renewals_ = 0;   // of a new hold that not all have: how many are still to come
   bool joined_ = false;      // an ancestor's hold

@@ -1,7 +1,7 @@
 -- Try, claim and look in one. ARGV: token, ttl(ms), enqueue|once|claim|vote, our number in the queue (0: none yet),
 -- polls(0|1), mode, life of a waiter's entry(ms), details, most waiters ('': any number), state of the holder's entry,
 -- then the tokens of our ancestors' holds.
--- {'held', fence}, {'joined', fence, left(ms), its token, its mode},
+-- {'held', fence[, 'restarted']}, {'joined', fence, left(ms), its token, its mode},
 -- {'busy', number, ahead, wait(ms), holder, 'full'|'', when a waiter in our way has to have answered (ms; 0: none was asked)},
 -- {'completed', marker, left(ms)}, {'upgrade'}, or {'slots', their number}.
 -- vote: of several independent servers that decide by majority this one's part. It is no hold yet: the fence is only
@@ -45,8 +45,9 @@ local function hold(place)
   local is_new = not holder
   if place then lease(token, place, ttl) end
   local fence = holder and holder.fence
+  local last, restarted
   if not holder or fence == '0' then
-    local last = tonumber(redis.call('GET', FENCE) or '0') or 0
+    last, restarted = last_fence()
     fence = text(math.max(last + 1, now_us))
   end
   if not holder then
@@ -70,7 +71,7 @@ local function hold(place)
   write_holder(token, holder, ttl)
   note_in_index(ttl)
   if is_new and how ~= 'vote' then log('acquired', token, holder, {'waited', text(waited), 'ttl', ARGV[2]}) end
-  return {'held', fence}
+  return {'held', fence, restarted and 'restarted'}
 end
 
 local function others_hold()

@@ -123,3 +123,10 @@ local function with_notes(answer)
 end
 
 look()
+
+-- 0 if there is none; 0 and true if it is too large to count on from (k_fence_limit).
+local function last_fence()
+  local last = tonumber(redis.call('GET', FENCE) or '0') or 0
+  if last < 9007199254740990 then return last end
+  return 0, true
+end

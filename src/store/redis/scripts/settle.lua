@@ -3,7 +3,7 @@
 local token, fence = ARGV[1], ARGV[2]
 local place, holder = place_of(token), holder_of(token)
 if not place or not holder then return {'not_mine'} end
-local last = tonumber(redis.call('GET', FENCE) or '0') or 0
+local last = last_fence()
 local again = last == tonumber(fence)
 redis.call('SET', FENCE, text(math.max(last, tonumber(fence))), 'PX', '86400000')
 holder.fence = fence

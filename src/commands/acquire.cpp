@@ -72,8 +72,7 @@ class ShellAcquisition {
 
  private:
   Status prepare() {
-    if (settings_.conflict_exit_code.value == k_exit_ok &&
-        settings_.conflict_exit_code.origin == Origin::flag)
+    if (settings_.conflict_exit_code.value == k_exit_ok)
       return failure(ErrorKind::usage,
                      settings_.conflict_exit_code.where + " 0 would have the shell go on without the lock");
     KLOCK_TRY(claim, make_claim(request_, settings_));
@@ -125,11 +124,7 @@ class ShellAcquisition {
     return klock::acquire(*session_, policy, interrupt, std::ref(line));
   }
 
-  // A 0 that a file has for the sake of cron jobs must not let a shell go on.
-  int busy_status() const {
-    const int status = settings_.conflict_exit_code.value;
-    return status != k_exit_ok ? status : k_exit_busy;
-  }
+  int busy_status() const { return settings_.conflict_exit_code.value; }
 
   Interruption not_acquired(const Acquisition& acquisition) {
     if (const auto* busy = std::get_if<Busy>(&acquisition)) {
@@ -150,12 +145,11 @@ class ShellAcquisition {
 
   Result<Interruption> hand_over(const Lease& lease) {
     std::unique_ptr<ReturnWatch> watch;  // the keeper's, not ours
-    auto keeper = Keeper::start({*session_, claim_.token.id(), lease, settings_.ttl.value,
-                                 std::min(settings_.kill_after.value, settings_.ttl.value / 3),
-                                 std::max(settings_.kill_after.value, k_least_clean_up), shell_, signal_,
-                                 settings_.on_lost.value == OnLost::stop,
-                                 [this](auto& what, auto& hint) { tell(what, hint); },
-                                 [&] { watch = watch_return(); }});
+    auto keeper = Keeper::start(
+        {*session_, claim_.token.id(), lease, settings_.ttl.value, kill_after_within_lease(settings_),
+         std::max(settings_.kill_after.value, k_least_clean_up), shell_, signal_,
+         settings_.on_lost.value == OnLost::stop, [this](auto& what, auto& hint) { tell(what, hint); },
+         [&] { watch = watch_return(); }});
     if (!keeper) {
       release(lease);
       return tl::unexpected(std::move(keeper).error());
@@ -252,7 +246,7 @@ Interruption acquire_for_shell(const AcquireRequest& request) {
   // Before anything else: by now it is still the one that called us.
   const auto shell = find_shell(request);
   if (!shell) return fail(shell.error());
-  const auto context = open_context(request.flags);
+  const auto context = open_context(request.flags, "acquire");
   if (!context) return fail(context.error());
   const auto end = ShellAcquisition(request, *context, *signals, *shell).run();
   if (end) return *end;

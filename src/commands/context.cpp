@@ -35,12 +35,12 @@ std::unique_ptr<LockStore> open_recorded_store(const StoreUrl& url, const Settin
 
 }  // namespace
 
-Result<Context> open_context(const RawValues& flags) {
-  KLOCK_TRY(settings, load_settings(flags));
+Result<Context> open_context(const RawValues& flags, std::string_view subcommand) {
+  KLOCK_TRY(settings, load_settings(flags, subcommand));
   Context context;
   context.say = Messenger(settings.verbosity.value);
   if (context.say.verbose())
-    for (const std::string& line : describe_settings(settings)) context.say.explain(line);
+    for (const std::string& line : describe_settings(settings, subcommand)) context.say.explain(line);
   context.store = open_recorded_store(settings.url, settings, context.say);
   context.settings = std::move(settings);
   return context;

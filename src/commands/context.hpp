@@ -19,7 +19,7 @@ struct Context {
 };
 
 // Resolves the settings, explains them under -v, and makes the store (which touches nothing yet).
-Result<Context> open_context(const RawValues& flags);
+Result<Context> open_context(const RawValues& flags, std::string_view subcommand);
 
 // The store of this host alone, where what happens is noted as in that of `context`.
 std::unique_ptr<LockStore> open_host_store(const Context& context);

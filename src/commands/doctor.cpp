@@ -24,7 +24,7 @@ int status_of(const std::vector<Finding>& findings) {
 }  // namespace
 
 int doctor(const DoctorRequest& request) {
-  const auto context = open_context(request.flags);
+  const auto context = open_context(request.flags, "doctor");
   if (!context) return report_failure(request.flags, "doctor", context.error());
   const Settings& settings = context->settings;
   const auto findings = context->store->examine(settings.ttl.value, store_deadline(settings), {});

@@ -14,9 +14,7 @@ namespace klock {
 namespace {
 
 using std::chrono::milliseconds;
-using std::chrono::seconds;
 
-constexpr Duration k_default_patience = seconds(30);
 constexpr Duration k_first_stop_look = milliseconds(20);
 constexpr Duration k_longest_stop_look = milliseconds(250);
 constexpr const char* k_no_answer_hint =
@@ -131,11 +129,7 @@ class ForcedRelease {
 
   // The holders' klocks stop their commands and release; only then is the job done.
   Status await_end(std::vector<Holder> asked) {
-    // What the files say about waiting is meant for locks.
-    const auto& wait = context_.settings.wait;
-    const Duration patience =
-        wait.origin == Origin::flag ? wait.value.value_or(k_default_patience) : k_default_patience;
-    const Instant limit = BootClock::now() + patience;
+    const Instant limit = BootClock::now() + context_.settings.wait.value.value_or(Duration());
     for (Backoff looks(k_first_stop_look, k_longest_stop_look); !asked.empty();) {
       const auto state = store_.inspect(lock_, store_deadline(context_.settings), {});
       const bool is_over = BootClock::now() >= limit;
@@ -239,7 +233,7 @@ class ForcedRelease {
 }  // namespace
 
 int force_release(const ForceReleaseRequest& request) {
-  const auto context = open_context(request.flags);
+  const auto context = open_context(request.flags, "force-release");
   if (!context) return report_failure(request.flags, request.name, context.error());
   const auto fail = [&](const Error& error) {
     return report_failure(context->say, request.name, context->store->describe(), error);

@@ -170,8 +170,8 @@ Result<int> deal(const HoldingRequest& request, const Context& context, Result<i
   return (Holding(request, context, stores.of(known.fallback), known, std::move(claim)).*what)();
 }
 
-int conclude(const HoldingRequest& request, Result<int> (Holding::*what)()) {
-  const auto context = open_context(request.flags);
+int conclude(const HoldingRequest& request, const char* subcommand, Result<int> (Holding::*what)()) {
+  const auto context = open_context(request.flags, subcommand);
   if (!context) return report_failure(request.flags, request.name, context.error());
   const auto status = deal(request, *context, what);
   if (status) return *status;
@@ -181,15 +181,15 @@ int conclude(const HoldingRequest& request, Result<int> (Holding::*what)()) {
 }  // namespace
 
 int renew(const HoldingRequest& request) {
-  return conclude(request, &Holding::renew);
+  return conclude(request, "renew", &Holding::renew);
 }
 
 int check(const HoldingRequest& request) {
-  return conclude(request, &Holding::check);
+  return conclude(request, "check", &Holding::check);
 }
 
 int release(const HoldingRequest& request) {
-  return conclude(request, &Holding::release);
+  return conclude(request, "release", &Holding::release);
 }
 
 }  // namespace klock

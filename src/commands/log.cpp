@@ -77,7 +77,7 @@ class Log {
 }  // namespace
 
 int log(const LogRequest& request) {
-  const auto context = open_context(request.flags);
+  const auto context = open_context(request.flags, "log");
   if (!context) return report_failure(request.flags, {}, context.error());
   show_despite_doubt(*context, {});
   if (const auto shown = Log(request, *context).show(); !shown)

@@ -45,7 +45,7 @@ Result<int> act(const OnceRequest& request, const Context& context) {
 }  // namespace
 
 int once(const OnceRequest& request) {
-  const auto context = open_context(request.flags);
+  const auto context = open_context(request.flags, "once");
   if (!context) return report_failure(request.flags, request.name, context.error());
   const auto status = act(request, *context);
   return status ? *status

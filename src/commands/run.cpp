@@ -351,7 +351,7 @@ int conclude(const Verdict& verdict, const Messenger& say, const std::string& ou
 int run(const RunRequest& request) {
   auto signals = SignalReader::open();
   if (!signals) return report_failure(request.flags, request.name, signals.error());
-  const auto context = open_context(request.flags);
+  const auto context = open_context(request.flags, "run");
   if (!context) {
     Verdict verdict(request.name);
     verdict.failed(context.error(), report_failure(request.flags, request.name, context.error()));

@@ -12,7 +12,7 @@
 namespace klock {
 
 int stats(const StatsRequest& request) {
-  const auto context = open_context(request.flags);
+  const auto context = open_context(request.flags, "stats");
   if (!context) return report_failure(request.flags, {}, context.error());
   const std::string store = context->store->describe();
   show_despite_doubt(*context, {});

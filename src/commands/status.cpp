@@ -55,7 +55,7 @@ void tell_unknown(const Context& context, std::size_t count) {
 
 int status(const StatusRequest& request) {
   const std::string subject = request.names.size() == 1 ? request.names[0] : "status";
-  const auto context = open_context(request.flags);
+  const auto context = open_context(request.flags, "status");
   if (!context) return report_failure(request.flags, subject, context.error());
   show_despite_doubt(*context, subject);
   const auto states = look_at(*context, request);
@@ -71,7 +71,7 @@ int status(const StatusRequest& request) {
 }
 
 int list(const ListRequest& request) {
-  const auto context = open_context(request.flags);
+  const auto context = open_context(request.flags, "list");
   if (!context) return report_failure(request.flags, "list", context.error());
   show_despite_doubt(*context, "list");
   auto states = context->store->list(request.pattern, store_deadline(context->settings), {});

@@ -18,13 +18,6 @@ constexpr Duration k_first_look = milliseconds(20);
 constexpr Duration k_longest_look = milliseconds(500);
 constexpr Duration k_slack = milliseconds(5);  // past an expiry, before looking
 
-// What the files say about waiting is meant for those who take locks.
-Settings with_own_wait(Settings settings) {
-  if (settings.wait.origin != Origin::flag) settings.wait = {};
-  if (settings.conflict_exit_code.origin != Origin::flag) settings.conflict_exit_code.value = k_exit_busy;
-  return settings;
-}
-
 // Looks again and again until nobody holds the lock, and never takes it.
 class FreedomWatch {
  public:
@@ -33,7 +26,7 @@ class FreedomWatch {
         context_(context),
         lock_(lock),
         signals_(signals),
-        settings_(with_own_wait(context.settings)),
+        settings_(context.settings),
         policy_(wait_policy(settings_, begun_)),
         line_(context.say, name, context.store->describe(), begun_) {}
 
@@ -99,7 +92,7 @@ class FreedomWatch {
   const LockName& lock_;
   SignalReader& signals_;
   const Instant begun_ = BootClock::now();
-  const Settings settings_;
+  const Settings& settings_;
   const WaitPolicy policy_;
   WaitingLine line_;
   OwnHold own_{OwnHold::Purpose::wait, Interrupt{signals_.fd()}};
@@ -113,7 +106,7 @@ class FreedomWatch {
 int wait_until_free(const WaitRequest& request) {
   auto signals = SignalReader::open();
   if (!signals) return report_failure(request.flags, request.name, signals.error());
-  const auto context = open_context(request.flags);
+  const auto context = open_context(request.flags, "wait");
   if (!context) return report_failure(request.flags, request.name, context.error());
   const auto fail = [&](const Error& error) {
     return report_failure(context->say, request.name, context->store->describe(), error);

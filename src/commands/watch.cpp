@@ -164,7 +164,7 @@ class Watch {
 int watch_live(const WatchRequest& request) {
   auto signals = SignalReader::open();
   if (!signals) return report_failure(request.flags, "watch", signals.error());
-  const auto context = open_context(request.flags);
+  const auto context = open_context(request.flags, "watch");
   if (!context) return report_failure(request.flags, "watch", context.error());
   const auto end = Watch(request, *context, *signals).run();
   if (!end) return report_failure(context->say, "watch", context->store->describe(), end.error());
@@ -173,7 +173,7 @@ int watch_live(const WatchRequest& request) {
 }
 
 int watch_once(const WatchRequest& request) {
-  const auto context = open_context(request.flags);
+  const auto context = open_context(request.flags, "watch");
   if (!context) return report_failure(request.flags, "watch", context.error());
   show_despite_doubt(*context, "watch");
   auto states = context->store->list(request.pattern, store_deadline(context->settings), {});

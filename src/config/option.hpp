@@ -88,7 +88,7 @@ enum class Trait {
 };
 
 // When -v tells a setting.
-enum class Told { never, always, if_given, if_changed };
+enum class Told { never, always, if_given };
 
 struct Option {
   std::string_view name = {};  // without dashes, and the key in a file; empty: only a letter
@@ -104,7 +104,8 @@ struct Option {
     std::string_view setting, value;
   } stands_for = {};  // a switch that is short for a value of another setting
   Told told = Told::if_given;
-  int listed = k_at_the_end;  // its place in -v, and among the variables in --help
+  int listed = k_at_the_end;       // its place in -v, and among the variables in --help
+  std::string_view also_for = {};  // a list of subcommands that heed it, but have no such option
 
   Trait trait = Trait::none;
   std::string_view one_of = {};      // of the options that have the same word here, a shell offers no second

@@ -114,10 +114,18 @@ std::vector<Text> in_order(const Listed<Text>& listed) {
   return texts;
 }
 
+bool counts_for(const Option& row, std::string_view subcommand) {
+  return has_item(row.also_for, subcommand) ||
+         std::any_of(row.uses.begin(), row.uses.end(), [&](const OptionUse& use) {
+           return use.subcommands == k_with_a_store || has_item(use.subcommands, subcommand);
+         });
+}
+
 template <class T>
-void add_line(const Option& row, const Setting<T>& setting, Listed<std::string>& lines) {
-  if (row.told == Told::always || (row.told == Told::if_given && setting.given()) ||
-      (row.told == Told::if_changed && setting.value != default_of<T>(row)))
+void add_line(const Option& row, const Setting<T>& setting, std::string_view subcommand,
+              Listed<std::string>& lines) {
+  if (!counts_for(row, subcommand)) return;
+  if (row.told == Told::always || (row.told == Told::if_given && setting.given()))
     lines.emplace(row.listed,
                   join({row.name, " ", to_text(row, setting.value), " (", setting.where, ")"}, ""));
 }
@@ -152,9 +160,9 @@ Status read_settings(const RawValues& values, Settings& settings) {
   return {};
 }
 
-std::vector<std::string> setting_lines(const Settings& settings) {
+std::vector<std::string> setting_lines(const Settings& settings, std::string_view subcommand) {
   Listed<std::string> lines;
-#define KLOCK_SETTING(Type, member, ...) add_line(k_##member##_row, settings.member, lines);
+#define KLOCK_SETTING(Type, member, ...) add_line(k_##member##_row, settings.member, subcommand, lines);
 #include "config/settings.def"
   return in_order(lines);
 }

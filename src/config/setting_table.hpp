@@ -29,7 +29,7 @@ std::vector<std::string_view> setting_variables();
 Status read_settings(const RawValues& values, Settings& settings);
 
 // "ttl 15s (default)" for each that is to be told, in the order for people.
-std::vector<std::string> setting_lines(const Settings& settings);
+std::vector<std::string> setting_lines(const Settings& settings, std::string_view subcommand);
 
 // "--ttl: WHY", "KLOCK_TTL: WHY", "/etc/klock/klock.toml:3: ttl: WHY": usage for a flag, else config.
 template <class T>

@@ -4,6 +4,7 @@
 #include "config/duration.hpp"
 #include "config/setting_table.hpp"
 #include "config/sources.hpp"
+#include "util/exit_status.hpp"
 
 #include <algorithm>
 
@@ -38,17 +39,44 @@ Status take_url(Settings& settings, bool with_password) {
   return take_password(settings, with_password);
 }
 
+// What the files say about waiting is meant for those who take locks; and a 0 that they have for the sake of
+// cron jobs must not let a shell go on.
+void fit_waiting(Settings& settings, std::string_view subcommand) {
+  Setting<int>& busy = settings.conflict_exit_code;
+  if (busy.from_file() && (subcommand == "wait" || (subcommand == "acquire" && busy.value == 0)))
+    busy = {k_exit_busy};
+  if (settings.wait.origin == Origin::flag) return;
+  if (subcommand == "wait") settings.wait = {};
+  if (subcommand == "force-release") settings.wait = {std::chrono::seconds(30)};
+}
+
+bool has_lease(const Settings& settings) {
+  return !std::holds_alternative<LocalUrl>(settings.url);
+}
+
+void fit_kill_after(Settings& settings) {
+  Setting<Duration>& time = settings.kill_after;
+  // A default that is written down changes nothing.
+  if (time.from_file() && time.value == parse_duration(find_setting("kill-after")->preset))
+    time.origin = Origin::built_in;
+  if (!time.given()) time.value = kill_after_within_lease(settings);
+}
+
 }  // namespace
 
-Result<Settings> load_settings(const RawValues& flags) {
+Duration kill_after_within_lease(const Settings& settings) {
+  if (!has_lease(settings)) return settings.kill_after.value;
+  const auto third = std::chrono::floor<std::chrono::milliseconds>(settings.ttl.value / 3);
+  return std::min<Duration>(settings.kill_after.value, third);
+}
+
+Result<Settings> load_settings(const RawValues& flags, std::string_view subcommand) {
   Settings settings;
   KLOCK_TRY(values, collect_values(flags));
   KLOCK_CHECK(read_settings(values, settings));
-  if (!settings.kill_after.given()) {
-    const auto third = std::chrono::floor<std::chrono::milliseconds>(settings.ttl.value / 3);
-    settings.kill_after.value = std::min<Duration>(settings.kill_after.value, third);
-  }
   KLOCK_CHECK(take_url(settings, !values.contains(k_no_password)));
+  fit_waiting(settings, subcommand);
+  fit_kill_after(settings);
   return settings;
 }
 
@@ -59,7 +87,7 @@ bool asks_for_quiet(const RawValues& flags) {
 }
 
 Status check_kill_after(const Settings& settings) {
-  if (settings.kill_after.value <= settings.ttl.value / 3) return {};
+  if (!has_lease(settings) || settings.kill_after.value <= settings.ttl.value / 3) return {};
   const bool from_flag = std::max(settings.kill_after.origin, settings.ttl.origin) == Origin::flag;
   return failure(from_flag ? ErrorKind::usage : ErrorKind::config,
                  "kill-after " + format_duration(settings.kill_after.value) + " (" +
@@ -69,8 +97,8 @@ Status check_kill_after(const Settings& settings) {
                  "--ttl " + format_duration(settings.kill_after.value * 3) + " would do");
 }
 
-std::vector<std::string> describe_settings(const Settings& settings) {
-  std::vector<std::string> lines = setting_lines(settings);
+std::vector<std::string> describe_settings(const Settings& settings, std::string_view subcommand) {
+  std::vector<std::string> lines = setting_lines(settings, subcommand);
   lines.insert(lines.end(), settings.remarks.begin(), settings.remarks.end());
   return lines;
 }

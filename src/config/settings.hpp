@@ -55,7 +55,7 @@ struct Settings {
 // /etc/klock/klock.toml. Passwords: config/sources.hpp. Errors: usage for a value from a flag, config for one
 // from the environment or a file (unreadable, not TOML, unknown key, wrong value), always with where it
 // stands. A password in a --url flag is a usage error. Blocking: reads files only.
-Result<Settings> load_settings(const RawValues& flags);
+Result<Settings> load_settings(const RawValues& flags, std::string_view subcommand = "run");
 
 // Whether -q is among them: for a failure of load_settings() itself.
 bool asks_for_quiet(const RawValues& flags);
@@ -63,8 +63,10 @@ bool asks_for_quiet(const RawValues& flags);
 // Of whoever stops a command: the time to die in must leave two thirds of the lease for renewing. Errors:
 // usage, config.
 Status check_kill_after(const Settings& settings);
+// It is cut to that instead.
+Duration kill_after_within_lease(const Settings& settings);
 
-// One line per setting, "ttl 15s (default)", for -v. Never shows a secret.
-std::vector<std::string> describe_settings(const Settings& settings);
+// One line per setting that counts for the subcommand, "ttl 15s (default)", for -v. Never shows a secret.
+std::vector<std::string> describe_settings(const Settings& settings, std::string_view subcommand = "run");
 
 }  // namespace klock

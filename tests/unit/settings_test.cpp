@@ -272,6 +272,7 @@ TEST_F(SettingsTest, BadValuesOfTheEnvironmentAreConfigErrors) {
 }
 
 TEST_F(SettingsTest, KillAfter) {
+  setenv("KLOCK_URL", "redis://host", 1);
   EXPECT_EQ(load({{"ttl", flag("3s", "--ttl")}}).kill_after.value, 1s);
   EXPECT_EQ(load({{"ttl", flag("200ms", "--ttl")}}).kill_after.value, 66ms);
   EXPECT_EQ(load({{"ttl", flag("1d", "--ttl")}}).kill_after.value, 5s);

@@ -1,0 +1,56 @@
+# SPDX-License-Identifier: MIT
+"""A setting does what the manual says, and -v shows those that count."""
+import pathlib
+import re
+import signal
+
+import pytest
+
+SAMPLE = pathlib.Path(__file__).parents[2] / "packaging/klock.toml"
+
+
+@pytest.fixture
+def config(tmp_path):
+    """config(text) -> the option for a file with it."""
+    def write(text):
+        (tmp_path / "klock.toml").write_text(text)
+        return f"--config={tmp_path}/klock.toml"
+    return write
+
+
+def shown(klock, *words):
+    return dict(re.findall(r"^klock: ([a-z-]+) (.*) \(.*\)$", klock.run("-v", *words).err, re.M))
+
+
+def test_without_a_lease_the_ttl_does_not_limit_kill_after(on_local):
+    assert on_local.run("run", "-k", "10", "n", "true").status == 0
+    assert shown(on_local, "run", "--ttl", "1", "n", "true")["kill-after"] == "5s"
+
+
+def test_the_defaults_of_the_sample_file_change_nothing(on_redis, config):
+    defaults = shown(on_redis, "run", "n", "true")
+    lines = [f"{key} = {value}\n" for key, value in re.findall(r"^#([a-z-]+) = (.*)", SAMPLE.read_text(), re.M)
+             if value.strip('"') in (defaults.get(key), "false")]
+    assert 'kill-after = "5s"\n' in lines
+    written = config("".join(lines))
+    short = ("run", "--ttl", "6", "n", "true")
+    assert shown(on_redis, written, *short).items() >= shown(on_redis, *short).items()
+    holder = on_redis.hold("n", written, command="trap 'sleep 5.5; exit 3' TERM; sleep 1000 & wait")
+    holder.send(signal.SIGTERM)
+    assert holder.wait() == 3
+
+
+def test_shown_is_what_counts(on_local, config):
+    file = config('wait = "7m"\nconflict-exit-code = 0\ntree = false\nrecord-command = "name"\nmax-hold = "1h"\n')
+    assert shown(on_local, file, "run", "n", "true").items() >= {("wait", "7m"), ("tree", "off"), ("record-command", "name")}
+    waits = shown(on_local, file, "wait", "n")
+    assert (waits["wait"], waits["conflict-exit-code"]) == ("for ever", "75") and "max-hold" not in waits
+    assert shown(on_local, file, "force-release", "-y", "n")["wait"] == "30s"
+    assert shown(on_local, file, "acquire", "--for", "1h", "n")["conflict-exit-code"] == "75"
+    assert shown(on_local, file, "list").keys() == {"url", "prefix", "store-timeout"}
+
+
+def test_nonblock_leaves_a_silent_server_its_time(on_redis, redis):
+    redis.freeze()
+    done = on_redis.run("run", "-n", "--store-timeout", "1s", "n", "true")
+    assert done.status == 69 and done.seconds >= 1

@@ -205,10 +205,14 @@ class ShellAcquisition {
            shell_quoted(message, request_.shell) + " >&2; (exit " + std::to_string(k_exit_usage) + "); };\n";
   }
 
-  // When a lease that nobody renews ends, in seconds since 1970.
+  // A second since 1970 until which a lease that nobody renews lasts at least. The allowance for drift must
+  // not round a lease of one second down to the past.
   std::int64_t end_of(const Lease& lease) const {
-    const Duration left = std::min(lease.deadline, lease.acquired_at + claim_.ttl) - BootClock::now();
-    return wall_ms() / 1000 + std::chrono::floor<seconds>(left).count();
+    const Instant end =
+        std::clamp(lease.deadline, lease.acquired_at + std::min<Duration>(claim_.ttl, seconds(1)),
+                   lease.acquired_at + claim_.ttl);
+    return std::chrono::floor<seconds>(std::chrono::microseconds(wall_us()) + (end - BootClock::now()))
+        .count();
   }
 
   void explain(const std::string& what) const {

@@ -3,6 +3,7 @@
 import pathlib
 import re
 import signal
+import time
 
 import pytest
 
@@ -54,3 +55,9 @@ def test_nonblock_leaves_a_silent_server_its_time(on_redis, redis):
     redis.freeze()
     done = on_redis.run("run", "-n", "--store-timeout", "1s", "n", "true")
     assert done.status == 69 and done.seconds >= 1
+
+
+def test_a_hold_of_one_second_is_not_over_when_it_begins(store):
+    before = time.time()
+    until = int(re.search(r"KLOCK_UNTIL='?(\d+)", store.run("acquire", "--for", "1", "n").out)[1])
+    assert before < until <= time.time() + 1

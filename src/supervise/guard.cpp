@@ -203,6 +203,7 @@ void Guard::hear(short events) {
     if (!taken && order.kind == OrderKind::start) return not_started(EMFILE);
     if (order.kind == OrderKind::start && main_is_there) start(order);
     if (order.kind == OrderKind::forward) forward(order.value);
+    if (order.kind == OrderKind::spread && command_ != 0) all_.signal_other_groups(order.value);
   }
 }
 
@@ -243,7 +244,7 @@ void Guard::not_started(int error) {
 void Guard::forward(int signal) {
   if (command_ == 0) return;
   // Without --tree they are the same, and `all_` has to remember whom the signal does not get to.
-  const pid_t other = (command_dead_ || !options_.tree ? all_ : group_).signal(signal);
+  const pid_t other = (command_dead_ || !options_.tree || asks_to_end(signal) ? all_ : group_).signal(signal);
   if (other != 0 && ends_waiting(signal) && std::exchange(last_refused_, signal) != signal)
     report(ReportKind::refused, 0, {other, signal, Refusal::Of::forwarding});
   if (!asks_to_end(signal)) return;

@@ -34,7 +34,8 @@ struct GuardPage {
 static_assert(std::atomic<std::int64_t>::is_always_lock_free && std::atomic<StopCause>::is_always_lock_free);
 
 // One datagram each; the end of the line means that the other side is dead.
-enum class OrderKind : std::int32_t { start, forward, look };  // look: something on the page has changed
+// spread: forward a signal that the command's group has got already. look: something on the page has changed.
+enum class OrderKind : std::int32_t { start, forward, spread, look };
 struct Order {
   OrderKind kind{};
   std::int32_t value = 0;  // start: the group to join, 0 for one of its own; forward: the signal

@@ -189,7 +189,10 @@ void Job::forward(const signalfd_siginfo& info) {
       impl.shares_group && impl.page->in_group.load() && getpgid(impl.page->command.load()) == getpgrp();
   const bool was_before = sigismember(&impl.before_birth, signal) == 1;
   sigdelset(&impl.before_birth, signal);
-  if (in_our_group && !was_before && sent_to_group(info)) return;
+  if (in_our_group && !was_before && sent_to_group(info)) {
+    if (asks_to_end(signal)) (void)impl.send({OrderKind::spread, signal});
+    return;
+  }
   if (signal == SIGCONT && !impl.shares_group) impl.hand_over_terminal();
   impl.pass_on(signal);
 }

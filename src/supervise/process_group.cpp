@@ -171,6 +171,14 @@ bool is_subgroup(pid_t parent, pid_t child) {
   return !is_a_guard(child) && (getsid(child) == getsid(parent) || is_relay(parent));
 }
 
+// Whether a klock within the command passes signals on to it. To a daemon it does not.
+bool is_of_inner_run(Processes& processes, Process process) {
+  const pid_t session = getsid(process.pid);
+  while (process.parent != getpid() && processes.look(process.parent, process) == Look::there)
+    if (process.is_guard) return getsid(process.pid) == session;
+  return false;
+}
+
 enum class Children { none, living, some_dead };
 
 Children children() {
@@ -227,8 +235,20 @@ pid_t ProcessGroup::end_with(int signal) {
 
 pid_t ProcessGroup::signal(int signal) const {
   if (asks_to_end(signal)) find_subgroups(k_looks_before_stop);
+  // The subgroups of a tree are the commands of inner runs, which get it from their own klock.
+  if (scope_ == Scope::tree) return send(signal, !asks_to_end(signal));
   // A HUP or INT may well be one that the command lives through.
   return send(signal, signal == SIGTERM || signal == SIGCONT);
+}
+
+void ProcessGroup::signal_other_groups(int signal) const {
+  if (scope_ != Scope::tree) return;
+  Processes processes;
+  if (!processes.usable()) return;
+  for (const pid_t pid : processes.pids())
+    if (Process process; getpgid(pid) != group_ && examine(processes, scope_, pid, process) == Member::yes &&
+                         !is_of_inner_run(processes, process))
+      kill(pid, signal);
 }
 
 pid_t ProcessGroup::send(int signal, bool to_subgroups) const {
@@ -260,6 +280,7 @@ void ProcessGroup::deliver(int signal, bool to_subgroups) const {
     Process process;
     if (!may_belong(pid) || scope_of(pid) == Scope::own_group) continue;  // that group has got it
     if (examine(processes, scope_of(pid), pid, process) != Member::yes) continue;
+    if (scope_ == Scope::tree && !to_subgroups && is_of_inner_run(processes, process)) continue;
     // sudo and su pass on themselves what asks for the end.
     if (subgroups_.contains(getpgid(pid)) &&
         (!to_subgroups || (asks_to_end(signal) && is_relay(process.parent))))

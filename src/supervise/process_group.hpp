@@ -41,7 +41,10 @@ class ProcessGroup {
   // or a shell with job control have made below a living member. Here they get only TERM and CONT.
   pid_t signal(int signal) const;
 
-  // The same for a stop: whatever the signal, the subgroups count and get it.
+  // Of a tree: to its members outside `group`. In other scopes to nobody.
+  void signal_other_groups(int signal) const;
+
+  // As signal(), for a stop: whatever the signal, the subgroups count and get it.
   pid_t end_with(int signal);
 
   // From now on end_with() also reaches the commands of klocks within the command, which otherwise have the

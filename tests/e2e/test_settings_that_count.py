@@ -5,6 +5,7 @@ import re
 import signal
 import time
 
+import pexpect
 import pytest
 
 SAMPLE = pathlib.Path(__file__).parents[2] / "packaging/klock.toml"
@@ -61,3 +62,38 @@ def test_a_hold_of_one_second_is_not_over_when_it_begins(store):
     before = time.time()
     until = int(re.search(r"KLOCK_UNTIL='?(\d+)", store.run("acquire", "--for", "1", "n").out)[1])
     assert before < until <= time.time() + 1
+
+
+@pytest.mark.parametrize("number", [signal.SIGHUP, signal.SIGINT, signal.SIGQUIT, signal.SIGTERM])
+def test_with_tree_a_daemon_gets_what_asks_for_the_end(on_local, signal_log, number):
+    holder = on_local.hold("n", "--tree", command=f"setsid -f {' '.join(signal_log.command)}; exec cat", stdin=-1)
+    signal_log.wait_ready()
+    holder.send(number)
+    signal_log.wait_for(number)
+    signal_log.end()
+    holder.popen.stdin.close()
+    holder.wait()
+    assert signal_log.count(number) == 1
+
+
+def test_with_tree_a_daemon_gets_ctrl_c(on_local, signal_log):
+    script = f"setsid -f {' '.join(signal_log.command)}; trap '' INT; echo ready; read x"
+    tty = pexpect.spawn(on_local.path, ["run", "--tree", "n", "-c", script], env=on_local.env, timeout=60)
+    tty.expect("ready")
+    signal_log.wait_ready()
+    tty.sendintr()
+    signal_log.wait_for(signal.SIGINT)
+    signal_log.end()
+    tty.sendline()
+    tty.expect(pexpect.EOF)
+    assert tty.wait() == 0 and signal_log.count(signal.SIGINT) == 1
+
+
+def test_with_tree_the_command_of_an_inner_run_gets_a_signal_once(on_local, signal_log):
+    holder = on_local.start("run", "--tree", "n", "--", on_local.path, "run", "m", "--", *signal_log.command)
+    signal_log.wait_ready()
+    for number in (signal.SIGHUP, signal.SIGUSR1):  # the second comes through both, and so after all
+        holder.send(number)
+        signal_log.wait_for(number)
+    signal_log.end()
+    assert holder.wait() == 0 and signal_log.count(signal.SIGHUP) == 1

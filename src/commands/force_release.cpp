@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "commands/commands.hpp"
 #include "commands/context.hpp"
+#include "commands/listed_name.hpp"
 #include "commands/old_spelling.hpp"
 #include "util/backoff.hpp"
 #include "util/exit_status.hpp"
@@ -67,9 +68,19 @@ class ForcedRelease {
     return std::move(state);
   }
 
+  Result<LockState> choose_lock() {
+    KLOCK_TRY(state, choose_spelling());
+    if (request_.key || state.occupancy != Occupancy::free) return state;
+    const std::vector<LockState> others = namesakes_of(context_, lock_);
+    if (others.empty()) return state;
+    KLOCK_TRY(other, only_one_of(others));
+    lock_ = std::move(other);
+    return choose_spelling();
+  }
+
   // Those to be ended: all that hold it, or the one with --id, less those that have to be refused.
   Status find_holders() {
-    KLOCK_TRY(state, choose_spelling());
+    KLOCK_TRY(state, choose_lock());
     if (state.occupancy == Occupancy::free)
       no("nobody holds it", {});
     else if (state.holders.empty())

@@ -2,6 +2,7 @@
 #include "commands/commands.hpp"
 #include "commands/context.hpp"
 #include "commands/doubt.hpp"
+#include "commands/listed_name.hpp"
 #include "commands/old_spelling.hpp"
 #include "output/escape.hpp"
 #include "output/state_text.hpp"
@@ -24,6 +25,8 @@ Result<std::vector<LockState>> look_at(const Context& context, const StatusReque
   for (const std::string& name : request.names) {
     KLOCK_TRY(lock, make_lock_name(context.settings.prefix.value, name, request.key));
     KLOCK_TRY(found, inspect_spellings(*context.store, lock, store_deadline(context.settings), {}));
+    if (!request.key && found.front().occupancy == Occupancy::free)
+      if (auto others = namesakes_of(context, lock); !others.empty()) found = std::move(others);
     for (LockState& state : found) states.push_back(std::move(state));
   }
   return states;

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "commands/commands.hpp"
+#include "commands/listed_name.hpp"
 #include "commands/old_spelling.hpp"
 #include "commands/own_hold.hpp"
 #include "commands/waiting.hpp"
@@ -21,10 +22,12 @@ constexpr Duration k_slack = milliseconds(5);  // past an expiry, before looking
 // Looks again and again until nobody holds the lock, and never takes it.
 class FreedomWatch {
  public:
-  FreedomWatch(const std::string& name, const Context& context, const LockName& lock, SignalReader& signals)
+  FreedomWatch(const std::string& name, const Context& context, LockName lock, bool exact,
+               SignalReader& signals)
       : name_(name),
         context_(context),
-        lock_(lock),
+        lock_(std::move(lock)),
+        exact_(exact),
         signals_(signals),
         settings_(context.settings),
         policy_(wait_policy(settings_, begun_)),
@@ -33,7 +36,10 @@ class FreedomWatch {
   Result<Interruption> run() {
     for (Backoff looks(k_first_look, k_longest_look);;) {
       KLOCK_TRY(state, look());
-      if (state && state->occupancy == Occupancy::free) return Interruption{k_exit_ok};
+      if (state && state->occupancy == Occupancy::free) {
+        if (turn_to_namesake()) continue;
+        return Interruption{k_exit_ok};
+      }
       if (!state && !away_) return report_interruption(context_, name_, signals_);
       const Instant now = BootClock::now();
       Instant again = std::min(now + looks.next(), policy_.limit);
@@ -58,6 +64,17 @@ class FreedomWatch {
   }
 
  private:
+  // False: none is taken.
+  bool turn_to_namesake() {
+    if (exact_) return false;
+    for (LockState& other : namesakes_of(context_, lock_))
+      if (other.occupancy != Occupancy::free) {
+        lock_ = std::move(other.lock);
+        return true;
+      }
+    return false;
+  }
+
   // The last look comes at the limit.
   Instant look_deadline() const {
     if (!seen_at_) return policy_.contact_deadline();
@@ -89,7 +106,8 @@ class FreedomWatch {
 
   const std::string& name_;
   const Context& context_;
-  const LockName& lock_;
+  LockName lock_;
+  bool exact_;  // it is the one that is meant, and no namesake
   SignalReader& signals_;
   const Instant begun_ = BootClock::now();
   const Settings& settings_;
@@ -113,7 +131,7 @@ int wait_until_free(const WaitRequest& request) {
   };
   const auto lock = make_lock_name(context->settings.prefix.value, request.name, request.key);
   if (!lock) return fail(lock.error());
-  const auto end = FreedomWatch(request.name, *context, *lock, *signals).run();
+  const auto end = FreedomWatch(request.name, *context, *lock, request.key.has_value(), *signals).run();
   if (!end) return fail(end.error());
   if (end->die_of != 0) die_of(end->die_of);
   return end->status;

@@ -97,4 +97,9 @@ Result<LockName> make_lock_name(const std::string& prefix, const std::string& na
   return lock;
 }
 
+std::optional<std::string> plain_name(const std::string& prefix, const std::string& key) {
+  if (!key.starts_with(prefix) || !check_lock_name(key.substr(prefix.size()))) return std::nullopt;
+  return key.substr(prefix.size());
+}
+
 }  // namespace klock

@@ -38,6 +38,9 @@ std::string normal_word(std::string_view word);
 Result<LockName> make_lock_name(const std::string& prefix, const std::string& name,
                                 const std::optional<std::string>& key);
 
+// The name that leads to `key` without --key; nullopt: there is none.
+std::optional<std::string> plain_name(const std::string& prefix, const std::string& key);
+
 // The part of `key` that Redis Cluster hashes (between the first { and the next }); empty: the whole key.
 // Source: the Redis Cluster specification, "Hash tags".
 std::string_view hash_tag(std::string_view key);

@@ -37,11 +37,12 @@ bool pause_round(int round, Instant deadline, Interrupt interrupt) {
 }  // namespace
 
 LocalSession::LocalSession(std::shared_ptr<const LockDirectory> directory, Markers markers, EventFile events,
-                           Claim claim)
+                           std::string prefix, Claim claim)
     : directory_(std::move(directory)),
       markers_(std::move(markers)),
       events_(std::move(events)),
       fence_clock_(directory_->path()),
+      prefix_(std::move(prefix)),
       claim_(std::move(claim)),
       path_(directory_->file_path(claim_.lock.key)),
       common_(directory_->common(), lock_file_name(claim_.lock.key)) {}
@@ -341,6 +342,7 @@ Status LocalSession::write_record(LockFile& file, const std::optional<HoldRecord
   record.proof = proof_of(claim_.token);
   record.name = claim_.lock.name;
   record.key = claim_.lock.key;
+  if (record.key != prefix_ + record.name) record.prefix = prefix_;
   record.who = claim_.who;
   record.mode = claim_.mode;
   record.slots = claim_.slots;

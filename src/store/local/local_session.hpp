@@ -25,7 +25,7 @@ namespace klock {
 class LocalSession final : public LockSession {
  public:
   LocalSession(std::shared_ptr<const LockDirectory> directory, Markers markers, EventFile events,
-               Claim claim);
+               std::string prefix, Claim claim);
   // Leaves the queue. A hold ends with the last copies of hold_fds().
   ~LocalSession() override;
 
@@ -146,6 +146,7 @@ class LocalSession final : public LockSession {
   const Markers markers_;
   const EventFile events_;
   const FenceClock fence_clock_;
+  const std::string prefix_;
   const Claim claim_;
   const std::string path_;
   CommonLock common_;

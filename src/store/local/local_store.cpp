@@ -31,7 +31,7 @@ class LocalStore final : public LockStore {
   bool has_leases() const override { return false; }
 
   std::unique_ptr<LockSession> session(Claim claim) override {
-    return std::make_unique<LocalSession>(directory_, markers_, events_, std::move(claim));
+    return std::make_unique<LocalSession>(directory_, markers_, events_, prefix_, std::move(claim));
   }
 
   Result<LockState> inspect(const LockName& lock, Instant, Interrupt) override;
@@ -95,10 +95,11 @@ Result<LockState> LocalStore::inspect(const LockName& lock, Instant, Interrupt) 
 Result<std::vector<LockState>> LocalStore::list(const std::string& pattern, Instant deadline,
                                                 Interrupt interrupt) {
   KLOCK_TRY(states, survey_all(*directory_, prefix_, pattern, deadline, interrupt));
-  sweep_all(*directory_, states);
+  if (pattern.empty()) sweep_all(*directory_, states);
   std::map<std::string, std::size_t> listed;  // by the name of its file
   for (const LockState& state : states) listed.emplace(lock_file_name(state.lock.key), listed.size());
-  for (const std::string& file_name : sweep_common_locks(directory_->common())) {
+  for (const std::string& file_name : common_locks(directory_->common(), pattern.empty())) {
+    if (!may_match(file_name, prefix_, pattern)) continue;
     CommonLock common(directory_->common(), file_name);
     const auto holds = holds_of(common);
     if (!holds || holds->empty()) continue;

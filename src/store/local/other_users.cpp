@@ -116,7 +116,7 @@ void add_holds(LockState& state, const std::vector<Occupant>& holds) {
   }
 }
 
-std::vector<std::string> sweep_common_locks(const std::string& path) {
+std::vector<std::string> common_locks(const std::string& path, bool sweep) {
   std::map<std::string, std::size_t> slots;  // by the name of the lock's file
   for (const std::string& name : names_in(open_common_directory(AT_FDCWD, path, Want::existing))) {
     const std::size_t dot = name.rfind('.');
@@ -127,7 +127,7 @@ std::vector<std::string> sweep_common_locks(const std::string& path) {
   }
   std::vector<std::string> names;
   for (const auto& [name, count] : slots) {
-    CommonLock(path, name).tidy(count);
+    if (sweep) CommonLock(path, name).tidy(count);
     names.push_back(name);
   }
   return names;

@@ -25,8 +25,8 @@ Holder as_holder(const Occupant& occupant);
 // Adds those that `state` does not have yet.
 void add_holds(LockState& state, const std::vector<Occupant>& holds);
 
-// Tidies up the common directory at `path`, and names the files of the locks that may be in use.
-std::vector<std::string> sweep_common_locks(const std::string& path);
+// The file names of the locks in the common directory `path`. With `sweep`, what nobody uses is removed.
+std::vector<std::string> common_locks(const std::string& path, bool sweep);
 
 // The directories in which the record of `hold` may lie, on the word of its user and as far as we may know:
 // root sees all. Reads all of /proc.

@@ -83,6 +83,7 @@ std::string text_of(const HoldRecord& record) {
   text.add("proof", record.proof, 64);
   text.add("name", record.name, 600);
   text.add("key", record.key, 1200);
+  if (record.prefix) text.add("prefix", *record.prefix, 200);
   add_person(text, record.who, {128, 255, 255, 255});
   text.add("since_ms", record.since_wall_ms);
   text.add("acquired_ns", record.acquired_ns);
@@ -131,6 +132,7 @@ std::optional<HoldRecord> read_hold(const LockFile& file, Seat seat) {
   record.proof = object.text("proof");
   record.name = object.text("name");
   record.key = object.text("key");
+  if (object.has("prefix")) record.prefix = object.text("prefix");
   record.who = object.person();
   record.since_wall_ms = object.number("since_ms");
   record.acquired_ns = object.number("acquired_ns");

@@ -30,6 +30,7 @@ struct HoldRecord {
   std::string proof;  // see proof_of()
   std::string name;
   std::string key;
+  std::optional<std::string> prefix;  // under which it is listed, if --key was given
   Person who;
   std::int64_t since_wall_ms = 0;
   std::int64_t acquired_ns = 0;  // BootClock

@@ -80,10 +80,6 @@ Result<LockState> look_into(const LockFile& file, LockName lock) {
   return state;
 }
 
-bool starts_with(const std::string& text, const std::string& prefix) {
-  return text.compare(0, prefix.size(), prefix) == 0;
-}
-
 bool is_regular(const std::string& path) {
   struct stat info {};
   return lstat(path.c_str(), &info) == 0 && S_ISREG(info.st_mode);
@@ -95,9 +91,14 @@ std::optional<LockName> name_of(const std::string& file_name, const std::optiona
   const bool fits = record && belongs_to(*record, file_name);
   std::optional<std::string> key = lock_file_key(file_name);
   if (!key && fits) key = record->key;
-  if (!key || !starts_with(*key, prefix)) return std::nullopt;
-  if (fits && !record->name.empty()) return LockName{record->name, *key};
-  return LockName{key->substr(prefix.size()), *key};
+  if (!key) return std::nullopt;
+  if (auto name = plain_name(prefix, *key)) return LockName{*std::move(name), *key};
+  if (!record) return std::nullopt;
+  // The first release notes no prefix: a key that ends with the name is taken for that of another prefix.
+  const bool listed = record->prefix ? record->prefix == prefix
+                                     : key->starts_with(prefix) || (fits && !key->ends_with(record->name));
+  if (!listed) return std::nullopt;
+  return LockName{record->name.empty() ? *key : record->name, *key};
 }
 
 // nullopt: free, not a lock of ours, or not to be shown.
@@ -120,6 +121,11 @@ Result<std::optional<LockState>> survey_entry(const LockDirectory& directory, co
 }
 
 }  // namespace
+
+bool may_match(const std::string& file_name, const std::string& prefix, const std::string& pattern) {
+  const auto name = plain_name(prefix, lock_file_key(file_name).value_or(""));
+  return !name || matches(*name, pattern);
+}
 
 Result<LockState> survey(const LockDirectory& directory, const LockName& lock) {
   LockState free_state;
@@ -149,7 +155,7 @@ Result<std::vector<LockState>> survey_all(const LockDirectory& directory, const 
     if (BootClock::now() >= deadline)
       return failure(ErrorKind::system, "reading " + directory.path() + " takes too long");
     const std::string file_name = entry->d_name;
-    if (!is_lock_file_name(file_name)) continue;
+    if (!is_lock_file_name(file_name) || !may_match(file_name, prefix, pattern)) continue;
     KLOCK_TRY(state, survey_entry(directory, file_name, prefix, pattern));
     if (state) states.push_back(*std::move(state));
   }

@@ -28,4 +28,7 @@ Result<std::vector<LockState>> survey_all(const LockDirectory& directory, const 
 void sweep(const LockDirectory& directory, const std::string& file_name);
 void sweep_all(const LockDirectory& directory, const std::vector<LockState>& in_use = {});
 
+// False if the name of a lock file shows that its lock does not match. Pure.
+bool may_match(const std::string& file_name, const std::string& prefix, const std::string& pattern);
+
 }  // namespace klock

@@ -100,6 +100,10 @@ Result<std::vector<LockState>> Store::list(const std::string& pattern, Instant d
   LockReader reader(site_, prefix_, standing_);
   auto locks = known_locks(client, deadline, interrupt);
   if (!locks) return tl::unexpected(plain_error(std::move(locks).error()));
+  std::erase_if(*locks, [&](const LockName& lock) {
+    const auto name = plain_name(prefix_, lock.key);
+    return name && !matches(*name, pattern);
+  });
   std::vector<LockState> states;
   for (auto from = locks->begin(); from != locks->end();) {
     const auto to = from + std::min<std::ptrdiff_t>(k_batch, locks->end() - from);
@@ -117,7 +121,7 @@ Result<std::vector<LockState>> Store::list(const std::string& pattern, Instant d
       if (!state || (state->occupancy == Occupancy::free && state->waiters.empty())) continue;
       std::string& name = state->lock.name;
       const std::string& key = state->lock.key;
-      if (name.empty()) name = key.starts_with(prefix_) ? key.substr(prefix_.size()) : key;
+      name = plain_name(prefix_, key).value_or(name.empty() ? key : name);
       if (!matches(name, pattern)) continue;
       states.push_back(*std::move(state));
     }

@@ -48,12 +48,35 @@ _klock_reply() {
   done
 }
 
+# Sets plain to word $1 as the shell would pass it on: without quotes, with ~ and variables expanded. Runs nothing.
+_klock_plain() {
+  local rest=$1 quote=""
+  plain=""
+  [[ $rest == \~ || $rest == \~/* ]] && plain=$HOME rest=${rest:1}
+  while [[ -n $rest ]]; do
+    if [[ $quote != \' && $rest =~ ^\$\{?([A-Za-z_][A-Za-z0-9_]*)\}?(.*) ]]; then
+      plain+=${!BASH_REMATCH[1]-} rest=${BASH_REMATCH[2]}
+      continue
+    fi
+    case $quote,${rest:0:1} in
+      ,[\"\']) quote=${rest:0:1} ;;
+      \",\" | \',\') quote="" ;;
+      ,\\) plain+=${rest:1:1} rest=${rest:1} ;;
+      *) plain+=${rest:0:1} ;;
+    esac
+    rest=${rest:1}
+  done
+}
+
 # Lock names from the store that the line so far means; a store that does not answer must not hang the shell.
 _klock_names() {
-  local current=$1 name
+  local name plain
+  _klock_plain "$1"
   while IFS= read -r name; do
-    [[ $name == "$current"* ]] || continue
-    COMPREPLY+=("$(printf '%q' "$name")")
+    [[ $name == "$plain"* ]] || continue
+    printf -v name %q "$name"
+    # Within quotes a backslash would stay.
+    [[ $1 == [\"\']* && $name == *\\* ]] || COMPREPLY+=("$name")
   done < <("$klock_command" "${klock_globals[@]}" list --names --store-timeout 1s 2>/dev/null)
 }
 
@@ -128,13 +151,10 @@ _klock_adjacent() {
 
 # Sets klock_command and klock_table. The first word may be an alias, and begin with ~ or a variable.
 _klock_find() {
-  local alias=${BASH_ALIASES[${COMP_WORDS[0]}]-}
+  local plain alias=${BASH_ALIASES[${COMP_WORDS[0]}]-}
   for klock_command in "${alias%% *}" "${COMP_WORDS[0]}" klock; do
-    klock_command=${klock_command//[\"\']/}
-    klock_command=${klock_command/#\~/$HOME}
-    if [[ $klock_command =~ ^\$\{?([A-Za-z_][A-Za-z0-9_]*)\}?(.*) ]]; then
-      klock_command=${!BASH_REMATCH[1]-}${BASH_REMATCH[2]}
-    fi
+    _klock_plain "$klock_command"
+    klock_command=$plain
     # Nothing else is run: an alias may begin with sudo.
     [[ ${klock_command##*/} == klock* ]] && type -P -- "$klock_command" >/dev/null && break
   done
@@ -144,7 +164,7 @@ _klock_find() {
 _klock() {
   local words=() starts=() klock_globals=() klock_command klock_table klock_subcommands klock_options
   local -A klock_offer klock_choices klock_trait
-  local i word name subcommand="" count=1 operand="operand 1" option="" only_words=""
+  local i word plain name subcommand="" count=1 operand="operand 1" option="" only_words=""
   COMPREPLY=()
   _klock_find
   _klock_learn klock
@@ -152,7 +172,8 @@ _klock() {
   local last=$((${#words[@]} - 1)) current=${words[-1]}
 
   for ((i = 1; i < last; i++)); do
-    word=${words[i]}
+    _klock_plain "${words[i]}"
+    word=$plain
     if [[ -n $option ]]; then
       [[ ${klock_trait[$option]} == finds_locks ]] && klock_globals+=("$option" "$word")
       option=""

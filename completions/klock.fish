@@ -71,9 +71,18 @@ function __klock_complete_command
     complete --do-complete=(string join ' ' -- $line $tokens[-1])
 end
 
+# Prints a word with ~ and variables expanded. Runs nothing.
+function __klock_plain -a word
+    string match -q -- '~/*' $word; and set word $HOME(string sub -s 2 -- $word)
+    for variable in (string match -ar -- '(?<=\$)\w+' $word)
+        set word (string replace -- \$$variable "$$variable" $word)
+    end
+    printf '%s\n' $word
+end
+
 # Lock names from the store that the line so far means; a store that does not answer must not hang the shell.
 function __klock_names
-    set -l tokens (commandline -opc)
+    set -l tokens (for word in (commandline -opc); __klock_plain $word; end)
     set -l globals
     for i in (seq 2 (count $tokens))
         if contains -- $tokens[$i] $__klock_finders
@@ -137,7 +146,7 @@ end
 
 # For a klock that is not in PATH: the first line to be completed says where it is.
 function __klock_learn_late
-    __klock_learn (commandline -opc | string replace -r '^~/' ~/)[1]; and complete --do-complete=(commandline -cp)
+    __klock_learn (__klock_plain (commandline -opc)[1]); and complete --do-complete=(commandline -cp)
 end
 
 set -g __klock_with_value # options that take one

@@ -132,6 +132,17 @@ def check_what_the_line_says(found, env):
     expect(found, "zsh", line, ask_zsh(line, env) & {"--signal", "--shared", "--slots"}, {"--signal"})
 
 
+def check_quotes_and_expansions(found, env):
+    with open(f"{env['HOME']}/k.toml", "w", encoding="ascii") as file:
+        file.write(f'url = "{env["KLOCK_URL"]}"\n')
+    for shell, ask in (("bash", ask_bash), ("zsh", ask_zsh), ("fish", ask_fish)):
+        for words in ("--config ~/k.toml", '--config "$HOME/k.toml"', '--url="local:$HOME/locks"'):
+            line = f"klock status {words} nig"
+            expect(found, shell, line, ask(line, {**env, "KLOCK_URL": ""}), {"nightly", "night:a"})
+    for line in ('klock "status" nig', "klock status 'nig"):
+        expect(found, "bash", line, ask_bash(line, env), {"nightly", "night:a"})
+
+
 def check_printed(found):
     for shell, file in FILES.items():
         printed = subprocess.run([KLOCK, "completion", shell], capture_output=True, timeout=30).stdout
@@ -157,6 +168,7 @@ def main():
                 assert holder.stdout.readline() == "held\n"
             check_options(found, env)
             check_words(found, env)
+            check_quotes_and_expansions(found, env)
             check_what_the_line_says(found, env)
         finally:
             for holder in holders:

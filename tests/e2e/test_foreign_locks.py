@@ -181,3 +181,11 @@ def test_mutex_of_redis_semaphore(on_redis, redis):
     unlock(holder)
     assert not on_redis.is_free("n", "--key", "mutex:job")
     unlock(waiter)
+
+
+def test_keys_in_the_place_of_log_and_statistics_get_no_expiry(on_redis, client):
+    keys = ["{klock:}:events", "{klock:}:stats:n"]
+    client.mset(dict.fromkeys(keys, "precious"))
+    assert on_redis.run("run", "n", "true").status == 0
+    assert [client.ttl(key) for key in keys] == [-1, -1]
+    assert "{klock:}:events is in use" in on_redis.run("doctor").out

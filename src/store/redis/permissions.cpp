@@ -231,9 +231,12 @@ std::vector<Finding> judge_permissions(const std::vector<Trial>& trials, const s
       if (!told) note_refusal(of(of_scripts ? Need::scripts : trial.need), trial, what);
     } else if (trial.words[0] == "SET") {
       findings.push_back(judge_writes(reply));
-    } else if (trial.need == Need::index && reply.is_error() && reply.text.starts_with("WRONGTYPE")) {
-      findings.push_back({Severity::warning, "index",
-                          "the key " + trial.touches + " is in use for something else: klock list is blind",
+    } else if ((trial.need == Need::index || trial.words[0] == "XRANGE") && reply.is_error() &&
+               reply.text.starts_with("WRONGTYPE")) {
+      const bool index = trial.need == Need::index;
+      findings.push_back({Severity::warning, index ? "index" : "log",
+                          "the key " + trial.touches + " is in use for something else: klock " +
+                              (index ? "list" : "log") + " is blind",
                           "rename that key, or choose another --prefix"});
     }
   }
@@ -241,6 +244,7 @@ std::vector<Finding> judge_permissions(const std::vector<Trial>& trials, const s
   const bool have_scripts = !of(Need::scripts).any();
   of(have_scripts ? Need::lock : Need::scripts).add(of(Need::queue));
   if (have_scripts) of(Need::plain) = {};
+  if (!have_scripts) std::erase(of(Need::index).commands, "ZSCORE");
   if (!of(Need::lock).any() && !of(Need::plain).any())
     findings.push_back({Severity::ok, "permissions", "all that locks need"});
   for (const auto& [need, severity, subject, consequence] : k_consequences)

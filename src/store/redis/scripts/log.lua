@@ -44,7 +44,8 @@ local function count(what, state, facts)
   if not STATS then return end
   local key = stats_key()
   if not key then return end
-  redis.pcall('HINCRBY', key, what, 1)
+  -- Another program's key must not get our expiry.
+  if type(redis.pcall('HINCRBY', key, what, 1)) == 'table' then return end
   redis.pcall('HSETNX', key, 'since', text(now))
   for i = 1, #facts, 2 do
     local name, ms = facts[i], tonumber(facts[i + 1])
@@ -88,8 +89,7 @@ local function write_event(what, key, id, mode, details, fence, state, facts, li
     command[#command + 1] = fence
   end
   for _, fact in ipairs(facts) do command[#command + 1] = fact end
-  redis.pcall(unpack(command))
-  redis.pcall('PEXPIRE', EVENTS, text(month))
+  if type(redis.pcall(unpack(command))) == 'string' then redis.pcall('PEXPIRE', EVENTS, text(month)) end
 end
 
 local function write_index(key, life)

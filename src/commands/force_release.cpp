@@ -103,7 +103,9 @@ class ForcedRelease {
       no(of(holder) + "nobody runs; --min-hold keeps it taken", "--now frees it at once");
     } else if (request_.stale) {
       if (provably_dead(holder.who, lock_.name, holder.id)) return false;
-      no(of(holder) + "not proven dead: its process may still live", without_stale(holder));
+      no(of(holder) + "not proven dead: " +
+             (holder.foreign || is_process(holder) ? "its process may still live" : "it needs no process"),
+         without_stale(holder));
     } else {
       if (!holder.foreign) return false;
       tell_outcome(Eviction::foreign, holder);

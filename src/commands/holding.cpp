@@ -91,6 +91,9 @@ class Holding {
     session_->explain_end(EventKind::gave_up, "klock release");
     KLOCK_TRY(released, session_->release(store_deadline(context_.settings), {}));
     if (released == Released::done) return k_exit_ok;
+    if (const auto still = session_->confirm(store_deadline(context_.settings), {});
+        still && std::holds_alternative<Renewed>(*still))
+      return no("this token is that of a run which has joined the hold", "its part ends with its command");
     return no(released == Released::gone ? "nothing is held with this token"
                                          : "the lock is not held with this token",
               "--token or --token-file names another hold than KLOCK_TOKEN");

@@ -66,3 +66,13 @@ def test_a_joined_hold_whose_outer_run_has_gone_is_released_once(store, end, mod
     inner.send(signal.SIGTERM)
     assert inner.wait() == 143
     assert ends(store) == [("released", "the last run that had joined it ended")]
+
+
+def test_a_slot_in_its_cooldown_has_no_holder(store):
+    store.run("run", "--slots", "1", "--min-hold", "1h", "n", "true")
+    assert "nobody runs" in store.run("run", "-n", "--slots", "1", "n", "true").err
+
+
+def test_the_token_of_a_run_that_has_joined_releases_nothing(store):
+    done = store.run("run", "n", store.path, "run", "n", "-c", f'"{store.path}" release --token "$KLOCK_TOKEN" n')
+    assert done.status == 1 and "has joined" in done.err

@@ -385,8 +385,11 @@ Result<Busy> LocalSession::describe_busy(LockFile& file) {
     if (const auto record = read_hold(file, kept.front())) busy.holder = to_holder(record);
   }
   if (!busy.holder && claim_.mode == Mode::slots)
-    if (const auto reserved = reserved_seats(file); !reserved.empty())
+    if (const auto reserved = reserved_seats(file); !reserved.empty()) {
       busy.holder = to_holder(reserved.front().record, reserved.front().until);
+      busy.cooldown =
+          std::none_of(reserved.begin(), reserved.end(), [](const auto& one) { return one.record.detached; });
+    }
   if (!busy.holder) name_other_user(busy);
   const Ticket mine = place_.ticket.value_or(LockFile::k_ticket_limit);
   KLOCK_TRY(before, file.tickets_before(mine));

@@ -65,8 +65,10 @@ mode_t new_file_mode() {
 
 // Whether `file` can stand in for the old one without anybody losing anything.
 bool make_like(const Fd& file, const std::string& path, const struct stat& old) {
-  return old.st_nlink == 1 && ::getxattr(path.c_str(), "system.posix_acl_access", nullptr, 0) <= 0 &&
-         ::fchown(file.get(), old.st_uid, old.st_gid) == 0 && ::fchmod(file.get(), old.st_mode & 0777) == 0;
+  return ::fchmod(file.get(), old.st_mode & 0777) == 0 && old.st_nlink == 1 &&
+         ::listxattr(path.c_str(), nullptr, 0) == ::flistxattr(file.get(), nullptr, 0) &&
+         ::getxattr(path.c_str(), "system.posix_acl_access", nullptr, 0) <= 0 &&
+         ::fchown(file.get(), old.st_uid, old.st_gid) == 0;
 }
 
 Status replace(const std::string& path, const std::string& text, const struct stat* old) {
@@ -75,7 +77,9 @@ Status replace(const std::string& path, const std::string& text, const struct st
   if (file) {
     const bool alike = old ? make_like(file, path, *old) : ::fchmod(file.get(), new_file_mode()) == 0;
     Status written = write_all(file.get(), text, path);
-    if (alike && written && ::rename(temporary.c_str(), path.c_str()) == 0) return {};
+    // What root has left in our directory: a stale outcome would be worse than a new owner.
+    const bool closed = !alike && ::faccessat(AT_FDCWD, path.c_str(), W_OK, AT_EACCESS) != 0;
+    if ((alike || closed) && written && ::rename(temporary.c_str(), path.c_str()) == 0) return {};
     ::unlink(temporary.c_str());
     if (!written) return written;
   }

@@ -7,7 +7,7 @@ import os
 import stat
 
 import pytest
-from support.hosts import DAEMON
+from support.hosts import DAEMON, become
 from support.runner import NOBODY
 
 UMASKS = (0o000, 0o022, 0o077)
@@ -43,6 +43,8 @@ MADE = {
     ],
     "outcome_file.cpp": [
         ("root", "install -o 1 -m 640 /dev/null o; klock run --outcome-file o n true; test -s o; look", "o", 1, 0o640),
+        ("root", f"touch group/o; chmod 644 group/o; {' '.join(become(NOBODY))} klock run --outcome-file group/o n true; look",
+         "group/o", NOBODY, 0o644),
         ("nobody", "klock run --outcome-file o n true; look", "o", NOBODY, lambda umask: 0o666 & ~umask),
     ],
     "line_file.cpp": [

@@ -92,3 +92,13 @@ def test_no_reclaim_of_what_was_removed_by_force(on_local):
     holder = on_local.hold("n", *RECLAIM)
     assert on_local.run("force-release", "--yes", "--now", "n").status == 0
     assert holder.wait() == 79 and on_local.is_free("n")
+
+
+def test_what_keeps_other_users_out_is_dated_to_the_end_too(host):
+    assert host.root.run("acquire", "--for", "1h", "n").status == 0
+    assert (host.common / "klock:n.held").lstat().st_mtime > time.time() + 3000
+
+
+def test_a_mark_is_dated_to_its_end(on_local, local_directory):
+    assert on_local.run("run", "--once", "k", "n", "true").status == 0
+    assert next(local_directory.glob("*.once")).stat().st_mtime > time.time() + MONTH - 600

@@ -1,13 +1,11 @@
 // SPDX-License-Identifier: MIT
 #include "store/local/access.hpp"
 
-#include "util/clock.hpp"
 #include "util/umask.hpp"
 
 #include <sys/xattr.h>
 #include <unistd.h>
 
-#include <array>
 #include <cerrno>
 
 namespace klock {
@@ -38,10 +36,17 @@ bool make_directory(const std::string& path, mode_t mode) {
   return without_umask([&] { return mkdir(path.c_str(), mode); }) == 0 || errno == EEXIST;
 }
 
+time_t date_after(Duration time) {
+  return wall_ms() / 1000 + std::chrono::ceil<std::chrono::seconds>(time).count();
+}
+
 // The access time is the later one, so that reading the file does not set it back (relatime).
+std::array<timespec, 2> times_ahead(time_t time) {
+  return {timespec{time + 1, 0}, timespec{time, 0}};
+}
+
 bool date_file(int fd, time_t time) {
-  const std::array<timespec, 2> times{timespec{time + 1, 0}, timespec{time, 0}};
-  if (time > wall_ms() / 1000 && futimens(fd, times.data()) == 0) return true;
+  if (time > wall_ms() / 1000 && futimens(fd, times_ahead(time).data()) == 0) return true;
   futimens(fd, nullptr);
   return false;
 }

@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: MIT
 #pragma once
 
+#include "util/clock.hpp"
+
 #include <sys/stat.h>
 
+#include <array>
 #include <optional>
 #include <string>
 
@@ -35,7 +38,11 @@ mode_t mode_of_directory_in(const std::string& parent);
 // mkdir(2), with exactly `mode`; true also if it is there. False: see errno.
 bool make_directory(const std::string& path, mode_t mode);
 
-// Dates a file ahead, to `time` in seconds since 1970. False: that is past, or the file is another user's; it
+// In seconds since 1970.
+time_t date_after(Duration time);
+std::array<timespec, 2> times_ahead(time_t time);  // for utimensat(2)
+
+// Dates a file ahead to `time`. False: that is past, or the file is another user's; it
 // is dated now then.
 bool date_file(int fd, time_t time);
 

@@ -40,7 +40,7 @@ void LockFile::keep_fresh(Instant until) {
   struct stat info {};
   if (fstat(fd(), &info) != 0) return;
   const time_t now = wall_ms() / 1000;
-  const time_t end = now + std::chrono::ceil<std::chrono::seconds>(until - BootClock::now()).count();
+  const time_t end = date_after(until - BootClock::now());
   // Not each time: it wakes us too.
   const time_t enough = ahead_refused_ ? now - k_fresh_margin : end;
   if (info.st_mtime < enough && end > now)

@@ -71,8 +71,7 @@ int fill_mark(const Fd& file, const std::string& text, const Access& access, Dur
   const NoFileLimitSignal quiet;
   const ssize_t put = write(file.get(), text.data(), text.size());
   if (put != static_cast<ssize_t>(text.size())) return put < 0 ? errno : ENOSPC;
-  if (keep > Duration::zero())
-    date_file(file.get(), wall_ms() / 1000 + std::chrono::ceil<std::chrono::seconds>(keep).count());
+  if (keep > Duration::zero()) date_file(file.get(), date_after(keep));
   return fsync(file.get()) == 0 ? 0 : errno;
 }
 

@@ -2,6 +2,7 @@
 #include "store/local/reservation_links.hpp"
 
 #include "lease/stored_json.hpp"
+#include "store/local/access.hpp"
 #include "store/local/common_directory.hpp"
 #include "store/local/records.hpp"
 #include "util/json_text.hpp"
@@ -63,10 +64,18 @@ std::optional<Occupant> read_reservation(const Fd& directory, const std::string&
   return reservation;
 }
 
+// Dated to its end, so that no cleaner removes it before. 0 or an errno.
+int make_link(const Fd& directory, const std::string& name, const Occupant& reservation) {
+  if (symlinkat(link_text(reservation).c_str(), directory.get(), name.c_str()) != 0) return errno;
+  const auto times = times_ahead(date_after(*reservation.until - BootClock::now()));
+  utimensat(directory.get(), name.c_str(), times.data(), AT_SYMLINK_NOFOLLOW);
+  return 0;
+}
+
 // In one step: there is no moment without a link.
-int replace_link(const Fd& directory, const std::string& name, const std::string& text) {
+int replace_link(const Fd& directory, const std::string& name, const Occupant& reservation) {
   const std::string fresh = ".new-" + std::to_string(random_below(UINT64_MAX));
-  if (symlinkat(text.c_str(), directory.get(), fresh.c_str()) != 0) return errno;
+  if (const int code = make_link(directory, fresh, reservation); code != 0) return code;
   if (renameat(directory.get(), fresh.c_str(), directory.get(), name.c_str()) == 0) return 0;
   const int code = errno;
   unlinkat(directory.get(), fresh.c_str(), 0);
@@ -101,17 +110,15 @@ bool ReservationLinks::is_first(const std::string& id) const {
 }
 
 int ReservationLinks::put(const Occupant& reservation) const {
-  const std::string text = link_text(reservation);
-  if (is_first(reservation.id)) return replace_link(directory_, first_, text);
+  if (is_first(reservation.id)) return replace_link(directory_, first_, reservation);
   if (!read_reservation(directory_, more_ + "/" + reservation.id)) {
-    if (symlinkat(text.c_str(), directory_.get(), first_.c_str()) == 0) return 0;
-    if (errno != EEXIST) return errno;
+    if (const int code = make_link(directory_, first_, reservation); code != EEXIST) return code;
   }
   const Fd more = open_common_directory(directory_.get(), more_, Want::make);
   if (!more) return errno;
   // A lock that always has a reader is never tidied up.
   for (const std::string& name : names_in(more)) remove_if_over(more, name, BootClock::now() - k_long_over);
-  return replace_link(more, reservation.id, text);
+  return replace_link(more, reservation.id, reservation);
 }
 
 void ReservationLinks::remove(const std::string& id) const {

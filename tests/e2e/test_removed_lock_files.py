@@ -102,3 +102,8 @@ def test_what_keeps_other_users_out_is_dated_to_the_end_too(host):
 def test_a_mark_is_dated_to_its_end(on_local, local_directory):
     assert on_local.run("run", "--once", "k", "n", "true").status == 0
     assert next(local_directory.glob("*.once")).stat().st_mtime > time.time() + MONTH - 600
+
+
+def test_no_reclaim_without_a_log_to_tell(on_local, local_directory, path):
+    (local_directory / "events.log").write_text("another program's")
+    assert on_local.run("run", *RECLAIM, "n", "--", "rm", str(path)).status == 79

@@ -120,6 +120,11 @@ Status EventFile::append(const Event& event) const {
   return {};
 }
 
+bool EventFile::takes_events() const {
+  const auto opened = file_.open(O_APPEND);
+  return opened && has_room(opened->file);
+}
+
 Result<EventPage> EventFile::read(const EventQuery& query) const {
   EventPage page;
   if (file_.path().empty()) return page;

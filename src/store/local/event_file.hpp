@@ -20,6 +20,9 @@ class EventFile {
   // Errors: refused, system; also where none can be kept.
   Status append(const Event& event) const;
 
+  // Whether append() looks promising. Makes the file if need be.
+  bool takes_events() const;
+
   // Lines that are no events are left out; a file that is not there has none. Errors as above.
   Result<EventPage> read(const EventQuery& query) const;
 

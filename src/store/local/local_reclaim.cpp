@@ -34,7 +34,8 @@ bool LocalSession::awaits_return() {
 }
 
 // Of one who came and went only the log knows. Readers may come beside us at any time.
-bool LocalSession::was_held_in_between() const {
+bool LocalSession::may_have_had_rival() const {
+  if (!events_.takes_events()) return true;
   const std::vector<Event> events = events_.read({}).value_or(EventPage{}).events;
   const auto is_rival = [&](const Event& event) {
     return event.kind == EventKind::acquired && event.lock.key == claim_.lock.key &&
@@ -47,7 +48,7 @@ bool LocalSession::was_held_in_between() const {
 Result<std::optional<Seat>> LocalSession::hold_again(LockFile& file) {
   KLOCK_TRY(taken, take_hold(file));
   KLOCK_TRY(joined, alone() ? file.is_joined() : file.is_joined(k_alone));
-  if (!taken || joined || reservation(file, claim_.mode) || was_held_in_between()) return std::nullopt;
+  if (!taken || joined || reservation(file, claim_.mode) || may_have_had_rival()) return std::nullopt;
   KLOCK_TRY(seat, alone() ? std::optional(k_alone) : take_seat(file, claim_.mode, claim_.slots));
   if (seat && !write_hold(file, record_, *seat)) pin_hold(file, record_, *seat);
   return seat;

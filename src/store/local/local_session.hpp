@@ -112,7 +112,7 @@ class LocalSession final : public LockSession {
   Result<bool> reclaim_once();
   Result<std::optional<Seat>> hold_again(LockFile& file);
   Result<std::optional<Seat>> join_again(LockFile& file);
-  bool was_held_in_between() const;
+  bool may_have_had_rival() const;
   bool awaits_return();
 
   // local_hold.cpp

@@ -91,3 +91,12 @@ def test_a_file_of_the_first_release_is_known_by_its_record(on_local, local_dire
     (local_directory / "Cargo.lock").chmod(0o644)
     assert on_local.run("run", *CARGO, "--", "true").status == 0
     wait_until(lambda: not lock_files(local_directory))
+
+
+def test_its_own_file_is_left_to_a_program_that_has_locked_it(on_local, local_directory):
+    path = local_directory / "Cargo.lock"
+    holder = on_local.hold("n", "--key", "Cargo")
+    with open(path, encoding="ascii") as file:
+        fcntl.flock(file, fcntl.LOCK_EX)
+        holder.send(15)
+        assert holder.wait() == 143 and path.read_text() == ""

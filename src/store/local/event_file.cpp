@@ -21,6 +21,7 @@ namespace klock {
 namespace {
 
 constexpr off_t k_largest_log = off_t{2} << 20;
+constexpr off_t k_sample = 2048;
 constexpr int k_append_rounds = 10;
 
 Fd open_to_read(const std::string& path) {
@@ -79,15 +80,20 @@ Position parse_position(std::string_view text) {
   return position;
 }
 
-// By the first members of one of its first lines.
-bool is_event_log(const Fd& file, off_t) {
-  std::array<char, 2048> block;
-  const ssize_t got = pread(file.get(), block.data(), block.size(), 0);
+// By its first members.
+bool has_event_at(const Fd& file, off_t offset) {
+  std::array<char, k_sample> block;
+  const ssize_t got = pread(file.get(), block.data(), block.size(), offset);
   const std::string_view start(block.data(), got < 0 ? 0 : static_cast<std::size_t>(got));
   std::size_t at = 0;
   for (const char* part : {R"({"time":")", R"(Z","event":")", R"(","name":")", R"(","key":")"})
     at = start.find(part, at);
   return at != std::string_view::npos;
+}
+
+// Either end may be damaged.
+bool is_event_log(const Fd& file, off_t size) {
+  return has_event_at(file, 0) || (size > k_sample && has_event_at(file, size - k_sample));
 }
 
 }  // namespace
@@ -101,7 +107,9 @@ void EventFile::make_room(const Fd& file) const {
   if (inode_of(open_to_read(file_.path())) != inode_of(file)) return;
   const std::string last = file_.path() + ".1";
   if (file_.may_replace(last) && rename(file_.path().c_str(), last.c_str()) == 0) return;
-  // That name is another program's, or the directory is sticky and the file another user's.
+  // That name is another program's, or the directory is sticky and the file another user's, who may come in
+  // time.
+  if (size_of(file) < 4 * k_largest_log) return;
   [[maybe_unused]] const int emptied = ftruncate(file.get(), 0);
 }
 

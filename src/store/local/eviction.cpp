@@ -66,7 +66,7 @@ Result<Eviction> await_departure(const LockFile& file, const Holder& shown, Inst
     if (!still) return Eviction::done;
     if (BootClock::now() >= deadline)
       return failure(ErrorKind::system,
-                     "others use the lock file too, and the process of this hold does not let go",
+                     "the lock file has to stay, and the process of this hold does not let go",
                      "it has been told; look again: klock status");
     sleep_until(BootClock::now() + std::chrono::milliseconds(5), {});
   }

@@ -4,6 +4,7 @@
 #include "store/local/lock_directory.hpp"
 #include "store/local/seats.hpp"
 
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -20,17 +21,19 @@ bool has_records_alone(const LockFile& file, off_t size, bool made_by_klock) {
          was_hold_written(file, k_alone) || was_hold_written(file, 0) || was_hold_written(file, 1);
 }
 
+bool has_klocks_name(const LockFile& file) {
+  return std::string_view(file.path()).substr(file.path().rfind('/') + 1).starts_with("klock:");
+}
+
 }  // namespace
 
 FileOrigin origin_of(const LockFile& file) {
   struct stat info {};
   if (fstat(file.fd(), &info) != 0) return FileOrigin::foreign;
   const bool made = (info.st_mode & S_ISVTX) != 0;
-  const std::string& path = file.path();
-  const std::size_t name_at = path.rfind('/') + 1;
   // No other program writes to these: what cannot be read in them is damage.
-  if (made && std::string_view(path).substr(name_at).starts_with("klock:")) return FileOrigin::klock;
-  if (is_default_directory(path.substr(0, name_at))) return FileOrigin::klock;
+  if (made && has_klocks_name(file)) return FileOrigin::klock;
+  if (is_default_directory(file.path().substr(0, file.path().rfind('/') + 1))) return FileOrigin::klock;
   if (info.st_size == 0) return made ? FileOrigin::klock : FileOrigin::borrowed;
   if (!has_records_alone(file, info.st_size, made)) return FileOrigin::foreign;
   return file.is_marked_borrowed() ? FileOrigin::borrowed : FileOrigin::klock;
@@ -47,8 +50,14 @@ Status refuse_foreign(const LockFile& file) {
 
 void dispose_of(LockFile& file) {
   const FileOrigin origin = origin_of(file);
-  if (origin == FileOrigin::klock) (void)file.unlink_now();
-  if (origin != FileOrigin::borrowed) return;
+  // A program that has come to use our file with flock(2) would lose its lock with it.
+  if (origin == FileOrigin::klock && (has_klocks_name(file) || flock(file.fd(), LOCK_EX | LOCK_NB) == 0)) {
+    (void)file.unlink_now();
+    return;
+  }
+  struct stat info {};
+  if (fstat(file.fd(), &info) == 0 && (info.st_mode & S_ISVTX) != 0) fchmod(file.fd(), info.st_mode & 0777);
+  if (origin == FileOrigin::foreign) return;
   [[maybe_unused]] const int emptied = ftruncate(file.fd(), 0);
   futimens(file.fd(), nullptr);  // it may be dated ahead
 }

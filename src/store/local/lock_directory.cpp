@@ -68,10 +68,10 @@ std::string encode(std::string_view key) {
 }  // namespace
 
 tl::unexpected<Error> path_failure(const char* doing, const std::string& path, int code) {
-  const bool refused = code == EACCES || code == EPERM || code == EROFS || code == ELOOP;
+  const bool refused = code == EACCES || code == EPERM || code == EROFS || code == ELOOP || code == EISDIR;
   return failure(refused ? ErrorKind::refused : ErrorKind::system,
                  std::string(doing) + " " + path + ": " + std::strerror(code),
-                 refused ? k_choose_another : "");
+                 refused ? "ask its owner, or choose another directory with --url local:/DIR" : "");
 }
 
 Status check_file_system(const std::string& path, std::uint32_t type) {

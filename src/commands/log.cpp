@@ -59,7 +59,8 @@ class Log {
 
   bool is_wanted(const Event& event) const {
     if (request_.key) return event.lock.key == *request_.key;
-    return matches(event.lock.name, request_.pattern);
+    const auto listed = plain_name(context_.settings.prefix.value, event.lock.key);
+    return matches(event.lock.name, request_.pattern) || (listed && matches(*listed, request_.pattern));
   }
 
   Status print(const std::vector<Event>& events) const {

@@ -11,6 +11,7 @@ def test_a_lock_with_a_key(store, key, name):
     assert store.state(name)["key"] == key and store.is_free(name, "--key", "unused")
     assert store.run("wait", "-w", "0", name).status == 75
     assert store.run("force-release", "--yes", name).status == 0 and holder.wait() == 79
+    assert "forced" in store.run("log", name.replace("[", "[[]")).out
 
 
 def test_of_several_with_one_name_none_is_forced_by_a_guess(store):

@@ -111,7 +111,8 @@ Status write_hold(LockFile& file, const HoldRecord& record, Seat seat) {
 }
 
 void pin_hold(LockFile& file, HoldRecord record, Seat seat) {
-  record.name = record.key = record.who.message = {};
+  record.who.message = {};
+  if (text_of(record).size() > k_longest_pinned) record.name = record.key = {};
   pin_text(file.fd(), base_of(seat) + k_hold_at, text_of(record));
 }
 

@@ -82,8 +82,9 @@ bool may_pass_text_on(pid_t shell) {
   if (!facts || !is_shell(*facts)) return false;
   const auto parent = facts_of(facts->parent);
   struct stat output {};
-  return facts->only_forked || (parent && is_shell(*parent) &&
-                                stat(facts->path("fd/1").c_str(), &output) == 0 && S_ISFIFO(output.st_mode));
+  // Another user's output cannot be seen: it may be a pipe.
+  const bool piped = stat(facts->path("fd/1").c_str(), &output) != 0 || S_ISFIFO(output.st_mode);
+  return facts->only_forked || (parent && is_shell(*parent) && piped);
 }
 
 }  // namespace klock

@@ -301,3 +301,8 @@ def test_only_the_default_directories_take_part(host):
     host.nobody.hold("n")
     assert gets(host.root, "--url", "local:/var/lib/locks")
     assert not gets(host.root, "--url", "local:/run/lock/klock")
+
+
+def test_a_hold_that_ends_with_a_script_of_another_user_does_not_let_the_shell_go_on(host):
+    acquire = "setpriv --reuid=1 --regid=1 --clear-groups klock acquire n"
+    assert host.root.start_program("bash", "-c", f'eval "$(sh -c "{acquire}; :")"').wait() == 64

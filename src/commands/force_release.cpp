@@ -88,7 +88,9 @@ class ForcedRelease {
     several_ = state.holders.size() > 1;
     for (Holder& holder : state.holders) {
       const char* how = holder.cooldown ? "kept taken by --min-hold after " : "held by ";
-      tell(how + describe_holder(holder) + (holder.id.empty() ? "" : ", id " + holder.id), {});
+      const std::string who = how + describe_holder(holder) + (holder.id.empty() ? "" : ", id " + holder.id);
+      // Whoever is asked has to see it, also with -q.
+      (request_.yes ? context_.say : Messenger(0)).tell(about(request_.name, who, store_.describe(), {}));
       if (!request_.id || holder.id == *request_.id) holders_.push_back(std::move(holder));
     }
     if (holders_.empty() && !state.holders.empty())

@@ -180,9 +180,10 @@ def test_cooldown_can_be_ended(store):
 
 
 @pytest.mark.parametrize("answer, status", [("n", 1), ("y", 0), ("", 1)])
-def test_asks_on_a_terminal(store, answer, status):
+@pytest.mark.parametrize("quiet", [(), ("-q",)])
+def test_asks_on_a_terminal(store, answer, status, quiet):
     holder = store.hold("n", "-m", "weekly")
-    tty = pexpect.spawn(store.path, ["force-release", "n"], env=store.env, timeout=10 * SLOW, encoding="utf-8")
+    tty = pexpect.spawn(store.path, ["force-release", *quiet, "n"], env=store.env, timeout=10 * SLOW, encoding="utf-8")
     tty.expect("weekly")
     tty.expect(r"\[y/N\]|\?")
     tty.sendline(answer)

@@ -265,7 +265,9 @@ LocalSession::Step LocalSession::sleep_on(ByteRange byte, ByteWatch::For what) {
 // The kernel gave us `hold`: makes it a lease if the file still counts and nothing else is in the way; else
 // gives it back.
 Result<LocalSession::Step> LocalSession::confirm(LockFile& file, std::optional<Ticket> ticket, bool beside) {
-  auto step = get_in(file, ticket, beside);
+  // Another program may have written to it while we waited.
+  auto step =
+      (ticket ? refuse_foreign(file) : Status()).and_then([&] { return get_in(file, ticket, beside); });
   if (step && *step == Step::held) return step;
   if (step && *step == Step::joined && alone()) (void)note_left(file, k_alone);
   lease_.reset();
@@ -278,7 +280,6 @@ Result<LocalSession::Step> LocalSession::get_in(LockFile& file, std::optional<Ti
   if (ticket && alone()) KLOCK_CHECK(file.try_mark(*ticket));
   KLOCK_TRY(condition, file.condition());
   if (!condition.linked) return Step::again;
-  if (ticket) KLOCK_CHECK(refuse_foreign(file));  // it may have become so while we waited
   const auto last = condition.size > 0 ? read_hold(file) : std::nullopt;
   if (last && reserved_until(file, *last)) return Step::cooldown;
   if (alone() && condition.size > 0 && !reserved_seats(file).empty()) return Step::cooldown;
@@ -367,39 +368,6 @@ Status LocalSession::write_record(LockFile& file, const std::optional<HoldRecord
   }
   record_ = std::move(record);
   return {};
-}
-
-Result<Busy> LocalSession::describe_busy(LockFile& file) {
-  Busy busy;
-  KLOCK_TRY(kind, file.hold_kind());
-  if (kind == ByteLock::exclusive) {
-    if (const auto record = read_hold(file)) busy.holder = to_holder(record);
-  } else if (const auto reserved = reservation(file, claim_.mode)) {
-    busy.holder = to_holder(reserved->record, reserved->until);
-    busy.cooldown = !kind && !reserved->record.detached;
-    busy.look_again = reserved->until;
-  }
-  KLOCK_TRY(kept, kept_seats(file));
-  if (kind != ByteLock::exclusive && !kept.empty()) {
-    busy.cooldown = false;
-    if (const auto record = read_hold(file, kept.front())) busy.holder = to_holder(record);
-  }
-  if (!busy.holder && claim_.mode == Mode::slots)
-    if (const auto reserved = reserved_seats(file); !reserved.empty()) {
-      busy.holder = to_holder(reserved.front().record, reserved.front().until);
-      busy.cooldown =
-          std::none_of(reserved.begin(), reserved.end(), [](const auto& one) { return one.record.detached; });
-    }
-  if (!busy.holder) name_other_user(busy);
-  const Ticket mine = place_.ticket.value_or(LockFile::k_ticket_limit);
-  KLOCK_TRY(before, file.tickets_before(mine));
-  KLOCK_TRY(holder, file.holder_ticket());
-  busy.ahead = before.size();
-  if (holder && std::binary_search(before.begin(), before.end(), *holder)) --busy.ahead;
-  place_.ahead = before.size();
-  place_.behind_holder = place_.ahead > 0 && busy.ahead == 0;
-  if (place_.file) post_lookout(before);
-  return busy;
 }
 
 // The file was taken away, and nobody who waits in it came before us: time to go where newcomers go.

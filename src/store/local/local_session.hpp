@@ -85,9 +85,11 @@ class LocalSession final : public LockSession {
   Result<Attempt> move(Instant deadline, Interrupt interrupt);
   Step sleep_on(ByteRange byte, ByteWatch::For what);
 
-  Result<Busy> describe_busy(LockFile& file);
   Status write_record(LockFile& file, const std::optional<HoldRecord>& last);
   void detach();
+
+  // session_busy.cpp
+  Result<Busy> describe_busy(LockFile& file);
 
   // local_join.cpp
   Result<Step> join(LockFile& file);

@@ -15,7 +15,8 @@ def force(request, on_local, tmp_path):
     through = []
     if "refused" in request.param:
         through = [tmp_path / "no_getfd"]
-        subprocess.run(["cc", "-Wall", "-o", *through, pathlib.Path(__file__).parent / "support/no_getfd.c"], check=True)
+        subprocess.run(["cc", "-Wall", "-DCALL=SYS_pidfd_getfd", "-o", *through, pathlib.Path(__file__).parent / "support/deny.c"],
+                       check=True)
 
     def run(redirection, **options):
         script = f'exec {redirection}; eval "$(klock acquire n)"; echo up; while :; do sleep 0.05; done'

@@ -16,7 +16,8 @@ RUN = "exec klock run n -c 'echo up; exec sleep 1000'"
 def start(tmp_path_factory):
     """start(klock, script)"""
     program = tmp_path_factory.mktemp("no_threads") / "no_threads"
-    subprocess.run(["cc", "-Wall", "-o", program, pathlib.Path(__file__).parent / "support/no_threads.c"], check=True)
+    subprocess.run(["cc", "-Wall", "-DCALL=SYS_clone3", "-o", program, pathlib.Path(__file__).parent / "support/deny.c"],
+                   check=True)
     return lambda klock, script: klock.start_program(program, "sh", "-c", script, env=shells.environment(klock))
 
 

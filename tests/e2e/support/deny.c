@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
-// no_threads PROGRAM [ARGUMENT...]: runs it where clone3(2) is denied, as old Docker profiles do. It can
-// fork, but gets no thread.
+// deny PROGRAM [ARGUMENT...]: runs it where the system call CALL (-DCALL=SYS_clone3) is denied, as the
+// profiles of containers do.
 #include <errno.h>
 #include <linux/filter.h>
 #include <linux/seccomp.h>
@@ -12,7 +12,7 @@
 int main(int argc, char** argv) {
   struct sock_filter steps[] = {
       BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
-      BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_clone3, 0, 1),
+      BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, CALL, 0, 1),
       BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | EPERM),
       BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
   };

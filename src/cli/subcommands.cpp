@@ -22,7 +22,7 @@ constexpr std::string_view k_main_notes =
 constexpr std::string_view k_run_notes =
     R"(NAME is the first word that is not an option. The first other word after it,
 or everything after the first --, is the command, passed on as it is.
-D: 500ms, 15s, 2m, 1.5h, 1d; a bare number is seconds.
+D: 500ms, 15s, 2m, 1.5h, 1h30m, 1d; a bare number is seconds.
 
 Exit status:
   N         the command's own status; 128+S if it died of signal S

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "config/duration.hpp"
 
+#include <algorithm>
 #include <array>
 #include <cstdint>
 
@@ -26,7 +27,6 @@ bool is_digit(char c) {
 }
 
 std::optional<Duration> unit_length(std::string_view name) {
-  if (name.empty()) return std::chrono::seconds(1);
   for (const Unit& unit : k_units)
     if (unit.name == name) return unit.length;
   return std::nullopt;
@@ -52,9 +52,8 @@ std::string fraction(Duration value, const Unit& unit) {
   return text.append(unit.name);
 }
 
-}  // namespace
-
-std::optional<Duration> parse_duration(std::string_view text) {
+// `text` is a number of `unit`, such as "1.5".
+std::optional<Duration> amount_of(std::string_view text, Duration unit) {
   const std::string_view whole = take_digits(text);
   std::string_view part;
   if (!text.empty() && text.front() == '.') {
@@ -62,23 +61,43 @@ std::optional<Duration> parse_duration(std::string_view text) {
     part = take_digits(text);
     if (part.empty()) return std::nullopt;
   }
-  if (whole.empty() && part.empty()) return std::nullopt;
-  const std::optional<Duration> unit = unit_length(text);
-  if (!unit) return std::nullopt;
+  if ((whole.empty() && part.empty()) || !text.empty()) return std::nullopt;
 
   std::int64_t count = 0;
   for (const char digit : whole) {
     count = count * 10 + (digit - '0');
-    if (count > k_limit / *unit) return std::nullopt;
+    if (count > k_limit / unit) return std::nullopt;
   }
-  Duration value = *unit * count;
-  Duration scale = *unit;
+  Duration value = unit * count;
+  Duration scale = unit;
   for (const char digit : part) {
     scale /= 10;
     value += scale * (digit - '0');
   }
   if (value > k_limit) return std::nullopt;
   return value;
+}
+
+}  // namespace
+
+std::optional<Duration> parse_duration(std::string_view text) {
+  constexpr std::string_view k_number = "0123456789.";
+  if (text.find_first_not_of(k_number) == std::string_view::npos)
+    return amount_of(text, std::chrono::seconds(1));
+  Duration sum = Duration::zero();
+  Duration last_unit = Duration::max();
+  while (!text.empty()) {
+    const std::size_t name = std::min(text.find_first_not_of(k_number), text.size());
+    const std::size_t end = std::min(text.find_first_of(k_number, name), text.size());
+    const std::optional<Duration> unit = unit_length(text.substr(name, end - name));
+    if (!unit || *unit >= last_unit) return std::nullopt;
+    const std::optional<Duration> amount = amount_of(text.substr(0, name), *unit);
+    if (!amount || sum + *amount > k_limit) return std::nullopt;
+    sum += *amount;
+    last_unit = *unit;
+    text.remove_prefix(end);
+  }
+  return sum;
 }
 
 std::string format_duration(Duration value) {

@@ -42,7 +42,7 @@ constexpr ValueForm a_duration() {
   return {.name = "D",
           .noun = "duration",
           .toml = TomlType::number,
-          .expected = "a duration (500ms, 15s, 2m, 1.5h, 1d; at most 365d)"};
+          .expected = "a duration (500ms, 15s, 2m, 1.5h, 1h30m, 1d; at most 365d)"};
 }
 
 constexpr ValueForm an_exit_status() {

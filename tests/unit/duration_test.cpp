@@ -34,6 +34,15 @@ TEST(ParseDuration, TakesFractionsExactly) {
   EXPECT_EQ(parse_duration("0.00000000000000000000000000000009d"), 0s);
 }
 
+TEST(ParseDuration, CombinesUnitsFromLargeToSmall) {
+  EXPECT_EQ(parse_duration("1h30m"), 90min);
+  EXPECT_EQ(parse_duration("12m04s"), 724s);
+  EXPECT_EQ(parse_duration("2d00h"), 48h);
+  EXPECT_EQ(parse_duration("1d1h1m1.5s1ms"), 25h + 61'501ms);
+  for (const char* text : {"1h30", "1h1h", "1h 30m", "1hm", "h30m", "1h-5m", "365d1ms"})
+    EXPECT_EQ(parse_duration(text), std::nullopt) << text;
+}
+
 TEST(ParseDuration, StopsAt365Days) {
   EXPECT_EQ(parse_duration("365d"), 365 * k_day);
   EXPECT_EQ(parse_duration("8760h"), 365 * k_day);
@@ -49,7 +58,7 @@ TEST(ParseDuration, RefusesNonsense) {
   for (const char* text :
        {"",     " ",   "-1",   "-0",   "+1",    "5 s",  " 5",   "5 ",    "1e3",  "nan", "inf",
         "5x",   "s",   "ms",   ".",    ".s",    "5.",   "5.s",  "1.2.3", "5ss",  "5S",  "5M",
-        "5min", "5us", "0x10", "1,5s", "5m30s", "five", "5s\n", "٥",     "1_000"})
+        "5min", "5us", "0x10", "1,5s", "30s5m", "five", "5s\n", "٥",     "1_000"})
     EXPECT_EQ(parse_duration(text), std::nullopt) << "'" << text << "'";
   EXPECT_EQ(parse_duration(std::string_view("5\0s", 3)), std::nullopt);
   EXPECT_EQ(parse_duration(std::string_view("5s\0", 3)), std::nullopt);

@@ -92,7 +92,8 @@ std::vector<GivenOption> options_in(const Syntax& syntax, const std::string& wor
   std::vector<GivenOption> found;
   for (const CLI::Option* parsed : app.parse_order()) {
     const Option* const option = ours.at(parsed);
-    found.push_back({option, option->is_switch() ? std::string() : parsed->results().back()});
+    found.push_back(
+        {option, option->is_switch() ? std::string() : parsed->results().back(), !word.starts_with("--")});
   }
   return found;
 }
@@ -137,8 +138,8 @@ Result<OptionWord> parse_option_word(const Syntax& syntax, const std::string& wo
   if (!parsed.unknown.empty() || parsed.options.back().value != k_next_word) return parsed;
   GivenOption& last = parsed.options.back();
   if (!next)
-    return failure(ErrorKind::usage,
-                   last.written() + ": 1 required " + last.option->value.placeholder() + " missing");
+    return failure(ErrorKind::usage, last.written() + " needs a value: " + last.option->written() + " " +
+                                         last.option->value.placeholder());
   last.value = *next;
   parsed.took_next = true;
   return parsed;

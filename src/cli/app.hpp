@@ -13,8 +13,10 @@ namespace klock {
 struct GivenOption {
   const Option* option;
   std::string value;  // empty for a switch
+  bool by_letter = false;
 
-  std::string written() const { return option->written(); }
+  // As it was typed: "-w" or "--wait".
+  std::string written() const { return by_letter ? std::string{'-', option->letter} : option->written(); }
 };
 
 struct OptionWord {

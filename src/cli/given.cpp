@@ -48,9 +48,9 @@ RawValues flags_of(const ParsedWords& words) {
     const auto& [setting, value] = option.stands_for;
     if (setting.empty())
       flags[std::string(option.name)] = {option.is_switch() ? "1" : given.value, Origin::flag,
-                                         given.written()};
+                                         option.written(), given.written()};
     else if (!is_given(words, setting))
-      flags[std::string(setting)] = {std::string(value), Origin::flag, given.written()};
+      flags[std::string(setting)] = {std::string(value), Origin::flag, option.written(), given.written()};
   }
   return flags;
 }
@@ -66,12 +66,14 @@ Status check_nonblock(const ParsedWords& words) {
   if (!wait || !is_given(words, "nonblock")) return {};
   const std::optional<Duration> limit = parse_duration(*wait);  // what is none, load_settings() tells
   if (!limit || *limit == Duration::zero()) return {};
-  return usage_error("--nonblock and --wait " + *wait + " contradict each other");
+  return usage_error(find_given(words, "nonblock")->written() + " and " +
+                     find_given(words, "wait")->written() + " " + *wait + " contradict each other");
 }
 
 Status check_not_both(const ParsedWords& words, std::string_view one, std::string_view other) {
   if (!is_given(words, one) || !is_given(words, other)) return {};
-  return usage_error("--" + std::string(one) + " and --" + std::string(other) + " contradict each other");
+  return usage_error(find_given(words, one)->written() + " and " + find_given(words, other)->written() +
+                     " contradict each other");
 }
 
 Status add_mode(const ParsedWords& words, LockRequest& request) {

@@ -16,7 +16,7 @@ Status add_once(const ParsedWords& words, RunRequest& request) {
   request.unless = value_of(words, "unless");
   if (request.once && request.mode != Mode::exclusive)
     return usage_error("--once needs the lock alone: with " +
-                       std::string(request.mode == Mode::shared ? "-s" : "--slots") +
+                       find_given(words, request.mode == Mode::shared ? "shared" : "slots")->written() +
                        " several would do the work at once");
   if (request.once)
     KLOCK_CHECK(check_once_key(*request.once));

@@ -61,18 +61,19 @@ tl::unexpected<Error> unknown_key(const std::string& where, std::string_view nam
 }
 
 // Refuses what the same file says twice under two names ("quiet" and "verbose").
-Status put(RawValues& values, std::string_view name, std::string_view value, Origin origin,
+Status put(RawValues& values, const Option& key, std::string_view value, Origin origin,
            const std::string& where) {
+  const std::string_view name = key.stands_for.setting.empty() ? key.name : key.stands_for.setting;
   Setting<std::string>& slot = values[std::string(name)];
   if (slot.origin == origin) return failure(ErrorKind::config, where + ": contradicts " + slot.where);
-  slot = {std::string(value), origin, where};
+  slot = {std::string(value), origin, where, std::string(key.name)};
   return {};
 }
 
 // A switch that stands for a value. One that is off takes back what a file that counts less has switched on.
 Status put_switch(RawValues& values, const Option& key, bool is_on, Origin origin, const std::string& where) {
   const auto& [setting, on] = key.stands_for;
-  if (is_on) return put(values, setting, on, origin, where);
+  if (is_on) return put(values, key, on, origin, where);
   const auto other = values.find(setting);
   if (other != values.end() && other->second.origin < origin && other->second.value == on)
     values.erase(other);
@@ -97,7 +98,7 @@ Status add_config_file(std::string_view text, const std::string& path, Origin or
       return failure(ErrorKind::config,
                      where + ": '" + std::string(key->name) + "' " + expected_type(key->value.toml));
     if (key->stands_for.setting.empty())
-      KLOCK_CHECK(put(values, key->name, *value, origin, where));
+      KLOCK_CHECK(put(values, *key, *value, origin, where));
     else
       KLOCK_CHECK(put_switch(values, *key, *value == "1", origin, where));
   }

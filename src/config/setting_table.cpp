@@ -86,7 +86,7 @@ Status read_setting(const Option& row, const RawValues& values, Setting<T>& sett
   std::optional<T> value = from_text<T>(row, given.value);
   if (!value || (row.value.accepts && !row.value.accepts(given.value)))
     return wrong_value(given, row.name, row.value.refusal(given.value));
-  setting = {*std::move(value), given.origin, given.where};
+  setting = {*std::move(value), given.origin, given.where, given.typed};
   return {};
 }
 

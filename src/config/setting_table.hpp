@@ -36,7 +36,7 @@ template <class T>
 tl::unexpected<Error> wrong_value(const Setting<T>& given, std::string_view name, const std::string& why,
                                   std::string hint = {}) {
   return failure(given.origin == Origin::flag ? ErrorKind::usage : ErrorKind::config,
-                 given.where + ": " + (given.from_file() ? std::string(name) + ": " : "") + why,
+                 given.source() + ": " + (given.from_file() ? std::string(name) + ": " : "") + why,
                  std::move(hint));
 }
 

@@ -91,7 +91,7 @@ Status check_kill_after(const Settings& settings) {
   const bool from_flag = std::max(settings.kill_after.origin, settings.ttl.origin) == Origin::flag;
   return failure(from_flag ? ErrorKind::usage : ErrorKind::config,
                  "kill-after " + format_duration(settings.kill_after.value) + " (" +
-                     settings.kill_after.where + ") is more than a third of the lease, ttl " +
+                     settings.kill_after.source() + ") is more than a third of the lease, ttl " +
                      format_duration(settings.ttl.value) + " (" + settings.ttl.where +
                      "), so a stop could outlast it",
                  "--ttl " + format_duration(settings.kill_after.value * 3) + " would do");

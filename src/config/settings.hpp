@@ -21,7 +21,10 @@ struct Setting {
   T value{};
   Origin origin = Origin::built_in;
   std::string where = "default";  // "--ttl", "KLOCK_TTL", "/etc/klock/klock.toml:3"
+  std::string typed = {};         // the option or key as the user wrote it: "-n", "nonblock"; may be empty
 
+  // For messages: `where`, but an option as it was typed.
+  const std::string& source() const { return origin == Origin::flag && !typed.empty() ? typed : where; }
   bool given() const { return origin != Origin::built_in; }
   bool from_file() const { return origin == Origin::system_file || origin == Origin::user_file; }
 };

@@ -50,10 +50,10 @@ Status check_word(std::string_view word, const std::string& subject) {
   return check_exactly(normal_word(word), subject);
 }
 
-Status check_key(std::string_view key) {
+Status check_key(std::string_view key, const std::string& subject = "a lock name") {
   if (key.empty()) return failure(ErrorKind::usage, "--key is empty");
   if (key.find_first_of("{}") != std::string_view::npos && hash_tag(key).empty())
-    return failure(ErrorKind::usage, "braces in a lock name must form a hash tag, as in job:{db1}");
+    return failure(ErrorKind::usage, "braces in " + subject + " must form a hash tag, as in job:{db1}");
   if (looks_auxiliary(key))
     return failure(ErrorKind::usage, "klock keeps its own records under such names", "choose another one");
   return {};
@@ -93,7 +93,8 @@ Result<LockName> make_lock_name(const std::string& prefix, const std::string& na
     if (!key && check_exactly(name, {}) && check_key(prefix + name)) lock.old_key = prefix + name;
   }
   if (!lock.old_key.empty() && !check_key(lock.key)) return LockName{name, lock.old_key};
-  KLOCK_CHECK(check_key(lock.key));
+  const bool in_prefix = prefix.find_first_of("{}") != std::string::npos;
+  KLOCK_CHECK(check_key(lock.key, key ? "--key" : in_prefix ? "the prefix" : "a lock name"));
   return lock;
 }
 

@@ -109,8 +109,8 @@ TEST(RunWords, OneModeOnly) {
   const RunRequest slots = good_run({"--slots", "10000", "n", "x"});
   EXPECT_EQ(slots.mode, Mode::slots);
   EXPECT_EQ(slots.slots, 10'000u);
-  EXPECT_TRUE(has_words(run_error({"-s", "-x", "n", "x"}), "--exclusive and --shared contradict"));
-  EXPECT_TRUE(has_words(run_error({"-s", "--slots", "2", "n", "x"}), "--shared and --slots contradict"));
+  EXPECT_TRUE(has_words(run_error({"-s", "-x", "n", "x"}), "-x and -s contradict"));
+  EXPECT_TRUE(has_words(run_error({"-s", "--slots", "2", "n", "x"}), "-s and --slots contradict"));
   for (const char* number : {"0", "10001", "-1", "", "two", "1.5", "99999999999999999999"})
     EXPECT_TRUE(has_words(run_error({"--slots", number, "n", "x"}), "--slots")) << number;
 }

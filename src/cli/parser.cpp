@@ -3,8 +3,9 @@
 
 #include "cli/app.hpp"
 #include "cli/requests.hpp"
+#include "cli/unknown_command.hpp"
+#include "cli/unknown_option.hpp"
 #include "cli/version.hpp"
-#include "config/nearest.hpp"
 #include "output/message.hpp"
 #include "output/shell_quote.hpp"
 #include "output/stdout.hpp"
@@ -28,12 +29,6 @@ void reserve_standard_descriptors() {
 
 using CommandLine = std::span<const std::string>;
 
-std::string_view nearest_subcommand(std::string_view word) {
-  std::vector<std::string_view> names;
-  for (const Syntax& syntax : subcommands()) names.push_back(syntax.command);
-  return nearest_word(word, names);
-}
-
 // Also where a mistake hides it: `eval "$(klock aquire ...)"` of nothing would succeed.
 bool means_acquire(const Syntax& syntax, CommandLine line) {
   if (!syntax.command.empty()) return syntax.command == "acquire";
@@ -44,7 +39,7 @@ bool means_acquire(const Syntax& syntax, CommandLine line) {
 int usage_failure(const Error& error, const Syntax& syntax, CommandLine line) {
   const std::string command = syntax.command.empty() ? "" : " " + std::string(syntax.command);
   const std::string hint = "try 'klock" + command + " --help'";
-  Messenger(0).usage(error.what + (error.hint.empty() ? "" : "; " + error.hint) + "; " + hint);
+  Messenger(0).usage(followed_by(followed_by(error.what, error.hint), hint));
   const int status = exit_status(error.kind);
   // The message is on its way: should nobody read this, there is nobody else to tell.
   if (means_acquire(syntax, line)) static_cast<void>(write_stdout(shell_failure(status, guess_shell(line))));
@@ -57,19 +52,18 @@ int tell_about_klock(const ParsedWords& words) {
   return print_text(help_text(*words.syntax));
 }
 
-Result<const Syntax*> choose(std::string_view command) {
-  if (const Syntax* const syntax = command.empty() ? nullptr : find_syntax(command)) return syntax;
-  const std::string_view close = nearest_subcommand(command);
-  return failure(ErrorKind::usage,
-                 "unknown command '" + std::string(command) + "'" +
-                     (close.empty() ? std::string() : ", did you mean '" + std::string(close) + "'?"));
+Result<const Syntax*> choose(CommandLine words) {
+  if (const Syntax* const syntax = words.front().empty() ? nullptr : find_syntax(words.front()))
+    return syntax;
+  return failure(ErrorKind::usage, unknown_command(words));
 }
 
 // `klock help [COMMAND]`
 int help(CommandLine words) {
   const Syntax& main = *find_syntax({});
-  if (words.empty()) return print_text(help_text(main));
-  const auto syntax = choose(words.front());
+  if (words.empty() || has_item("help, -h, --help, commands", words.front()))
+    return print_text(help_text(main));
+  const auto syntax = choose(words.first(1));
   return syntax ? print_text(help_text(**syntax)) : usage_failure(syntax.error(), main, {});
 }
 
@@ -82,7 +76,7 @@ int parse_and_run(const CommandLine line) {
   if (words.empty())
     return usage_failure({ErrorKind::usage, "the command is missing: run, status, list, ..."}, main, line);
   if (words.front() == "help") return help(words.subspan(1));
-  const auto syntax = choose(words.front());
+  const auto syntax = choose(words);
   if (!syntax) return usage_failure(syntax.error(), main, line);
 
   Result<ParsedWords> after = parse_words(**syntax, words.subspan(1));

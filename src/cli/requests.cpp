@@ -78,7 +78,9 @@ Result<RunRequest> run_request(const ParsedWords& words) {
 Result<OnceRequest> once_request(const ParsedWords& words) {
   const std::string what = words.operands.empty() ? std::string() : words.operands.front();
   if ((what != "show" && what != "clear") || words.operands.size() != 3)
-    return usage_error("once takes 'show' or 'clear', then NAME and KEY");
+    return usage_error(
+        "once takes 'show' or 'clear', then NAME and KEY; to run a command only once: klock run --once KEY "
+        "NAME COMMAND");
   OnceRequest request;
   request.flags = flags_of(words);
   request.what = what == "show" ? OnceRequest::What::show : OnceRequest::What::clear;
@@ -164,7 +166,8 @@ Result<DoctorRequest> doctor_request(const ParsedWords& words) {
   if (is_given(words, "key"))
     return usage_error("doctor looks at the store, not at one lock: --key means nothing");
   if (!words.operands.empty())
-    return usage_error("doctor takes no words, but got '" + words.operands[0] + "'");
+    return usage_error("doctor takes no arguments, but got '" + redact_url(words.operands[0]) +
+                       "'; name the store with --url or KLOCK_URL");
   return DoctorRequest{flags_of(words), is_given(words, "json")};
 }
 

@@ -43,6 +43,8 @@ Result<Shell> shell_of(const ParsedWords& words) {
 }  // namespace
 
 Result<AcquireRequest> acquire_request(const ParsedWords& words) {
+  if (words.operands.size() > 1)
+    return usage_error("acquire takes exactly one NAME; to run a command: klock run NAME COMMAND");
   KLOCK_TRY(request, request_for_a_lock<AcquireRequest>(words));
   KLOCK_CHECK(check_nonblock(words));
   KLOCK_CHECK(add_mode(words, request));

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "cli/words.hpp"
 
-#include "config/nearest.hpp"
+#include "cli/unknown_option.hpp"
 
 #include <cstddef>
 #include <string_view>
@@ -66,26 +66,21 @@ class Splitter {
 
   Status take_option(const std::string& word) {
     ++at_;
+    if (is_long_with_one_dash(word)) return unknown(word.substr(0, word.find('=')));
     KLOCK_TRY(parsed, parse_option_word(syntax_, word, at_ < words_.size() ? &words_[at_] : nullptr));
-    if (!parsed.unknown.empty()) return unknown(parsed.unknown, word);
+    if (!parsed.unknown.empty()) return unknown(parsed.unknown);
     if (parsed.took_next) ++at_;
     for (GivenOption& given : parsed.options) split_.options.push_back(std::move(given));
     done_ = split_.asks_about_klock();
     return {};
   }
 
-  tl::unexpected<Error> unknown(const std::string& written, const std::string& word) const {
-    std::string what = "unknown option '" + written + "'";
-    if (written.size() == 2 && word.size() > 2) what += " in '" + word + "'";
-    std::vector<std::string_view> names;
-    for (const Option* option : options_of(syntax_)) names.push_back(option->name);
-    const std::string_view close = written.starts_with("--")
-                                       ? nearest_word(std::string_view(written).substr(2), names)
-                                       : std::string_view();
-    if (!close.empty()) what += ", did you mean '--" + std::string(close) + "'?";
+  tl::unexpected<Error> unknown(const std::string& option) const {
+    std::string what = unknown_option(syntax_, option, words_.subspan(at_ - 1));
     // A mistyped option must not become the command.
     if (has_command() && !split_.operands.empty())
-      what += std::string(close.empty() ? ";" : "") + " if the command begins here put '--' before it";
+      what = followed_by(what, "the lock's name is '" + split_.operands.front() +
+                                   "', and if the command begins here put '--' before it");
     return failure(ErrorKind::usage, what);
   }
 

@@ -28,7 +28,7 @@ struct ParsedWords {
 // is no option. `--` ends the options. name_and_command: after NAME our own options are still ours; the first
 // other word, or everything after the first `--`, is the command. A `--` before NAME ends the options for
 // good: the word after NAME starts the command (one more `--` there is skipped). What comes after --help or
-// --version is not looked at. Pure. Errors (usage): an unknown option, with the nearest known one; a value
+// --version is not looked at. Pure. Errors (usage): an unknown option, with advice; a value
 // that is missing or not wanted.
 Result<ParsedWords> parse_words(const Syntax& syntax, std::span<const std::string> words);
 

@@ -33,3 +33,33 @@ def test_busy_names_what_was_typed(on_local, tmp_path):
     ("--prefix a{", "braces in the prefix")])
 def test_a_mistake_names_what_was_typed(on_local, options, text):
     assert text in refusal(on_local, f"run {options} n true")
+
+
+@pytest.mark.parametrize("option, word", [
+    ("--wiat 5", "'--wait'"), ("--timeout 5", "--wait"), ("--timout 5", "--max-hold"), ("--nonb", "'--nonblock'"),
+    ("--nb", "--nonblock"), ("-e", "--exclusive"), ("-o", "klock flock"), ("--command x", "-c '"), ("--TTL 5", "'--ttl'"),
+    ("-timeout=5s", "--wait"), ("-wait 5", "'--wait'"), ("-n=3", "--slots"), ("-shell=false", "-c '"),
+    ("-child-exit-code", "leave it out"), ("-token=s3cret", "'-token'"), ("--endpoints=x", "--url"), ("-j4", "--slots"),
+    ("--id x", "NAME"), ("--fg", "leave it out"), ("-p 1", "--url"), ("-as3cret", "KLOCK_PASSWORD_FILE"),
+    ("--password=s3cret", "KLOCK_PASSWORD_FILE"), ("--tls", "rediss://"), ("--for 1h", "'klock acquire'")])
+def test_unknown_option_of_run(on_local, option, word):
+    assert word in refusal(on_local, f"run {option} n true")
+
+
+@pytest.mark.parametrize("line, word", [
+    ("release --force n", "force-release"), ("force-release -f n", "--yes"), ("wait -n n", "-w 0"),
+    ("status --timeout 1", "--store-timeout"), ("list --since 1h", "'klock log'"), ("-V", "--version"),
+    ("--ttl 5 run n true", "klock run --ttl"), ("--timeout 5 run n true", "--wait"), ("--list", "'klock list'"),
+    ("-n x.lock git status", "klock flock -n"), ("x.lock true", "klock flock x.lock"), ("unlock n", "klock release"),
+    ("unlock n", "klock force-release"), ("lock n true", "klock run"), ("ls", "klock list"), ("ps", "klock status"),
+    ("stauts", "'status'"), ("rnu n true", "'run'"), ("nightly ./job.sh", "klock run nightly"),
+    ("test ./job.sh", "klock run test"), ("nightly status", "klock status nightly"), ("help stores", "man klock-stores"),
+    ("version", "--version"), ("once n true", "run --once"), ("acquire n true", "klock run"),
+    ("redis://:s3cret@ list", "--url"), ("doctor redis://:s3cret@", "--url")])
+def test_other_guesses(on_local, line, word):
+    assert word in refusal(on_local, line)
+
+
+@pytest.mark.parametrize("line", ["help help", "help --help", "-help", "run -nqx -mmax n -ctrue"])
+def test_no_mistake(on_local, line):
+    assert on_local.run(*line.split()).status == 0

@@ -329,7 +329,9 @@ TEST(NearestWord, FindsMisspellings) {
   const std::vector<std::string_view> words{"run", "status", "list", "force-release"};
   EXPECT_EQ(nearest_word("statsu", words), "status");
   EXPECT_EQ(nearest_word("forcerelease", words), "force-release");
-  EXPECT_EQ(nearest_word("rnu", words), "");
+  EXPECT_EQ(nearest_word("rnu", words), "run");
+  EXPECT_EQ(nearest_word("LIST", words), "list");
+  EXPECT_EQ(nearest_word("force", words), "force-release");
   EXPECT_EQ(nearest_word("rum", words), "run");
   EXPECT_EQ(nearest_word("acquire", words), "");
   EXPECT_EQ(nearest_word("", words), "");

@@ -1,0 +1,165 @@
+// SPDX-License-Identifier: MIT
+#include "cli/unknown_option.hpp"
+
+#include "cli/options.hpp"
+#include "config/nearest.hpp"
+#include "util/join.hpp"
+
+#include <algorithm>
+
+namespace klock {
+namespace {
+
+// Options of flock, consul lock, etcdctl, GNU sem, timeout, redis-cli, journalctl, and common guesses.
+struct OptionHabit {
+  std::string_view typed;        // a list, without dashes
+  std::string_view ours;         // the row applies to the subcommands that have this option
+  std::string_view advice = {};  // empty: "did you mean" `ours`
+};
+
+// The first row that applies is used.
+constexpr OptionHabit k_option_habits[] = {
+    {"timeout, t", "max-hold", "--wait limits the wait for the lock, --max-hold the time of the command"},
+    {"timeout, t, W, try, lock-timeout, wait-timeout, max-wait, semaphoretimeout, semaphore-timeout, st",
+     "wait"},
+    {"nb, nonblocking, non-blocking, no-block, nowait, no-wait, trylock, try-lock, skip, fail", "nonblock"},
+    {"n, nonblock", "wait", "use -w 0"},
+    {"block, blocking, retry, retries", "nonblock", "klock waits by default, and --wait limits the wait"},
+    {"e, write", "exclusive"},
+    {"read", "shared"},
+    {"j, P, n=, jobs, max-procs, limit, max, count, concurrency, semaphore", "slots"},
+    {"lease, expire, expires, expiry, session-ttl, ex, px", "ttl"},
+    {"max-time, time-limit, deadline", "max-hold"},
+    {"exit-code", "conflict-exit-code"},
+    {"reason, comment, description", "message"},
+    {"m, message", "reason"},
+    {"command, cmd, exec, shell", "tree", "use -c 'SHELL COMMAND', or put the command after the lock's name"},
+    {"name, id, lock, lockfile, semaphorename, semaphore-name", "slots",
+     "give the lock's NAME without an option; --message adds a description"},
+    {"child-exit-code, preserve-status", "tree", "leave it out: klock passes on the command's exit status"},
+    {"fg, foreground, pass-stdin", "tree",
+     "leave it out: the command runs in the foreground and gets the standard input"},
+    {"bg, background", "tree", "put & at the end of the line"},
+    {"o, close, F, no-fork, fd", "slots", "'klock flock' takes the options of flock(1)"},
+    {"u", "slots", "'klock release' or 'klock flock -u' unlocks, and --url names the store"},
+    {"unlock", "slots", "use 'klock release' or 'klock flock -u'"},
+    {"f, force", "yes"},
+    {"f, force", "token", "'klock force-release' ends somebody else's hold"},
+    {"force", "slots", "'klock force-release' ends somebody else's hold"},
+    {"S, from, after, last, n, lines, tail", "since"},
+    {"n", "interval"},
+    {"a, all", "names", "without a PATTERN it lists all locks"},
+    {"timeout, t, connect-timeout, dial-timeout, command-timeout", "store-timeout"},
+    {"u, p, H, host, port, db, uri, server, redis, redis-url, store, endpoints, http-addr", "url",
+     "use --url redis://HOST:PORT/DB"},
+    {"socket", "url", "use --url unix:///PATH"},
+    {"user, username", "url", "use --url redis://USER@HOST"},
+    {"tls, ssl", "url", "use --url rediss://HOST"},
+    {"cluster", "url", "use --url redis-cluster://HOST,HOST"},
+    {"a, pass, password, password-file, auth, askpass", "url",
+     "for a password use KLOCK_PASSWORD_FILE or REDISCLI_AUTH"},
+    {"cacert, cacertdir, ca-file, ca-path", "tls-ca"},
+    {"cert, client-cert", "tls-cert"},
+    {"client-key", "tls-key"},
+    {"sni", "tls-server-name"},
+    {"namespace", "prefix"},
+    {"o, format, output, write-out", "json"},
+    {"silent", "quiet"},
+    {"debug", "verbose"},
+    {"V", "version"},
+    {"?, usage", "help"}};
+
+// `name`: a long name or a letter, without dashes.
+bool has_option(const Syntax& syntax, std::string_view name) {
+  for (const Option* option : all_options())
+    if ((name.size() == 1 ? option->letter == name[0] : option->name == name) && use_in(syntax, *option))
+      return !name.empty();
+  return false;
+}
+
+std::vector<std::string_view> subcommands_with(std::string_view name) {
+  std::vector<std::string_view> found;
+  for (const Syntax& syntax : subcommands())
+    if (has_option(syntax, name)) found.push_back(syntax.command);
+  return found;
+}
+
+std::string did_you_mean(std::string_view name) {
+  return (name.size() == 1 ? ", did you mean '-" : ", did you mean '--") + std::string(name) + "'?";
+}
+
+// What follows "unknown option 'X'"; may be empty.
+std::string option_advice(const Syntax& syntax, std::string_view name) {
+  if (has_option(syntax, name)) return did_you_mean(name);  // the number of dashes was wrong
+  std::vector<std::string_view> known;
+  for (const Option* option : options_of(syntax)) known.push_back(option->name);
+  for (const OptionHabit& habit : k_option_habits) {
+    if (!has_option(syntax, habit.ours)) continue;
+    if (has_item(habit.typed, name))
+      return habit.advice.empty() ? did_you_mean(habit.ours) : "; " + std::string(habit.advice);
+    for (const std::string_view typed : items_of(habit.typed))
+      if (typed.size() > 5) known.push_back(typed);  // short words are close to too many others
+  }
+  if (const auto others = subcommands_with(name); !others.empty())
+    return "; it is an option of 'klock " + join(others, "', 'klock ") + "'";
+  const std::string_view close = nearest_word(name, known);
+  return close.empty() ? std::string() : option_advice(syntax, close);
+}
+
+// The subcommand after some options, each of which may have a value. nullptr: there is none.
+const Syntax* subcommand_among(std::span<const std::string> words) {
+  for (std::size_t i = 1; i < words.size(); ++i) {
+    if (const Syntax* const syntax = words[i].empty() ? nullptr : find_syntax(words[i])) return syntax;
+    if (!words[i].starts_with('-') && !words[i - 1].starts_with('-')) break;
+  }
+  return nullptr;
+}
+
+std::string advice_before_subcommand(const std::string& option, std::string_view name,
+                                     std::span<const std::string> words) {
+  const Syntax& main = *find_syntax({});
+  if (has_option(main, name)) return did_you_mean(name);
+  if (const Syntax* const meant = subcommand_among(words)) {
+    if (!has_option(*meant, name)) return option_advice(*meant, name);
+    return "; put it after the subcommand: klock " + std::string(meant->command) + " " + option + " ...";
+  }
+  if (has_item("s, x, e, n, w, E, u, o, F, c, shared, exclusive, nonblock, nonblocking, nb, wait, timeout, "
+               "conflict-exit-code, unlock, close, no-fork, fd",
+               name))
+    return "; the subcommand is missing: 'klock run [OPTIONS] NAME COMMAND', or 'klock flock " + option +
+           " ...' for a line written for flock(1)";
+  if (!name.empty() && find_syntax(name)) return ", did you mean 'klock " + std::string(name) + "'?";
+  return option_advice(main, name);
+}
+
+}  // namespace
+
+bool is_long_with_one_dash(std::string_view word) {
+  if (word.size() < 4 || word[1] == '-' || word[2] < 'a') return false;
+  if (word[1] == 'm' || word == "-help") return false;  // these are valid: -m with any text, and -h
+  const std::string_view name = word.substr(1, word.find('=') - 1);
+  const std::vector<const Option*> ours = all_options();
+  return std::any_of(ours.begin(), ours.end(), [=](const Option* option) { return option->name == name; }) ||
+         std::any_of(std::begin(k_option_habits), std::end(k_option_habits),
+                     [=](const OptionHabit& habit) { return has_item(habit.typed, name); });
+}
+
+std::string unknown_option(const Syntax& syntax, const std::string& option,
+                           std::span<const std::string> words) {
+  const std::string& word = words.front();
+  std::string name = option.substr(option.starts_with("--") ? 2 : 1);
+  if (word.starts_with("-n=")) name = "n=";  // consul's number of holders
+  std::string text = "unknown option '" + option + "'";
+  const bool may_have_password = has_item("a, p, u", name);
+  if (option.size() == 2 && word.size() > 2 && !may_have_password)
+    text += " in '" + word.substr(0, std::min(word.find('='), word.size()) + 1) + "'";
+  return text + (syntax.command.empty() ? advice_before_subcommand(option, name, words)
+                                        : option_advice(syntax, name));
+}
+
+std::string followed_by(std::string first, std::string_view second) {
+  if (!second.empty()) first.append(first.ends_with('?') ? " " : "; ").append(second);
+  return first;
+}
+
+}  // namespace klock

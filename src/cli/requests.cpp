@@ -2,6 +2,7 @@
 #include "cli/requests.hpp"
 
 #include "cli/completion.hpp"
+#include "cli/forgotten_name.hpp"
 #include "cli/given.hpp"
 #include "config/duration.hpp"
 #include "output/shell_quote.hpp"
@@ -29,7 +30,9 @@ Status add_once(const ParsedWords& words, RunRequest& request) {
 
 Status check_command(const RunRequest& request) {
   if (!request.shell_command && request.command.empty())
-    return usage_error("'" + request.name + "' was taken as the lock's name, and no command follows it");
+    return usage_error(
+        "'" + request.name +
+        "' was taken as the lock's name, and no command follows it; write 'klock run NAME COMMAND'");
   if (!request.shell_command || request.command.empty()) return {};
   std::string all = *request.shell_command;
   for (const std::string& word : request.command) all += " " + word;
@@ -63,6 +66,7 @@ Status refuse_key(const ParsedWords& words) {
 
 Result<RunRequest> run_request(const ParsedWords& words) {
   if (words.operands.empty()) return usage_error("the lock's NAME is missing");
+  KLOCK_CHECK(check_name_is_given(words));
   KLOCK_CHECK(check_nonblock(words));
   KLOCK_TRY(request, request_for_a_lock<RunRequest>(words));
   KLOCK_CHECK(add_mode(words, request));

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "cli/words.hpp"
 
+#include "cli/forgotten_name.hpp"
 #include "cli/unknown_option.hpp"
 
 #include <cstddef>
@@ -48,6 +49,7 @@ class Splitter {
   }
 
   void end_options() {
+    split_.has_double_dash = true;
     ++at_;
     if (syntax_.words == Words::subcommand) {
       done_ = true;
@@ -76,12 +78,18 @@ class Splitter {
   }
 
   tl::unexpected<Error> unknown(const std::string& option) const {
-    std::string what = unknown_option(syntax_, option, words_.subspan(at_ - 1));
+    const std::string what = unknown_option(syntax_, option, words_.subspan(at_ - 1));
+    if (!has_command() || split_.operands.empty()) return failure(ErrorKind::usage, what);
     // A mistyped option must not become the command.
-    if (has_command() && !split_.operands.empty())
-      what = followed_by(what, "the lock's name is '" + split_.operands.front() +
-                                   "', and if the command begins here put '--' before it");
-    return failure(ErrorKind::usage, what);
+    const std::string& name = split_.operands.front();
+    if (!is_wrapper(name))
+      return failure(ErrorKind::usage,
+                     followed_by(what, "the lock's name is '" + name +
+                                           "', and if the command begins here put '--' before it"));
+    // A letter is most likely the wrapper's own, and advice about it would mislead.
+    return failure(
+        ErrorKind::usage,
+        followed_by(option.size() == 2 ? "unknown option '" + option + "'" : what, no_name_given(name)));
   }
 
   const Syntax& syntax_;

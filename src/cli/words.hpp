@@ -17,6 +17,7 @@ struct ParsedWords {
   std::vector<std::string> operands;  // subcommand: none; name_and_command: NAME or nothing
   std::vector<std::string> command;   // name_and_command: byte for byte
   std::size_t used = 0;               // how many words were looked at: for `subcommand` all before its name
+  bool has_double_dash = false;       // a `--` ended the options
 
   // Whether it ended at --help or --version.
   bool asks_about_klock() const {

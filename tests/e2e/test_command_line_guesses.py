@@ -63,3 +63,20 @@ def test_other_guesses(on_local, line, word):
 @pytest.mark.parametrize("line", ["help help", "help --help", "-help", "run -nqx -mmax n -ctrue"])
 def test_no_mistake(on_local, line):
     assert on_local.run(*line.split()).status == 0
+
+
+@pytest.mark.parametrize("line", [
+    "sudo -n id -un", "sudo true", "sudo true -- x", "-q /usr/bin/sudo true", "sudo -u ann -- true", "su -c true",
+    "su - ann", "doas true", "env A=s3cret true", "env -i true", "nice -n 10 true", "nice -10 true", "timeout 5 true",
+    "timeout -k 1 1.5m true", "sh -ec true", "/bin/bash --login x", "ionice -c3 true"])
+def test_forgotten_name(on_local, local_directory, line):
+    assert "no name given?" in refusal(on_local, f"run {line}")
+    assert not list(local_directory.iterdir())
+
+
+@pytest.mark.parametrize("line", [
+    "sudo -- true", "sudo -n -- true", "-- sudo true", "su -c true --", "/var/lock/sudo true", "sudoers true", "env true",
+    "env true A=1", "sh -c true", "sh -c A=1", "nice -n true", "timeout -w 5 true", "n env A=1 true"])
+def test_a_name_may_be_that_of_a_program(on_local, line):
+    done = on_local.run("run", *line.split())
+    assert (done.status, done.err) == (0, "")

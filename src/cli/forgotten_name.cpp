@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: MIT
+#include "cli/forgotten_name.hpp"
+
+#include "cli/given.hpp"
+#include "config/duration.hpp"
+
+#include <algorithm>
+#include <cctype>
+
+namespace klock {
+namespace {
+
+// "/usr/bin/sudo" is sudo, but "/var/lock/sudo" is a name like any other.
+std::string_view without_bin_directory(std::string_view name) {
+  const std::string_view directory = name.substr(0, name.rfind('/') + 1);
+  const bool is_bin =
+      name.starts_with('/') && (directory.ends_with("/bin/") || directory.ends_with("/sbin/"));
+  return is_bin ? name.substr(directory.size()) : name;
+}
+
+bool changes_user(std::string_view name) {
+  const std::string_view program = without_bin_directory(name);
+  return program == "sudo" || program == "su" || program == "doas";
+}
+
+// "10", or "5m" as timeout(1) takes it.
+bool is_amount(std::string_view word) {
+  return parse_duration(word).has_value();
+}
+
+bool is_assignment(std::string_view word) {
+  const std::string_view variable = word.substr(0, word.find('='));
+  return !variable.empty() && variable.size() < word.size() &&
+         std::all_of(variable.begin(), variable.end(),
+                     [](unsigned char c) { return std::isalnum(c) != 0 || c == '_'; });
+}
+
+// Whether the command begins with an argument for a wrapper. In `ionice -c 3 job` our -c has taken it.
+bool begins_with_argument(const ParsedWords& words) {
+  if (words.command.empty()) return false;
+  const std::string& first = words.command.front();
+  return is_amount(first) || is_assignment(first) || is_amount(value_of(words, {}, 'c').value_or(""));
+}
+
+}  // namespace
+
+bool is_wrapper(std::string_view name) {
+  return changes_user(name) ||
+         has_item(
+             "sh, bash, dash, ash, ksh, zsh, fish, env, nice, ionice, timeout, time, nohup, setsid, stdbuf, "
+             "chrt, taskset, chroot, runuser, setpriv, pkexec, prlimit, unshare, nsenter, systemd-run, "
+             "xargs, chronic, flock, exec, ssh",
+             without_bin_directory(name));
+}
+
+std::string no_name_given(const std::string& name) {
+  return "no name given? '" + name + "' was taken as the lock's name; write 'klock run NAME -- " + name +
+         " ...', or 'klock run " + name + " -- COMMAND' if that is the name";
+}
+
+Status check_name_is_given(const ParsedWords& words) {
+  const std::string& name = words.operands.front();
+  if (!words.has_double_dash && (changes_user(name) || (begins_with_argument(words) && is_wrapper(name))))
+    return usage_error(no_name_given(name));
+  return {};
+}
+
+}  // namespace klock

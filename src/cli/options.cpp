@@ -78,9 +78,10 @@ constexpr Option k_options[] = {
     {.name = "stale", .one_of = "removal",
      .uses = {{"force-release", Heading::removing, 5, "remove it only if its holder is provably dead"}}},
 
-    {.name = "since", .value = a_duration(),
-     .uses = {{"log", Heading::output, 1, "only what happened in the last D",
-               "only what happened at most so long ago"}}},
+    {.name = "since", .value = a_time(),
+     .uses = {{"log", Heading::output, 1, "only events from this time on"}}},
+    {.name = "until", .value = a_time(),
+     .uses = {{"log", Heading::output, 1, "only events up to this time"}}},
     {.name = "follow", .letter = 'f',
      .uses = {{"log", Heading::output, 2, "go on with what happens from now on"}}},
     {.name = "timeline",

@@ -5,7 +5,12 @@
 #include "cli/forgotten_name.hpp"
 #include "cli/given.hpp"
 #include "config/duration.hpp"
+#include "config/moment.hpp"
+#include "config/value_forms.hpp"
 #include "output/shell_quote.hpp"
+#include "util/wall_time.hpp"
+
+#include <algorithm>
 
 namespace klock {
 namespace {
@@ -60,6 +65,26 @@ Result<std::string> pattern_of(const ParsedWords& words, const std::string& what
 Status refuse_key(const ParsedWords& words) {
   if (!is_given(words, "key")) return {};
   return usage_error("--key is one lock: use 'klock status --key KEY NAME'");
+}
+
+Status add_period(const ParsedWords& words, LogRequest& request) {
+  const std::int64_t now = wall_ms();
+  for (const std::string name : {"since", "until"}) {
+    const auto text = value_of(words, name);
+    if (!text) continue;
+    const auto moment = parse_moment(*text, now, request.since_ms);
+    if (!moment) return usage_error("--" + name + ": " + a_time().refusal(*text));
+    // Without quotes the time of day would become the NAME, and the log would seem to be empty.
+    if (const std::string both = *text + " " + request.pattern; parse_moment(both, now))
+      return usage_error("put date and time in quotes: --" + name + " '" + both + "'");
+    if (name == "since")
+      request.since_ms = std::max<std::int64_t>(moment->first_ms, 0);
+    else
+      request.until_ms = std::max<std::int64_t>(moment->last_ms, 0);
+  }
+  if (!is_given(words, "since") || request.since_ms < request.until_ms) return {};
+  return usage_error("--until (" + local_time(request.until_ms) + ") must be later than --since (" +
+                     local_time(request.since_ms) + ")");
 }
 
 }  // namespace
@@ -148,8 +173,7 @@ Result<LogRequest> log_request(const ParsedWords& words) {
   request.flags = flags_of(words);
   request.pattern = std::move(pattern);
   request.key = std::move(key);
-  KLOCK_TRY(since, duration_of(words, "since"));
-  request.since = since;
+  KLOCK_CHECK(add_period(words, request));
   request.follow = is_given(words, "follow");
   request.json = is_given(words, "json");
   request.timeline = is_given(words, "timeline");

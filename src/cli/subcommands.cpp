@@ -157,6 +157,8 @@ event, oldest first; with --json one JSON object a line. Events: waiting,
 acquired, timed_out, gave_up, skipped, renewed_late, reclaimed, released,
 forced, lost, expired, degraded, reconnected. The log is bounded: old events
 are gone.
+TIME is local: 22:00 (the latest one), today, yesterday, 2026-12-23 (at 00:00),
+'2026-12-23 22:00:05'; or ISO 8601; or a duration such as 1h30m (that long ago).
 
 Exit status:
   0         done, also when there is nothing to show

@@ -47,6 +47,7 @@ constexpr OptionHabit k_option_habits[] = {
     {"f, force", "token", "'klock force-release' ends somebody else's hold"},
     {"force", "slots", "'klock force-release' ends somebody else's hold"},
     {"S, from, after, last, n, lines, tail", "since"},
+    {"U, to, before", "until"},
     {"n", "interval"},
     {"a, all", "names", "without a PATTERN it lists all locks"},
     {"timeout, t, connect-timeout, dial-timeout, command-timeout", "store-timeout"},

@@ -67,9 +67,10 @@ int list(const ListRequest& request);
 
 struct LogRequest {
   RawValues flags;
-  std::string pattern;             // empty: all
-  std::optional<std::string> key;  // instead of a pattern
-  std::optional<Duration> since;   // nullopt: all that there is
+  std::string pattern;                // empty: all
+  std::optional<std::string> key;     // instead of a pattern
+  std::int64_t since_ms = 0;          // since 1970
+  std::int64_t until_ms = INT64_MAX;  // inclusive
   bool follow = false;
   bool json = false;
   bool timeline = false;

@@ -22,14 +22,16 @@ class Log {
   Log(const LogRequest& request, const Context& context) : request_(request), context_(context) {}
 
   Status show() {
-    const std::int64_t now = wall_ms();
-    if (request_.since) query_.since_wall_ms = now - std::chrono::ceil<Milliseconds>(*request_.since).count();
+    std::int64_t now = wall_ms();
+    query_.since_wall_ms = request_.since_ms;
     KLOCK_TRY(events, next());
     if (request_.timeline)
-      return write_stdout(timeline_text(events, query_.since_wall_ms, now, screen_size().width));
+      return write_stdout(
+          timeline_text(events, query_.since_wall_ms, std::min(now, request_.until_ms), screen_size().width));
     KLOCK_CHECK(print(events));
-    while (request_.follow) {
+    while (request_.follow && (now <= request_.until_ms || away_)) {
       sleep_until(BootClock::now() + k_look, {});
+      now = wall_ms();
       KLOCK_CHECK(follow());
     }
     return {};
@@ -58,6 +60,7 @@ class Log {
   }
 
   bool is_wanted(const Event& event) const {
+    if (event.wall_ms() < request_.since_ms || event.wall_ms() > request_.until_ms) return false;
     if (request_.key) return event.lock.key == *request_.key;
     const auto listed = plain_name(context_.settings.prefix.value, event.lock.key);
     return matches(event.lock.name, request_.pattern) || (listed && matches(*listed, request_.pattern));

@@ -45,6 +45,14 @@ constexpr ValueForm a_duration() {
           .expected = "a duration (500ms, 15s, 2m, 1.5h, 1h30m, 1d; at most 365d)"};
 }
 
+constexpr ValueForm a_time() {
+  return {.name = "TIME",
+          .noun = "time",
+          .offer = Offer::choices,
+          .choices = "today, yesterday",
+          .expected = "a time (22:00, yesterday, 2026-12-23, '2026-12-23 22:00:05') or a duration (1h30m)"};
+}
+
 constexpr ValueForm an_exit_status() {
   return {.name = "N",
           .noun = "status (0-255)",

@@ -80,3 +80,26 @@ def test_forgotten_name(on_local, local_directory, line):
 def test_a_name_may_be_that_of_a_program(on_local, line):
     done = on_local.run("run", *line.split())
     assert (done.status, done.err) == (0, "")
+
+
+def test_log_takes_the_times_that_it_prints(store):
+    def log(*words):
+        done = store.run("log", *words, env={"TZ": "XXX-5:30"})
+        assert done.status == 0, done.err
+        return done.out
+
+    store.run("run", "n", "true")
+    everything = log()
+    first, last = (line[:19] for line in everything.splitlines())
+    assert log("--since", first, "--until", last) == everything
+    assert log("--follow", "--until", last) == everything
+    for since in "yesterday", first[:10], first[11:16], "1969-01-01":
+        assert log("--since", since) == everything
+    assert log("--until", "1h") == log("--since", "2999-01-01") == ""
+
+
+@pytest.mark.parametrize("options, word", [
+    ("--since soon", "yesterday"), ("--until 25:00", "22:00"), ("--since 2026-12-23 22:00", "quotes"),
+    ("--since 1h --until 2h", "later"), ("--since 2026-12-23 --until 2026-12-23", "00:00:00")])
+def test_wrong_times(on_local, options, word):
+    assert word in refusal(on_local, f"log {options}")

@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: MIT
+#include "config/moment.hpp"
+
+#include "util/wall_time.hpp"
+
+#include <gtest/gtest.h>
+
+#include <stdlib.h>
+#include <time.h>
+
+namespace klock {
+namespace {
+
+// In central Europe, at three in the morning of New Year's Day.
+class MomentTest : public ::testing::Test {
+ protected:
+  void SetUp() override {
+    if (const char* const zone = ::getenv("TZ")) zone_ = zone;
+    ::setenv("TZ", "CET-1CEST,M3.5.0,M10.5.0/3", 1);
+    ::tzset();
+  }
+  void TearDown() override {
+    zone_ ? ::setenv("TZ", zone_->c_str(), 1) : ::unsetenv("TZ");
+    ::tzset();
+  }
+
+  std::string first(const char* text, std::int64_t after = 0) const {
+    return local_time(parse_moment(text, now_, after).value().first_ms);
+  }
+  std::int64_t length(const char* text) const {
+    const Moment moment = parse_moment(text, now_).value();
+    return moment.last_ms - moment.first_ms;
+  }
+
+  const std::int64_t now_ = parse_utc_time_us("2027-01-01T02:00:00.000000Z").value() / 1000;
+  std::optional<std::string> zone_;
+};
+
+TEST_F(MomentTest, ATimeOfDayIsTheLatestOne) {
+  EXPECT_EQ(first("22:00"), "2026-12-31 22:00:00");
+  EXPECT_EQ(first("2:30:05"), "2027-01-01 02:30:05");
+  EXPECT_EQ(first("22:00-08"), "2026-12-31 07:00:00");
+  EXPECT_EQ(first("04:00", now_ - 1), "2027-01-01 04:00:00");
+}
+
+TEST_F(MomentTest, DaysAndDurations) {
+  EXPECT_EQ(first("1h30m"), "2027-01-01 01:30:00");
+  EXPECT_EQ(first("today"), "2027-01-01 00:00:00");
+  EXPECT_EQ(first("yesterday 01:00"), "2026-12-31 01:00:00");
+  EXPECT_EQ(first("2026-07-01"), "2026-07-01 00:00:00");
+  EXPECT_EQ(first("2026-07-01T10:00:05.123456Z"), "2026-07-01 12:00:05");
+  EXPECT_EQ(first("2026-12-23T10:00+05:30"), "2026-12-23 05:30:00");
+}
+
+TEST_F(MomentTest, SomeTimesLast) {
+  EXPECT_EQ(length("2026-12-23 22:00"), 0);
+  EXPECT_EQ(length("2026-12-23 22:00:05"), 999);
+  EXPECT_EQ(length("2026-10-25 02:30"), 3'600'000) << "summer time ends";
+}
+
+TEST_F(MomentTest, RefusesNonsense) {
+  for (const char* text :
+       {"", "soon", "25:00", "22:60", "22:0", "22:00x", "22:00 ", "22:00+", "22:00:00.", "-1:00",
+        "2026-02-30", "2026-13-01", "2026-00-01", "2026-12-23T", "2026-12-2322:00", "todays"})
+    EXPECT_FALSE(parse_moment(text, now_)) << text;
+}
+
+}  // namespace
+}  // namespace klock

@@ -58,7 +58,7 @@ constexpr OptionHabit k_option_habits[] = {
     {"tls, ssl", "url", "use --url rediss://HOST"},
     {"cluster", "url", "use --url redis-cluster://HOST,HOST"},
     {"a, pass, password, password-file, auth, askpass", "url",
-     "for a password use KLOCK_PASSWORD_FILE or REDISCLI_AUTH"},
+     "for a password use KLOCK_PASSWORD_FILE, REDISCLI_AUTH, or password-file in klock.toml"},
     {"cacert, cacertdir, ca-file, ca-path", "tls-ca"},
     {"cert, client-cert", "tls-cert"},
     {"client-key", "tls-key"},

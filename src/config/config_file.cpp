@@ -14,6 +14,7 @@
 #include <algorithm>
 #include <array>
 #include <charconv>
+#include <cstdlib>
 #include <optional>
 
 namespace klock {
@@ -80,6 +81,19 @@ Status put_switch(RawValues& values, const Option& key, bool is_on, Origin origi
   return {};
 }
 
+// For the password-file of the file just read. Notes its store now, before a stronger source replaces the
+// URL.
+void bind_password_file(const std::string& config_path, Origin origin, RawValues& values) {
+  const auto file = values.find("password-file");
+  if (file == values.end() || file->second.origin != origin) return;
+  values[k_password_url].value = values.contains("url") ? values["url"].value : "";
+  std::string& path = file->second.value;
+  if (const char* const home = std::getenv("HOME"); home && path.starts_with("~/"))
+    path = home + path.substr(1);
+  else if (!path.empty() && !path.starts_with('/'))
+    path = absolute_path(config_path.substr(0, config_path.rfind('/') + 1) + path);
+}
+
 }  // namespace
 
 Status add_config_file(std::string_view text, const std::string& path, Origin origin, RawValues& values) {
@@ -102,7 +116,12 @@ Status add_config_file(std::string_view text, const std::string& path, Origin or
     else
       KLOCK_CHECK(put_switch(values, *key, *value == "1", origin, where));
   }
+  bind_password_file(path, origin, values);
   return {};
+}
+
+std::string config_file_of(const Setting<std::string>& setting) {
+  return absolute_path(setting.where.substr(0, setting.where.rfind(':')));
 }
 
 }  // namespace klock

@@ -53,4 +53,15 @@ tl::expected<std::string, int> read_config_text(const std::string& path) {
   return last;
 }
 
+tl::expected<std::string, int> read_trusted_text(const std::string& path) {
+  const Fd file(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY));
+  struct stat status {};
+  if (!file || ::fstat(file.get(), &status) != 0) return tl::unexpected<int>(errno);
+  // Files in /proc have size 0. They can belong to root and still show another user's text.
+  if (!S_ISREG(status.st_mode) || status.st_size == 0 || (status.st_mode & S_IWOTH) != 0 ||
+      (status.st_uid != 0 && status.st_uid != ::geteuid()))
+    return tl::unexpected<int>(EPERM);
+  return read_to_end(file);
+}
+
 }  // namespace klock

@@ -12,4 +12,8 @@ namespace klock {
 // On failure an errno value: EFBIG when larger, ETIMEDOUT when a pipe stays silent.
 tl::expected<std::string, int> read_config_text(const std::string& path);
 
+// The same for a regular file that is not empty, belongs to this user or root, and is not writable for
+// everybody. EPERM for any other.
+tl::expected<std::string, int> read_trusted_text(const std::string& path);
+
 }  // namespace klock

@@ -20,7 +20,7 @@ Status refuse_tls_flags(const Settings& settings) {
   return {};
 }
 
-Status take_url(Settings& settings, bool with_password) {
+Status take_url(Settings& settings, const RawValues& values) {
   Setting<std::string>& text = settings.url_text;
   Result<StoreUrl> url = parse_store_url(text.value);
   if (!url && text.origin == Origin::flag && shows_password(text.value)) return password_in_flag();
@@ -36,7 +36,7 @@ Status take_url(Settings& settings, bool with_password) {
   if (in_the_clear) KLOCK_CHECK(refuse_tls_flags(settings));
   settings.plain_url = without_login(text.value, Keep::user);
   text.value = redact_url(text.value);
-  return take_password(settings, with_password);
+  return take_password(settings, values);
 }
 
 // What the files say about waiting is meant for those who take locks; and a 0 that they have for the sake of
@@ -74,7 +74,7 @@ Result<Settings> load_settings(const RawValues& flags, std::string_view subcomma
   Settings settings;
   KLOCK_TRY(values, collect_values(flags));
   KLOCK_CHECK(read_settings(values, settings));
-  KLOCK_CHECK(take_url(settings, !values.contains(k_no_password)));
+  KLOCK_CHECK(take_url(settings, values));
   fit_waiting(settings, subcommand);
   fit_kill_after(settings);
   return settings;

@@ -37,6 +37,8 @@ using RawValues = std::map<std::string, Setting<std::string>, std::less<>>;
 
 // An entry of this name says that the passwords of the environment are meant for another server.
 inline constexpr char k_no_password[] = "no password";
+// The entry of this name is the URL that password-file is meant for. Empty: any.
+inline constexpr char k_password_url[] = "password url";
 
 #define KLOCK_CHOICES(Enum, ...) enum class Enum { __VA_ARGS__ };
 #include "config/settings.def"
@@ -49,6 +51,7 @@ struct Settings {
   StoreUrl url;           // with passwords, and what TLS needs
   std::string plain_url;  // as it was written, without the password
   std::string url_file;   // the absolute path of the file in which it stands with a password; else empty
+  std::string password_config;        // the absolute path of the file whose password-file was used, or empty
   bool password_by_variable = false;  // one was taken from REDISCLI_AUTH or a file that a variable names
   std::vector<std::string> remarks;   // for -v: where the password comes from, who can read it
 };

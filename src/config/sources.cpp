@@ -7,6 +7,7 @@
 
 #include <sys/stat.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstdlib>
 #include <cstring>
@@ -68,27 +69,22 @@ Status add_usual_files(RawValues& values) {
   return add_file(path, Origin::user_file, Need::optional, ErrorKind::config, k_hint, values);
 }
 
-// The first line of the file that `variable` names.
-Result<Secret> read_password(const std::string& variable, const std::string& path) {
+// The first line of the file at `path`. `source` is the variable or key that names it.
+Result<Secret> read_password(const std::string& source, const std::string& path) {
   const auto text = read_config_text(path);
   if (!text)
     return failure(kind_of(text.error(), ErrorKind::config),
-                   variable + ": cannot read " + path + ": " + std::strerror(text.error()));
+                   source + ": cannot read " + path + ": " + std::strerror(text.error()));
   std::string_view line = std::string_view(*text).substr(0, text->find('\n'));
   if (line.ends_with('\r')) line.remove_suffix(1);
-  if (line.empty()) return failure(ErrorKind::config, variable + ": the first line of " + path + " is empty");
+  if (line.empty()) return failure(ErrorKind::config, source + ": the first line of " + path + " is empty");
   return Secret(std::string(line));
-}
-
-// The path in "PATH:LINE".
-std::string file_of(const std::string& where) {
-  return where.substr(0, where.rfind(':'));
 }
 
 void remark_on_url_password(Settings& settings) {
   if (!settings.url_text.from_file()) return;
-  const std::string path = file_of(settings.url_text.where);
-  settings.url_file = absolute_path(path);
+  const std::string path = config_file_of(settings.url_text);
+  settings.url_file = path;
   struct stat status {};
   if (::stat(path.c_str(), &status) == 0 && (status.st_mode & (S_IRGRP | S_IROTH)) != 0)
     settings.remarks.push_back("warning: others can read the password in " + path +
@@ -117,6 +113,37 @@ std::vector<RedisUrl*> lock_servers(StoreUrl& url) {
   return servers_of(url);
 }
 
+// Whether `url` names only servers that `meant_text` names too, and does not drop TLS.
+bool stays_within(StoreUrl& url, const std::string& meant_text) {
+  Result<StoreUrl> meant = parse_store_url(meant_text);
+  if (!meant) return false;
+  const auto* const sentinel = std::get_if<SentinelUrl>(&url);
+  const auto* const meant_sentinel = std::get_if<SentinelUrl>(&*meant);
+  if ((sentinel ? sentinel->master : "") != (meant_sentinel ? meant_sentinel->master : "")) return false;
+  const std::vector<RedisUrl*> allowed = servers_of(*meant);
+  for (const RedisUrl* server : servers_of(url))
+    if (std::none_of(allowed.begin(), allowed.end(), [=](const RedisUrl* one) {
+          return one->host == server->host && one->port == server->port &&
+                 one->socket_path == server->socket_path && (server->tls || !one->tls);
+        }))
+      return false;
+  return true;
+}
+
+Status take_password_file(Settings& settings, const std::string& meant_url) {
+  const Setting<std::string>& file = settings.password_file;
+  if (!meant_url.empty() && !stays_within(settings.url, meant_url)) {
+    settings.remarks.push_back("password-file (" + file.where + ") is not used: it is for " +
+                               redact_url(meant_url));
+    return {};
+  }
+  KLOCK_TRY(password, read_password(file.where + ": password-file", file.value));
+  for (RedisUrl* const server : lock_servers(settings.url)) server->password = password;
+  settings.password_config = config_file_of(file);
+  settings.remarks.push_back("password-file " + file.value + " (" + file.where + ")");
+  return {};
+}
+
 }  // namespace
 
 Result<RawValues> collect_values(const RawValues& flags) {
@@ -143,7 +170,8 @@ tl::unexpected<Error> password_in_flag() {
                  "REDISCLI_AUTH");
 }
 
-Status take_password(Settings& settings, bool by_variable) {
+Status take_password(Settings& settings, const RawValues& values) {
+  const bool by_variable = !values.contains(k_no_password);
   if (auto* const sentinel = std::get_if<SentinelUrl>(&settings.url))
     KLOCK_CHECK(take_sentinel_password(settings, *sentinel, by_variable));
   const std::vector<RedisUrl*> servers = lock_servers(settings.url);
@@ -157,14 +185,15 @@ Status take_password(Settings& settings, bool by_variable) {
     remark_on_url_password(settings);
     return {};
   }
-  if (!by_variable) return {};
-  if (const char* const path = environment("KLOCK_PASSWORD_FILE")) {
+  if (const char* const path = environment("KLOCK_PASSWORD_FILE"); path && by_variable) {
     KLOCK_TRY(password, read_password("KLOCK_PASSWORD_FILE", path));
     set_password(password);
     settings.remarks.push_back("password from the file in KLOCK_PASSWORD_FILE");
-  } else if (const char* const password = environment("REDISCLI_AUTH")) {
+  } else if (const char* const password = environment("REDISCLI_AUTH"); password && by_variable) {
     set_password(Secret(password));
     settings.remarks.push_back("password from REDISCLI_AUTH");
+  } else if (settings.password_file.given()) {
+    return take_password_file(settings, values.at(k_password_url).value);
   }
   return {};
 }

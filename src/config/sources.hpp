@@ -12,9 +12,10 @@ Result<RawValues> collect_values(const RawValues& flags);
 // The error of a --url that shows one.
 tl::unexpected<Error> password_in_flag();
 
-// Completes settings.url from KLOCK_PASSWORD_FILE or else REDISCLI_AUTH when a Redis URL has no password,
-// and for Sentinels from KLOCK_SENTINEL_PASSWORD_FILE. Without `by_variable` none of these is used.
+// Gives a Redis URL without a password the first of KLOCK_PASSWORD_FILE, REDISCLI_AUTH and password-file,
+// and gives Sentinels that of KLOCK_SENTINEL_PASSWORD_FILE. Obeys k_no_password and k_password_url in
+// `values`, from which `settings` were read.
 // Errors: usage for a password in a --url flag; config for an unusable password file.
-Status take_password(Settings& settings, bool by_variable);
+Status take_password(Settings& settings, const RawValues& values);
 
 }  // namespace klock

@@ -81,11 +81,28 @@ void add_way_in(const StorePlace& place, const Settings& now, bool same_store, R
     if ((now.*member).value != part_of(place, name)) flags.emplace(name, remembered(part_of(place, name)));
 }
 
+// Leads to the password-file that the hold was taken with, and keeps the configured one from other stores.
+void add_password_file(const StorePlace& place, const Settings& now, bool same_store, RawValues& flags) {
+  const std::string path = part_of(place, "password-config");
+  if (now.password_file.given() && (same_store || config_file_of(now.password_file) == path)) return;
+  // `place` may come from another user, through sudo. That user must not make us send our files to a server.
+  const auto text = read_trusted_text(path);
+  RawValues file;
+  if (text && add_config_file(*text, path, Origin::user_file, file) && file.contains("password-file") &&
+      (same_store || file.contains("url"))) {
+    flags.emplace("password-file", file["password-file"]);
+    flags.emplace(k_password_url, file[k_password_url]);
+  } else if (!same_store) {
+    flags.emplace("password-file", remembered(""));
+  }
+}
+
 }  // namespace
 
 StorePlace place_of(const Settings& settings) {
   StorePlace place{{"url", settings.plain_url},
                    {"url-file", settings.url_file},
+                   {"password-config", settings.password_config},
                    {"prefix", settings.prefix.value},
                    {"env", store_variables()}};
   for (const auto& [name, member] : k_ways_in) place[name] = (settings.*member).value;
@@ -119,6 +136,7 @@ std::optional<RawValues> flags_for(const StorePlace& place, const RawValues& fla
       without_login(now.url_text.value, Keep::nothing) == without_login(part_of(place, "url"), Keep::nothing);
   if (!same_store && is_chosen(now.url_text)) return std::nullopt;
   add_way_in(place, now, same_store, there);
+  add_password_file(place, now, same_store, there);
   return there;
 }
 

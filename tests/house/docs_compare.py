@@ -112,6 +112,7 @@ def list_with(configuration):
 
 def check_configuration(helps, man):
     names = {option[2:] for options in helps.values() for option in options if option.startswith("--")}
+    names.add("password-file")  # the only key that is not an option
     known = {name for name in names if "unknown key" not in list_with(f"{name} = []").stderr}
     section = surfaces.man_section(man, "CONFIGURATION")
     described = set(re.findall(r"[a-z-]+", " ".join(re.findall(r"^\.Li (.*)$", section, re.M))))

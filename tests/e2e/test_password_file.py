@@ -1,0 +1,73 @@
+# SPDX-License-Identifier: MIT
+"""The key password-file: which password wins, which servers get it, and who can read it."""
+import pathlib
+
+import pytest
+
+SECRET = "s3cret"
+KEY = 'password-file = "password"\n'
+
+
+@pytest.fixture
+def server(make_redis):
+    return make_redis("--requirepass", SECRET)
+
+
+@pytest.fixture
+def klock(make_klock):
+    return make_klock()
+
+
+def configure(klock, text, directory="config/klock"):
+    """Writes klock.toml, and the password next to it."""
+    file = pathlib.Path(klock.directory, directory, "klock.toml")
+    file.parent.mkdir(exist_ok=True)
+    for path, content in (file, text), (file.with_name("password"), SECRET + "\n"):
+        path.write_text(content)
+        path.chmod(0o600)
+    return file
+
+
+def test_it_is_used_and_never_shown(klock, server):
+    file = configure(klock, f'url = "{server.url}"\n{KEY}')
+    done = klock.run("run", "-v", "n", "env")
+    assert done.status == 0 and f"({file}:2)" in done.err and SECRET not in done.out + done.err
+    assert klock.run("list", "--url", f"{server.url}/2").status == 0
+    file.with_name("password").unlink()
+    done = klock.run("list")
+    assert done.status == 78 and f"{file}:2: password-file: cannot read" in done.err
+
+
+def test_the_environment_wins(klock, server):
+    file = configure(klock, f'url = "{server.url}"\npassword-file = "missing"\n')
+    for env in ({"REDISCLI_AUTH": SECRET}, {"KLOCK_PASSWORD_FILE": str(file.with_name("password"))},
+                {"KLOCK_URL": server.url.replace("//", f"//:{SECRET}@")}):
+        assert klock.run("list", env=env).status == 0
+
+
+def test_it_goes_to_no_other_server(klock, server, redis, client):
+    configure(klock, f'url = "{server.url}"\n{KEY}')
+    assert "is not used" in klock.run("list", "-v", "--url", redis.url).err
+    assert klock.run("list", env={"KLOCK_URL": redis.url}).status == 0
+    configure(klock, KEY)
+    assert klock.run("run", "--config", "/dev/null", "--url", redis.url, "n", klock.path, "check", "n").status == 0
+    assert "cmdstat_auth" not in client.info("commandstats")
+
+
+def test_a_password_for_tls_is_not_sent_without(klock, server):
+    configure(klock, f'url = "{server.url.replace("redis:", "rediss:")}"\n{KEY}')
+    assert klock.run("list", "--url", server.url).status == 77
+
+
+def test_without_a_url_it_is_for_the_chosen_store(klock, server):
+    configure(klock, KEY)
+    assert klock.run("run", "--url", server.url, "n", klock.path, "check", "n").status == 0
+
+
+def test_a_hold_finds_it_again_unless_everybody_can_write_the_configuration(klock, server):
+    file = configure(klock, f'url = "{server.url}"\n{KEY}', "app")
+    script = 'eval "$("$0" acquire --config app/klock.toml n)" && cd / && "$0" run n "$0" check n && "$0" release n; exit'
+    shell = klock.start_program("sh", "-c", script, klock.path)
+    assert shell.wait() == 0, shell.err
+    file.chmod(0o666)
+    assert klock.run("run", "--config", file, "n", klock.path, "check", "n").status == 77

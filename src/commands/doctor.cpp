@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "commands/commands.hpp"
 #include "commands/context.hpp"
+#include "config/exposed_passwords.hpp"
 #include "output/findings.hpp"
 #include "output/stdout.hpp"
 #include "util/exit_status.hpp"
@@ -21,14 +22,25 @@ int status_of(const std::vector<Finding>& findings) {
   return k_exit_internal;
 }
 
+void add_password_warnings(const RawValues& flags, std::vector<Finding>& findings) {
+  const auto warn = [&](const std::string& path, const char* other_remedy) {
+    findings.push_back({Severity::warning, "password", "others can read the password in " + path,
+                        "chmod 600 " + path + " (640 to share it with a group)" + other_remedy});
+  };
+  const ExposedPasswords exposed = exposed_passwords(flags);
+  for (const std::string& path : exposed.config_files) warn(path, ", or use the key password-file");
+  for (const std::string& path : exposed.password_files) warn(path, "");
+}
+
 }  // namespace
 
 int doctor(const DoctorRequest& request) {
   const auto context = open_context(request.flags, "doctor");
   if (!context) return report_failure(request.flags, "doctor", context.error());
   const Settings& settings = context->settings;
-  const auto findings = context->store->examine(settings.ttl.value, store_deadline(settings), {});
+  auto findings = context->store->examine(settings.ttl.value, store_deadline(settings), {});
   if (!findings) return report_failure(context->say, "doctor", context->store->describe(), findings.error());
+  add_password_warnings(request.flags, *findings);
   const std::string text = request.json ? findings_json(*findings) : findings_text(*findings);
   if (const auto written = write_stdout(text); !written)
     return report_failure(context->say, "doctor", {}, written.error());

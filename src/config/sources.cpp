@@ -163,6 +163,12 @@ Result<RawValues> collect_values(const RawValues& flags) {
   return values;
 }
 
+std::vector<std::string> config_paths(const RawValues& flags) {
+  if (flags.contains("config")) return {flags.at("config").value};
+  if (const char* const named = environment("KLOCK_CONFIG")) return {named};
+  return {k_system_file, user_file()};
+}
+
 tl::unexpected<Error> password_in_flag() {
   return failure(ErrorKind::usage,
                  "--url: a password on the command line can be read by everyone on this host",

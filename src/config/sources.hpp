@@ -9,6 +9,9 @@ namespace klock {
 // Errors: usage (--config), config. Blocking: reads files only.
 Result<RawValues> collect_values(const RawValues& flags);
 
+// The configuration files that collect_values() looks for.
+std::vector<std::string> config_paths(const RawValues& flags);
+
 // The error of a --url that shows one.
 tl::unexpected<Error> password_in_flag();
 

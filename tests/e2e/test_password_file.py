@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The key password-file: which password wins, which servers get it, and who can read it."""
+import json
 import pathlib
 
 import pytest
@@ -71,3 +72,30 @@ def test_a_hold_finds_it_again_unless_everybody_can_write_the_configuration(kloc
     assert shell.wait() == 0, shell.err
     file.chmod(0o666)
     assert klock.run("run", "--config", file, "n", klock.path, "check", "n").status == 77
+
+
+def warnings(klock, **env):
+    done = klock.run("doctor", "--json", env=env)
+    assert SECRET not in done.out + done.err
+    found = [one for one in json.loads(done.out) if one["subject"] == "password"]
+    assert all(one["severity"] == "warning" and "chmod" in one["remedy"] and done.status > 0 for one in found)
+    return [one["what"].split()[-1] for one in found]
+
+
+def test_doctor_warns_of_a_configuration_that_others_can_read(klock, server, redis):
+    file = configure(klock, f'url = "redis://:{SECRET}@127.0.0.1:{server.port}"\n')
+    file.chmod(0o640)
+    assert warnings(klock) == []
+    file.chmod(0o644)
+    assert warnings(klock) == warnings(klock, KLOCK_URL=redis.url) == [str(file)]
+
+
+def test_doctor_warns_of_a_password_file_that_others_can_read(klock, server):
+    file = configure(klock, f'url = "{server.url}"\n{KEY}')
+    file.chmod(0o644)
+    assert warnings(klock) == []
+    password = file.with_name("password")
+    password.chmod(0o644)
+    assert warnings(klock) == [str(password)]
+    file.unlink()
+    assert warnings(klock, KLOCK_URL=server.url, KLOCK_PASSWORD_FILE=str(password)) == [str(password)]

@@ -1,0 +1,21 @@
+// SPDX-License-Identifier: MIT
+#pragma once
+
+#include "config/settings.hpp"
+
+#include <set>
+#include <string>
+
+namespace klock {
+
+// Paths of files that have a password and whose mode lets all users read them. Access for a group is fine:
+// that is how several users share a password.
+struct ExposedPasswords {
+  std::set<std::string> config_files;
+  std::set<std::string> password_files;
+};
+
+// Also finds passwords that another setting overrides. Blocking: reads files only.
+ExposedPasswords exposed_passwords(const RawValues& flags);
+
+}  // namespace klock

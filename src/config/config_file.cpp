@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "config/config_file.hpp"
 
-#include "config/nearest.hpp"
+#include "config/file_advice.hpp"
 #include "config/setting_table.hpp"
 
 // Some of its assertions do not hold for what is no TOML ("[^"), which it refuses none the less.
@@ -50,15 +50,20 @@ std::string expected_type(TomlType type) {
   return {};
 }
 
-tl::unexpected<Error> unknown_key(const std::string& where, std::string_view name) {
-  std::vector<std::string_view> names;
-  for (const Option* setting : setting_options())
-    if (setting->in_file) names.push_back(setting->name);
-  std::sort(names.begin(), names.end());  // of two that are as near, the first in the alphabet
-  const std::string_view close = nearest_word(name, names);
+tl::unexpected<Error> unknown_key(const std::string& where, std::string_view name, const toml::node& node) {
+  const std::string advice = node.is_table() ? "the file has no [sections]" : key_advice(name);
   return failure(ErrorKind::config, where + ": unknown key '" + std::string(name) + "'",
-                 close.empty() ? "the keys are the long option names of 'klock run'"
-                               : "did you mean '" + std::string(close) + "'?");
+                 advice.empty() ? "the keys are the long option names of 'klock run'" : advice);
+}
+
+std::string syntax_mistake(std::string_view text, const toml::parse_error& error) {
+  for (auto number = error.source().begin.line; number > 1; --number) text.remove_prefix(text.find('\n') + 1);
+  const std::string_view line = text.substr(0, text.find('\n'));
+  // A line that is valid by itself has another fault, such as a repeated key.
+  if (std::string advice = line_advice(line); !advice.empty() && !toml::parse(line)) return advice;
+  // The parser quotes what it has read, which may be part of a password.
+  const std::string_view why = error.description();
+  return std::string(why.substr(0, std::min(why.find(", saw"), why.find(" '\\"))));
 }
 
 // Refuses what the same file says twice under two names ("quiet" and "verbose").
@@ -101,12 +106,12 @@ Status add_config_file(std::string_view text, const std::string& path, Origin or
   if (!parsed) {
     const auto line = std::to_string(parsed.error().source().begin.line);
     return failure(ErrorKind::config,
-                   path + ":" + line + ": not valid TOML: " + std::string(parsed.error().description()));
+                   path + ":" + line + ": not valid TOML: " + syntax_mistake(text, parsed.error()));
   }
   for (const auto& [toml_key, node] : parsed.table()) {
     const std::string where = path + ":" + std::to_string(node.source().begin.line);
     const Option* const key = find_setting(toml_key.str());
-    if (!key || !key->in_file) return unknown_key(where, toml_key.str());
+    if (!key || !key->in_file) return unknown_key(where, toml_key.str(), node);
     const std::optional<std::string> value = value_text(node, key->value.toml);
     if (!value)
       return failure(ErrorKind::config,

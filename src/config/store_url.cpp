@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "config/store_url.hpp"
 
+#include "config/url_advice.hpp"
 #include "util/number.hpp"
 #include "util/percent.hpp"
 
@@ -15,11 +16,7 @@ namespace {
 constexpr std::string_view k_hidden = "***";
 constexpr std::uint16_t k_sentinel_port = 26379;
 
-// What is wrong with a URL, without any part of it.
-struct Wrong {
-  std::string reason;
-  std::string hint;
-};
+using Wrong = UrlMistake;
 using Parsed = tl::expected<StoreUrl, Wrong>;
 
 tl::unexpected<Wrong> malformed(std::string reason, std::string hint = {}) {
@@ -162,7 +159,8 @@ Parsed parse_tcp(std::string_view rest) {
   RedisUrl url;
   const auto place = take_place(rest, url);
   if (!place) return tl::unexpected<Wrong>(place.error());
-  if (const std::string wrong = take_endpoint(place->hosts, url); !wrong.empty()) return malformed(wrong);
+  if (const std::string wrong = take_endpoint(place->hosts, url); !wrong.empty())
+    return malformed(wrong, "after '://' write [USER[:PASSWORD]@]HOST[:PORT][/DB]");
   if (!place->path.empty()) {
     const std::optional<int> database = parse_database(place->path);
     if (!database) return malformed("after the host only /DB, a number, is understood");
@@ -260,6 +258,8 @@ std::string_view scheme_of(std::string_view text) {
 std::size_t harmless_length(std::string_view text) {
   const std::size_t colon = text.find(':');
   const std::size_t end = std::min({text.find_first_of("/?#"), text.size()});
+  // "host -a PASSWORD", "host,password=PASSWORD"
+  if (const std::size_t more = text.find_first_of(" \t="); more < std::min(colon, end)) return more;
   if (colon >= end) return end;
   const std::string_view port = text.substr(colon + 1, end - colon - 1);
   const bool digits = port.size() <= 5 && port.find_first_not_of("0123456789") == std::string_view::npos;
@@ -285,10 +285,7 @@ Parsed parse(const std::string& text) {
   if (const auto rest = after(whole, "unix://")) return parse_socket(*rest);
   if (const auto rest = after(whole, "redlock://")) return parse_redlock(*rest);
   if (const auto rest = after(whole, "redlocks://")) return with_tls(parse_redlock(*rest));
-  return malformed(
-      "it begins with no scheme that klock knows",
-      "use local:, unix://, redis://, redis-sentinel://, redis-cluster://, redlock://, or with TLS "
-      "rediss for redis, redlocks for redlock");
+  return tl::unexpected<Wrong>(scheme_mistake(whole));
 }
 
 // A part before '@' without a colon is hidden too: it may be a password whose colon was forgotten.
@@ -311,6 +308,8 @@ std::string redact_malformed(std::string_view text) {
     text.remove_prefix(mark + 3);
   }
   if (const std::size_t at = text.rfind('@'); at != std::string_view::npos) {
+    // In "?password=a@b" the password goes on after the '@'.
+    if (text.find('=', text.find('?')) < at) return shown.append(k_hidden);
     shown.append(k_hidden) += '@';
     text.remove_prefix(at + 1);
   }
@@ -325,9 +324,9 @@ std::string redact_malformed(std::string_view text) {
 Result<StoreUrl> parse_store_url(const std::string& text) {
   Parsed parsed = parse(text);
   if (parsed) return *std::move(parsed);
-  return failure(ErrorKind::usage,
-                 "the store URL '" + redact_url(text) + "' is wrong: " + parsed.error().reason,
-                 std::move(parsed.error().hint));
+  const Wrong wrong = usual_mistake(text).value_or(parsed.error());
+  return failure(ErrorKind::usage, "the store URL '" + redact_url(text) + "' is wrong: " + wrong.reason,
+                 wrong.hint);
 }
 
 std::vector<RedisUrl*> servers_of(StoreUrl& url) {

@@ -142,6 +142,7 @@ TEST(StoreUrl, LoginForms) {
 }
 
 TEST(StoreUrl, AddressesInBrackets) {
+  EXPECT_EQ(parse_store_url("redis://::1").error().hint, "for example redis://[::1]:6379");
   EXPECT_EQ(redis("redis://[::1]").host, "::1");
   EXPECT_EQ(redis("redis://[fe80::1%eth0]:6380/1").host, "fe80::1%eth0");
   EXPECT_EQ(redis("redis://[::1]:6380/1").port, 6380);
@@ -313,6 +314,11 @@ void expect_secret_kept(const std::string& text) {
   if (url) return;
   EXPECT_EQ(url.error().what.find(k_secret), std::string::npos) << url.error().what;
   EXPECT_EQ(url.error().hint.find(k_secret), std::string::npos) << url.error().hint;
+}
+
+TEST(RedactUrl, HidesPasswordsInTheStyleOfOtherClients) {
+  for (const char* text : {"redis://h/?password=a@s3cret", "redis://h -a s3cret", "h,password=s3cret"})
+    expect_secret_kept(text);
 }
 
 TEST(RedactUrl, KeepsTheSecretInEveryPrefixAndSingleByteChange) {

@@ -14,8 +14,21 @@ namespace klock {
 namespace {
 
 constexpr std::string_view k_main_notes =
-    R"(The store is what --url, KLOCK_URL or klock.toml (in ~/.config/klock or
-/etc/klock) says, else local:, this host's own.
+    R"(Examples:
+  klock run nightly -- ./job.sh           wait for the lock, then run the job
+  klock run -n -E 0 nightly -- ./job.sh   skip silently if the lock is held
+  klock status nightly                    show who holds it and who waits
+
+Name the store with --url, KLOCK_URL, or url = "..." in klock.toml (in
+~/.config/klock or /etc/klock):
+  local:                                  this host only (the default)
+  redis://HOST:6379/0                     Redis or Valkey
+  rediss://HOST:6379/0                    the same with TLS
+  unix:///run/redis/redis.sock            the same over a socket
+  redis-sentinel://HOST1,HOST2/MASTER     Redis with Sentinels
+  redis-cluster://HOST1,HOST2             Redis Cluster
+  redlock://HOST1,HOST2,HOST3             a majority of independent servers
+
 'klock COMMAND --help' tells more, and so does klock(1).
 )";
 

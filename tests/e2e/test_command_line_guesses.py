@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: MIT
 """What people type first works, or the message has the right word."""
+import pathlib
+import re
 import shlex
 
 import pytest
@@ -103,3 +105,11 @@ def test_log_takes_the_times_that_it_prints(store):
     ("--since 1h --until 2h", "later"), ("--since 2026-12-23 --until 2026-12-23", "00:00:00")])
 def test_wrong_times(on_local, options, word):
     assert word in refusal(on_local, f"log {options}")
+
+
+def test_the_examples_of_help_work_and_are_in_the_manual(on_local):
+    pathlib.Path(on_local.directory, "job.sh").symlink_to("/bin/sh")
+    examples = re.findall(r"^  klock (.*?)  ", on_local.run("--help").out, re.M)
+    assert [on_local.run(*example.split()).status for example in examples] == [0, 0, 1]
+    manual = (pathlib.Path(__file__).parents[2] / "man/klock.1").read_text()
+    assert all(f".Dl klock {example}\n" in manual for example in examples)

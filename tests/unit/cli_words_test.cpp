@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "cli/requests.hpp"
 #include "config/nearest.hpp"
+#include "util/split.hpp"
 
 #include <gtest/gtest.h>
 
@@ -311,6 +312,13 @@ TEST(Help, FitsATerminalAndNamesEveryOption) {
       EXPECT_TRUE(has_words(text, written)) << written;
     }
   }
+}
+
+TEST(Help, NamesUrlsThatAreWellFormed) {
+  Words_ urls = split_at(help_text(*find_syntax({})), ' ');
+  std::erase_if(urls, [](const std::string& word) { return !has_words(word, "://"); });
+  EXPECT_GE(urls.size(), 6U);
+  for (const std::string& url : urls) EXPECT_TRUE(parse_store_url(url)) << url;
 }
 
 TEST(OptionTables, NameOnlySubcommandsThatThereAre) {

@@ -51,12 +51,12 @@ std::string variable_lines() {
   constexpr std::size_t k_width = 80;
   std::string lines;
   std::string line;
-  std::string remark = "  as the options of that name";
+  std::string remark = "  like the matching options";
   for (const std::string_view variable : setting_variables()) {
     if (line.size() + 2 + variable.size() + remark.size() > k_width) {
       lines += line + remark + '\n';
       line.clear();
-      remark = "   likewise";
+      remark = "   the same";
     }
     line.append(line.empty() ? "  " : ", ").append(variable);
   }

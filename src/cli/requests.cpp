@@ -21,13 +21,13 @@ Status add_once(const ParsedWords& words, RunRequest& request) {
   request.once = value_of(words, "once");
   request.unless = value_of(words, "unless");
   if (request.once && request.mode != Mode::exclusive)
-    return usage_error("--once needs the lock alone: with " +
+    return usage_error("--once needs an exclusive lock: with " +
                        find_given(words, request.mode == Mode::shared ? "shared" : "slots")->written() +
-                       " several would do the work at once");
+                       " several holders would do the work at once");
   if (request.once)
     KLOCK_CHECK(check_once_key(*request.once));
   else if (is_given(words, "once-ttl"))
-    return usage_error("--once-ttl goes with --once");
+    return usage_error("--once-ttl needs --once");
   if (request.unless && request.unless->empty())
     return usage_error("--unless: the check is empty; is a shell variable unset?");
   return {};
@@ -51,7 +51,7 @@ Result<WatchSort> sort_of(const ParsedWords& words) {
   if (text == "age") return WatchSort::age;
   if (text == "left") return WatchSort::left;
   if (text == "waiters") return WatchSort::waiters;
-  return usage_error("--sort: '" + text + "' is none of name, age, left, waiters");
+  return usage_error("--sort: '" + text + "' is not name, age, left or waiters");
 }
 
 // The one word, or empty without any. `what`: its name in the usage line.
@@ -64,7 +64,7 @@ Result<std::string> pattern_of(const ParsedWords& words, const std::string& what
 
 Status refuse_key(const ParsedWords& words) {
   if (!is_given(words, "key")) return {};
-  return usage_error("--key is one lock: use 'klock status --key KEY NAME'");
+  return usage_error("--key names a single lock: use 'klock status --key KEY NAME'");
 }
 
 Status add_period(const ParsedWords& words, LogRequest& request) {
@@ -124,7 +124,7 @@ Result<OnceRequest> once_request(const ParsedWords& words) {
 
 Result<StatusRequest> status_request(const ParsedWords& words) {
   KLOCK_TRY(key, key_of(words));
-  if (key && words.operands.size() != 1) return usage_error("--key goes with exactly one NAME");
+  if (key && words.operands.size() != 1) return usage_error("--key needs exactly one NAME");
   return StatusRequest{flags_of(words), words.operands, std::move(key), is_given(words, "json")};
 }
 
@@ -139,7 +139,7 @@ Result<ListRequest> list_request(const ParsedWords& words) {
 
 Result<WatchRequest> watch_request(const ParsedWords& words) {
   KLOCK_CHECK(refuse_key(words));
-  if (is_given(words, "json")) return usage_error("watch is for people: use 'klock list --json'");
+  if (is_given(words, "json")) return usage_error("watch has no JSON output: use 'klock list --json'");
   KLOCK_TRY(pattern, pattern_of(words, "PATTERN"));
   WatchRequest request;
   request.flags = flags_of(words);
@@ -147,7 +147,7 @@ Result<WatchRequest> watch_request(const ParsedWords& words) {
   KLOCK_TRY(interval, duration_of(words, "interval"));
   request.interval = interval.value_or(request.interval);
   if (request.interval < k_shortest_interval)
-    return usage_error("--interval: at least " + format_duration(k_shortest_interval));
+    return usage_error("--interval: must be at least " + format_duration(k_shortest_interval));
   KLOCK_TRY(sort, sort_of(words));
   request.sort = sort;
   request.once = is_given(words, "once");
@@ -178,12 +178,12 @@ Result<LogRequest> log_request(const ParsedWords& words) {
   request.json = is_given(words, "json");
   request.timeline = is_given(words, "timeline");
   if (request.timeline && (request.follow || request.json))
-    return usage_error("--timeline is a picture of what has been: it goes with neither --follow nor --json");
+    return usage_error("--timeline cannot be used with --follow or --json");
   return request;
 }
 
 Result<StatsRequest> stats_request(const ParsedWords& words) {
-  if (is_given(words, "key")) return usage_error("stats are of groups of locks: --key means nothing");
+  if (is_given(words, "key")) return usage_error("--key does not apply to stats");
   KLOCK_TRY(pattern, pattern_of(words, "GROUP or pattern"));
   KLOCK_CHECK(check_not_both(words, "json", "prometheus"));
   return StatsRequest{flags_of(words), std::move(pattern), is_given(words, "json"),
@@ -191,8 +191,7 @@ Result<StatsRequest> stats_request(const ParsedWords& words) {
 }
 
 Result<DoctorRequest> doctor_request(const ParsedWords& words) {
-  if (is_given(words, "key"))
-    return usage_error("doctor looks at the store, not at one lock: --key means nothing");
+  if (is_given(words, "key")) return usage_error("--key does not apply to doctor");
   if (!words.operands.empty())
     return usage_error("doctor takes no arguments, but got '" + redact_url(words.operands[0]) +
                        "'; name the store with --url or KLOCK_URL");

@@ -14,7 +14,7 @@ Result<std::optional<pid_t>> pid_of(const ParsedWords& words) {
   if (!text) return std::nullopt;
   const auto number = to_number<pid_t>(*text);
   if (number && *number > 0) return number;
-  return usage_error("--pid: '" + *text + "' is not the number of a process");
+  return usage_error("--pid: '" + *text + "' is not a process ID");
 }
 
 Status add_keeper(const ParsedWords& words, AcquireRequest& request) {
@@ -28,8 +28,8 @@ Status add_keeper(const ParsedWords& words, AcquireRequest& request) {
   if (maintenance)
     for (const char* other : {"pid", "ttl", "on-lost", "signal"})
       if (is_given(words, other))
-        return usage_error("--for makes a hold without a process that nobody renews: --" +
-                           std::string(other) + " does not go with it");
+        return usage_error("--" + std::string(other) +
+                           " cannot be used with --for, whose hold has no process and is not renewed");
   return {};
 }
 

@@ -29,7 +29,7 @@ Name the store with --url, KLOCK_URL, or url = "..." in klock.toml (in
   redis-cluster://HOST1,HOST2             Redis Cluster
   redlock://HOST1,HOST2,HOST3             a majority of independent servers
 
-'klock COMMAND --help' tells more, and so does klock(1).
+'klock COMMAND --help' and klock(1) have the details.
 )";
 
 constexpr std::string_view k_run_notes =
@@ -53,7 +53,7 @@ Environment:
 {}
   KLOCK_PASSWORD_FILE, REDISCLI_AUTH                the store's password
   KLOCK_NAME, KLOCK_TOKEN, KLOCK_FENCE, KLOCK_MODE  given to the command
-  KLOCK_HELD, KLOCK_PLACES                          likewise, for nested runs
+  KLOCK_HELD, KLOCK_PLACES                          given to it for nested runs
 )";
 
 constexpr std::string_view k_acquire_notes =
@@ -62,7 +62,8 @@ constexpr std::string_view k_acquire_notes =
 In fish:
   klock acquire --shell fish NAME | source; or exit
 It prints assignments of KLOCK_NAME, KLOCK_TOKEN, KLOCK_FENCE, KLOCK_MODE,
-KLOCK_HELD and KLOCK_PLACES, and if it fails a command that has its exit status.
+KLOCK_HELD and KLOCK_PLACES. If it fails, it prints a command that fails with
+the same exit status.
 A small process keeps the lock until the shell that reads this ends, or until
 klock release NAME.
 
@@ -77,9 +78,9 @@ Exit status:
 )=";
 
 constexpr std::string_view k_holding_notes =
-    R"(The token is --token, else in --token-file, else KLOCK_TOKEN, as klock acquire
-sets it. Other users can see what is given to --token. The store, prefix and key
-of a hold of this shell or command need not be given again.
+    R"(The token comes from --token, --token-file or KLOCK_TOKEN, which klock acquire
+sets. Other users can see the value of --token. If this shell or command holds
+the lock, you need not repeat the store, prefix and key.
 
 Exit status:
   0         yes, done
@@ -112,7 +113,7 @@ Exit status:
 )";
 
 constexpr std::string_view k_list_notes = R"(PATTERN is a shell pattern such as 'backup:*'; without it: all.
---older-than leaves out what is of unknown age, such as holds of other programs.
+--older-than leaves out holds of unknown age, such as those of other programs.
 
 Exit status:
   0         done, also when there is nothing to show
@@ -125,22 +126,22 @@ constexpr std::string_view k_watch_notes =
     R"(PATTERN is a shell pattern such as 'backup:*'; without it: all.
 
 Keys:
-  q, Esc        leave (so does Ctrl-C)
+  q, Esc        quit (so does Ctrl-C)
   n, a, l, w    sort by name, age, time left, number of waiters
   r             reverse the order
-  /             show only what has a text in it: Enter keeps it, Esc drops it
+  /             filter by text: Enter keeps the filter, Esc clears it
   j, k, arrows, page up and down, home, end: scroll
 
 Exit status:
-  0         left by a key, or printed once
+  0         quit with a key, or printed once
   64        usage; no terminal and no --once
-  69        store unreachable at the first look
+  69        store unreachable at the start
   77, 78    store refused us, configuration wrong
   128+S     ended by signal S (130: Ctrl-C)
 )";
 
 constexpr std::string_view k_once_notes =
-    R"(KEY is that of 'klock run --once KEY NAME'. show prints who completed it and
+    R"(KEY is as in 'klock run --once KEY NAME'. show prints who completed it and
 when; clear removes the mark, so that the work is done again.
 
 Exit status:
@@ -152,24 +153,24 @@ Exit status:
 )";
 
 constexpr std::string_view k_doctor_notes =
-    R"(Prints a line for each thing it looks at: OK, UNKNOWN (the store does not tell),
-WARNING or DANGER, what it is, why that matters and what to do. Changes nothing.
+    R"(Prints a line for each check: OK, UNKNOWN (the store does not say), WARNING or
+DANGER, then the finding, why it matters and what to do. Changes nothing.
 
 Exit status:
   0         nothing to worry about
   1         warnings
-  2         dangers: locks do not work, or two may hold one
+  2         dangers: locks do not work, or two clients may hold the same lock
   64        usage
   69        store unreachable
   77, 78    store refused the login, configuration wrong
 )";
 
 constexpr std::string_view k_log_notes =
-    R"(NAME may be a shell pattern such as 'backup:*'; without it: all. One line an
-event, oldest first; with --json one JSON object a line. Events: waiting,
+    R"(NAME may be a shell pattern such as 'backup:*'; without it: all. One line per
+event, oldest first; with --json one JSON object per line. Events: waiting,
 acquired, timed_out, gave_up, skipped, renewed_late, reclaimed, released,
-forced, lost, expired, degraded, reconnected. The log is bounded: old events
-are gone.
+forced, lost, expired, degraded, reconnected. The log has a size limit: old
+events are dropped.
 TIME is local: 22:00 (the latest one), today, yesterday, 2026-12-23 (at 00:00),
 '2026-12-23 22:00:05'; or ISO 8601; or a duration such as 1h30m (that long ago).
 
@@ -181,9 +182,9 @@ Exit status:
 )";
 
 constexpr std::string_view k_stats_notes =
-    R"(GROUP may be a shell pattern; without it: all. A group is what stands before the
-first colon of a name, or what --group says. Shows how often locks were taken,
-found busy, lost and so on, how long they were waited for and held, and advice.
+    R"(GROUP may be a shell pattern; without it: all. A group is the part before the
+first colon of a name, or the value of --group. Shows how often locks were
+taken, busy, lost and so on, the wait and hold times, and advice.
 
 Exit status:
   0         done, also when there is nothing to show
@@ -195,7 +196,7 @@ Exit status:
 constexpr std::string_view k_force_notes =
     R"(Shows who holds NAME, asks that klock to stop its command and to release, and
 waits for it, so that nothing overlaps. Needs --yes where there is no terminal.
-Of several holders it ends all, or the one with --id.
+If there are several holds, it ends all of them, or the one that --id names.
 
 Exit status:
   0         done
@@ -243,7 +244,7 @@ constexpr Syntax k_subcommands[] = {
      .perform = perform<holding_request, renew>},
     {.command = "check",
      .usage = "[OPTIONS] NAME",
-     .summary = "whether a hold still stands",
+     .summary = "check that a hold is still valid",
      .notes = k_holding_notes,
      .operands = {a_lock()},
      .perform = perform<holding_request, check>},
@@ -304,7 +305,7 @@ constexpr Syntax k_subcommands[] = {
      .perform = perform<once_request, once>},
     {.command = "doctor",
      .usage = "[OPTIONS]",
-     .summary = "look for what makes locks unsafe in the store",
+     .summary = "check the store for unsafe settings",
      .notes = k_doctor_notes,
      .perform = perform<doctor_request, doctor>},
     {.command = "completion",

@@ -55,7 +55,7 @@ class Log {
     }
     if (!more) return tl::unexpected(std::move(more).error());
     if (std::exchange(away_, false))
-      context_.say.tell(about({}, "it answers again", context_.store->describe(), {}));
+      context_.say.tell(about({}, "the store answers again", context_.store->describe(), {}));
     return print(*more);
   }
 

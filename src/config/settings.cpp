@@ -93,8 +93,8 @@ Status check_kill_after(const Settings& settings) {
                  "kill-after " + format_duration(settings.kill_after.value) + " (" +
                      settings.kill_after.source() + ") is more than a third of the lease, ttl " +
                      format_duration(settings.ttl.value) + " (" + settings.ttl.where +
-                     "), so a stop could outlast it",
-                 "--ttl " + format_duration(settings.kill_after.value * 3) + " would do");
+                     "), so the lease could end before the command is stopped",
+                 "use --ttl " + format_duration(settings.kill_after.value * 3) + " or more");
 }
 
 std::vector<std::string> describe_settings(const Settings& settings, std::string_view subcommand) {

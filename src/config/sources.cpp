@@ -56,12 +56,12 @@ Status add_named_file(const Setting<std::string>& path, RawValues& values) {
   if (path.value.empty()) return failure(ErrorKind::usage, path.where + ": the file name is empty");
   if (path.origin == Origin::flag)
     return add_file(path.value, Origin::user_file, Need::required, ErrorKind::usage, "", values);
-  return add_file(path.value, Origin::user_file, Need::required, ErrorKind::config, "KLOCK_CONFIG names it",
+  return add_file(path.value, Origin::user_file, Need::required, ErrorKind::config, "check KLOCK_CONFIG",
                   values);
 }
 
 Status add_usual_files(RawValues& values) {
-  constexpr const char* k_hint = "KLOCK_CONFIG names another one";
+  constexpr const char* k_hint = "set KLOCK_CONFIG to use another file";
   KLOCK_CHECK(
       add_file(k_system_file, Origin::system_file, Need::optional, ErrorKind::config, k_hint, values));
   const std::string path = user_file();

@@ -76,7 +76,7 @@ Parsed parse_socket(std::string_view rest) {
   if (const std::size_t question = rest.find('?'); question != std::string_view::npos) {
     const auto database = after(rest.substr(question), "?db=");
     const std::optional<int> number = database ? parse_database(*database) : std::nullopt;
-    if (!number) return malformed("after '?' only db=N is understood");
+    if (!number) return malformed("after '?' only db=N is allowed");
     url.database = *number;
     rest = rest.substr(0, question);
   }
@@ -108,13 +108,13 @@ std::string take_endpoint(std::string_view endpoint, RedisUrl& url) {
     url.host = endpoint.substr(1, close - 1);
     port = endpoint.substr(close + 1);
     if (!is_address(url.host)) return "no IPv6 address between '[' and ']'";
-    if (!port.empty() && port.front() != ':') return "after ']' only :PORT is understood";
+    if (!port.empty() && port.front() != ':') return "after ']' only :PORT is allowed";
   } else {
     const std::size_t colon = std::min(endpoint.find(':'), endpoint.size());
     url.host = endpoint.substr(0, colon);
     port = endpoint.substr(colon);
     if (url.host.empty()) return "the host is missing";
-    if (!is_host(url.host)) return "the host has a character that no host name has";
+    if (!is_host(url.host)) return "the host name has an invalid character";
   }
   if (port.empty()) return {};
   const std::optional<int> number = parse_number(port.substr(1), 65535);
@@ -146,13 +146,13 @@ tl::expected<Place, Wrong> take_place(std::string_view rest, RedisUrl& url) {
 // a part of the user's name.
 std::optional<Wrong> misplaced_login(std::string_view rest) {
   if (std::count(rest.begin(), rest.end(), '@') > 1)
-    return Wrong{"several '@'", "one login, before all hosts; in a password write @ as %40"};
+    return Wrong{"several '@'", "give one login, before all hosts; in a password write @ as %40"};
   const std::size_t separator = rest.substr(0, rest.rfind('@')).find_first_of(",/");
   if (rest.find('@') == std::string_view::npos || separator == std::string_view::npos ||
       rest[separator] != ',')
     return std::nullopt;
   return Wrong{"the login is not in front of the first host",
-               "one login, before all hosts; in a password write , as %2C"};
+               "give one login, before all hosts; in a password write , as %2C"};
 }
 
 Parsed parse_tcp(std::string_view rest) {
@@ -163,7 +163,7 @@ Parsed parse_tcp(std::string_view rest) {
     return malformed(wrong, "after '://' write [USER[:PASSWORD]@]HOST[:PORT][/DB]");
   if (!place->path.empty()) {
     const std::optional<int> database = parse_database(place->path);
-    if (!database) return malformed("after the host only /DB, a number, is understood");
+    if (!database) return malformed("after the host only /DB, a number, is allowed");
     url.database = *database;
   }
   return url;
@@ -189,7 +189,7 @@ Parsed parse_cluster(std::string_view rest) {
   if (const std::string wrong = take_endpoints(place->hosts, login, url.nodes); !wrong.empty())
     return malformed(wrong);
   if (!place->path.empty())
-    return malformed("a Redis Cluster has only database 0", "nothing after the hosts");
+    return malformed("a Redis Cluster has only database 0", "write nothing after the hosts");
   return url;
 }
 
@@ -201,7 +201,7 @@ Parsed parse_redlock(std::string_view rest) {
   if (!place) return tl::unexpected<Wrong>(place.error());
   if (!place->path.empty()) {
     const std::optional<int> database = parse_database(place->path);
-    if (!database) return malformed("after the hosts only /DB, a number, is understood");
+    if (!database) return malformed("after the hosts only /DB, a number, is allowed");
     like.database = *database;
   }
   RedlockUrl url;
@@ -213,9 +213,9 @@ Parsed parse_redlock(std::string_view rest) {
         }))
       return malformed("a server is named twice");
   if (url.servers.size() < k_fewest_redlock_servers)
-    return malformed("a majority of fewer than " + std::to_string(k_fewest_redlock_servers) +
+    return malformed("a Redlock with fewer than " + std::to_string(k_fewest_redlock_servers) +
                          " servers is no better than one server",
-                     "name three or five independent ones, or use redis://");
+                     "name three or five independent servers, or use redis://");
   return url;
 }
 
@@ -242,7 +242,7 @@ Parsed parse_sentinel(std::string_view rest) {
   url.master = master;
   if (slash < place->path.size()) {
     const std::optional<int> database = parse_database(place->path.substr(slash + 1));
-    if (!database) return malformed("after the master's name only /DB, a number, is understood");
+    if (!database) return malformed("after the master's name only /DB, a number, is allowed");
     url.server.database = *database;
   }
   return url;

@@ -125,7 +125,7 @@ TEST(RunWords, OnceOnlyWorkAndSeveralLocks) {
   EXPECT_EQ(request.also, (Words_{"b", "c"}));
   EXPECT_TRUE(has_words(run_error({"--once", "", "n", "x"}), "empty"));
   EXPECT_TRUE(has_words(run_error({"--once", "a b", "n", "x"}), "space"));
-  EXPECT_TRUE(has_words(run_error({"--once-ttl", "1d", "n", "x"}), "--once-ttl goes with --once"));
+  EXPECT_TRUE(has_words(run_error({"--once-ttl", "1d", "n", "x"}), "--once-ttl needs --once"));
   EXPECT_TRUE(has_words(run_error({"--unless", "", "n", "x"}), "--unless"));
 }
 

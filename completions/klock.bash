@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: MIT
-# bash completion for klock; needs no other package. What there is to offer, `klock completion table` tells
+# bash completion for klock; needs no other package. The candidates come from `klock completion table`
 # (src/cli/completion.hpp).
 
-# Learns from klock_table what may stand behind subcommand $1 ("klock": before one). Sets klock_subcommands and
+# Reads from klock_table what may follow subcommand $1 ("klock": before one). Sets klock_subcommands and
 # klock_options; and klock_offer, klock_choices and klock_trait by an option's name or by "operand NUMBER".
 _klock_learn() {
   local IFS=' ' kind where names offer choices trait name here
@@ -15,7 +15,7 @@ _klock_learn() {
       option,*)
         for name in $names; do
           [[ $here == yes ]] && klock_options+=("$name")
-          # One that is not offered here may be typed all the same, and its value is no operand.
+          # An option that is not offered here may still be typed, and its value is not an operand.
           [[ $here == yes || -z ${klock_offer[$name]-} ]] || continue
           klock_offer[$name]=$offer klock_choices[$name]=$choices klock_trait[$name]=$trait
         done
@@ -24,7 +24,7 @@ _klock_learn() {
   done <<<"$klock_table"
 }
 
-# Sets option to that one in word $1 whose value is the next word, if there is one: -w of -nw, none of -w5m.
+# Sets option to the option in word $1 whose value is the next word, if there is one: -w of -nw, none of -w5m.
 _klock_wants_value() {
   local i name
   if [[ $1 == --* ]]; then
@@ -68,7 +68,7 @@ _klock_plain() {
   done
 }
 
-# Lock names from the store that the line so far means; a store that does not answer must not hang the shell.
+# Lock names from the store that the command line selects; a store that does not answer must not hang the shell.
 _klock_names() {
   local name plain
   _klock_plain "$1"
@@ -80,7 +80,7 @@ _klock_names() {
   done < <("$klock_command" "${klock_globals[@]}" list --names --store-timeout 1s 2>/dev/null)
 }
 
-# readline splits words at ':' and '=' and replaces only the last piece: leave out what stands before it.
+# readline splits words at ':' and '=' and replaces only the last piece: leave out the text before it.
 _klock_trim() {
   local current=$1 breaks="" i head
   [[ $COMP_WORDBREAKS == *:* ]] && breaks+=":"
@@ -139,7 +139,7 @@ _klock_words() {
   done
 }
 
-# Whether no blank stands before word $1 on the line.
+# Whether there is no space before word $1 on the line.
 _klock_adjacent() {
   local i rest=$COMP_LINE
   for ((i = 0; i < $1; i++)); do

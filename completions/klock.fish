@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
-# fish completion for klock. What there is to offer, `klock completion table` tells (src/cli/completion.hpp).
+# fish completion for klock. The candidates come from `klock completion table` (src/cli/completion.hpp).
 
-# Whether the word behind this word of options is a value: so for -nw, not for -w5m.
+# Whether the word after these options is a value: true for -nw, not for -w5m.
 function __klock_wants_value -a subcommand word
     contains -- "$subcommand $word" $__klock_switches; and return 1
     set -l letters (string replace -rf '^-(.)$' '$1' -- $__klock_with_value | string join '')
@@ -40,7 +40,7 @@ function __klock_parse
     printf '%s\n' "$subcommand" $words (math (count $tokens) + 1)
 end
 
-# Whether options of the subcommands $argv may stand here ("klock": of any).
+# Whether options of the subcommands $argv are allowed here ("klock": of any).
 function __klock_options
     set -l at (__klock_parse)
     test "$at[2]" = command; and return 1
@@ -58,7 +58,7 @@ function __klock_subcommand
     test -z "$at[1]"
 end
 
-# Whether the word here may be one of the command that klock is to run.
+# Whether the word here may be part of the command that klock is to run.
 function __klock_command
     set -l at (__klock_parse)
     test "$at[2]" = command; or contains -- "$at[1] $at[2]" $__klock_commands
@@ -80,7 +80,7 @@ function __klock_plain -a word
     printf '%s\n' $word
 end
 
-# Lock names from the store that the line so far means; a store that does not answer must not hang the shell.
+# Lock names from the store that the command line selects; a store that does not answer must not hang the shell.
 function __klock_names
     set -l tokens (for word in (commandline -opc); __klock_plain $word; end)
     set -l globals
@@ -94,7 +94,7 @@ function __klock_names
     $tokens[1] $globals list --names --store-timeout 1s 2>/dev/null
 end
 
-# Tells fish one line of the table, and notes what __klock_parse has to know of it.
+# Registers one line of the table with fish, and saves what __klock_parse needs.
 function __klock_learn_line -a kind where names offer noun choices trait rivals help
     set help (string sub -l 1 -- $help | string upper)(string sub -s 2 -- $help)
     set -l value
@@ -135,7 +135,7 @@ function __klock_learn_line -a kind where names offer noun choices trait rivals 
     end
 end
 
-# Asks the program, unless one has answered already. Fails if nothing new was learnt.
+# Loads the table from klock, unless it is loaded already. Fails if nothing new was loaded.
 function __klock_learn -a program
     not set -q __klock_with_value[1]; and type -q -- $program; or return 1
     for line in ($program completion table 2>/dev/null)

@@ -9,9 +9,10 @@
 
 #include <map>
 
-// CLI11 includes <iostream>, which sets up std::cout, its kin and a locale before main() begins: 2 % of a
-// start, for streams that klock never uses. In the static build the linker leads both ends of that into
-// nothing (--wrap in CMakeLists.txt), so nothing of CLI11 that prints may be called, such as App::exit().
+// CLI11 includes <iostream>, which sets up the standard streams and a locale before main() begins: 2 % of a
+// start, for streams that klock never uses. In the static build the linker replaces that setup and its
+// cleanup with empty functions (--wrap in CMakeLists.txt), so nothing of CLI11 that prints may be called,
+// such as App::exit().
 void klock_no_stream_setup() __asm__("__wrap__ZNSt8ios_base4InitC1Ev");
 void klock_no_stream_setup() {}
 void klock_no_stream_flush() __asm__("__wrap__ZNSt8ios_base4InitD1Ev");
@@ -20,7 +21,7 @@ void klock_no_stream_flush() {}
 namespace klock {
 namespace {
 
-// CLI11's layout, with the usage line first and ours.
+// CLI11's layout, but with our own usage line first.
 class HelpFormatter : public CLI::Formatter {
  public:
   explicit HelpFormatter(const Syntax& syntax) : syntax_(syntax) { column_width(30); }
@@ -46,7 +47,7 @@ class HelpFormatter : public CLI::Formatter {
   const Syntax& syntax_;
 };
 
-// Those of the settings, as many in a line as fit.
+// The settings' environment variables, as many per line as fit.
 std::string variable_lines() {
   constexpr std::size_t k_width = 80;
   std::string lines;
@@ -63,21 +64,22 @@ std::string variable_lines() {
   return lines + line + remark;
 }
 
-// One of our options in CLI11's hands.
+// Registers one of our options with CLI11.
 CLI::Option* add(CLI::App& app, const Option& option) {
   std::string names = option.letter != 0 ? std::string{'-', option.letter} : std::string();
   if (!option.name.empty()) names.append(names.empty() ? "--" : ",--").append(option.name);
   return option.is_switch() ? app.add_flag(names) : app.add_option(names);
 }
 
-// CLI11 compares each option that it gets with all that it has, which a start has no time for: it gets only
-// those that may be meant.
+// CLI11 compares each new option with all earlier ones, which slows down the start. So we register only the
+// options that `word` may contain.
 bool may_be_in(std::string_view word, const Option& option) {
   if (word.starts_with("--")) return !option.name.empty() && word.substr(2).starts_with(option.name);
   return option.letter != 0 && word.find(option.letter) != std::string_view::npos;
 }
 
-// Stands for the next word, which CLI11 would parse too where it is no value. No real word has a NUL.
+// A placeholder for the next word: CLI11 would parse the real one even if it is not a value. No real word has
+// a NUL.
 constexpr std::string_view k_next_word("\0", 1);
 
 // What CLI11 finds in `word`, up to the first thing that it does not know.
@@ -111,7 +113,7 @@ Status mend_long(const std::string& word, OptionWord& parsed) {
   return {};
 }
 
-// CLI11 goes on behind -h, and reads `-n-wait` as `-n --wait`.
+// CLI11 keeps parsing after -h, and reads `-n-wait` as `-n --wait`.
 void mend_letters(std::string_view letters, OptionWord& parsed) {
   for (std::size_t i = 0; i < letters.size(); ++i) {
     if (i == parsed.options.size() || letters[i] == '-') {

@@ -20,15 +20,15 @@ struct GivenOption {
 };
 
 struct OptionWord {
-  std::vector<GivenOption> options;  // in the order given; none behind --help or --version
+  std::vector<GivenOption> options;  // in the order given; none after --help or --version
   bool took_next = false;            // as the value of the last one
-  std::string unknown;               // "--tt" or "-Z", if it has an option that `syntax` has not
+  std::string unknown;               // "--tt" or "-Z", if it has an option that `syntax` lacks
 };
 
 // Parses a word that begins with a dash and is neither `-` nor `--`: `--ttl`, `--ttl=5s`, `-w5`, `-nq`.
-// `next` is the word behind it, or nullptr; where a value is wanted, that is it, whatever it looks like. One
-// word at a time, because CLI11 neither stops at --help or at an unknown option nor tells which word it is
-// at. Errors (usage): a value that is missing or not wanted.
+// `next` is the word after it, or nullptr. If the option needs a value, it takes `next`, whatever it looks
+// like. One word at a time, because CLI11 neither stops at --help or at an unknown option nor tells which
+// word it is at. Errors (usage): a value that is missing or not wanted.
 Result<OptionWord> parse_option_word(const Syntax& syntax, const std::string& word, const std::string* next);
 
 // What `--help` prints: usage, options by heading, notes.

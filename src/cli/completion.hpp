@@ -11,11 +11,11 @@ namespace klock {
 // What `klock completion WORD` prints: for a shell its script from completions/, byte for byte.
 //
 // The scripts list no options and no subcommands: they read `klock completion table`, so they fit the klock
-// that they complete, and a build has to run nothing to make them. A line of the table has these fields
-// between tabs; within a field blanks part the items, and an empty one is "-":
+// that they complete, and the build need not run klock for them. A line of the table has these fields
+// between tabs; within a field spaces separate the items, and an empty one is "-":
 //   kind     subcommand, operand or option
 //   where    the subcommands that it is offered for; "klock": before a subcommand
-//   names    "run"; of an operand its number, or "*" for any; "-w --wait"
+//   names    "run"; for an operand its number, or "*" for any; "-w --wait"
 //   offer    an Offer (config/option.hpp); empty: it takes no value
 //   noun, choices   of its ValueForm
 //   trait    a Trait

@@ -11,7 +11,7 @@
 
 namespace klock {
 
-// What requests are made of: the options that were given, looked at by name.
+// Helpers for building requests: they look up the given options by name.
 
 tl::unexpected<Error> usage_error(std::string what);
 
@@ -20,13 +20,13 @@ const GivenOption* find_given(const ParsedWords& words, std::string_view name, c
 bool is_given(const ParsedWords& words, std::string_view name);
 std::optional<std::string> value_of(const ParsedWords& words, std::string_view name, char letter = 0);
 
-// nullopt: not given. Errors: usage, for what is no duration.
+// nullopt: not given. Errors: usage, if the value is not a duration.
 Result<std::optional<Duration>> duration_of(const ParsedWords& words, std::string_view name);
 
 // For load_settings(). Of -q and -v the last one wins; -w wins over -n.
 RawValues flags_of(const ParsedWords& words);
 
-// -n is a wait of 0; a wait of more contradicts it. Errors: usage.
+// -n is a wait of 0; a longer wait contradicts it. Errors: usage.
 Status check_nonblock(const ParsedWords& words);
 
 // --key. Errors: usage.
@@ -38,7 +38,7 @@ Status add_mode(const ParsedWords& words, LockRequest& request);
 // Errors: usage, if both options were given.
 Status check_not_both(const ParsedWords& words, std::string_view one, std::string_view other);
 
-// What all requests about one lock have: flags, name and key. Errors: usage.
+// The parts common to all requests for one lock: flags, name and key. Errors: usage.
 template <class Request>
 Result<Request> request_for_a_lock(const ParsedWords& words) {
   if (words.operands.size() != 1)

@@ -10,7 +10,7 @@
 namespace klock {
 namespace {
 
-// Those that are no settings: only a command line gives them, and cli/requests.hpp reads them.
+// Options that are not settings. They exist only on the command line, and cli/requests.hpp reads them.
 // clang-format off
 constexpr Option k_options[] = {
     {.name = "exclusive", .letter = 'x', .one_of = "mode",

@@ -9,7 +9,7 @@
 
 namespace klock {
 
-// The settings, and the options that are none. Two may have one name if no subcommand has both.
+// The settings and all other options. Two may have the same name if no subcommand has both.
 std::vector<const Option*> all_options();
 
 // nullptr: `syntax` does not have it.

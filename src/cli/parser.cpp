@@ -20,7 +20,7 @@ namespace klock {
 namespace {
 
 // A program that is started with descriptor 0, 1 or 2 closed would get it for its next file, and a message
-// would be written into a lock file or a server's connection. The stand-ins close again in the command; using
+// would be written into a lock file or a server's connection. The placeholders are closed on exec; using
 // one is an error, as it is with a closed descriptor.
 void reserve_standard_descriptors() {
   for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; ++fd)
@@ -29,7 +29,7 @@ void reserve_standard_descriptors() {
 
 using CommandLine = std::span<const std::string>;
 
-// Also where a mistake hides it: `eval "$(klock aquire ...)"` of nothing would succeed.
+// Also true for a misspelling: `eval "$(klock aquire ...)"` would succeed if we printed nothing.
 bool means_acquire(const Syntax& syntax, CommandLine line) {
   if (!syntax.command.empty()) return syntax.command == "acquire";
   return std::any_of(line.begin(), line.end(),
@@ -41,7 +41,7 @@ int usage_failure(const Error& error, const Syntax& syntax, CommandLine line) {
   const std::string hint = "try 'klock" + command + " --help'";
   Messenger(0).usage(followed_by(followed_by(error.what, error.hint), hint));
   const int status = exit_status(error.kind);
-  // The message is on its way: should nobody read this, there is nobody else to tell.
+  // The error is already reported, so a failed write is ignored.
   if (means_acquire(syntax, line)) static_cast<void>(write_stdout(shell_failure(status, guess_shell(line))));
   return status;
 }
@@ -82,7 +82,7 @@ int parse_and_run(const CommandLine line) {
   Result<ParsedWords> after = parse_words(**syntax, words.subspan(1));
   if (!after) return usage_failure(after.error(), **syntax, line);
   if (after->asks_about_klock()) return tell_about_klock(*after);
-  // What stands behind the subcommand comes later, and so wins.
+  // Options after the subcommand come later in the list, so they win.
   after->options.insert(after->options.begin(), before->options.begin(), before->options.end());
   const Result<int> status = (*syntax)->perform(*after);
   return status ? *status : usage_failure(status.error(), **syntax, line);

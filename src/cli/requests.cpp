@@ -54,7 +54,7 @@ Result<WatchSort> sort_of(const ParsedWords& words) {
   return usage_error("--sort: '" + text + "' is not name, age, left or waiters");
 }
 
-// The one word, or empty without any. `what`: its name in the usage line.
+// The only operand, or empty if there is none. `what`: its name in the usage line.
 Result<std::string> pattern_of(const ParsedWords& words, const std::string& what) {
   if (words.operands.size() > 1)
     return usage_error(std::string(words.syntax->command) + " takes one " + what +

@@ -9,7 +9,7 @@
 
 namespace klock {
 
-// What the words of each subcommand ask for. Errors: usage.
+// These turn the words of a subcommand into its request. Errors: usage.
 Result<RunRequest> run_request(const ParsedWords& words);
 Result<OnceRequest> once_request(const ParsedWords& words);
 Result<StatusRequest> status_request(const ParsedWords& words);
@@ -17,7 +17,7 @@ Result<ListRequest> list_request(const ParsedWords& words);
 Result<WatchRequest> watch_request(const ParsedWords& words);
 Result<ForceReleaseRequest> force_release_request(const ParsedWords& words);
 Result<AcquireRequest> acquire_request(const ParsedWords& words);
-// Of renew, check or release.
+// For renew, check or release.
 Result<HoldingRequest> holding_request(const ParsedWords& words);
 Result<WaitRequest> wait_request(const ParsedWords& words);
 Result<LogRequest> log_request(const ParsedWords& words);

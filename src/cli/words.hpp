@@ -26,11 +26,11 @@ struct ParsedWords {
 };
 
 // Decides which words are ours by the rules of `syntax`, and hands the options among them to CLI11. `-` alone
-// is no option. `--` ends the options. name_and_command: after NAME our own options are still ours; the first
-// other word, or everything after the first `--`, is the command. A `--` before NAME ends the options for
-// good: the word after NAME starts the command (one more `--` there is skipped). What comes after --help or
-// --version is not looked at. Pure. Errors (usage): an unknown option, with advice; a value
-// that is missing or not wanted.
+// is not an option. `--` ends the options. name_and_command: after NAME our own options are still ours; the
+// first other word, or everything after the first `--`, is the command. A `--` before NAME ends the options
+// for good: the word after NAME starts the command (one more `--` there is skipped). What comes after --help
+// or --version is not looked at. Pure. Errors (usage): an unknown option, with advice; a value that is
+// missing or not wanted.
 Result<ParsedWords> parse_words(const Syntax& syntax, std::span<const std::string> words);
 
 }  // namespace klock

@@ -45,7 +45,7 @@ class Log {
     return std::move(page.events);
   }
 
-  // A store that is away may come back.
+  // An unreachable store may come back.
   Status follow() {
     auto more = next();
     if (!more && may_pass(more.error().kind)) {

@@ -4,7 +4,7 @@
 #include "config/file_advice.hpp"
 #include "config/setting_table.hpp"
 
-// Some of its assertions do not hold for what is no TOML ("[^"), which it refuses none the less.
+// Some assertions in toml++ fail on invalid input such as "[^". Without them it still rejects that input.
 #define TOML_ASSERT(expr) static_assert(true)
 #define TOML_EXCEPTIONS 0
 #define TOML_HEADER_ONLY 1
@@ -20,7 +20,7 @@
 namespace klock {
 namespace {
 
-// The value as one would write it on the command line; "1" and "0" for a switch. nullopt: of another type.
+// The value as one would write it on the command line; "1" and "0" for a switch. nullopt: wrong type.
 std::optional<std::string> value_text(const toml::node& node, TomlType type) {
   if (type == TomlType::on_off) {
     const auto* const flag = node.as_boolean();
@@ -66,7 +66,7 @@ std::string syntax_mistake(std::string_view text, const toml::parse_error& error
   return std::string(why.substr(0, std::min(why.find(", saw"), why.find(" '\\"))));
 }
 
-// Refuses what the same file says twice under two names ("quiet" and "verbose").
+// Fails if one file sets the same setting under two names ("quiet" and "verbose").
 Status put(RawValues& values, const Option& key, std::string_view value, Origin origin,
            const std::string& where) {
   const std::string_view name = key.stands_for.setting.empty() ? key.name : key.stands_for.setting;
@@ -76,7 +76,7 @@ Status put(RawValues& values, const Option& key, std::string_view value, Origin 
   return {};
 }
 
-// A switch that stands for a value. One that is off takes back what a file that counts less has switched on.
+// A switch that stands for a value. `false` undoes a `true` from a file of lower priority.
 Status put_switch(RawValues& values, const Option& key, bool is_on, Origin origin, const std::string& where) {
   const auto& [setting, on] = key.stands_for;
   if (is_on) return put(values, key, on, origin, where);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
-// How an option is declared. Those that are settings stand in config/settings.def, the others in
-// cli/options.cpp. A "list" here is one text, "run, acquire", so that the tables cost a start nothing.
+// How an option is declared. Settings are in config/settings.def, the others in
+// cli/options.cpp. A "list" here is one text, "run, acquire", so that the tables need no work at startup.
 #pragma once
 
 #include "config/short_list.hpp"
@@ -18,18 +18,18 @@ bool has_item(std::string_view list, std::string_view item);
 enum class Offer {
   nothing,
   choices,
-  beginnings,  // choices that the word goes on behind
+  beginnings,  // choices that are only the start of the word
   files,
   locks,
   processes,
   shell_command,
-  command  // a program, and all words behind it are its own
+  command  // a program, and all words after it are its arguments
 };
 
 // How the configuration file writes a value. For a number a string will do too.
 enum class TomlType { text, number, on_off };
 
-// What a value looks like. The usual ones stand in config/value_forms.hpp.
+// What a value looks like. The usual ones are in config/value_forms.hpp.
 struct ValueForm {
   std::string_view name = {};  // in --help, "D"; empty: its choices, "stop|warn"
   std::string_view noun = {};  // when a shell asks for it, "duration"
@@ -40,13 +40,13 @@ struct ValueForm {
   std::string_view expected = {};               // "'x' is not ..."; empty: its choices
   bool absolute = false;  // a path that is made absolute: a keeper changes its directory
 
-  std::string placeholder() const;                   // `name`, or what stands for it
+  std::string placeholder() const;                   // `name`, or else the choices
   std::string refusal(std::string_view text) const;  // "'x' is not a duration"
 };
 
 inline constexpr ValueForm k_switch{.toml = TomlType::on_off, .expected = "1 or 0"};
 
-// Of --help, in its order.
+// The headings of --help, in order.
 enum class Heading {
   lock,
   waiting,
@@ -63,14 +63,14 @@ enum class Heading {
   general
 };
 
-// Instead of a list of subcommands. With both, the option may stand before the subcommand too.
+// Instead of a list of subcommands. With both, the option may come before the subcommand too.
 inline constexpr std::string_view k_everywhere = "(all)";
 inline constexpr std::string_view k_with_a_store = "(all that have a store)";
 
-// A place behind those that have a number. Where places are equal, the order of the tables decides.
+// A place after all numbered ones. Where places are equal, the order of the tables decides.
 inline constexpr int k_at_the_end = 1000;
 
-// What an option is to some subcommands.
+// How an option appears in some subcommands.
 struct OptionUse {
   std::string_view subcommands;  // a list
   Heading heading;
@@ -81,13 +81,13 @@ struct OptionUse {
 
 enum class Trait {
   none,
-  repeats,        // each time counts, not only the last
-  ends_line,      // what stands behind it is not looked at
+  repeats,        // every occurrence counts, not only the last
+  ends_line,      // the rest of the command line is ignored
   finds_locks,    // a completion needs it to ask the right store for names
   is_the_command  // no other command may follow
 };
 
-// When -v tells a setting.
+// When -v shows a setting.
 enum class Told { never, always, if_given };
 
 struct Option {
@@ -95,20 +95,20 @@ struct Option {
   char letter = 0;
   ValueForm value = k_switch;
 
-  // Of settings only:
+  // For settings only:
   std::string_view preset = {};    // the default, as a user would write it; empty: zero, off, none
   std::string_view if_none = {};   // what -v says for none
-  const char* variable = nullptr;  // of the environment; nullptr: that may not set it
-  bool in_file = true;             // whether a file may
+  const char* variable = nullptr;  // its environment variable; nullptr: none
+  bool in_file = true;             // whether klock.toml may set it
   struct {
     std::string_view setting, value;
   } stands_for = {};  // a switch that is short for a value of another setting
   Told told = Told::if_given;
   int listed = k_at_the_end;       // its place in -v, and among the variables in --help
-  std::string_view also_for = {};  // a list of subcommands that heed it, but have no such option
+  std::string_view also_for = {};  // a list of subcommands that use it, but have no such option
 
   Trait trait = Trait::none;
-  std::string_view one_of = {};      // of the options that have the same word here, a shell offers no second
+  std::string_view one_of = {};      // a group of options; completions offer only one of a group
   std::string_view offered_in = {};  // a list, if it means something in only some of its subcommands
   ShortList<OptionUse, 3> uses = {};
 

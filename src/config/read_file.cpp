@@ -41,7 +41,7 @@ tl::expected<std::string, int> read_to_end(const Fd& file) {
 }  // namespace
 
 tl::expected<std::string, int> read_config_text(const std::string& path) {
-  // Not to hang in open() on a pipe that nobody writes to.
+  // O_NONBLOCK: open() would hang on a pipe that nobody writes to.
   const Fd file(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY));
   if (!file) return tl::unexpected<int>(errno);
   auto text = read_to_end(file);

@@ -8,7 +8,7 @@
 namespace klock {
 
 // The whole of a small file, at most 1 MiB. A pipe, such as <(command) of a shell, is waited for up to 5 s.
-// Read once more, it gives the same text. For the main thread only.
+// Reading the pipe again gives the same text. For the main thread only.
 // On failure an errno value: EFBIG when larger, ETIMEDOUT when a pipe stays silent.
 tl::expected<std::string, int> read_config_text(const std::string& path);
 

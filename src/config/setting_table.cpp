@@ -33,7 +33,7 @@ constexpr const Option* k_rows[] = {
 #include "config/settings.def"
 };
 
-// nullopt: `text` is no T.
+// nullopt: `text` is not a valid T.
 template <class T>
 std::optional<T> from_text(const Option& row, std::string_view text) {
   if constexpr (std::is_same_v<T, std::string>) {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// What is made of the rows of config/settings.def.
+// Functions built from the rows of config/settings.def.
 #pragma once
 
 #include "config/option.hpp"
@@ -12,7 +12,7 @@
 
 namespace klock {
 
-// Where the working directory is unknown, `path` as it is.
+// Returns `path` unchanged if the working directory is unknown.
 std::string absolute_path(std::string_view path);
 
 // In the order of the table.
@@ -21,14 +21,14 @@ std::span<const Option* const> setting_options();
 // nullptr: no setting has that name.
 const Option* find_setting(std::string_view name);
 
-// The variables of the environment that set something, in the order for people.
+// The settings' environment variables, in display order.
 std::vector<std::string_view> setting_variables();
 
 // Gives each member that has a row its value from `values`, or its default, and checks the rules. Errors:
 // those of wrong_value().
 Status read_settings(const RawValues& values, Settings& settings);
 
-// "ttl 15s (default)" for each that is to be told, in the order for people.
+// "ttl 15s (default)" for each setting that -v shows, in display order.
 std::vector<std::string> setting_lines(const Settings& settings, std::string_view subcommand);
 
 // "--ttl: WHY", "KLOCK_TTL: WHY", "/etc/klock/klock.toml:3: ttl: WHY": usage for a flag, else config.

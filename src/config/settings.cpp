@@ -11,7 +11,7 @@
 namespace klock {
 namespace {
 
-// Whoever gives them believes that what is sent is encrypted.
+// A user who gives a TLS option expects an encrypted connection.
 Status refuse_tls_flags(const Settings& settings) {
   for (const auto* setting :
        {&settings.tls_ca, &settings.tls_cert, &settings.tls_key, &settings.tls_server_name})
@@ -39,8 +39,8 @@ Status take_url(Settings& settings, const RawValues& values) {
   return take_password(settings, values);
 }
 
-// What the files say about waiting is meant for those who take locks; and a 0 that they have for the sake of
-// cron jobs must not let a shell go on.
+// Wait settings in a file apply only to subcommands that take a lock. A conflict-exit-code of 0 there is
+// meant for cron jobs, and must not let a shell continue without the lock.
 void fit_waiting(Settings& settings, std::string_view subcommand) {
   Setting<int>& busy = settings.conflict_exit_code;
   if (busy.from_file() && (subcommand == "wait" || (subcommand == "acquire" && busy.value == 0)))
@@ -56,7 +56,7 @@ bool has_lease(const Settings& settings) {
 
 void fit_kill_after(Settings& settings) {
   Setting<Duration>& time = settings.kill_after;
-  // A default that is written down changes nothing.
+  // A file that only repeats the default changes nothing.
   if (time.from_file() && time.value == parse_duration(find_setting("kill-after")->preset))
     time.origin = Origin::built_in;
   if (!time.given()) time.value = kill_after_within_lease(settings);

@@ -32,7 +32,7 @@ struct Setting {
 inline constexpr Duration k_shortest_ttl = std::chrono::milliseconds(200);
 
 // What was given, by the name of the setting. Values are texts until load_settings() so that a mistake can be
-// reported with its origin. A switch is "1" or "0"; -n, -q and -v are here as what they stand for.
+// reported with its origin. A switch is "1" or "0"; -n, -q and -v appear as "wait" and "verbosity".
 using RawValues = std::map<std::string, Setting<std::string>, std::less<>>;
 
 // An entry of this name says that the passwords of the environment are meant for another server.
@@ -48,28 +48,28 @@ struct Settings {
 #define KLOCK_SETTING(Type, member, ...) Setting<Type> member;
 #include "config/settings.def"
 
-  StoreUrl url;           // with passwords, and what TLS needs
-  std::string plain_url;  // as it was written, without the password
-  std::string url_file;   // the absolute path of the file in which it stands with a password; else empty
-  std::string password_config;        // the absolute path of the file whose password-file was used, or empty
+  StoreUrl url;                 // with passwords, and what TLS needs
+  std::string plain_url;        // as it was written, without the password
+  std::string url_file;         // the absolute path of the file that has the URL with a password; else empty
+  std::string password_config;  // the absolute path of the file whose password-file was used, or empty
   bool password_by_variable = false;  // one was taken from REDISCLI_AUTH or a file that a variable names
   std::vector<std::string> remarks;   // for -v: where the password comes from, who can read it
 };
 
-// Flags beat the environment, the environment the user's file, that the system's file, that the defaults.
+// Priority, highest first: flags, the environment, the user's file, the system's file, the defaults.
 // Files: --config or KLOCK_CONFIG alone if given, else $XDG_CONFIG_HOME/klock/klock.toml (~/.config) and
 // /etc/klock/klock.toml. Passwords: config/sources.hpp. Errors: usage for a value from a flag, config for one
-// from the environment or a file (unreadable, not TOML, unknown key, wrong value), always with where it
-// stands. A password in a --url flag is a usage error. Blocking: reads files only.
+// from the environment or a file (unreadable, not TOML, unknown key, wrong value), always with its source. A
+// password in a --url flag is a usage error. Blocking: reads files only.
 Result<Settings> load_settings(const RawValues& flags, std::string_view subcommand = "run");
 
 // Whether -q is among them: for a failure of load_settings() itself.
 bool asks_for_quiet(const RawValues& flags);
 
-// Of whoever stops a command: the time to die in must leave two thirds of the lease for renewing. Errors:
+// For subcommands that stop a command: kill-after must leave two thirds of the lease for renewing. Errors:
 // usage, config.
 Status check_kill_after(const Settings& settings);
-// It is cut to that instead.
+// kill-after, shortened to that limit.
 Duration kill_after_within_lease(const Settings& settings);
 
 // One line per setting that counts for the subcommand, "ttl 15s (default)", for -v. Never shows a secret.

@@ -27,7 +27,7 @@ const char* environment(const char* name) {
 
 enum class Need { optional, required };
 
-// A system that is short of something is no mistake in the configuration.
+// A lack of system resources is not a configuration error.
 ErrorKind kind_of(int code, ErrorKind usual) {
   return code == EMFILE || code == ENFILE || code == ENOMEM || code == EIO ? ErrorKind::system : usual;
 }
@@ -45,7 +45,7 @@ Status add_file(const std::string& path, Origin origin, Need need, ErrorKind kin
 }
 
 std::string user_file() {
-  // The XDG specification has relative paths ignored.
+  // The XDG specification says to ignore relative paths.
   if (const char* const xdg = environment("XDG_CONFIG_HOME"); xdg && *xdg == '/')
     return std::string(xdg) + "/klock/klock.toml";
   if (const char* const home = environment("HOME")) return std::string(home) + "/.config/klock/klock.toml";
@@ -107,7 +107,7 @@ Status take_sentinel_password(Settings& settings, SentinelUrl& url, bool by_vari
   return {};
 }
 
-// Those that keep locks; they have the same login.
+// The servers that keep locks; they have the same login.
 std::vector<RedisUrl*> lock_servers(StoreUrl& url) {
   if (auto* const sentinel = std::get_if<SentinelUrl>(&url)) return {&sentinel->server};
   return servers_of(url);
@@ -156,7 +156,7 @@ Result<RawValues> collect_values(const RawValues& flags) {
   const auto named = values.find("config");
   KLOCK_CHECK(named == values.end() ? add_usual_files(of_files) : add_named_file(named->second, of_files));
   values.merge(of_files);
-  // What a hold was taken without is not taken from elsewhere. Only a prefix can be empty.
+  // A setting that was unset when the hold was taken stays unset. Only a prefix can be empty.
   std::erase_if(values, [](const auto& entry) {
     return entry.second.origin == Origin::hold && entry.second.value.empty() && entry.first != "prefix";
   });

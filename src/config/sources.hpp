@@ -12,7 +12,7 @@ Result<RawValues> collect_values(const RawValues& flags);
 // The configuration files that collect_values() looks for.
 std::vector<std::string> config_paths(const RawValues& flags);
 
-// The error of a --url that shows one.
+// The error for a --url that contains a password.
 tl::unexpected<Error> password_in_flag();
 
 // Gives a Redis URL without a password the first of KLOCK_PASSWORD_FILE, REDISCLI_AUTH and password-file,

@@ -16,7 +16,7 @@ namespace {
 
 constexpr std::size_t k_digest_length = 16;
 
-// What goes with a URL.
+// The connection settings that belong to a URL.
 constexpr std::pair<const char*, Setting<std::string> Settings::*> k_ways_in[] = {
     {"sentinel-user", &Settings::sentinel_user},
     {"tls-ca", &Settings::tls_ca},
@@ -35,7 +35,7 @@ std::string store_variables() {
       .substr(0, k_digest_length);
 }
 
-// Of where the passwords come from, not of what they are.
+// A digest of the passwords' sources, not of the passwords.
 std::string login_variables() {
   return sha1_hex(store_variables() + variable_text("KLOCK_PASSWORD_FILE") + "\n" +
                   variable_text("KLOCK_SENTINEL_PASSWORD_FILE"))
@@ -51,7 +51,7 @@ Setting<std::string> remembered(std::string value) {
   return {std::move(value), Origin::hold, "remembered with the hold"};
 }
 
-// With its password, if that stands in a file that still names the same servers.
+// The hold's URL. It includes the password if that is in a file that still names the same servers.
 Setting<std::string> remembered_url(const StorePlace& place) {
   const std::string url = part_of(place, "url");
   const std::string path = part_of(place, "url-file");
@@ -63,7 +63,7 @@ Setting<std::string> remembered_url(const StorePlace& place) {
   return remembered(url);
 }
 
-// `same_store`: the settings name its servers anyway.
+// `same_store`: the settings already name the hold's servers.
 void add_way_in(const StorePlace& place, const Settings& now, bool same_store, RawValues& flags) {
   const bool same_login = part_of(place, "login") == login_variables();
   // A login in the configured URL is as good as the one that the hold was taken with.
@@ -74,7 +74,7 @@ void add_way_in(const StorePlace& place, const Settings& now, bool same_store, R
   if (!same_store || (knows_more && !logs_in)) flags.emplace("url", remembered_url(place));
   const bool for_no_other = place.contains("login") && now.url_text.value.starts_with("local:");
   if (!same_store && !same_login && !for_no_other) flags.emplace(k_no_password, remembered("1"));
-  // Another user may have files of his own for the same servers.
+  // Another user may have different files for the same servers.
   for (const char* file : {"tls-ca", "tls-key"})
     if (same_store && place.contains(file) && ::access(part_of(place, file).c_str(), R_OK) != 0) return;
   for (const auto& [name, member] : k_ways_in)

@@ -142,8 +142,8 @@ tl::expected<Place, Wrong> take_place(std::string_view rest, RedisUrl& url) {
   return Place{authority, path};
 }
 
-// What is wrong with the login of several hosts, if anything. What looks like a host in front of it would be
-// a part of the user's name.
+// Checks the login in a URL with several hosts. A host before the login would be read as part of the user
+// name.
 std::optional<Wrong> misplaced_login(std::string_view rest) {
   if (std::count(rest.begin(), rest.end(), '@') > 1)
     return Wrong{"several '@'", "give one login, before all hosts; in a password write @ as %40"};
@@ -254,7 +254,7 @@ std::string_view scheme_of(std::string_view text) {
   return end != std::string_view::npos && text[end] == ':' ? text.substr(0, end) : std::string_view();
 }
 
-// How much of "host:port" at the start of `text` is surely no part of a password.
+// How much of "host:port" at the start of `text` is certainly not part of a password.
 std::size_t harmless_length(std::string_view text) {
   const std::size_t colon = text.find(':');
   const std::size_t end = std::min({text.find_first_of("/?#"), text.size()});

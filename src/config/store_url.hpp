@@ -28,9 +28,9 @@ struct LocalUrl {
   std::string directory;  // empty: the default directory
 };
 
-// How to know the servers, and to be known by them: files with PEM.
+// PEM files for verifying the servers and for identifying this client.
 struct TlsSettings {
-  std::string ca = {};           // of authorities, or a directory of hashed names; empty: the system's
+  std::string ca = {};           // CA certificates, or a directory of hashed names; empty: the system's
   std::string certificate = {};  // ours, with its chain; empty: none
   std::string key = {};          // of the certificate
   std::string server_name = {};  // in the server's certificate; empty: the host of the URL
@@ -44,12 +44,12 @@ struct RedisUrl {
   std::uint16_t port = 6379;
   std::string socket_path;  // unix://
   int database = 0;
-  std::optional<TlsSettings> tls = {};  // nullopt: without
+  std::optional<TlsSettings> tls = {};  // nullopt: no TLS
 };
 
 // The master that Sentinels name.
 struct SentinelUrl {
-  std::vector<RedisUrl> sentinels;  // at least one; user and password: theirs
+  std::vector<RedisUrl> sentinels;  // at least one; with the Sentinels' own login
   std::string master;               // its name there
   RedisUrl server;                  // how to log in to it, and the database; it has no host
 };
@@ -70,12 +70,12 @@ using StoreUrl = std::variant<LocalUrl, RedisUrl, SentinelUrl, ClusterUrl, Redlo
 // Parses `local:[/dir]`, `redis://[user[:password]@]host[:port][/db]`, `unix:///path.sock[?db=N]`,
 // `redis-sentinel://[user[:password]@]host[:port],.../master[/db]`,
 // `redis-cluster://[user[:password]@]host[:port],...`, `redlock://[user[:password]@]host[:port],...[/db]`;
-// `rediss` instead of `redis`, and `redlocks`, are with TLS, of which the URL says nothing more. User and
-// password are percent-decoded; Sentinels have others. Errors (usage): a malformed URL, an unknown scheme,
-// port 0, too few or equal servers of a Redlock, with the redacted URL and the reason.
+// `rediss` instead of `redis`, and `redlocks`, use TLS, whose settings are not in the URL. User and
+// password are percent-decoded; Sentinels have their own login. Errors (usage): a malformed URL, an unknown
+// scheme, port 0, too few or equal servers of a Redlock, with the redacted URL and the reason.
 Result<StoreUrl> parse_store_url(const std::string& text);
 
-// Every server that the URL tells how to reach, also the one whose host is to be found out.
+// Every server in the URL, including the Sentinels' master, whose host is not known yet.
 std::vector<RedisUrl*> servers_of(StoreUrl& url);
 
 // A well-formed URL without its password, and with or without its user.

@@ -40,9 +40,17 @@ Result<Shell> shell_of(const ParsedWords& words) {
   return usage_error("--shell: '" + *shell + "' is neither sh (also bash, dash, zsh, ksh) nor fish");
 }
 
+// `klock renew NAME 30s`
+Status refuse_bare_duration(const ParsedWords& words, const std::string& option) {
+  if (words.operands.size() != 2 || !parse_duration(words.operands[1])) return {};
+  return usage_error(std::string(words.syntax->command) + " takes exactly one NAME; for the time write " +
+                     option + " " + words.operands[1]);
+}
+
 }  // namespace
 
 Result<AcquireRequest> acquire_request(const ParsedWords& words) {
+  KLOCK_CHECK(refuse_bare_duration(words, "--for"));
   if (words.operands.size() > 1)
     return usage_error("acquire takes exactly one NAME; to run a command: klock run NAME COMMAND");
   KLOCK_TRY(request, request_for_a_lock<AcquireRequest>(words));
@@ -55,6 +63,7 @@ Result<AcquireRequest> acquire_request(const ParsedWords& words) {
 }
 
 Result<HoldingRequest> holding_request(const ParsedWords& words) {
+  if (words.syntax->command == "renew") KLOCK_CHECK(refuse_bare_duration(words, "--ttl"));
   KLOCK_TRY(request, request_for_a_lock<HoldingRequest>(words));
   KLOCK_TRY(left, duration_of(words, "left"));
   request.left = left.value_or(Duration::zero());
@@ -65,6 +74,7 @@ Result<HoldingRequest> holding_request(const ParsedWords& words) {
 }
 
 Result<WaitRequest> wait_request(const ParsedWords& words) {
+  KLOCK_CHECK(refuse_bare_duration(words, "--wait"));
   return request_for_a_lock<WaitRequest>(words);
 }
 

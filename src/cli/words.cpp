@@ -78,18 +78,18 @@ class Splitter {
   }
 
   tl::unexpected<Error> unknown(const std::string& option) const {
-    const std::string what = unknown_option(syntax_, option, words_.subspan(at_ - 1));
+    std::string what = unknown_option(syntax_, option, words_.subspan(at_ - 1));
     if (!has_command() || split_.operands.empty()) return failure(ErrorKind::usage, what);
-    // A mistyped option must not become the command.
+    // After the name, a letter is most likely the command's own, as in `klock run rsync -a`.
+    if (option.size() == 2) what = "unknown option '" + option + "'";
     const std::string& name = split_.operands.front();
-    if (!is_wrapper(name))
-      return failure(ErrorKind::usage,
-                     followed_by(what, "the lock's name is '" + name +
-                                           "', and if the command begins here put '--' before it"));
-    // A letter is most likely the wrapper's own, and advice about it would mislead.
+    if (is_wrapper(name)) return failure(ErrorKind::usage, followed_by(what, no_name_given(name)));
+    // A mistyped option must not become the command.
     return failure(
         ErrorKind::usage,
-        followed_by(option.size() == 2 ? "unknown option '" + option + "'" : what, no_name_given(name)));
+        followed_by(
+            what,
+            "'" + name + "' was taken as the lock's name; if the command begins here put '--' before it"));
   }
 
   const Syntax& syntax_;

@@ -56,6 +56,8 @@ def test_unknown_option_of_run(on_local, option, word):
     ("unlock n", "klock force-release"), ("lock n true", "klock run"), ("ls", "klock list"), ("ps", "klock status"),
     ("stauts", "'status'"), ("rnu n true", "'run'"), ("nightly ./job.sh", "klock run nightly"),
     ("test ./job.sh", "klock run test"), ("nightly status", "klock status nightly"), ("help stores", "man klock-stores"),
+    ("renew n 30s", "--ttl 30s"), ("wait n 5", "--wait 5"), ("acquire n 1h", "--for 1h"),
+    ("run ls -a", "'-a'; 'ls' was taken as the lock's name"),
     ("version", "--version"), ("once n true", "run --once"), ("acquire n true", "klock run"),
     ("redis://:s3cret@ list", "--url"), ("doctor redis://:s3cret@", "--url")])
 def test_other_guesses(on_local, line, word):

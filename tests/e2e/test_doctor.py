@@ -324,6 +324,7 @@ def test_closed_stdout_is_an_error(store):
 
 def test_good_directory(on_local, local_directory):
     on_local.hold("n")
+    wait_until((local_directory / "statistics").exists, what="the holder has made its last file")
     before = os.listdir(local_directory)
     found = examine(on_local)
     assert severities(found, "warning", "danger") == {}

@@ -11,6 +11,7 @@
 #include "commands/own_hold.hpp"
 #include "commands/plan.hpp"
 #include "commands/release.hpp"
+#include "commands/start_hint.hpp"
 #include "commands/turns.hpp"
 #include "commands/unstoppable.hpp"
 #include "commands/verdict.hpp"
@@ -85,8 +86,9 @@ class Run {
     plan_ = std::move(plan);
     for (const Claim& claim : plan_.claims) KLOCK_CHECK(context().store->accepts(claim));
     if (plan_.missing) {
-      verdict_.cannot_run(plan_.missing->program, plan_.missing->error, "nothing was acquired",
-                          teller(request_.name));
+      const std::string hint = missing_program_hint(plan_.missing->program);
+      verdict_.cannot_run(plan_.missing->program, plan_.missing->error,
+                          hint + (hint.empty() ? "" : "; ") + "nothing was acquired", teller(request_.name));
       return {};
     }
     plan_.job.original_mask = signals_.original_mask();

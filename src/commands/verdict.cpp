@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "commands/verdict.hpp"
 
+#include "commands/start_hint.hpp"
 #include "config/duration.hpp"
 #include "supervise/signals.hpp"
 #include "util/exit_status.hpp"
@@ -132,11 +133,15 @@ void Verdict::cannot_run(const std::string& program, int error, const std::strin
 void Verdict::decide(const HoldEnd& end, const Settings& settings, const std::string& program,
                      const Teller& tell) {
   if (end.exec_error) {
-    std::string hint = *end.exec_error == ENOENT ? "is its interpreter (#!) there?" : "";
-    if (free_) hint += std::string(hint.empty() ? "" : " ") + "the lock is released";
+    std::string hint = failed_exec_hint(program, *end.exec_error);
+    if (free_) hint += std::string(hint.empty() ? "" : "; ") + "the lock is released";
     return cannot_run(program, *end.exec_error, hint, tell);
   }
   if (end.wait_status) command_ended(*end.wait_status);
+  // With "#!/usr/bin/env bash" the exec succeeds, and it is env that fails.
+  if (report.command_exit == k_exit_not_found)
+    if (const std::string hint = line_ending_hint(program); !hint.empty())
+      tell(program + " ended with status 127", hint);
   // A `klock release` that stopped nothing is no more than our own release.
   const bool ordered =
       end.order && (!end.order->released || !end.lost.empty() || end.stopped != StopCause::none);

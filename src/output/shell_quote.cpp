@@ -17,6 +17,13 @@ std::string shell_quoted(std::string_view text, Shell shell) {
   return quoted + "'";
 }
 
+std::string shell_word(std::string_view text) {
+  constexpr std::string_view k_plain =
+      "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-+=.,:/@";
+  const bool plain = !text.empty() && text.find_first_not_of(k_plain) == std::string_view::npos;
+  return plain ? std::string(text) : shell_quoted(text);
+}
+
 std::string shell_export(std::string_view variable, std::string_view value, Shell shell) {
   std::string line = shell == Shell::fish ? "set -gx " : "export ";
   line.append(variable).append(shell == Shell::fish ? " " : "=");

@@ -1,0 +1,27 @@
+# SPDX-License-Identifier: MIT
+"""A command that cannot be started: the message says what to do."""
+import pathlib
+
+import pytest
+
+
+@pytest.mark.parametrize("word, hints", [
+    ("ls | wc -l", ["one word", "-c 'ls | wc -l'"]), ("echo hello", ["one word", "-c 'echo hello'"]),
+    ("/bin/ls /tmp", ["one word"]), ("~/job", ["-c '~/job'"]), ("cd", ["builtin", "-c"]), (".", ["builtin"]),
+    ("DIR=/tmp", ["env DIR=/tmp"]), ("true\r", ["CRLF"]), ("no-such", ["PATH=/usr/bin:/bin"]), ("/tmp", ["is a directory"])])
+def test_a_word_that_is_no_program(on_local, word, hints):
+    done = on_local.run("run", "p", "--", word, env={"PATH": "/usr/bin:/bin"})
+    assert done.status == (126 if word in (".", "/tmp") else 127)
+    assert done.err.count("\n") == 1 and all(hint in done.err for hint in hints), done.err
+
+
+@pytest.mark.parametrize("word, line, mode, status, hint", [
+    ("job", "/bin/sh", 0o755, 127, "write ./job"), ("./job", "/bin/sh", 0o644, 126, "chmod +x ./job"),
+    ("./my job", "/bin/sh", 0o644, 126, "chmod +x './my job'"), ("./job", " /no/bash -e", 0o755, 127, "/no/bash does not exist"),
+    ("./job", "/bin/sh\r", 0o755, 127, "CRLF"), ("./job", "/usr/bin/env sh\r", 0o755, 127, "CRLF")])
+def test_a_script_that_does_not_start(on_local, word, line, mode, status, hint):
+    script = pathlib.Path(on_local.directory, word)
+    script.write_bytes(f"#!{line}\n".encode())
+    script.chmod(mode)
+    done = on_local.run("run", "p", word, env={"PATH": "/usr/bin:/bin"})
+    assert done.status == status and hint in done.err, done.err

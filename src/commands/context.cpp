@@ -6,6 +6,8 @@
 #include "supervise/signals.hpp"
 #include "util/exit_status.hpp"
 
+#include <unistd.h>
+
 #include <atomic>
 #include <utility>
 
@@ -77,6 +79,11 @@ void tell_flaws(const Context& context, const std::string& name, const Lease& le
     context.say.tell(about(name,
                            "the stored fence was too large; fences go on from " + std::to_string(lease.fence),
                            context.store->describe(), "reset whatever has seen a greater one"));
+}
+
+void tell_nothing_found(const Context& context, const std::string& name, const std::string& what) {
+  if (context.say.verbose() || isatty(STDOUT_FILENO) == 1)
+    context.say.tell(about(name, what, context.store->describe(), {}));
 }
 
 Instant store_deadline(const Settings& settings) {

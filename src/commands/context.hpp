@@ -32,6 +32,10 @@ int report_failure(const Messenger& say, const std::string& name, const std::str
 // The same before there are settings: -q is taken from the flags.
 int report_failure(const RawValues& flags, const std::string& name, const Error& error);
 
+// For an empty answer, which may only mean that the wrong store was asked: says `what` and names the store.
+// Only if the output goes to a terminal, or with -v.
+void tell_nothing_found(const Context& context, const std::string& name, const std::string& what);
+
 // The time a command other than `run` gives the store for one answer.
 Instant store_deadline(const Settings& settings);
 

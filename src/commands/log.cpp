@@ -25,6 +25,7 @@ class Log {
     std::int64_t now = wall_ms();
     query_.since_wall_ms = request_.since_ms;
     KLOCK_TRY(events, next());
+    if (events.empty() && !request_.json) tell_nothing_found(context_, request_.pattern, "no events found");
     if (request_.timeline)
       return write_stdout(
           timeline_text(events, query_.since_wall_ms, std::min(now, request_.until_ms), screen_size().width));

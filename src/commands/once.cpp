@@ -24,7 +24,8 @@ Result<int> show(const OnceRequest& request, const Context& context, const LockN
   if (request.json) {
     KLOCK_CHECK(write_stdout(marker_json(lock, context.store->describe(), request.once, marker)));
   } else {
-    const std::string what = marker ? describe_marker(*marker) : "not completed";
+    const std::string what = marker ? describe_marker(*marker)
+                                    : "not completed (" + terminal_safe(context.store->describe()) + ")";
     KLOCK_CHECK(write_stdout(escape_text(request.once) + ": " + what + "\n"));
   }
   return marker ? k_exit_ok : k_exit_no;
@@ -39,6 +40,7 @@ Result<int> act(const OnceRequest& request, const Context& context) {
     KLOCK_TRY(old, context.store->clear_marker(old_lock(lock), work.typed, store_deadline(context.settings)));
     cleared = cleared || old;
   }
+  if (!cleared) tell_nothing_found(context, request.name, request.once + " has no mark to clear");
   return cleared ? k_exit_ok : k_exit_no;
 }
 

@@ -23,7 +23,7 @@ int stats(const StatsRequest& request) {
   const std::string text = request.prometheus ? statistics_prometheus(*groups, store)
                            : request.json     ? statistics_json(*groups)
                                               : statistics_text(*groups);
-  if (text.empty()) return k_exit_ok;
+  if (text.empty()) tell_nothing_found(*context, request.pattern, "no statistics found");
   if (const auto written = write_stdout(text); !written)
     return report_failure(context->say, {}, {}, written.error());
   return k_exit_ok;

@@ -68,6 +68,7 @@ int status(const StatusRequest& request) {
           write_stdout(request.json ? status_json(*states, where) : status_text(*states, where));
       !written)
     return report_failure(context->say, subject, {}, written.error());
+  if (states->empty() && !request.json) tell_nothing_found(*context, {}, "no locks are held");
   const bool taken = std::any_of(states->begin(), states->end(),
                                  [](const LockState& state) { return state.occupancy != Occupancy::free; });
   return taken ? k_exit_ok : k_exit_no;
@@ -81,6 +82,11 @@ int list(const ListRequest& request) {
   const std::string where = context->store->describe();
   if (!states) return report_failure(context->say, "list", where, states.error());
   if (request.older_than) tell_unknown(*context, keep_older(*states, *request.older_than));
+  if (states->empty() && !request.json && !request.names_only)
+    tell_nothing_found(*context, request.pattern,
+                       request.older_than        ? "no locks have been held for that long"
+                       : request.pattern.empty() ? "no locks are held"
+                                                 : "no locks of this name are held");
   std::string text;
   if (request.names_only)
     for (const LockState& state : *states)

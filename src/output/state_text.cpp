@@ -66,7 +66,6 @@ std::string waiter_line(const Waiter& waiter, std::size_t place) {
 
 std::string lock_text(const LockState& state, const std::string& store) {
   std::string text = escape_text(state.lock.name) + ": " + summary(state) + silence(state);
-  if (state.occupancy == Occupancy::free && state.waiters.empty()) return text + "\n";
   if (!store.empty()) text += " (" + terminal_safe(store) + ")";
   text += "\n";
   for (const Holder& holder : state.holders)

@@ -46,7 +46,7 @@ class StateText : public ::testing::Test {
 };
 
 TEST_F(StateText, Free) {
-  EXPECT_EQ(status_text({free}, "redis://h"), "x: free\n");
+  EXPECT_EQ(status_text({free}, "redis://h"), "x: free (redis://h)\n");
 }
 
 TEST_F(StateText, Held) {
@@ -56,7 +56,7 @@ TEST_F(StateText, Held) {
             "    id 0123456789ab, 9s left, fence 1795974780000000\n"
             "  waiter 1: alice@web2 pid 9 (sh), waiting 1m05s\n"
             "  waiter 2: someone\n"
-            "x: free\n");
+            "x: free (redis://h)\n");
 }
 
 TEST_F(StateText, HeldByAnotherClient) {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "commands/ancestors.hpp"
 #include "commands/commands.hpp"
+#include "commands/hold_advice.hpp"
 #include "commands/hold_places.hpp"
 #include "commands/keeper.hpp"
 #include "commands/make_claim.hpp"
@@ -9,11 +10,14 @@
 #include "commands/own_hold.hpp"
 #include "commands/waiting.hpp"
 #include "commands/waiting_line.hpp"
+#include "output/human_time.hpp"
 #include "output/stdout.hpp"
 #include "supervise/calling_shell.hpp"
+#include "supervise/output_reader.hpp"
 #include "supervise/signals.hpp"
 #include "util/exit_status.hpp"
 #include "util/interrupt_set.hpp"
+#include "util/wall_time.hpp"
 
 #include <unistd.h>
 
@@ -65,6 +69,7 @@ class ShellAcquisition {
         release(*lease);
         return tl::unexpected(std::move(told).error());
       }
+      tell_person(*lease);
       return Interruption{k_exit_ok};
     }
     return hand_over(*lease);
@@ -156,6 +161,7 @@ class ShellAcquisition {
     }
     KLOCK_CHECK(tell_shell(lease));
     KLOCK_CHECK(keeper->confirm());
+    tell_person(lease);
     return Interruption{k_exit_ok};
   }
 
@@ -192,6 +198,33 @@ class ShellAcquisition {
     else
       told.error().hint = "the lock is released again";
     return told;
+  }
+
+  // At a terminal no shell evaluates the text, so a plain `klock release` will not find the token. The
+  // message
+  // contains the token: it must not end up in a log file.
+  void tell_person(const Lease& lease) const {
+    if (!outage_.is_locked() || isatty(STDOUT_FILENO) == 0 || isatty(STDERR_FILENO) == 0) return;
+    if (find_output_reader(ancestor_processes()).is_piped) return;  // the terminal of `su --pty`
+    const auto command = [&](const char* subcommand) {
+      return suggest_command(subcommand, context(), request_.flags, request_.name, request_.key);
+    };
+    tell("held until " + describe_end_of(lease),
+         "to release it: KLOCK_TOKEN=" + token_text({claim_.token, outage_.fallback()}) + " " +
+             command("release"));
+    if (request_.maintenance) return;
+    const char* const usual =
+        request_.shell == Shell::fish ? "klock acquire ... | source" : "eval \"$(klock acquire ...)\"";
+    context().say.tell(about(request_.name, "the variables above are not set in this shell", {},
+                             std::string("next time use ") + usual));
+  }
+
+  std::string describe_end_of(const Lease& lease) const {
+    if (!claim_.detached)
+      return (request_.pid ? "process " + std::to_string(shell_.pid()) : "this shell") + " ends";
+    const auto length = std::chrono::floor<Milliseconds>(claim_.ttl);
+    const auto age = std::chrono::floor<Milliseconds>(BootClock::now() - lease.acquired_at);
+    return local_time(wall_ms() + (length - age).count()) + ", for " + human_duration(length);
   }
 
   // A command that fails where the text has outlived the process that the hold belonged to.

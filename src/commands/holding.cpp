@@ -2,6 +2,7 @@
 // What scripts do with a hold that they have the token of: renew, check, release.
 #include "commands/commands.hpp"
 #include "commands/context.hpp"
+#include "commands/hold_advice.hpp"
 #include "commands/keeper.hpp"
 #include "commands/old_spelling.hpp"
 #include "commands/outage.hpp"
@@ -62,12 +63,18 @@ class Holding {
         context_(context),
         store_(store),
         known_(known),
+        lock_(claim.lock),
         session_(store.session(std::move(claim))) {}
 
   Result<int> renew() {
     KLOCK_TRY(renewal, session_->renew(store_deadline(context_.settings), {}));
     const auto* renewed = std::get_if<Renewed>(&renewal);
-    if (renewed == nullptr) return no(why_over(renewal), "a lost lease has to be acquired anew");
+    if (renewed == nullptr) {
+      std::string hint = "a lost lease has to be acquired anew";
+      if (std::holds_alternative<NotMine>(renewal) && known_.fallback == Fallback::none)
+        hint += "; " + advise_without_token(context_, request_, lock_).hint;
+      return no(why_over(renewal), hint);
+    }
     if (renewed->stop && !renewed->stop->released)
       context_.say.tell(line(ordered(*renewed->stop), "klock release " + request_.name + " does that"));
     return k_exit_ok;
@@ -94,6 +101,9 @@ class Holding {
     if (const auto still = session_->confirm(store_deadline(context_.settings), {});
         still && std::holds_alternative<Renewed>(*still))
       return no("this token is that of a run which has joined the hold", "its part ends with its command");
+    if (known_.fallback == Fallback::none)
+      if (const HoldAdvice advice = advise_without_token(context_, request_, lock_); !advice.holder.empty())
+        return no("the lock is not held with this token, but by " + advice.holder, advice.hint);
     return no(released == Released::gone ? "nothing is held with this token"
                                          : "the lock is not held with this token",
               "--token or --token-file names another hold than KLOCK_TOKEN");
@@ -116,6 +126,7 @@ class Holding {
   const Context& context_;
   const LockStore& store_;
   const KnownToken& known_;
+  const LockName lock_;
   const std::unique_ptr<LockSession> session_;
 };
 
@@ -158,10 +169,22 @@ bool holds_old_lock(const Context& context, Stores& stores, Claim claim,
   return renewal && std::holds_alternative<Renewed>(*renewal);
 }
 
+// Someone who has no token at all probably means a hold that is not theirs.
+Result<std::vector<KnownToken>> tokens_or_advice(const HoldingRequest& request, const Context& context,
+                                                 const LockName& lock) {
+  auto tokens = find_tokens(request.token, request.token_file);
+  if (tokens || request.token || request.token_file || tokens.error().kind != ErrorKind::usage) return tokens;
+  const Error& error = tokens.error();
+  const HoldAdvice advice = advise_without_token(context, request, lock);
+  if (advice.holder.empty()) return failure(error.kind, error.what, error.hint + "; " + advice.hint);
+  return failure(error.kind, "held by " + advice.holder + "; " + error.what,
+                 "if you have the token, use --token-file FILE; " + advice.hint);
+}
+
 Result<int> deal(const HoldingRequest& request, const Context& context, Result<int> (Holding::*what)()) {
   Claim claim;
   KLOCK_TRY(lock, make_lock_name(context.settings.prefix.value, request.name, request.key));
-  KLOCK_TRY(tokens, find_tokens(request.token, request.token_file));
+  KLOCK_TRY(tokens, tokens_or_advice(request, context, lock));
   claim.lock = std::move(lock);
   claim.ttl = context.settings.ttl.value;
   claim.who = describe_self("klock", {});

@@ -43,3 +43,30 @@ def test_every_all_clear_names_the_store(store, prompt):
         assert re.fullmatch(rf"klock: .*no .* {re.escape(where)}\r\n", tty.enter(f"klock {words}"))
         assert tty.enter(f"klock {words} | cat; klock -q {words}") == ""
     assert tty.enter("klock list --names; klock list --json") == "[]\r\n"
+
+
+@pytest.mark.parametrize("options, until", [("", "this shell ends"), ("--for 2h --key 'a;b'", r"[-\d]+ [:\d]+, for 2h00m")])
+def test_acquire_without_eval_says_how_to_release(store, prompt, options, until):
+    tty = prompt(store)
+    shown = tty.enter(f"env -u KLOCK_URL klock acquire --url {store.url} {options} n")
+    assert re.search(f"klock: n: held until {until}", shown) and not store.is_free("n")
+    assert tty.enter(re.search("to release it: (.*)\r", shown)[1]) == "" and store.is_free("n")
+    assert tty.enter('eval "$(klock acquire n)"; klock release n') == ""
+
+
+def test_a_shell_is_not_advised_to_force_its_own_hold(on_local, prompt):
+    tty = prompt(on_local)
+    tty.enter("klock acquire n")
+    shown = tty.enter("klock release n")
+    assert "this shell" in shown and "force-release" not in shown
+    tty.enter(re.search(r"kill \d+", shown)[0])
+    wait_until(lambda: on_local.is_free("n"))
+
+
+def test_somebody_elses_hold_needs_force_release(store):
+    holder = store.hold("n")
+    wrong = ("--token", "0" * 32)
+    for status, *words in ((64, "release"), (64, "renew"), (64, "check"), (1, "release", *wrong), (1, "renew", *wrong)):
+        done = store.run(*words, "n")
+        assert done.status == status and f"pid {holder.pid}" in done.err and "klock force-release n" in done.err
+        assert "klock acquire" not in done.err

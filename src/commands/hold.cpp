@@ -3,9 +3,13 @@
 
 #include "commands/unstoppable.hpp"
 #include "config/duration.hpp"
+#include "output/human_time.hpp"
 #include "supervise/reach.hpp"
+#include "supervise/terminal.hpp"
+#include "util/signal_set.hpp"
 
 #include <poll.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
@@ -55,6 +59,9 @@ Hold::Hold(Job& job, Locks& locks, SignalReader& signals, const Settings& settin
 }
 
 Status Hold::prepare() {
+  // Before the threads start: they must block SIGTSTP too. If this fails, Ctrl-Z works without a message.
+  if (std::any_of(locks_.begin(), locks_.end(), [](auto& lock) { return lock.lease.deadline != k_never; }))
+    if (auto suspension = Suspension::open()) suspension_.emplace(*std::move(suspension));
   for (const auto& renewer : renewers_) {
     auto reserved = renewer->reserve();
     if (reserved) continue;
@@ -67,15 +74,21 @@ Status Hold::prepare() {
 Result<HoldEnd> Hold::run(bool warned) {
   warned_ = warned;
   if (!may_signal_all()) next_look_ = BootClock::now() + looks_.next();
-  std::vector<pollfd> fds(2 + renewers_.size());
+  std::vector<pollfd> fds(3 + renewers_.size());
   for (;;) {
     fds[0] = {signals_.fd(), POLLIN, 0};
     fds[1] = {job_.event_fd(), POLLIN, 0};
-    for (std::size_t i = 0; i < renewers_.size(); ++i) fds[2 + i] = {renewers_[i]->event_fd(), POLLIN, 0};
+    fds[2] = {suspension_ ? suspension_->fd() : -1, POLLIN, 0};
+    for (std::size_t i = 0; i < renewers_.size(); ++i) fds[3 + i] = {renewers_[i]->event_fd(), POLLIN, 0};
     if (poll(fds.data(), fds.size(), poll_timeout(next_due())) < 0 && errno != EINTR)
       return system_failure("cannot wait for the command", errno);
     if (fds[0].revents != 0) on_signals();
-    if (std::any_of(fds.begin() + 2, fds.end(), [](const pollfd& fd) { return fd.revents != 0; }))
+    if (fds[2].revents != 0) {
+      // The signal stays pending while we write, so that an early SIGCONT still cancels it.
+      tell_suspension();
+      obey_pending(SIGTSTP);
+    }
+    if (std::any_of(fds.begin() + 3, fds.end(), [](const pollfd& fd) { return fd.revents != 0; }))
       on_renewal_events();
     if (fds[1].revents != 0) {
       KLOCK_TRY(ended, on_job_event());
@@ -151,6 +164,18 @@ void Hold::tell_overlap() {
   tell_(lost->name, "the lock is lost, and the command still runs", "the next holder may run beside it");
 }
 
+void Hold::tell_suspension() const {
+  const Instant now = BootClock::now();
+  const Instant until = job_.safe_until();
+  if (until == k_never || until <= now || !end_.lost.empty()) return;
+  // A full pipe, whose reader is suspended too, must not keep the user from getting a prompt.
+  if (wait_ready(STDERR_FILENO, POLLOUT, now, {}) != Ready::descriptor) return;
+  const Blocked blocked(only(SIGTTOU));  // the shell may have the terminal back already
+  tell_(name_, "suspended, so the lease of " + format_duration(settings_.ttl.value) + " is not renewed",
+        "continue within " + human_duration(std::chrono::floor<milliseconds>(until - now)) + " (fg), or " +
+            (settings_.on_lost.value == OnLost::stop ? "the command is killed" : "the lock is lost"));
+}
+
 void Hold::on_signals() {
   while (const auto signal = signals_.take()) {
     const int number = static_cast<int>(signal->ssi_signo);
@@ -207,7 +232,8 @@ void Hold::on(HeldLock& lock, const Reclaimed&) {
 // True when the command has ended.
 Result<bool> Hold::on_job_event() {
   for (;;) {
-    KLOCK_TRY(event, job_.next_event([this](const Refusal& refusal) { on_refusal(refusal); }));
+    KLOCK_TRY(event, job_.next_event([this](const Refusal& refusal) { on_refusal(refusal); },
+                                     [this] { tell_suspension(); }));
     if (!event) return false;
     if (const auto* failed = std::get_if<CommandNotStarted>(&*event)) {
       end_.exec_error = failed->error;

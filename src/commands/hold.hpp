@@ -8,6 +8,7 @@
 #include "output/message.hpp"
 #include "supervise/job.hpp"
 #include "supervise/signals.hpp"
+#include "supervise/suspension.hpp"
 #include "util/backoff.hpp"
 
 #include <atomic>
@@ -63,6 +64,7 @@ class Hold {
   void look_for_unstoppable();
   void on_refusal(const Refusal& refusal);
   void tell_overlap();
+  void tell_suspension() const;
   void on_signals();
   void on_renewal_events();
   void on(HeldLock& lock, const Lost& lost);
@@ -80,6 +82,8 @@ class Hold {
   const std::vector<int> hold_fds_;
   const Settings& settings_;
   const Teller tell_;
+  std::optional<Suspension> suspension_;  // only if there is a lease to lose
+
   std::vector<std::atomic<Instant::rep>> deadlines_;  // one for each lock; written by its renewal thread
   std::vector<std::unique_ptr<Renewer>> renewers_;    // likewise
   Instant next_resume_;

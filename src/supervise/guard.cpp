@@ -83,7 +83,7 @@ class Guard : private CommandState {
   void on_child(const siginfo_t& info);
   void reap(pid_t pid) const;
   StopCause stop_due(Instant now) const;
-  Instant next_stop() const;
+  Instant next_stop() const { return stop_begins(page_, options_); }
   Instant kill_due() const;
   Instant next_due() const;
   void begin_stop(StopCause cause, Instant now);
@@ -342,13 +342,6 @@ StopCause Guard::stop_due(Instant now) const {
   if (now >= max_hold_at_) return StopCause::max_hold;
   if (now >= next_stop()) return StopCause::deadline;
   return StopCause::none;
-}
-
-// When a stop for the sake of the deadline has to begin.
-Instant Guard::next_stop() const {
-  const Instant deadline = page_.deadline();
-  if (!options_.stop_at_deadline || deadline == k_never) return k_never;
-  return deadline - std::max(kill_after(), margin());
 }
 
 Instant Guard::kill_due() const {

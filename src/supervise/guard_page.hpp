@@ -61,4 +61,12 @@ inline Duration kill_margin(Duration kill_after) {
   return std::clamp(kill_after / 5, k_least_margin, k_most_margin);
 }
 
+// When a stop has to begin, so that the command is dead by the deadline.
+inline Instant stop_begins(const GuardPage& page, const JobOptions& options) {
+  const Instant deadline = page.deadline();
+  if (!options.stop_at_deadline || deadline == k_never) return k_never;
+  const Duration kill_after = page.kill_after(options);
+  return deadline - std::max(kill_after, kill_margin(kill_after));
+}
+
 }  // namespace klock

@@ -75,8 +75,9 @@ struct Job::Impl {
   Status send(Order order, const std::vector<int>& fds = {}) const;
   void pass_on(int signal) const;
   void await_birth();
-  std::optional<JobEvent> on_report(const Report& report, const OnRefusal& on_refusal);
-  void on_suspended(int signal);
+  std::optional<JobEvent> on_report(const Report& report, const OnRefusal& on_refusal,
+                                    const OnSuspend& on_suspend);
+  void on_suspended(int signal, const OnSuspend& on_suspend);
   bool hand_over_terminal();
   ProcessGroup group_of(pid_t command) const;
   JobEvent take_over(const OnRefusal& on_refusal);
@@ -175,6 +176,10 @@ void Job::extend(Instant deadline) {
   impl_->page->deadline_ns.store(deadline.time_since_epoch().count(), std::memory_order_relaxed);
 }
 
+Instant Job::safe_until() const {
+  return std::min(impl_->page->deadline(), stop_begins(*impl_->page, impl_->options));
+}
+
 void Job::keep_open(const std::vector<int>& hold_fds) const {
   // Not by send(): the guard's pid is the main thread's. A dead guard shows in next_event().
   if (!hold_fds.empty()) (void)impl_->write_order({OrderKind::look, 0}, hold_fds);
@@ -217,7 +222,7 @@ int Job::event_fd() const {
   return impl_->line.get();
 }
 
-Result<std::optional<JobEvent>> Job::next_event(const OnRefusal& on_refusal) {
+Result<std::optional<JobEvent>> Job::next_event(const OnRefusal& on_refusal, const OnSuspend& on_suspend) {
   Impl& impl = *impl_;
   while (!impl.over) {
     Report report;
@@ -228,7 +233,7 @@ Result<std::optional<JobEvent>> Job::next_event(const OnRefusal& on_refusal) {
     if (got < 0 && errno == EAGAIN) return std::nullopt;
     if (got < 0) return system_failure("cannot hear the guard", errno);
     if (got <= 0) return impl.take_over(on_refusal);
-    if (auto event = impl.on_report(report, on_refusal)) return event;
+    if (auto event = impl.on_report(report, on_refusal, on_suspend)) return event;
   }
   return std::nullopt;
 }
@@ -276,7 +281,8 @@ void Job::Impl::pass_on(int signal) const {
   (void)send({OrderKind::forward, signal});
 }
 
-std::optional<JobEvent> Job::Impl::on_report(const Report& report, const OnRefusal& on_refusal) {
+std::optional<JobEvent> Job::Impl::on_report(const Report& report, const OnRefusal& on_refusal,
+                                             const OnSuspend& on_suspend) {
   switch (report.kind) {
     case ReportKind::started:
       return CommandStarted{report.value};
@@ -287,7 +293,7 @@ std::optional<JobEvent> Job::Impl::on_report(const Report& report, const OnRefus
       over = true;
       return CommandEnded{std::nullopt, StopCause::deadline};
     case ReportKind::suspended:
-      on_suspended(report.value);
+      on_suspended(report.value, on_suspend);
       return std::nullopt;
     case ReportKind::refused:
       on_refusal(report.refusal);
@@ -301,11 +307,12 @@ std::optional<JobEvent> Job::Impl::on_report(const Report& report, const OnRefus
 }
 
 // The command, in a group of its own, was stopped by job control.
-void Job::Impl::on_suspended(int signal) {
+void Job::Impl::on_suspended(int signal, const OnSuspend& on_suspend) {
   if (signal == SIGTSTP && !terminal_handed_over) return;  // not from our terminal: someone's own business
   // It wanted the terminal, and by now the user has brought us to the front.
   if (signal != SIGTSTP && hand_over_terminal()) return pass_on(SIGCONT);
   // Otherwise our caller must see a suspended job. What continues us comes as SIGCONT and is forwarded.
+  on_suspend();
   if (suspend_like(signal)) return;
   // Nobody will: as the kernel does with an orphaned group.
   pass_on(SIGHUP);

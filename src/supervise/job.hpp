@@ -107,6 +107,8 @@ class Job {
 
   // Thread-safe, wait-free: the deadline after which nothing of the command may live.
   void extend(Instant deadline);
+  // Without another extend(): when the guard begins to stop the command, or the deadline if it never does.
+  Instant safe_until() const;
 
   // The guard keeps these in place of the `hold_fds` of start(). From any thread.
   void keep_open(const std::vector<int>& hold_fds) const;
@@ -128,9 +130,12 @@ class Job {
   // Does not block; nullopt: nothing yet. A dead guard is noticed here: the command's processes are then
   // stopped and waited for by this process (this blocks for at most kill_after and a bit), and CommandEnded
   // tells guard_gone. `on_refusal` is called for each signal that was refused, for a stop only once; with a
-  // dead guard this call then blocks until that process has ended.
+  // dead guard this call then blocks until that process has ended. `on_suspend` is called before this process
+  // suspends itself because job control has suspended the command.
   using OnRefusal = std::function<void(const Refusal&)>;
-  Result<std::optional<JobEvent>> next_event(const OnRefusal& on_refusal = [](const Refusal&) {});
+  using OnSuspend = std::function<void()>;
+  Result<std::optional<JobEvent>> next_event(
+      const OnRefusal& on_refusal = [](const Refusal&) {}, const OnSuspend& on_suspend = [] {});
 
  private:
   struct Impl;

@@ -15,6 +15,9 @@ Result<Suspension> Suspension::open() {
   Suspension suspension;
   struct sigaction action {};
   if (sigaction(SIGTSTP, nullptr, &action) == 0 && action.sa_handler == SIG_IGN) return suspension;
+  sigset_t blocked;
+  if (sigprocmask(SIG_BLOCK, nullptr, &blocked) == 0 && sigismember(&blocked, SIGTSTP) == 1)
+    return suspension;
   const sigset_t tstp = only(SIGTSTP);
   suspension.fd_.reset(signalfd(-1, &tstp, SFD_NONBLOCK | SFD_CLOEXEC));
   if (!suspension.fd_) return system_failure("cannot watch signals", errno);
@@ -33,10 +36,7 @@ bool Suspension::take() {
 }
 
 void Suspension::stop() {
-  const sigset_t tstp = only(SIGTSTP);
-  sigprocmask(SIG_UNBLOCK, &tstp, nullptr);
   suspend_like(SIGTSTP);
-  sigprocmask(SIG_BLOCK, &tstp, nullptr);
 }
 
 }  // namespace klock

@@ -6,8 +6,8 @@
 
 namespace klock {
 
-// SIGTSTP (Ctrl-Z) as a descriptor, for a process that has a terminal to give back before it stops. Blocked
-// until this object is gone; an ignored one stays ignored. For main only.
+// SIGTSTP (Ctrl-Z) as a descriptor, for a process that has something to do before it stops. Blocked
+// until this object is gone; one that was ignored or blocked before stays so. For main only.
 class Suspension {
  public:
   // Errors: system.

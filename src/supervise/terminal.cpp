@@ -30,10 +30,18 @@ bool pass_terminal(pid_t from, pid_t to) {
   return tcsetpgrp(terminal.get(), to) == 0;
 }
 
+void obey_pending(int signal) {
+  const sigset_t stop = only(signal);
+  sigset_t before;
+  pthread_sigmask(SIG_UNBLOCK, &stop, &before);
+  pthread_sigmask(SIG_SETMASK, &before, nullptr);
+}
+
 bool suspend_like(int signal) {
   // A stop signal takes back any SIGCONT that is pending (also when it then has no effect), and SIGCONT is
   // blocked in main: so if one is pending afterwards, we were stopped and continued.
   kill(0, signal);
+  obey_pending(signal);
   sigset_t pending;
   sigemptyset(&pending);
   sigpending(&pending);

@@ -19,4 +19,7 @@ bool pass_terminal(pid_t from, pid_t to);
 // orphaned and nobody could ever continue it.
 bool suspend_like(int signal);
 
+// Lets a blocked stop `signal` that is pending suspend this process; returns when it is continued.
+void obey_pending(int signal);
+
 }  // namespace klock

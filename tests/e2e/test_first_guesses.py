@@ -70,3 +70,24 @@ def test_somebody_elses_hold_needs_force_release(store):
         done = store.run(*words, "n")
         assert done.status == status and f"pid {holder.pid}" in done.err and "klock force-release n" in done.err
         assert "klock acquire" not in done.err
+
+
+@pytest.mark.parametrize("options, most, then", [("", 40, "the command is killed"), ("--on-lost warn", 60, "the lock is lost")])
+def test_ctrl_z_says_how_soon_to_continue(on_redis, prompt, options, most, then):
+    tty = prompt(on_redis)
+    tty.sendline(f"klock run --ttl 60m --kill-after 20m {options} n -- sh -c 'echo started; until [ -e go ]; do :; done'")
+    tty.expect_exact("started")
+    tty.send("\x1a")
+    tty.expect(rf"continue within (\d+)m\d+s \(fg\), or {then}")
+    assert most - 5 < int(tty.match[1]) < most
+    tty.expect_exact("ready> ")
+    assert "Stopped" in tty.before
+    on_redis.let("go")
+    assert tty.enter("fg >/dev/null; echo $?") == "0\r\n"
+
+
+def test_a_background_job_that_reads_the_terminal_says_so_too(on_redis, prompt):
+    tty = prompt(on_redis)
+    tty.sendline("set -b; klock run --ttl 60m n cat &")
+    tty.expect_exact("continue within")
+    tty.expect_exact("Stopped")

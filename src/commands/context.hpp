@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #pragma once
 
+#include "commands/settings_list.hpp"
 #include "config/settings.hpp"
 #include "lease/lock_store.hpp"
 #include "output/message.hpp"
@@ -16,9 +17,10 @@ struct Context {
   Settings settings;
   Messenger say{0};
   std::unique_ptr<LockStore> store;
+  SettingsList settings_list = {};
 };
 
-// Resolves the settings, explains them under -v, and makes the store (which touches nothing yet).
+// Resolves the settings and makes the store (which touches nothing yet).
 Result<Context> open_context(const RawValues& flags, std::string_view subcommand);
 
 // The store of this host alone, where what happens is noted as in that of `context`.

@@ -30,6 +30,7 @@ class Log {
       return write_stdout(
           timeline_text(events, query_.since_wall_ms, std::min(now, request_.until_ms), screen_size().width));
     KLOCK_CHECK(print(events));
+    context_.settings_list.show();
     while (request_.follow && (now <= request_.until_ms || away_)) {
       sleep_until(BootClock::now() + k_look, {});
       now = wall_ms();

@@ -360,7 +360,9 @@ int run(const RunRequest& request) {
     const auto file = request.flags.find("outcome-file");
     return conclude(verdict, Messenger(0), file == request.flags.end() ? "" : file->second.value);
   }
-  return conclude(Run(request, *context, *signals).go(), context->say, context->settings.outcome_file.value);
+  const Verdict verdict = Run(request, *context, *signals).go();
+  context->settings_list.show();
+  return conclude(verdict, context->say, context->settings.outcome_file.value);
 }
 
 }  // namespace klock

@@ -91,3 +91,10 @@ def test_a_background_job_that_reads_the_terminal_says_so_too(on_redis, prompt):
     tty.sendline("set -b; klock run --ttl 60m n cat &")
     tty.expect_exact("continue within")
     tty.expect_exact("Stopped")
+
+
+@pytest.mark.parametrize("words, last", [(("run", "n", "true"), "released"), (("run", "n", "-c", "kill $$"), "released"),
+                                         (("acquire", "--for", "1m", "n"), "acquired"), (("list",), "no locks")])
+def test_verbose_lists_the_settings_last(on_local, words, last):
+    before, after = on_local.run("-v", *words).err.split("klock: url ")
+    assert last in before and "klock: n: " not in after

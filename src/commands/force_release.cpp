@@ -9,6 +9,8 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
+#include <cctype>
 #include <chrono>
 
 namespace klock {
@@ -200,9 +202,13 @@ class ForcedRelease {
   bool confirmed() const {
     const std::string question = this->question() + " [y/N] ";
     if (write(STDERR_FILENO, question.data(), question.size()) < 0) return false;
-    char answer[16]{};
-    const ssize_t got = read(STDIN_FILENO, answer, sizeof answer);
-    return got > 0 && (answer[0] == 'y' || answer[0] == 'Y');
+    std::array<char, 4096> line{};  // a terminal's longest line: the shell would run what we leave unread
+    if (read(STDIN_FILENO, line.data(), line.size()) <= 0) return false;
+    std::string answer;
+    for (const char letter : line)
+      if (const auto byte = static_cast<unsigned char>(letter); byte > ' ')
+        answer += static_cast<char>(std::tolower(byte));
+    return answer == "y" || answer == "yes";
   }
 
   std::string question() const {

@@ -98,3 +98,13 @@ def test_a_background_job_that_reads_the_terminal_says_so_too(on_redis, prompt):
 def test_verbose_lists_the_settings_last(on_local, words, last):
     before, after = on_local.run("-v", *words).err.split("klock: url ")
     assert last in before and "klock: n: " not in after
+
+
+def test_only_yes_confirms_a_forced_release(on_local, prompt):
+    on_local.hold("n")
+    tty = prompt(on_local)
+    for answer, status in (("yak", 1), ("you must be joking, no", 1), (" Yes ", 0)):
+        tty.sendline("klock force-release n")
+        tty.expect_exact("[y/N]")
+        tty.enter(answer)
+        assert tty.enter("echo $?") == f"{status}\r\n"

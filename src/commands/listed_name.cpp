@@ -2,21 +2,29 @@
 #include "commands/listed_name.hpp"
 
 #include "output/escape.hpp"
+#include "output/shell_quote.hpp"
 
 #include <algorithm>
 
 namespace klock {
 
-std::vector<LockState> namesakes_of(const Context& context, const LockName& lock) {
+Result<std::vector<LockState>> namesakes_of(const Context& context, const LockName& lock, Instant deadline,
+                                            Interrupt interrupt) {
   std::string pattern;
   for (const char letter : lock.name) {
     if (std::string_view("*?[\\").find(letter) != std::string_view::npos) pattern += '\\';
     pattern += letter;
   }
-  const Instant deadline =
-      std::min(store_deadline(context.settings), BootClock::now() + std::chrono::seconds(1));
-  auto states = context.store->list(pattern, deadline, {}).value_or(std::vector<LockState>());
-  std::erase_if(states, [&](const LockState& state) {
+  auto states = context.store->list(pattern, deadline, interrupt);
+  if (!states) {
+    const std::string what = "cannot tell whether it is held under another key: " + states.error().what;
+    if (states.error().kind != ErrorKind::refused)
+      return failure(states.error().kind, what,
+                     "to look at its usual key only, add --key " + shell_word(lock.key));
+    tell_nothing_found(context, lock.as_typed(), what);
+    return std::vector<LockState>();
+  }
+  std::erase_if(*states, [&](const LockState& state) {
     return plain_name(context.settings.prefix.value, state.lock.key).has_value() ||
            state.lock.key == lock.key;
   });

@@ -9,9 +9,10 @@ namespace klock {
 
 // What `list` shows can be given to those who look at locks, though the lock was taken with --key.
 
-// The locks of other keys that are listed under the name of `lock`. Blocks for a second at most; where the
-// list cannot be had there are none.
-std::vector<LockState> namesakes_of(const Context& context, const LockName& lock);
+// The locks with other keys that are listed under the name of `lock`. Blocks until `deadline` at most. A user
+// who may not list locks gets none. Errors: the store's; the name must not be called free then.
+Result<std::vector<LockState>> namesakes_of(const Context& context, const LockName& lock, Instant deadline,
+                                            Interrupt interrupt);
 
 // Precondition: there is at least one. Errors: usage, if there are several.
 Result<LockName> only_one_of(const std::vector<LockState>& namesakes);

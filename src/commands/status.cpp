@@ -25,8 +25,10 @@ Result<std::vector<LockState>> look_at(const Context& context, const StatusReque
   for (const std::string& name : request.names) {
     KLOCK_TRY(lock, make_lock_name(context.settings.prefix.value, name, request.key));
     KLOCK_TRY(found, inspect_spellings(*context.store, lock, store_deadline(context.settings), {}));
-    if (!request.key && found.front().occupancy == Occupancy::free)
-      if (auto others = namesakes_of(context, lock); !others.empty()) found = std::move(others);
+    if (!request.key && found.front().occupancy == Occupancy::free) {
+      KLOCK_TRY(others, namesakes_of(context, lock, store_deadline(context.settings), {}));
+      if (!others.empty()) found = std::move(others);
+    }
     for (LockState& state : found) states.push_back(std::move(state));
   }
   return states;

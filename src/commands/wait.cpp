@@ -17,6 +17,7 @@ using std::chrono::milliseconds;
 
 constexpr Duration k_first_look = milliseconds(20);
 constexpr Duration k_longest_look = milliseconds(500);
+constexpr Duration k_least_list_time = milliseconds(1000);
 constexpr Duration k_slack = milliseconds(5);  // past an expiry, before looking
 
 // Looks again and again until nobody holds the lock, and never takes it.
@@ -36,10 +37,7 @@ class FreedomWatch {
   Result<Interruption> run() {
     for (Backoff looks(k_first_look, k_longest_look);;) {
       KLOCK_TRY(state, look());
-      if (state && state->occupancy == Occupancy::free) {
-        if (turn_to_namesake()) continue;
-        return Interruption{k_exit_ok};
-      }
+      if (state && state->occupancy == Occupancy::free) return Interruption{k_exit_ok};
       if (!state && !away_) return report_interruption(context_, name_, signals_);
       const Instant now = BootClock::now();
       Instant again = std::min(now + looks.next(), policy_.limit);
@@ -64,15 +62,16 @@ class FreedomWatch {
   }
 
  private:
-  // False: none is taken.
-  bool turn_to_namesake() {
-    if (exact_) return false;
-    for (LockState& other : namesakes_of(context_, lock_))
-      if (other.occupancy != Occupancy::free) {
-        lock_ = std::move(other.lock);
-        return true;
-      }
-    return false;
+  // The state of the lock; if that is free, of a taken one that is listed under its name.
+  Result<LockState> inspect() const {
+    const Interrupt interrupt{signals_.fd()};
+    KLOCK_TRY(states, inspect_spellings(*context_.store, lock_, look_deadline(), interrupt));
+    if (exact_ || states.front().occupancy != Occupancy::free) return std::move(states.front());
+    const Instant deadline = std::max<Instant>(look_deadline(), BootClock::now() + k_least_list_time);
+    KLOCK_TRY(others, namesakes_of(context_, lock_, deadline, interrupt));
+    for (LockState& other : others)
+      if (other.occupancy != Occupancy::free) return std::move(other);
+    return std::move(states.front());
   }
 
   // The last look comes at the limit.
@@ -84,24 +83,24 @@ class FreedomWatch {
 
   // nullopt: the store is `away_` but may come back, or else a signal came.
   Result<std::optional<LockState>> look() {
-    auto states = inspect_spellings(*context_.store, lock_, look_deadline(), Interrupt{signals_.fd()});
+    auto state = inspect();
     const Instant now = BootClock::now();
-    if (states) {
+    if (state) {
       away_.reset();
       seen_at_ = now;
-      return std::optional<LockState>(std::move(states->front()));
+      return std::optional<LockState>(*std::move(state));
     }
     const bool interrupted = is_raised(Interrupt{signals_.fd()});
-    const bool passing = may_pass(states.error().kind) && seen_at_ && now - *seen_at_ < policy_.reconnect;
+    const bool passing = may_pass(state.error().kind) && seen_at_ && now - *seen_at_ < policy_.reconnect;
     if (interrupted) {
       away_.reset();
       return std::nullopt;
     }
     if (passing) {
-      away_ = std::move(states).error();
+      away_ = std::move(state).error();
       return std::nullopt;
     }
-    return tl::unexpected(std::move(states).error());
+    return tl::unexpected(std::move(state).error());
   }
 
   const std::string& name_;

@@ -40,6 +40,10 @@ std::optional<Release::End> Release::release(HeldLock& lock, bool complete, Inst
       if (needs_another_turn(released, until, limit)) return std::nullopt;
       return unconfirmed(lock, complete, doubt);
     }
+    if (const Status marked = lock.session->marked(); !marked)
+      context_.say.tell(
+          about(lock.name, "the command succeeded, but the mark of --once is missing: " + marked.error().what,
+                context_.store->describe(), "the next run will do the work again"));
     // An earlier turn may have ended the hold: that is no loss.
     if (!doubt.empty() && *released != Released::interrupted) released = Released::done;
     if (*released == Released::done && lock.lease.joined) return ends(End::kept, "left to its holder");

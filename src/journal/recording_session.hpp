@@ -23,6 +23,7 @@ class RecordingSession final : public LockSession {
   Result<Renewal> confirm(Instant deadline, Interrupt interrupt) override;
   Result<Released> release(Instant deadline, Interrupt interrupt) override;
   Result<Released> complete(Instant deadline, Interrupt interrupt) override;
+  Status marked() const override { return inner_->marked(); }
   Status count_min_hold(bool counts) override { return inner_->count_min_hold(counts); }
   void on_command_started() override;
   void explain_end(EventKind kind, std::string reason) override;

@@ -123,6 +123,8 @@ class LockSession {
 
   // Like release(), and marks Claim::once as completed in the same step, if the hold was ours.
   virtual Result<Released> complete(Instant deadline, Interrupt interrupt) = 0;
+  // After complete(): an error if the lock was released, but the mark could not be written.
+  virtual Status marked() const { return {}; }
 
   // Whether Claim::min_hold counts at the release: only for a command that was started, so not before this
   // says so. Means nothing for a joined hold. Errors: system.

@@ -108,3 +108,10 @@ def test_only_yes_confirms_a_forced_release(on_local, prompt):
         tty.expect_exact("[y/N]")
         tty.enter(answer)
         assert tty.enter("echo $?") == f"{status}\r\n"
+
+
+def test_a_mark_that_cannot_be_written_is_no_failed_release(on_local):
+    done = on_local.start_program("strace", "-o", "/dev/null", "-e", "inject=/^rename:error=ENOSPC",
+                                  on_local.path, "run", "--once", "k", "n", "true")
+    assert done.wait() == 0 and "the mark of --once is missing" in done.err and "confirmed" not in done.err
+    assert "released" in on_local.run("log").out and on_local.run("once", "show", "n", "k").status == 1

@@ -172,15 +172,12 @@ Result<Released> LocalSession::release(Instant deadline, Interrupt interrupt) {
 }
 
 Result<Released> LocalSession::complete(Instant deadline, Interrupt interrupt) {
-  Status marked;
   if (lease_ && claim_.once) {
     KLOCK_TRY(renewal, renew_kept());
     if (std::holds_alternative<Renewed>(renewal))
-      marked = markers_.put(claim_.lock.key, *claim_.once, claim_.who);
+      marked_ = markers_.put(claim_.lock.key, *claim_.once, claim_.who);
   }
-  auto released = release(deadline, interrupt);
-  if (!marked) return tl::unexpected(std::move(marked).error());
-  return released;
+  return release(deadline, interrupt);
 }
 
 // The record tells it from now on, as it may outlive us.

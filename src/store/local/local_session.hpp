@@ -37,6 +37,7 @@ class LocalSession final : public LockSession {
   Result<Renewal> confirm(Instant deadline, Interrupt interrupt) override;
   Result<Released> release(Instant deadline, Interrupt interrupt) override;
   Result<Released> complete(Instant deadline, Interrupt interrupt) override;
+  Status marked() const override { return marked_; }
   Status count_min_hold(bool counts) override;
   std::optional<StopRequest> order_at_release() const override { return order_at_release_; }
   bool stays() const override { return stays_; }
@@ -146,6 +147,7 @@ class LocalSession final : public LockSession {
 
   const std::shared_ptr<const LockDirectory> directory_;
   const Markers markers_;
+  Status marked_;
   const EventFile events_;
   const FenceClock fence_clock_;
   const std::string prefix_;

@@ -79,7 +79,7 @@ class ShellAcquisition {
   Status prepare() {
     if (settings_.conflict_exit_code.value == k_exit_ok)
       return failure(ErrorKind::usage,
-                     settings_.conflict_exit_code.where + " 0 would have the shell go on without the lock");
+                     settings_.conflict_exit_code.where + " 0 would let the shell continue without the lock");
     KLOCK_TRY(claim, make_claim(request_, settings_));
     KLOCK_TRY(signal, stop_signal(settings_));
     signal_ = signal;
@@ -136,7 +136,7 @@ class ShellAcquisition {
       if (own_) {
         context().say.tell(about(request_.name, "this shell or its caller holds it already",
                                  context().store->describe(),
-                                 "klock release " + request_.name + " ends that"));
+                                 "klock release " + request_.name + " releases it"));
         return {busy_status()};
       }
       if (!without_token_.report(context(), request_.name, true, busy_status()))

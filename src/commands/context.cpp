@@ -69,15 +69,15 @@ void tell_unwritten(const Context& context, const std::string& name, const std::
   static bool told = false;
   if (why.empty() || std::exchange(told, true)) return;
   context.say.tell(about(name, "the lock is held, but its details could not be written: " + why,
-                         context.store->describe(), "make room there"));
+                         context.store->describe(), "free some disk space there"));
 }
 
 void tell_flaws(const Context& context, const std::string& name, const Lease& lease) {
   tell_unwritten(context, name, lease.unwritten);
   if (lease.fence_restarted)
-    context.say.tell(about(name,
-                           "the stored fence was too large; fences go on from " + std::to_string(lease.fence),
-                           context.store->describe(), "reset whatever has seen a greater one"));
+    context.say.tell(
+        about(name, "the stored fence was too large; fences continue from " + std::to_string(lease.fence),
+              context.store->describe(), "reset every resource that has seen a higher fence"));
 }
 
 void tell_nothing_found(const Context& context, const std::string& name, const std::string& what) {

@@ -64,7 +64,7 @@ class ForcedRelease {
     const auto is_named = [&](const Holder& holder) { return holder.id == request_.id; };
     LockState& state = std::any_of(last.begin(), last.end(), is_named) ? states.back() : states.front();
     if (states.size() > 1 && !request_.id)
-      no("an older klock holds it too, under the name as it is typed",
+      no("an older klock holds it too, under the exact spelling that you typed",
          "repeat this command to end that hold");
     if (state.lock.key == lock_.old_key) lock_ = old_lock(lock_);
     return std::move(state);
@@ -86,7 +86,7 @@ class ForcedRelease {
     if (state.occupancy == Occupancy::free)
       no("nobody holds it", {});
     else if (state.holders.empty())
-      no("it changed hands while we looked", "try again");
+      no("its holder has just changed", "try again");
     several_ = state.holders.size() > 1;
     for (Holder& holder : state.holders) {
       const char* how = holder.cooldown ? "kept taken by --min-hold after " : "held by ";
@@ -96,7 +96,7 @@ class ForcedRelease {
       if (!request_.id || holder.id == *request_.id) holders_.push_back(std::move(holder));
     }
     if (holders_.empty() && !state.holders.empty())
-      no("held by somebody else by now, not by id " + *request_.id, {});
+      no("now held by somebody else, not by id " + *request_.id, {});
     std::erase_if(holders_, [&](const Holder& holder) { return is_refused(holder); });
     return {};
   }
@@ -108,7 +108,8 @@ class ForcedRelease {
     } else if (request_.stale) {
       if (provably_dead(holder.who, lock_.name, holder.id)) return false;
       no(of(holder) + "not proven dead: " +
-             (holder.foreign || is_process(holder) ? "its process may still live" : "it needs no process"),
+             (holder.foreign || is_process(holder) ? "its process may still be running"
+                                                   : "this hold needs no process"),
          without_stale(holder));
     } else {
       if (!holder.foreign) return false;
@@ -139,7 +140,7 @@ class ForcedRelease {
     if (*removed != Eviction::done || !holder.foreign) return {};
     if (const auto woken = store_.wake_others(lock_, holder, store_deadline(context_.settings)); !woken)
       context_.say.explain(about(
-          request_.name, "removed, but those of its own kind who wait were not woken: " + woken.error().what,
+          request_.name, "removed, but the other program's waiters were not woken: " + woken.error().what,
           store_.describe(), woken.error().hint));
     return {};
   }
@@ -152,7 +153,7 @@ class ForcedRelease {
       const bool is_over = BootClock::now() >= limit;
       if (!state && (is_over || !may_pass(state.error().kind))) {
         for (const Holder& holder : asked)
-          tell(of(holder) + "what came of the request to stop cannot be seen; it stands", {});
+          tell(of(holder) + "cannot see whether the holder has stopped; the request to stop stands", {});
         return tl::unexpected(state.error());
       }
       std::erase_if(asked, [&](const Holder& holder) {
@@ -190,7 +191,7 @@ class ForcedRelease {
         tell(of(holder) + "ended by itself meanwhile", {});
         break;
       case Eviction::changed:
-        no(of(holder) + "somebody else holds it by now", "look again: klock status " + request_.name);
+        no(of(holder) + "somebody else holds it now", "look again: klock status " + request_.name);
         break;
       case Eviction::foreign:
         no(of(holder) + "held by another client, which can't be asked to stop",
@@ -262,10 +263,10 @@ int force_release(const ForceReleaseRequest& request) {
   auto lock = make_lock_name(context->settings.prefix.value, request.name, request.key);
   if (!lock) return fail(lock.error());
   if (request.now && request.stale)
-    return fail({ErrorKind::usage, "--now and --stale exclude each other",
+    return fail({ErrorKind::usage, "--now and --stale cannot be used together",
                  "--stale removes only what is proven dead"});
   if (!request.yes && (isatty(STDIN_FILENO) == 0 || isatty(STDERR_FILENO) == 0))
-    return fail({ErrorKind::usage, "there is no terminal to ask on",
+    return fail({ErrorKind::usage, "there is no terminal to ask for confirmation",
                  "add --yes, and --id to name the hold you mean"});
   const auto status = ForcedRelease(request, *context, std::move(*lock)).run();
   return status ? *status : fail(status.error());

@@ -161,7 +161,8 @@ void Hold::tell_overlap() {
   const auto lost =
       std::find_if(locks_.begin(), locks_.end(), [](const HeldLock& lock) { return lock.lost; });
   if (!end_.stop_refused || lost == locks_.end() || !std::exchange(may_tell_overlap_, false)) return;
-  tell_(lost->name, "the lock is lost, and the command still runs", "the next holder may run beside it");
+  tell_(lost->name, "the lock is lost, and the command still runs",
+        "the next holder may run at the same time");
 }
 
 void Hold::tell_suspension() const {
@@ -200,7 +201,7 @@ void Hold::on(HeldLock& lock, const Lost& lost) {
     end_.order = lost.removed;
   }
   if (is_stopping || settings_.on_lost.value == OnLost::stop) return job_.stop(StopCause::lost);
-  tell_(lock.name, "the lease is lost: " + why + "; the command runs on (--on-lost warn)", {});
+  tell_(lock.name, "the lease is lost: " + why + "; the command keeps running (--on-lost warn)", {});
 }
 
 void Hold::on(HeldLock& lock, const StopAsked& asked) {
@@ -213,10 +214,10 @@ void Hold::on(HeldLock& lock, const Trouble& trouble) {
   const Duration left = std::max<Duration>(
       std::chrono::floor<milliseconds>(trouble.deadline - BootClock::now()), Duration::zero());
   look_for_unstoppable();
-  const std::string then = warned_ ? "the lock is lost in " : "the command is dead in ";
+  const std::string then = warned_ ? "the lock is lost in " : "the command is killed in ";
   tell_(lock.name, "the lease can't be renewed just now: " + trouble.error.what,
         settings_.on_lost.value == OnLost::stop
-            ? "trying again; without success " + then + format_duration(left)
+            ? "trying again; if that fails, " + then + format_duration(left)
             : "trying again");
 }
 
@@ -225,7 +226,7 @@ void Hold::on(HeldLock& lock, const Recovered&) {
 }
 
 void Hold::on(HeldLock& lock, const Reclaimed&) {
-  tell_(lock.name, "its record had vanished from the store and was taken back; no klock held it in between",
+  tell_(lock.name, "its record was missing from the store and has been restored; no klock held it in between",
         {});
 }
 

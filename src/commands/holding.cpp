@@ -18,7 +18,7 @@ namespace {
 using std::chrono::milliseconds;
 
 std::string ordered(const StopRequest& order) {
-  return "a stop was asked for " + describe_order(order);
+  return "a stop was requested " + describe_order(order);
 }
 
 std::string removed_by(const std::optional<StopRequest>& order) {
@@ -76,7 +76,8 @@ class Holding {
       return no(why_over(renewal), hint);
     }
     if (renewed->stop && !renewed->stop->released)
-      context_.say.tell(line(ordered(*renewed->stop), "klock release " + request_.name + " does that"));
+      context_.say.tell(
+          line(ordered(*renewed->stop), "klock release " + request_.name + " releases the lock"));
     return k_exit_ok;
   }
 
@@ -100,13 +101,14 @@ class Holding {
     if (released == Released::done) return k_exit_ok;
     if (const auto still = session_->confirm(store_deadline(context_.settings), {});
         still && std::holds_alternative<Renewed>(*still))
-      return no("this token is that of a run which has joined the hold", "its part ends with its command");
+      return no("this token belongs to a run that has joined the hold",
+                "that run leaves the hold when its command ends");
     if (known_.fallback == Fallback::none)
       if (const HoldAdvice advice = advise_without_token(context_, request_, lock_); !advice.holder.empty())
         return no("the lock is not held with this token, but by " + advice.holder, advice.hint);
     return no(released == Released::gone ? "nothing is held with this token"
                                          : "the lock is not held with this token",
-              "--token or --token-file names another hold than KLOCK_TOKEN");
+              "for another hold, give its token with --token or --token-file");
   }
 
  private:

@@ -158,9 +158,7 @@ class KeeperProcess {
 
   std::string signalled() const { return "this shell is sent SIG" + signal_name(shell_signal()); }
 
-  void tell(const StopRequest& order) {
-    tell("the lock was released by force " + describe_order(order), signalled());
-  }
+  void tell(const StopRequest& order) { tell(describe_release(order), signalled()); }
 
   void tell(const std::string& what, const std::string& hint) {
     const Fd shells = stderr_.open();
@@ -199,7 +197,7 @@ class KeeperProcess {
 Result<Keeper> Keeper::start(const KeeperOptions& options) {
   std::array<int, 2> ends{};
   if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends.data()) != 0)
-    return system_failure("cannot make a line to the keeper", errno);
+    return system_failure("cannot create a socket to the keeper", errno);
   Fd ours = off_standard(Fd(ends[0]));
   Fd keepers = off_standard(Fd(ends[1]));
   const pid_t pid = fork();

@@ -152,8 +152,7 @@ Result<Acquisition> Locks::take_all(const WaitPolicy& policy, Interrupt interrup
   start_over(count);
   if (ended && renewal.order() && !renewal.signalled()) {
     last_name_ = renewal.ordered();
-    return failure(ErrorKind::forced, "the lock was released by force " + describe_order(*renewal.order()) +
-                                          "; the command was not started");
+    return failure(ErrorKind::forced, describe_release(*renewal.order()) + "; the command was not started");
   }
   again = ended && !renewal.signalled() && got && std::holds_alternative<Interrupted>(*got);
   return got;

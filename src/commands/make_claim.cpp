@@ -16,7 +16,8 @@ ErrorKind kind_of_mistake(Origin origin) {
 Result<std::string> chosen_group(const Setting<std::string>& group) {
   const auto fits = group.value.empty() ? Status{} : check_once_key(group.value);
   if (fits) return normal_word(group.value);
-  return failure(kind_of_mistake(group.origin), group.where + ": no name for a group: '" + group.value + "'",
+  return failure(kind_of_mistake(group.origin),
+                 group.where + ": not a valid group name: '" + group.value + "'",
                  "1 to 200 bytes of UTF-8 without spaces and control characters");
 }
 
@@ -24,9 +25,10 @@ Result<std::string> chosen_group(const Setting<std::string>& group) {
 Result<std::size_t> chosen_replicas(const Setting<std::size_t>& replicas, const StoreUrl& url) {
   const bool local = std::holds_alternative<LocalUrl>(url);
   if (replicas.value == 0 || !(local || std::holds_alternative<RedlockUrl>(url))) return replicas.value;
-  return failure(kind_of_mistake(replicas.origin),
-                 replicas.where + (local ? ": the store of this host has no replicas"
-                                         : ": it does not go with a Redlock, whose servers are no replicas"));
+  return failure(
+      kind_of_mistake(replicas.origin),
+      replicas.where + (local ? ": the store of this host has no replicas"
+                              : ": it does not go with a Redlock, whose servers are not replicas"));
 }
 
 }  // namespace

@@ -160,7 +160,8 @@ std::unique_ptr<ReturnWatch> Outage::watch_return(std::function<void()> then) {
   });
   if (!watch)
     context_.say.tell(about(first().lock.as_typed(), "cannot start the thread that looks for the store",
-                            context_.store->describe(), "its return will not be told or noted"));
+                            context_.store->describe(),
+                            "klock will not report or log when the store is back"));
   return watch;
 }
 

@@ -154,8 +154,8 @@ bool OwnHold::adopt(std::vector<Claim>& claims) {
 std::string OwnHold::remedy(const std::string& name) const {
   if (purpose_ == Purpose::run)
     return "to run under that hold, pass KLOCK_HELD on, as with sudo --preserve-env=KLOCK_HELD";
-  if (!ancestor_.is_shell && purpose_ == Purpose::wait) return "it is not free before this command has ended";
-  if (known_token_of(holder_.id)) return "klock release " + name + " ends that";
+  if (!ancestor_.is_shell && purpose_ == Purpose::wait) return "it stays held until this command has ended";
+  if (known_token_of(holder_.id)) return "klock release " + name + " releases it";
   if (ancestor_.keeper != 0)
     return "its token is not in KLOCK_HELD, but kill " + std::to_string(ancestor_.keeper) + " ends that hold";
   return "klock run can join that hold if it gets KLOCK_HELD, as with sudo --preserve-env=KLOCK_HELD";

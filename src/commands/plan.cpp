@@ -42,7 +42,8 @@ Result<std::vector<Claim>> make_claims(const RunRequest& request, const Settings
     if (std::none_of(claims.begin(), claims.end(), same)) claims.push_back(claim);
   }
   if (claims.size() > k_most_holds)
-    return failure(ErrorKind::usage, "at most " + std::to_string(k_most_holds) + " locks go into one run");
+    return failure(ErrorKind::usage,
+                   "at most " + std::to_string(k_most_holds) + " locks are allowed in one run");
   if (request.once) claims.front().once = make_once(*request.once, request.key.has_value(), settings);
   return claims;
 }

@@ -15,7 +15,7 @@ namespace {
 
 Result<KnownToken> checked(std::string_view text, const std::string& where, ErrorKind kind) {
   if (auto known = parse_token(text)) return *std::move(known);
-  return failure(kind, where + " is not a token: 32 hexadecimal digits",
+  return failure(kind, where + " is not a token: expected 32 hexadecimal digits",
                  "klock acquire prints it as KLOCK_TOKEN");
 }
 
@@ -34,8 +34,7 @@ Result<KnownToken> read_token(const std::string& path) {
 Result<std::vector<KnownToken>> find_tokens(const std::optional<std::string>& given,
                                             const std::optional<std::string>& file) {
   if (given || file) {
-    KLOCK_TRY(token,
-              given ? checked(*given, "--token: what was given", ErrorKind::usage) : read_token(*file));
+    KLOCK_TRY(token, given ? checked(*given, "--token: the value", ErrorKind::usage) : read_token(*file));
     return std::vector<KnownToken>{std::move(token)};
   }
   const char* const ours = std::getenv("KLOCK_TOKEN");

@@ -13,7 +13,7 @@
 namespace klock {
 namespace {
 
-constexpr char k_may_overlap[] = ": if the lock is lost it may run on beside the next holder";
+constexpr char k_may_overlap[] = ": if the lock is lost it may keep running beside the next holder";
 
 std::string how_to_reach() {
   return geteuid() == 0 ? "give klock the capability CAP_KILL"
@@ -56,7 +56,7 @@ Warning warn_of_refusal(const Refusal& refusal) {
   const std::string by_hand = "sudo kill -" + signal_name(refusal.signal) + " " + std::to_string(refusal.pid);
   if (refusal.of == Refusal::Of::forwarding) return {what, "send it yourself: " + by_hand};
   return {"cannot stop the command: " + what,
-          "klock waits for its end; end it with '" + by_hand + "', and next time " + how_to_reach()};
+          "klock waits until it ends; end it with '" + by_hand + "', and next time " + how_to_reach()};
 }
 
 Status GuardsRenewal::keep(LockStore& store, Claim claim, Instant deadline) {

@@ -97,17 +97,15 @@ bool Verdict::decide_loss(const HoldEnd& end, bool ordered, const Settings& sett
   const std::string stop_text = !ran                             ? "; " + who + " was not started"
                                 : end.stopped != StopCause::none ? "; " + stopped + since
                                                                  : "";
-  if (ordered) {
-    const std::string told = describe_order(*end.order);
-    const char* how = end.order->released ? "the lock was " : "the lock was released by force ";
-    return settle_as("forced", k_exit_lost, told, how + told + stop_text, {});
-  }
+  if (ordered)
+    return settle_as("forced", k_exit_lost, describe_order(*end.order),
+                     describe_release(*end.order) + stop_text, {});
   if (!end.lost.empty())
     return settle_as("lost", k_exit_lost, end.lost, "the lease was lost: " + end.lost + stop_text,
                      ran ? "somebody else may have run since; check what " + who + " did" : "");
   if (lost_at_release_)
     return settle_as("lost", k_exit_lost, "not ours at the release",
-                     "the lease was lost: at the release it was not ours any more",
+                     "the lease was lost: the lock was not ours any more when klock came to release it",
                      "somebody else may have run meanwhile; check what " + who + " did");
   if (end.stopped == StopCause::max_hold)
     return settle_as("max_hold", k_exit_max_hold, {},
@@ -115,7 +113,7 @@ bool Verdict::decide_loss(const HoldEnd& end, bool ordered, const Settings& sett
                      {});
   if (end.stopped == StopCause::guard_gone)
     return settle_as("error", k_exit_system, "the guard process died", "the guard process died" + stop_text,
-                     "who killed it?");
+                     "find out what killed it");
   return false;
 }
 

@@ -194,7 +194,7 @@ int watch(const WatchRequest& request) {
   if (isatty(STDIN_FILENO) == 1 && isatty(STDOUT_FILENO) == 1) return watch_live(request);
   return report_failure(request.flags, "watch",
                         {ErrorKind::usage, "standard input and output are not a terminal",
-                         "--once prints the locks once, 'klock list' too"});
+                         "to print the locks once, use --once or 'klock list'"});
 }
 
 }  // namespace klock

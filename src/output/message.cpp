@@ -86,6 +86,13 @@ std::string describe_order(const StopRequest& order) {
   return "by " + by + (order.reason.empty() ? "" : ", reason: " + escape_text(order.reason));
 }
 
+std::string describe_release(const StopRequest& order) {
+  if (order.released) return "the lock was " + describe_order(order);
+  std::string text = (order.by.empty() ? "someone" : escape_text(order.by, 320)) + " forced the release";
+  append_part(text, ", reason: ", escape_text(order.reason), "");
+  return text;
+}
+
 std::string describe_client(const Holder& holder) {
   return holder.client.empty() ? "another client" : "another client, probably " + holder.client;
 }

@@ -38,6 +38,8 @@ std::string describe_holder(const Holder& holder);
 std::string describe_client(const Holder& holder);
 // Who ended a hold, and why, escaped: "by ann@db1, reason: ...".
 std::string describe_order(const StopRequest& order);
+// The same as a sentence: "ann@db1 forced the release, reason: ...".
+std::string describe_release(const StopRequest& order);
 std::string describe_person(const Person& who);
 // "completed by root@host pid 123 (import.sh) at 2026-11-29 17:53:00, kept for 29d23h more"
 std::string describe_marker(const Marker& marker);

@@ -54,9 +54,9 @@ class Exposition {
             [](const GroupStatistics& group) { return group.conflicts(); });
     histogram("klock_wait_seconds", "Time waited before the lock was acquired.", &GroupStatistics::waited);
     histogram("klock_hold_seconds", "Time that the lock was held.", &GroupStatistics::held);
-    histogram("klock_unrenewed_hold_seconds", "Time that leases were held which nobody renews.",
+    histogram("klock_unrenewed_hold_seconds", "Hold time of leases that are not renewed.",
               &GroupStatistics::unrenewed);
-    histogram("klock_late_renewal_seconds", "Time since the last renewal, of those that came late.",
+    histogram("klock_late_renewal_seconds", "Time between a late renewal and the one before it.",
               &GroupStatistics::late);
     return std::move(text_);
   }

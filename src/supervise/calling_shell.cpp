@@ -13,7 +13,7 @@ namespace klock {
 namespace {
 
 tl::unexpected<Error> no_calling_shell(const std::string& why) {
-  return failure(ErrorKind::usage, why + ", so klock cannot tell whose lock it would be",
+  return failure(ErrorKind::usage, why + ", so klock cannot tell which process the lock is for",
                  "name the shell with --pid $$, or take a lease with --no-keeper");
 }
 

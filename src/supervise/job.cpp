@@ -101,7 +101,7 @@ Job::Job(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
 Result<std::unique_ptr<Job>> Job::prepare(JobOptions options) {
   std::array<int, 2> ends{};
   if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, ends.data()) != 0)
-    return system_failure("cannot make a line to the guard", errno);
+    return system_failure("cannot create a socket to the guard", errno);
   Fd line(ends[0]);
   Fd guards_end(ends[1]);
   KLOCK_TRY(page, Impl::share_page());
@@ -231,7 +231,7 @@ Result<std::optional<JobEvent>> Job::next_event(const OnRefusal& on_refusal, con
     // had to say itself.
     if (got < 0 && (errno == EINTR || errno == ECONNRESET)) continue;
     if (got < 0 && errno == EAGAIN) return std::nullopt;
-    if (got < 0) return system_failure("cannot hear the guard", errno);
+    if (got < 0) return system_failure("cannot read from the guard process", errno);
     if (got <= 0) return impl.take_over(on_refusal);
     if (auto event = impl.on_report(report, on_refusal, on_suspend)) return event;
   }
@@ -258,8 +258,7 @@ Status Job::Impl::write_order(Order order, const std::vector<int>& fds) const {
   alignas(cmsghdr) std::array<char, CMSG_SPACE(sizeof(int) * k_most_hold_fds)> control{};
   std::vector<int> sent;
   std::copy_if(fds.begin(), fds.end(), std::back_inserter(sent), [](int fd) { return fd >= 0; });
-  if (sent.size() > k_most_hold_fds)
-    return failure(ErrorKind::system, "these are too many locks for the guard");
+  if (sent.size() > k_most_hold_fds) return failure(ErrorKind::system, "too many locks for the guard");
   if (!sent.empty()) {
     const std::size_t size = sizeof(int) * sent.size();
     message.msg_control = control.data();

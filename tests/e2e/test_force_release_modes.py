@@ -202,7 +202,7 @@ def test_shell_is_told_by_whom_and_why(store, words, how):
     assert force(store, *how, "--reason", "it\nhangs").status == 0
     assert script.wait() == 128 + signal.SIGTERM
     (line,) = [line for line in script.err.splitlines() if line.startswith("klock: n: ")]
-    assert "released by force by" in line and "it\\x0Ahangs" in line and "SIGTERM" in line
+    assert "forced the release" in line and "it\\x0Ahangs" in line and "SIGTERM" in line
     assert all(part in line for part in TOLD[:2])
 
 

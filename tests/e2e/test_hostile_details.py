@@ -103,7 +103,7 @@ def test_order_of_another_administrator_is_shown_safely(on_redis, client, kind):
     hold = on_redis.state("n")["holders"][0]["id"]
     client.hset("{klock:n}:requests", hold, json.dumps({"by": EVIL[kind], "reason": EVIL[kind], "id": hold}))
     assert holder.wait() == 79
-    assert "by force" in holder.err
+    assert "forced the release" in holder.err
     check(holder, kind)
     assert holder.err.count("\n") == 1
 

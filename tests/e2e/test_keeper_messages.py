@@ -34,7 +34,7 @@ def test_a_socket_gets_the_message(force):
     with ours:
         force("", stderr=theirs)
         ours.settimeout(10 * SLOW)
-        assert b"released by force" in ours.recv(4096)
+        assert b"forced the release" in ours.recv(4096)
 
 
 def test_a_file_that_is_open_for_reading_stays_as_it_is(force, tmp_path):

@@ -111,4 +111,4 @@ def test_all_of_several_take_their_records_back_with_on_gone_reclaim(on_redis, c
     wait_until(lambda: len(on_redis.state("n")["holders"]) == 3, what="all are back")
     on_redis.let("go")
     assert [holder.wait() for holder in holders] == [0, 0, 0]
-    assert all("taken back" in holder.err for holder in holders)
+    assert all("has been restored" in holder.err for holder in holders)

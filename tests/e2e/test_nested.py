@@ -185,7 +185,7 @@ def test_one_that_joined_is_told_by_whom_and_why(nested, how):
     assert store.run("force-release", "--yes", *how, "--reason", "it hangs", "n").status == 0
     files = [pathlib.Path(store.directory, name) for name in ("inner.out", "inner.err")]
     wait_until(lambda: files[0].exists() and files[0].read_text() == "status 79\n", what="the inner run ends")
-    assert "by force by" in files[1].read_text() and "it hangs" in files[1].read_text()
+    assert "forced the release" in files[1].read_text() and "it hangs" in files[1].read_text()
 
 
 def test_stale_spares_what_only_a_joined_run_keeps(nested):

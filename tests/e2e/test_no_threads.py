@@ -41,7 +41,7 @@ def test_a_local_hold_hears_of_a_forced_release(on_local, start, script, status,
     run = start(on_local, script)
     wait_until(lambda: "up" in run.out, 10)
     assert on_local.run("force-release", "-y", *how, "n").status == 0
-    assert run.wait() == status and "by force" in run.err
+    assert run.wait() == status and "forced the release" in run.err
 
 
 def test_a_local_waiter_gets_its_turn(on_local, start):

@@ -197,7 +197,7 @@ def test_a_killed_klock_without_scripts_is_released_by_its_guard(user, on_redis)
 def test_an_administrator_stops_a_run_without_scripts(user, on_redis):
     holder = user(*rights("plain")).hold("n", "--ttl", "3s")
     assert on_redis.run("force-release", "--yes", "n", timeout=30).status == 0
-    assert holder.wait() == 79 and "by force" in holder.err
+    assert holder.wait() == 79 and "forced the release" in holder.err
 
 
 def test_a_database_other_than_0(make_klock, user, redis, client):

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """What a shell is told when its lock is taken from it, and that no shell can prevent that."""
 import pathlib
+import re
 import signal
 
 import pexpect
@@ -16,7 +17,7 @@ def test_the_message_and_the_log_of_the_script_both_stay_whole(store):
     assert store.run("force-release", "--yes", "n").status == 0
     assert script.wait() == 3
     first, message, last = pathlib.Path(store.directory, "log").read_text().splitlines()
-    assert (first, last) == ("start", "cleaning up") and message.startswith("klock: n: the lock was released by force")
+    assert (first, last) == ("start", "cleaning up") and re.match(r"klock: n: \S+ forced the release", message)
 
 
 @pytest.mark.parametrize("shell, how", [("bash --norc", []), ("bash --norc", ["--now"]), ("dash", []), ("zsh -f", []),
@@ -27,7 +28,7 @@ def test_an_interactive_shell_is_hung_up(on_local, shell, how):
         tty.sendline('eval "$(klock acquire n)" && echo up$((1+1))')
         tty.expect("up2")
         assert on_local.run("force-release", "--yes", *how, "n").status == 0
-        tty.expect("released by force.*SIGHUP")
+        tty.expect("forced the release.*SIGHUP")
         wait_until(lambda: not alive(tty.pid), what="the shell has ended")
         assert on_local.is_free("n")
     finally:

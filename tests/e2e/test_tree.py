@@ -94,7 +94,7 @@ def test_forced_release_stops_them_all(every_store, then):
     holder, daemons = hold_with_daemons(every_store, then=then)
     assert every_store.run("force-release", "--yes", "n").status == 0
     assert not any(map(alive, daemons)), "all dead before the release was told"
-    assert holder.wait() == 79 and "by force" in holder.err
+    assert holder.wait() == 79 and "forced the release" in holder.err
 
 
 @pytest.mark.parametrize("then", ["exec sleep 1000", "exit 0"])

@@ -68,7 +68,7 @@ def finish(klock, run):
     assert alive(run.job)
     klock.let("go")
     status = run.wait()
-    assert "was stopped" not in run.err and "is dead in" not in run.err
+    assert "was stopped" not in run.err and "is killed in" not in run.err
     return status
 
 

@@ -223,7 +223,7 @@ def test_a_forced_release_waits_for_a_run_that_has_joined_a_reservation(host, us
     wait_until(lambda: "told" in joined.out)
     assert not gets(host.daemon) and forcing.status is None
     (host.work / "let").touch()
-    assert (forcing.wait(), joined.wait()) == (0, 79) and "by force" in joined.err
+    assert (forcing.wait(), joined.wait()) == (0, 79) and "forced the release" in joined.err
     assert gets(host.root) and gets(host.daemon)
 
 

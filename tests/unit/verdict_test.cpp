@@ -185,7 +185,7 @@ TEST_F(VerdictTest, AForcedReleaseNamesWhoAndWhy) {
   EXPECT_EQ(verdict.report.exit_status, k_exit_lost);
   EXPECT_EQ(verdict.report.outcome, "forced");
   EXPECT_EQ(verdict.die_of, 0);
-  EXPECT_NE(told.find("root@admin, reason: stuck"), std::string::npos);
+  EXPECT_NE(told.find("root@admin forced the release, reason: stuck"), std::string::npos);
 }
 
 TEST_F(VerdictTest, LossWinsOverMaxHold) {

@@ -36,7 +36,7 @@ bool is_kept(const AcquireRequest& request) {
   return request.keeper && !request.maintenance;
 }
 
-// For another one, at once.
+// Whether `claim` could be granted at once, beside the present holders.
 bool has_room(const LockState& state, const Claim& claim) {
   if (claim.mode == Mode::exclusive || state.mode == Mode::exclusive || !state.waiters.empty()) return false;
   return claim.mode == Mode::shared || state.holders.size() < claim.slots;
@@ -89,7 +89,7 @@ class ShellAcquisition {
     claim_.for_script = true;
     claim_.who =
         describe_self(request_.maintenance ? "maintenance" : shell_.program(), settings_.message.value);
-    // Whom an administrator looks for. A hold that no process keeps has none: its end proves nothing.
+    // The pid that an administrator should look for. A detached hold has none, because it outlives the shell.
     claim_.who.pid = claim_.detached ? 0 : shell_.pid();
     return context().store->accepts(claim_);
   }
@@ -121,7 +121,7 @@ class ShellAcquisition {
     session_ = context().store->session(claim_);
     const std::vector<Token> ours = ancestor_tokens();
     if (policy.wait && !ours.empty()) {
-      // One of our own would be waited for for ever.
+      // Waiting for our own hold would never end.
       const auto state = context().store->inspect(claim_.lock, policy.contact_deadline(), interrupt);
       own_ = state && is_among(state->holders, ours) && !has_room(*state, claim_);
       if (own_) return Busy{};
@@ -165,7 +165,7 @@ class ShellAcquisition {
     return Interruption{k_exit_ok};
   }
 
-  // A keeper that keeps nothing has nothing more to do then.
+  // A keeper without a lock exits once the store is back.
   std::unique_ptr<ReturnWatch> watch_return() {
     return outage_.watch_return([this] {
       if (!outage_.is_locked()) kill(getpid(), SIGTERM);
@@ -187,7 +187,7 @@ class ShellAcquisition {
     for (const auto& [name, value] :
          variables_with_place(request_, settings_, {claim_}, outage_.fallback(), lease.fence))
       text += shell_export(name, value, request_.shell);
-    // One that an earlier lease left is not the end of this hold.
+    // A KLOCK_UNTIL left over from an earlier lease would be wrong for this hold.
     const bool ends = claim_.detached && outage_.is_locked();
     text += ends ? shell_export("KLOCK_UNTIL", std::to_string(end_of(lease)), request_.shell)
                  : shell_unset("KLOCK_UNTIL", request_.shell);
@@ -227,7 +227,7 @@ class ShellAcquisition {
     return local_time(wall_ms() + (length - age).count()) + ", for " + human_duration(length);
   }
 
-  // A command that fails where the text has outlived the process that the hold belonged to.
+  // A shell command that fails if the hold's owner has ended before the text is evaluated.
   std::string owner_check() const {
     if (claim_.detached || request_.pid || request_.shell == Shell::fish || !may_pass_text_on(shell_.pid()))
       return {};
@@ -238,8 +238,8 @@ class ShellAcquisition {
            shell_quoted(message, request_.shell) + " >&2; (exit " + std::to_string(k_exit_usage) + "); };\n";
   }
 
-  // A second since 1970 until which a lease that nobody renews lasts at least. The allowance for drift must
-  // not round a lease of one second down to the past.
+  // The Unix time until which an unrenewed lease is sure to last. The allowance for drift must not round a
+  // lease of one second down to the past.
   std::int64_t end_of(const Lease& lease) const {
     const Instant end =
         std::clamp(lease.deadline, lease.acquired_at + std::min<Duration>(claim_.ttl, seconds(1)),
@@ -266,8 +266,8 @@ class ShellAcquisition {
   OwnHold without_token_{OwnHold::Purpose::acquire, Interrupt{signals_.fd()}};
 };
 
-// Whom the hold is for. A hold without a keeper needs nobody, and can do without a shell that cannot be
-// found.
+// The process that owns the hold. A hold without a keeper needs no owner, so then it is no error if the shell
+// cannot be found.
 Result<OtherProcess> find_shell(const AcquireRequest& request) {
   if (request.pid) return OtherProcess::open(*request.pid);
   auto shell = calling_shell();
@@ -280,7 +280,7 @@ Interruption acquire_for_shell(const AcquireRequest& request) {
   };
   auto signals = SignalReader::open();
   if (!signals) return fail(signals.error());
-  // Before anything else: by now it is still the one that called us.
+  // Do this first, while our parent is still the process that called us.
   const auto shell = find_shell(request);
   if (!shell) return fail(shell.error());
   const auto context = open_context(request.flags, "acquire");
@@ -301,7 +301,7 @@ int acquire(const AcquireRequest& request) {
     end.status = report_failure(request.flags, request.name,
                                 {ErrorKind::internal, std::string("internal error: ") + fault.what()});
   }
-  // Nobody may be left to read it: the status tells the same.
+  // The reader may be gone. That is fine: the exit status says the same.
   if (end.status != k_exit_ok) static_cast<void>(write_stdout(shell_failure(end.status, request.shell)));
   if (end.die_of != 0) die_of(end.die_of);
   return end.status;

@@ -36,7 +36,7 @@ void add(std::vector<KnownToken>& tokens, std::string_view text) {
   if (known && std::none_of(tokens.begin(), tokens.end(), same)) tokens.push_back(*std::move(known));
 }
 
-// The callers come first, and are not forgotten.
+// Drops from the middle: the oldest tokens belong to our callers and must stay.
 void thin_out(std::vector<KnownToken>& tokens, std::size_t most) {
   if (tokens.size() <= most) return;
   const auto surplus = static_cast<std::ptrdiff_t>(tokens.size() - most);

@@ -9,7 +9,7 @@ namespace klock {
 enum class Answer {
   work_is_done,  // skip the command
   not_done,      // run it
-  none           // it could not be asked, or the hold ended meanwhile: the command must not run
+  none           // it could not be run, or the hold ended meanwhile: the command must not run
 };
 
 Answer answer_of(const HoldEnd& check);

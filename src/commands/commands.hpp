@@ -15,10 +15,10 @@
 
 namespace klock {
 
-// What was asked for on the command line, one struct a subcommand, with nothing of the command line's syntax
-// left. `flags` holds the values given as options, by long name; each command resolves them with
-// load_settings(). Each function does the whole job, reports failures on stderr and returns the exit status
-// (util/exit_status.hpp). Preconditions: single-threaded, no descriptors of ours open.
+// The parsed command line, with one struct for each subcommand. `flags` holds the values given as options, by
+// long name; each command resolves them with load_settings(). Each function does the whole job, reports
+// failures on stderr and returns the exit status (util/exit_status.hpp). Preconditions: single-threaded, no
+// descriptors of ours open.
 
 // The lock that `run` or `acquire` is to take.
 struct LockRequest {
@@ -109,14 +109,14 @@ int force_release(const ForceReleaseRequest& request);
 
 // For shell scripts: prints what the shell has to evaluate, also on failure.
 struct AcquireRequest : LockRequest {
-  std::optional<pid_t> pid;             // whom the hold is for; nullopt: the calling shell
+  std::optional<pid_t> pid;             // the owner of the hold; nullopt: the calling shell
   bool keeper = true;                   // false: a lease that nobody renews
   std::optional<Duration> maintenance;  // --for: such a lease of this length, for no process at all
   Shell shell = Shell::posix;
 };
 int acquire(const AcquireRequest& request);
 
-// What a script does with a hold that it has the token of.
+// A request about a hold whose token the script has.
 struct HoldingRequest {
   RawValues flags;
   std::string name;

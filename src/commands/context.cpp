@@ -15,14 +15,13 @@ namespace klock {
 
 namespace {
 
-// What went wrong with the first event goes wrong with the others.
+// If the first event cannot be written, the others will fail in the same way.
 void tell_once(const Messenger& say, const std::string& text) {
   static std::atomic<bool> told{false};
   if (!told.exchange(true)) say.tell(text);
 }
 
-// A store that notes events itself is left alone unless they go to a file as well: a start should not pay for
-// it.
+// To keep start-up fast, a store that logs events itself is wrapped only if there is an audit file.
 std::unique_ptr<LockStore> open_recorded_store(const StoreUrl& url, const Settings& settings,
                                                const Messenger& say) {
   auto store = open_store(url, settings.prefix.value);

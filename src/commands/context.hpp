@@ -23,7 +23,7 @@ struct Context {
 // Resolves the settings and makes the store (which touches nothing yet).
 Result<Context> open_context(const RawValues& flags, std::string_view subcommand);
 
-// The store of this host alone, where what happens is noted as in that of `context`.
+// The local store, with the same event logging as the store of `context`.
 std::unique_ptr<LockStore> open_host_store(const Context& context);
 
 // Tells what went wrong and returns its exit status. Mistakes of usage and configuration are told even under
@@ -50,7 +50,7 @@ std::string who_am_i();
 // See Lease::unwritten; nothing is told if `why` is empty, nor a second time. Main thread only.
 void tell_unwritten(const Context& context, const std::string& name, const std::string& why);
 
-// That, and whatever else is wrong with a lease that can be used all the same.
+// Reports that, and any other flaw of a lease that is still usable.
 void tell_flaws(const Context& context, const std::string& name, const Lease& lease);
 
 }  // namespace klock

@@ -32,7 +32,7 @@ class ForcedRelease {
         lock_(std::move(lock)),
         order_{who_am_i(), request.reason} {}
 
-  // Everybody is asked before anybody is waited for: -w bounds the whole.
+  // Asks all holders first and then waits, so that -w limits the total time.
   Result<int> run() {
     KLOCK_CHECK(find_holders());
     if (holders_.empty()) return worst_;
@@ -57,7 +57,7 @@ class ForcedRelease {
   }
 
  private:
-  // The lock that is meant from now on. Where its old spelling is held as well, --id decides.
+  // Chooses the lock to act on. Where its old spelling is held as well, --id decides.
   Result<LockState> choose_spelling() {
     KLOCK_TRY(states, inspect_spellings(store_, lock_, store_deadline(context_.settings), {}));
     const std::vector<Holder>& last = states.back().holders;
@@ -80,7 +80,7 @@ class ForcedRelease {
     return choose_spelling();
   }
 
-  // Those to be ended: all that hold it, or the one with --id, less those that have to be refused.
+  // Finds the holds to end: all, or the one with --id, except those that is_refused() rejects.
   Status find_holders() {
     KLOCK_TRY(state, choose_lock());
     if (state.occupancy == Occupancy::free)
@@ -91,7 +91,7 @@ class ForcedRelease {
     for (Holder& holder : state.holders) {
       const char* how = holder.cooldown ? "kept taken by --min-hold after " : "held by ";
       const std::string who = how + describe_holder(holder) + (holder.id.empty() ? "" : ", id " + holder.id);
-      // Whoever is asked has to see it, also with -q.
+      // A user who has to confirm must see the holder, even with -q.
       (request_.yes ? context_.say : Messenger(0)).tell(about(request_.name, who, store_.describe(), {}));
       if (!request_.id || holder.id == *request_.id) holders_.push_back(std::move(holder));
     }
@@ -124,13 +124,13 @@ class ForcedRelease {
                               : "without --stale it is released";
   }
 
-  // A hold for maintenance has none.
+  // A maintenance hold has no process.
   static bool is_process(const Holder& holder) { return holder.who.pid > 0; }
 
   Status remove(const Holder& holder) {
     const auto removed = store_.remove(lock_, holder, order_, store_deadline(context_.settings));
     if (!removed && removed.error().kind == ErrorKind::system) {
-      // One that does not let go is no reason to leave the others.
+      // If one holder cannot be removed, still remove the others.
       tell(of(holder) + removed.error().what, removed.error().hint);
       worst_ = std::max<int>(worst_, k_exit_system);
       return {};
@@ -230,7 +230,7 @@ class ForcedRelease {
                : "ask these " + std::to_string(count) + " holders to stop their commands?";
   }
 
-  // Which of several.
+  // A message prefix that names the hold, if there are several.
   std::string of(const Holder& holder) const {
     return several_ && !holder.id.empty() ? "id " + holder.id + ": " : std::string();
   }
@@ -248,7 +248,7 @@ class ForcedRelease {
   LockName lock_;
   const StopRequest order_;
   std::vector<Holder> holders_;
-  bool several_ = false;  // hold it
+  bool several_ = false;  // there is more than one holder
   int worst_ = k_exit_ok;
 };
 

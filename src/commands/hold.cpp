@@ -22,7 +22,7 @@ using std::chrono::seconds;
 
 // Shorter runs need neither a renewal nor a watch for orders.
 constexpr Duration k_settled = seconds(1);
-// Until then, between looks at lock files: one that is removed lets others in.
+// How often lock files are checked until then: a removed file would let others in.
 constexpr Duration k_file_look = milliseconds(50);
 // How long a frozen guard can keep us from seeing the command's end.
 constexpr Duration k_resume_guard = seconds(5);
@@ -125,8 +125,8 @@ void Hold::start_renewing() {
   on_renewal_events();
 }
 
-// The guard gets the earliest deadline. Two threads may be here at once, and the slower one write what is
-// out of date already: so each looks again after it has written.
+// The guard gets the earliest deadline. Two threads may race here, and the slower one may write a stale
+// value. So each checks again after writing.
 void Hold::extend(std::size_t lock, Instant deadline) {
   deadlines_[lock] = deadline.time_since_epoch().count();
   const auto earliest = [this] { return std::min_element(deadlines_.begin(), deadlines_.end())->load(); };
@@ -156,7 +156,7 @@ void Hold::on_refusal(const Refusal& refusal) {
   tell_(name_, warning.what, warning.hint);
 }
 
-// At once: the verdict has to wait for the command's end.
+// Reported now, because the verdict comes only when the command has ended.
 void Hold::tell_overlap() {
   const auto lost =
       std::find_if(locks_.begin(), locks_.end(), [](const HeldLock& lock) { return lock.lost; });
@@ -251,7 +251,7 @@ Result<bool> Hold::on_job_event() {
 HoldEnd Hold::finish() {
   for (const auto& renewer : renewers_) renewer->stop();
   on_renewal_events();
-  // The release would take a removed file back too, but without a word.
+  // The release would also restore a removed file, but silently.
   if (settings_.on_gone.value == OnGone::reclaim) look_at_files();
   std::size_t first = 0;  // to expire
   for (std::size_t i = 0; i < renewers_.size(); ++i) {

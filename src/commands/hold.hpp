@@ -23,7 +23,7 @@ namespace klock {
 
 // How the time under the locks ended.
 struct HoldEnd {
-  // The first order or loss stands.
+  // Only the first order or loss is kept.
   void note_order(const std::string& name, StopRequest request);
 
   std::optional<int> wait_status;       // the command's; nullopt: it was not started
@@ -47,12 +47,12 @@ class Hold {
 
   Hold(Job& job, Locks& locks, SignalReader& signals, const Settings& settings, Teller tell);
 
-  // Before the command is started: gets what it takes to keep the leases. Errors: system.
+  // Before the command is started: reserves the threads that renew the leases. Errors: system.
   Status prepare();
 
   // Blocks until the command has ended and everything that had to die is dead. The command must have been
-  // started with Job::start(). Errors: system; the job's destructor then stops the command.
-  // `warned`: the user knows already that it cannot be stopped; otherwise that is looked for now and then.
+  // started with Job::start(). Errors: system; the job's destructor then stops the command. `warned`: the
+  // user knows already that it cannot be stopped; otherwise this is checked from time to time.
   Result<HoldEnd> run(bool warned);
 
  private:

@@ -17,7 +17,7 @@ namespace {
 constexpr char k_places_variable[] = "KLOCK_PLACES";
 constexpr std::size_t k_room_for_places = 14'000;  // in each of two variables; a command gets 32 KiB from us
 
-// Nothing is left that a shell would split or expand.
+// Escapes everything that a shell would split or expand.
 std::string field_text(std::string_view name, std::string_view value) {
   std::string text = "," + std::string(name) + "=";
   for (const char c : value) {
@@ -57,7 +57,7 @@ std::optional<HoldPlace> parse_place(const std::string& word) {
   return place;
 }
 
-// Each once, and only those whose token we have.
+// Without duplicates, and only places whose token we have.
 std::vector<HoldPlace> parse_places(const std::string& text) {
   std::vector<HoldPlace> places;
   std::vector<KnownToken> tokens = known_tokens();
@@ -75,7 +75,7 @@ std::string held_variable() {
   return held != nullptr ? held : "";
 }
 
-// Of too many those in the middle go, as with tokens.
+// If there are too many, those in the middle are dropped, as with tokens.
 std::string places_text(const std::vector<HoldPlace>& places) {
   std::vector<std::string> words;
   for (const HoldPlace& place : places)

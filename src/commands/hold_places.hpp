@@ -24,8 +24,8 @@ struct HoldPlace {
   StorePlace store;
 };
 
-// Those in the two variables; where KLOCK_HELD alone was passed on, also those of our ancestors, from /proc.
-// Anyone may have written them: what cannot be read is left out.
+// The places in the two variables; if KLOCK_HELD alone was passed on, also those of our ancestors, from
+// /proc. Anyone may have written them: malformed words are skipped.
 std::vector<HoldPlace> known_places();
 
 // hold_variables(), and the place of this hold. `claims`: NAME's first.

@@ -26,7 +26,7 @@ std::string removed_by(const std::optional<StopRequest>& order) {
   return ", removed " + describe_order(*order);
 }
 
-// Why a renewal or confirmation says that the hold is no more.
+// Why a renewal or confirmation says that the hold has ended.
 std::string why_over(const Renewal& renewal) {
   if (const auto* other = std::get_if<NotMine>(&renewal)) {
     std::string text = "the lock is not held with this token";
@@ -37,7 +37,7 @@ std::string why_over(const Renewal& renewal) {
   return "nothing is held with this token" + removed_by(gone != nullptr ? gone->removed : std::nullopt);
 }
 
-// Where the holds are that scripts have tokens of.
+// Finds the store that a token belongs to.
 class Stores {
  public:
   explicit Stores(const Context& context) : context_(context) {}
@@ -85,7 +85,7 @@ class Holding {
     KLOCK_TRY(renewal, session_->confirm(store_deadline(context_.settings), {}));
     const auto* held = std::get_if<Renewed>(&renewal);
     if (held == nullptr) return quiet_no(why_over(renewal));
-    // Whoever was asked to stop may be without the lock at any moment.
+    // After a stop request the lock can be lost at any moment.
     if (held->stop) return quiet_no(ordered(*held->stop));
     if (held->deadline == k_never) return k_exit_ok;
     const Duration left = std::chrono::floor<milliseconds>(held->deadline - BootClock::now());
@@ -132,8 +132,8 @@ class Holding {
   const std::unique_ptr<LockSession> session_;
 };
 
-// Of several tokens that may be meant the one that has the lock, else one that has joined it (whoever took it
-// may have gone); the first if there is none. A store that is away does not hide what is held on this host.
+// Chooses the token that holds the lock, else one that has joined the hold (the original holder may be gone),
+// else the first. Local holds are found even if the store is unreachable.
 Result<KnownToken> choose(const Context& context, Stores& stores, Claim claim,
                           const std::vector<KnownToken>& tokens) {
   if (tokens.size() == 1) return tokens.front();
@@ -157,8 +157,8 @@ Result<KnownToken> choose(const Context& context, Stores& stores, Claim claim,
   return tokens.front();
 }
 
-// Whether one of the tokens holds the lock under its old spelling. What is wrong with the store is told by
-// the step that follows.
+// Whether one of the tokens holds the lock under its old spelling. Store errors are reported by the next
+// step.
 bool holds_old_lock(const Context& context, Stores& stores, Claim claim,
                     const std::vector<KnownToken>& tokens) {
   if (claim.lock.old_key.empty()) return false;

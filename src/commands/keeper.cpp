@@ -35,7 +35,7 @@ using std::chrono::seconds;
 
 constexpr Duration k_release_time = seconds(10);
 constexpr char k_shell_ended[] = "the shell has ended";
-constexpr char k_word = '\n';  // over the line: "ready", and then "confirmed"
+constexpr char k_word = '\n';  // over the socket: "ready", and then "confirmed"
 
 class KeeperProcess {
  public:
@@ -72,7 +72,7 @@ class KeeperProcess {
     prctl(PR_SET_NAME, k_keeper_name);
     release_standard(options_.shell.fd());
     close_descriptors_of_caller();
-    // No file system stays busy because a shell was there once. Where that fails, one does.
+    // Do not keep the shell's directory busy, which would block an unmount. Best effort.
     [[maybe_unused]] const int moved = chdir("/");
     const sigset_t all = all_signals();
     sigprocmask(SIG_SETMASK, &all, nullptr);
@@ -136,7 +136,7 @@ class KeeperProcess {
   void on(const StopAsked& asked) {
     if (asked.request.released) release_and_end("klock release");
     tell(asked.request);
-    // The hold stays while the shell lives. Only one that hears the signal can have something to clean up.
+    // The hold stays while the shell lives. Only a shell that handles the signal needs time to clean up.
     const auto shell = facts_of(options_.shell.pid());
     const bool hears = shell && !shell->ignores(shell_signal()) && !is_interactive_shell(*shell);
     options_.shell.send(shell_signal());
@@ -229,7 +229,7 @@ void end_keepers(std::string_view id) {
   for (const pid_t pid : all_processes()) {
     if (!marks_hold(pid, id)) continue;
     const auto keeper = OtherProcess::open(pid);
-    // Only now it is surely the one that we found.
+    // Check again: the pid may have been reused before we opened it.
     if (keeper && marks_hold(pid, id)) keeper->send(SIGTERM);
   }
 }

@@ -14,13 +14,13 @@
 namespace klock {
 
 struct KeeperOptions {
-  LockSession& session;  // holds; the keeper's alone from now on
+  LockSession& session;  // holds the lock; only the keeper uses it from now on
   std::string id;        // of the hold
   Lease lease;
   Duration ttl{};
   Duration grace{};              // between the signal and the end of a lease that can't be renewed
   Duration clean_up{};           // for a script that hears of a forced release; other shells get `grace`
-  const OtherProcess& shell;     // whom it serves
+  const OtherProcess& shell;     // the owner of the hold
   int signal = 0;                // sent to the shell when it has to stop
   bool signal_when_lost = true;  // false: --on-lost warn
   // Says what happened, and a hint, on standard error, which is the shell's for that time.
@@ -30,19 +30,19 @@ struct KeeperOptions {
 
 // The process that keeps a shell's hold after klock itself has ended: it renews until the shell ends or
 // somebody releases the hold by its token, and then releases. It keeps none of the shell's descriptors, is in
-// a session of its own, and ends with a release on SIGTERM; other signals are nothing to it.
+// a session of its own, and ends with a release on SIGTERM; it ignores other signals.
 //
 // When the lease is lost, or cannot be renewed until shortly before its end, or somebody asks for a stop, it
 // signals the shell; on the shell's standard error it says so, who asked, and why. It can't do more: a
-// shell's commands can't be told from others. After a request to stop the hold stays until the shell has
-// ended, so that nobody overlaps with it; a shell that does not end in time is killed.
+// shell's commands can't be told apart from other processes. After a request to stop the hold stays until the
+// shell has ended, so that nobody overlaps with it; a shell that does not end in time is killed.
 class Keeper {
  public:
-  // Forks it; returns once it has let go of everything of the shell's. Blocks for as long as that takes.
+  // Forks it; returns once it has closed all of the shell's descriptors. Blocks for as long as that takes.
   // Preconditions: one thread, signals blocked. Errors: system; the hold is still the caller's then.
   static Result<Keeper> start(const KeeperOptions& options);
 
-  // Unless it was confirmed, it releases; waits for that.
+  // Without confirm() the keeper releases the lock, and this waits for it.
   ~Keeper();
   Keeper(Keeper&&) = default;
   Keeper& operator=(Keeper&&) = delete;

@@ -7,7 +7,7 @@
 
 namespace klock {
 
-// What `list` shows can be given to those who look at locks, though the lock was taken with --key.
+// Lets status, wait and force-release accept a name that `list` shows, even if the lock was taken with --key.
 
 // The locks with other keys that are listed under the name of `lock`. Blocks until `deadline` at most. A user
 // who may not list locks gets none. Errors: the store's; the name must not be called free then.

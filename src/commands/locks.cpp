@@ -22,8 +22,8 @@ std::optional<StopRequest> order_of(const RenewalEvent& event) {
   return std::nullopt;
 }
 
-// Renews the locks that are held already while we wait for another one. Its threads start with the wait: one
-// that finds everything free, and soon, does not pay for them.
+// Renews the locks that are held already while we wait for another one. Its threads start only when we have
+// to wait, so an uncontended run does not pay for them.
 class InterimRenewal {
  public:
   InterimRenewal(std::vector<HeldLock>& locks, Duration ttl, Interrupt signals)
@@ -31,12 +31,13 @@ class InterimRenewal {
 
   Status open() { return news_.add(signals_.fd); }
 
-  // Raised by a signal, and by the end of a lock that is kept. What passes is no reason to leave the queue.
+  // Raised by a signal, and by the end of a lock that is kept. Temporary errors do not raise it, as we would
+  // lose our place in the queue.
   Interrupt interrupt() const { return news_.interrupt(); }
   bool signalled() const { return is_raised(signals_); }
 
-  // Of the first `count` locks those that are not kept yet. One that can't be for now is tried again at the
-  // next look.
+  // Starts renewing the first `count` locks, unless that is done already. After a failure the next call tries
+  // again.
   void keep(std::size_t count) {
     while (renewers_.size() < count) {
       HeldLock& lock = locks_[renewers_.size()];
@@ -47,7 +48,7 @@ class InterimRenewal {
     }
   }
 
-  // Whether one of them has been lost, or is to be.
+  // Whether one of them has been lost, or has been asked to stop.
   bool has_ended() {
     for (std::size_t i = 0; i < renewers_.size(); ++i)
       for (const RenewalEvent& event : renewers_[i]->take_events()) {
@@ -59,7 +60,7 @@ class InterimRenewal {
       }
     return ended_;
   }
-  // Who wanted that, and of which lock.
+  // The stop request, and the lock that it is for.
   const std::optional<StopRequest>& order() const { return order_; }
   const std::string& ordered() const { return locks_[ordered_].name; }
 

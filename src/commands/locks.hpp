@@ -19,11 +19,11 @@ struct HeldLock {
   bool lost = false;  // nothing of ours is left to release
 };
 
-// The locks of one run: NAME, and those of --also. Whoever wants several takes them in the order of their
-// keys, so that no circle of waiters can come about, and has all of them or none.
+// The locks of one run: NAME, and those of --also. They are taken in the order of their keys, which prevents
+// deadlock. A run gets all of them or none.
 class Locks {
  public:
-  // Told whom we wait for; see WaitObserver.
+  // Called with the holder that we wait for; see WaitObserver.
   using Observer = std::function<Instant(const std::string& name, const Busy& busy)>;
 
   // `claims`: NAME's first; one for each key. All have the same token, ttl and mode.
@@ -35,12 +35,12 @@ class Locks {
 
   // Waits for all of them. A Lease is NAME's. Those that are held already are renewed while we wait for
   // another one; when one of them is lost, all are released and the wait starts over; when its holder (we) is
-  // asked to stop, that is an error (forced). Otherwise see acquire() in lease/acquirer.hpp: on every way out
-  // but Lease nothing is held.
+  // asked to stop, that is an error (forced). Otherwise see acquire() in lease/acquirer.hpp: unless the
+  // result is a Lease, nothing is held.
   Result<Acquisition> acquire(const WaitPolicy& policy, Interrupt interrupt, const Observer& observer);
 
-  // After a Lease that nothing comes of: releases all. Best effort: what can't be released ends with its
-  // lease.
+  // Releases all locks after a Lease that will not be used. Best effort: a lock that can't be released ends
+  // with its lease.
   void give_up(const std::string& why);
 
   // Which lock the last acquire() ended at: for messages.

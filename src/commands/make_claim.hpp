@@ -8,11 +8,12 @@
 
 namespace klock {
 
-// What `run` and `acquire` claim alike, with a token of its own. The caller adds who wants it and what else
-// it asks for. Errors: usage and config; system (no random numbers).
+// The part of a claim that `run` and `acquire` have in common, with a new token. The caller adds who wants it
+// and what else it asks for. Errors: usage and config; system (no random numbers).
 Result<Claim> make_claim(const LockRequest& request, const Settings& settings);
 
-// The work that --once calls `typed` (checked). Under an `exact` lock (--key) its key is exact too.
+// The Once for the --once key `typed`, which must be valid. Under an `exact` lock (--key) its key is exact
+// too.
 Once make_once(const std::string& typed, bool exact, const Settings& settings);
 
 }  // namespace klock

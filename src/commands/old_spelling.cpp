@@ -18,15 +18,15 @@ bool has_old_spelling(const Claim& claim) {
   return !claim.lock.old_key.empty() || (claim.once && has_old_marker_place(claim.lock, *claim.once));
 }
 
-// As the first release makes it.
+// The claim as the first release of klock makes it.
 Claim old_claim(Claim claim) {
   claim.lock = old_lock(claim.lock);
   if (claim.once) claim.once->key = claim.once->typed;
   return claim;
 }
 
-// Lets acquire() wait for an old lock, with all that it knows of limits and of stores that are away. Its
-// Lease only says that the way is free.
+// Lets acquire() wait for an old lock, with its usual handling of time limits and outages. Its Lease only
+// says that the way is free.
 class OldLockWatch final : public LockSession {
  public:
   OldLockWatch(LockStore& store, Claim& claim) : store_(store), claim_(claim) {}
@@ -71,7 +71,7 @@ class OldLockWatch final : public LockSession {
       claim_ = old_claim(claim_);
       return Lease{};
     }
-    // Slots under two keys cannot be counted together: only a reader goes beside others.
+    // Slots under two keys cannot be counted together: only readers may hold both at once.
     const bool goes_beside = claim_.mode == Mode::shared && state.mode != Mode::exclusive;
     if (state.occupancy == Occupancy::free || goes_beside) return Lease{};
     return to_busy(std::move(state));

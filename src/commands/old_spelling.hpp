@@ -8,16 +8,15 @@
 
 namespace klock {
 
-// The first release of klock takes names as they are typed. What it holds or has marked as done under a
-// spelling that is not the normal one lies at another key (LockName::old_key), and is found by whoever types
-// the same. For names in their normal spelling nothing here costs a question to the store. Errors: the
-// store's.
+// The first release of klock takes names as they are typed. If the spelling is not the normal one, its locks
+// and marks are at another key (LockName::old_key). Typing the same spelling finds them. For names in their
+// normal spelling nothing here costs a request to the store. Errors: the store's.
 
 // The lock as that release knows it; the same one if there is no difference.
 LockName old_lock(const LockName& lock);
 
-// The state of `lock` and that of its old_lock(), as far as they are taken; if both are free, the former
-// alone.
+// The states of `lock` and of its old_lock(), leaving out a free one. If both are free, only the state of
+// `lock`.
 Result<std::vector<LockState>> inspect_spellings(LockStore& store, const LockName& lock, Instant deadline,
                                                  Interrupt interrupt);
 
@@ -30,8 +29,8 @@ Result<std::optional<Marker>> old_marker(LockStore& store, const LockName& lock,
 
 // To be called before anything is acquired. Blocks like acquire() while the old lock of `claim` is in the
 // way, and keeps nothing. nullopt: go on, and `policy` has time left for one attempt; else how the
-// acquisition ends, never with a Lease. Where an ancestor holds the old lock, the claim becomes one for that:
-// nobody waits for himself.
+// acquisition ends, never with a Lease. Where an ancestor holds the old lock, the claim becomes one for that
+// lock, so that we do not wait for ourselves.
 Result<std::optional<Acquisition>> await_old_lock(LockStore& store, Claim& claim, WaitPolicy& policy,
                                                   Interrupt interrupt, const WaitObserver& observer);
 
@@ -40,7 +39,7 @@ Result<std::optional<Acquisition>> await_old_lock(LockStore& store, Claim& claim
 Result<bool> is_old_lock_in_the_way(LockStore& store, const Claim& claim, Instant deadline,
                                     Interrupt interrupt);
 
-// For the log of what is given back then.
+// The reason that is logged for such a release.
 inline constexpr char k_old_lock_first[] = "given back: an older klock may have come first";
 
 }  // namespace klock

@@ -109,7 +109,7 @@ void Outage::note_fallback() {
   for (const Claim& claim : claims_)
     if (auto one = note(EventKind::degraded, claim, told(error_) + "; " + how()); !one)
       noted = std::move(one);
-  // Somebody has to learn that it went on.
+  // A fallback must not go unnoticed.
   if (!noted) context_.say.tell(about(first().lock.as_typed(), noted.error(), {}));
 }
 
@@ -122,7 +122,7 @@ void Outage::note_failure(const std::string& why) {
 bool Outage::note_return(Interrupt interrupt) {
   LockStore& store = *context_.store;
   const Instant deadline = store_deadline(context_.settings);
-  // What we had asked for may have been granted once it went on: by the token.
+  // The store may have granted our request after it recovered, so release it by its token.
   for (const Claim& claim : claims_) {
     const auto late = store.session(claim);
     late->explain_end(EventKind::gave_up, "granted when klock had gone on without the store");

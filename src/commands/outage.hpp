@@ -14,40 +14,40 @@
 
 namespace klock {
 
-// Where holds are instead of in the store of `context`. Precondition: local or unlocked.
+// The store that replaces that of `context`. Precondition: local or unlocked.
 std::unique_ptr<LockStore> open_fallback_store(const Context& context, Fallback fallback);
 
-// A store that can't be reached before anything has begun: how things go on then (--if-unavailable), and that
-// this is told, and noted in the log of this host and in the audit file. Used by one thread at a time: while
-// one of watch_return() looks, by that.
+// Handles a store that is unreachable at the start (--if-unavailable): chooses the fallback, tells the user,
+// and writes to this host's log and the audit file. Used by one thread at a time; while the thread of
+// watch_return() runs, only by that thread.
 class Outage {
  public:
-  // `context` must outlive it. Touches nothing until the store is missed.
+  // `context` must outlive it. Touches nothing until the store is found unreachable.
   explicit Outage(const Context& context) : context_(context) {}
 
   // `acquire` acquires in the store of context(). If that can't be reached and --if-unavailable says so, it
-  // is called once more, for the fallback. That is only where the store gave no answer: one that said no may
-  // know of others who hold the lock. Never with Claim::once, whose marks are in the store. `claims`: NAME's
-  // first; the log tells of it, or of each where they go on without the store.
+  // is called once more, for the fallback. This happens only if the store gave no answer: a store that
+  // refused may know of other holders. Never with Claim::once, whose marks are in the store. `claims`: NAME's
+  // first; only that one is logged, except that a fallback is logged for each.
   Result<Acquisition> acquire_or_fall_back(std::vector<Claim> claims,
                                            const std::function<Result<Acquisition>()>& acquire);
 
-  // For `acquire`: has its `policy` report the time for which the store is waited for.
+  // For `acquire`: makes `policy` report the time spent waiting for the store.
   void observe(WaitPolicy& policy);
 
-  // That of the store, or of the fallback once there is one.
+  // The context of the store, or of the fallback once there is one.
   const Context& context() const { return fallback_context_ ? *fallback_context_ : context_; }
   Fallback fallback() const { return fallback_; }
   bool is_locked() const { return fallback_ != Fallback::unlocked; }  // else we go on without a lock
 
-  // These do nothing where there is no fallback. Says that we go on without the store; and, once that is so,
-  // notes it.
+  // These do nothing where there is no fallback. The first tells the user that we continue without the store;
+  // the second logs it.
   void tell_fallback() const;
   void note_fallback();
-  // What was noted has come to nothing.
+  // Logs that the command did not start after all.
   void note_failure(const std::string& why);
-  // Looks from a thread of its own whether the store is back, and then tells and notes it once, in the
-  // store's log too, and calls `then`. nullptr also if there is no thread to be had.
+  // Polls the store in a thread. When the store is back, tells the user, logs it (in the store too) and calls
+  // `then`, once. Also nullptr if the thread cannot be started.
   std::unique_ptr<ReturnWatch> watch_return(std::function<void()> then = {});
 
  private:
@@ -64,7 +64,7 @@ class Outage {
   const Context& context_;
   std::vector<Claim> claims_;
   std::unique_ptr<LockStore> host_;       // opened with the first event
-  Instant since_{};                       // of the absence
+  Instant since_{};                       // start of the outage
   std::size_t noted_ = 0;                 // how many claims the store's log has been told of
   Error error_{ErrorKind::internal, {}};  // why there is a fallback
   Fallback fallback_ = Fallback::none;

@@ -26,7 +26,7 @@ std::optional<Token> known_token_of(const std::string& id) {
   return std::nullopt;
 }
 
-// sudo, su and env -i take all variables away. Whoever removes only the tokens does not want to join.
+// sudo, su and env -i take all variables away. A caller that removes only the tokens does not want to join.
 bool dropped_on_purpose() {
   return std::getenv("KLOCK_FENCE") != nullptr && known_tokens().empty();
 }

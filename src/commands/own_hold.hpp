@@ -11,7 +11,7 @@
 
 namespace klock {
 
-// Finds out whether a busy lock is held by our own caller, so that nobody waits for himself, even where
+// Finds out whether a busy lock is held by our own caller, so that we do not wait for ourselves, even where
 // KLOCK_HELD got lost: see "Waiting for oneself" in klock(1). It costs nothing until a lock is busy. For the
 // main thread only.
 class OwnHold {
@@ -21,14 +21,14 @@ class OwnHold {
   OwnHold(Purpose purpose, Interrupt interrupt) : purpose_(purpose), interrupt_(interrupt) {}
 
   // For WaitPolicy::is_own. Reads /proc. Where several may hold the lock it asks the store, once for each
-  // lock, and blocks for that; without an answer the one holder that `busy` names has to do.
+  // lock, and blocks for that; without an answer it uses only the holder that `busy` names.
   bool is_in_the_way(const Context& context, const Claim& claim, const Busy& busy);
 
   // The same for somebody who waits until the lock in this state is free.
   bool is_in_the_way(const Context& context, const LockState& state);
 
-  // After that, of a run. True, once at most: the token of the hold was found among our ancestors, `claims`
-  // have it now, and another attempt joins the hold.
+  // For a run, after is_in_the_way(). True, once at most: the token of the hold was found among our
+  // ancestors, `claims` have it now, and another attempt joins the hold.
   bool adopt(std::vector<Claim>& claims);
 
   // If such a hold is in the way: says so with the remedy, and returns the exit status. That is

@@ -64,7 +64,7 @@ Result<JobOptions> make_job_options(const RunRequest& request, const Settings& s
   return job;
 }
 
-// Looks up whom to execute.
+// Looks up the program to execute.
 std::optional<Plan::Missing> find(const std::vector<std::string>& argv, std::string& program) {
   if (argv.empty()) return std::nullopt;
   auto found = find_program(argv[0]);

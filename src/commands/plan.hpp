@@ -14,7 +14,7 @@ namespace klock {
 
 // What a run is going to do, settled before anything is touched.
 struct Plan {
-  // What could not be found or is not executable.
+  // A program that was not found or is not executable.
   struct Missing {
     std::string program;
     int error;  // errno

@@ -60,7 +60,8 @@ Result<bool> still_stands(const Recalled& hold, const std::string& name) {
   return is_held_with(*store, lock, hold.known.token, store_deadline(settings), {});
 }
 
-// The variables of a shell outlive its holds. In doubt a hold stands: another store would call the lock free.
+// The variables of a shell outlive its holds. If in doubt, assume that the hold still exists: another store
+// would call the lock free.
 const Recalled* first_standing(const std::vector<Recalled>& holds, const std::string& name) {
   for (const Recalled& hold : holds)
     if (still_stands(hold, name).value_or(true)) return &hold;
@@ -78,8 +79,9 @@ void recall_names(const std::vector<std::string>& names, RawValues& flags, std::
   }
 }
 
-// For those who take the lock. They may want another one of the same name, and must not run beside its
-// holder: if an option says where it is, or if it is for all hosts while ours is for this one.
+// For run and acquire. They may mean another lock of the same name, and must not run beside its holder. So
+// our hold is not used if an option says where the lock is, or if ours is local and the configured store is
+// not.
 void recall_to_take(const std::vector<std::string>& names, LockRequest& request) {
   if (known_tokens().empty()) return;
   RawValues flags = request.flags;

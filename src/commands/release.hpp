@@ -11,7 +11,7 @@
 
 namespace klock {
 
-// How the locks of a run end once everything that had to die is dead.
+// Releases the locks of a run, after its processes have ended.
 class Release {
  public:
   // `why` the holds end is for the log.
@@ -19,14 +19,14 @@ class Release {
       : context_(context), signals_(signals), why_(std::move(why)) {}
 
   enum class End {
-    free,     // for others, but for a cooldown
+    free,     // for others, except for a cooldown
     kept,     // by the run or shell whose hold we had joined
     unknown,  // lost, or it will end by itself
     not_ours  // any more
   };
 
-  // Releases `lock`; with `complete` the work of Claim::once is marked in the same step. What can't be
-  // confirmed is told. nullopt: its turn, `until` then, was too short; call again (turns.hpp).
+  // Releases `lock`; with `complete` the work of Claim::once is marked in the same step. An unconfirmed
+  // release is reported. nullopt: its turn ended at `until`; call again (turns.hpp).
   std::optional<End> release(HeldLock& lock, bool complete, Instant until);
 
  private:

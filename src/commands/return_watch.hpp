@@ -10,15 +10,15 @@
 
 namespace klock {
 
-// Looks from a thread of its own whether something is back: after a second, then more and more rarely, until
-// it is. Signals must be blocked before.
+// Polls in a thread until something is back: first after a second, then at growing intervals. Signals must be
+// blocked before.
 class ReturnWatch {
  public:
   // True: it is back, and that has been dealt with. Called from the thread; returns at once when the
   // interrupt is raised.
   using Look = std::function<bool(Interrupt interrupt)>;
 
-  // nullptr: there is no descriptor or thread to be had.
+  // nullptr: out of descriptors or threads.
   static std::unique_ptr<ReturnWatch> start(Look look);
 
   // Waits for the thread, which ends at once.

@@ -80,7 +80,7 @@ class Run {
     return {};
   }
 
-  // Everything that can be found wrong before anything is touched.
+  // All checks that can be made before the store is touched.
   Status prepare() {
     KLOCK_TRY(plan, make_plan(request_, settings_));
     plan_ = std::move(plan);
@@ -150,7 +150,7 @@ class Run {
     return wait_for_locks(policy);
   }
 
-  // For all of them before any lock is taken: an older klock takes several in another order.
+  // Waits for all of them before any lock is taken: an older klock takes several in another order.
   Result<std::optional<Acquisition>> wait_for_old_locks(WaitPolicy& policy) {
     for (Claim& claim : plan_.claims) {
       last_name_ = claim.lock.as_typed();
@@ -166,7 +166,7 @@ class Run {
     return std::nullopt;
   }
 
-  // Unless this is false, the locks are given back.
+  // On true, and on an error, the locks have been released.
   Result<bool> yield_to_old_locks() {
     for (const Claim& claim : plan_.claims) {
       auto in_the_way = is_old_lock_in_the_way(*context().store, claim, store_deadline(settings_),
@@ -255,7 +255,7 @@ class Run {
          variables_with_place(request_, settings_, plan_.claims, outage_.fallback(), locks_->lease().fence))
       environment.push_back(name + "=" + value);
     shown_ = show_variables(environment);
-    // An ancestor may have a shorter lease than ours was to be.
+    // An ancestor may have a shorter lease than we asked for.
     const auto joined = [](const HeldLock& lock) { return lock.lease.joined; };
     if (std::any_of(locks_->held().begin(), locks_->held().end(), joined))
       job.bound_kill_after((locks_->deadline() - BootClock::now()) / 3);
@@ -271,7 +271,7 @@ class Run {
     const bool done = work.answer == Answer::work_is_done;
     Release ending(context(), signals_,
                    done ? "the check of --unless says that the work is done" : describe_end(work.end));
-    // NAME last: its mark is not left when another one turns out to be lost.
+    // NAME last: its mark must not be written if another lock turns out to be lost.
     std::vector<HeldLock*> order{&locks_->first()};
     for (HeldLock& lock : locks_->held())
       if (!locks_->is_first(lock)) order.insert(order.begin(), &lock);

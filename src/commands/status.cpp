@@ -34,8 +34,8 @@ Result<std::vector<LockState>> look_at(const Context& context, const StatusReque
   return states;
 }
 
-// Leaves of every lock the holds that have lasted for at least `age`, and of the locks those that have such
-// holds. Returns how many holds were left out because nobody knows since when they last.
+// Keeps only holds that have lasted for at least `age`, and only locks that have such holds. Returns how many
+// holds were dropped because their age is unknown.
 std::size_t keep_older(std::vector<LockState>& states, Duration age) {
   std::size_t unknown = 0;
   for (LockState& state : states)
@@ -48,7 +48,7 @@ std::size_t keep_older(std::vector<LockState>& states, Duration age) {
   return unknown;
 }
 
-// For somebody who looks; a script has asked for those that are known to be old.
+// Only for people: a script wants just the holds that are known to be old.
 void tell_unknown(const Context& context, std::size_t count) {
   if (count == 0 || (!context.say.verbose() && isatty(STDERR_FILENO) == 0)) return;
   const std::string holds = count == 1 ? "1 hold" : std::to_string(count) + " holds";

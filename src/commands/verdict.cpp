@@ -78,7 +78,7 @@ void Verdict::command_ended(int wait_status) {
   die_of = end.die_of;
 }
 
-// What wins over the command's own end. `ordered`: somebody's order counts as the end.
+// Handles the endings that override the command's own status. `ordered`: somebody's order counts as the end.
 bool Verdict::decide_loss(const HoldEnd& end, bool ordered, const Settings& settings, const std::string& who,
                           const Teller& tell) {
   const auto settle_as = [&](const char* outcome, int status, const std::string& reason,
@@ -140,7 +140,7 @@ void Verdict::decide(const HoldEnd& end, const Settings& settings, const std::st
   if (report.command_exit == k_exit_not_found)
     if (const std::string hint = line_ending_hint(program); !hint.empty())
       tell(program + " ended with status 127", hint);
-  // A `klock release` that stopped nothing is no more than our own release.
+  // A `klock release` that stopped nothing counts as our own release.
   const bool ordered =
       end.order && (!end.order->released || !end.lost.empty() || end.stopped != StopCause::none);
   decide_loss(end, ordered, settings, "the command", tell);

@@ -14,8 +14,8 @@ namespace klock {
 // What ended the command, for the log: "exit 3", "signal TERM", "max-hold", why the lease was lost, ...
 std::string describe_end(const HoldEnd& end);
 
-// What a run has come to: the report, the exit status, and the signal that klock should die of (0: none).
-// The rule: the command's own status stands only if it ran under the lock the whole time.
+// The result of a run: the report, the exit status, and the signal that klock should die of (0: none). The
+// rule: the command's own status stands only if it ran under the lock the whole time.
 struct Verdict {
   explicit Verdict(std::string name) { report.name = std::move(name); }
 
@@ -26,7 +26,7 @@ struct Verdict {
   void found_lost_at_release() { lost_at_release_ = true; }
   void found_free() { free_ = true; }  // every lock, after the release
 
-  // Tells what, hint.
+  // Prints a message: what happened, and a hint.
   using Teller = std::function<void(const std::string&, const std::string&)>;
 
   // `error` (errno) kept it from being started.

@@ -20,7 +20,7 @@ constexpr Duration k_longest_look = milliseconds(500);
 constexpr Duration k_least_list_time = milliseconds(1000);
 constexpr Duration k_slack = milliseconds(5);  // past an expiry, before looking
 
-// Looks again and again until nobody holds the lock, and never takes it.
+// Polls until nobody holds the lock, and never takes it.
 class FreedomWatch {
  public:
   FreedomWatch(const std::string& name, const Context& context, LockName lock, bool exact,
@@ -106,7 +106,7 @@ class FreedomWatch {
   const std::string& name_;
   const Context& context_;
   LockName lock_;
-  bool exact_;  // it is the one that is meant, and no namesake
+  bool exact_;  // --key was given: ignore other locks of this name
   SignalReader& signals_;
   const Instant begun_ = BootClock::now();
   const Settings& settings_;

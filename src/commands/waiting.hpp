@@ -15,7 +15,7 @@ namespace klock {
 WaitPolicy wait_policy(const Settings& settings, Instant begun);
 
 // Says that the lock is taken and by whom; without `waited` it hints at -n. With `status` 0 only under -v:
-// whoever chose it finds that all right, and cron must not mail it.
+// the user expects the lock to be busy at times, and cron must not mail it.
 void report_busy(const Context& context, const std::string& name, const Busy& busy, bool waited, int status);
 
 // A wait that a signal ended.
@@ -26,7 +26,7 @@ struct Interruption {
 Interruption interruption(int signal);
 Interruption report_interruption(const Context& context, const std::string& name, SignalReader& signals);
 
-// What somebody is told who waits for a lock in this state.
+// This state as a waiter sees it.
 Busy to_busy(LockState state);
 
 }  // namespace klock

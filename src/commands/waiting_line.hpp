@@ -9,8 +9,8 @@
 namespace klock {
 
 // Shows on a terminal whom we wait for: nothing for half a second, then one line that is kept up to date and
-// removed in the end. Off the terminal it says so once a holder, and only under -v. That we have to look
-// again and again is said once.
+// removed in the end. Without a terminal it prints one line for each holder, and only under -v. If we have to
+// poll, it says so once.
 class WaitingLine {
  public:
   WaitingLine(const Messenger& say, std::string name, std::string store, Instant since);

@@ -22,18 +22,17 @@
 namespace klock {
 namespace {
 
-// The bytes of one key may arrive apart; an ESC after which nothing comes for so long is the key of that
-// name.
+// The bytes of one key may arrive apart; an ESC with nothing after it for this long is the Esc key.
 constexpr Duration k_escape_patience = std::chrono::milliseconds(100);
 
-// After a look that a key has ended: keys that come quickly must not make the store begin again and again.
+// The pause after a key has interrupted a query, so that fast typing does not flood the store.
 constexpr Duration k_quiet = std::chrono::milliseconds(200);
 
 WatchPicture picture_of(std::vector<LockState> states, const Context& context, std::string doubt = {}) {
   return {std::move(states), context.store->describe(), wall_ms(), 0, {}, std::move(doubt)};
 }
 
-// The live screen. Whatever comes first ends a look at the store: a key must not wait for a slow one.
+// The live screen. A key or signal interrupts a query, so that a slow store does not delay it.
 class Watch {
  public:
   Watch(const WatchRequest& request, const Context& context, SignalReader& signals)
@@ -52,8 +51,8 @@ class Watch {
     KLOCK_CHECK(listen());
     for (;;) {
       if (const int signal = signal_to_end()) return interruption(signal);
-      // From the background we stop as whoever wants to use the terminal from there, and look at the signals
-      // before the next try: one that ends us may have come with the SIGCONT.
+      // In the background we stop, like any process that wants the terminal. Then check the signals again: a
+      // fatal one may have come with the SIGCONT.
       if (!shown_ && !in_foreground() && suspend_like(SIGTTOU)) continue;
       KLOCK_CHECK(show());
       KLOCK_TRY(go_on, wait_and_act());

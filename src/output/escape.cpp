@@ -9,7 +9,7 @@
 namespace klock {
 namespace {
 
-// What a terminal obeys, or what changes how its neighbours look without being seen itself.
+// Control characters, and invisible characters that change how their neighbours look.
 bool is_hidden(char32_t code) {
   const bool ends_line = code == 0x2028 || code == 0x2029;
   const bool annotates = code >= 0xfff9 && code <= 0xfffb;

@@ -15,7 +15,7 @@ namespace {
 constexpr std::size_t k_kind_width = 12;  // "renewed_late"
 constexpr std::size_t k_longest_words = 500;
 
-// What was waited for nothing is not worth a word.
+// A wait of zero is left out.
 std::string times(const Event& event) {
   std::string text;
   if (event.waited && event.waited->count() > 0) text += ", waited " + human_duration(*event.waited);

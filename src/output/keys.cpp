@@ -19,7 +19,7 @@ struct Taken {
   std::size_t length = 0;  // 0: more has to come
 };
 
-// What stands between "ESC [" or "ESC O" and the end of a sequence, with its end.
+// The rest of each sequence after "ESC [" or "ESC O".
 constexpr std::array<std::pair<std::string_view, Key>, 11> k_sequences{
     {{"A", Key::up},
      {"B", Key::down},

@@ -27,8 +27,8 @@ struct KeyPress {
 };
 
 // Takes the first key off `input`, the bytes that a terminal sent. nullopt: none, or only the beginning of
-// one; with `complete` nothing more will come, and what begins there is taken for what it is: a lone ESC is
-// the key of that name.
+// one; with `complete` nothing more will come, so a partial sequence is taken as it is: a lone ESC is the Esc
+// key.
 std::optional<KeyPress> take_key(std::string& input, bool complete);
 
 }  // namespace klock

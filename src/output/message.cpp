@@ -17,8 +17,8 @@
 namespace klock {
 namespace {
 
-// Where SIGPIPE is blocked, as it is in `run`, one of our own making would stay pending and later look like a
-// signal that somebody sent: it would end the waiting for a lock.
+// Where SIGPIPE is blocked, as it is in `run`, one caused by our own write would stay pending and later look
+// like a signal that somebody sent: it would end the waiting for a lock.
 void drop_own_sigpipe() {
   const sigset_t pipe = only(SIGPIPE);
   const timespec at_once{};
@@ -28,7 +28,7 @@ void drop_own_sigpipe() {
 void write_line(const std::string& text) {
   const std::string line = "klock: " + terminal_safe(text) + "\n";
   const NoFileLimitSignal quiet;
-  // Nothing sensible can be done about a failure, and a rest written later could land in another line.
+  // Nothing sensible can be done about a failure, and a remainder written later could land in another line.
   if (::write(STDERR_FILENO, line.data(), line.size()) < 0 && errno == EPIPE) drop_own_sigpipe();
 }
 

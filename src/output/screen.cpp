@@ -21,12 +21,12 @@
 namespace klock {
 namespace {
 
-// The alternate screen, no cursor, and no line that is too wide goes on in the next one.
+// The alternate screen, no cursor, and no line wrapping.
 constexpr const char* k_enter = "\033[?1049h\033[?25l\033[?7l";
 constexpr const char* k_leave = "\033[0m\033[?7h\033[?25h\033[?1049l";
-constexpr Duration k_patience = std::chrono::seconds(2);  // with a terminal that takes no more
+constexpr Duration k_patience = std::chrono::seconds(2);  // for a terminal whose buffer is full
 
-// Another process's use of the terminal must not stop us when all that we want is to give it back.
+// SIGTTOU must not stop us while we restore the terminal.
 void restore(const termios& before) {
   const Blocked blocked(only(SIGTTOU));
   tcsetattr(STDIN_FILENO, TCSANOW, &before);
@@ -60,8 +60,8 @@ ScreenSize screen_size() {
   return size;
 }
 
-// A descriptor of our own does not block, and leaves the one that others have too as it is. If it cannot be
-// had, as after su, writing may block.
+// Reopens the terminal, so that O_NONBLOCK does not affect other processes. If that fails, as after su,
+// writing may block.
 Screen::Screen()
     : own_output_(open("/proc/self/fd/1", O_WRONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC)),
       output_(own_output_ ? own_output_.get() : STDOUT_FILENO) {
@@ -87,7 +87,7 @@ Status Screen::enter() {
 
 void Screen::leave() {
   if (!before_) return;
-  // Nobody is left to tell of a failure.
+  // There is nowhere to report a failure.
   static_cast<void>(write(k_leave, BootClock::now() + k_patience, {}));
   restore(*before_);
   before_.reset();

@@ -39,12 +39,12 @@ class Screen {
   // taken.
   void leave();
 
-  // Shows the lines in one write. A terminal that takes no more is waited for until the interrupt is raised:
-  // then a part is shown. Errors: system; a terminal that is gone is one.
+  // Shows the lines in one write. If the terminal's buffer is full, waits until the interrupt is raised; then
+  // only a part is shown. Errors: system, also if the terminal is gone.
   Status draw(const std::vector<FrameLine>& lines, Interrupt interrupt);
 
-  // What was typed, at least a byte; blocks if there is nothing. Errors: system; a terminal that is gone is
-  // one.
+  // What was typed, at least a byte; blocks if there is nothing. Errors: system, also if the terminal is
+  // gone.
   Result<std::string> read_input();
 
  private:

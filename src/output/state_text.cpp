@@ -33,7 +33,7 @@ std::string summary(const LockState& state) {
   return {};
 }
 
-// Of a store of several servers, how many have it; empty of any other.
+// How many servers have the hold; empty unless the store has several.
 std::string spread(const Holder& holder, const LockState& state) {
   if (state.servers == 0) return {};
   return ", on " + std::to_string(holder.servers) + " of " + std::to_string(state.servers) + " servers";

@@ -15,7 +15,7 @@ Status write_stdout(const std::string& text) {
   for (std::string_view rest = text; !rest.empty();) {
     const ssize_t wrote = write(STDOUT_FILENO, rest.data(), rest.size());
     if (wrote < 0 && errno == EINTR) continue;
-    // Somebody who shares it does not want to be blocked; we do.
+    // Another process has made the descriptor non-blocking, so wait here.
     if (wrote < 0 && errno == EAGAIN && wait_ready(STDOUT_FILENO, POLLOUT, k_never, {}) == Ready::descriptor)
       continue;
     if (wrote < 0) return system_failure("cannot write to standard output", errno);

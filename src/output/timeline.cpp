@@ -71,7 +71,7 @@ std::int64_t before(const Event& event, const std::optional<Milliseconds>& time)
   return event.wall_ms() - (time ? time->count() : 0);
 }
 
-// Those who still seem to hold it when somebody gets it alone have gone.
+// When somebody gets the lock exclusively, all earlier holds must have ended.
 void end_unknown(Lane& lane, std::size_t holder, std::int64_t when) {
   for (std::size_t i = 0; i < lane.spans.size(); ++i) {
     Span& span = lane.spans[i];

@@ -18,9 +18,9 @@ namespace {
 enum Column { c_name, c_mode, c_held, c_left, c_holder, c_waiters, c_message, k_columns };
 constexpr std::array<std::string_view, k_columns> k_heads{"NAME",   "MODE",    "HELD FOR", "LEFT",
                                                           "HOLDER", "WAITERS", "MESSAGE"};
-// Room that a column has at least, so that it does not jump with every second that passes.
+// The minimum width of a column, so that it does not jump with every second that passes.
 constexpr std::array<std::size_t, k_columns> k_least{8, 9, 8, 6, 12, 7, 8};
-// What is left out first where there is no room.
+// The order in which columns are dropped when there is no room.
 constexpr std::array<Column, 6> k_dispensable{c_message, c_held, c_mode, c_left, c_waiters, c_holder};
 constexpr std::size_t k_gap = 2;
 
@@ -62,7 +62,7 @@ void add_holder(Cells& cells, const Holder& holder, bool held) {
   cells[c_message] = escape_text(holder.who.message, 500);
 }
 
-// What belongs to the lock, not to one of its holders, stands in its first row alone.
+// Facts about the lock itself appear only in its first row.
 Cells cells_of(const WatchRow& row, bool first_of_lock) {
   const LockState& state = *row.state;
   Cells cells{"", "", "-", "-", "-", "", ""};
@@ -89,7 +89,7 @@ std::size_t total(const Widths& widths) {
   return sum;
 }
 
-// What `column` can do without.
+// How much `column` can shrink.
 std::size_t spare(const Widths& widths, Column column) {
   return widths[column] - std::min(widths[column], k_least[column]);
 }
@@ -111,7 +111,7 @@ Widths widths_of(const std::vector<Cells>& table, std::size_t width) {
   for (const Column column : k_dispensable) {
     const std::size_t sum = total(widths);
     if (sum <= width) break;
-    // Of a message a part is worth showing, but not at the price of the others.
+    // A message may be cut short, but other columns do not shrink for it.
     const bool is_message = column == c_message;
     const std::size_t give =
         is_message ? spare(widths, c_message) : spare(widths, c_name) + spare(widths, c_holder);

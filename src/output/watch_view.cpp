@@ -27,7 +27,7 @@ bool is_wanted(const LockState& state, const std::string& filter) {
   });
 }
 
-// What comes first has the smallest.
+// The smallest rank comes first.
 using Rank = std::pair<std::int64_t, std::int64_t>;
 
 Rank rank_of(const LockState& state, WatchSort sort) {

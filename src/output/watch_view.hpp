@@ -17,7 +17,7 @@ enum class WatchSort {
   waiters  // the most waiters first
 };
 
-// Which locks `klock watch` shows, and from where on.
+// Which locks `klock watch` shows, and the scroll position.
 struct WatchView {
   WatchSort sort = WatchSort::name;
   bool reversed = false;

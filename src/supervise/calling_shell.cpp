@@ -70,7 +70,7 @@ Result<OtherProcess> calling_shell() {
   KLOCK_TRY(caller, find_caller(line));
   if (is_ssh_server(caller)) return called_over_ssh();
   auto shell = OtherProcess::open(caller.pid);
-  // Still the same after opening: the number was not given to another one in between.
+  // Check that the pid was not reused before we opened it.
   const auto now = facts_of(caller.pid);
   if (shell && now && now->started != caller.started)
     return no_calling_shell("the calling process has ended");

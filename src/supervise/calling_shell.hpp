@@ -5,9 +5,9 @@
 
 namespace klock {
 
-// The process that goes on with what we print, and so the one whose end ends a script's hold: see "Whose hold
-// it is" in klock-acquire(1). Blocks like find_output_reader(). Errors: usage if there is none, or it cannot
-// be seen from here; else system.
+// The process that evaluates our output. A script's hold ends with it: see "Whose hold it is" in
+// klock-acquire(1). Blocks like find_output_reader(). Errors: usage if there is none, or it cannot be seen
+// from here; else system.
 Result<OtherProcess> calling_shell();
 
 // Whether that process may only catch our text, print it for another shell, and end: a subshell, or a script

@@ -38,10 +38,10 @@ int wait_status(const siginfo_t& info) {
   return info.si_status | (info.si_code == CLD_DUMPED ? 0x80 : 0);
 }
 
-// Of one command, from its start until all that had to die is dead.
+// The state of one command, from its start until its processes have ended.
 struct CommandState {
-  ProcessGroup group_;  // whom forwarded signals reach
-  ProcessGroup all_;    // who must be dead in the end; with --tree that is more
+  ProcessGroup group_;  // the processes that get forwarded signals
+  ProcessGroup all_;    // those that must be dead in the end; with --tree that is more
   bool own_group_ = true;
   bool keep_leader_ = true;  // as a zombie, so that the group's number stays ours
   pid_t command_ = 0;
@@ -134,7 +134,7 @@ void Guard::run() {
 
 void Guard::settle() {
   // A group of its own: what the terminal or a shell sends to klock's whole group (KILL, STOP, Ctrl-Z) must
-  // not take the guard along. The name: `killall klock` must not either.
+  // not take the guard along. A name of its own protects it from `killall klock`.
   prctl(PR_SET_NAME, k_guard_name);
   setpgid(0, 0);
   prctl(PR_SET_CHILD_SUBREAPER, 1);
@@ -142,7 +142,7 @@ void Guard::settle() {
   sigprocmask(SIG_SETMASK, &all, nullptr);
   line_ = off_standard(std::move(line_));
   for (int round = 0; round < 2 && (!signals_ || !timer_); ++round) {
-    if (round > 0) close_mains();  // there are no more descriptors to be had
+    if (round > 0) close_mains();  // out of descriptors
     const sigset_t child = only(SIGCHLD);
     signals_ = off_standard(Fd(signalfd(-1, &child, SFD_CLOEXEC | SFD_NONBLOCK)));
     timer_ = off_standard(Fd(timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK)));
@@ -161,7 +161,7 @@ void Guard::close_mains() {
   closed_ = true;
 }
 
-// Before a command: the descriptors that come with the next order, and find no place, are lost.
+// Before a command starts: descriptors that come with an order are lost if our table is full.
 void Guard::make_room() {
   Order order;
   if (recv(line_.get(), &order, sizeof order, MSG_DONTWAIT | MSG_PEEK) <= 0 || order.holds == 0) return;
@@ -243,7 +243,7 @@ void Guard::not_started(int error) {
 
 void Guard::forward(int signal) {
   if (command_ == 0) return;
-  // Without --tree they are the same, and `all_` has to remember whom the signal does not get to.
+  // Without --tree they are the same, and `all_` has to remember which processes refuse the signal.
   const pid_t other = (command_dead_ || !options_.tree || asks_to_end(signal) ? all_ : group_).signal(signal);
   if (other != 0 && ends_waiting(signal) && std::exchange(last_refused_, signal) != signal)
     report(ReportKind::refused, 0, {other, signal, Refusal::Of::forwarding});
@@ -269,23 +269,23 @@ void Guard::leave() {
   _exit(0);
 }
 
-// What the time, the page and the children ask for. The deadline comes first: we may just have been resumed.
+// Acts on timers, the shared page and child events. The deadline comes first: we may just have been resumed.
 void Guard::tend() {
   const Instant now = BootClock::now();
   if (cause_ == StopCause::none)
     if (const StopCause cause = stop_due(now); cause != StopCause::none) begin_stop(cause, now);
-  if (BootClock::now() >= kill_due()) killing_ = true;  // asking for the end takes time too
+  if (BootClock::now() >= kill_due()) killing_ = true;  // the stop signal takes time too
   if (killing_ && is_lock_going(now)) all_.include_inner_runs();
   if (killing_)
-    note_refusal(all_.end_with(SIGKILL), SIGKILL);  // each time: a member may have been born meanwhile
+    note_refusal(all_.end_with(SIGKILL), SIGKILL);  // each time: a member may have been forked meanwhile
   collect();
   if (command_dead_) settle_rest(now);
   // Not before all else is killed: a write to stderr may block.
   if (refusal_ && killing_ && !line_) tell_outlived();
 }
 
-// Nothing can be waited for under the lock any longer. Twice the margin, as the next look may be that far
-// off.
+// Whether the lock is lost or about to expire, so that there is no time left to wait. Twice the margin, as
+// the next look may be that far off.
 bool Guard::is_lock_going(Instant now) const {
   return cause_ == StopCause::lost || (options_.stop_at_deadline && now >= page_.deadline() - 2 * margin());
 }

@@ -6,9 +6,9 @@
 
 namespace klock {
 
-// The life of the guard process, right after its fork; `line` is its end of the line to main. Uses of the
-// caller's memory what `options` refers to; closes every descriptor of main's, keeps those that klock itself
-// was given for the command.
+// The guard's main function, called right after the fork. `line` is its end of the socket to main. It uses
+// the memory that `options` refers to. It closes main's descriptors, and keeps the inherited ones for the
+// command.
 [[noreturn]] void be_the_guard(Fd line, GuardPage& page, const JobOptions& options);
 
 }  // namespace klock

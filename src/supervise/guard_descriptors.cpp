@@ -25,7 +25,7 @@ bool is_mains(int fd) {
   return flags >= 0 && (flags & FD_CLOEXEC) != 0;
 }
 
-// Closes each open descriptor of which `unwanted` says so; false: they cannot be known.
+// Closes each open descriptor for which `unwanted` is true. False: the descriptors cannot be listed.
 template <class Predicate>
 bool close_each(Predicate unwanted) {
   const int listing = open("/proc/self/fd", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -49,7 +49,7 @@ bool close_each(Predicate unwanted) {
   return true;
 }
 
-// The same of those above the standard ones; without /proc each number that may be open is asked about.
+// The same for descriptors above 2. Without /proc it tries every possible number.
 template <class Predicate>
 void close_each_above_standard(Predicate unwanted) {
   if (close_each([&](int fd) { return fd > STDERR_FILENO && unwanted(fd); })) return;
@@ -71,7 +71,7 @@ Fd off_standard(Fd fd) {
 
 void close_descriptors_of_main(const std::vector<int>& kept) {
   const auto unwanted = [&](int fd) { return !is_among(kept, fd) && is_mains(fd); };
-  // Without /proc the command does not get what we can't tell from main's.
+  // Without /proc we cannot list them, so the inherited ones are closed too.
   if (!close_each(unwanted)) close_all_but(kept);
 }
 

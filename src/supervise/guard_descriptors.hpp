@@ -7,7 +7,7 @@
 
 namespace klock {
 
-// The housekeeping of processes that go on beside klock. The guard keeps what klock was given for the command
+// Descriptor handling for the guard and the keeper. The guard keeps what klock was given for the command
 // (0-2, a make job server, a script's `exec 3>`) until the command has it, and not longer: a guard that
 // outlives the command must not hold a pipe open. A shell's keeper keeps nothing of it.
 
@@ -18,7 +18,7 @@ Fd off_standard(Fd fd);
 // break when main dies). The others were inherited.
 void close_descriptors_of_main(const std::vector<int>& kept);
 
-// The opposite: closes what was inherited, above 2. Of what is close-on-exec everything stays.
+// The opposite: closes what was inherited, above 2. Close-on-exec descriptors stay open.
 void close_descriptors_of_caller();
 
 // Closes everything above 2 but these (-1 is skipped).

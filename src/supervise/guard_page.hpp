@@ -17,7 +17,7 @@ namespace klock {
 // frozen or dead.
 struct GuardPage {
   std::atomic<std::int64_t> deadline_ns{INT64_MAX};         // Instant of the lease's end
-  std::atomic<StopCause> stop{StopCause::none};             // main's wish; the first one stands
+  std::atomic<StopCause> stop{StopCause::none};             // main's request; the first one counts
   std::atomic<std::int64_t> most_kill_after_ns{INT64_MAX};  // written before the start
   std::atomic<pid_t> command{0};                   // written by the command's process itself before its exec
   std::atomic<bool> in_group{false};               // likewise, once it is in its process group
@@ -33,8 +33,8 @@ struct GuardPage {
 };
 static_assert(std::atomic<std::int64_t>::is_always_lock_free && std::atomic<StopCause>::is_always_lock_free);
 
-// One datagram each; the end of the line means that the other side is dead.
-// spread: forward a signal that the command's group has got already. look: something on the page has changed.
+// One datagram each; EOF on the socket means that the other side is dead. spread: forward a signal that the
+// command's group has got already. look: something on the page has changed.
 enum class OrderKind : std::int32_t { start, forward, spread, look };
 struct Order {
   OrderKind kind{};
@@ -54,7 +54,8 @@ struct Report {
 inline constexpr Duration k_patient_look = std::chrono::milliseconds(200);
 
 // SIGKILL comes this long before the deadline: room for a late wake-up on a busy machine and for the kernel
-// to take the group apart. It is part of the grace between the stop signal and SIGKILL where that allows it.
+// to end the group's processes. It is part of the grace between the stop signal and SIGKILL where that allows
+// it.
 inline constexpr Duration k_least_margin = std::chrono::milliseconds(20);
 inline constexpr Duration k_most_margin = std::chrono::milliseconds(100);
 inline Duration kill_margin(Duration kill_after) {

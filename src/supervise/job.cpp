@@ -36,8 +36,8 @@ void pause_briefly(Duration pause = k_look) {
   nanosleep(&time, nullptr);
 }
 
-// Whether the terminal sent this to our whole group. A hang-up (HUP, CONT) it tells to the leader of the
-// session alone, which would pass it on by dying.
+// Whether the terminal sent this to our whole group. A hang-up (HUP, CONT) goes only to the session leader,
+// which would pass it on by dying.
 bool sent_to_group(const signalfd_siginfo& info) {
   if (info.ssi_code != SI_KERNEL) return false;
   const bool may_be_hang_up = info.ssi_signo == SIGHUP || info.ssi_signo == SIGCONT;
@@ -117,7 +117,7 @@ Result<std::unique_ptr<Job>> Job::prepare(JobOptions options) {
 
 Job::~Job() {
   if (impl_->guard == 0) return;
-  // A guard that has nothing to do, or has done it all, need not even notice; a frozen one could not.
+  // An idle or finished guard can simply be killed, which works even if it is frozen.
   if (!impl_->start_called || impl_->over) kill(impl_->guard, SIGKILL);
   impl_->line.reset();
   kill(impl_->guard, SIGCONT);  // see send()
@@ -227,8 +227,8 @@ Result<std::optional<JobEvent>> Job::next_event(const OnRefusal& on_refusal, con
   while (!impl.over) {
     Report report;
     const ssize_t got = recv(impl.line.get(), &report, sizeof report, MSG_DONTWAIT);
-    // ECONNRESET: it ended before it read all that we sent. The kernel tells that once, before what it still
-    // had to say itself.
+    // ECONNRESET: it ended before it read all that we sent. The kernel reports this once, before the guard's
+    // remaining messages.
     if (got < 0 && (errno == EINTR || errno == ECONNRESET)) continue;
     if (got < 0 && errno == EAGAIN) return std::nullopt;
     if (got < 0) return system_failure("cannot read from the guard process", errno);
@@ -240,7 +240,7 @@ Result<std::optional<JobEvent>> Job::next_event(const OnRefusal& on_refusal, con
 
 // ---------------------------------------------------------------------------------------------------------------------
 
-// The guard blocks all signals: this is nothing to it unless someone has frozen it.
+// The guard blocks all signals: this has no effect unless someone has frozen it.
 void Job::Impl::resume_guard() const {
   if (guard > 0) kill(guard, SIGCONT);
 }
@@ -307,13 +307,13 @@ std::optional<JobEvent> Job::Impl::on_report(const Report& report, const OnRefus
 
 // The command, in a group of its own, was stopped by job control.
 void Job::Impl::on_suspended(int signal, const OnSuspend& on_suspend) {
-  if (signal == SIGTSTP && !terminal_handed_over) return;  // not from our terminal: someone's own business
+  if (signal == SIGTSTP && !terminal_handed_over) return;  // not from our terminal: leave it to the sender
   // It wanted the terminal, and by now the user has brought us to the front.
   if (signal != SIGTSTP && hand_over_terminal()) return pass_on(SIGCONT);
   // Otherwise our caller must see a suspended job. What continues us comes as SIGCONT and is forwarded.
   on_suspend();
   if (suspend_like(signal)) return;
-  // Nobody will: as the kernel does with an orphaned group.
+  // Nobody can continue us, so do what the kernel does with an orphaned group.
   pass_on(SIGHUP);
   pass_on(SIGCONT);
 }
@@ -334,8 +334,8 @@ ProcessGroup Job::Impl::group_of(pid_t command) const {
   return {scope, command, shares_group ? getpgrp() : command};
 }
 
-// The guard is dead. The end of the line shows only once no child of its fork holds the line either: so
-// either the page names the command, or there is none.
+// The guard is dead. EOF comes only when no forked child has the socket open either. So either the page names
+// the command, or there is none.
 JobEvent Job::Impl::take_over(const OnRefusal& on_refusal) {
   over = true;
   reap(std::exchange(guard, 0));

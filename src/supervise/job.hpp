@@ -72,21 +72,21 @@ using JobEvent = std::variant<CommandStarted, CommandNotStarted, CommandEnded>;
 
 // The command under its guard: main's side.
 //
-// prepare() forks the guard, a tiny process that forks the command, waits for it and owns the deadline.
-// Whoever of main and guard dies first, the other one stops the command's processes, so that the command
-// never outlives the lease (law 2); stop, wait, release is the order in every case (law 3). Group rule: in
-// the foreground group of a terminal the command stays in our group and a stop goes to the guard's
-// descendants in that group; otherwise it gets a group of its own. Job control (a stop by TSTP, TTIN or TTOU,
-// the terminal after `fg`) is done here and needs nothing of the caller but that it forwards CONT.
-// What runs as another user cannot be stopped: it is waited for, however long that takes.
+// prepare() forks the guard, a tiny process that forks the command, waits for it and owns the deadline. If
+// main or the guard dies, the other one stops the command's processes, so that the command never outlives the
+// lease (law 2); stop, wait, release is the order in every case (law 3). Group rule: in the foreground group
+// of a terminal the command stays in our group and a stop goes to the guard's descendants in that group;
+// otherwise it gets a group of its own. Job control (a stop by TSTP, TTIN or TTOU, the terminal after `fg`)
+// is done here and the caller only has to forward CONT. A process that runs as another user cannot be
+// stopped: it is waited for, however long that takes.
 class Job {
  public:
   // Forks the guard; call it while the process has one thread. Signals must be blocked already (signals.hpp).
   // Makes this process a subreaper. Errors: system.
   static Result<std::unique_ptr<Job>> prepare(JobOptions options);
 
-  // Closes the line to the guard and waits until it has ended. A command that still runs is stopped, and once
-  // it is dead the guard runs on_main_gone, as if this process had died; so too after a failed start().
+  // Closes the socket to the guard and waits until it has ended. A command that still runs is stopped, and
+  // once it is dead the guard runs on_main_gone, as if this process had died; so too after a failed start().
   // Otherwise the guard just ends.
   ~Job();
   Job(const Job&) = delete;
@@ -95,14 +95,14 @@ class Job {
   // Tells the guard to run the command with `environment` (NAME=VALUE) added, dead by `deadline` unless
   // extended. The guard keeps copies of `hold_fds` (at most k_most_hold_fds; -1: none) open as long as
   // anything of the command may live. If `deadline` is too near to run anything, the only event is
-  // CommandEnded{nullopt, deadline}; if the guard has no room for the copies,
-  // CommandNotStarted{EMFILE}. Does not block, but that in the foreground group of a terminal it waits
-  // until the command's process is there (a second at most). Errors: system; nothing was started then.
+  // CommandEnded{nullopt, deadline}; if the guard has no room for the copies, CommandNotStarted{EMFILE}. Does
+  // not block, except that in the foreground group of a terminal it waits until the command's process is
+  // there (a second at most). Errors: system; nothing was started then.
   Status start(const std::vector<std::string>& environment, Instant deadline,
                const std::vector<int>& hold_fds);
 
   // Before start(): a stop takes no longer than that. The lease of a hold that we have joined may be shorter
-  // than ours was to be.
+  // than we asked for.
   void bound_kill_after(Duration most);
 
   // Thread-safe, wait-free: the deadline after which nothing of the command may live.

@@ -10,7 +10,7 @@
 
 namespace klock {
 
-// A process that is not our child, by pidfd: another one that gets its number later is never taken for it.
+// A process that is not our child, by pidfd: a later process with the same pid is never mistaken for it.
 class OtherProcess {
  public:
   // Errors: usage if there is none, else system.

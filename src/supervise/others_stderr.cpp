@@ -14,7 +14,7 @@
 namespace klock {
 namespace {
 
-// Of nothing: zeros.
+// All zeros for an invalid descriptor.
 struct stat file_facts(const Fd& file) {
   struct stat facts {};
   fstat(file.get(), &facts);
@@ -42,7 +42,8 @@ bool OthersStderr::is_its(const Fd& file) const {
   return stat((proc_ + "/fd/2").c_str(), &its) == 0 && its.st_ino == ours.st_ino && its.st_dev == ours.st_dev;
 }
 
-// How and what in one look, as the process may change its descriptor at any time. Before Linux 5.14 only how.
+// Reads the access mode and the file's identity together, as the process may change its descriptor at any
+// time. Before Linux 5.14 only the mode is available.
 bool OthersStderr::is_open_to_write(const Fd& file) const {
   const std::string info = read_small_file(proc_ + "/fdinfo/2", 256);
   const auto flags = info.find("flags:");
@@ -59,7 +60,7 @@ bool OthersStderr::is_open_to_write(const Fd& file) const {
 // With our own rights, which may be root's.
 Fd OthersStderr::open_anew() const {
   const Fd place(::open((proc_ + "/fd/2").c_str(), O_PATH | O_CLOEXEC));
-  // As long as it lives, nobody else has its number.
+  // As long as it lives, its pid cannot be reused.
   if (!place || !is_open_to_write(place) || process_.has_ended()) return {};
   const std::string path = "/proc/self/fd/" + std::to_string(place.get());
   return Fd(::open(path.c_str(), O_WRONLY | O_APPEND | O_NONBLOCK | O_NOCTTY | O_CLOEXEC));

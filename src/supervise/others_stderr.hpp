@@ -9,13 +9,13 @@ namespace klock {
 // meanwhile, as its reader waits for the end.
 class OthersStderr {
  public:
-  // While our own standard error is still the inherited one. If that is a file, and the system does not let
-  // us share the descriptors of `process`, it appends from now on, for `process` too. `process` must outlive
-  // this.
+  // Call it while our own standard error is still the inherited one. If that is a file, and the system does
+  // not let us share the descriptors of `process`, it appends from now on, for `process` too. `process` must
+  // outlive this.
   explicit OthersStderr(const OtherProcess& process);
 
   // Where the process writes now; a line does not block, and overwrites nothing. Invalid: the process itself
-  // could not write there, or it is not to be had.
+  // could not write there, or we cannot open it.
   Fd open() const;
 
  private:

@@ -66,7 +66,7 @@ bool is_at_rest(pid_t pid) {
   return !now || now->state == 'S';
 }
 
-// One without words is just starting another program.
+// A process with an empty command line is in the middle of an exec.
 bool may_build_pipelines(const ProcessFacts& process) {
   return is_shell(process) || process.words().empty();
 }
@@ -77,8 +77,8 @@ struct PipeEnd {
 };
 
 // A shell that builds a pipeline has the reading end until it has started the next command, and that one gets
-// its own output a moment later. So only what they have when they wait counts. The neighbour is looked at
-// first: zsh also waits for it to start.
+// its own output a moment later. So their descriptors count only once both are asleep. The neighbour is
+// looked at first: zsh also waits for it to start.
 PipeEnd end_of_pipe(const Ancestors& line, const OpenFile& pipe, Instant limit) {
   for (Backoff pauses(std::chrono::milliseconds(1), std::chrono::milliseconds(20));;) {
     const ProcessFacts* const ancestor = reading_ancestor(line, pipe);

@@ -45,9 +45,9 @@ std::optional<pid_t> parse_pid(std::string_view text) {
   return pid;
 }
 
-// The system's processes: their numbers as /proc has them now, the rest as each was when it was first looked
-// at. That will do to tell who descends from whom: whoever has descended from a subreaper goes on to. Takes
-// one descriptor at a time, as a command's limit may leave no more.
+// The system's processes. The pids are read at once, the details on first use. That is enough to tell
+// ancestry, because a descendant of a subreaper always remains one. Takes one descriptor at a time, as a
+// command's limit may leave no more.
 class Processes {
  public:
   Processes() {
@@ -134,7 +134,7 @@ Member descends(Processes& processes, Process process, pid_t root) {
   return Member::yes;
 }
 
-// Of a process that may belong to the command.
+// Checks a process that may belong to the command.
 Member examine(Processes& processes, Scope scope, pid_t pid, Process& process) {
   const pid_t self = getpid();
   if (pid == self) return Member::no;
@@ -146,8 +146,9 @@ Member examine(Processes& processes, Scope scope, pid_t pid, Process& process) {
 }
 
 // The guard of a klock that ran within the command and has been killed: it still stops what that one ran, in
-// a group that is not ours. Of `klock run a -- klock run b -- work` the outer klock is killed: our stop kills
-// the inner one after our grace, and `work` has that one's. Nobody but us keeps `a` until then.
+// a group that is not ours. Example: in `klock run a -- klock run b -- work` the outer klock is killed. We
+// kill the inner klock after our grace period, and then `work` gets the inner one's. Only we can keep `a`
+// held until then.
 bool is_orphaned_guard(Processes& processes, pid_t pid) {
   if (pid == getpid() || getpgid(pid) != pid) return false;
   Process process;
@@ -165,8 +166,8 @@ bool is_relay(pid_t pid) {
   return facts && changes_user(*facts);
 }
 
-// Whether the other group of `child` is still at work for `parent`. Who leaves the session by himself wants
-// to be a daemon; and the guard of a klock within the command stops its command itself.
+// Whether the other group of `child` is still at work for `parent`. A process that leaves the session by
+// itself wants to be a daemon; and the guard of a klock within the command stops its command itself.
 bool is_subgroup(pid_t parent, pid_t child) {
   return !is_a_guard(child) && (getsid(child) == getsid(parent) || is_relay(parent));
 }
@@ -213,7 +214,7 @@ void ProcessGroup::find_subgroups(std::size_t most) const {
     }
 }
 
-// The number of a subgroup may be given to strangers.
+// A subgroup's id may be reused by unrelated processes.
 Scope ProcessGroup::scope_of(pid_t pid) const {
   return subgroups_.contains(getpgid(pid)) ? Scope::shared_group : scope_;
 }
@@ -265,8 +266,7 @@ void ProcessGroup::deliver(int signal, bool to_subgroups) const {
     if (elsewhere) kill(command_, signal);
     if (!to_subgroups || subgroups_.empty()) return;
   }
-  // Most are in its group, and what has to be dead at a certain time should not wait until we have read
-  // /proc.
+  // Most are in its group, and a kill with a deadline should not wait until we have read /proc.
   if (scope_ == Scope::tree && signal == SIGKILL && command_ > 0) {
     kill(command_, signal);
     if (group_ == command_) kill(-group_, signal);
@@ -281,7 +281,7 @@ void ProcessGroup::deliver(int signal, bool to_subgroups) const {
     if (!may_belong(pid) || scope_of(pid) == Scope::own_group) continue;  // that group has got it
     if (examine(processes, scope_of(pid), pid, process) != Member::yes) continue;
     if (scope_ == Scope::tree && !to_subgroups && is_of_inner_run(processes, process)) continue;
-    // sudo and su pass on themselves what asks for the end.
+    // sudo and su forward termination signals themselves.
     if (subgroups_.contains(getpgid(pid)) &&
         (!to_subgroups || (asks_to_end(signal) && is_relay(process.parent))))
       continue;
@@ -290,15 +290,15 @@ void ProcessGroup::deliver(int signal, bool to_subgroups) const {
 }
 
 bool ProcessGroup::alive() const {
-  // One reading of /proc is no proof: a member may be born with a number that has been passed already, and
-  // its parent die before its own number is reached.
+  // One reading of /proc is no proof: a member may be forked with a pid that we have passed already, and its
+  // parent may die before we reach it.
   return any_alive() || any_alive() || unstoppable(getpid());
 }
 
 bool ProcessGroup::any_alive() const {
   const Children ours = children();
   if (ours == Children::none) return false;
-  // Whoever descends from us has an ancestor among our children.
+  // Every descendant is our child, or is below one.
   if (ours == Children::living && scope_ == Scope::tree) return true;
   Processes processes;
   if (!processes.usable()) {

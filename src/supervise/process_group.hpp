@@ -23,7 +23,7 @@ enum class Scope : std::uint8_t {
 
 // The command and what it started. `root` is the calling process: a subreaper, so that orphans stay its
 // descendants. In own_group the caller leaves the group's leader unreaped as long as this is used: then the
-// number can't be given to a group of strangers.
+// group's id can't be reused.
 //
 // Reads /proc. Where that can't be done (not mounted, of another pid namespace) own_group works without; the
 // other scopes then reach only the command itself.
@@ -33,15 +33,15 @@ class ProcessGroup {
   ProcessGroup(Scope scope, pid_t command, pid_t group)
       : scope_(scope), command_(command), group_(group), led_(command) {}
 
-  // Sends `signal` to each living member once. Outside own_group a member that is born meanwhile may be
+  // Sends `signal` to each living member once. Outside own_group a member that is forked meanwhile may be
   // missed, and CONT is sent only to members that are stopped: a shell's `fg` has sent it to the whole group
   // already. Returns a process that it does not get to, not even through a relay; 0: none.
   //
-  // From a signal on that asks for the end, the subgroups count as members too: those that timeout(1), su(1)
-  // or a shell with job control have made below a living member. Here they get only TERM and CONT.
+  // After the first termination signal, the subgroups count as members too: those that timeout(1), su(1) or a
+  // shell with job control have made below a living member. Here they get only TERM and CONT.
   pid_t signal(int signal) const;
 
-  // Of a tree: to its members outside `group`. In other scopes to nobody.
+  // With Scope::tree, signals the members outside `group`. Otherwise does nothing.
   void signal_other_groups(int signal) const;
 
   // As signal(), for a stop: whatever the signal, the subgroups count and get it.
@@ -58,11 +58,11 @@ class ProcessGroup {
   // Every descendant that we may not signal counts from now on, daemons too.
   void claim_unstoppable();
 
-  // Whether any member lives (zombies don't), or the guard of a klock among them still does its work. Errs on
-  // the side of life when the system is out of descriptors.
+  // Whether any member lives (zombies don't), or the guard of a klock among them still does its work. True if
+  // that cannot be checked for lack of descriptors.
   bool alive() const;
 
-  // The command has been reaped: its number may belong to a stranger now.
+  // The command has been reaped: its pid may be reused now.
   void forget_command() { command_ = 0; }
 
  private:

@@ -52,7 +52,7 @@ bool refuses_signals(pid_t pid) {
   return kill(pid, 0) != 0 && errno == EPERM;
 }
 
-// Or is a zombie, which still refuses signals. A pidfd tells that even where /proc hides other users.
+// Also true for a zombie, which still refuses signals. A pidfd tells that even where /proc hides other users.
 bool has_died(pid_t pid) {
   const Fd process(static_cast<int>(syscall(SYS_pidfd_open, pid, 0)));
   if (process) return wait_ready(process.get(), POLLIN, BootClock::now(), {}) == Ready::descriptor;
@@ -101,7 +101,7 @@ std::optional<Unstoppable> UnstoppableSearch::find(pid_t root, const IsMember& i
   std::set<pid_t> roots_children;
   std::vector<Descendant> queue;
   std::size_t next = 0;
-  // Whose parent dies while we read becomes a child of `root`: so we look there again.
+  // A process whose parent dies while we read becomes a child of `root`: so we look there again.
   for (int round = 0; round < k_most_rounds; ++round) {
     for (const pid_t pid : family.children_of(root))
       if (roots_children.insert(pid).second) queue.push_back({pid, false, false});

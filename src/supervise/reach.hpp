@@ -26,13 +26,13 @@ struct Unstoppable {
 };
 
 // Finds such processes below a subreaper. sudo and su put their child into a session of its own, and leave it
-// there when they are killed. So what was once found below a process of the command belongs to the command
-// from then on, and so does its process group. A daemon that had left before does not.
+// there when they are killed. So a process that was once found below a process of the command belongs to the
+// command from then on, and so does its process group. A daemon that had left before does not.
 class UnstoppableSearch {
  public:
   using IsMember = std::function<bool(pid_t)>;
 
-  // One that lives, by preference one that is not relayed. Reads /proc for at most `most` descendants of
+  // Returns a living one, preferably one that is not relayed. Reads /proc for at most `most` descendants of
   // `root`, the nearest first; without /proc it finds nothing.
   std::optional<Unstoppable> find(pid_t root, const IsMember& is_member, std::size_t most = SIZE_MAX);
 

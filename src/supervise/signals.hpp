@@ -27,7 +27,8 @@ class SignalReader {
   void watch_all();
 
   int fd() const { return fd_.get(); }
-  // Does not block. A SIGPIPE of our own making (a message into a closed pipe) is dropped: nobody sent it.
+  // Does not block. A SIGPIPE that we caused ourselves (a message into a closed pipe) is dropped: nobody sent
+  // it.
   std::optional<signalfd_siginfo> take();
 
   // What the command must get back.

@@ -66,7 +66,7 @@ struct Birth {
   const int mains_status;  // its file in /proc, where the command is to share its group
 };
 
-// The signals that wait for the process with this status file; all, where that is not known.
+// The signals pending for the process with this status file; all, where that is not known.
 std::uint64_t pending_signals(int status) {
   constexpr std::string_view k_field = "\nShdPnd:\t";
   std::array<char, 4096> buffer;

@@ -16,9 +16,9 @@ class Suspension {
   Suspension& operator=(Suspension&&) = default;
   ~Suspension();
 
-  // Readable when we are to stop; -1 if never.
+  // Readable when a SIGTSTP is pending; -1 if never.
   int fd() const { return fd_.get(); }
-  // Whether we are to stop; true once for each time. Does not block.
+  // Whether a SIGTSTP is pending; true once for each time. Does not block.
   bool take();
   // Stops, and returns when we are continued, or at once where nobody could continue us (see suspend_like).
   void stop();

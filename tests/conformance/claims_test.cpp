@@ -356,6 +356,11 @@ TEST_P(ClaimConformance, ConfirmingExtendsNothing) {
   auto mine = store_->session(claim);
   const auto lease = take(*mine);
   ASSERT_TRUE(lease);
+  // A server starts the lease at some moment during take(). The clock has to pass the tolerance before we
+  // confirm, or else an extension would not show.
+  const Instant taken = BootClock::now();
+  const milliseconds tolerance(50);
+  ASSERT_TRUE(eventually([&] { return BootClock::now() > taken + 2 * tolerance; }));
   for (int own = 0; own < 2; ++own) {
     auto fresh = store_->session(claim);
     const auto renewal = (own ? *mine : *fresh).confirm(soon(), {});
@@ -363,7 +368,7 @@ TEST_P(ClaimConformance, ConfirmingExtendsNothing) {
     const auto* renewed = std::get_if<Renewed>(&*renewal);
     ASSERT_NE(renewed, nullptr);
     if (store_->has_leases()) {
-      EXPECT_LE(renewed->deadline, lease->deadline + milliseconds(50));
+      EXPECT_LE(renewed->deadline, lease_deadline(taken, claim.ttl) + tolerance);
     }
   }
   auto stranger = session();

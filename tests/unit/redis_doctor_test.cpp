@@ -230,14 +230,20 @@ TEST(RedisPermissions, RefusalsAreToldApart) {
   }
   for (const std::string words :
        {"NOPERM this user has no permissions to run the 'hset' command or its subcommand",
-        "NOPERM User channel key has no permissions to run the 'hset' command",
-        "ERR unknown command `HSET`, with args beginning with: "}) {
+        "NOPERM User channel key has no permissions to run the 'hset' command"}) {
     const auto findings = permissions_with(
         [&](const Trial& trial) { return trial.words[0] == "HSET" ? words : std::string(); });
     ASSERT_EQ(worst_of(findings), Severity::danger);
     EXPECT_EQ(findings.back().what, "this user may not run HSET: no lock can be taken and kept");
     EXPECT_EQ(findings.back().remedy, "ACL SETUSER USER +hset");
   }
+  const auto renamed = permissions_with([](const Trial& trial) {
+    return trial.words[0] == "HSET" ? "ERR unknown command `HSET`, with args beginning with: " : "";
+  });
+  ASSERT_EQ(worst_of(renamed), Severity::danger);
+  EXPECT_EQ(renamed.back().what,
+            "the server does not know HSET (renamed or disabled): no lock can be taken and kept");
+  EXPECT_EQ(renamed.back().remedy, k_missing_command_hint);
   const auto channels = permissions_with([](const Trial& trial) {
     return trial.need == Need::channels && !trial.touches.empty()
                ? "NOPERM No permissions to access a channel"

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "store/redis/client.hpp"
 
+#include "store/redis/hang_up.hpp"
 #include "store/redis/keys.hpp"
 #include "store/redis/note_keeper.hpp"
 
@@ -70,6 +71,14 @@ bool Client::redirect(Fault& fault, int& redirections) {
   return false;
 }
 
+// The server is examined only once: callers try again many times, and the cause stays the same.
+void Client::explain_closed(Error& error, Instant deadline, Interrupt interrupt) {
+  const auto* const url = std::get_if<RedisUrl>(&site_);
+  if (url != nullptr && std::exchange(may_examine_hang_up_, false))
+    hang_up_ = explain_hang_up(*url, deadline, interrupt);
+  if (hang_up_) error = *hang_up_;
+}
+
 // Asks again as long as the server wants patience, or another one may be in charge.
 template <class Ask>
 auto Client::patiently(const Ask& ask, bool wait_for_split, Instant deadline, Interrupt interrupt)
@@ -81,7 +90,11 @@ auto Client::patiently(const Ask& ask, bool wait_for_split, Instant deadline, In
   for (;;) {
     const Instant now = BootClock::now();
     auto answer = ask(deadline == k_never ? deadline : now + route_->patience(deadline - now));
-    if (answer) return answer;
+    if (answer) {
+      may_examine_hang_up_ = false;
+      hang_up_.reset();
+      return answer;
+    }
     if (redirect(answer.error(), redirections)) continue;
     const Cause cause = answer.error().cause;
     // A last try that had hardly any time does not turn a server that said no into one that is away.
@@ -98,6 +111,7 @@ auto Client::patiently(const Ask& ask, bool wait_for_split, Instant deadline, In
         begun_ = Io<void>();  // it may still answer: what was sent must not be overtaken by a repetition
         continue;
       } else {
+        if (cause == Cause::closed) explain_closed(error, deadline, interrupt);
         return answer;
       }
     }
@@ -280,6 +294,7 @@ void Client::begin(const ScriptCall& call, Instant deadline, Interrupt interrupt
 Io<Reply> Client::call_in_order(ScriptCall call, Instant deadline, Interrupt interrupt) {
   begun_.reset();
   call.must_run = true;
+  may_examine_hang_up_ = false;  // a release needs its time for further tries
   if (has_one_try_ || deadline - BootClock::now() < k_short_try) with_text_ = true;
   if (!owes_reply()) return this->call(call, deadline, interrupt);
   // It has to run even if we are gone before any answer comes: so whatever became of the login and of a

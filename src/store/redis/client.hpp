@@ -129,6 +129,7 @@ class Client {
   bool gives_up_transaction(const Received& received, Tried& tried);
   bool adapt(const Fault& fault, Tried& tried);
   void drop();
+  void explain_closed(Error& error, Instant deadline, Interrupt interrupt);
   bool redirect(Fault& fault, int& redirections);
   template <class Ask>
   auto patiently(const Ask& ask, bool wait_for_split, Instant deadline, Interrupt interrupt)
@@ -151,7 +152,9 @@ class Client {
   bool was_refused_ = false;  // our last login
   bool can_listen_ = true;
   std::optional<Error> no_scripts_;
-  std::size_t left_out_ = 0;  // how many sorts of keys
+  bool may_examine_hang_up_ = true;  // only until the first call succeeds
+  std::optional<Error> hang_up_;     // the result of explain_hang_up()
+  std::size_t left_out_ = 0;         // how many sorts of keys
 };
 
 }  // namespace klock::redis

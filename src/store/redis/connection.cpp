@@ -12,6 +12,19 @@
 namespace klock::redis {
 namespace {
 
+constexpr std::string_view k_http = "HTTP/";
+constexpr std::string_view k_tls_alert = "\x15\x03";
+
+// Recognises a server that is not Redis by the start of its answer. Some web servers send HTML without
+// headers.
+std::optional<Error> other_protocol(std::string_view start) {
+  if (start.starts_with(k_tls_alert)) return wants_tls(ErrorKind::protocol);
+  if (!start.starts_with(k_http) && !start.starts_with("<!") && !start.starts_with("<html"))
+    return std::nullopt;
+  return Error{ErrorKind::protocol, "the server does not speak the Redis protocol but HTTP",
+               "give the host and port of Redis (usually 6379)"};
+}
+
 bool is_login(Asked asked) {
   return asked >= Asked::auth;
 }
@@ -64,7 +77,7 @@ Io<std::unique_ptr<Connection>> Connection::open(const RedisUrl& url, Login logi
                                                  Interrupt interrupt) {
   KLOCK_TRY(stream, open_stream(url, deadline, interrupt));
   std::unique_ptr<Connection> connection(new Connection(std::move(stream), login));
-  connection->may_want_tls_ = !url.tls && url.socket_path.empty();
+  connection->plain_tcp_ = !url.tls && url.socket_path.empty();
   Pipeline credentials;
   // A user without a password may be one who needs none; to go on as the default user would be somebody else.
   const bool logs_in = !url.password.empty() || !url.user.empty();
@@ -118,6 +131,8 @@ void Connection::add_probe(Request& out, std::string_view key) const {
 }
 
 Io<void> Connection::hear_standing(const Reply& reply) {
+  if (hello_field(reply, "mode") == "sentinel")
+    return tl::unexpected<Fault>(Fault{Cause::login, sentinel_as_server()});
   redirects_ |= hello_field(reply, "mode") == "cluster";
   const auto doubt = doubt_about(reply, redirects_);
   if (!doubt) return {};
@@ -211,13 +226,14 @@ Io<Reply> Connection::read_reply(Instant deadline, Interrupt interrupt) {
   std::array<char, 16 * 1024> buffer;
   for (;;) {
     auto reply = reader_.next();
-    if (!reply) return tl::unexpected<Fault>(Fault{Cause::final, std::move(reply).error()});
+    if (!reply)
+      return tl::unexpected<Fault>(Fault{Cause::final, other_protocol(first_bytes_).value_or(reply.error())});
     if (reply->has_value()) return std::move(**reply);
     auto size = stream_->read(buffer, deadline, interrupt);
-    if (!size && size.error().cause == Cause::closed && may_want_tls_)
-      size.error().error.hint = "is it restarting, or is this a port for TLS (rediss://)?";
+    if (!size && size.error().cause == Cause::closed && plain_tcp_ && first_bytes_.empty())
+      size.error().error.hint = "is it restarting, did a proxy hang up, or does it need TLS (rediss://)?";
     if (!size) return tl::unexpected<Fault>(std::move(size).error());
-    may_want_tls_ = false;
+    first_bytes_.append(buffer.data(), std::min(*size, k_http.size() - first_bytes_.size()));
     reader_.feed(buffer.data(), *size);
   }
 }

@@ -141,10 +141,11 @@ class Connection {
   std::function<void(const Error&)> on_doubt_;
   bool redirects_ = false;  // it has turned out to be part of a Cluster
   ReplyReader reader_;
-  bool may_want_tls_ = false;  // it has said nothing yet, and is spoken to without
-  std::string credentials_;    // still to be written, and answered, before anything else
-  std::string login_;          // still to be written, with what comes first
-  std::deque<Asked> owed_;     // the replies that are to come, oldest first
+  bool plain_tcp_ = false;   // neither TLS nor a Unix socket
+  std::string first_bytes_;  // from the server; they show which protocol it speaks
+  std::string credentials_;  // still to be written, and answered, before anything else
+  std::string login_;        // still to be written, with what comes first
+  std::deque<Asked> owed_;   // the replies that are to come, oldest first
   bool subscribed_ = false;
 };
 

@@ -45,6 +45,11 @@ Io<ServerFacts> ask_facts(Client& client, Instant deadline, Interrupt interrupt)
   KLOCK_TRY(replies, client.commands(out, deadline, interrupt));
   ServerFacts facts;
   facts.add_info(replies[0].is_error() ? std::string_view() : replies[0].text);
+  const auto note_answer = [&](const char* command, const Reply& answer) {
+    if (!answer.text.starts_with("NOPERM")) facts.note_allowed(command, !answer.is_error());
+  };
+  note_answer("INFO", replies[0]);
+  note_answer("CONFIG", replies[1]);
   std::size_t at = 1;
   for (const std::string_view name : wanted_settings()) {
     const Reply& reply = replies[at++];
@@ -67,6 +72,7 @@ Io<Contact> sample(Client& client, Instant deadline, Interrupt interrupt) {
     now = BootClock::now();
     const Duration took = now - sent;
     const Reply& time = replies[0];
+    contact.knows_time = !is_unknown_command(time.text);
     if (time.items.size() == 2 && (!contact.clock || took / 2 + k_tick < contact.clock->doubt)) {
       // Seconds that no clock shows must not overflow.
       const seconds theirs(std::clamp<std::int64_t>(time.number_at(0), 0, 4'000'000'000));
@@ -102,15 +108,23 @@ Io<std::vector<Finding>> try_permissions(const Site& site, const std::string& pr
   return judge_permissions(tried, answers);
 }
 
-// Of one server.
-Io<std::vector<Finding>> examine_server(const Site& site, Duration ttl, Instant deadline,
+// Examines one server. `in_cluster`: the URL is that of a Cluster. A Sentinel gets a single finding.
+Io<std::vector<Finding>> examine_server(const Site& site, bool in_cluster, Duration ttl, Instant deadline,
                                         Interrupt interrupt) {
   Client client(site, "");
   KLOCK_TRY(facts, ask_facts(client, deadline, interrupt));
+  if (facts.mode() == "sentinel") {
+    const Error error = sentinel_as_server();
+    return std::vector<Finding>{{Severity::danger, "server", error.what, error.hint}};
+  }
   KLOCK_TRY(contact, sample(client, deadline, interrupt));
   std::vector<Finding> findings = judge_server(facts, ttl);
-  findings.push_back(judge_clock(contact.clock));
+  findings.push_back(contact.knows_time ? judge_clock(contact.clock) : without_command("clock", "TIME"));
   findings.push_back(judge_round_trips(std::move(contact.round_trips), ttl));
+  if (!in_cluster && facts.mode() == "cluster")
+    findings.push_back({Severity::unknown, "cluster",
+                        "the server is part of a Redis Cluster, but the URL is for a single server",
+                        "use redis-cluster://"});
   return findings;
 }
 
@@ -121,7 +135,7 @@ Io<std::vector<Finding>> examine_cluster(const ClusterUrl& url, Duration ttl, In
     return tl::unexpected<Fault>(std::move(slots).error());
   std::vector<ServerFindings> servers;
   for (const RedisUrl& master : slots ? slots->masters() : url.nodes) {
-    auto found = examine_server(master, ttl, deadline, interrupt);
+    auto found = examine_server(master, true, ttl, deadline, interrupt);
     if (!found && found.error().cause == Cause::interrupted) return found;
     if (!found) found = std::vector<Finding>{{Severity::danger, "server", found.error().error.what}};
     servers.push_back({describe_endpoint(master), *std::move(found)});
@@ -200,8 +214,9 @@ Io<std::vector<Finding>> examine(const Site& site, const std::string& prefix, Du
   }
   const auto* const cluster = std::get_if<ClusterUrl>(&site);
   auto findings = cluster != nullptr ? examine_cluster(*cluster, ttl, deadline, interrupt)
-                                     : examine_server(site, ttl, deadline, interrupt);
+                                     : examine_server(site, false, ttl, deadline, interrupt);
   if (!findings) return findings;
+  if (cluster == nullptr && findings->size() == 1) return findings;  // a Sentinel: rights do not matter
   KLOCK_TRY(permissions, try_permissions(site, prefix, deadline, interrupt));
   std::move(permissions.begin(), permissions.end(), std::back_inserter(*findings));
   if (sentinels) findings->push_back(*std::move(sentinels));

@@ -21,6 +21,7 @@ struct Contact {
     Duration doubt{};
   };
   std::optional<Clock> clock;
+  bool knows_time = true;  // the server has the command TIME
 };
 
 // Pure.

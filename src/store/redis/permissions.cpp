@@ -30,11 +30,14 @@ void note(std::vector<std::string>& names, const std::string& name) {
 }
 
 struct Refusals {
+  std::vector<std::string> unknown;  // commands that the server does not have
   std::vector<std::string> commands;
   std::vector<std::string> keys;
   std::vector<std::string> channels;
-  bool any() const { return !commands.empty() || !keys.empty() || !channels.empty(); }
+  bool any() const { return !unknown.empty() || by_acl(); }
+  bool by_acl() const { return !commands.empty() || !keys.empty() || !channels.empty(); }
   void add(const Refusals& others) {
+    for (const std::string& command : others.unknown) note(unknown, command);
     for (const std::string& command : others.commands) note(commands, command);
     for (const std::string& key : others.keys) note(keys, key);
     for (const std::string& channel : others.channels) note(channels, channel);
@@ -43,22 +46,29 @@ struct Refusals {
 
 // Redis and Valkey: "... no permissions to run the 'x' command", "... to access one of the keys ...", "... a
 // key", "... channels ...".
-enum class Refused : std::uint8_t { command, key, channel };
+enum class Refused : std::uint8_t { unknown, command, key, channel };
 Refused refused_in(const std::string& answer) {
   const auto says = [&](const char* word) { return answer.find(word) != std::string::npos; };
+  if (is_unknown_command(answer)) return Refused::unknown;
   if (!answer.starts_with("NOPERM") || says("to run ")) return Refused::command;
   return says("channel") ? Refused::channel : says("key") ? Refused::key : Refused::command;
 }
 
 void note_refusal(Refusals& refusals, const Trial& trial, Refused what) {
-  if (what == Refused::command)
+  if (what == Refused::unknown)
+    note(refusals.unknown, trial.words[0]);
+  else if (what == Refused::command)
     note(refusals.commands, trial.words[0]);
   else
     note(what == Refused::key ? refusals.keys : refusals.channels, trial.touches);
 }
 
 std::string describe(const Refusals& refusals) {
-  std::string text = "this user may not";
+  std::string text;
+  if (!refusals.unknown.empty())
+    text = "the server does not know " + join(refusals.unknown, ", ") + " (renamed or disabled)";
+  if (!refusals.by_acl()) return text;
+  text += text.empty() ? "this user may not" : ", and this user may not";
   const char* between = " ";
   const auto add = [&](const char* doing, const std::vector<std::string>& names) {
     if (names.empty()) return;
@@ -84,12 +94,14 @@ std::string pattern_of(const std::string& shown) {
 }
 
 std::string remedy_for(const Refusals& refusals) {
+  if (!refusals.by_acl()) return k_missing_command_hint;
   std::vector<std::string> rights;
   for (const std::string& command : refusals.commands) note(rights, " +" + lower(command));
   for (const std::string& key : refusals.keys) note(rights, " ~" + pattern_of(key));
   for (const std::string& channel : refusals.channels) note(rights, " &" + pattern_of(channel));
   std::string text = "ACL SETUSER USER";
   for (const std::string& right : rights) text += right;
+  if (!refusals.unknown.empty()) text += std::string("; ") + k_missing_command_hint;
   return text;
 }
 
@@ -223,11 +235,13 @@ std::vector<Finding> judge_permissions(const std::vector<Trial>& trials, const s
     // What locks themselves miss need not be said again.
     const Refusals& locks = of(Need::lock);
     const bool told =
-        trial.need != Need::lock && (has(locks.commands, trial.words[0]) || has(locks.keys, trial.touches));
+        trial.need != Need::lock && (has(locks.unknown, trial.words[0]) ||
+                                     has(locks.commands, trial.words[0]) || has(locks.keys, trial.touches));
     if (reply.is_error() && forbids(reply.text)) {
       const Refused what = refused_in(reply.text);
       // Those that try a key by it too.
-      const bool of_scripts = what == Refused::command && forbids(reply.text, "eval");
+      const bool of_scripts =
+          (what == Refused::command || what == Refused::unknown) && forbids(reply.text, "eval");
       if (!told) note_refusal(of(of_scripts ? Need::scripts : trial.need), trial, what);
     } else if (trial.words[0] == "SET") {
       findings.push_back(judge_writes(reply));
@@ -244,7 +258,10 @@ std::vector<Finding> judge_permissions(const std::vector<Trial>& trials, const s
   const bool have_scripts = !of(Need::scripts).any();
   of(have_scripts ? Need::lock : Need::scripts).add(of(Need::queue));
   if (have_scripts) of(Need::plain) = {};
-  if (!have_scripts) std::erase(of(Need::index).commands, "ZSCORE");
+  if (!have_scripts) {
+    std::erase(of(Need::index).commands, "ZSCORE");
+    std::erase(of(Need::index).unknown, "ZSCORE");
+  }
   if (!of(Need::lock).any() && !of(Need::plain).any())
     findings.push_back({Severity::ok, "permissions", "all that locks need"});
   for (const auto& [need, severity, subject, consequence] : k_consequences)

@@ -19,6 +19,10 @@ struct Meaning {
 
 constexpr const char* k_login_hint =
     "give a user and password in the URL, KLOCK_PASSWORD_FILE or REDISCLI_AUTH";
+constexpr const char* k_wrong_login_hint =
+    "check the user and the password (URL, KLOCK_PASSWORD_FILE, password-file or REDISCLI_AUTH)";
+constexpr const char* k_needless_login_hint =
+    "remove the password (URL, KLOCK_PASSWORD_FILE, password-file or REDISCLI_AUTH)";
 constexpr const char* k_acl_hint =
     "klock doctor tells which are missing; see Rights in Redis in klock-stores(7)";
 
@@ -30,14 +34,14 @@ constexpr Meaning k_meanings[] = {
     {"NOAUTH", Cause::final, ErrorKind::refused, "the server wants a login", k_login_hint, false},
     {"ERR Protocol error: unauthenticated", Cause::final, ErrorKind::refused, "the server wants a login",
      k_login_hint, false},
-    {"WRONGPASS", Cause::final, ErrorKind::refused, "the server did not accept the login", k_login_hint,
+    {"WRONGPASS", Cause::final, ErrorKind::refused, "the server did not accept the login", k_wrong_login_hint,
      false},
     {"ERR invalid password", Cause::final, ErrorKind::refused, "the server did not accept the login",
-     k_login_hint, false},
+     k_wrong_login_hint, false},
     {"ERR AUTH", Cause::final, ErrorKind::refused, "the server has no password but we were given one",
-     "take it out of the configuration", false},
+     k_needless_login_hint, false},
     {"ERR Client sent AUTH", Cause::final, ErrorKind::refused,
-     "the server has no password but we were given one", "take it out of the configuration", false},
+     "the server has no password but we were given one", k_needless_login_hint, false},
     {"NOPERM", Cause::no_permission, ErrorKind::refused, "the server forbids it", k_acl_hint, true},
     {"ERR The user executing the script", Cause::no_permission, ErrorKind::refused, "the server forbids it",
      k_acl_hint, true},
@@ -45,8 +49,9 @@ constexpr Meaning k_meanings[] = {
      true},
     {"WRONGTYPE", Cause::final, ErrorKind::refused, "one of the lock's keys is in use for something else",
      "choose another name or --prefix", true},
-    {"CROSSSLOT", Cause::final, ErrorKind::refused, "the lock's keys lie in different slots",
-     "a Redis Cluster wants redis-cluster://, and keys where '}' only ends a hash tag", true},
+    {"CROSSSLOT", Cause::final, ErrorKind::refused,
+     "the server is part of a Redis Cluster, and the lock's keys are in different slots",
+     "use redis-cluster://; in a key, '}' may only end a hash tag", true},
     {"DENIED", Cause::final, ErrorKind::refused,
      "the server is in protected mode and accepts only local clients",
      "set a password there, or connect from its own host", false},
@@ -61,7 +66,7 @@ constexpr Meaning k_meanings[] = {
     {"ERR This instance has cluster support disabled", Cause::final, ErrorKind::config,
      "it is no Redis Cluster", "use redis:// with it", false},
     {"ERR SELECT is not allowed in cluster mode", Cause::final, ErrorKind::config,
-     "a Redis Cluster has only database 0", "check the number in the URL", false},
+     "a Redis Cluster has only database 0", "use redis-cluster:// without a database number", false},
     {"LOADING", Cause::later, ErrorKind::unreachable, "the server is still loading its data",
      "try again later", false},
     {"BUSY ", Cause::later, ErrorKind::not_ready, "the server is busy with somebody's script",
@@ -85,9 +90,11 @@ constexpr Meaning k_meanings[] = {
     {"ERR max number of clients", Cause::final, ErrorKind::not_ready, "the server has too many clients",
      "raise maxclients there", false},
     {"ERR Unknown Redis command called from", Cause::final, ErrorKind::refused,
-     "the server does not know a command that klock needs", "klock doctor tells which", false},
+     "the server does not know a command that klock needs",
+     "was it renamed or disabled? klock doctor shows which one", false},
     {"ERR unknown command", Cause::final, ErrorKind::refused,
-     "the server does not know a command that klock needs", "klock needs Redis or Valkey 5.0 or later", true},
+     "the server does not know a command that klock needs",
+     "was it renamed or disabled, or is this a proxy or a Sentinel? klock doctor shows more", true},
 };
 
 // Redis before 7.0 wraps the error of a command in a script into "ERR Error running script (...): ...: -OOM
@@ -122,7 +129,16 @@ tl::unexpected<Fault> timeout_fault() {
 
 tl::unexpected<Fault> closed_fault() {
   return fault(Cause::closed, ErrorKind::unreachable, "the server closed the connection",
-               "is it restarting?");
+               "is it restarting, or did a proxy hang up?");
+}
+
+Error wants_tls(ErrorKind kind) {
+  return {kind, "the server expects TLS on this port", "use a URL with TLS, such as rediss://"};
+}
+
+Error sentinel_as_server() {
+  return {ErrorKind::refused, "the server is a Sentinel, which stores no locks",
+          "use redis-sentinel://HOST:PORT/MASTER"};
 }
 
 Fault fault_of(std::string_view error_reply) {
@@ -136,7 +152,7 @@ Fault fault_of(std::string_view error_reply) {
       const bool by_rights = error.starts_with("NOPERM");
       fault.cause = Cause::no_scripting;
       fault.error.what = by_rights ? "this user may not run scripts" : "the server has no scripts";
-      fault.error.hint = by_rights ? "ACL SETUSER USER +eval +evalsha" : "";
+      fault.error.hint = by_rights ? "ACL SETUSER USER +eval +evalsha" : k_missing_command_hint;
     }
     if (fault.cause == Cause::moved || fault.cause == Cause::ask)
       fault.server = error.substr(error.rfind(' ') + 1);
@@ -146,8 +162,11 @@ Fault fault_of(std::string_view error_reply) {
 }
 
 bool forbids(std::string_view error_reply) {
-  const std::string_view error = unwrap(error_reply);
-  return error.starts_with("NOPERM") || error.starts_with("ERR unknown command");
+  return unwrap(error_reply).starts_with("NOPERM") || is_unknown_command(error_reply);
+}
+
+bool is_unknown_command(std::string_view error_reply) {
+  return unwrap(error_reply).starts_with("ERR unknown command");
 }
 
 bool is_of_command(const Fault& fault) {
@@ -165,10 +184,13 @@ bool forbids(std::string_view error_reply, std::string_view command) {
 }
 
 Fault login_fault_of(std::string_view error_reply) {
+  if (is_unknown_command(error_reply))
+    return {Cause::final, Error{ErrorKind::refused, "the server does not know the login command AUTH",
+                                k_missing_command_hint}};
   for (const Meaning& meaning : k_meanings)
     if (error_reply.starts_with(meaning.prefix) && !meaning.quote)
       return {meaning.cause, Error{meaning.kind, meaning.what, meaning.hint}};
-  return {Cause::final, Error{ErrorKind::refused, "the server did not accept the login", k_login_hint}};
+  return {Cause::final, Error{ErrorKind::refused, "the server did not accept the login", k_wrong_login_hint}};
 }
 
 void Pipeline::append(const std::string_view* words, std::size_t count) {

@@ -52,6 +52,14 @@ inline Backoff store_pauses() {
 tl::unexpected<Fault> interrupted_fault();
 tl::unexpected<Fault> timeout_fault();
 tl::unexpected<Fault> closed_fault();
+// The port is a TLS port, and the URL has no TLS.
+Error wants_tls(ErrorKind kind);
+// The URL names a Sentinel as if it were a server with data.
+Error sentinel_as_server();
+
+// What to do about a command that the server does not know. No ACL right helps there.
+inline constexpr const char* k_missing_command_hint =
+    "check rename-command in the server's configuration, or ask its provider; a proxy may block commands too";
 
 // The meaning of an error reply. The text shown is the server's, cut, without anything that repeats what we
 // sent.
@@ -60,6 +68,8 @@ Fault fault_of(std::string_view error_reply);
 Fault login_fault_of(std::string_view error_reply);
 // Whether the server says that this user may not do that, or that it cannot.
 bool forbids(std::string_view error_reply);
+// Whether the server does not know the command at all, whoever sends it.
+bool is_unknown_command(std::string_view error_reply);
 // Whether a refusal is of a command, whatever the key.
 bool is_of_command(const Fault& fault);
 // Whether it says so of a command whose name begins so, in lower case.

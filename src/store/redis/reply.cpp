@@ -105,7 +105,7 @@ Result<std::optional<Reply>> ReplyReader::next() {
   void* object = nullptr;
   if (redisReaderGetReply(reader_, &object) != 0)
     return failure(ErrorKind::protocol, "the server does not speak the Redis protocol",
-                   "is this the right host and port, and no TLS port?");
+                   "is this the right host and port?");
   if (object == nullptr) {
     if (pending_ > k_max_reply_bytes) return failure(ErrorKind::protocol, "the server's answer is too large");
     return std::optional<Reply>();

@@ -2,6 +2,7 @@
 #include "store/redis/server_facts.hpp"
 
 #include "config/duration.hpp"
+#include "store/redis/protocol.hpp"
 #include "util/number.hpp"
 
 #include <algorithm>
@@ -40,20 +41,15 @@ std::string rough_duration(std::int64_t total_s) {
   return with_unit(total_s, "second");
 }
 
-Finding unknown(std::string subject, const std::string& rights = "+info") {
-  return {Severity::unknown, std::move(subject), "the server does not tell this user",
-          "ACL SETUSER USER " + rights};
-}
-
 Finding judge_version(const ServerFacts& facts) {
   const Text valkey = facts.info("valkey_version");
   const Text version = valkey ? valkey : facts.info("redis_version");
-  if (!version) return unknown("server");
+  if (!version) return facts.unknown("server");
   std::string what = (valkey ? "Valkey " : "Redis ") + *version;
   const Number major = ServerFacts::number(version->substr(0, version->find('.')));
   if (!valkey && major && *major < k_least_major)
     return {Severity::danger, "server", what + ": klock needs 5.0 or later", "upgrade the server"};
-  if (const Text mode = facts.info(valkey ? "server_mode" : "redis_mode")) what += ", " + *mode;
+  if (const Text mode = facts.mode()) what += ", " + *mode;
   if (const Number up = facts.info_number("uptime_in_seconds")) what += ", up " + rough_duration(*up);
   return {Severity::ok, "server", what, {}, facts.info("run_id").value_or("")};
 }
@@ -98,7 +94,7 @@ std::optional<Finding> judge_failed_writes(const ServerFacts& facts) {
 Finding judge_persistence(const ServerFacts& facts) {
   if (auto failed = judge_failed_writes(facts)) return *std::move(failed);
   if (has_append_only_file(facts)) return judge_append_only_file(facts);
-  if (!facts.info("aof_enabled") && !facts.setting("appendonly")) return unknown("persistence");
+  if (!facts.info("aof_enabled") && !facts.setting("appendonly")) return facts.unknown("persistence");
   const char* remedy = "appendonly yes";
   const Text save = facts.setting("save");
   if (save && !save->empty())
@@ -117,7 +113,7 @@ Number most_memory(const ServerFacts& facts) {
 Finding judge_eviction(const ServerFacts& facts) {
   const Text told = facts.info("maxmemory_policy");
   const Text policy = told ? told : facts.setting("maxmemory-policy");
-  if (!policy) return unknown("eviction");
+  if (!policy) return facts.unknown("eviction");
   if (*policy == "noeviction") return {Severity::ok, "eviction", *policy};
   const char* remedy = "maxmemory-policy noeviction, or a server of its own for the locks";
   if (most_memory(facts) == 0)
@@ -134,7 +130,7 @@ Finding judge_eviction(const ServerFacts& facts) {
 Finding judge_memory(const ServerFacts& facts) {
   const Number used = facts.info_number("used_memory");
   const Number most = most_memory(facts);
-  if (!used || !most) return unknown("memory");
+  if (!used || !most) return facts.unknown("memory");
   const Number system = facts.info_number("total_system_memory");
   const std::int64_t limit = *most > 0 ? *most : system.value_or(0);
   std::string what = human_bytes(*used);
@@ -148,7 +144,7 @@ Finding judge_memory(const ServerFacts& facts) {
 
 Finding judge_role(const ServerFacts& facts) {
   const Text role = facts.info("role");
-  if (!role) return unknown("role");
+  if (!role) return facts.unknown("role");
   if (*role == "master") return {Severity::ok, "role", *role};
   std::string what = "replica of " + facts.info("master_host").value_or("?") + " port " +
                      facts.info("master_port").value_or("?");
@@ -182,7 +178,7 @@ std::string trouble_of(const std::string& replica, Duration ttl) {
 
 Finding judge_replication(const ServerFacts& facts, Duration ttl) {
   const Number count = facts.info_number("connected_slaves");
-  if (!count) return unknown("replication");
+  if (!count) return facts.unknown("replication");
   std::string what = *count == 0 ? "no replicas" : with_unit(*count, "replica");
   std::string troubles;
   for (int i = 0; i < std::min<std::int64_t>(*count, k_most_replicas); ++i) {
@@ -212,7 +208,7 @@ bool scripts_ignore_min_replicas(const ServerFacts& facts) {
 Finding judge_min_replicas(const ServerFacts& facts) {
   const Number count = facts.info_number("connected_slaves");
   const Number least = facts.setting_number("min-replicas-to-write");
-  if (!least || !count) return unknown("min-replicas", "+info +config|get");
+  if (!least || !count) return facts.unknown("min-replicas", least ? "INFO" : "CONFIG");
   const std::string what = "min-replicas-to-write " + std::to_string(*least);
   if (*least > 0 && facts.setting_number("min-replicas-max-lag") == 0)
     return {Severity::warning, "min-replicas", what + ", which min-replicas-max-lag 0 turns off",
@@ -240,7 +236,7 @@ Finding judge_min_replicas(const ServerFacts& facts) {
 
 Finding judge_restart(const ServerFacts& facts, Duration ttl) {
   const Number up = facts.info_number("uptime_in_seconds");
-  if (!up) return unknown("restart");
+  if (!up) return facts.unknown("restart");
   const std::string since = "up for " + rough_duration(*up);
   const bool long_ago = *up >= std::chrono::ceil<std::chrono::seconds>(ttl).count();
   if (long_ago) return {Severity::ok, "restart", since + ", longer than a lease of " + format_duration(ttl)};
@@ -268,6 +264,21 @@ void ServerFacts::add_info(std::string_view text) {
 
 void ServerFacts::add_setting(std::string_view name, std::string_view value) {
   settings_.insert_or_assign(std::string(name.substr(0, k_longest_name)), value.substr(0, k_longest_fact));
+}
+
+Finding ServerFacts::unknown(std::string subject, const std::string& command) const {
+  const auto allowed = allowed_.find(command);
+  if (allowed == allowed_.end())
+    return {Severity::unknown, std::move(subject), "the server does not tell this user",
+            command == "INFO" ? "ACL SETUSER USER +info" : "ACL SETUSER USER +info +config|get"};
+  if (!allowed->second) return without_command(std::move(subject), command);
+  return {Severity::unknown, std::move(subject),
+          "the server's answer to " + command + " does not include it"};
+}
+
+Finding without_command(std::string subject, const std::string& command) {
+  return {Severity::unknown, std::move(subject),
+          "the server does not know " + command + " (renamed or disabled)", k_missing_command_hint};
 }
 
 std::optional<std::string> ServerFacts::find(const Values& values, std::string_view name) {

@@ -20,6 +20,13 @@ class ServerFacts {
   void add_info(std::string_view text);
   // An answer to CONFIG GET.
   void add_setting(std::string_view name, std::string_view value);
+  // No ACL forbids "INFO" or "CONFIG", so that no right would bring more facts from it. `works`: the server
+  // has it.
+  void note_allowed(const std::string& command, bool works) { allowed_[command] = works; }
+  // The finding for a subject whose facts `command` did not bring.
+  Finding unknown(std::string subject, const std::string& command = "INFO") const;
+  // "standalone", "cluster" or "sentinel".
+  std::optional<std::string> mode() const { return info(info("server_mode") ? "server_mode" : "redis_mode"); }
 
   // Missing: it does not tell, or does not tell us.
   std::optional<std::string> info(std::string_view name) const { return find(info_, name); }
@@ -35,7 +42,11 @@ class ServerFacts {
 
   Values info_;
   Values settings_;
+  std::map<std::string, bool> allowed_;
 };
+
+// The finding for a subject that cannot be checked because the server does not have `command`.
+Finding without_command(std::string subject, const std::string& command);
 
 // The settings that judge_server() looks at, for CONFIG GET.
 std::vector<std::string_view> wanted_settings();

@@ -116,7 +116,9 @@ Io<void> TlsStream::handshake(Instant deadline, Interrupt interrupt) {
       Fault fault = std::move(filled).error();
       if (fault.cause == Cause::timeout || fault.cause == Cause::closed) {
         fault.error.what += " in the TLS handshake";
-        fault.error.hint = "is it stopped or overloaded, or without TLS on this port?";
+        fault.error.hint = fault.cause == Cause::closed
+                               ? "did a proxy hang up, or is the server without TLS on this port?"
+                               : "is it stopped or overloaded, or without TLS on this port?";
       }
       return tl::unexpected<Fault>(std::move(fault));
     }

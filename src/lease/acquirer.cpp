@@ -12,7 +12,7 @@ using std::chrono::milliseconds;
 
 // Enough for one round trip; a request that was sent counts even if its reply comes too late for us.
 constexpr Duration k_withdraw_time = milliseconds(150);
-// Enough to send it to a store that has been silent.
+// Enough to send the request to a store that does not answer.
 constexpr Duration k_parting_time = milliseconds(20);
 
 class Wait {
@@ -25,7 +25,7 @@ class Wait {
       const Instant deadline = policy_.contact_deadline();
       auto attempt = session_.attempt(policy_.wait, deadline, interrupt_);
       if (!attempt) {
-        // What was cut short tells less than what was wrong before.
+        // The earlier error says more than a try that the deadline cut short.
         const bool silent = BootClock::now() >= deadline;
         if (!silent || !away_since_) error_ = std::move(attempt).error();
         if (auto end = after_error(silent ? k_parting_time : k_withdraw_time)) return std::move(*end);
@@ -80,8 +80,7 @@ class Wait {
     away_since_.reset();
   }
 
-  // A store that never answered is unreachable; a waiter that has its place looks for the store a while
-  // longer.
+  // A store that never answered is unreachable. A queued waiter keeps trying to reconnect for a while.
   End after_error(Duration parting) {
     session_.explain_end(EventKind::gave_up, error_.what);
     const bool waits = busy_ || (policy_.outlast && policy_.wait);
@@ -121,7 +120,7 @@ class Wait {
   const WaitObserver& observer_;
   std::optional<Busy> busy_;  // set once the store has answered
   std::optional<Instant> away_since_;
-  Error error_{ErrorKind::internal, {}};  // why it is away
+  Error error_{ErrorKind::internal, {}};  // why the store is unreachable
   Backoff pauses_{milliseconds(50), milliseconds(1000)};
 };
 

@@ -37,7 +37,7 @@ std::string in_proc(pid_t pid, const char* file) {
   return "/proc/" + std::to_string(pid) + "/" + file;
 }
 
-// The words of a klock, each between NULs.
+// The arguments of a klock process, each between NULs.
 std::string words_of(pid_t pid) {
   return '\0' + read_small_file(in_proc(pid, "cmdline"), std::size_t{1} << 20);
 }
@@ -47,7 +47,7 @@ bool is_orphaned_guard(pid_t pid, const std::string& name) {
   if (read_small_file(in_proc(pid, "comm"), 64) != std::string(k_guard_name) + "\n") return false;
   const std::string words = words_of(pid);
   if (normal_spelling(words).find('\0' + normal_spelling(name) + '\0') == std::string::npos) return false;
-  // Its words are those of its main; whoever took it over when that died has others.
+  // A guard has the same arguments as its main process. A process that has adopted it has different ones.
   const pid_t parent = parent_of(pid);
   return parent != 0 && words_of(parent) != words;  // 0: it has just ended
 }
@@ -107,10 +107,10 @@ bool provably_dead(const Person& who, const std::string& name, std::string_view 
   if (!is_from_here(who)) return false;
   if (kill(who.pid, 0) == 0 || errno != ESRCH) return false;
   const std::vector<pid_t> processes = all_processes();
-  // Those of others may be hidden (hidepid), or /proc could not be read.
+  // Other users' processes may be hidden (hidepid), or /proc could not be read.
   if (std::find(processes.begin(), processes.end(), 1) == processes.end()) return false;
   for (const pid_t pid : processes) {
-    if (pid == 1) continue;  // init is nobody's command, and is often not to be looked into
+    if (pid == 1) continue;  // init is never a job, and often cannot be inspected
     if (is_orphaned_guard(pid, name) || marks_hold(pid, token_id)) return false;
     const Fd environment(open(in_proc(pid, "environ").c_str(), O_RDONLY | O_CLOEXEC));
     if (!environment && errno != ENOENT && errno != ESRCH) return false;

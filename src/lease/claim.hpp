@@ -15,13 +15,13 @@
 
 namespace klock {
 
-// exclusive: alone. shared: with any number of others that are shared or have a slot. slots: likewise, but at
-// most Claim::slots of that kind at once.
+// exclusive: one holder. shared: any number of holders, also beside slot holders. slots: like shared, but
+// with at most Claim::slots slot holders at once.
 enum class Mode { exclusive, shared, slots };
 std::string_view mode_name(Mode mode);
 
-// Who holds or waits, for other people's eyes. Everything here may have been written by another host:
-// it is untrusted and is escaped by output/ before it reaches a terminal.
+// Describes a holder or waiter for display. Another host may have written any of it: it is untrusted, and
+// output/ escapes it before it reaches a terminal.
 struct Person {
   std::string user;
   std::string host;
@@ -32,20 +32,20 @@ struct Person {
   std::string command = {};  // the whole command line, only with --record-command full
 };
 
-// As /etc/passwd has it; else "uid N".
+// The name in /etc/passwd, or else "uid N".
 std::string user_name(uid_t uid);
 
 // This process on this host, running `program`. Cheap enough for every start; never fails (unknown parts stay
 // empty).
 Person describe_self(std::string program, std::string message);
 
-// Whether `who.pid` is a number of this very pid namespace, since this boot.
+// Whether `who.pid` belongs to our pid namespace and to this boot.
 bool is_from_here(const Person& who);
 
-// True only if `who` is_from_here(), that process exists no more, and neither
-// the guard of lock `name`, nor a process that marks the hold (hold_mark.hpp), nor anything started under it
-// (KLOCK_TOKEN or KLOCK_HELD has the token of `token_id`) is left. A hold without a process (pid 0) is never
-// proven dead. Reads /proc: what can't be looked into is not proven dead.
+// True only if `who` is_from_here() and all of these are gone: its process, the guard of lock `name`, any
+// process that marks the hold (hold_mark.hpp), and anything started under the hold (KLOCK_TOKEN or KLOCK_HELD
+// has the token of `token_id`). False for a hold without a process (pid 0). Reads /proc; false if a process
+// cannot be inspected.
 bool provably_dead(const Person& who, const std::string& name, std::string_view token_id);
 
 // The secret that marks a hold as ours: made before the first byte is sent, so that a retry after a lost
@@ -54,7 +54,7 @@ struct Token {
   static constexpr std::size_t k_id_size = 12;
 
   std::string value;
-  // Names the hold in public; gives 48 of the 128 bits away, the rest stays secret.
+  // The public name of the hold. It reveals 48 of the 128 bits; the rest stays secret.
   std::string id() const { return value.substr(0, k_id_size); }
 };
 
@@ -65,28 +65,27 @@ struct Once {
   std::string typed = {};  // `key` before it got its normal spelling
 };
 
-// What one run wants of one lock; fixed before anything is sent.
+// One run's request for one lock. It is fixed before anything is sent.
 struct Claim {
   LockName lock;
   Token token;
   Mode mode = Mode::exclusive;
-  std::size_t slots = 0;  // of Mode::slots; at least 1, at most k_most_slots
+  std::size_t slots = 0;  // for Mode::slots: 1 to k_most_slots
   Duration ttl{};
   // Keep the name taken for at least this long since it was acquired, once LockSession::count_min_hold() says
   // so.
   Duration min_hold{};
-  bool reclaim = false;  // --on-gone reclaim: take a vanished record back if nobody was in between
+  bool reclaim = false;  // --on-gone reclaim: restore a missing record if nobody held the lock since
   // The hold lives without a process: until its ttl is over or somebody releases it by its token.
   bool detached = false;
-  bool for_script = false;                      // a script's: whoever has its token may end it at once
-  bool by_token = false;                        // we know another process's hold by its token
-  std::optional<std::size_t> max_waiters = {};  // do not queue up behind that many
+  bool for_script = false;                      // held for a script: anyone with the token may end it at once
+  bool by_token = false;                        // refers to another process's hold, by its token
+  std::optional<std::size_t> max_waiters = {};  // do not join a queue of this length
   std::size_t wait_replicas = 0;                // the acquisition counts only when so many replicas have it
   std::optional<Once> once = {};
-  std::vector<Token> ancestors =
-      {};  // of the runs that we are part of: their holds are joined, not waited for
+  std::vector<Token> ancestors = {};  // tokens of the outer runs: we join their holds instead of waiting
   Person who;
-  std::string group = {};  // for the statistics; empty: that of the name
+  std::string group = {};  // for the statistics; empty: derived from the name
 };
 
 // The error (config) of a claim that asks for more than an ancestor holds.

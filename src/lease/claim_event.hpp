@@ -6,8 +6,7 @@
 
 namespace klock {
 
-// That something happened to a claim just now, by this host's clock; what else is known of it is the caller's
-// to add.
+// An event for `claim` with this host's current time. The caller adds any further details.
 Event event_of(EventKind kind, const Claim& claim);
 
 }  // namespace klock

@@ -21,17 +21,17 @@ enum class EventKind {
   timed_out,     // busy: not acquired in the time given, without waiting (-n), or with too many waiters
   gave_up,       // interrupted, or ended by an error, while waiting
   skipped,       // the work was done already
-  renewed_late,  // the hold was confirmed again only `late` after the last time
-  reclaimed,     // its record had vanished and was taken back
+  renewed_late,  // renewed only `late` after the previous confirmation
+  reclaimed,     // its record was missing and has been restored
   released,
   forced,      // ended by somebody else's order (`by`)
-  lost,        // found out by its holder
-  expired,     // found out by who came next: the lease had ended
-  degraded,    // it goes on without the lock, or under this host's, as the store cannot be reached
-  reconnected  // the store that could not be reached is there again, `late` after it was missed
+  lost,        // noticed by the holder
+  expired,     // the lease had ended; noticed by the next client
+  degraded,    // the store is unreachable: the run goes on with a local lock or none
+  reconnected  // the store is reachable again after an outage of `late`
 };
 
-// "renewed_late"; of a number that is none of the above "".
+// For example "renewed_late"; "" for an invalid value.
 std::string_view event_name(EventKind kind);
 std::optional<EventKind> parse_event_name(std::string_view name);
 
@@ -42,23 +42,23 @@ struct Event {
   LockName lock;
   Mode mode = Mode::exclusive;
   std::size_t slots = 0;    // of Mode::slots; 0: unknown
-  std::string id;           // see Token::id: the same for all that happens to one hold and its waiter
+  std::string id;           // see Token::id; the same in all events of one wait and its hold
   std::uint64_t fence = 0;  // 0: none, or unknown
-  Person who;               // whom it happened to
+  Person who;               // the holder or waiter
   std::optional<Milliseconds> waited = {};
   std::optional<Milliseconds> held = {};
-  std::optional<Milliseconds> late = {};  // since the last confirmation, or without the store
+  std::optional<Milliseconds> late = {};  // time since the last confirmation, or length of the outage
   std::string by = {};                    // who gave the order
   std::string reason = {};
-  // For the statistics alone, and not in the log.
+  // These are used only by the statistics and are not logged.
   std::string group = {};                // as chosen (Claim::group)
-  std::optional<Milliseconds> ttl = {};  // of one that was acquired, where there are leases
+  std::optional<Milliseconds> ttl = {};  // for `acquired`, in stores with leases
   bool unrenewed = false;                // a hold that nobody renews
 
   std::int64_t wall_ms() const { return wall_us / 1000; }
 };
 
-// Which events: from `since_wall_ms` on, or those after `position`, as told by the last page.
+// Selects the events from `since_wall_ms` on, or those after `position`, which comes from the previous page.
 struct EventQuery {
   std::int64_t since_wall_ms = 0;
   std::string position = {};  // empty: from the start

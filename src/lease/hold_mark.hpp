@@ -11,21 +11,21 @@
 
 namespace klock {
 
-// By this a process that keeps a hold outside of any command shows which: an empty memory file whose name has
-// the hold's id, seen in /proc/PID/fd. The hold is marked until the descriptor is closed; not open: errno
-// says why.
+// Shows which hold this process keeps when it runs no command. The mark is an empty memory file with the
+// hold's id in its name, visible in /proc/PID/fd. It lasts until the descriptor is closed. On failure the
+// descriptor is not open: see errno.
 Fd mark_hold(std::string_view id);
 
-// Whether `pid` has such a mark. What can't be looked into has none.
+// Whether `pid` has such a mark. False if the process cannot be inspected.
 bool marks_hold(pid_t pid, std::string_view id);
 
-// By this a run shows the variables that it gives its command (NAME=VALUE), to those who may read that
-// command's environment anyway: after `env -i` they stand nowhere else. Until the descriptor is closed; best
-// effort.
+// Publishes the variables (NAME=VALUE) that a run gives its command, because after `env -i` they exist
+// nowhere else. Only users who may read the command's environment can see them. Lasts until the descriptor is
+// closed. Best effort.
 Fd show_variables(const std::vector<std::string>& variables);
 
-// The values of a variable in the environments of our ancestors and in what they show, as far as we may read
-// them: the outermost first, with spaces between them.
+// The values of a variable in our ancestors' environments and show_variables(), as far as we may read them.
+// Separated by spaces, the outermost first.
 std::string values_among_ancestors(std::string_view variable);
 
 }  // namespace klock

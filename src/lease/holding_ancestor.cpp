@@ -14,13 +14,13 @@ namespace {
 constexpr Duration k_age_error = std::chrono::seconds(2);
 constexpr pid_t k_most_forks_in_a_tick = 10'000;
 
-// Within one clock tick the lower pid came first, unless the numbers have just begun anew.
+// Within one clock tick the lower pid came first, unless the numbers have just wrapped around.
 bool started_before(const ProcessFacts& one, const ProcessFacts& other) {
   if (one.started != other.started) return one.started < other.started;
   return (one.pid < other.pid) == (std::abs(one.pid - other.pid) < k_most_forks_in_a_tick);
 }
 
-// `child`: the one of the shell's children that leads to us; nullptr: the shell has become us by exec.
+// `child`: the shell's child that we descend from; nullptr: we have replaced the shell by exec.
 std::optional<HoldingAncestor> holding_shell(const ProcessFacts& shell, const ProcessFacts* child,
                                              const std::string& id, Instant since) {
   std::optional<HoldingAncestor> likely;
@@ -47,7 +47,7 @@ std::optional<HoldingAncestor> holding_ancestor(const Holder& holder, const std:
   const Instant since = BootClock::now() - holder.held.value_or(Milliseconds(0));
   if (child == nullptr || (child->name != k_guard_name && !holder.id.empty()))
     return holding_shell(*found, child, holder.id, since);
-  if (found->started > since + k_age_error) return std::nullopt;  // it has only got the pid of a dead holder
+  if (found->started > since + k_age_error) return std::nullopt;  // a dead holder's pid was reused
   return HoldingAncestor{*found};
 }
 

@@ -16,9 +16,10 @@ struct HoldingAncestor {
   pid_t keeper = 0;       // of that shell; 0: not known for sure
 };
 
-// By what the kernel tells everybody; no token is needed. `line`: this process, then its ancestors. nullopt
-// also for a shell that started us before it had the hold, or whose keeper has gone: its hold ends without
-// us. Of a holder without an id only the pid counts. Reads /proc only if that pid is in `line`.
+// Finds the holder among our ancestors. Uses only public facts from the kernel, and needs no token. `line`:
+// this process, then its ancestors. nullopt also for a shell that started us before it had the hold, or whose
+// keeper has gone: that hold can end while we wait. A holder without an id is matched by pid alone. Reads
+// /proc only if that pid is in `line`.
 std::optional<HoldingAncestor> holding_ancestor(const Holder& holder, const std::vector<ProcessFacts>& line);
 
 }  // namespace klock

@@ -20,11 +20,11 @@ struct Holder {
   std::optional<Milliseconds> held;        // by the store's clock
   std::optional<Milliseconds> expires_in;  // nullopt: no lease, or no expiry
   std::uint64_t fence = 0;                 // 0: unknown
-  bool cooldown = false;                   // it runs no more: --min-hold keeps its name or its slot taken
+  bool cooldown = false;                   // finished, but --min-hold keeps its name or slot taken
   bool foreign = false;                    // not klock's; `what` says what is known
   std::string what;                        // foreign: "string \"abc\"", "hash with 1 field", ...
   std::string client;                      // foreign: the programs that write such locks; a guess, "": none
-  std::size_t servers = 0;                 // that have it, of several independent ones (LockState::servers)
+  std::size_t servers = 0;                 // how many of LockState::servers have this hold
   bool shares = false;                     // a reader, or in a slot: there may be other holders
 };
 
@@ -56,8 +56,8 @@ struct LockState {
   std::size_t slots = 0;  // of Mode::slots: how many may hold at once; 0: unknown
   std::vector<Holder> holders;
   std::vector<Waiter> waiters;  // in order of arrival
-  std::size_t servers = 0;      // of which the store's majority is one; 0: it is not made of several
-  std::size_t answered = 0;     // that many of them
+  std::size_t servers = 0;      // how many servers vote; 0: the store does not vote
+  std::size_t answered = 0;     // how many of them answered
 };
 
 // Someone's order to end a hold.
@@ -67,7 +67,7 @@ struct StopRequest {
   bool released = false;  // it came from someone who has the hold's token: a release, not a forced one
 };
 
-// Of work that was completed (Once).
+// Records that once-only work was completed (Once).
 struct Marker {
   std::string key;
   Person who;                              // completed it

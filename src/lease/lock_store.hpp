@@ -28,10 +28,10 @@ struct Lease {
   Instant acquired_at{};
   Instant deadline = k_never;
   std::uint64_t fence = 0;
-  bool joined = false;  // an ancestor's hold (Claim::ancestors): its holder renews it, and it stays for us
+  bool joined = false;  // an ancestor's hold (Claim::ancestors): it renews; the hold lasts until we leave
   std::string joined_id = {};    // the id of that hold, where it is known
-  std::string unwritten = {};    // why the details of the hold could not be stored; it excludes all the same
-  bool fence_restarted = false;  // the last fence was beyond k_fence_limit: this one goes by the clock
+  std::string unwritten = {};    // why the hold's details could not be stored; the lock still works
+  bool fence_restarted = false;  // the last fence was above k_fence_limit, so this one comes from the clock
 };
 
 // Lua and JavaScript count exactly up to here. The clock reaches it in the year 2255.
@@ -49,7 +49,7 @@ struct Busy {
   std::size_t ahead = 0;              // waiters before us
   Instant look_again = k_never;       // attempt again by then even without news
   bool full = false;                  // not queued up: Claim::max_waiters are waiting already
-  std::string why_polling = {};       // nobody will tell us when it is free, so we look again and again
+  std::string why_polling = {};       // why we must poll instead of being woken
 };
 // The work is done already (Claim::once): nothing is held.
 struct Completed {
@@ -61,9 +61,9 @@ using Attempt = std::variant<Lease, Busy, Completed, Interrupted>;
 struct Renewed {
   Instant deadline = k_never;
   std::optional<StopRequest> stop = {};  // somebody asks us to stop and release
-  bool reclaimed = false;                // the record had vanished and was taken back; nobody was in between
-  bool joined = false;                   // of a fresh session: the token is that of a run which has joined it
-  std::optional<Instant> since = {};     // of a fresh session: when the hold began, where that is known
+  bool reclaimed = false;             // the record was missing and was restored; nobody held the lock since
+  bool joined = false;                // fresh session only: the token belongs to a run that joined the hold
+  std::optional<Instant> since = {};  // fresh session only: when the hold began, if known
 };
 struct NotMine {
   std::optional<Holder> holder = {};
@@ -77,10 +77,11 @@ using Renewal = std::variant<Renewed, NotMine, Gone, Interrupted>;
 enum class Released { done, not_mine, gone, interrupted };
 enum class Wake { news, timeout, interrupted };
 
-// One claim's dealings with a store: acquire, hold, release. Used by one thread at a time (the main thread,
-// then the renewal thread, then the main thread again). Every call returns by its deadline, and at once when
-// the interrupt is raised. An error is *doubt*, never loss: the caller may try again until its own
-// deadline. After an error the session starts afresh (a new connection) at the next call by itself.
+// Acquires, holds and releases one claim in a store. Used by one thread at a time (the main thread, then the
+// renewal thread, then the main thread again). Every call returns by its deadline, and at once when the
+// interrupt is raised. An error means that the state is unknown, never that the hold is lost: the caller may
+// try again until its own deadline. After an error the session reconnects at the next call. A "fresh session"
+// below is one that has not acquired the hold itself.
 class LockSession {
  public:
   virtual ~LockSession() = default;
@@ -89,36 +90,37 @@ class LockSession {
   // start-up work meanwhile. A failure shows in attempt().
   virtual void begin(bool enqueue, Instant deadline, Interrupt interrupt) = 0;
 
-  // Takes the lock if it is free and it is our turn; a success whose reply was lost is recognised by the
-  // token. Busy with `enqueue`: we are in the queue (a later attempt keeps the place, also over a new
-  // connection); without, or `full`: nothing is left behind. The marker of Claim::once is looked for in the
-  // same atomic step. Errors: unreachable (also after retries of LOADING and the like until `deadline`),
-  // refused, protocol, system, unsafe (Claim::wait_replicas; it is released again), config (slots are held
-  // with another Claim::slots, or an ancestor's shared hold is in the way of an exclusive one).
+  // Takes the lock if it is free and it is our turn. A success whose reply was lost is recognised by the
+  // token. After Busy with `enqueue` we are in the queue, and a later attempt keeps our place, even over a
+  // new connection. Without `enqueue`, or if the queue is `full`, nothing is left behind. The marker of
+  // Claim::once is checked in the same atomic step. Errors: unreachable (LOADING and the like are retried
+  // until `deadline`), refused, protocol, system, unsafe (Claim::wait_replicas; the lock is released again),
+  // config (the lock is held with a different Claim::slots, or an ancestor holds it shared and we want it
+  // exclusively).
   virtual Result<Attempt> attempt(bool enqueue, Instant deadline, Interrupt interrupt) = 0;
 
-  // Blocks until there may be news about our claim. As a waiter: attempt() again. As a holder: renew().
+  // Blocks until there may be news about our claim. Then a waiter calls attempt(), and a holder renew().
   virtual Result<Wake> await_news(Instant until, Interrupt interrupt) = 0;
 
-  // Leaves the queue, giving the lock on if it was granted meanwhile. Best effort.
+  // Leaves the queue. Passes the lock on if it was granted to us meanwhile. Best effort.
   virtual void withdraw(Instant deadline) = 0;
 
-  // Confirms the hold and extends the lease. Renewed is the only confirmation; NotMine and Gone are loss. A
-  // joined hold is only confirmed. In a fresh session it renews the hold that has the claim's token, whatever
-  // its mode. The lease never ends sooner by it than anybody was told, but for one that no process relies on:
-  // a detached hold's that no run has joined ends after the claim's ttl.
+  // Confirms the hold and extends the lease. Only Renewed confirms it; NotMine and Gone mean that it is lost.
+  // A joined hold is confirmed but not extended. A fresh session renews the hold that has the claim's token,
+  // whatever its mode. A renewal never shortens a lease that a process relies on. Only a detached hold that
+  // no run has joined can get shorter: it ends after the claim's ttl.
   virtual Result<Renewal> renew(Instant deadline, Interrupt interrupt) = 0;
 
-  // Confirms the hold without extending it: Renewed with the deadline of what is left of the lease. Also in a
-  // fresh session, by the claim's token: that of whoever took the hold, or has joined it.
+  // Confirms the hold without extending it: Renewed has the deadline of the current lease. Also works in a
+  // fresh session, with the token of the holder or of a run that has joined the hold.
   virtual Result<Renewal> confirm(Instant deadline, Interrupt interrupt) = 0;
 
-  // Ends the hold, if it is ours, and gives the lock to the next waiter in the same step; leaves the queue.
-  // In a fresh session that never acquired it ends the claim's hold by its token, whatever its mode: the
-  // guard's after main died; or a script's (Claim::by_token), which asks the process that keeps the hold by a
-  // StopRequest with `released`, and waits for it where that one has a command to stop. A joined hold stays
-  // until all who have joined it have released; the token of the one who took it is void from his release
-  // on. Idempotent.
+  // Ends the hold if it is ours, and gives the lock to the next waiter in the same step. Also leaves the
+  // queue. A fresh session ends the hold that has the claim's token, whatever its mode. The guard does that
+  // after the main process has died, and so does a script (Claim::by_token). A script sends a StopRequest
+  // with `released` to the process that keeps the hold, and waits if that process has a command to stop. A
+  // joined hold lasts until all runs in it have released; the first holder's token is invalid once it has
+  // released. Idempotent.
   virtual Result<Released> release(Instant deadline, Interrupt interrupt) = 0;
 
   // Like release(), and marks Claim::once as completed in the same step, if the hold was ours.
@@ -126,15 +128,15 @@ class LockSession {
   // After complete(): an error if the lock was released, but the mark could not be written.
   virtual Status marked() const { return {}; }
 
-  // Whether Claim::min_hold counts at the release: only for a command that was started, so not before this
-  // says so. Means nothing for a joined hold. Errors: system.
+  // Sets whether Claim::min_hold applies at the release. It is off at first, because it applies only once the
+  // command has started. No effect on a joined hold. Errors: system.
   virtual Status count_min_hold(bool counts) = 0;
 
-  // The command that the hold is for has been started: time for what need not keep it from starting.
+  // Called once the command has started, for work that should not delay that start.
   virtual void on_command_started() {}
 
-  // What the log is to tell of the end that comes: of a waiter what has become of it (timed_out, gave_up), of
-  // a hold why it ends, unless an order to stop is found.
+  // Sets what the log will say about the coming end: for a waiter the outcome (timed_out, gave_up), for a
+  // hold the reason. An order to stop takes precedence.
   virtual void explain_end(EventKind kind, std::string reason) {
     (void)kind;
     (void)reason;
@@ -144,16 +146,16 @@ class LockSession {
   // may not have heard of it before.
   virtual std::optional<StopRequest> order_at_release() const { return std::nullopt; }
 
-  // After a release: whether the hold stays for those who have joined it, and the last of them ends it. For
-  // whoever notes the end, where the store does not (LockStore::notes_events()).
+  // After a release: whether the hold goes on for the runs that have joined it; the last of them ends it.
+  // Needed to log the end if the store does not (LockStore::notes_events()).
   virtual bool stays() const { return false; }
 
-  // For the log: the hold is lost as far as we know, and nothing of the command lives; the store may not have
-  // told us. Ends it if it should be ours still. Best effort: takes 300 ms at most.
+  // Logs that we consider the hold lost, even if the store has not said so, and that the whole command is
+  // dead. Ends the hold if it is still ours. Best effort: takes 300 ms at most.
   virtual void note_lost(const std::string& reason) { (void)reason; }
 
-  // The descriptors whose lifetime is the hold (kernel locks), to be kept open by the guard too: at most two,
-  // and -1 stands for none. After a renewal the same numbers may mean other files.
+  // The descriptors that keep the hold alive (kernel locks); the guard must keep them open too. At most two;
+  // -1 means none. After a renewal the same numbers may refer to other files.
   virtual std::vector<int> hold_fds() const { return {}; }
 };
 
@@ -175,8 +177,8 @@ class LockStore {
   // False: a hold ends with the processes that keep it; no lease, no renewal (the ttl means nothing).
   virtual bool has_leases() const = 0;
 
-  // Whether this store can give what is claimed, as far as that is known without asking it: to be called
-  // before anything is touched. Errors: usage, with the reason.
+  // Whether this kind of store supports the claim. Does not contact the store; call it before anything else.
+  // Errors: usage, with the reason.
   virtual Status accepts(const Claim& claim) const {
     (void)claim;
     return {};
@@ -184,9 +186,10 @@ class LockStore {
 
   virtual std::unique_ptr<LockSession> session(Claim claim) = 0;
 
-  // What is read from a server that may be out of date, such as a replica, is an error (not_ready). Whoever
-  // only shows it can have the answer all the same: from now on `on_doubt` is told why, within the call that
-  // reads, perhaps several times. Not for sessions; nor where a majority decides: there it has no vote.
+  // Reading from a server that may be out of date, such as a replica, is normally an error (not_ready). After
+  // this call such reads succeed, for callers that only display the answer. The reading call passes the
+  // reason to `on_doubt`, perhaps several times. Does not apply to sessions, nor to a store that decides by
+  // majority: there such a server has no vote.
   virtual void accept_doubt(const std::function<void(const Error&)>& /*on_doubt*/) {}
 
   virtual Result<LockState> inspect(const LockName& lock, Instant deadline, Interrupt interrupt) = 0;
@@ -209,32 +212,31 @@ class LockStore {
   virtual Result<bool> clear_marker(const LockName& lock, const std::string& key, Instant deadline) = 0;
 
   // Removes the hold `shown`, tells the holder, and gives the lock to the next waiter. Blocks for a round
-  // trip; where several share a kernel lock, until that holder has let go. Errors: unreachable, refused;
-  // system, if it has not by the deadline: it has been told.
+  // trip; with a shared kernel lock, until that holder has unlocked it. Errors: unreachable, refused; system
+  // if the holder was told but has not unlocked by the deadline.
   virtual Result<Eviction> remove(const LockName& lock, const Holder& shown, const StopRequest& request,
                                   Instant deadline) = 0;
 
-  // Whether changes are noted in the store's log by whatever makes them, in the same step. If not, whoever
-  // deals with a session passes each Event to note().
+  // Whether the store logs each change in the step that makes it. If not, the user of a session must pass
+  // each Event to note().
   virtual bool notes_events() const { return true; }
 
-  // Writes an event that no session of the store tells of, in its log and statistics. Errors: unreachable,
-  // refused, system.
+  // Adds an event that no session reports to the store's log and statistics. Errors: unreachable, refused,
+  // system.
   virtual Status note(const Event& event, Instant deadline, Interrupt interrupt) = 0;
 
-  // The log, whose length is bounded: events that are older are gone. Errors: unreachable, refused, system.
+  // Reads the log. Its length is limited, so old events are gone. Errors: unreachable, refused, system.
   virtual Result<EventPage> events(const EventQuery& query, Instant deadline, Interrupt interrupt) = 0;
 
-  // What has been counted since the store keeps statistics, by group, sorted. Errors as above.
+  // All statistics since the store began to count, sorted by group. Errors as above.
   virtual Result<std::vector<GroupStatistics>> statistics(Instant deadline, Interrupt interrupt) = 0;
 
-  // After the removal of another client's lock (Holder::foreign): wakes those of its own kind who wait for
-  // it, as its release would have done. Best effort: nobody depends on it, as they all look again by
-  // themselves. Errors: why it was not done.
+  // After another client's lock was removed (Holder::foreign): wakes that client's waiters, as its own
+  // release would have done. Best effort, since they all poll too. Errors: why it was not done.
   virtual Status wake_others(const LockName&, const Holder&, Instant /*deadline*/) { return {}; }
 
-  // Whether locks of this lease are safe here: what the store tells of itself, what we may do in it, how fast
-  // it answers. Changes nothing, and creates nothing. What may not be read is Severity::unknown. Errors:
+  // Checks whether locks with this lease are safe here: the store's settings, our rights and its response
+  // time. Changes and creates nothing. A check that may not read its facts gives Severity::unknown. Errors:
   // unreachable, refused (the login).
   virtual Result<std::vector<Finding>> examine(Duration ttl, Instant deadline, Interrupt interrupt) = 0;
 };

@@ -8,7 +8,7 @@ namespace {
 
 constexpr std::size_t k_longest_name = 200;
 
-// What no stored name has, not even one that stays as typed.
+// Characters that no stored name may contain, not even one that stays as typed.
 bool is_refused(char32_t code) {
   const bool hides = (code >= 0x200b && code <= 0x200f) || (code >= 0x202a && code <= 0x202e) ||
                      (code >= 0x2060 && code <= 0x206f) || code == 0xfeff;

@@ -13,9 +13,9 @@ namespace klock {
 struct LockName {
   std::string name;
   std::string key;
-  // Of a name that was not typed in its normal spelling; else both are empty.
+  // Both are empty unless the name was typed differently from its normal spelling.
   std::string typed = {};
-  std::string old_key = {};  // where a klock that takes names as typed has it; empty: nowhere else
+  std::string old_key = {};  // the key in a klock that does not normalise names; empty: the same key
 
   // For messages and KLOCK_NAME.
   const std::string& as_typed() const { return typed.empty() ? name : typed; }
@@ -28,13 +28,13 @@ Status check_lock_name(std::string_view name);
 // Likewise for the key of once-only work (Once).
 Status check_once_key(std::string_view key);
 
-// How a checked name, group or key of once-only work is stored: in its normal_spelling(), which may have 600
-// bytes; as it is if nothing of it can be seen.
+// The stored form of a checked name, group or key of once-only work: its normal_spelling(), up to 600 bytes.
+// A word of only invisible characters stays unchanged.
 std::string normal_word(std::string_view word);
 
 // Checks `name` and makes the key: names that look the same get the same one, while `prefix` and `key` are
-// exact. A name that will do as typed but not in its normal spelling stays as typed. Braces are refused
-// unless they form a Cluster hash tag, as they would part a lock from its queue. Errors: usage.
+// exact. A name that is valid as typed but not in its normal spelling stays as typed. Braces are refused
+// unless they form a Cluster hash tag, as they would separate a lock from its queue. Errors: usage.
 Result<LockName> make_lock_name(const std::string& prefix, const std::string& name,
                                 const std::optional<std::string>& key);
 

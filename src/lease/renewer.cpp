@@ -99,11 +99,11 @@ bool Renewer::start_or_look() {
 
 void Renewer::look() {
   if (!started_ && lease_.deadline == k_never)
-    started_ = !renew_once(BootClock::now());  // a lost hold needs no more looks
+    started_ = !renew_once(BootClock::now());  // a lost hold needs no more checks
 }
 
 void Renewer::stop() {
-  // Whoever froze us before the thread began: the first renewal is overdue.
+  // If we were frozen before the thread began, the first renewal is overdue.
   if (!started_) note_awake(BootClock::now(), first_due());
   if (!thread_.joinable()) return;
   open_gate(Gate::to_end);
@@ -142,7 +142,7 @@ Instant Renewer::first_due() const {
   return due_from(lease_.joined ? lease_.acquired_at : lease_.deadline - ttl_);
 }
 
-// An ancestor's lease has a ttl of its own, which its holder renews: what is left of it is what counts.
+// An ancestor renews its lease with its own ttl, so we go by the time that is left.
 Instant Renewer::due_from(Instant confirmed) const {
   if (lease_.deadline == k_never) return k_never;
   if (!lease_.joined) return confirmed + ttl_ / 3;
@@ -168,7 +168,7 @@ void Renewer::run() {
     const Instant now = BootClock::now();
     note_awake(now, due);
     if (interrupted) return;
-    // Before anything else: whoever was suspended or frozen must not believe that it still holds.
+    // Check this first: after being suspended or frozen we must not assume that we still hold the lock.
     if (now >= lease_.deadline) {
       report(Lost{why_expired(), std::nullopt, std::nullopt});
       return;
@@ -207,7 +207,7 @@ bool Renewer::renew_once(Instant now) {
   if (std::exchange(in_trouble_, false)) report(Recovered{});
   if (renewed.reclaimed) report(Reclaimed{});
   if (!renewed.stop) return true;
-  // Asked once more, by its token it may still be released at once.
+  // Report a second request only if it is a release by token, which may end the hold at once.
   if (!std::exchange(asked_, true) || renewed.stop->released) report(StopAsked{std::move(*renewed.stop)});
   return when_asked_ == WhenAsked::go_on;
 }

@@ -15,13 +15,14 @@
 
 namespace klock {
 
-// What the renewal thread reports, in order. Lost ends the renewing, and StopAsked if so chosen.
+// The events that the renewal thread reports, in order. Renewal ends after Lost, and with WhenAsked::end also
+// after StopAsked.
 struct Trouble {
   Error error;
   Instant deadline;
 };                    // renewal fails for now; the lease still runs until `deadline`
 struct Recovered {};  // renewed again after trouble
-struct Reclaimed {};  // the record had vanished and was taken back
+struct Reclaimed {};  // the record was missing and has been restored
 struct Lost {
   std::string why;
   std::optional<StopRequest> removed = {};
@@ -32,41 +33,43 @@ struct StopAsked {
 };
 using RenewalEvent = std::variant<Trouble, Recovered, Reclaimed, Lost, StopAsked>;
 
-// No thread can be had just now: that may pass.
+// The pause before we try again to start a thread.
 inline constexpr Duration k_start_again = std::chrono::milliseconds(100);
 inline constexpr char k_no_thread_hint[] =
     "check the limits (ulimit -u, -n, -v), and that a container allows clone3";
 
-// Keeps a lease alive from a thread of its own: renews at a third of the ttl, sleeps in await_news between,
-// so that an order to stop arrives at once. While it lives it is the only user of the session. A failed
-// renewal is doubt: it is tried again until the deadline; "not mine", "gone" and a passed deadline are loss.
+// Keeps a lease alive from its own thread. Renews after a third of the ttl and waits in await_news() in
+// between, so that an order to stop arrives at once. While it exists, nobody else may use the session. A
+// failed renewal is retried until the deadline. The hold is lost on NotMine, on Gone, and when the deadline
+// passes.
 class Renewer {
  public:
-  enum class WhenAsked { end, go_on };  // to stop
+  enum class WhenAsked { end, go_on };  // what to do when asked to stop
 
   // `on_extended` is called from the thread with each confirmed new deadline; it must not block.
   Renewer(LockSession& session, Lease lease, Duration ttl, std::function<void(Instant)> on_extended,
           WhenAsked when_asked = WhenAsked::end);
   ~Renewer();  // stop()
 
-  // When the thread has to run at the latest.
+  // The latest time by which the thread must be running.
   Instant first_due() const;
 
-  // Before start(): nothing is reported but Lost and StopAsked.
+  // Reports only Lost and StopAsked. Call it before start().
   void report_ends_only() { ends_only_ = true; }
 
-  // Before anything relies on the lease: gets the thread, so that start() cannot fail. The session is left
-  // alone until then. Does nothing for a hold that needs no renewal. Errors: system.
+  // Creates the thread in advance, so that start() cannot fail. Call it before anything relies on the lease.
+  // The session is not used until start(). Does nothing for a hold that needs no renewal. Errors: system.
   Status reserve();
 
-  // Sets the thread to work. Errors: system.
+  // Starts renewing. Errors: system.
   Status start();
 
-  // The same after reserve(). False: a hold that needs no renewal got no thread, so this call has looked for
-  // orders in its place (see take_events()); call it again after k_start_again.
+  // Like start(), after reserve(). False: no thread could be created for a hold that needs no renewal, so
+  // this call has checked for orders itself (see take_events()). Call it again after k_start_again.
   bool start_or_look();
 
-  // Only that look, until the thread has started; it costs microseconds. Nothing for a hold with a lease.
+  // Only checks for orders, while the thread has not started. Takes microseconds. Does nothing for a hold
+  // with a lease.
   void look();
 
   // Interrupts a renewal in flight and joins: when it returns nothing more will be sent. Idempotent.
@@ -77,7 +80,7 @@ class Renewer {
 
   // The last confirmed deadline; call it after stop().
   Instant deadline() const { return lease_.deadline; }
-  // For people, should that deadline have passed; call it after stop().
+  // The message for the case that this deadline has passed; call it after stop().
   std::string why_expired() const;
 
  private:
@@ -103,7 +106,7 @@ class Renewer {
   bool asked_ = false;
   bool in_trouble_ = false;
   std::string own_fault_;  // why the last renewal failed, if this host was the cause
-  Duration overslept_{};   // past the time at which we meant to wake
+  Duration overslept_{};   // how much later than planned we woke up
   Fd stop_requested_;
   Fd events_ready_;
   Mutex mutex_;

@@ -64,7 +64,7 @@ std::optional<Milliseconds> Histogram::percentile(double share) const {
 std::uint64_t GroupStatistics::attempts() const {
   const std::uint64_t ended = count(EventKind::acquired) + count(EventKind::timed_out) +
                               count(EventKind::gave_up) + count(EventKind::skipped);
-  return std::max(ended, conflicts());  // of a waiter that was killed nobody may have told the end
+  return std::max(ended, conflicts());  // the end of a killed waiter may not have been counted
 }
 
 void GroupStatistics::add(const Event& event) {

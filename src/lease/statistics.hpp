@@ -38,27 +38,27 @@ struct GroupStatistics {
   std::string group;
   std::int64_t since_wall_ms = 0;               // the first event; 0: unknown
   std::array<std::uint64_t, k_kinds> counts{};  // by EventKind
-  std::uint64_t refused = 0;                    // of those that timed out: without having waited
-  std::uint64_t unrenewed_ttl_ms = 0;           // likewise, of those that nobody renews
+  std::uint64_t refused = 0;                    // timed out without having waited
+  std::uint64_t unrenewed_ttl_ms = 0;           // the last lease among holds that nobody renews
   std::uint64_t ttl_ms = 0;                     // the last lease; 0: none
   Histogram waited;                             // before the lock was acquired
-  Histogram held;                               // by those that a process renews, or that need no renewal
-  Histogram unrenewed;                          // by those that nobody renews
-  Histogram late;  // since the last confirmation, of those that were renewed late
+  Histogram held;                               // holds that a process renews, or that need no renewal
+  Histogram unrenewed;                          // holds that nobody renews
+  Histogram late;                               // late renewals: time since the last confirmation
 
   std::uint64_t count(EventKind kind) const { return counts.at(static_cast<std::size_t>(kind)); }
-  // Those who came, and those of them who found it busy.
+  // How many runs asked for the lock, and how many of them found it busy.
   std::uint64_t attempts() const;
   std::uint64_t conflicts() const { return count(EventKind::waiting) + refused; }
 
   void add(const Event& event);
 };
 
-// How many groups a store keeps; what happens under other names counts for k_other_group.
+// How many groups a store keeps. Events of further groups are counted under k_other_group.
 inline constexpr std::size_t k_most_groups = 500;
 inline constexpr std::string_view k_other_group = "(other)";
 
-// Sorted by name, and those of one name added up.
+// Sorts the groups by name and adds up those with the same name.
 std::vector<GroupStatistics> merged(std::vector<GroupStatistics> groups);
 
 // The group of a name: `chosen` (--group), else the name up to the first colon.

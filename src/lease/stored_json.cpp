@@ -12,7 +12,7 @@ namespace {
 
 constexpr std::size_t k_longest_text = 4096;
 
-// Most records of a lock are empty, and the parser takes its time to say what is wrong with that.
+// Most records of a lock are empty, and the parser is slow to reject an empty text.
 nlohmann::json parsed(std::string_view text) {
   return text.empty() ? nlohmann::json() : nlohmann::json::parse(text, nullptr, false);
 }

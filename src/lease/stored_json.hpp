@@ -12,8 +12,9 @@
 
 namespace klock {
 
-// Reads what stores keep as JSON; util/json_text.hpp writes it. Others wrote it, so reading never fails: "",
-// 0 or false stands for what is missing or has the wrong shape, also when the text is no object at all.
+// Reads the JSON that stores keep; util/json_text.hpp writes it. Reading never fails, because others wrote
+// the text: a missing member or one of the wrong type gives "", 0 or false, even if the text is not an
+// object.
 class StoredJson {
  public:
   explicit StoredJson(std::string_view text);
@@ -27,7 +28,7 @@ class StoredJson {
   bool flag(const char* member) const;
   Mode mode(const char* member) const;  // exclusive if it is none of the others
 
-  // From the members that are called as those of Person are.
+  // Reads the members that have the names of Person's fields.
   Person person() const;
 
  private:

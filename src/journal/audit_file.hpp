@@ -8,11 +8,11 @@
 
 namespace klock {
 
-// Appends `event` to `path` as one line of JSON (lease/event_json.hpp), in one write: safe with many writers,
-// and as the file is opened each time, with a log rotation. A new file is 0640 less the umask. Where a
-// datagram socket is, such as /dev/log, it is sent as a message to syslog (facility daemon; RFC 3164 without
-// the time, which the daemon adds). `store`: as described to people. Never blocks on a slow reader; does not
-// create directories. Errors: system.
+// Appends `event` to `path` as one line of JSON (lease/event_json.hpp), in one write. That is safe with many
+// writers. The file is opened each time, so it can be rotated. A new file is 0640 less the umask. If `path`
+// is a datagram socket, such as /dev/log, the event is sent to syslog (facility daemon; RFC 3164 without the
+// time, which the daemon adds). `store`: its name in messages. Never blocks on a slow reader; does not create
+// directories. Errors: system.
 Status write_audit(const std::string& path, const Event& event, const std::string& store);
 
 }  // namespace klock

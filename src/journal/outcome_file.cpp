@@ -77,7 +77,7 @@ Status replace(const std::string& path, const std::string& text, const struct st
   if (file) {
     const bool alike = old ? make_like(file, path, *old) : ::fchmod(file.get(), new_file_mode()) == 0;
     Status written = write_all(file.get(), text, path);
-    // What root has left in our directory: a stale outcome would be worse than a new owner.
+    // Replace a file that root has left in our directory: a stale outcome would be worse than a new owner.
     const bool closed = !alike && ::faccessat(AT_FDCWD, path.c_str(), W_OK, AT_EACCESS) != 0;
     if ((alike || closed) && written && ::rename(temporary.c_str(), path.c_str()) == 0) return {};
     ::unlink(temporary.c_str());

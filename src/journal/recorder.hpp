@@ -5,10 +5,11 @@
 
 namespace klock {
 
-// Brings events to where they belong. Shared by the sessions of one store; safe from several threads.
+// Writes events to the store's log and the audit file. Shared by the sessions of one store; safe from several
+// threads.
 class Recorder {
  public:
-  enum class To { all, audit_file };  // audit_file: the store's own log has it from somebody else
+  enum class To { all, audit_file };  // audit_file: somebody else writes the event to the store's log
 
   Recorder(std::unique_ptr<LockStore> store, Journal journal)
       : store_(std::move(store)), journal_(std::move(journal)) {}

@@ -65,7 +65,7 @@ void RecordingSession::begin_hold(const Lease& lease) {
   if (claim_.for_script) tell_start();  // we start nothing
 }
 
-// Before anything else is told of the hold.
+// Must come before any other event of the hold.
 void RecordingSession::tell_start() {
   if (start_) static_cast<void>(recorder_->note(*start_));
   start_.reset();
@@ -106,7 +106,7 @@ void RecordingSession::note_end(EventKind kind, Recorder::To to) {
   static_cast<void>(recorder_->note(end, to));
 }
 
-// What was removed was told in the store's log by whoever did it.
+// A removal is already in the store's log: the remover wrote it.
 void RecordingSession::note_loss(std::optional<StopRequest> order, std::string reason) {
   order_ = std::move(order);
   reason_ = std::move(reason);
@@ -143,8 +143,8 @@ Result<Renewal> RecordingSession::confirm(Instant deadline, Interrupt interrupt)
   return inner_->confirm(deadline, interrupt);
 }
 
-// Whether a hold whose token we have been given is kept by no process that would tell of its end. (A store
-// that notes events itself need not be asked.)
+// Whether the hold with our token has no process that would log its end. (A store that logs events itself
+// need not be asked.)
 bool RecordingSession::is_unattended(Instant deadline, Interrupt interrupt) {
   if (tried_) return false;
   if (is_guards_release()) return true;
@@ -156,13 +156,13 @@ bool RecordingSession::is_unattended(Instant deadline, Interrupt interrupt) {
   return true;
 }
 
-// The guard's, whose main is gone.
+// Whether the guard releases because its main process is gone.
 bool RecordingSession::is_guards_release() const {
   return !tried_ && !claim_.by_token;
 }
 
-// Who was killed may not have told of the hold yet: no end without a beginning. That was not long ago; where
-// the log is not to be read it is told.
+// A killed process may not have logged the start of its hold, and an end needs a start. Only recent events
+// matter. If the log cannot be read, the end is logged.
 bool RecordingSession::has_begun(Instant deadline, Interrupt interrupt) const {
   if (recorder_->store().notes_events()) return true;
   const auto page = recorder_->store().events({}, deadline, interrupt);
@@ -183,9 +183,9 @@ std::optional<Holder> RecordingSession::joined_hold(Instant deadline, Interrupt 
   return std::nullopt;
 }
 
-// Its holder has left it to those who had joined it, and we were the last of them.
+// The holder has left, and we were the last run that had joined its hold.
 void RecordingSession::note_end_of_joined(const Holder& hold) const {
-  if (order_ && hold.who.pid == 0) return;  // whoever forces a hold without a process notes that himself
+  if (order_ && hold.who.pid == 0) return;  // logged by the process that forced it
   Event end = event(EventKind::released);
   end.id = hold.id;
   end.fence = hold.fence;
@@ -206,7 +206,7 @@ void RecordingSession::note_release(Released released, bool unattended, Instant 
   if (inner_->stays()) return lease_.reset();
   if (released != Released::done) return note_loss(order_, reason_);
   if (lease_) return note_end(order_ ? EventKind::forced : EventKind::released);
-  // The log is read for what has ended alone: many killed waiters would keep those who live from their turn.
+  // Read the log only for a hold that has ended: with many killed waiters, reading would delay the live ones.
   if (!unattended || (is_guards_release() && !has_begun(deadline, interrupt))) return;
   Event end = event(EventKind::released);
   if (since_) end.held = since(*since_);

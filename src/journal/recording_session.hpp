@@ -9,7 +9,7 @@
 
 namespace klock {
 
-// A session of the recorder's store that notes what becomes of its claim. See record_events().
+// Wraps a session of the recorder's store and logs what happens to its claim. See record_events().
 class RecordingSession final : public LockSession {
  public:
   RecordingSession(std::shared_ptr<const Recorder> recorder, Claim claim)
@@ -52,13 +52,13 @@ class RecordingSession final : public LockSession {
   const std::shared_ptr<const Recorder> recorder_;
   const Claim claim_;
   const std::unique_ptr<LockSession> inner_;
-  bool tried_ = false;  // else whatever hold our token has is known by the token alone
+  bool tried_ = false;  // false: we know the hold, if any, only by its token
   std::optional<Instant> waiting_since_;
   std::optional<Lease> lease_;  // our own hold, until its end has been noted
   std::optional<Event> start_;  // not noted yet, as the command comes first
   Instant confirmed_at_{};
   std::string joined_id_;         // of the hold that we have joined
-  std::int64_t ends_at_us_ = 0;   // the next one may begin before we have told of the end; 0: not yet
+  std::int64_t ends_at_us_ = 0;   // the next hold may begin before we log this end; 0: not ended yet
   std::optional<Instant> since_;  // of a hold that is known by its token
   std::optional<StopRequest> order_;
   EventKind end_kind_ = EventKind::gave_up;

@@ -47,7 +47,7 @@ class RecordingStore final : public LockStore {
     return inner().wake_others(lock, removed, deadline);
   }
   bool notes_events() const override { return true; }
-  // A store that notes events itself is told of those that the audit file has already.
+  // For a store that logs events itself, these events are in the audit file already.
   Status note(const Event& event, Instant deadline, Interrupt interrupt) override {
     return inner().notes_events() ? inner().note(event, deadline, interrupt) : recorder_->note(event);
   }
@@ -75,7 +75,7 @@ void RecordingStore::note_forced(const LockName& lock, const Holder& shown, cons
   event.id = shown.id;
   event.fence = shown.fence;
   event.who = shown.who;
-  // The end of a hold in its cooldown was told when that began.
+  // The end of a hold in cooldown was logged when the cooldown began.
   if (!shown.cooldown) event.held = shown.held;
   event.unrenewed = shown.who.pid == 0;
   event.by = request.by;
@@ -83,7 +83,7 @@ void RecordingStore::note_forced(const LockName& lock, const Holder& shown, cons
   static_cast<void>(recorder_->note(event, to));
 }
 
-// A process that is asked tells the log of the end itself; where there is none, the hold is taken away.
+// A process that is asked to stop logs the end itself. A hold without a process is removed.
 Result<Eviction> RecordingStore::ask_stop(const LockName& lock, const Holder& shown,
                                           const StopRequest& request, Instant deadline) {
   auto eviction = inner().ask_stop(lock, shown, request, deadline);

@@ -12,7 +12,7 @@ namespace klock {
 // `prefix` bounds what list() shows.
 std::unique_ptr<LockStore> open_store(const StoreUrl& url, const std::string& prefix);
 
-// Why the locks of that store do not exclude all whom they should, as far as this host knows. Makes nothing.
+// Why this store's locks do not exclude everyone they should, as far as this host knows. Creates nothing.
 std::optional<Finding> gap_of(const StoreUrl& url);
 
 }  // namespace klock

@@ -12,7 +12,7 @@ namespace klock {
 using Duration = std::chrono::nanoseconds;
 
 // CLOCK_BOOTTIME: monotonic, and it goes on while the machine is suspended. The only clock for leases,
-// deadlines and waiting; the wall clock is for people's eyes alone.
+// deadlines and waiting; the wall clock is only for display.
 struct BootClock {
   using duration = Duration;
   using rep = duration::rep;

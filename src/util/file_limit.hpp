@@ -15,8 +15,8 @@ class NoFileLimitSignal {
   NoFileLimitSignal& operator=(const NoFileLimitSignal&) = delete;
 
  private:
-  const bool came_before_;  // from somebody else
-  const Blocked blocked_;   // until we are through
+  const bool came_before_;  // the signal was pending already, from somebody else
+  const Blocked blocked_;   // for our lifetime
 };
 
 }  // namespace klock

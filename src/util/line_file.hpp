@@ -14,10 +14,11 @@ namespace klock {
 // whoever opens the file anew for each line may rename it away at any time. None of these blocks on a pipe
 // whose reader is slow.
 
-// Made with `mode` if there is none. Empty with errno: it can't be opened.
+// Creates the file with `mode` if it is missing. On failure the descriptor is not open: see errno.
 Fd open_for_lines(const std::string& path, mode_t mode);
 
-// Adds the line's end. 0, or errno; a line that a full disk cut short is taken back, or else ended.
+// Appends `line` and a newline. Returns 0 or an errno. A line that a full disk cut short is removed, or else
+// ended.
 int append_line(const Fd& file, std::string_view line);
 
 }  // namespace klock

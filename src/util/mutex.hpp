@@ -4,8 +4,8 @@
 #include <condition_variable>
 #include <mutex>
 
-// What a mutex guards is said where it is declared, and clang refuses code that forgets it ("Thread Safety
-// Analysis" in its documentation; the fuzz preset is built by clang). For other compilers these are comments.
+// Each guarded member names its mutex, and clang refuses code that forgets it ("Thread Safety Analysis" in
+// its documentation; the fuzz preset is built by clang). For other compilers these are comments.
 #ifdef __clang__
 #define KLOCK_ANALYSED(attribute) __attribute__((attribute))
 #else
@@ -21,7 +21,7 @@ class KLOCK_ANALYSED(capability("mutex")) Mutex {
   std::mutex mutex_;
 };
 
-// Holds a mutex while it lives, but for what is between unlock() and lock().
+// Holds a mutex while it lives, except between unlock() and lock().
 class KLOCK_ANALYSED(scoped_lockable) Locked {
  public:
   explicit Locked(Mutex& mutex) KLOCK_ANALYSED(acquire_capability(mutex)) : lock_(mutex.mutex_) {}
@@ -32,7 +32,7 @@ class KLOCK_ANALYSED(scoped_lockable) Locked {
   void unlock() KLOCK_ANALYSED(release_capability()) { lock_.unlock(); }
   void lock() KLOCK_ANALYSED(acquire_capability()) { lock_.lock(); }
 
-  // Without the mutex meanwhile.
+  // Unlocks the mutex while it waits.
   void wait(std::condition_variable& news) { news.wait(lock_); }
 
   // Likewise. False: the time is up.

@@ -49,7 +49,7 @@ std::vector<ProcessFacts> ancestor_processes() {
   std::vector<ProcessFacts> line;
   if (!is_our_proc()) return line;
   for (auto next = facts_of(getppid()); next; next = facts_of(next->parent)) {
-    // Younger than its child: the parent has just ended, and another process has got its number.
+    // Younger than its child: the parent has just ended, and another process has got its pid.
     if (!line.empty() && next->started > line.back().started) break;
     line.push_back(*next);
   }

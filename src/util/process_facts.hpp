@@ -13,7 +13,7 @@
 
 namespace klock {
 
-// What /proc tells everybody about a process. The members are a snapshot; the functions look anew.
+// What /proc tells everybody about a process. The members are a snapshot; the functions read /proc again.
 struct ProcessFacts {
   pid_t pid = 0;
   pid_t parent = 0;

@@ -33,7 +33,8 @@ pid_t parent_of(pid_t pid);
 // The processes that /proc shows.
 std::vector<pid_t> all_processes();
 
-// Who is whose child. Most kernels have a list for each thread; otherwise this reads every process, once.
+// Finds the children of processes. Most kernels have a list for each thread; otherwise this reads every
+// process, once.
 class Family {
  public:
   Family();
@@ -43,7 +44,7 @@ class Family {
   std::map<pid_t, std::vector<pid_t>> by_parent_;
 };
 
-// Whether `matches` says so of any descriptor of the process, by the path of its link in /proc. False where
+// Whether `matches` is true for any descriptor of the process, by the path of its link in /proc. False where
 // we may not look.
 bool any_descriptor(pid_t pid, const std::function<bool(const std::string& path)>& matches);
 

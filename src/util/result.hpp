@@ -38,7 +38,7 @@ inline tl::unexpected<Error> failure(ErrorKind kind, std::string what, std::stri
   return tl::unexpected<Error>(Error{kind, std::move(what), std::move(hint)});
 }
 
-// It may pass by itself, so that another try is worth while.
+// Whether the error may be temporary, so that a retry makes sense.
 constexpr bool may_pass(ErrorKind kind) {
   return kind == ErrorKind::unreachable || kind == ErrorKind::not_ready;
 }

@@ -19,8 +19,8 @@ inline sigset_t all_signals() {
   return set;
 }
 
-// While one of these lives the signals of `set` are blocked in this thread, and for good in the threads that
-// it starts.
+// While one of these lives the signals of `set` are blocked in this thread, and permanently in the threads
+// that it starts.
 class Blocked {
  public:
   explicit Blocked(const sigset_t& set) { pthread_sigmask(SIG_BLOCK, &set, &before_); }

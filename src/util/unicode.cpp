@@ -24,7 +24,7 @@ bool is_variation_selector(char32_t code) {
          (code >= 0x180b && code <= 0x180f && code != 0x180e);
 }
 
-// Unicode promises that whatever it puts here will be invisible. libutf8proc knows only what is there.
+// Unicode reserves these ranges for invisible characters. libutf8proc knows only the assigned ones.
 bool is_kept_for_invisible(char32_t code) {
   return code == 0x2065 || (code >= 0xfff0 && code <= 0xfff8) || (code >= 0xe0000 && code <= 0xe0fff);
 }
@@ -38,7 +38,7 @@ bool continues_character(char byte) {
   return (static_cast<unsigned char>(byte) & 0xc0) == 0x80;
 }
 
-// By the first byte of a character; 0: there is none that begins with it.
+// The length of a character, from its first byte; 0: not a valid first byte.
 std::size_t length_after(unsigned char lead) {
   if (lead < 0x80) return 1;
   if (lead < 0xc2 || lead > 0xf4) return 0;
@@ -123,7 +123,7 @@ std::size_t columns_of(char32_t code) {
     case UTF8PROC_CATEGORY_CN:
       return is_kept_for_wide(code) ? 2 : 1;
     case UTF8PROC_CATEGORY_MC:  // vowel signs and the like have a place of their own,
-    case UTF8PROC_CATEGORY_CF:  // and so has what can be seen of these
+    case UTF8PROC_CATEGORY_CF:  // and so do the visible format characters
       return 1;
     default:
       // The vowel and the last consonant of a Korean syllable that is written in parts.

@@ -7,8 +7,8 @@
 
 namespace klock {
 
-// Text from people, from other hosts and from other programs: UTF-8, or meant to be. What a character is like
-// is for libutf8proc to say, whose tables are Unicode's; plain ASCII never gets that far.
+// Text from people, from other hosts and from other programs: UTF-8, or meant to be. Character properties
+// come from libutf8proc, which is not called for plain ASCII.
 
 struct CodePoint {
   char32_t value = 0;
@@ -28,12 +28,12 @@ bool is_control(char32_t code);
 // Spaces of every width, and the ends of lines and paragraphs (Unicode's category Z).
 bool is_separator(char32_t code);
 
-// What has no look of its own: soft hyphen, zero width space, joiners, marks of direction, fillers and the
-// like (Default_Ignorable_Code_Point). Not the variation selectors, which give an emoji its colours.
+// Invisible characters: soft hyphen, zero width space, joiners, marks of direction, fillers and the like
+// (Default_Ignorable_Code_Point). Not the variation selectors, which give an emoji its colours.
 bool is_invisible(char32_t code);
 
-// The one spelling of all that look like `text`: without what is_invisible(), and the rest composed (NFC). Up
-// to three times as long. Bytes that are not UTF-8 stay as they are.
+// The common spelling of all texts that look like `text`: invisible characters are removed and the rest is
+// composed (NFC). Up to three times as long. Bytes that are not UTF-8 stay as they are.
 std::string normal_spelling(std::string_view text);
 
 // The columns that a character that can be seen takes on a terminal: 2 for a wide East Asian one or an emoji,

@@ -75,7 +75,7 @@ std::optional<std::int64_t> parse_utc_time_us(std::string_view text) {
   parts.tm_year -= 1900;
   parts.tm_mon -= 1;
   const std::int64_t wall_us = static_cast<std::int64_t>(timegm(&parts)) * 1'000'000 + us;
-  // What no calendar has (month 13) came out as another day.
+  // An invalid date (month 13) has been turned into another day.
   if (utc_time_us(wall_us) != text) return std::nullopt;
   return wall_us;
 }

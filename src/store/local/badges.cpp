@@ -50,7 +50,7 @@ std::optional<off_t> some_locked_byte(int fd, ByteRange range) {
   return found->range.start;
 }
 
-// nullopt: it went while we read it.
+// nullopt: it disappeared while we read it.
 std::optional<Occupant> read_badge(int fd, off_t byte) {
   const off_t id = byte % k_place_size;
   const off_t place = byte / k_place_size;

@@ -8,15 +8,15 @@
 
 namespace klock {
 
-// A badge shows that a process has a lock, on a file that nobody may write to: shared locks on single bytes
-// (byte_locks.hpp), whose offsets are the message. It goes with the last copy of the descriptor, however the
-// process ends. flock(2) alone would not do: runs that have joined a hold cannot share it, and /proc/locks
-// names neither the shell of a keeper nor anybody in another container.
+// A badge shows that a process holds a lock, on a file that nobody may write to. It consists of shared locks
+// on single bytes (byte_locks.hpp), whose offsets encode the data. It disappears with the last copy of the
+// descriptor, however the process ends. flock(2) alone is not enough: runs that have joined a hold cannot
+// share it, and /proc/locks names neither a keeper's shell nor a process in another container.
 //
 //   0 | place (14 bits) | id (48)                     is there: 0 alone, 1 a reader, 2 + n in slot n
 //   1 | detail (3) | start of the id (27) | value (32)     who it is
 //
-// Nothing blocks, and nothing here sees the badge of `fd` itself. What a badge says is not proven.
+// Nothing blocks, and nothing here sees the badge of `fd` itself. A badge can be forged.
 
 // 0 or an errno.
 int show_badge(int fd, const Occupant& occupant);

@@ -25,7 +25,7 @@ int try_lock_bytes(int fd, ByteRange range, ByteLock kind);
 // Blocks, without a limit, until locked. 0 or an errno; EINTR when a signal handler ran.
 int wait_lock_bytes(int fd, ByteRange range, ByteLock kind);
 
-// Cannot fail on a valid descriptor, except for want of kernel memory to split a range, which klock never
+// Cannot fail on a valid descriptor, unless there is no kernel memory to split a range, which klock never
 // does.
 void unlock_bytes(int fd, ByteRange range);
 

@@ -25,7 +25,7 @@ std::shared_ptr<ByteWatch> ByteWatch::start(std::shared_ptr<LockFile> file, Byte
   pthread_attr_setstacksize(&attributes, k_stack);
   pthread_t thread{};
   const int code = [&] {
-    const Blocked blocked(all_signals());  // they are the business of the other threads
+    const Blocked blocked(all_signals());  // the other threads handle signals
     return pthread_create(&thread, &attributes, &ByteWatch::thread_main, owner);
   }();
   pthread_attr_destroy(&attributes);

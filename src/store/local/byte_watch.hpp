@@ -13,14 +13,13 @@ namespace klock {
 // kernel's blocking lock cannot be waited for together with other descriptors. With `take` and `share` the
 // byte is locked then, for the file's whole open file description; with `learn` it is left as it is.
 //
-// Nothing can end the thread's wait before its time. An abandoned one sleeps on, keeps the file's description
-// open, and gives the byte back when it wakes. So after abandon() the description must not be used for that
-// very byte.
+// The wait cannot be cancelled. An abandoned thread keeps sleeping, keeps the file's description open, and
+// gives the byte back when it wakes. So after abandon() the description must not be used for that byte.
 class ByteWatch {
  public:
   enum class For { learn, share, take };
 
-  // nullptr: no thread or descriptor to be had; the caller polls instead.
+  // nullptr: no thread or descriptor is available; the caller polls instead.
   static std::shared_ptr<ByteWatch> start(std::shared_ptr<LockFile> file, ByteRange byte, For what);
 
   // Use start().
@@ -31,7 +30,7 @@ class ByteWatch {
   bool took_byte() const { return finished() && code_ == 0 && what_ != For::learn; }
   bool failed() const { return finished() && code_ != 0; }
 
-  // From now on the thread keeps nothing. A byte that it has locked before is the caller's to unlock.
+  // From now on the thread keeps no lock. If it has locked the byte already, the caller must unlock it.
   void abandon();
 
  private:

@@ -30,7 +30,7 @@ void take_over(const Fd& fd, const struct stat& info, mode_t mode) {
   if (info.st_uid == 0 || fchown(fd.get(), 0, 0) == 0) fchmod(fd.get(), mode);
 }
 
-// What has content is only put aside.
+// Anything with content is only renamed.
 bool clear_away(int parent, const std::string& name, const struct stat& info) {
   const bool has_content = S_ISDIR(info.st_mode) || (S_ISREG(info.st_mode) && info.st_size > 0);
   if (!has_content) return unlinkat(parent, name.c_str(), 0) == 0;
@@ -48,7 +48,7 @@ Fd not_opened(int code) {
 Fd open_and_take_over(int parent, const std::string& name) {
   struct stat there {};
   if (fstatat(parent, name.c_str(), &there, AT_SYMLINK_NOFOLLOW) != 0) return {};
-  // A second name may be that of any file of the system.
+  // A hard link may lead to any file of the system.
   if (S_ISREG(there.st_mode) && there.st_size == 0 && there.st_nlink <= 1) {
     Fd file(openat(parent, name.c_str(), k_read_only));
     if (!file && errno != EWOULDBLOCK) return {};  // that is its owner's lease, see fcntl(2)

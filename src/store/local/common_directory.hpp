@@ -11,11 +11,11 @@ namespace klock {
 
 // The directory in which the users of a host exclude each other. Everybody may put anything there: no link is
 // followed, nothing is written to, and nothing blocks. `parent` is a descriptor of a directory, or AT_FDCWD.
-// A descriptor that is not open: errno says why.
+// On failure the returned descriptor is not open: see errno.
 inline constexpr char k_common_directory[] = "/run/lock/klock.all";
 
-// make: also if it is missing. Root then takes over what another user has made, and clears away what is of
-// the wrong kind, so that no user can take root's lock away.
+// make: create it if it is missing. Root also takes over another user's file and removes one of the wrong
+// type, so that no user can take root's lock away.
 enum class Want { existing, make };
 
 // A directory, 1777.

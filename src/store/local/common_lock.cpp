@@ -22,7 +22,7 @@ namespace {
 // Somebody who gets in or tidies up needs microseconds, unless the machine is busy.
 constexpr Duration k_settling = std::chrono::milliseconds(80);
 
-// As against a failure that may pass, which is no reason to run without excluding the others.
+// A permanent refusal. A temporary failure is no reason to run without excluding the others.
 bool is_closed_to_us(int code) {
   return code == ENOENT || code == EACCES || code == EPERM || code == EROFS || code == ENOTDIR;
 }
@@ -33,9 +33,9 @@ tl::unexpected<Error> common_failure(const std::string& path, int code) {
                  "ask its owner or root to remove it");
 }
 
-// An order stands in the file's times, which its owner and root may set: read in 1970, and changed at the
-// microsecond that is the fence of the hold that is to stop.
-constexpr std::uint64_t k_evicted = 0;  // the file is taken away on purpose, and is not to be made anew
+// An order is stored in the file's times, which its owner and root may set. The access time is in 1970, and
+// the modification time in microseconds is the fence of the hold to stop.
+constexpr std::uint64_t k_evicted = 0;  // the file is removed on purpose and must not be restored
 
 timespec time_of(std::uint64_t fence) {
   return {static_cast<time_t>(fence / 1'000'000), static_cast<long>(fence % 1'000'000 * 1000)};
@@ -66,7 +66,7 @@ CommonLock::CommonLock(std::string directory, const std::string& file_name)
       stem_(file_name.substr(0, file_name.rfind('.'))),
       path_(directory_path_.empty() ? "" : directory_path_ + "/" + file_name) {}
 
-// What is not to be had stays closed.
+// A directory or file that is not available stays closed.
 Status CommonLock::open(Want want) {
   if (path_.empty() || me_) return {};
   if (want == Want::existing && file_ && leads_to(AT_FDCWD, path_, file_)) return {};
@@ -163,7 +163,7 @@ Result<CommonLock::Try> CommonLock::try_enter(Occupant& me) {
     me.slot = kin->slot;
   } else {
     KLOCK_TRY(room, find_room(me, false));
-    if (!room) return Try::unsettled;  // it may be one of the same hold who has just come
+    if (!room) return Try::unsettled;  // perhaps a run of the same hold has just come
   }
   // Either this or a badge of the same hold keeps the file from being removed.
   bool file_stays = lock_file(me.mode);
@@ -244,7 +244,8 @@ void CommonLock::leave() {
   remove_unused(0);
 }
 
-// From within, so that it is not the next holder's link or file that goes. Another program lets nobody in.
+// Join the hold first, so that we do not remove the next holder's link or file. Another program's lock cannot
+// be joined.
 Status CommonLock::enter_to_end(const Occupant& hold) {
   KLOCK_CHECK(open(Want::existing));
   if (!hold.id.empty()) KLOCK_CHECK(enter(as_visitor(hold)));

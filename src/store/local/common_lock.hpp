@@ -13,49 +13,50 @@
 
 namespace klock {
 
-// What makes one name one lock for all users of a host: flock(2) on STEM.lock in the common directory, shared
-// for readers and slots, and on STEM.n for slot n. There is no queue here; each user has his own.
+// Makes a name the same lock for all users of a host. It uses flock(2) on STEM.lock in the common directory,
+// shared for readers and slots, and on STEM.n for slot n. There is no queue here; each user has a separate
+// one.
 //
 // To get in:  1. flock(2)  2. show a badge  3. find no badge and no reservation in the way  4. find that the
-// path still leads to the file. Whoever enters a hold that stands already does without 1. Of two who come at
-// once, at least one sees the other in 3. The file is removed under an exclusive flock(2) and without a badge
-// on it; 4 sees that.
+// path still leads to the file. A run that joins an existing hold skips 1. If two come at once, at least one
+// sees the other in 3. The file is removed under an exclusive flock(2) and without a badge on it; step 4
+// detects that.
 //
 // Where we may not make the directory or the file, we get in without them, unless somebody is in the way.
-// Nothing blocks for more than a tenth of a second. One thread at a time. Errors: refused, if what has the
-// file's name is not klock's; system.
+// Nothing blocks for more than a tenth of a second. One thread at a time. Errors: refused, if the file of
+// that name is not klock's; system.
 class CommonLock {
  public:
   // `directory` empty: there are no other users, and everybody gets in. `file_name`: see lock_file_name().
   CommonLock(std::string directory, const std::string& file_name);
 
   const std::string& path() const { return path_; }
-  // What we have lasts until leave(), or until the last copy of this is closed. -1: we have nothing.
+  // Our lock lasts until leave(), or until the last copy of this descriptor is closed. -1: we hold nothing.
   int fd() const { return me_ ? file_.get() : -1; }
 
-  // Processes and reservations; not we ourselves, nor another program that has the file locked.
+  // Processes and reservations, except ourselves and other programs that have locked the file.
   Result<std::vector<Occupant>> occupants();
-  // Whether take() looks promising.
+  // Whether take() is likely to succeed.
   Result<bool> has_room(Occupant me);
 
-  // A new hold, in any slot that is free. False: others are in the way. Errors: config too, for slots that
-  // are held by another number.
+  // Takes a new hold, in any free slot. False: others are in the way. Errors: also config, if it is held with
+  // a different number of slots.
   Result<bool> take(Occupant me);
-  // Into the hold that has the fence of `me`. False: it was not here, and others have come meanwhile.
+  // Joins the hold that has the fence of `me`. False: that hold was not here, and others have come meanwhile.
   Result<bool> enter(Occupant me);
 
-  // Whether the file of what we have was removed.
+  // Whether the file of our lock was removed.
   bool has_vanished() const;
-  // Then makes it anew; fd() keeps its number. False: somebody was faster, or has evicted us.
+  // Creates that file again; fd() keeps its number. False: somebody was faster, or has evicted us.
   Result<bool> restore();
 
-  // Keeps what we have taken until then, also when we are gone; a time that is past ends that.
+  // Keeps our lock taken until `until`, even after we exit. A time in the past ends the reservation.
   Status reserve(const std::string& id, Instant until, bool cooldown);
 
   void leave();
 
-  // Ends what `hold` has reserved, and tells its processes to stop, if the file is ours or we are root. Only
-  // the last order stands.
+  // Ends the reservation of `hold`, and tells its processes to stop, if the file is ours or we are root. Only
+  // the last order is kept.
   Status ask_stop(const Occupant& hold);
   bool is_asked_to_stop() const;
 
@@ -63,7 +64,8 @@ class CommonLock {
   // as others hold the lock too, or the file is not ours to remove.
   Result<bool> evict(const Occupant& hold);
 
-  // Removes what nobody uses, with the files of so many slots. Best effort. Precondition: we have nothing.
+  // Removes the files if nobody uses them, including those of `slots` slots. Best effort. Precondition: we
+  // hold nothing.
   void tidy(std::size_t slots = 0);
 
  private:
@@ -93,10 +95,10 @@ class CommonLock {
   Fd file_;  // stays open while we wait: closing it wakes the others who wait
   Fd slot_;
   std::optional<Occupant> me_;           // set: we are in
-  std::optional<Occupant> reservation_;  // that we have made since
+  std::optional<Occupant> reservation_;  // the one we have made since we got in
 };
 
-// `hold` for somebody who enters it for a moment, beside any others who do.
+// A copy of `hold` for a process that joins it briefly, perhaps at the same time as others.
 Occupant as_visitor(Occupant hold);
 
 }  // namespace klock

@@ -55,7 +55,7 @@ Finding judge_file_system(const struct statfs& info) {
   return {Severity::ok, "file system", name};
 }
 
-// As with the rights that we really have, not those of who called a set-user-ID program.
+// Uses the effective user, not the caller of a set-user-ID program.
 bool may_write(const std::string& path) {
   return faccessat(AT_FDCWD, path.c_str(), W_OK | X_OK, AT_EACCESS) == 0;
 }

@@ -15,7 +15,7 @@ namespace klock {
 // it, its file system, the room in it. Creates nothing.
 std::vector<Finding> examine_directory(const LockDirectory& directory);
 
-// The parts of it that decide by numbers alone. Pure. `group`: that of the files that we make.
+// The checks that need only numbers. Pure. `group`: the group of the files that we create.
 Finding judge_rights(const struct stat& directory, gid_t group);
 Finding judge_space(const struct statvfs& system, bool root);
 

@@ -28,7 +28,7 @@ Fd open_to_read(const std::string& path) {
   return Fd(open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY));
 }
 
-// Of nothing: 0.
+// 0 if the file is not open.
 ino_t inode_of(const Fd& file) {
   struct stat facts {};
   return file && fstat(file.get(), &facts) == 0 ? facts.st_ino : 0;
@@ -39,7 +39,7 @@ off_t size_of(const Fd& file) {
   return file && fstat(file.get(), &facts) == 0 ? facts.st_size : 0;
 }
 
-// Whole lines from `offset` on, which it moves behind them.
+// Reads whole lines from `offset` on, and advances `offset`.
 Result<std::string> read_lines(const Fd& file, off_t& offset, const std::string& path) {
   std::string text;
   if (!file) return text;
@@ -80,7 +80,7 @@ Position parse_position(std::string_view text) {
   return position;
 }
 
-// By its first members.
+// Recognises an event by its first JSON members.
 bool has_event_at(const Fd& file, off_t offset) {
   std::array<char, k_sample> block;
   const ssize_t got = pread(file.get(), block.data(), block.size(), offset);
@@ -100,8 +100,8 @@ bool is_event_log(const Fd& file, off_t size) {
 
 EventFile::EventFile(const std::string& chosen) : file_(chosen, "events.log", "log", is_event_log) {}
 
-// Whoever finds the file full and is alone with it renames it. A line that another has still to write goes to
-// the renamed file: read() looks there too.
+// The process that finds the file full and gets its lock renames it. A line that another process is about to
+// write goes to the renamed file, which read() reads too.
 void EventFile::make_room(const Fd& file) const {
   if (flock(file.get(), LOCK_EX | LOCK_NB) != 0) return;
   if (inode_of(open_to_read(file_.path())) != inode_of(file)) return;
@@ -149,7 +149,7 @@ Result<EventPage> EventFile::read(const EventQuery& query) const {
   const Fd& newest = current ? current : last;
   Position to{inode_of(newest), 0};
   const bool goes_on = from.file != 0 && from.file == to.file;
-  // One that was cut meanwhile begins anew.
+  // If the file was truncated meanwhile, start from its beginning.
   if (goes_on && from.offset <= size_of(newest)) to.offset = from.offset;
   if (!goes_on && current) {
     off_t start = from.file != 0 && from.file == inode_of(last) ? from.offset : 0;
@@ -158,7 +158,7 @@ Result<EventPage> EventFile::read(const EventQuery& query) const {
   }
   KLOCK_TRY(lines, read_lines(newest, to.offset, file_.path()));
   add_events(lines, query.since_wall_ms, page.events);
-  // Who lets go tells it directly afterwards: the next one may have told first.
+  // A release is logged just after it happens, so the next holder may have logged first.
   std::stable_sort(page.events.begin(), page.events.end(),
                    [](const Event& a, const Event& b) { return a.wall_us < b.wall_us; });
   page.position = std::to_string(to.file) + ":" + std::to_string(to.offset);

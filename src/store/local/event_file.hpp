@@ -11,19 +11,19 @@ namespace klock {
 
 // The audit log of the local store: `events.log`, JSON lines, in the state directory (state_directory.hpp),
 // or in a lock directory that was chosen. Its size is bounded: a file that is full becomes `events.log.1`,
-// and what that was is gone. Thread-safe; many processes write at once.
+// replacing the previous one. Thread-safe; many processes write at once.
 class EventFile {
  public:
   // `chosen`: as for LockDirectory. Touches nothing.
   explicit EventFile(const std::string& chosen);
 
-  // Errors: refused, system; also where none can be kept.
+  // Errors: refused, system; also if there is no place for a log.
   Status append(const Event& event) const;
 
-  // Whether append() looks promising. Makes the file if need be.
+  // Whether append() is likely to succeed. Creates the file if needed.
   bool takes_events() const;
 
-  // Lines that are no events are left out; a file that is not there has none. Errors as above.
+  // Skips lines that are not events. A missing file has no events. Errors as above.
   Result<EventPage> read(const EventQuery& query) const;
 
   std::optional<Finding> examine() const { return file_.examine(); }

@@ -37,7 +37,7 @@ Result<std::shared_ptr<LockFile>> open_edited(const std::string& path, Instant d
 struct Shown {
   Seat seat = k_alone;
   bool kept = false;    // by a process
-  bool others = false;  // hold it too
+  bool others = false;  // others hold the lock too
 };
 
 Result<std::optional<Shown>> find_shown(const LockFile& file, const Holder& shown) {
@@ -59,7 +59,8 @@ Result<std::optional<Shown>> find_shown(const LockFile& file, const Holder& show
   return std::nullopt;
 }
 
-// Where the file has to stay, a hold can't be taken from its process: that is told that it has lost the lock.
+// If the file has to stay, a hold cannot be taken from its process. The process is told that it has lost the
+// lock.
 Result<Eviction> await_departure(const LockFile& file, const Holder& shown, Instant deadline) {
   for (;;) {
     KLOCK_TRY(still, find_shown(file, shown));
@@ -121,16 +122,16 @@ Result<Eviction> ask_in(const LockDirectory& directory, const LockName& lock, co
   if (!file) return Eviction::gone;
   KLOCK_CHECK(refuse_foreign(*file));
   KLOCK_TRY(found, find_shown(*file, shown));
-  // Nobody runs under a reservation: ending it is all there is to ask for.
+  // A reservation has no process to ask, so just end it.
   if (!found || !found->kept) return remove_in(directory, lock, shown, request, deadline);
   if (shown.id.empty()) return Eviction::foreign;
   const Delivery delivery = put_stop(*file, {shown.id, request, false}, found->seat);
-  file->touch();  // wakes the holder; one that is blind to it looks once in a while
+  file->touch();  // wakes the holder; without inotify it polls
   if (delivery == Delivery::pinned) keep_order_up(*file, shown, deadline);
   return Eviction::done;
 }
 
-// While it lives, this thread opens files with the rights of that user: he has named them.
+// While it lives, this thread opens files with the rights of that user: that user chose the paths.
 class AsUser {
  public:
   explicit AsUser(uid_t uid) { setfsuid(uid); }

@@ -8,8 +8,7 @@ namespace klock {
 
 enum class Force { ask, remove };
 
-// LockStore::ask_stop and LockStore::remove. Root ends the holds of other users too; anybody else is refused
-// that.
+// LockStore::ask_stop and LockStore::remove. Only root may end the holds of other users.
 Result<Eviction> end_by_force(Force force, const LockDirectory& directory, const LockName& lock,
                               const Holder& shown, const StopRequest& request, Instant deadline);
 

@@ -15,13 +15,13 @@
 namespace klock {
 namespace {
 
-// Not that of a lock: see lock_file_name().
+// No lock file has such a name: see lock_file_name().
 constexpr std::string_view k_prefix = ".epoch-";
 
-// Before 2000 a clock has never been set: all fences of this boot would be far below those of the last one.
-// Beyond 2^53 many who read fences, in JSON as in Lua, could not tell one from the next. What is between is
-// believed, however far from the wall clock: that one may be wrong just now. (Who can put wrong links here
-// can as well remove the files of locks that are held.)
+// A time before 2000 means that the clock was never set: this boot's fences would be far below the last
+// boot's. Above 2^53, JSON and Lua readers could not tell one fence from the next. Any time in between is
+// accepted, however far from the wall clock, which may be wrong just now. (A user who can put wrong links
+// here can also remove the files of held locks.)
 bool is_plausible(std::int64_t boot_wall_us) {
   constexpr std::int64_t k_year_2000_us = 946'684'800'000'000;
   constexpr std::int64_t k_exact = std::int64_t{1} << 53;
@@ -58,10 +58,10 @@ std::uint64_t FenceClock::now_us() const {
 std::optional<std::int64_t> FenceClock::boot_wall_us() const {
   if (name_.empty()) return std::nullopt;
   const std::string path = directory_ + name_;
-  // A wrong one stays: if it were replaced, two who do so at once could not agree on whose counts.
+  // A wrong link stays: two processes that replaced it at once could not agree on which one counts.
   if (const auto made = read_link(path); made || errno != ENOENT) return made;
-  // In this order: frozen in between we would be behind the wall clock, which nobody minds, rather than ahead
-  // of what it will tell after the next boot.
+  // In this order: if we are frozen in between, we end up behind the wall clock, which is harmless. Being
+  // ahead of it would break the order after the next boot.
   const std::int64_t wall = wall_();
   const std::int64_t base = wall - boot_us();
   if (!is_plausible(base)) return std::nullopt;

@@ -9,22 +9,21 @@
 
 namespace klock {
 
-// What fences are made of: microseconds since 1970 that do not go back when the wall clock is put back,
-// though the file of a lock, with its last fence, goes when nobody uses it. It is BootClock and the moment of
-// the boot, on which all agree who use the directory: whoever comes first puts it down in the target of a
-// symbolic link there, which is never changed. (A link comes into being together with its target, and needs
-// no descriptor; a limit on the size of files does not keep anybody from it.) The link's name tells the boot,
-// so that a directory that outlasts it gets a new one. Where no link can be had, as without /proc, and on
-// file systems that have none, it is the plain wall clock.
+// The source of fences: microseconds since 1970 that do not go back when the wall clock does. It is needed
+// because an unused lock file is removed, and its last fence with it. The value is BootClock plus the boot
+// time. All users of the directory agree on the boot time: the first one stores it as the target of a
+// symbolic link, which never changes. (A link is created atomically with its target, needs no descriptor, and
+// is not subject to a file size limit.) The link's name identifies the boot, so there is a new link after a
+// reboot. Without /proc, or on a file system without links, the plain wall clock is used.
 //
-// Containers that share the directory have to share the boot clock, as for all that a lock file tells: none
-// with a time namespace of its own.
+// Containers that share the directory must share the boot clock, as for all times in a lock file: no separate
+// time namespace.
 class FenceClock {
  public:
   using Wall = std::int64_t (*)();
 
-  // The directory need not be there yet. The first one in a process asks the kernel for its boot, as there
-  // may be no descriptor for that later.
+  // The directory need not exist yet. The first FenceClock of a process reads the boot id, because there may
+  // be no free descriptor later.
   explicit FenceClock(const std::string& directory, Wall wall = wall_us);
 
   // One readlink(2), unless it is the first time in this directory. Never fails.

@@ -11,12 +11,12 @@
 namespace klock {
 namespace {
 
-// Records lie far apart, and each ends with a NUL: what another program has added to them shows too.
+// Records are far apart and each ends with a NUL, so text that another program has added is noticed too.
 bool has_records_alone(const LockFile& file, off_t size, bool made_by_klock) {
   if (!file.read(size - 1, 1).empty()) return false;
   if (was_hold_written(file, k_alone)) return true;
   if (file.read_bytes(0, 4096).find_first_not_of('\0') != std::string::npos) return false;
-  // The locks first: whoever has let go of them has written his record.
+  // Check the locks first: a process that has unlocked has written its record.
   return made_by_klock || file.is_marked_borrowed() || file.is_in_use().value_or(false) ||
          was_hold_written(file, k_alone) || was_hold_written(file, 0) || was_hold_written(file, 1);
 }
@@ -31,7 +31,7 @@ FileOrigin origin_of(const LockFile& file) {
   struct stat info {};
   if (fstat(file.fd(), &info) != 0) return FileOrigin::foreign;
   const bool made = (info.st_mode & S_ISVTX) != 0;
-  // No other program writes to these: what cannot be read in them is damage.
+  // No other program writes to these files, so unreadable content is damage.
   if (made && has_klocks_name(file)) return FileOrigin::klock;
   if (is_default_directory(file.path().substr(0, file.path().rfind('/') + 1))) return FileOrigin::klock;
   if (info.st_size == 0) return made ? FileOrigin::klock : FileOrigin::borrowed;

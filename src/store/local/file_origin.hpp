@@ -5,7 +5,7 @@
 
 namespace klock {
 
-// Other programs have files called NAME.lock too. Who made one decides what klock may do with it.
+// Other programs have files called NAME.lock too. A file's origin decides what klock may do with it.
 enum class FileOrigin {
   klock,     // written, and removed when nobody needs it
   borrowed,  // it was there, and empty: written, and emptied again

@@ -10,12 +10,12 @@
 namespace klock {
 namespace {
 
-// Between looks at a hold that its process gives up.
+// The pause between checks while a process gives up its hold.
 constexpr std::chrono::milliseconds k_first_look{1};
 constexpr std::chrono::milliseconds k_longest_look{50};
 
-// What those have to obey who have joined the hold. An order to release is its holder's alone, and may have
-// come on top of one that is meant for all.
+// The order for runs that have joined the hold. An order to release is only for the holder, and may have
+// overwritten one that is meant for all.
 std::optional<StopRecord> read_order_to_joined(const LockFile& file, const std::string& hold, Seat seat) {
   auto stop = read_stop(file, hold, seat);
   if (!stop || !stop->request.released) return stop;
@@ -42,7 +42,7 @@ Result<Renewal> LocalSession::confirm(Instant deadline, Interrupt interrupt) {
   return lease_ ? renew_kept() : renew_by_token(false, deadline, interrupt);
 }
 
-// A guest has nothing in it that could be taken away.
+// A guest holds nothing in this file, so its removal does not matter.
 Result<bool> LocalSession::is_file_current() {
   return guest_ ? true : place_.file->is_current();
 }
@@ -70,7 +70,7 @@ Result<Renewal> LocalSession::renew_kept() {
 
 // The order that is meant for us.
 std::optional<StopRecord> LocalSession::read_order() const {
-  // In this order: who asks writes the record first, which tells more.
+  // In this order: the sender first writes the record, which has more details.
   const bool asked = common_.is_asked_to_stop();
   auto order = read_written_order();
   if (!order && asked) order = StopRecord{{}, {"another user", {}}};
@@ -84,7 +84,7 @@ std::optional<StopRecord> LocalSession::read_written_order() const {
   return stop;
 }
 
-// Perhaps the script of a run that has joined one asks.
+// The caller may be the script of a run that has joined a hold.
 Result<Renewal> LocalSession::confirm_without_hold(const LockFile& file) const {
   KLOCK_TRY(joined, find_joined(file, claim_.token));
   if (joined) {
@@ -126,18 +126,18 @@ Result<Renewal> LocalSession::extend_detached(LockFile& file, const FoundHold& h
     reserve(record, until);
     KLOCK_TRY(renewed, rewrite(file, hold, deadline, interrupt, record));
     if (!renewed) return Gone{};
-    if (until < *hold.until) file.touch();  // who sleeps until the end that was
+    if (until < *hold.until) file.touch();  // waiters sleep until the old end
     return Renewed{until};
   };
   const Instant until = BootClock::now() + claim_.ttl;
   KLOCK_TRY(renewal, extend_to(until));
-  // Runs that have joined rely on the end that they found. Only now: whoever joins from here on finds ours.
+  // Joined runs rely on the end that they read. Check only now: a run that joins later reads the new end.
   KLOCK_TRY(joined, file.is_joined(hold.seat));
   return joined && until < *hold.until ? extend_to(*hold.until) : renewal;
 }
 
-// Puts `record` in the place of that of a detached hold. Under `hold`, as others write it only there. False:
-// the hold is over. Errors: system, if others keep us from it until the deadline.
+// Replaces the record of a detached hold. Takes `hold`, as every writer of that record does. False: the hold
+// is over. Errors: system, if others keep us from it until the deadline.
 Result<bool> LocalSession::rewrite(LockFile& file, const FoundHold& hold, Instant deadline,
                                    Interrupt interrupt, const HoldRecord& record) {
   for (;;) {
@@ -180,7 +180,7 @@ Result<Released> LocalSession::complete(Instant deadline, Interrupt interrupt) {
   return release(deadline, interrupt);
 }
 
-// The record tells it from now on, as it may outlive us.
+// Store it in the record, because the cooldown may outlive us.
 Status LocalSession::count_min_hold(bool counts) {
   if (!lease_ || joined_ || claim_.min_hold == Duration::zero()) return {};
   const Instant until = counts ? lease_->acquired_at + claim_.min_hold : Instant{};
@@ -192,7 +192,7 @@ Status LocalSession::count_min_hold(bool counts) {
 
 Result<Released> LocalSession::end_hold() {
   const std::shared_ptr<LockFile> file = place_.file;
-  const bool in_place = is_file_current().value_or(false);  // first: who removes it writes his order before
+  const bool in_place = is_file_current().value_or(false);  // first: a remover writes its order before
   const auto order = read_order();
   if (order) order_at_release_ = order->request;
   const bool removed = order && order->removed;
@@ -208,7 +208,7 @@ Result<Released> LocalSession::end_hold() {
   bool closing = false;
   if (current && alone() && !joined_) {
     const bool closed = !cooling && file->try_close().value_or(false);
-    // Of a slot whoever takes it next does that: nobody else touches its byte.
+    // For a slot, its next holder does that: nobody else touches its byte.
     const bool kept = note_left(*file, k_alone).value_or(true);
     closing = closed && !kept;
     stays_ = kept;
@@ -221,7 +221,7 @@ Result<Released> LocalSession::end_hold() {
   leave(place_);
   if (claim_.mode == Mode::slots) file->touch();
   if (current && !cooling && !closing) tidy_up(path_);
-  // Our own file stays for the cooldown: whoever does this has left some before.
+  // Our own file stays for the cooldown. Earlier runs have probably left such files too, so clean up.
   if (cooling) sweep_all(*directory_);
   return undisturbed ? Released::done : Released::gone;
 }
@@ -244,8 +244,8 @@ Result<Released> LocalSession::ask_to_release(LockFile& file, Seat seat, Instant
   }
 }
 
-// Of a detached hold the record is all. Any other is kept by a process: one that lives is asked to give it
-// up; or it has just ended with the last copy of its descriptor (the guard's release).
+// A detached hold is only its record. Any other hold is kept by a process. A live process is asked to give it
+// up; otherwise the hold has just ended with the last copy of its descriptor (the guard's release).
 Result<Released> LocalSession::release_by_token(Instant deadline, Interrupt interrupt) {
   KLOCK_TRY(elsewhere, find_elsewhere({claim_.token}));
   if (elsewhere && claim_.by_token) return held_elsewhere(*elsewhere);

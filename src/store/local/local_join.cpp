@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// The part of a session that joins the hold of a run around it.
+// The part of a session that joins the hold of an outer run.
 #include "store/local/local_session.hpp"
 
 namespace klock {
@@ -32,8 +32,8 @@ Result<LocalSession::Step> LocalSession::join(LockFile& file) {
   return join_as_guest();
 }
 
-// A reader goes beside a hold that is not exclusive, past the queue: whoever waits there may wait for our
-// ancestor. Others note themselves, so that the hold stays for them.
+// A reader gets its own hold beside a non-exclusive one. It skips the queue, whose waiters may be waiting for
+// our ancestor. Other claims register as joined, so that the hold lasts for them.
 Result<LocalSession::Step> LocalSession::join(LockFile& file, const Token& ancestor) {
   KLOCK_TRY(hold, find_covering(file, ancestor));
   if (!hold) return Step::busy;
@@ -41,7 +41,7 @@ Result<LocalSession::Step> LocalSession::join(LockFile& file, const Token& ances
   KLOCK_TRY(beside, goes_beside(claim_, record.mode, record.slots));
   KLOCK_TRY(noted, beside ? file.try_share() : file.try_join(hold->seat, joiner_of(claim_.token)));
   if (!noted) return Step::again;  // someone just looks whether all who have joined are gone
-  // Only now, as seats.hpp tells.
+  // Only now: see seats.hpp.
   KLOCK_TRY(closing, file.is_closing());
   KLOCK_TRY(current, file.is_current());
   KLOCK_TRY(still, find_covering(file, ancestor));

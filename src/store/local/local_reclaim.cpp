@@ -8,9 +8,9 @@
 namespace klock {
 namespace {
 
-// For a newcomer who only tries the new file.
+// How long to wait for a newcomer that only tries the new file.
 constexpr Duration k_passer_by = std::chrono::milliseconds(100);
-// What others give the holder to come back. He may look only once a second, or be frozen.
+// How long others wait for the holder to come back. It may check only once a second, or be frozen.
 constexpr Duration k_return_time = std::chrono::seconds(2);
 
 bool is_reclaimed(const LockFile& file, Seat seat) {
@@ -22,7 +22,7 @@ bool is_reclaimed(const LockFile& file, Seat seat) {
 
 }  // namespace
 
-// A waiter who went to the new file first would take the lock from him.
+// A waiter that moved to the new file first would take the lock from the holder.
 bool LocalSession::awaits_return() {
   const LockFile& file = *place_.file;
   std::vector<Seat> seats = file.seats().value_or(std::vector<Seat>());
@@ -33,7 +33,7 @@ bool LocalSession::awaits_return() {
          std::any_of(seats.begin(), seats.end(), [&](Seat seat) { return is_reclaimed(file, seat); });
 }
 
-// Of one who came and went only the log knows. Readers may come beside us at any time.
+// Only the log shows a holder that came and went. Readers may hold beside us at any time.
 bool LocalSession::may_have_had_rival() const {
   if (!events_.takes_events()) return true;
   const std::vector<Event> events = events_.read({}).value_or(EventPage{}).events;
@@ -44,7 +44,7 @@ bool LocalSession::may_have_had_rival() const {
   return std::any_of(events.begin(), events.end(), is_rival);
 }
 
-// Past the queue, and with the fence that we had.
+// Skips the queue and keeps our old fence.
 Result<std::optional<Seat>> LocalSession::hold_again(LockFile& file) {
   KLOCK_TRY(taken, take_hold(file));
   KLOCK_TRY(joined, alone() ? file.is_joined() : file.is_joined(k_alone));
@@ -86,7 +86,7 @@ bool LocalSession::reclaim() {
   if (!(joined_ ? is_reclaimed(*place_.file, seat_) : claim_.reclaim)) return false;
   const Instant limit = BootClock::now() + (joined_ ? k_return_time : k_passer_by);
   for (bool last = false; !last; sleep_until(BootClock::now() + std::chrono::milliseconds(5), {})) {
-    // A holder lets go of the old file when he has the new one, or has lost.
+    // A holder unlocks the old file once it has the new one, or has lost the hold.
     last = BootClock::now() >= limit || (joined_ && !place_.file->is_held().value_or(false));
     if (reclaim_once().value_or(false)) return true;
   }

@@ -92,7 +92,7 @@ void LocalSession::detach() {
   lease_.reset();
   common_.leave();
   leave(place_);
-  // Nobody may ever look at those that have run out meanwhile.
+  // Otherwise the files of expired holds might never be removed.
   sweep_all(*directory_);
 }
 
@@ -149,14 +149,14 @@ Result<std::optional<Attempt>> LocalSession::go_on(std::shared_ptr<LockFile> fil
   return std::optional<Attempt>(std::move(attempt));
 }
 
-// Takes the lock if nobody holds it or waits for it, but for those whose turns are over.
+// Takes the lock if nobody holds it or waits for it, except waiters whose turns are over.
 Result<LocalSession::Step> LocalSession::try_newcomer(LockFile& file, bool enqueue) {
   KLOCK_TRY(engaged, file.is_engaged());
   if (engaged) {
     KLOCK_TRY(closing, file.is_closing());
     if (closing) return Step::again;
     KLOCK_TRY(frozen, is_queue_frozen(file));
-    // Who may queue overtakes from there: the end of his ticket wakes the next one.
+    // A claim that may queue overtakes from inside the queue: the end of its ticket wakes the next waiter.
     if (!frozen || enqueue) return Step::busy;
   }
   KLOCK_TRY(held, take_hold(file));
@@ -177,7 +177,7 @@ Result<std::optional<Busy>> LocalSession::queue_up(std::shared_ptr<LockFile> fil
   }
   place_ = Place{};
   if (claim_.max_waiters) {
-    // After we have a ticket: of two who come at once one is before the other.
+    // Count after taking a ticket, so that two that come at once have a clear order.
     place_.ticket = *ticket;
     auto busy = describe_busy(*file);
     place_ = Place{};
@@ -246,7 +246,8 @@ Result<LocalSession::Step> LocalSession::reach_hold() {
     if (before) {
       return sleep_on(LockFile::ticket_byte(*before), ByteWatch::For::learn);
     }
-    // Behind another user we come here again and again: frozen with `hold`, we would stop our whole queue.
+    // While another user holds the lock we come here often. If we were frozen with `hold`, our whole queue
+    // would stop.
     if (place_.no_room && !others_leave_room(claim_.mode)) return Step::no_room;
     KLOCK_TRY(taken, take_hold(file));
     if (!taken)
@@ -317,18 +318,18 @@ Result<LocalSession::Step> LocalSession::sit_down(LockFile& file) {
 
 // With our record written.
 Result<LocalSession::Step> LocalSession::look_back(const LockFile& file, bool past_the_queue) {
-  // Another has the right of way: an administrator who removes the last hold, or, for a newcomer, whoever
-  // queued up while the last holder was still there. Only now, with our record written:
+  // Others may have priority: an administrator who removes the last hold, or, for a newcomer, whoever queued
+  // up while the last holder was still there. Check only now, with our record written:
   // 1. the administrator locks `edit` and finds the last holder's record, and `hold` taken: by us  2. we
-  // write our record  3. he unlinks the file. One who locks `edit` after this check finds our record.
-  // So too a run that joins the last hold: it notes itself before it reads the record.
+  // write our record  3. the administrator unlinks the file. One who locks `edit` after this check finds our
+  // record. The same goes for a run that joins the last hold: it notes itself before it reads the record.
   KLOCK_TRY(contested, past_the_queue ? file.is_edited() : file.is_contested());
   if (contested) return Step::again;
   KLOCK_TRY(joined, is_joined(file));
   return joined ? Step::joined : Step::held;
 }
 
-// Whether runs keep a hold that ours would not go together with.
+// Whether joined runs keep a hold that conflicts with ours.
 Result<bool> LocalSession::is_joined(const LockFile& file) const {
   if (alone()) return file.is_joined();
   KLOCK_TRY(joined, file.is_joined(k_alone));
@@ -370,7 +371,7 @@ Status LocalSession::write_record(LockFile& file, const std::optional<HoldRecord
   return {};
 }
 
-// The file was taken away, and nobody who waits in it came before us: time to go where newcomers go.
+// Whether to move to the new file: ours was removed, and no waiter in it is ahead of us.
 Result<bool> LocalSession::must_move() {
   KLOCK_TRY(current, place_.file->is_current());
   if (current || awaits_return()) return false;
@@ -380,8 +381,8 @@ Result<bool> LocalSession::must_move() {
   return holder == before;
 }
 
-// 1. queue up in the new file  2. leave the old one: that wakes the next, who comes after us. So the order
-// stands.
+// 1. queue up in the new file  2. leave the old one: that wakes the next, who comes after us. This keeps the
+// order.
 Result<Attempt> LocalSession::move(Instant deadline, Interrupt interrupt) {
   Place old = std::exchange(place_, Place{});
   Result<Attempt> result = enter(true, deadline, interrupt);

@@ -19,9 +19,9 @@
 
 namespace klock {
 
-// One claim's dealings with one lock file. States: outside, queued (a ticket), holding (a lease, our own or a
-// joined one). Locks of the kernel need no connection and no renewal: what can go wrong is that the file is
-// taken away. A detached hold is known by its record alone: having got it the session is outside again.
+// The session of one claim on one lock file. States: outside, queued (with a ticket), holding (our own lease
+// or a joined one). Kernel locks need no connection and no renewal; the only risk is that the file is
+// removed. A detached hold exists only as its record, so the session is outside again once it has taken one.
 class LocalSession final : public LockSession {
  public:
   LocalSession(std::shared_ptr<const LockDirectory> directory, Markers markers, EventFile events,
@@ -44,12 +44,12 @@ class LocalSession final : public LockSession {
   std::vector<int> hold_fds() const override;
 
  private:
-  // Where we stand: in this file, with this ticket, asleep on that byte.
+  // Our place in the queue: the file, our ticket, and the byte that we sleep on.
   struct Place {
     std::shared_ptr<LockFile> file;
     std::optional<Ticket> ticket;
     std::shared_ptr<ByteWatch> watch;
-    std::shared_ptr<ByteWatch> lookout;  // from far behind: on a ticket whose end brings us near the front
+    std::shared_ptr<ByteWatch> lookout;  // far back in the queue: wakes us when we get near the front
     bool behind_holder = false;          // the only ticket before ours is the holder's
     Fd changes;             // inotify: the file is removed, renamed, or touched to tell of an order to stop
     std::size_t ahead = 0;  // tickets before ours, the holder's included, when we last looked
@@ -57,12 +57,12 @@ class LocalSession final : public LockSession {
     bool no_room = false;   // likewise once a slot is free, or another user has let go
     std::vector<Ticket> idle;              // these are before us, and none of them has taken the free lock
     Instant idle_since{};                  // since then
-    Instant looked_at = BootClock::now();  // whether the lock is open to us
+    Instant looked_at = BootClock::now();  // when we last checked whether we could take the lock
     Instant overtake_at = k_never;         // then we wait for them no longer
     bool overtake = false;
     Instant move_at = k_never;  // the file is removed: until then its holder may take the new one first
   };
-  // no_room, cooldown, joined: `hold` could be had. blind: busy, and there is no way to be woken.
+  // no_room, cooldown, joined: `hold` itself was free. blind: busy, and nothing can wake us.
   enum class Step { held, busy, no_room, cooldown, joined, completed, again, blind };
 
   bool alone() const { return claim_.mode == Mode::exclusive; }
@@ -161,7 +161,7 @@ class LocalSession final : public LockSession {
   bool guest_ = false;                 // it is another user's
   std::optional<Marker> completed_;
   HoldRecord record_;   // of our own hold
-  bool stays_ = false;  // our hold, after our release
+  bool stays_ = false;  // our hold goes on after our release
   std::optional<StopRequest> order_at_release_;
   bool stop_reported_ = false;
   bool release_reported_ = false;  // StopRequest::released

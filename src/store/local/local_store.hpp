@@ -13,7 +13,7 @@ namespace klock {
 // is not just the session's own /run/user/UID. Locks in these exclude all users of the host.
 std::unique_ptr<LockStore> open_local_store(const std::string& directory, const std::string& prefix);
 
-// One whose locks exclude those of all that have the same `common` directory; empty: of no others.
+// A store whose locks exclude all stores with the same `common` directory; empty: no other stores.
 std::unique_ptr<LockStore> open_local_store(const std::string& directory, const std::string& prefix,
                                             const std::string& common);
 

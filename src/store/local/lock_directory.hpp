@@ -13,8 +13,8 @@
 
 namespace klock {
 
-// The directory of the lock files. It touches the file system only where said. Immutable: safe from several
-// threads.
+// The directory of the lock files. It touches the file system only where a comment says so. Immutable: safe
+// from several threads.
 class LockDirectory {
  public:
   // `chosen` empty: the default directory of this user (see local_store.hpp); it must belong to us alone.
@@ -46,15 +46,15 @@ class LockDirectory {
 // Whether `chosen` means the default directory of some user: it is empty, or the path that messages show.
 bool is_default_directory(const std::string& chosen);
 
-// What to do about a directory that won't do.
+// The advice for an unusable directory.
 inline constexpr char k_choose_another[] = "choose a directory on a local disk with --url local:/DIR";
 
-// Whether locks can lie at `path` on a file system of this type (statfs(2)). Errors: refused.
+// Whether locks can be kept at `path` on a file system of this type (statfs(2)). Errors: refused.
 Status check_file_system(const std::string& path, std::uint32_t type);
 
-// The file name of a lock: injective, one path component, at most 255 bytes. What is not a letter, a digit or
-// one of
-// "_-+@=:." becomes %XX; a name that would be too long ends in "~" and a digest of the whole key instead.
+// The file name of a lock: injective, one path component, at most 255 bytes. A byte that is not a letter, a
+// digit or one of "_-+@=:." becomes %XX; a name that would be too long ends in "~" and a digest of the whole
+// key instead.
 std::string lock_file_name(std::string_view key);
 
 // The key of a file name; nullopt: not a lock file, or shortened (then only the records inside know the key).

@@ -267,7 +267,7 @@ Result<std::optional<Ticket>> LockFile::any_ticket(Ticket from, Ticket limit) co
   return ticket;
 }
 
-// Leaps upwards with growing steps, as tickets lie close together: a few queries even for a long queue.
+// Searches upwards with growing steps, as tickets lie close together: a few queries even for a long queue.
 Result<std::optional<Ticket>> LockFile::last_ticket_before(Ticket limit) const {
   std::optional<Ticket> last;
   Ticket from = 0;
@@ -288,7 +288,7 @@ Result<std::optional<Ticket>> LockFile::last_ticket_before(Ticket limit) const {
   }
 }
 
-// All numbers of [0, limit), ascending, where `any(from, limit)` finds some one.
+// All numbers of [0, limit), ascending, where `any(from, limit)` finds any one of them.
 template <class Any>
 Result<std::vector<std::int64_t>> LockFile::all_of(std::int64_t limit, Any&& any) {
   struct Gap {

@@ -22,7 +22,8 @@ namespace klock {
 // A place in the queue. Numbers grow in order of arrival as long as anybody is in the queue.
 using Ticket = std::int64_t;
 
-// Where one of several holders sits. Even numbers are slots, odd ones readers; k_alone: the exclusive holder.
+// The position of one of several holders. Even numbers are slots, odd ones readers; k_alone: the exclusive
+// holder.
 using Seat = std::int64_t;
 inline constexpr Seat k_alone = -1;
 
@@ -30,9 +31,9 @@ inline constexpr Seat k_alone = -1;
 using Joiner = std::int64_t;
 inline constexpr int k_joiner_bits = 40;
 
-// The file of one lock. Which processes hold and wait is decided by kernel locks on its bytes alone; all lie
-// far beyond the content, which tells who they are and reserves the lock where there is no process
-// (records.hpp). Damage to it can end a reservation, but does no harm to their exclusion or order.
+// The file of one lock. Only kernel locks on its bytes decide which processes hold and wait. These bytes are
+// far beyond the content. The content describes the processes, and reserves the lock when there is no process
+// (records.hpp). Damaged content can end a reservation, but cannot break exclusion or order among processes.
 //
 //   fence     exclusive: one of several holders counts its fence (a moment)
 //   cap n     shared: holds one of n slots
@@ -51,14 +52,14 @@ inline constexpr int k_joiner_bits = 40;
 // linked has a lock that counts. Looking for exclusive locks only (a request for a shared one) in
 // [hold, join) sees none of the shared kinds.
 //
-// Nothing blocks. All errors name the path. One thread at a time, but for the locks of a ByteWatch.
+// Nothing blocks. All errors name the path. One thread at a time, except for the locks of a ByteWatch.
 class LockFile {
  public:
   enum class Open { create, existing, look };  // look: read only
 
   // nullptr: there is no such file (never with `create`, unless the directory is missing too). A new file
-  // gets `access` and the sticky bit whatever the umask, which is the process's: with `create` no other
-  // thread may make files meanwhile.
+  // gets `access` and the sticky bit regardless of the umask. The umask is process-wide, so with `create` no
+  // other thread may make files meanwhile.
   static Result<std::shared_ptr<LockFile>> open(const std::string& path, Open how, const Access& access = {});
   LockFile(std::string path, Fd fd) : path_(std::move(path)), fd_(std::move(fd)) {}
 
@@ -66,18 +67,18 @@ class LockFile {
   const std::string& path() const { return path_; }
 
   struct Condition {
-    bool linked;  // false: unlinked; whatever is locked in it counts for nothing
+    bool linked;  // false: unlinked, so locks on it do not count
     off_t size;
   };
-  // Errors: refused for what cannot be a lock file of ours (not a regular file, or with a second name).
+  // Errors: refused if it cannot be our lock file (not a regular file, or hard-linked).
   Result<Condition> condition();
   // The path still leads here.
   Result<bool> is_current();
   off_t size() const;
-  // From now on this is the file of `other`, with its locks, under the same fd().
+  // Takes over the file of `other` and its locks. fd() keeps its number.
   Status become(const LockFile& other);
 
-  // Each true: it is ours now.
+  // Each returns true if we now have that lock.
   Result<bool> try_hold();
   Result<bool> try_share();  // `hold`, with others
   Result<bool> try_seat(Seat seat);
@@ -87,23 +88,24 @@ class LockFile {
   Result<bool> try_mark(Ticket ticket);
   Result<bool> try_edit();
   Result<bool> try_close();
-  // nullopt: someone is in the midst of taking one, or about to unlink the file; look again.
+  // nullopt: another process is just taking a ticket, or is about to unlink the file; try again.
   Result<std::optional<Ticket>> take_ticket();
 
-  void drop_hold();  // all of a holder's; not the ticket
+  void drop_hold();  // all locks of a holder except the ticket
   void drop_fence();
   void drop_seat(Seat seat);
   void drop_ticket(Ticket ticket);
   void drop_all();  // everything of ours, also where a copy of the descriptor is open elsewhere
 
-  // What others have. Errors: refused too, if another program has locked the whole file with fcntl(2).
+  // These query the locks of other processes. Errors: refused too, if another program has locked the whole
+  // file with fcntl(2).
   Result<bool> is_held() const;
   Result<std::optional<ByteLock>> hold_kind() const;
   Result<std::optional<std::size_t>> other_cap(std::size_t slots) const;  // held with another number of slots
   Result<std::vector<Seat>> seats() const;                                // ascending
-  Result<bool> is_joined() const;                                         // any hold of it
+  Result<bool> is_joined() const;                                         // whether any hold is joined
   Result<bool> is_joined(Seat seat) const;
-  Result<bool> is_joined(Seat seat, Joiner joiner) const;  // by that one
+  Result<bool> is_joined(Seat seat, Joiner joiner) const;  // by this joiner
   Result<std::vector<Seat>> joined_seats() const;          // ascending, k_alone too
   Result<bool> is_engaged() const;                         // held, edited, or waited for
   Result<bool> is_in_use() const;                          // likewise, or shared
@@ -116,13 +118,14 @@ class LockFile {
 
   // Wakes everybody who looks at the file. Best effort.
   void touch() const;
-  // Dates the file ahead, so that cleaners do not take it for unused before `until`. May wake them too.
+  // Sets the file's date ahead, so that cleaners do not consider it unused before `until`. May also wake its
+  // watchers.
   void keep_fresh(Instant until);
 
   // Unlinks the file. Precondition: try_hold() and try_close(), or try_edit(), said yes and it is current.
   Status unlink_now();
 
-  // Content. Reading stops at the first NUL or at `limit`; failures and nothing there give "".
+  // Content. Reading stops at the first NUL or at `limit`; an error or an empty region gives "".
   std::string read(off_t offset, std::size_t limit) const;
   Status write(off_t offset, std::string_view text);              // and a NUL behind it
   std::string read_bytes(off_t offset, std::size_t limit) const;  // NULs too

@@ -113,7 +113,7 @@ Result<std::vector<std::string>> Markers::places(const std::string& lock_key,
 Result<std::optional<Marker>> Markers::find_at(const std::string& path, const std::string& once_key) const {
   KLOCK_TRY(entry, read_entry(path));
   if (!entry || !(in_lock_directory_ || entry->trusted)) return std::nullopt;
-  // Whatever is wrong with it: somebody was here.
+  // A damaged marker still shows that the work was done.
   if (!entry->is_json) return Marker{once_key, {}, 0, std::nullopt};
   const std::int64_t left = entry->until_ms - wall_ms();
   if (left <= 0) return std::nullopt;
@@ -133,7 +133,8 @@ Status Markers::put(const std::string& lock_key, const Once& once, const Person&
   KLOCK_TRY(paths, places(lock_key, once.key));
   KLOCK_CHECK(prepare());
   sweep();
-  // Who shares the locks has to see what is done. Else nobody has to, and it tells as much as the log.
+  // Users who share the locks must see which work is done. Otherwise the marker is private: it reveals as
+  // much as the log.
   const Access access = in_lock_directory_ ? Access{0644, access_in(directory_).owner} : Access{};
   std::string temporary = directory_ + "/.mark-XXXXXX";
   const Fd file(mkostemp(temporary.data(), O_CLOEXEC));
@@ -150,7 +151,7 @@ Status Markers::put(const std::string& lock_key, const Once& once, const Person&
   return {};
 }
 
-// The names of the files tell locks and keys: they are for this user alone too.
+// The file names reveal locks and keys, so they are private too.
 Status Markers::prepare() const {
   if (in_lock_directory_) return {};
   struct stat info {};

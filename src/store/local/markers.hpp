@@ -12,16 +12,15 @@
 
 namespace klock {
 
-// What was completed (Claim::once), one file each. Unlike locks they have to outlast a reboot: those of the
-// default lock directory lie in `once` in the state directory (state_directory.hpp); those of a chosen one
-// lie in it. Their time is the wall clock's. Whoever reads or writes the markers of a lock while it holds the
-// lock is alone with them.
+// The markers of completed work (Claim::once), one file each. Unlike locks they must survive a reboot. For
+// the default lock directory they are in `once` in the state directory (state_directory.hpp); a chosen
+// directory holds its own. They use the wall clock. Holding a lock gives exclusive access to its markers.
 class Markers {
  public:
   // `chosen`: as for LockDirectory. Touches nothing.
   explicit Markers(const std::string& chosen);
 
-  // nullopt: none, or it has expired. Errors: refused, system; also where none can be kept.
+  // nullopt: none, or it has expired. Errors: refused, system; also if there is no place for markers.
   Result<std::optional<Marker>> find(const std::string& lock_key, const std::string& once_key) const;
 
   // On disk when it returns. Removes markers that have expired. Errors as above.
@@ -30,7 +29,8 @@ class Markers {
   // False: there was none.
   Result<bool> clear(const std::string& lock_key, const std::string& once_key) const;
 
-  // For the doctor: whether other users have a hold on the state directory. Their marks do not count there.
+  // For the doctor: whether other users own or can write to the state directory. Their marks do not count
+  // there.
   std::optional<Finding> examine() const;
 
  private:

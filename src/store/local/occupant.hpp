@@ -13,8 +13,8 @@
 
 namespace klock {
 
-// What all users of a host may know of somebody who has a lock: of a process (badges.hpp) or of a reservation
-// (reservation_links.hpp).
+// The public facts about a holder, visible to all users of a host. The holder is a process (badges.hpp) or a
+// reservation (reservation_links.hpp).
 struct Occupant {
   std::string id;  // Token::id
   Mode mode = Mode::exclusive;
@@ -26,13 +26,13 @@ struct Occupant {
 
   // Of a process.
   pid_t pid = 0;
-  std::uint32_t pid_namespace = 0;  // in which `pid` means it; 0: unknown
+  std::uint32_t pid_namespace = 0;  // the namespace of `pid`; 0: unknown
   bool joined = false;
 
   // Of a reservation.
   std::optional<Instant> until = {};
   bool cooldown = false;       // --min-hold; else it is the hold itself
-  std::string directory = {};  // its user's own, where its record lies
+  std::string directory = {};  // its user's lock directory, which has its record
 };
 
 inline bool exclude_each_other(const Occupant& a, const Occupant& b) {

@@ -52,7 +52,7 @@ std::vector<Occupant> flock_holders(const std::string& path) {
   return holders;
 }
 
-// Of those that stand for one hold the lowest is shown.
+// If several occupants belong to one hold, the one with the lowest rank is shown.
 int rank_of(const Occupant& one) {
   return one.cooldown ? 2 : one.joined ? 1 : 0;
 }
@@ -102,7 +102,7 @@ Holder as_holder(const Occupant& occupant) {
 
 void add_holds(LockState& state, const std::vector<Occupant>& holds) {
   if (holds.empty()) return;
-  // One of ours who only tries whether he can have it.
+  // That is one of our own processes, which only tests whether it can get the lock.
   std::erase_if(state.holders, [](const Holder& holder) { return holder.id.empty(); });
   std::set<std::uint64_t> known;
   for (const Holder& holder : state.holders) known.insert(holder.fence);

@@ -10,14 +10,14 @@
 
 namespace klock {
 
-// What people are shown of those who have a lock in the common directory: who and since when, but neither
-// command nor message.
+// Describes the holders in the common directory for display: who and since when, but neither command nor
+// message.
 
-// Occupant::pid_namespace of a process that describes itself so.
+// The Occupant::pid_namespace of `who`.
 std::uint32_t pid_namespace_of(const Person& who);
 
-// Those to be shown: each hold once, and other programs that have the file locked, as /proc/locks names them
-// (with an empty id). Errors: system.
+// The holders to show: each hold once, and other programs that have the file locked, as /proc/locks names
+// them (with an empty id). Errors: system.
 Result<std::vector<Occupant>> holds_of(CommonLock& lock);
 
 Holder as_holder(const Occupant& occupant);
@@ -25,11 +25,11 @@ Holder as_holder(const Occupant& occupant);
 // Adds those that `state` does not have yet.
 void add_holds(LockState& state, const std::vector<Occupant>& holds);
 
-// The file names of the locks in the common directory `path`. With `sweep`, what nobody uses is removed.
+// The file names of the locks in the common directory `path`. With `sweep`, unused files are removed.
 std::vector<std::string> common_locks(const std::string& path, bool sweep);
 
-// The directories in which the record of `hold` may lie, on the word of its user and as far as we may know:
-// root sees all. Reads all of /proc.
+// The directories that may contain the record of `hold`, as its user claims and as far as we may see (root
+// sees all). Reads all of /proc.
 std::set<std::string> directories_of(const Occupant& hold, const std::string& file_name);
 
 }  // namespace klock

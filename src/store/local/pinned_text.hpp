@@ -9,14 +9,14 @@
 
 namespace klock {
 
-// A short text that is kept by the kernel where a full disk has no room for it: as shared locks on single
-// bytes of a file (byte_locks.hpp), each of which spells four characters with its offset.
+// Keeps a short text in the kernel when the disk is full. It is stored as shared locks on single bytes of a
+// file (byte_locks.hpp); each offset encodes four characters.
 //
 //   1 | page (22 bits) | position in the text (8) | characters (32)
 //
 // `offset` is where the text should have been written; there is room for one text in each page of 4096 bytes.
-// It lasts as long as the locks of `fd`, and only other descriptions see it, and /proc/locks: it is no place
-// for secrets. Several may pin the same text. Nothing blocks.
+// It lasts as long as the locks of `fd`. `fd` cannot read it, but other descriptions and /proc/locks can, so
+// it must not contain secrets. Several may pin the same text. Nothing blocks.
 
 inline constexpr std::size_t k_longest_pinned = 1024;
 

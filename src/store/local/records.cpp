@@ -61,7 +61,7 @@ std::optional<Milliseconds> elapsed_since(std::int64_t instant_ns) {
   return std::chrono::duration_cast<Milliseconds>(elapsed);
 }
 
-// What is pinned comes first: the file may still have the record before it.
+// A pinned record takes precedence: the file may still have the previous one.
 std::string read_record(const LockFile& file, off_t offset, std::size_t limit) {
   std::string pinned = pinned_text(file.fd(), offset);
   return pinned.empty() ? file.read(offset, limit) : pinned;
@@ -184,7 +184,7 @@ Status write_wait(LockFile& file, const WaitRecord& record) {
 
 std::optional<WaitRecord> read_wait(const LockFile& file, Ticket ticket) {
   const StoredJson object(file.read(wait_at(ticket), k_wait_size));
-  // The slot may hold an earlier waiter's record: ours to find has the ticket in it.
+  // The slot may hold an earlier waiter's record. The right one contains the ticket.
   if (!object.has("ticket") || object.number("ticket") != ticket) return std::nullopt;
   return WaitRecord{ticket,
                     object.person(),

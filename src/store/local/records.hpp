@@ -11,10 +11,9 @@
 
 namespace klock {
 
-// What a lock file tells people: JSON texts in fixed regions, each ended by a NUL. It decides
-// nothing about exclusion and order among processes; but a cooldown or a detached hold is its record and
-// nothing more. Whatever cannot be read or has the wrong shape is unknown. Everything is cut to bounded
-// sizes.
+// The content of a lock file: JSON texts in fixed regions, each ended by a NUL. It does not decide exclusion
+// or order among processes, but a cooldown or a detached hold exists only as its record. Unreadable or
+// malformed values count as unknown. All sizes are limited.
 //
 //   [0, 4096)      the exclusive holder, or the last one
 //   [4096, 8128)   the last order to stop it
@@ -23,7 +22,7 @@ namespace klock {
 //   from 8192      waiters, 512 bytes each, at ticket % 1024
 //   from 532480    those who hold it with others: for each seat 4096 bytes as at 0 and 4096 as at 4096
 
-inline constexpr Duration k_longest_reservation = std::chrono::hours(24 * 366);  // more than that is damage
+inline constexpr Duration k_longest_reservation = std::chrono::hours(24 * 366);  // longer: a damaged record
 
 struct HoldRecord {
   std::string id;
@@ -43,7 +42,7 @@ struct HoldRecord {
   bool detached = false;
   std::string boot_id;
   bool reclaims = false;  // see Claim::reclaim
-  bool left = false;      // the holder has released it: it stands for the runs that have joined it
+  bool left = false;      // the holder has released; the hold goes on for the runs that joined it
 };
 
 struct WaitRecord {
@@ -52,8 +51,8 @@ struct WaitRecord {
   Mode mode = Mode::exclusive;
   std::int64_t since_ns = 0;    // BootClock
   bool overtaken = false;       // it did not take the free lock in time: others need not give it time again
-  std::int64_t offered_ns = 0;  // BootClock: since then the free lock waits for it; 0: nobody has seen that
-  bool quick = true;            // it keeps to the times of turns.hpp, as an older klock does not
+  std::int64_t offered_ns = 0;  // BootClock: since when it could take the lock; 0: not noticed yet
+  bool quick = true;            // it follows the timing of turns.hpp; an older klock does not
   std::int64_t process = 0;     // the pid of the klock that waits, as `who` may be its shell; 0: unknown
 };
 
@@ -64,15 +63,16 @@ struct StopRecord {
 };
 
 Status write_hold(LockFile& file, const HoldRecord& record, Seat seat = k_alone);
-// Where that fails: keeps what others need to join, show and end the hold, as long as `file` holds it.
+// For when writing fails: pins the facts that others need to join, show and end the hold, as long as `file`
+// holds it.
 void pin_hold(LockFile& file, HoldRecord record, Seat seat);
-// Keeps that too, if the holder at `seat` has done so.
+// Pins the same record, if the holder at `seat` has pinned one.
 void keep_pinned(LockFile& file, Seat seat);
 Status clear_hold(LockFile& file, Seat seat = k_alone);
 std::optional<HoldRecord> read_hold(const LockFile& file, Seat seat = k_alone);
-// Also if it is cut short or cleared by now.
+// True even if the record has been truncated or cleared since.
 bool was_hold_written(const LockFile& file, Seat seat);
-// Seats that have a record, or had one, lie below this.
+// All seats that have or had a record are below this number.
 Seat seat_records(const LockFile& file);
 
 Status write_fence(LockFile& file, std::uint64_t fence);
@@ -87,28 +87,29 @@ Delivery put_stop(LockFile& file, const StopRecord& record, Seat seat = k_alone)
 // nullopt also if it is meant for another hold than `id`.
 std::optional<StopRecord> read_stop(const LockFile& file, const std::string& id, Seat seat = k_alone);
 
-// When what `record` reserves ends, if that is still to come. A hold that was asked to stop reserves nothing.
+// The end of the record's reservation, if it is in the future. A hold that was asked to stop reserves
+// nothing.
 std::optional<Instant> reserved_until(const LockFile& file, const HoldRecord& record, Seat seat = k_alone);
 
 // Until when a detached hold lasts; nullopt: it is over, or the hold is not detached.
 std::optional<Instant> detached_until(const LockFile& file, const HoldRecord& record, Seat seat);
 
-// Has `record` reserve the lock until then.
+// Makes `record` reserve the lock until `until`.
 void reserve(HoldRecord& record, Instant until);
 
-// What `record` says of the holder, or nothing but that there is one.
+// The holder as `record` describes it; without a record, a holder without details.
 Holder to_holder(const std::optional<HoldRecord>& record);
 // One whose reservation ends at `until`.
 Holder to_holder(const HoldRecord& record, Instant until);
 
-// The record is that of the lock in the file of this name, so that the file is one of ours.
+// Whether the record is for the lock with this file name, which shows that the file is klock's.
 bool belongs_to(const HoldRecord& record, std::string_view file_name);
 
-// What tells whether somebody has a hold's token, and gives nothing of it away (SHA-256): others may be able
-// to read the file.
+// A digest (SHA-256) to check a token against. It does not reveal the token, as others may be able to read
+// the file.
 std::string proof_of(const Token& token);
 
-// Who joins with this token. It shows in /proc/locks, and gives nothing of the token away either.
+// The joiner number for this token. It is visible in /proc/locks and does not reveal the token either.
 Joiner joiner_of(const Token& token);
 
 }  // namespace klock

@@ -38,7 +38,7 @@ std::string link_text(const Occupant& reservation) {
   return text.take();
 }
 
-// nullopt: no link of klock's. One of another boot has run out long ago.
+// nullopt: not klock's link. A link from another boot counts as long expired.
 std::optional<Occupant> read_reservation(const Fd& directory, const std::string& name) {
   std::array<char, k_longest_link> text;
   const ssize_t length = readlinkat(directory.get(), name.c_str(), text.data(), text.size());

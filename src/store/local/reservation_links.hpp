@@ -9,7 +9,7 @@
 
 namespace klock {
 
-// What keeps a lock taken for all users without a process: symbolic links in the common directory, whose text
+// Keeps a lock taken for all users without a process, by symbolic links in the common directory, whose text
 // is JSON. A link is read and never followed; nobody can change its text, and its owner is proven. The first
 // is STEM.held. That name may be taken, by another reader or by an old link that only its owner can remove:
 // further ones are STEM.more/ID. Nothing blocks.
@@ -18,14 +18,14 @@ class ReservationLinks {
   // `directory` must outlive this.
   ReservationLinks(const Fd& directory, const std::string& stem);
 
-  // Those that have not run out.
+  // The reservations that have not expired.
   std::vector<Occupant> read() const;
 
   // Precondition of both: we show a badge on the lock's file, so nobody tidies up meanwhile.
   int put(const Occupant& reservation) const;  // in place of the one with its id; 0 or an errno
   void remove(const std::string& id) const;
 
-  // Removes those that have run out, as far as we may. Precondition: nobody else has the lock's file locked.
+  // Removes expired reservations, as far as we may. Precondition: nobody else has the lock's file locked.
   void tidy() const;
 
  private:

@@ -51,8 +51,8 @@ std::optional<Reservation> reservation(const LockFile& file, Mode mode) {
   return longest;
 }
 
-// The number of slots by which others hold slots; `ours` if none do. Those that are only reserved, or left to
-// runs that have joined, have nobody who locks their cap.
+// The --slots number that the other holders use; `ours` if there are none. Nobody locks the cap for slots
+// that are only reserved, or left to joined runs.
 Result<std::size_t> other_count(const LockFile& file, std::size_t ours,
                                 const std::vector<Reservation>& reserved) {
   KLOCK_TRY(cap, file.other_cap(ours));
@@ -66,7 +66,8 @@ Result<std::size_t> other_count(const LockFile& file, std::size_t ours,
   return ours;
 }
 
-// Whoever counts differently has locked his own cap before he looks for ours: so one of two sees the other.
+// A process with a different number locks its own cap before it looks for ours, so at least one sees the
+// other.
 Result<std::optional<Seat>> take_seat(LockFile& file, Mode mode, std::size_t slots) {
   Seat limit = LockFile::k_seat_limit / 2;
   const std::vector<Reservation> reserved = reserved_seats(file);
@@ -81,7 +82,7 @@ Result<std::optional<Seat>> take_seat(LockFile& file, Mode mode, std::size_t slo
     if (is_reserved(reserved, seat)) continue;
     KLOCK_TRY(taken, file.try_seat(seat));
     if (!taken) continue;
-    // After we have it: who joins looks for the holder after he has noted himself.
+    // Only after we have the seat: a joining run registers first and then looks for the holder.
     KLOCK_TRY(joined, note_left(file, seat));
     if (!joined) return seat;
     file.drop_seat(seat);

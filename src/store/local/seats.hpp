@@ -15,7 +15,7 @@
 
 namespace klock {
 
-// Those who have a lock: as kernel locks tell, and as records reserve it where there is no process.
+// Finds the holders of a lock: from kernel locks, and from records where there is no process.
 
 struct Reservation {
   Seat seat = k_alone;
@@ -25,12 +25,12 @@ struct Reservation {
 
 std::vector<Reservation> reserved_seats(const LockFile& file);
 
-// What keeps a claim of `mode` out although no process has the lock; the one that lasts longest. Slots that
-// are reserved are no hindrance as such: see take_seat().
+// The longest reservation that blocks a claim of `mode` although no process holds the lock. Reserved slots do
+// not count here: see take_seat().
 std::optional<Reservation> reservation(const LockFile& file, Mode mode);
 
 // A seat for one of several holders, locked. Precondition: try_share() said yes. nullopt: all slots are
-// taken. Errors: config, for slots that others hold by another number.
+// taken. Errors: config, if it is held with a different number of slots.
 Result<std::optional<Seat>> take_seat(LockFile& file, Mode mode, std::size_t slots);
 tl::unexpected<Error> other_slots(std::size_t theirs, std::size_t ours);
 Result<bool> has_free_slot(const LockFile& file, std::size_t slots);
@@ -42,20 +42,21 @@ struct NextFence {
 };
 Result<NextFence> next_fence(LockFile& file, Mode mode, std::uint64_t last, const FenceClock& clock);
 
-// Runs that have joined a hold keep it when its holder has gone; the holder's token is void then. The kernel
-// tells: the hold is its holder's as long as that one has its byte. But others may take a byte that was let
-// go just to see whether they can have the lock, so the record tells it too (HoldRecord::left).
+// Runs that have joined a hold keep it after the holder has left; the holder's token is then invalid. The
+// holder is present as long as it has its byte locked. But others may briefly lock a freed byte to see
+// whether they can have the lock, so the record also says that the holder has left (HoldRecord::left).
 //
 // The holder (end_hold):  1. looks for runs that have joined  2. writes `left` if there are  3. lets go
 // A run (join):           a. finds the hold  b. locks its own byte  c. finds the hold again
 //
-// b before 1: seen, so 2 is done. b after 1, c before 3: joined, and unseen; but whoever takes the byte next
-// finds the run, steps back, and does 2 in the holder's place; as for a holder that was killed. c after 2 or
-// 3: refused. Where there are none at 1, the holder may have closed the file by then to remove it: c sees
-// that. One that dies between 2 and 3, or leaves a guard behind, has the lock until the last copy of its
-// descriptor is closed. A detached hold ends with its record: 2 is done always, and first.
+// b before 1: the holder sees the run and does 2. b after 1, c before 3: the run has joined unseen; the next
+// process to take the byte finds it, steps back and does 2, as it would for a killed holder. c after 2 or 3:
+// the run is refused. If the holder found no runs at 1, it may have closed the file in order to remove it; c
+// detects that. A holder that dies between 2 and 3, or leaves a guard behind, has the lock until the last
+// copy of its descriptor is closed. A detached hold ends with its record, so it always does 2, and does it
+// first.
 
-// The hold with this token, of whichever process or of none, unless its holder has left it.
+// The hold with this token, with or without a process, unless its holder has left it.
 struct FoundHold {
   Seat seat = k_alone;
   HoldRecord record;
@@ -71,10 +72,10 @@ Result<std::optional<FoundHold>> find_joined(const LockFile& file, const Token& 
 Result<bool> note_left(LockFile& file, Seat seat);
 
 // Seats whose holds are kept by processes: by their holders, or by runs that have joined them. Ascending;
-// k_alone only if it is kept by the latter alone.
+// k_alone only if just joined runs keep it.
 Result<std::vector<Seat>> kept_seats(const LockFile& file);
 
-// What is reserved and nobody keeps, k_alone too. `kept`: see above.
+// The reservations that no process keeps, including k_alone. `kept`: from kept_seats().
 std::vector<Reservation> unkept_reservations(const LockFile& file, const std::vector<Seat>& kept);
 
 // Where the record of the hold with this id is, whether or not that has ended.

@@ -29,7 +29,7 @@ Occupant LocalSession::as_occupant(const HoldRecord& record) const {
   return occupant;
 }
 
-// What is wrong is told by the attempt that follows.
+// Errors are reported by the attempt that follows.
 bool LocalSession::others_leave_room(Mode mode) {
   Occupant wanted = as_occupant(0);
   wanted.mode = mode;
@@ -65,7 +65,8 @@ Result<std::optional<Occupant>> LocalSession::find_elsewhere(const std::vector<T
   for (Occupant& one : occupants) {
     const auto is_its = [&](const Token& token) { return token.id() == one.id; };
     if (one.cooldown || std::none_of(tokens.begin(), tokens.end(), is_its)) continue;
-    // Only the id can be compared here. Where the record is, all of the token has been.
+    // Only the id can be compared here. If the record is in our directory, the whole token has been compared
+    // already.
     KLOCK_TRY(ours, survey(*directory_, claim_.lock));
     const auto is_it = [&](const Holder& holder) { return holder.fence == one.fence; };
     if (std::none_of(ours.holders.begin(), ours.holders.end(), is_it)) return std::move(one);
@@ -73,8 +74,8 @@ Result<std::optional<Occupant>> LocalSession::find_elsewhere(const std::vector<T
   return std::nullopt;
 }
 
-// Has the link of a detached hold say what its record is going to. False: it had vanished, and another user
-// has the lock.
+// Updates the link of a detached hold, before its record. False: the link was missing, and another user has
+// the lock.
 Result<bool> LocalSession::update_link(const HoldRecord& record) {
   KLOCK_TRY(entered, common_.enter(as_visitor(as_occupant(record))));
   auto reserved = common_.reserve(record.id, Instant(Duration(record.reserved_until_ns)), false);
@@ -91,7 +92,7 @@ Result<bool> LocalSession::still_excludes(const HoldRecord& record) {
   return common_.has_room(as_occupant(record)).value_or(false);
 }
 
-// After our common file has gone for good.
+// Called when our common file is gone and cannot be restored.
 Renewal LocalSession::lost_to_others() const {
   CommonLock now(directory_->common(), lock_file_name(claim_.lock.key));
   const auto holds = holds_of(now);

@@ -18,11 +18,10 @@ namespace {
 
 // How often to look at the file where nothing wakes us.
 constexpr std::chrono::seconds k_slice{1};
-// And where something does: only to keep it fresh.
+// The same when we can be woken: only to keep the file's date fresh.
 constexpr std::chrono::minutes k_freshen{10};
-// As a waiter: whoever was before us when we fell asleep may be gone by now, but for a frozen one, and then
-// nothing wakes us. With up to k_near tickets before ours we look often (k_near_slice); further behind, the
-// more rarely the more there are.
+// While we sleep, all waiters ahead of us may leave except a frozen one, and then nothing wakes us. So with
+// up to k_near tickets ahead we check often (k_near_slice), and less often the further back we are.
 constexpr std::size_t k_near = 8;
 constexpr std::chrono::milliseconds k_slice_behind{1500};
 constexpr std::chrono::seconds k_longest_slice{15};
@@ -65,7 +64,7 @@ void LocalSession::watch_changes() {
   }
 }
 
-// Something that renew() or attempt() would say for the first time.
+// Whether renew() or attempt() would report something new.
 Result<bool> LocalSession::has_changed() {
   if (!lease_) {
     KLOCK_TRY(moving, must_move());
@@ -80,8 +79,7 @@ Result<bool> LocalSession::has_changed() {
   return stop && !(stop->request.released ? release_reported_ : stop_reported_);
 }
 
-// Whether those who run and those who wait before us leave room for us, so that we wait for a frozen waiter
-// alone.
+// Whether the holders and the waiters ahead leave room for us, so that only a frozen waiter blocks us.
 Result<bool> LocalSession::is_open_to_us(const LockFile& file) {
   KLOCK_TRY(kind, file.hold_kind());
   if (kind && (kind == ByteLock::exclusive || alone())) return false;
@@ -98,23 +96,23 @@ Result<bool> LocalSession::is_open_to_us(const LockFile& file) {
   for (const Ticket other : before) {
     const auto wait = read_wait(file, other);
     if (wait && (wait->mode != Mode::exclusive || wait->overtaken)) continue;
-    // A writer before us has his turn only when nobody has the lock at all.
+    // A writer ahead of us gets its turn only when nobody has the lock at all.
     KLOCK_TRY(kept, file.is_joined());
     if (!kind && !kept && !reservation(file, Mode::exclusive) && others_leave_room(Mode::exclusive)) break;
-    // Until then he sleeps, frozen or not: only the kernel can tell.
+    // Until then it sleeps, so only the kernel knows whether it is frozen.
     if (!wait || !is_known_to_be_stopped(*wait, claim_.who.origin)) return false;
   }
   return true;
 }
 
-// Those behind a frozen waiter take the lock that is open to them in their own order: see turns.hpp.
+// Waiters behind a frozen one take the lock in their own order: see turns.hpp.
 Result<bool> LocalSession::may_overtake() {
   place_.overtake_at = k_never;
   if (!place_.ticket) return false;
   show_alive(*place_.file, *place_.ticket);
   const Instant now = BootClock::now();
   const Instant last_look = std::exchange(place_.looked_at, now);
-  // What we, the first, wait for without a byte to sleep on.
+  // We are first, and wait for something that has no byte to sleep on.
   if (place_.cooldown && !reservation(*place_.file, claim_.mode)) return true;
   KLOCK_TRY(open, is_open_to_us(*place_.file));
   if (!open) {
@@ -125,7 +123,7 @@ Result<bool> LocalSession::may_overtake() {
   KLOCK_TRY(before, place_.file->tickets_before(*place_.ticket));
   if (before != place_.idle) {
     place_.idle = std::move(before);
-    // What was noted before our last look was noted by somebody to whom it was open then, unlike to us.
+    // A time before our last check was recorded by a waiter that could take the lock then; we could not.
     place_.idle_since = std::max(last_look, offer_turns(*place_.file, place_.idle, now, claim_.who.origin));
   }
   if (!place_.idle.empty())
@@ -134,8 +132,8 @@ Result<bool> LocalSession::may_overtake() {
   return place_.overtake;
 }
 
-// For a newcomer: whether all who wait have let their turns pass. He may not stay to see that, but the turns
-// that he begins count for whoever comes next.
+// For a newcomer: whether all waiters have missed their turns. It may leave before that, but the turns that
+// it starts count for the next newcomer.
 Result<bool> LocalSession::is_queue_frozen(LockFile& file) {
   KLOCK_TRY(open, is_open_to_us(file));
   if (!open) return false;
@@ -204,7 +202,8 @@ Result<Wake> LocalSession::await_news(Instant until, Interrupt interrupt) {
       if (fds[1].revents != 0) return Wake::news;
       const std::uint32_t changes = drain(place_.changes.get());
       look = changes != 0;
-      // The hold may end sooner than it said. But anybody closes the common file who has looked at it.
+      // The hold may end earlier than announced. But ignore closes: every reader of the common file causes
+      // one.
       if (!lease_ && (changes & ~std::uint32_t{IN_CLOSE_NOWRITE}) != 0) return Wake::news;
       if (fds[3].revents != 0) KLOCK_CHECK(move_up());
     }

@@ -32,7 +32,7 @@ Result<SharedFile::Opened> SharedFile::accept(Fd file) const {
     const int code = errno;
     return path_failure((std::string("cannot write the ") + subject_).c_str(), path_, code);
   }
-  // A second name may be that of a backup; but of an empty file it may be anything.
+  // A hard link may be a backup. But an empty file with a hard link could be anything.
   const bool ours = S_ISREG(info.st_mode) && (is_private_         ? is_trusted(info)
                                               : info.st_size == 0 ? info.st_nlink <= 1
                                                                   : is_ours_(file, info.st_size));

@@ -28,8 +28,8 @@ class SharedFile {
     Fd file;
     off_t size;
   };
-  // To read and write, with more `flags`; makes it if need be (access.hpp). Does not follow a link, nor block
-  // on a pipe. Errors: refused, also for what is not klock's; system.
+  // Opens it for reading and writing, with extra `flags`; creates it if needed (access.hpp). Does not follow
+  // a link, nor block on a pipe. Errors: refused, also for a file that is not klock's; system.
   Result<Opened> open(int flags) const;
 
   // Whether there is nothing at `path`, or a file that open() would accept.
@@ -49,8 +49,8 @@ class SharedFile {
   IsOurs is_ours_;
 };
 
-// Whether the file system has room for more than the locks, which may share it and come first: an eighth of
-// it, or 16 MiB.
+// Whether an eighth of the file system, or 16 MiB, is free. The rest is kept for lock files, which may be on
+// the same file system.
 bool has_room(const Fd& file);
 
 }  // namespace klock

@@ -5,8 +5,8 @@
 
 namespace klock {
 
-// Where what has to outlast a reboot lies: for a default lock directory /var/lib/klock, or
-// $XDG_STATE_HOME/klock (~/.local/state) of other users than root; "": nowhere, as HOME is not set.
+// The directory for data that must survive a reboot, if the lock directory is the default one: /var/lib/klock
+// for root, $XDG_STATE_HOME/klock (~/.local/state) for others. "": HOME is not set.
 std::string state_directory();
 
 // Makes the directory `path`, and those above it that are missing, for this user alone. False: see errno.

@@ -166,7 +166,7 @@ Result<std::vector<GroupStatistics>> StatisticsFile::read() const {
   if (!file) return path_failure("cannot read the statistics", file_.path(), errno);
   for (std::size_t number = 0; number <= k_most_groups; ++number)
     if (const auto slot = read_slot(file, number)) groups.push_back(group_of(*slot));
-  return merged(std::move(groups));  // one may be called as those without a slot are
+  return merged(std::move(groups));  // a real group may have the name of k_other_group
 }
 
 }  // namespace klock

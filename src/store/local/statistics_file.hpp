@@ -11,8 +11,8 @@
 namespace klock {
 
 // The statistics of the local store: `statistics` beside the log (event_file.hpp). A slot of 8 KiB for each
-// group, found by the digest of its name; written under the kernel's lock on the slot, which nobody waits for
-// longer than a few milliseconds: what cannot be counted then is not. Thread-safe.
+// group, found by the digest of its name; written under the kernel's lock on the slot. If that lock is busy
+// for more than a few milliseconds, the event is not counted. Thread-safe.
 //
 //   [0, 8192)   the slot of k_other_group
 //   from 8192   k_most_groups slots

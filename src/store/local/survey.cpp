@@ -23,14 +23,14 @@ void add_holder(LockState& state, const std::optional<HoldRecord>& record, Holde
   state.holders.push_back(std::move(holder));
 }
 
-// Of what processes keep. A detached hold that runs have joined still has its end.
+// Adds a hold that processes keep. A detached hold that runs have joined still has its end time.
 void add_kept(LockState& state, const LockFile& file, Seat seat) {
   const auto record = read_hold(file, seat);
   const auto until = record ? detached_until(file, *record, seat) : std::nullopt;
   add_holder(state, record, until ? to_holder(*record, *until) : to_holder(record));
 }
 
-// Of what is taken without a process.
+// Adds a reservation, which has no process.
 void add_reserved(LockState& state, const Reservation& reserved) {
   // Somebody who runs, or a hold without a process, makes it held.
   if (state.occupancy != Occupancy::held)
@@ -85,7 +85,8 @@ bool is_regular(const std::string& path) {
   return lstat(path.c_str(), &info) == 0 && S_ISREG(info.st_mode);
 }
 
-// Whose lock `file_name` is. A shortened name tells nothing, so the record must, and must fit the name.
+// The lock that `file_name` belongs to. For a shortened name it comes from the record, which must match the
+// name.
 std::optional<LockName> name_of(const std::string& file_name, const std::optional<HoldRecord>& record,
                                 const std::string& prefix) {
   const bool fits = record && belongs_to(*record, file_name);

@@ -12,12 +12,12 @@
 
 namespace klock {
 
-// survey*: looking at locks without taking part: nothing is locked, created or written.
+// The survey functions only read: nothing is locked, created or written.
 
 // Errors: refused, system.
 Result<LockState> survey(const LockDirectory& directory, const LockName& lock);
 
-// See LockStore::list, but in any order. What cannot be a lock file is left out. Errors: refused, system;
+// See LockStore::list, but in any order. Skips files that cannot be lock files. Errors: refused, system;
 // system too when interrupted or late.
 Result<std::vector<LockState>> survey_all(const LockDirectory& directory, const std::string& prefix,
                                           const std::string& pattern, Instant deadline, Interrupt interrupt);

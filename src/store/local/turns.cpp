@@ -10,7 +10,8 @@
 namespace klock {
 namespace {
 
-// What an older klock gives to each waiter before it; and it takes almost as long to see that it has to.
+// The turn that an older klock gives each waiter ahead of it. It also needs almost that long to notice the
+// free lock.
 constexpr std::chrono::seconds k_older_turn{2};
 
 }  // namespace
@@ -31,7 +32,7 @@ Instant offer_turns(LockFile& file, const std::vector<Ticket>& waiters, Instant 
     if (wait->offered_ns > 0) return std::min(now, Instant(Duration(wait->offered_ns)));
     wait->offered_ns = now.time_since_epoch().count();
     (void)write_wait(file, *wait);
-    // So that it takes this back if it goes on in time, and the lock is not free for it yet.
+    // Wake it, so that it clears this note if it continues in time and cannot take the lock yet.
     if (is_known_to_be_stopped(*wait, origin)) file.touch();
     break;
   }
@@ -69,7 +70,7 @@ void mark_overtaken(LockFile& file, const std::vector<Ticket>& waiters) {
     wait->offered_ns = 0;
     (void)write_wait(file, *wait);
   }
-  file.touch();  // wakes them, should they run
+  file.touch();  // wakes them if they are running
 }
 
 void show_alive(LockFile& file, Ticket mine) {

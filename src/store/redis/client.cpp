@@ -11,8 +11,8 @@
 namespace klock::redis {
 namespace {
 
-// How many of the common keys are sent: all, and if we may not use one of them without the statistics,
-// without the log, and without the index.
+// How many of the common keys are sent. First all; after each refusal we drop more: the statistics, the log,
+// the index.
 constexpr std::array<std::size_t, 4> k_common_counts{5, 2, 1, 0};
 constexpr int k_most_redirections = 8;
 constexpr Duration k_short_try = std::chrono::milliseconds(500);
@@ -30,13 +30,14 @@ Io<Reply> script_reply(Received&& received) {
   return std::move(reply.items[0]);
 }
 
-// Of an answer to one of several commands. By itself each may be sent elsewhere.
+// Whether the fault of one reply fails the whole pipeline. Otherwise that command alone may be sent
+// elsewhere.
 bool concerns_all(Cause cause, std::size_t commands) {
   return cause == Cause::later || cause == Cause::moved ||
          (commands == 1 && (cause == Cause::ask || cause == Cause::not_master));
 }
 
-// Then the connection is kept with its answer owed: a release that follows must come after what was sent.
+// If so, the connection is kept with its reply outstanding: a later release must arrive after the request.
 bool may_have_run(Cause cause) {
   return cause == Cause::interrupted || cause == Cause::timeout || cause == Cause::login;
 }
@@ -58,8 +59,8 @@ Client::Client(const Site& site, std::string_view key, std::string channel,
       standing_(std::move(check)) {}
 Client::~Client() = default;
 
-// After an answer that names another server: whether to ask there at once. If they send us round in circles
-// they don't agree yet, which passes.
+// After an answer that names another server: whether to ask there at once. A redirection loop means that the
+// servers do not agree yet, which is temporary.
 bool Client::redirect(Fault& fault, int& redirections) {
   if (!route_->redirect(fault)) return false;
   drop();
@@ -79,7 +80,7 @@ void Client::explain_closed(Error& error, Instant deadline, Interrupt interrupt)
   if (hang_up_) error = *hang_up_;
 }
 
-// Asks again as long as the server wants patience, or another one may be in charge.
+// Retries as long as the server says to try later, or another one may be in charge.
 template <class Ask>
 auto Client::patiently(const Ask& ask, bool wait_for_split, Instant deadline, Interrupt interrupt)
     -> decltype(ask(deadline)) {
@@ -97,7 +98,7 @@ auto Client::patiently(const Ask& ask, bool wait_for_split, Instant deadline, In
     }
     if (redirect(answer.error(), redirections)) continue;
     const Cause cause = answer.error().cause;
-    // A last try that had hardly any time does not turn a server that said no into one that is away.
+    // If the last try timed out only because it had little time, report the earlier refusal.
     Error& error = answer.error().error;
     if (refusal && cause == Cause::timeout && deadline - now < k_short_try) error = *refusal;
     refusal = error.kind == ErrorKind::not_ready ? std::optional(error) : std::nullopt;
@@ -139,7 +140,7 @@ Io<void> Client::ensure_connection(bool with_probe, Instant deadline, Interrupt 
   return {};
 }
 
-// Where the common keys lie elsewhere the lock's key stands for them, see scripts/common.lua.
+// If the common keys are in another slot, the lock's key is sent in their place; see scripts/common.lua.
 void Client::add_script(Request& out, Asked asked, const ScriptCall& call, bool with_text) const {
   std::vector<std::string_view> keys = call.keys;
   if (!keys.empty() && !call.common_keys.empty() && route_->splits_keys())
@@ -170,13 +171,13 @@ Io<void> Client::send(const ScriptCall& call, Tried tried, Instant deadline, Int
     add_script(out, Asked::command, call, with_text_);
   }
   sent_at_ = BootClock::now();
-  // What has cut the last connection may cut this one too, at its first answer.
+  // This connection may break at its first answer, like the last one.
   if (call.must_run && !was_refused_)
     out.anyway_at = tried.new_connection ? sent_at_ : end_of_silence(deadline);
   return write_whole(out, deadline, interrupt);
 }
 
-// What was cut within a command can be followed by nothing.
+// After a partial write the connection is unusable.
 template <class Commands>
 Io<void> Client::write_whole(const Commands& out, Instant deadline, Interrupt interrupt) {
   auto sent = connection_->write(out, deadline, interrupt);
@@ -185,7 +186,7 @@ Io<void> Client::write_whole(const Commands& out, Instant deadline, Interrupt in
   return sent;
 }
 
-// The script's own answer, without what is to be noted elsewhere.
+// The script's own answer, without the notes for another server.
 Io<Reply> Client::answer_of(const ScriptCall& call, Reply&& reply) {
   if (reply.is_error()) return tl::unexpected<Fault>(fault_of(reply.text));
   if (call.keys.empty() || call.common_keys.empty() || !route_->splits_keys()) return std::move(reply);
@@ -204,7 +205,7 @@ Io<Received> Client::receive(Instant deadline, Interrupt interrupt) {
   for (;;) {
     Io<Received> received = connection_->receive(deadline, interrupt);
     if (received && received->asked == Asked::command && connection_->next_owed() == Asked::repetition) {
-      // Both are read, so that nothing stays on its way. The first that has run tells what it found.
+      // Read both, so that no reply is outstanding. Use the answer of the first one that ran.
       Io<Received> second = connection_->receive(deadline, interrupt);
       return received->reply.is_error() ? std::move(second) : std::move(received);
     }
@@ -239,7 +240,7 @@ bool Client::gives_up_transaction(const Received& received, Tried& tried) {
   return !can_listen_ || tried.no_transaction;
 }
 
-// Changes what stood in the way; false: nothing can be done about this fault. Each change is made at most
+// Adapts the next try to the fault. False: nothing can be done about this fault. Each change is made at most
 // once.
 bool Client::adapt(const Fault& fault, Tried& tried) {
   switch (fault.cause) {
@@ -275,7 +276,7 @@ Io<Reply> Client::exchange(const ScriptCall& call, Instant deadline, Interrupt i
     if (cause == Cause::no_scripting) no_scripts_ = reply.error().error;
     if (!may_have_run(cause) && cause != Cause::no_script) drop();
     if (!adapt(reply.error(), tried)) return reply;
-    // Refusals come before a script does anything; a broken connection may have carried it there.
+    // A refused script has done nothing, but after a broken connection it may have run.
     if (cause == Cause::closed) sent_again_ = true;
   }
 }
@@ -297,8 +298,8 @@ Io<Reply> Client::call_in_order(ScriptCall call, Instant deadline, Interrupt int
   may_examine_hang_up_ = false;  // a release needs its time for further tries
   if (has_one_try_ || deadline - BootClock::now() < k_short_try) with_text_ = true;
   if (!owes_reply()) return this->call(call, deadline, interrupt);
-  // It has to run even if we are gone before any answer comes: so whatever became of the login and of a
-  // subscription, and with its text.
+  // The script must run even if we exit before any answer comes. So send its text, whatever the state of the
+  // login and the subscription.
   connection_->forget_login();
   Request out;
   out.add(Asked::unsubscribe, {"UNSUBSCRIBE"});
@@ -332,7 +333,8 @@ Io<std::vector<Reply>> Client::ask_here(const Pipeline& commands, Instant deadli
     KLOCK_TRY(reply, std::move(read));
     if (reply.is_error()) {
       if (Fault meaning = fault_of(reply.text); concerns_all(meaning.cause, commands.count())) {
-        // The next attempt looks for the server anew; but a release may have to follow what is still owed.
+        // The next attempt looks up the server again, but a release may have to follow the outstanding
+        // requests.
         if (!owes_reply()) drop();
         return tl::unexpected<Fault>(std::move(meaning));
       }
@@ -355,7 +357,7 @@ Io<Reply> Client::command(const std::vector<std::string_view>& words, Instant de
   return std::move(replies[0]);
 }
 
-// Reads what is still to come over this connection. Over a broken one nothing is.
+// Reads the outstanding replies. A broken connection has none.
 Io<void> Client::finish_owed(Instant deadline, Interrupt interrupt) {
   Io<Reply> last = connection_->read_last(deadline, interrupt);
   if (last) return {};
@@ -366,7 +368,7 @@ Io<void> Client::finish_owed(Instant deadline, Interrupt interrupt) {
 Io<std::vector<Reply>> Client::transact(const std::vector<std::string_view>& watched, const Pipeline& look,
                                         const Act& act, bool in_order, Instant deadline,
                                         Interrupt interrupt) {
-  // What is watched still, as nothing came of it, only makes us look once more.
+  // A WATCH left over from an earlier call costs one more round at most.
   Pipeline first;
   std::vector<std::string_view> watch{"WATCH"};
   watch.insert(watch.end(), watched.begin(), watched.end());
@@ -384,7 +386,7 @@ Io<std::vector<Reply>> Client::transact(const std::vector<std::string_view>& wat
       transaction.add({"MULTI"});
       transaction.add(writes);
       transaction.add({"EXEC"});
-      // Over the connection that watches, no other.
+      // It must use the connection that sent the WATCH.
       KLOCK_TRY(answers, ask_here(transaction, until, interrupt));
       for (const Reply& answer : answers)
         if (answer.is_error()) return tl::unexpected<Fault>(fault_of(answer.text));

@@ -32,10 +32,10 @@ struct ScriptCall {
 };
 
 // Runs scripts over a connection of its own, opened when needed, and listens on one channel in between. Knows
-// which of the server's abilities (script cache, pub/sub, the keys of log and index) are to be had and does
-// without those that are not. Every call returns by its deadline, and at once when interrupted; on a Cluster
-// the notes for index, log and statistics, which go to another server, may take 300 ms more in both cases.
-// One thread at a time.
+// which of the server's abilities (script cache, pub/sub, the keys of log and index) are available, and works
+// without the others. Every call returns by its deadline, and at once when interrupted; on a Cluster the
+// notes for index, log and statistics, which go to another server, may take 300 ms more in both cases. One
+// thread at a time.
 class Client {
  public:
   // `key`: one of those that it works on, see make_route(). `check`: for each new connection.
@@ -46,10 +46,10 @@ class Client {
   // Sends without waiting for the answer; the next call() must be for the same script, and then reads it.
   void begin(const ScriptCall& call, Instant deadline, Interrupt interrupt);
 
-  // The script's answer. A connection that breaks is replaced once, or, where another server may be in charge
-  // by then (Route), again and again until the deadline, and the script sent again (see sent_again());
-  // LOADING and the like are waited out until the deadline. Faults are final for this call; the next one
-  // starts over a new connection. After a lost answer, which may have been NOSCRIPT, the text is sent.
+  // Runs the script and returns its answer. A broken connection is replaced and the script is sent again (see
+  // sent_again()): once, or until the deadline if another server may have taken over (Route). LOADING and the
+  // like are retried until the deadline. A fault ends this call; the next call uses a new connection. After a
+  // lost answer, which may have been NOSCRIPT, the script's text is sent.
   Io<Reply> call(const ScriptCall& call, Instant deadline, Interrupt interrupt);
 
   // Like call(), but the script runs after everything sent before, even when a reply is still owed (an
@@ -58,47 +58,49 @@ class Client {
   // after a second of silence at most. Nor does it wait longer for the answer to a login. So it must do no
   // harm when it runs twice, as another user or in another database.
   Io<Reply> call_in_order(ScriptCall call, Instant deadline, Interrupt interrupt);
-  // From now on call_in_order() sends the text at once: for a caller who may not stay for the answer.
+  // From now on call_in_order() sends the text at once: for a caller that might not wait for the answer.
   void expect_no_second_try() { has_one_try_ = true; }
 
-  // Plain commands in one write; answers in order, an error reply as it is. Patient like call().
+  // Sends plain commands in one write. Returns the replies in order, including error replies. Retries like
+  // call().
   Io<std::vector<Reply>> commands(const Pipeline& commands, Instant deadline, Interrupt interrupt);
-  // One of them, where an error reply is a fault.
+  // Sends one command. An error reply becomes a fault.
   Io<Reply> command(const std::vector<std::string_view>& words, Instant deadline, Interrupt interrupt);
 
-  // Without scripts: asks `look` under a WATCH of these keys, and executes what `act` makes of the answers in
-  // a transaction, all over again when one of the keys has changed meanwhile. The answers of the transaction;
-  // none where `act` has nothing to write. Patient like call(); `in_order` as in call_in_order().
+  // For use without scripts: sends `look` under a WATCH of these keys, passes the answers to `act`, and runs
+  // its commands in a transaction. Starts again if one of the keys has changed meanwhile. Returns the
+  // transaction's answers; none if `act` has nothing to write. Retries like call(); `in_order` as in
+  // call_in_order().
   using Act = std::function<Pipeline(const std::vector<Reply>& seen)>;
   Io<std::vector<Reply>> transact(const std::vector<std::string_view>& watched, const Pipeline& look,
                                   const Act& act, bool in_order, Instant deadline, Interrupt interrupt);
 
-  // How many replicas have what was written over this connection, after `limit` at most, or once it is
-  // `count` (WAIT). Ends listening.
+  // Waits at most `limit` until `count` replicas have this connection's writes (WAIT), and returns how many
+  // have. Ends the subscription.
   Io<std::int64_t> await_replicas(std::size_t count, std::chrono::milliseconds limit, Instant deadline,
                                   Interrupt interrupt);
 
   // Starts listening on an idle connection; the confirmation comes as a message "".
   Io<void> subscribe(Instant deadline, Interrupt interrupt);
 
-  // The next message for us; timeout without harm. A refused subscription ends as Cause::no_permission, after
-  // which can_listen() is false and the connection is good.
+  // The next message for us. A timeout does no harm. A refused subscription ends as Cause::no_permission,
+  // after which can_listen() is false and the connection is good.
   Io<std::string> next_message(Instant until, Interrupt interrupt);
 
-  // When the request that was answered last was sent.
+  // The send time of the last answered request.
   Instant sent_at() const { return sent_at_; }
-  // The answer is that of a repetition: what was sent before may have had its effect.
+  // Whether the request was repeated, so that the first one may have had its effect too.
   bool sent_again() const { return sent_again_; }
   bool connected() const { return connection_ != nullptr && !connection_->owes_reply(); }
   bool subscribed() const { return connected() && connection_->subscribed(); }
   bool can_listen() const { return can_listen_; }
-  // Why scripts are not to be had; nullopt: as far as is known they are.
+  // Why scripts are not available; nullopt: they are, as far as we know.
   const std::optional<Error>& no_scripts() const { return no_scripts_; }
   // Whether the keys of the prefix lie elsewhere than the lock's.
   bool splits_keys() const { return route_->splits_keys(); }
-  // Another server may come to be in charge: what is heard of this one is not all there is to hear.
+  // Whether another server may take over, so that listening to this one is not enough.
   bool may_change() const { return route_->may_change(); }
-  // A subscription stands or has been asked for.
+  // A subscription exists or has been asked for.
   bool listening() const {
     return subscribed() || (owes_reply() && connection_->next_owed() == Asked::subscribe);
   }
@@ -142,7 +144,7 @@ class Client {
   const std::string probe_key_;  // see probe_of()
   const std::optional<StandingCheck> standing_;
   std::unique_ptr<Connection> connection_;
-  std::optional<Io<void>> begun_;  // how the sending went of a script whose answer the next call() reads
+  std::optional<Io<void>> begun_;  // the result of begin(); the next call() reads the answer
   Instant sent_at_{};
   bool sent_again_ = false;
   bool has_one_try_ = false;
@@ -154,7 +156,7 @@ class Client {
   std::optional<Error> no_scripts_;
   bool may_examine_hang_up_ = true;  // only until the first call succeeds
   std::optional<Error> hang_up_;     // the result of explain_hang_up()
-  std::size_t left_out_ = 0;         // how many sorts of keys
+  std::size_t left_out_ = 0;         // how many kinds of common keys we do not send
 };
 
 }  // namespace klock::redis

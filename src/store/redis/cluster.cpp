@@ -17,7 +17,7 @@ bool is_among(const std::vector<RedisUrl>& servers, const RedisUrl& server) {
                      [&](const RedisUrl& one) { return is_same(one, server); });
 }
 
-// "host:port" of a redirection, where an IPv6 address has no brackets; without a host: the one that says so.
+// "host:port" of a redirection, where an IPv6 address has no brackets; an empty host means the same host.
 std::optional<RedisUrl> server_at(std::string_view endpoint, const RedisUrl& said_by) {
   const auto colon = endpoint.rfind(':');
   if (colon == std::string_view::npos) return std::nullopt;
@@ -136,7 +136,7 @@ void ClusterRoute::learn(const std::vector<RedisUrl>& servers) {
 bool ClusterRoute::find_owner(Instant deadline, Interrupt interrupt) {
   const auto slots = ask_slots(known_, last_ ? &*last_ : nullptr, deadline, interrupt);
   if (!slots && slots.error().cause == Cause::no_permission) {
-    owner_.reset();  // whoever is asked for the slot's keys tells too
+    owner_.reset();  // any server will redirect us to the owner
     return true;
   }
   if (!slots) return false;

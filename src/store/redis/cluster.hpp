@@ -19,7 +19,8 @@ std::uint16_t slot_of(std::string_view key);
 // Which server has which slots, as one of them says (CLUSTER SLOTS).
 class SlotMap {
  public:
-  // Pure. `asked`: the server that answers; the others have its login. What makes no sense is left out.
+  // Pure. `asked`: the server that answers; its login is used for the others too. Invalid entries are
+  // skipped.
   SlotMap(const Reply& slots, const RedisUrl& asked);
 
   // nullptr: nobody has the slot.
@@ -53,16 +54,15 @@ class SlotMap {
 Io<SlotMap> ask_slots(const std::vector<RedisUrl>& servers, const RedisUrl* except, Instant deadline,
                       Interrupt interrupt);
 
-// To the master that has a slot. Any server is good to begin with: one that has not got the slot names the
-// one that has (MOVED), or may have it while it is being moved (ASK: for the next request alone). When that
-// one is gone the others are asked who has the slot now: a replica takes it over after the
-// cluster-node-timeout. A master that is cut off from most of the others takes requests for as long: what it
-// is told then is lost.
+// The route to the master of a slot. We can start at any server: if it does not have the slot it names the
+// one that does (MOVED), or that may have it during a move (ASK: for the next request only). If that master
+// is gone, the others are asked who has the slot now; a replica takes over after the cluster-node-timeout. A
+// master that is cut off from the majority accepts requests for that long, and these writes are lost.
 class ClusterRoute final : public Route {
  public:
   ClusterRoute(const ClusterUrl& url, std::uint16_t slot) : known_(url.nodes), slot_(slot) {}
 
-  // Faults besides: later (the slot's master is not to be had: a failover may be on its way).
+  // Further fault: later (the slot's master is unreachable; a failover may be in progress).
   Io<std::unique_ptr<Connection>> open(Instant deadline, Interrupt interrupt) override;
   bool may_change() const override { return true; }
   bool splits_keys() const override { return true; }
@@ -75,12 +75,12 @@ class ClusterRoute final : public Route {
   bool find_owner(Instant deadline, Interrupt interrupt);
   void learn(const std::vector<RedisUrl>& servers);
 
-  std::vector<RedisUrl> known_;  // that was good last comes first
+  std::vector<RedisUrl> known_;  // the last one that worked comes first
   const std::uint16_t slot_;
   std::optional<RedisUrl> owner_;  // of the slot, as far as we know
   std::optional<RedisUrl> asked_;  // where the next request goes
-  std::optional<RedisUrl> last_;   // that was opened
-  bool for_once_ = false;          // that was for one request
+  std::optional<RedisUrl> last_;   // the server that was opened last
+  bool for_once_ = false;          // `last_` was opened for one request only
 };
 
 // A danger if some of `hosts` belong to another Cluster than that of `slots`, or to none. Asks each as

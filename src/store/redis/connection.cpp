@@ -31,7 +31,7 @@ bool is_login(Asked asked) {
 
 bool starts_subscription(Asked asked, const Reply& reply) {
   if (asked == Asked::exec) return is_push(reply.at(1), "subscribe");
-  // Where MULTI is refused, what was to be queued is done at once.
+  // If MULTI is refused, the commands run at once instead of being queued.
   return (asked == Asked::subscribe || asked == Asked::queued_subscribe) && is_push(reply, "subscribe");
 }
 
@@ -79,7 +79,7 @@ Io<std::unique_ptr<Connection>> Connection::open(const RedisUrl& url, Login logi
   std::unique_ptr<Connection> connection(new Connection(std::move(stream), login));
   connection->plain_tcp_ = !url.tls && url.socket_path.empty();
   Pipeline credentials;
-  // A user without a password may be one who needs none; to go on as the default user would be somebody else.
+  // A user without a password may not need one. Without AUTH we would act as the default user.
   const bool logs_in = !url.password.empty() || !url.user.empty();
   if (logs_in && url.user.empty()) credentials.add({"AUTH", url.password.reveal()});
   if (logs_in && !url.user.empty()) credentials.add({"AUTH", url.user, url.password.reveal()});
@@ -90,8 +90,8 @@ Io<std::unique_ptr<Connection>> Connection::open(const RedisUrl& url, Login logi
   if (url.database != 0) owed.push_back(Asked::select);
   Pipeline words;
   if (login == Login::member) {
-    // Every server outside a Cluster refuses ASKING; its effect ends with the next command. HELLO tells a
-    // user who may not send it.
+    // Every server outside a Cluster refuses ASKING; its effect ends with the next command. HELLO gives the
+    // same fact to a user who may not send ASKING.
     words.add({"ASKING"});
     owed.push_back(Asked::member);
     words.add({"HELLO", "2", "SETNAME", "klock"});
@@ -217,7 +217,7 @@ Io<void> Connection::read_login_step(Instant deadline, Interrupt interrupt) {
   // gives to everything (NOAUTH, DENIED, too many clients) must not be lost.
   const bool name_alone = meaning.cause == Cause::no_permission ||
                           meaning.error.kind == ErrorKind::protocol || reply.text.starts_with("ERR unknown");
-  // One that does not tell its role is taken for what the others say of it.
+  // If the server does not report its role, trust the Sentinels.
   if ((step == Asked::set_name || step == Asked::role) && name_alone) return {};
   return tl::unexpected<Fault>(meaning);
 }

@@ -19,15 +19,15 @@
 
 namespace klock::redis {
 
-// What is said at first: who we are, and before anything else counts that is answered: nothing more; that it
-// has to be a master; that it has to belong to a Cluster; and there that the first request is for a slot
-// which it is being given (ASKING).
+// What a new connection requires before any other reply counts. plain: only the login. master: the server
+// must be a master. member: it must belong to a Cluster. asking: the first request is for a slot that is
+// being moved to it (ASKING).
 enum class Login { plain, master, member, asking };
 
-// Has a server tell its standing (standing.hpp) over the very connection that is used, as one name may lead
-// to several servers. It costs no round trip. A server that does not tell is believed.
+// Checks a server's standing (standing.hpp) on the connection that is in use, because one name may lead to
+// several servers. It costs no round trip. A server that does not report its standing is trusted.
 struct StandingCheck {
-  // Is told why the server may be out of date. Empty: that is a fault (not_master).
+  // Called with the reason why the server may be out of date. Empty: that is a fault (not_master).
   std::function<void(const Error&)> on_doubt = {};
   bool in_cluster = false;  // though it is reached by its own address
 };
@@ -36,15 +36,15 @@ struct StandingCheck {
 std::string describe_endpoint(const RedisUrl& url);
 // Whether both name the same host and port.
 bool is_same(const RedisUrl& a, const RedisUrl& b);
-// A port as servers write it; nullopt: it is none.
+// A port as servers write it; nullopt: not a valid port.
 std::optional<std::uint16_t> port_of(std::string_view text);
-// When to turn to the next of several servers that know the same: 300 ms, 600 with TLS, whose handshake is a
-// round trip or two more.
+// When to turn to the next of several equivalent servers: 300 ms, 600 with TLS, whose handshake is a round
+// trip or two more.
 Instant silent_until(const RedisUrl& server, Instant deadline);
 
 // What a reply is the answer to.
 enum class Asked : std::uint8_t {
-  nothing,     // it came by itself, as what is published does
+  nothing,     // not a reply, such as a published message
   command,     // or script
   repetition,  // of the script before it, with its text
   subscribe,
@@ -68,8 +68,8 @@ enum class Asked : std::uint8_t {
 struct Request {
   Pipeline commands;
   std::vector<Asked> asked;
-  // Then it is written even if the login has no answer yet: only for what does no harm as another user or in
-  // another database.
+  // From this time on it is written even if the login has no answer yet. Only for requests that are harmless
+  // as another user or in another database.
   Instant anyway_at = k_never;
 
   void add(Asked what, const std::vector<std::string_view>& words) {
@@ -83,13 +83,13 @@ struct Received {
   Reply reply;
 };
 
-// Whether `reply` is what pub/sub says, of this kind: "message", "subscribe" or "unsubscribe".
+// Whether `reply` is a pub/sub notification of this kind: "message", "subscribe" or "unsubscribe".
 bool is_push(const Reply& reply, std::string_view kind);
 
-// A stream of commands and replies to one server. It logs in (AUTH, SELECT) before the first write, as a
-// server that refuses goes on with what follows as another user, or in another database; with that write it
-// tells our name, and asks for the role where that matters. Every call returns by its deadline and at once
-// when interrupted.
+// A stream of commands and replies to one server. It logs in (AUTH, SELECT) before the first write, because
+// after a refused login the server would run the next commands as another user or in another database. The
+// first write also sets our client name, and asks for the role where that matters. Every call returns by its
+// deadline and at once when interrupted.
 //
 // Each command has one reply, and replies come in order: a queue of what was asked tells what each one
 // answers, however late it comes. So a read that timed out or was interrupted can be taken up again. After a
@@ -97,7 +97,7 @@ bool is_push(const Reply& reply, std::string_view kind);
 class Connection {
  public:
   // Faults: those of dial(); of tls_context() and open_tls(), which the deadline covers too. A server that is
-  // no master, or of no Cluster, shows as a fault (later, login) in read().
+  // not a master, or not in a Cluster, shows as a fault (later, login) in read().
   static Io<std::unique_ptr<Connection>> open(const RedisUrl& url, Login login, Instant deadline,
                                               Interrupt interrupt);
 
@@ -114,7 +114,7 @@ class Connection {
   // The next reply after those to the login; it may be an error reply. Faults: those of Stream::read();
   // login; protocol.
   Io<Received> receive(Instant deadline, Interrupt interrupt);
-  // The same, for those who have sent plain commands only.
+  // The same, for callers that have sent plain commands only.
   Io<Reply> read(Instant deadline, Interrupt interrupt);
   // The reply to what was written last; all before it is passed over. Precondition: owes_reply().
   Io<Reply> read_last(Instant deadline, Interrupt interrupt);
@@ -124,7 +124,7 @@ class Connection {
 
   bool owes_reply() const { return !owed_.empty(); }
   Asked next_owed() const { return owed_.empty() ? Asked::nothing : owed_.front(); }
-  // By the replies that have been read.
+  // According to the replies read so far.
   bool subscribed() const { return subscribed_; }
 
  private:
@@ -144,7 +144,7 @@ class Connection {
   bool plain_tcp_ = false;   // neither TLS nor a Unix socket
   std::string first_bytes_;  // from the server; they show which protocol it speaks
   std::string credentials_;  // still to be written, and answered, before anything else
-  std::string login_;        // still to be written, with what comes first
+  std::string login_;        // still to be written, with the first request
   std::deque<Asked> owed_;   // the replies that are to come, oldest first
   bool subscribed_ = false;
 };

@@ -129,7 +129,7 @@ Io<Fd> dial(const RedisUrl& url, Instant deadline, Interrupt interrupt) {
   for (std::size_t i = 0; i < addresses.size(); ++i) {
     auto one = connect_to(addresses[i], share_of(deadline, addresses.size() - i), interrupt);
     if (one || one.error().cause == Cause::interrupted) return one;
-    // Where one may answer later, that another one never will is no news.
+    // A temporary error at one address matters more than a permanent one at another.
     if (i == 0 || may_pass(one.error().error.kind) || !may_pass(socket.error().error.kind))
       socket = std::move(one);
   }

@@ -23,7 +23,7 @@ using std::chrono::seconds;
 constexpr std::size_t k_samples = 100;
 constexpr Duration k_longest_sampling = seconds(1);
 constexpr Duration k_clock_tolerance = seconds(1);
-constexpr Duration k_tick = milliseconds(1);  // both readings are cut
+constexpr Duration k_tick = milliseconds(1);  // both readings are rounded down
 
 std::string fraction(Duration value, Duration unit, const char* name) {
   char text[40];
@@ -74,7 +74,7 @@ Io<Contact> sample(Client& client, Instant deadline, Interrupt interrupt) {
     const Reply& time = replies[0];
     contact.knows_time = !is_unknown_command(time.text);
     if (time.items.size() == 2 && (!contact.clock || took / 2 + k_tick < contact.clock->doubt)) {
-      // Seconds that no clock shows must not overflow.
+      // An absurd number of seconds must not overflow.
       const seconds theirs(std::clamp<std::int64_t>(time.number_at(0), 0, 4'000'000'000));
       const milliseconds rest(std::clamp<std::int64_t>(time.number_at(1) / 1000, 0, 999));
       contact.clock = Contact::Clock{theirs + rest - (wall + took / 2), took / 2 + k_tick};
@@ -84,7 +84,7 @@ Io<Contact> sample(Client& client, Instant deadline, Interrupt interrupt) {
   return contact;
 }
 
-// What is tried on the keys of the prefix may concern another server.
+// The keys of the prefix may be on another server than those of the lock.
 Io<std::vector<Finding>> try_permissions(const Site& site, const std::string& prefix, Instant deadline,
                                          Interrupt interrupt) {
   // Nobody has a lock of this name.

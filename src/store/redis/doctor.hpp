@@ -14,8 +14,8 @@ namespace klock::redis {
 // How the server answered to some requests in a row.
 struct Contact {
   std::vector<Duration> round_trips;
-  // The server's wall clock less this host's, as the fastest answer tells, and how wrong that may be: half
-  // its round trip. nullopt: this user may not ask.
+  // The server's wall clock minus this host's, from the fastest answer, and the possible error: half its
+  // round trip. nullopt: the server refuses TIME.
   struct Clock {
     Duration ahead{};
     Duration doubt{};
@@ -28,8 +28,8 @@ struct Contact {
 Finding judge_round_trips(std::vector<Duration> samples, Duration ttl);
 Finding judge_clock(const std::optional<Contact::Clock>& clock);
 
-// Of several servers what is to be said of each subject: that all is well, of the first one; of what is not
-// well all. Pure.
+// Merges the findings of several servers by subject. Keeps every finding that is not OK; if all are OK, keeps
+// the first. Pure.
 struct ServerFindings {
   std::string server;  // "host:port"
   std::vector<Finding> findings;

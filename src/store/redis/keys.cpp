@@ -6,7 +6,7 @@
 namespace klock::redis {
 namespace {
 
-// Before what belongs to a prefix; always the same slot.
+// The common start of a prefix's keys, which puts them into one slot.
 std::string base_of(std::string_view prefix) {
   // "{}" would be no hash tag.
   const std::string tag = prefix.empty() || prefix.front() == '}' ? "klock" : "";

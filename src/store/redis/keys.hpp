@@ -10,9 +10,10 @@ namespace klock::redis {
 // The part of a key that decides about its Cluster slot: its hash tag, if it has one, else the whole.
 std::string_view slot_part(std::string_view key);
 
-// The keys of one lock, in the order in which the scripts expect them. Those of a prefix apart they share the
-// lock key's Cluster slot. A lock key with a hash tag of its own gives "KEY:klock:PART", any other
-// "{KEY}:PART": those of a name with a '}' and no hash tag lie in different slots, which a Cluster refuses.
+// The keys of one lock, in the order in which the scripts expect them. Except for the keys of the prefix,
+// they share the lock key's Cluster slot. A lock key with a hash tag of its own gives "KEY:klock:PART", any
+// other "{KEY}:PART": those of a name with a '}' and no hash tag lie in different slots, which a Cluster
+// refuses.
 struct LockKeys {
   // `group`: of the statistics.
   LockKeys(std::string_view key, std::string_view prefix, std::string_view group = {});
@@ -27,14 +28,14 @@ struct LockKeys {
   std::string slots;
   std::string joined;
   std::string index;   // of all locks of this prefix
-  std::string events;  // likewise, as the following
+  std::string events;  // also for the whole prefix, like the keys below
   std::string groups;  // those that have statistics
   std::string stats;   // of the group
   std::string other_stats;
   std::string channel_prefix;
   std::string once_prefix;
 
-  // For a script; `once`: the marker's key (once_key), empty where there is none to look after.
+  // For a script; `once`: the marker's key (once_key), empty if there is no marker.
   std::vector<std::string_view> own(std::string_view once = {}) const {
     return {key, holders, waiters, queue, fence, requests, readers, slots, joined, once.empty() ? key : once};
   }

@@ -19,7 +19,7 @@ constexpr int k_tries = 5;
 constexpr Duration k_pause = std::chrono::milliseconds(50);
 constexpr std::string_view k_longest_value = "4095";  // the last byte that is read; as in holds.lua
 
-// A hash as HGETALL gives it; what is none is empty.
+// A hash as HGETALL gives it; empty for any other reply.
 using Entries = std::unordered_map<std::string_view, std::string_view>;
 
 Entries entries_of(const Reply& reply) {
@@ -29,13 +29,13 @@ Entries entries_of(const Reply& reply) {
   return entries;
 }
 
-// Nothing there is "", which no entry can be read from.
+// Returns "" if it is missing, which is not a valid entry.
 std::string_view find(const Entries& entries, std::string_view token) {
   const auto found = entries.find(token);
   return found == entries.end() ? std::string_view() : found->second;
 }
 
-// Of several one that runs makes it held.
+// With several occupants, the lock is held if at least one is running.
 void take_occupant(LockState& state, Occupant&& occupant) {
   if (state.occupancy != Occupancy::held)
     state.occupancy = occupant.holder.cooldown ? Occupancy::cooldown : Occupancy::held;
@@ -57,7 +57,7 @@ Occupant occupant_of(std::string_view key, std::string_view token, std::int64_t 
       {key, "string", token, size, digest, {}, pttl, find(holders, token), find(waiters, token), now_ms});
 }
 
-// Of a hash its fields, of a sorted set its members, as far as they were asked for.
+// The fields of a hash or the members of a sorted set, as far as they were requested.
 std::vector<std::string_view> members_of(const Reply& fields, const Reply& members) {
   std::vector<std::string_view> texts;
   const std::vector<Reply>& pairs = fields.at(1).items;
@@ -73,7 +73,7 @@ bool may_have_moved(Cause cause) {
 
 // The answers to one lock's part of the first round.
 enum { a_value, a_size, a_pttl, a_holders, a_queue, a_waiters, a_readers, a_slots, a_value_again, k_answers };
-// To the closer look at what is no string. Only the size command for its type has an answer.
+// For the closer look at a key that is not a string. Only the size command for its type succeeds.
 constexpr std::string_view k_sizes[] = {"HLEN", "LLEN", "SCARD", "ZCARD", "XLEN"};
 enum { b_type, b_dump, b_fields, b_members, b_sizes };
 
@@ -92,7 +92,7 @@ struct LockReader::Look {
   LockState state;
   std::optional<Fault> fault;
   bool settled = false;
-  bool other_type = false;  // something else than a string stands there
+  bool other_type = false;  // the key is not a string
   std::int64_t pttl = 0;
   struct Listener {
     std::size_t waiter;  // in state.waiters

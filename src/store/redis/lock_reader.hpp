@@ -13,8 +13,8 @@
 namespace klock::redis {
 
 // Looks at locks with plain read commands, so that a user who may only read can look too: a script needs more
-// rights. Where TIME or PUBSUB are forbidden, this host's wall clock stands in, and every waiter counts as
-// connected.
+// rights. Where TIME or PUBSUB are forbidden, this host's wall clock is used instead, and every waiter counts
+// as connected.
 class LockReader {
  public:
   LockReader(const Site& site, std::string_view prefix, const StandingCheck& check = {})
@@ -28,7 +28,7 @@ class LockReader {
  private:
   struct Look;
 
-  // For each server the looks whose locks it has.
+  // The looks, grouped by the server that has their locks.
   using Shares = std::vector<std::pair<Client*, std::vector<Look*>>>;
   Io<Shares> share(const std::vector<Look*>& looks, Instant deadline, Interrupt interrupt);
   Io<void> look_all(const std::vector<Look*>& looks, Instant deadline, Interrupt interrupt);
@@ -42,7 +42,7 @@ class LockReader {
   const Site site_;
   const std::string prefix_;
   const StandingCheck standing_;
-  // One for each server, by its endpoint; of what is no Cluster a single one.
+  // One for each server, by its endpoint; only one outside a Cluster.
   std::map<std::string, Client> clients_;
 };
 

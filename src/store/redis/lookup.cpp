@@ -20,7 +20,7 @@ namespace {
 
 constexpr std::size_t k_longest_answer = 64UL * 1024;
 
-// A getent at work; gone with this object, whether it has ended or not.
+// A running getent. The destructor kills it if it has not ended.
 class Inquiry {
  public:
   ~Inquiry() { end(); }
@@ -43,7 +43,7 @@ class Inquiry {
     return error;
   }
 
-  // All that it says; `ready` tells why it ended otherwise.
+  // Its whole output. If reading ends early, `ready` says why.
   std::string read_all(Instant deadline, Interrupt interrupt, Ready& ready) {
     std::string text;
     std::array<char, 4096> block;

@@ -36,7 +36,7 @@ void NoteKeeper::write() {
   ScriptCall call{scripts::k_notes, {}, {keys_.begin(), keys_.end()}, {kept_.begin(), kept_.end()}};
   const auto written = client_->call(call, now + k_time, Interrupt{});
   if (!written) not_before_ = BootClock::now() + k_rest;
-  // What may have been done must not be noted twice.
+  // A note that may have been written must not be written twice.
   if (written || !is_undone(written.error().cause)) kept_.clear();
 }
 

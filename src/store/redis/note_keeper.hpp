@@ -14,14 +14,14 @@ namespace klock::redis {
 
 class Client;
 
-// On a Cluster index, log and statistics lie in a slot of their own: what scripts on other servers have noted
-// is written there after them (scripts/notes.lua). What can't be written is kept for the next time, as far as
-// there is room; an event tells then when it was. One thread at a time.
+// On a Cluster, the index, log and statistics have their own slot. Scripts on other servers return notes,
+// which this class then writes there (scripts/notes.lua). Notes that cannot be written are kept for the next
+// time, up to a limit; such an event carries its original time. One thread at a time.
 class NoteKeeper {
  public:
   // `common_keys`: LockKeys::common().
   NoteKeeper(const Site& site, const std::vector<std::string_view>& common_keys);
-  // Tries once more what is left.
+  // Tries once more to write the remaining notes.
   ~NoteKeeper();
 
   // `packed`: as the script has answered it.

@@ -10,9 +10,9 @@
 
 namespace klock::redis {
 
-// What the ways to deal with a lock on Redis have in common.
+// Code shared by the sessions with and without scripts.
 
-// For telling the store what has happened, where nobody should wait for that.
+// The time limit for logging an event, which should not delay anybody.
 inline constexpr Duration k_note_time = Milliseconds(300);
 
 inline Milliseconds whole(Duration duration) {
@@ -25,8 +25,8 @@ inline std::string text(Milliseconds duration) {
 // Of the entry of a hold (HoldEntry::state).
 const char* entry_state(const Claim& claim);
 
-// For a session with scripts. These look at the server's standing themselves (scripts/common.lua), but only
-// when they take or renew, and by a command that a user with a name may be without.
+// For a session with scripts. The scripts check the server's standing too (scripts/common.lua), but only when
+// they take or renew, and with a command that a named user may not be allowed.
 std::optional<StandingCheck> standing_check(const Site& site, const Claim& claim);
 
 // An interrupt is an outcome; everything else that ends a call is an error.
@@ -40,8 +40,8 @@ Result<Outcome> outcome_of(Fault&& fault, Value interrupted) {
 Result<Released> release_patiently(const std::function<Io<Released>()>& once, Instant deadline,
                                    Interrupt interrupt);
 
-// After the run that keeps the hold has been asked to end it, which it does when its command has: looks with
-// pauses whether it `stands`. A fault (system) if it still does at the deadline.
+// Waits for the end of a hold whose run was asked to release it, which it does once its command has ended.
+// Polls `stands`. A fault (system) if the hold still exists at the deadline.
 Io<Released> await_end(const std::function<Io<bool>()>& stands, Instant deadline, Interrupt interrupt);
 
 }  // namespace klock::redis

@@ -184,7 +184,7 @@ void Trials::try_locks() {
     add(Need::queue, shown_.queue, {command, keys_.queue, "doctor"});
 }
 
-// Index, log and statistics, and whoever looks at them.
+// The commands that write and read the index, log and statistics.
 void Trials::try_what_tells() {
   add(Need::index, shown_.index, {"EVALSHA", k_no_script, "1", keys_.index});
   add(Need::index, shown_.index, {"ZSCORE", keys_.index, keys_.key});
@@ -232,14 +232,14 @@ std::vector<Finding> judge_permissions(const std::vector<Trial>& trials, const s
   for (std::size_t i = 0; i < trials.size() && i < replies.size(); ++i) {
     const Trial& trial = trials[i];
     const Reply& reply = replies[i];
-    // What locks themselves miss need not be said again.
+    // Do not repeat what is already reported as missing for locks.
     const Refusals& locks = of(Need::lock);
     const bool told =
         trial.need != Need::lock && (has(locks.unknown, trial.words[0]) ||
                                      has(locks.commands, trial.words[0]) || has(locks.keys, trial.touches));
     if (reply.is_error() && forbids(reply.text)) {
       const Refused what = refused_in(reply.text);
-      // Those that try a key by it too.
+      // This includes the trials that use EVALSHA to test a key.
       const bool of_scripts =
           (what == Refused::command || what == Refused::unknown) && forbids(reply.text, "eval");
       if (!told) note_refusal(of(of_scripts ? Need::scripts : trial.need), trial, what);

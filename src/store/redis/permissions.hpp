@@ -14,8 +14,8 @@ namespace klock::redis {
 // What a command is needed for.
 enum class Need : std::uint8_t {
   lock,      // taking, renewing and releasing
-  scripts,   // likewise, with all that belongs to it
-  queue,     // what they use for that
+  scripts,   // running the scripts that do so
+  queue,     // commands that the scripts use for the queue
   plain,     // instead of scripts
   channels,  // waking those who wait
   index,     // noting the lock for `klock list`
@@ -24,7 +24,7 @@ enum class Need : std::uint8_t {
 };
 
 // A command that klock uses, in a form that has no effect on a server without the key. The server looks at
-// the user's rights first, so that its answer tells them, also where ACL DRYRUN is missing or forbidden.
+// the user's rights first, so its answer reveals them even if ACL DRYRUN is missing or forbidden.
 struct Trial {
   Need need;
   std::vector<std::string> words;
@@ -32,8 +32,8 @@ struct Trial {
   bool on_common_key = false;  // one of the prefix, which lies in another slot of a Cluster than the lock's
 };
 
-// For a lock of a name that nobody uses, `name`. To be sent in this order, as the last commands of a
-// connection: those for the lock end with a subscription.
+// `name` is a lock name that nobody uses. To be sent in this order, as the last commands of a connection:
+// those for the lock end with a subscription.
 std::vector<Trial> trials(const std::string& prefix, const std::string& name);
 
 // Whether klock may do all that, and whether the server takes writes. `replies`: to each of `trials`. Pure.

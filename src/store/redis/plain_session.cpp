@@ -43,7 +43,7 @@ Error PlainSession::needs_scripts(const std::string& what) const {
 Io<PlainSession::Seen> PlainSession::seen_in(const std::vector<Reply>& replies) const {
   enum { time, type, value, pttl, readers, slots, joined, entry, request, fence, queue, marker, marker_pttl };
   for (std::size_t i = 0; i < replies.size(); ++i) {
-    // The clock may be forbidden, and what stands at the key may be somebody else's.
+    // TIME may be forbidden, and the key may be another program's.
     const bool matters = i != time && !(i == value && is_refused_type(replies[i]));
     if (matters && replies[i].is_error()) return tl::unexpected<Fault>(fault_of(replies[i].text));
   }
@@ -54,7 +54,7 @@ Io<PlainSession::Seen> PlainSession::seen_in(const std::vector<Reply>& replies) 
   const std::int64_t now_ms = seen.now_us / 1000;
   seen.type = replies[type].text;
   seen.is_taken = seen.type != "none";
-  // Somebody may have deleted the mark; those whose lease has not ended are there none the less.
+  // Somebody may have deleted the mark. Holders whose lease has not ended still count.
   for (const auto set : {readers, slots})
     if (replies[set].number_at(1) > now_ms) {
       seen.is_taken = true;
@@ -125,14 +125,14 @@ std::optional<Error> PlainSession::refusal() const {
   return std::nullopt;
 }
 
-// Of a hold that begins. Whoever waits for it is not told of its end.
+// The entry of a new hold. Its waiters are not told when it ends.
 std::string PlainSession::new_entry(const Seen& seen, const std::string& fence) const {
   return hold_entry_text({seen.now_us / 1000, fence, mode_text(Mode::exclusive, 0), 0, entry_state(claim_),
                           details_json(claim_.lock, claim_.who, true)});
 }
 
-// Whoever may not use one of the commands that a release needs must learn it here, before anything runs: so
-// all of them are here. SET comes first, which a full server refuses.
+// Uses every command that a release needs, so that a missing right shows before the job runs. SET comes
+// first, because a full server refuses it.
 Pipeline PlainSession::writes_of_take(const Seen& seen, const std::string& fence) const {
   const Milliseconds ttl = whole(claim_.ttl);
   Pipeline out;
@@ -178,7 +178,7 @@ Result<Attempt> PlainSession::attempt(bool, Instant deadline, Interrupt interrup
       if (seen.marker) return Attempt(Completed{*seen.marker});
       return busy(seen, deadline, interrupt);
     }
-    // Before Redis 6.0.9 the end of a lease is no change to those who watch.
+    // Before Redis 6.0.9, WATCH does not notice that a key has expired.
     const Reply& first = done->answers[0];
     const bool is_held = first.type == Reply::Type::integer ? first.integer == 1 : first.text == "OK";
     const Instant until = lease_deadline(client_.sent_at(), claim_.ttl);
@@ -232,7 +232,7 @@ Result<Wake> PlainSession::await_news(Instant until, Interrupt interrupt) {
   return sleep_until(until, interrupt) ? Wake::timeout : Wake::interrupted;
 }
 
-// The lease never ends sooner by it than anybody was told, see scripts/renew.lua.
+// A renewal never shortens a lease that somebody relies on; see scripts/renew.lua.
 Milliseconds PlainSession::renewed_life(const Seen& seen) const {
   const bool relied_on = !seen.entry || seen.entry->state != k_detached;
   return relied_on ? std::max(whole(claim_.ttl), Milliseconds(seen.pttl)) : whole(claim_.ttl);
@@ -262,7 +262,8 @@ Result<Renewal> PlainSession::renew_or_confirm(bool extend, Instant deadline, In
       [&](const Seen& seen) {
         reclaims = false;
         if (is_mine(seen)) return extend && !is_over(seen) ? writes_of_renewal(seen) : Pipeline();
-        // The fence tells whether somebody was in between; what was removed on purpose stays removed.
+        // The fence shows whether somebody held the lock meanwhile. A hold that was removed on purpose stays
+        // removed.
         reclaims = extend && claim_.reclaim && !seen.is_taken && seen.request.empty() && !fence_.empty() &&
                    (seen.fence.empty() || seen.fence == fence_);
         return reclaims ? writes_of_take(seen, fence_) : Pipeline();
@@ -367,7 +368,7 @@ Io<Released> PlainSession::release_once(Instant deadline, Interrupt interrupt) {
   if (is_mine(seen) && !over && seen.joined_until == 0 && !seen.first_waiter.empty())
     publish(seen.first_waiter, "look", deadline);
   order_at_release_ = stop_request(seen);
-  // Of a release whose answer was lost only this much can be known: the hold is over.
+  // If the answer to a release was lost, we know only that the hold is over.
   if (retry || is_mine(seen)) return Released::done;
   return seen.is_taken ? Released::not_mine : Released::gone;
 }

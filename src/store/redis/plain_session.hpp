@@ -15,14 +15,13 @@ namespace klock::redis {
 
 // LockSession for a user who may not run scripts: exclusive locks by SET NX PX, with WATCH, MULTI and EXEC
 // around whatever depends on what is there ("Distributed Locks with Redis"; "Transactions", Optimistic
-// locking). The same keys and entries as the scripts use, so that both see each other. Without a queue: who
-// waits looks again and again, and whoever comes first after a release has the lock. What was granted to our
-// token, while we could still run scripts, is taken as a free lock is. Log and statistics are not written.
-// What cannot be had so is refused: other modes, Claim::max_waiters, wait_replicas, and joining an ancestor's
-// hold.
+// locking). The same keys and entries as the scripts use, so that both see each other. There is no queue:
+// waiters poll, and the first one after a release gets the lock. A grant to our token, from when we could
+// still run scripts, counts as a free lock. Log and statistics are not written. These need scripts and are
+// refused: other modes, Claim::max_waiters, wait_replicas, and joining an ancestor's hold.
 class PlainSession final : public LockSession {
  public:
-  // `no_scripts`: why they are not to be had.
+  // `no_scripts`: why scripts are not available.
   PlainSession(const Site& site, const std::string& prefix, const Claim& claim, Error no_scripts);
 
   void begin(bool, Instant, Interrupt) override {}
@@ -38,19 +37,19 @@ class PlainSession final : public LockSession {
   std::optional<StopRequest> order_at_release() const override { return order_at_release_; }
 
  private:
-  // What stands at the lock's keys, as one look shows it.
+  // A snapshot of the lock's keys.
   struct Seen {
     std::int64_t now_us = 0;
     bool is_taken = false;
     std::string type;
     std::string token;  // what a string holds
-    std::string one;    // of several that hold it one's token
+    std::string one;    // the token of one of several holders
     std::int64_t pttl = -2;
     std::optional<HoldEntry> entry;  // of our hold
-    std::string request;             // to stop, of our hold
+    std::string request;             // an order to stop our hold
     std::string fence;               // the last one; "": unknown
-    std::string first_waiter;        // his token
-    std::int64_t joined_until = 0;   // when the last of those who have joined our hold could end
+    std::string first_waiter;        // its token
+    std::int64_t joined_until = 0;   // the latest end of any run that has joined our hold
     std::optional<Marker> marker;
   };
 
@@ -93,7 +92,7 @@ class PlainSession final : public LockSession {
   const std::string once_key_;
   std::string marker_;  // to be left at the release; empty: none
   bool min_hold_counts_ = false;
-  bool tried_ = false;  // else whatever hold our token has is kept by another process
+  bool tried_ = false;  // false: any hold with our token is kept by another process
   std::optional<StopRequest> order_at_release_;
   bool release_sent_ = false;  // and the answer was lost
   std::string fence_;          // of our hold

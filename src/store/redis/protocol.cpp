@@ -26,7 +26,7 @@ constexpr const char* k_needless_login_hint =
 constexpr const char* k_acl_hint =
     "klock doctor tells which are missing; see Rights in Redis in klock-stores(7)";
 
-// What follows says as much as after NOPERM. (Redis since 7.2, and Valkey.)
+// The text after it is the same as after NOPERM (Redis since 7.2, and Valkey).
 constexpr std::string_view k_forbidden_in_script = "ERR ACL failure in script: ";
 
 constexpr Meaning k_meanings[] = {
@@ -98,7 +98,7 @@ constexpr Meaning k_meanings[] = {
 };
 
 // Redis before 7.0 wraps the error of a command in a script into "ERR Error running script (...): ...: -OOM
-// ...", and every one what keeps a transaction from its end.
+// ...". All versions wrap the error that aborts a transaction.
 std::string_view unwrap(std::string_view error) {
   constexpr std::string_view k_discarded = "EXECABORT Transaction discarded because of: ";
   if (error.starts_with(k_discarded)) return error.substr(k_discarded.size());
@@ -107,7 +107,7 @@ std::string_view unwrap(std::string_view error) {
   return dash == std::string_view::npos ? error : error.substr(dash + 3);
 }
 
-// Without the words of ours that Redis repeats after an unknown command, and without the place in our script.
+// Removes our arguments, which Redis repeats after an unknown command, and the position in our script.
 std::string quoted(std::string_view error) {
   if (error.starts_with(k_forbidden_in_script)) error.remove_prefix(k_forbidden_in_script.size());
   std::size_t end = 200;
@@ -173,7 +173,8 @@ bool is_of_command(const Fault& fault) {
   return fault.cause == Cause::no_permission && fault.error.what.find(" to run the '") != std::string::npos;
 }
 
-// "... to run the 'evalsha' command", "unknown command `EVAL`, with args ...": of what follows some is ours.
+// "... to run the 'evalsha' command", "unknown command `EVAL`, with args ...": the text after the comma
+// repeats our arguments.
 bool forbids(std::string_view error_reply, std::string_view command) {
   if (!forbids(error_reply)) return false;
   std::string words(error_reply.substr(0, error_reply.find(',')));

@@ -12,21 +12,21 @@
 
 namespace klock::redis {
 
-// What a failed exchange means for the next step; `error` is what to tell when there is none.
+// What a failed exchange means for the next step; `error` is reported if there is no next step.
 enum class Cause {
   interrupted,    // the caller's interrupt was raised
   timeout,        // no answer by the deadline
-  no_contact,     // no connection came about
+  no_contact,     // could not connect
   closed,         // an existing connection ended
-  later,          // the server asks for patience (LOADING, BUSY, ...)
+  later,          // the server says to retry later (LOADING, BUSY, ...)
   no_script,      // send the script's text
   no_scripting,   // this user may not run scripts, or the server has none
-  login,          // AUTH, SELECT or the probe failed, or it is of no Cluster; what was sent may have run
+  login,          // AUTH, SELECT or the probe failed, or wrong kind of server; the request may have run
   no_permission,  // the ACL forbids this command, key or channel
-  tls,            // no agreement on who we are, or how to speak
+  tls,            // TLS failed: certificates or protocol
   not_master,     // it is a replica, or out of its Cluster: another server is in charge
   moved,          // another server of the Cluster has the slot (Fault::server)
-  ask,            // it may have it, this once
+  ask,            // send only this request to another server
   split,          // the slot is being moved, and its keys are on two servers
   final           // nothing to be done
 };
@@ -34,7 +34,7 @@ enum class Cause {
 struct Fault {
   Cause cause;
   Error error;
-  std::string server = {};  // "host:port" of moved and ask; no host: the one that says so
+  std::string server = {};  // "host:port" for moved and ask; an empty host means the same host
 };
 
 template <class T>
@@ -70,9 +70,9 @@ Fault login_fault_of(std::string_view error_reply);
 bool forbids(std::string_view error_reply);
 // Whether the server does not know the command at all, whoever sends it.
 bool is_unknown_command(std::string_view error_reply);
-// Whether a refusal is of a command, whatever the key.
+// Whether the command itself was refused, not one of its keys.
 bool is_of_command(const Fault& fault);
-// Whether it says so of a command whose name begins so, in lower case.
+// Like forbids(), but only for a command whose name starts with `command` (lower case).
 bool forbids(std::string_view error_reply, std::string_view command);
 
 // Commands to be written at once.

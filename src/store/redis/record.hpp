@@ -14,9 +14,9 @@
 namespace klock::redis {
 
 // The JSON that klock stores for other people, and the scripts' answers about holders. Reading never fails:
-// other hosts wrote it, so whatever is not as it should be is left out.
+// other hosts wrote it, so malformed parts are left out.
 
-// `mute`: his release wakes nobody.
+// `mute`: this holder's release wakes nobody.
 std::string details_json(const LockName& lock, const Person& who, bool mute = false);
 
 struct Details {
@@ -59,7 +59,7 @@ constexpr const char* k_cooldown = "1";
 constexpr const char* k_left = "2";      // a run that has ended; it stays for those who have joined it
 constexpr const char* k_script = "3";    // kept by a process for a script
 constexpr const char* k_detached = "4";  // without any process
-// What stands at the lock's key while several hold it.
+// The value of the lock's key while it has several holders.
 constexpr const char* k_mark = "klock:shared";
 std::optional<HoldEntry> parse_hold_entry(std::string_view entry);
 std::string hold_entry_text(const HoldEntry& entry);
@@ -75,16 +75,16 @@ struct WaitEntry {
 };
 std::optional<WaitEntry> parse_wait_entry(std::string_view entry);
 
-// Who or what stands at the lock's key.
+// The holder found at the lock's key.
 struct Occupant {
   Holder holder;
   Mode mode = Mode::exclusive;
   std::size_t slots = 0;
   std::string name;   // of the lock; empty: unknown
-  bool mute = false;  // his release wakes nobody
+  bool mute = false;  // its release wakes nobody
 };
 
-// What is seen of one. Without an entry that can be read he is foreign, and has an id made of the digest.
+// The raw facts about an occupant. Without a readable entry it is foreign, and its id comes from the digest.
 struct Sighting {
   std::string_view key;
   std::string_view type;   // of the key
@@ -94,7 +94,7 @@ struct Sighting {
   std::vector<std::string_view> members = {};  // of a hash or sorted set: some
   std::int64_t pttl = -1;                      // as the server gives it
   std::string_view hold_entry = {};            // of the hash of holders; "": none
-  std::string_view wait_entry = {};  // of the hash of waiters: he has been granted the lock; "": none
+  std::string_view wait_entry = {};  // from the hash of waiters, if it was granted the lock; "": none
   std::int64_t now_ms = 0;           // by the server's clock
 };
 Occupant occupant(const Sighting& seen);

@@ -62,12 +62,12 @@ class Store final : public LockStore {
   Io<std::vector<LockName>> known_locks(Client& client, Instant deadline, Interrupt interrupt);
   Result<Eviction> evict(const Script& script, const LockName& lock, const Holder& shown,
                          const StopRequest& request, Instant deadline);
-  // For what belongs to the prefix.
+  // For the keys of the prefix.
   Client common_client() const { return Client(site_, index_key(prefix_), {}, standing_); }
 
   const Site site_;
   const std::string prefix_;
-  StandingCheck standing_;  // for what is only read
+  StandingCheck standing_;  // for read-only requests
 };
 
 Result<LockState> Store::inspect(const LockName& lock, Instant deadline, Interrupt interrupt) {
@@ -117,7 +117,7 @@ Result<std::vector<LockState>> Store::list(const std::string& pattern, Instant d
         if (!standing_.on_doubt) return tl::unexpected(why);
         standing_.on_doubt({why.kind, "a lock that may be held is left out: " + why.what, why.hint});
       }
-      // What this user may not read must not hide the other locks.
+      // A lock that this user may not read must not hide the others.
       if (!state || (state->occupancy == Occupancy::free && state->waiters.empty())) continue;
       std::string& name = state->lock.name;
       const std::string& key = state->lock.key;
@@ -190,7 +190,7 @@ Result<Eviction> Store::evict(const Script& script, const LockName& lock, const 
   const LockKeys keys(lock.key, prefix_, group_of(lock.name, {}));
   const std::string json = request_json(request, shown.id);
   Client client(site_, keys.key, {}, StandingCheck{});
-  // That it is the right server is known first: the wrong one executes what is sent with the question.
+  // Check the server first: a wrong one would run a script that is sent together with the check.
   if (auto pong = client.command({"ECHO", "klock"}, deadline, Interrupt{}); !pong) {
     if (pong.error().cause != Cause::no_permission)
       return tl::unexpected(plain_error(std::move(pong).error()));

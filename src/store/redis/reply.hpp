@@ -24,8 +24,8 @@ struct Reply {
   std::vector<Reply> items;  // array
 
   bool is_error() const { return type == Type::error; }
-  // Items as what they should be. What a server sends is untrusted: anything missing or of another type is
-  // empty or 0.
+  // Typed access to the items. What a server sends is untrusted: anything missing or of another type is empty
+  // or 0.
   std::string_view text_at(std::size_t index) const;
   std::int64_t number_at(std::size_t index) const;  // an integer, or a string of digits
   const Reply& at(std::size_t index) const;

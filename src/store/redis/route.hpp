@@ -22,15 +22,15 @@ class Route {
  public:
   virtual ~Route() = default;
 
-  // A new connection to the server that is in charge now. Faults: those of Connection::open(), and why it is
-  // not known who that is.
+  // A new connection to the server that is in charge now. Faults: those of Connection::open(), or the reason
+  // why that server is unknown.
   virtual Io<std::unique_ptr<Connection>> open(Instant deadline, Interrupt interrupt) = 0;
 
-  // Whether another server may come to be in charge, so that it is asked again.
+  // Whether another server may take over, so that we must look it up again.
   virtual bool may_change() const { return false; }
 
-  // Before something is sent over a connection that open() has led to: whether that server is in charge
-  // still, as far as is known. One that was replaced may not know it.
+  // Whether the server that open() led to is still in charge, as far as we know. Call it before sending: a
+  // replaced server may not know that it was replaced.
   virtual bool is_current(Instant /*deadline*/, Interrupt) { return true; }
 
   // After a fault of the server that open() led to: whether another one may be in charge by now, so that it
@@ -41,10 +41,11 @@ class Route {
   // was done.
   virtual bool redirect(const Fault&) { return false; }
 
-  // Whether the keys of one request must belong together, so that those of a prefix need one of their own.
+  // Whether all keys of a request must be in one slot, so that the keys of the prefix need a separate
+  // request.
   virtual bool splits_keys() const { return false; }
 
-  // How long a server may be silent until leads_elsewhere() is asked, of the time that is left.
+  // How much of the time `left` a server may stay silent before leads_elsewhere() is called.
   Duration patience(Duration left) const;
 };
 

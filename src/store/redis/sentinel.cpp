@@ -16,7 +16,7 @@ constexpr Duration k_unanswered = std::chrono::seconds(2);
 // What one Sentinel's fault means for the store.
 Fault fault_of_sentinel(const RedisUrl& sentinel, Fault fault) {
   Error& error = fault.error;
-  if (error.kind == ErrorKind::config) return fault;  // our own, whichever is asked
+  if (error.kind == ErrorKind::config) return fault;  // not the fault of this Sentinel
   const bool understood = fault.cause != Cause::tls;
   if (understood && error.kind == ErrorKind::refused)
     error.hint =
@@ -134,7 +134,7 @@ Io<std::unique_ptr<Connection>> SentinelRoute::open(Instant deadline, Interrupt 
   auto connection = Connection::open(master, Login::master, until, interrupt);
   if (connection || connection.error().cause == Cause::interrupted) return connection;
   Fault fault = std::move(connection).error();
-  // It may just be replaced.
+  // A failover may be in progress.
   if (fault.cause == Cause::no_contact || fault.cause == Cause::timeout) fault.cause = Cause::later;
   fault.error.what = "the master " + describe_endpoint(master) + ": " + fault.error.what;
   return tl::unexpected<Fault>(std::move(fault));

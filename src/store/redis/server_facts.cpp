@@ -136,7 +136,7 @@ Finding judge_memory(const ServerFacts& facts) {
   std::string what = human_bytes(*used);
   if (limit > 0) what += " of " + human_bytes(limit);
   what += *most > 0 ? " (maxmemory)" : ", maxmemory not set";
-  // Not a product, which could overflow: the server's numbers are its own.
+  // Divide first: the server's numbers are untrusted, and a product could overflow.
   if (limit <= 0 || *used <= limit / 100 * k_full_percent) return {Severity::ok, "memory", what};
   return {Severity::warning, "memory", what + ": a full server refuses new locks",
           "raise maxmemory, or make room there"};
@@ -192,7 +192,7 @@ Finding judge_replication(const ServerFacts& facts, Duration ttl) {
           "look at the replica, its network and its load"};
 }
 
-// Before Redis 6.2.7 a script writes whatever min-replicas-to-write says. Valkey calls itself 7.2 here.
+// Before Redis 6.2.7 a script ignores min-replicas-to-write. Valkey calls itself 7.2 here.
 bool scripts_ignore_min_replicas(const ServerFacts& facts) {
   const std::string text = facts.info("redis_version").value_or("");
   std::string_view rest = text;
@@ -307,7 +307,7 @@ std::vector<std::string_view> wanted_settings() {
 std::vector<Finding> judge_server(const ServerFacts& facts, Duration ttl) {
   std::vector<Finding> findings{judge_version(facts), judge_persistence(facts), judge_eviction(facts),
                                 judge_memory(facts), judge_role(facts)};
-  // A replica's own replicas have no say.
+  // A replica's own replicas do not matter.
   if (findings.back().severity != Severity::danger) {
     findings.push_back(judge_replication(facts, ttl));
     findings.push_back(judge_min_replicas(facts));

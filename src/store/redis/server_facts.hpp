@@ -13,22 +13,22 @@
 
 namespace klock::redis {
 
-// What a server tells of itself. Untrusted: names and values are cut to a sane length.
+// What a server reports about itself. Untrusted: names and values are cut to a sane length.
 class ServerFacts {
  public:
   // The answer to INFO: "name:value" lines. Whatever else is in there is passed over.
   void add_info(std::string_view text);
   // An answer to CONFIG GET.
   void add_setting(std::string_view name, std::string_view value);
-  // No ACL forbids "INFO" or "CONFIG", so that no right would bring more facts from it. `works`: the server
-  // has it.
+  // Records that no ACL forbids `command` ("INFO" or "CONFIG"), so that more rights would not help. `works`:
+  // the server has the command.
   void note_allowed(const std::string& command, bool works) { allowed_[command] = works; }
   // The finding for a subject whose facts `command` did not bring.
   Finding unknown(std::string subject, const std::string& command = "INFO") const;
   // "standalone", "cluster" or "sentinel".
   std::optional<std::string> mode() const { return info(info("server_mode") ? "server_mode" : "redis_mode"); }
 
-  // Missing: it does not tell, or does not tell us.
+  // nullopt: the server does not report it, at least not to us.
   std::optional<std::string> info(std::string_view name) const { return find(info_, name); }
   std::optional<std::string> setting(std::string_view name) const { return find(settings_, name); }
   std::optional<std::int64_t> info_number(std::string_view name) const { return number(info(name)); }
@@ -51,8 +51,8 @@ Finding without_command(std::string subject, const std::string& command);
 // The settings that judge_server() looks at, for CONFIG GET.
 std::vector<std::string_view> wanted_settings();
 
-// Server, persistence, eviction, memory, role, replication, min-replicas, restart: one finding each, but
-// those that have no meaning here. That of the server has its run_id. Pure.
+// Server, persistence, eviction, memory, role, replication, min-replicas, restart: one finding each, except
+// those that do not apply. The "server" finding has its run_id. Pure.
 std::vector<Finding> judge_server(const ServerFacts& facts, Duration ttl);
 
 }  // namespace klock::redis

@@ -15,8 +15,8 @@ constexpr auto k_step = Milliseconds(20);  // between the waiters' looks
 constexpr auto k_longest_step = Milliseconds(500);
 constexpr auto k_foreign_poll = Milliseconds(100);  // a foreign release tells nobody
 constexpr auto k_frozen_step = Milliseconds(1000);  // for each one before us, who may be frozen
-constexpr std::size_t k_called = 32;                // are told when to look, as in queue.lua
-constexpr auto k_own_poll = Milliseconds(250);      // where we may not subscribe
+constexpr std::size_t k_called = 32;            // this many waiters are told when to look, as in queue.lua
+constexpr auto k_own_poll = Milliseconds(250);  // where we may not subscribe
 constexpr auto k_quiet_start = Milliseconds(1000);  // short holds are not worth a subscription
 constexpr auto k_longest_sleep = Milliseconds(15000);
 constexpr auto k_shortest_life = Milliseconds(30000);  // a waiter's entry must outlive a reconnection
@@ -25,7 +25,7 @@ constexpr auto k_shortest_watch = Milliseconds(500);
 constexpr auto k_undo_time = Milliseconds(500);
 constexpr auto k_replica_time = Milliseconds(1000);  // Claim::wait_replicas
 
-// From this queue.lua tells when a waiter has looked last.
+// queue.lua uses this to compute when a waiter last looked.
 Milliseconds waiter_life(Duration ttl) {
   return std::max<Milliseconds>(k_shortest_life, whole(ttl)) + whole(ttl) + Milliseconds(1000);
 }
@@ -85,7 +85,7 @@ Result<Attempt> Session::take(How how, Instant deadline, Interrupt interrupt) {
     const bool could_listen = client_.can_listen();
     Io<Reply> answer = client_.call(acquire_call(how), deadline, interrupt);
     if (!answer) {
-      // What was sent to a server that turned out to be the wrong one may have run there.
+      // The request may have run even though it was the wrong server.
       silent_ = how == How::vote;
       if (answer.error().cause == Cause::login) withdraw(std::min(deadline, BootClock::now() + k_undo_time));
       silent_ = false;
@@ -119,8 +119,8 @@ Io<void> Session::check_replicas(Instant deadline, Interrupt interrupt) {
                "are they running, and in step? --wait-replicas asks for them");
 }
 
-// nullopt: the answer took so long that what is left of the lease is nothing to start a command with. Asking
-// again renews it.
+// nullopt: the answer took so long that too little of the lease is left to start a command. Asking again
+// renews it.
 Result<std::optional<Attempt>> Session::hear(const Reply& answer, How how) {
   const std::string_view word = answer.text_at(0);
   if (word == "held" || word == "joined") {
@@ -288,7 +288,7 @@ Result<Renewal> Session::confirm(Instant deadline, Interrupt interrupt) {
 
 Result<Renewal> Session::confirm_or_renew(std::string_view ttl, Instant deadline, Interrupt interrupt) {
   Io<Reply> answer = client_.call(renew_call(ttl), deadline, interrupt);
-  // Then the lock's key alone tells that it is ours; else only all of them together tell more.
+  // While the slot is split, the lock's key alone can confirm our hold. Any other answer needs all keys.
   for (Backoff pauses = store_pauses(); !answer && answer.error().cause == Cause::split;) {
     const ScriptCall hold_on{scripts::k_hold_on, {keys_.key}, {}, {token_, ttl}, false, false, true};
     answer = client_.call(hold_on, deadline, interrupt);
@@ -338,7 +338,7 @@ Io<Released> Session::release_once(Instant deadline, Interrupt interrupt) {
     return await_end(stands, deadline, interrupt);
   }
   if (auto stored = parse_request(answer.text_at(1))) order_at_release_ = std::move(stored->request);
-  // Of a release whose answer was lost only this much can be known: the hold is over.
+  // If the answer to a release was lost, we know only that the hold is over.
   if (retry || client_.sent_again() || answer.text_at(0) == "done") return Released::done;
   return answer.text_at(0) == "gone" ? Released::gone : Released::not_mine;
 }
@@ -368,7 +368,7 @@ void Session::explain_end(EventKind kind, std::string reason) {
 }
 
 void Session::note_lost(const std::string& reason) {
-  if ((loss_told_ && !one_of_several_) || has_joined()) return;  // of a joined hold its holder tells
+  if ((loss_told_ && !one_of_several_) || has_joined()) return;  // a joined hold's holder logs it
   explain_end(EventKind::lost, reason);
   withdraw(BootClock::now() + k_note_time);
 }

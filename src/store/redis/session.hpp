@@ -13,8 +13,8 @@
 namespace klock::redis {
 
 // LockSession over the Redis server in charge: see scripts/acquire.lua, renew.lua and release.lua for what is
-// atomic. Also the part of one server where several independent ones decide by majority (store/redlock): then
-// the calls of the second group take the place of begin(), attempt() and withdraw().
+// atomic. It also serves as one server's part of a Redlock (store/redlock): then the calls of the second
+// group take the place of begin(), attempt() and withdraw().
 class Session final : public LockSession {
  public:
   Session(const Site& site, const std::string& prefix, Claim claim);
@@ -35,23 +35,23 @@ class Session final : public LockSession {
   // Once the majority has answered a release, nobody waits for this server to ask for the script.
   void expect_no_second_try() { client_.expect_no_second_try(); }
   // This server's vote for us: like attempt() without a place in the queue, and nothing is logged. From then
-  // on a renewal logs no loss, as one server does not make it.
+  // on a renewal logs no loss, as one server alone does not decide that.
   Result<Attempt> vote(Instant deadline, Interrupt interrupt);
-  // Before renew() and release() of what the majority has given us with this fence, as settle() may not have
-  // come to this server. `adds`: renew() also adds the hold where the server has nothing of it, nor of one
-  // that came later (Renewed::reclaimed).
+  // Call it before renew() and release() of a hold that the majority gave us with this fence, because
+  // settle() may not have reached this server. `adds`: renew() also adds the hold if the server has neither
+  // it nor a later one (Renewed::reclaimed).
   void hold_as(std::uint64_t fence, bool adds);
   // The majority has given us the lock: notes its fence and that it was acquired after `waited`. False: this
   // server has nothing of ours.
   Result<bool> settle(std::uint64_t fence, Milliseconds waited, Instant deadline, Interrupt interrupt);
-  // Gives a vote back that came to nothing, also one that is still on its way; logs nothing.
+  // Gives back a vote that won no majority, even one that is still in flight. Logs nothing.
   Result<Released> take_back(Instant deadline, Interrupt interrupt);
   // Logs what happened to our claim while it waited.
   Status note(EventKind kind, const std::string& reason, Milliseconds waited, Instant deadline,
               Interrupt interrupt);
 
   const Claim& claim() const { return claim_; }
-  // Why nothing of all this can be had here, once a call has found it out; it has done nothing.
+  // Why scripts are not available, once a call has found that out. That call has changed nothing.
   const std::optional<Error>& no_scripts() const { return client_.no_scripts(); }
 
  private:
@@ -87,21 +87,21 @@ class Session final : public LockSession {
   std::string token_;         // of the hold: ours, or the ancestor's that we joined
   std::string hold_mode_;     // likewise
   std::string marker_;        // to be left at the release; empty: none
-  std::string keep_;          // its life
+  std::string keep_;          // the marker's lifetime
   std::string number_ = "0";  // our number in the queue
   std::string fence_ = "0";
   std::string min_hold_ = "0";               // as far as it counts
   EventKind end_kind_ = EventKind::gave_up;  // for the log
   std::string end_reason_;
   std::optional<StopRequest> order_at_release_;
-  bool loss_told_ = false;       // by the renewal that found it out
-  bool one_of_several_ = false;  // servers; see vote()
-  bool adds_ = false;            // the hold, where the server does not have it
+  bool loss_told_ = false;       // a renewal has logged the loss
+  bool one_of_several_ = false;  // part of a Redlock; see vote()
+  bool adds_ = false;            // renew() adds the hold if the server lacks it
   bool silent_ = false;          // the release is not logged
-  bool always_probes_;  // else a single try is one command, and the script says if that is not enough
+  bool always_probes_;           // false: a single try is one command; the script says if it needs a probe
   std::optional<How> begun_;
-  bool tried_ = false;    // else whatever hold our token has is kept by another process
-  bool granted_ = false;  // told so, not claimed yet
+  bool tried_ = false;    // false: any hold with our token is kept by another process
+  bool granted_ = false;  // we have a grant and have not claimed it yet
   bool holding_ = false;
   bool release_sent_ = false;
   Instant look_at_ = k_never;  // as told by whoever handed the lock to a waiter before us

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// Of Session: one server's part in the decision of several.
+// The part of Session that votes in a Redlock.
 #include "store/redis/scripts.hpp"
 #include "store/redis/session.hpp"
 
@@ -26,7 +26,7 @@ void Session::hold_as(std::uint64_t fence, bool adds) {
 Result<bool> Session::settle(std::uint64_t fence, Milliseconds waited, Instant deadline,
                              Interrupt interrupt) {
   if (has_joined()) {
-    // Here an ancestor's hold stands, which the majority knows nothing of any more.
+    // This server still has an ancestor's hold that the majority no longer has.
     KLOCK_CHECK(take_back(deadline, interrupt));
     return false;
   }

@@ -16,7 +16,8 @@ namespace klock::redis {
 std::string_view hello_field(const Reply& hello, std::string_view name);
 
 // The probe: a write that changes nothing, which a server that is not in charge refuses like any other. A
-// full one takes it. `requests`: LockKeys::requests, which never has the field that is deleted.
+// server that is out of memory accepts it. `requests`: LockKeys::requests, which never has the field that is
+// deleted.
 inline std::vector<std::string_view> probe_of(std::string_view requests) {
   return {"HDEL", requests, ""};
 }

@@ -59,7 +59,7 @@ Io<std::vector<GroupStatistics>> read_statistics(Client& client, const std::stri
       KLOCK_TRY(moved, client.command({"HGETALL", keys[i]}, deadline, interrupt));
       hashes[i] = std::move(moved);
     }
-    // One of another type hides no more than itself.
+    // A key of another type must not hide the other groups.
     if (hashes[i].is_error() && forbids(hashes[i].text))
       return tl::unexpected<Fault>(fault_of(hashes[i].text));
     if (hashes[i].items.empty() || !keys[i].starts_with(before)) continue;

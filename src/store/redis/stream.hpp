@@ -13,8 +13,8 @@
 namespace klock::redis {
 
 // The bytes to and from one server. Every call returns by its deadline and at once when interrupted; after a
-// fault other than a timeout or an interrupt of read() nothing more can be said. One thread at a time. It
-// ends without a word to the server: another process, forked from this one, may go on with it.
+// fault other than a timeout or an interrupt of read() the stream is unusable. One thread at a time. Closing
+// sends nothing to the server, because a forked process may still use the stream.
 class Stream {
  public:
   Stream() = default;
@@ -22,16 +22,16 @@ class Stream {
   Stream& operator=(const Stream&) = delete;
   virtual ~Stream() = default;
 
-  // All of `bytes`. That the server has hung up is no fault here: it may have said why, and the next read()
-  // tells. Faults: interrupted, timeout, closed.
+  // Writes all of `bytes`. A hang-up is not a fault here: the server may have sent a reason, which the next
+  // read() returns. Faults: interrupted, timeout, closed.
   virtual Io<void> write(std::string_view bytes, Instant deadline, Interrupt interrupt) = 0;
 
-  // What has come, at least one byte; returns how many. Faults: interrupted, timeout, closed; with TLS also
-  // tls (what open_tls() tells may come as late as here).
+  // Reads at least one byte and returns the count. Faults: interrupted, timeout, closed; with TLS also tls (a
+  // fault of open_tls() may show only here).
   virtual Io<std::size_t> read(std::span<char> buffer, Instant deadline, Interrupt interrupt) = 0;
 };
 
-// As it is, over a connected non-blocking socket.
+// An unencrypted stream over a connected non-blocking socket.
 class SocketStream final : public Stream {
  public:
   explicit SocketStream(Fd socket) : socket_(std::move(socket)) {}

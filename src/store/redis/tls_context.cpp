@@ -18,8 +18,8 @@
 
 #ifdef KLOCK_STATIC
 // Linked in, OpenSSL looks at the processor before main() begins, which every start would pay for, TLS or
-// not. The linker leads that call into nothing (--wrap in CMakeLists.txt); it is made up for when TLS is
-// wanted.
+// not. The linker replaces that call with an empty one (--wrap in CMakeLists.txt); the real call is made when
+// TLS is wanted.
 void klock_no_processor_check() __asm__("__wrap_OPENSSL_cpuid_setup");
 void klock_no_processor_check() {}
 void klock_processor_check() __asm__("__real_OPENSSL_cpuid_setup");
@@ -43,7 +43,7 @@ Status wrong_file(const std::string& option, const std::string& path, const std:
   return failure(ErrorKind::config, option + ": " + path + ": " + why, std::move(hint));
 }
 
-// Files are read by our own hands: OpenSSL's are open to commands that start meanwhile.
+// We read the files ourselves: OpenSSL's descriptors would leak to commands that start meanwhile.
 class Pem {
  public:
   explicit Pem(std::string text)
@@ -54,7 +54,7 @@ class Pem {
 
   // The next one; nullptr: there is none, or is_damaged().
   Owned<X509> certificate() { return Owned<X509>(PEM_read_bio_X509_AUX(bio_.get(), nullptr, none, nullptr)); }
-  // A password can't be asked for: whoever runs klock may be no person.
+  // We cannot ask for a password: klock may run unattended.
   Owned<EVP_PKEY> key() {
     return Owned<EVP_PKEY>(PEM_read_bio_PrivateKey(bio_.get(), nullptr, none, &wants_password_));
   }
@@ -97,7 +97,7 @@ Status trust(SSL_CTX* context, const std::string& path) {
   for (; const auto authority = pem.certificate(); ++count)
     X509_STORE_add_cert(SSL_CTX_get_cert_store(context), authority.get());
   if (Pem::is_damaged()) return wrong_file(k_option, path, "a certificate in it is damaged");
-  // One that is named is trusted, whoever has signed it.
+  // A certificate that the user names is trusted, whoever has signed it.
   X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(context), X509_V_FLAG_PARTIAL_CHAIN);
   if (count == 0) return wrong_file(k_option, path, "there is no certificate in it", "it must be PEM");
   return {};

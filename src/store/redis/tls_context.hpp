@@ -14,7 +14,7 @@ namespace klock::redis {
 using TlsContext = std::shared_ptr<ssl_ctx_st>;
 
 // Made when it is needed first, and again when one of its files has changed (certificates are short-lived);
-// while the new ones don't go together, or are away, the old ones stay. Nothing of OpenSSL runs before.
+// while the new ones do not match or are missing, the old ones stay. Nothing of OpenSSL runs before.
 // openssl.cnf is not read: it can ask for modules, which a static program must not load. Thread-safe.
 // Blocking: reads files. Errors: config (unreadable, no PEM, a key with a password, a key of another
 // certificate), system.

@@ -49,7 +49,7 @@ class TlsStream final : public Stream {
   const std::unique_ptr<Stream> socket_;
   std::string name_;
   const Ssl ssl_;
-  BIO* in_ = nullptr;  // ssl_'s, as the following
+  BIO* in_ = nullptr;  // owned by ssl_, like out_
   BIO* out_ = nullptr;
   bool spoken_ = false;  // the server has said anything
   std::optional<Error> refusal_;
@@ -82,7 +82,7 @@ Fault TlsStream::take_fault() {
   return fault_of_tls();
 }
 
-// What OpenSSL has to say to the server. Cut short it is gone, and so is the connection.
+// Sends OpenSSL's pending output. After a partial write the connection is unusable.
 Io<void> TlsStream::flush(Instant deadline, Interrupt interrupt) {
   char* bytes = nullptr;
   const long size = BIO_get_mem_data(out_, &bytes);
@@ -109,7 +109,7 @@ Io<void> TlsStream::handshake(Instant deadline, Interrupt interrupt) {
     const int result = SSL_do_handshake(ssl_.get());
     const bool failed = result != 1 && SSL_get_error(ssl_.get(), result) != SSL_ERROR_WANT_READ;
     const std::optional<Fault> why = failed ? std::optional<Fault>(take_fault()) : std::nullopt;
-    auto sent = flush(deadline, interrupt);  // of a failure, too: the server's log tells then
+    auto sent = flush(deadline, interrupt);  // also after a failure, so that the server logs the reason
     if (why) return tl::unexpected<Fault>(*why);
     if (!sent || result == 1) return sent;
     if (auto filled = fill(deadline, interrupt); !filled) {
@@ -129,7 +129,7 @@ Io<void> TlsStream::write(std::string_view bytes, Instant deadline, Interrupt in
   if (bytes.empty()) return {};
   ERR_clear_error();
   std::size_t taken = 0;
-  // Into memory it takes everything, unless the connection is over.
+  // A write to memory is always complete, unless the connection has ended.
   if (SSL_write_ex(ssl_.get(), bytes.data(), bytes.size(), &taken) != 1 || taken != bytes.size())
     return closed_fault();
   return flush(deadline, interrupt);

@@ -9,7 +9,7 @@ namespace {
 // Those that the user can do something about, most certain first.
 constexpr std::array<ErrorKind, 3> k_weighty{ErrorKind::refused, ErrorKind::config, ErrorKind::system};
 
-// None of them says why.
+// The servers that gave no answer at all.
 std::string silent_ones(const std::vector<std::string>& servers,
                         const std::vector<std::optional<Error>>& errors) {
   std::string text;

@@ -28,9 +28,9 @@ struct Ballot {
   bool is_carried() const { return yes >= quorum_of(servers); }
   // So many have said no that those who are silent cannot outvote them.
   bool is_rejected() const { return yes + failed + open() < quorum_of(servers); }
-  // A majority has answered, whatever.
+  // A majority has answered, with yes or no.
   bool is_quorate() const { return yes + no >= quorum_of(servers); }
-  // No answer that is still to come can carry it, nor make the majority that tells why not.
+  // No outstanding answer can still make a majority for yes, or complete a majority of answers.
   bool is_decided() const {
     if (is_carried() || open() == 0) return true;
     const bool may_be_carried = yes + open() >= quorum_of(servers);
@@ -39,7 +39,7 @@ struct Ballot {
   }
 };
 
-// `is_yes(answer, index)` of each value; what is an error has failed, what is missing is open.
+// Counts the answers with `is_yes(answer, index)`. An error counts as failed, a missing answer as open.
 template <class Answer, class IsYes>
 Ballot count(const Answers<Answer>& answers, const IsYes& is_yes) {
   Ballot ballot{answers.size()};
@@ -59,7 +59,7 @@ bool is_quorate(const Answers<Answer>& answers) {
   return count(answers, [](const Answer&, std::size_t) { return true; }).is_carried();
 }
 
-// Of all the `value`s that are reached on a majority of `servers` the greatest; `least` if they are too few.
+// The greatest value that a majority of `servers` reaches; `least` if there are too few values.
 template <class Value>
 Value quorum_value(std::vector<Value> values, std::size_t servers, Value least) {
   const std::size_t quorum = quorum_of(servers);
@@ -71,8 +71,8 @@ Value quorum_value(std::vector<Value> values, std::size_t servers, Value least) 
 
 // Why there is no majority: `errors` are in the servers' order (nullopt: it answered; unreachable with an
 // empty text: silent). Refused only where the refusals alone prevent a majority; unreachable only where
-// nobody says no, else not_ready: whoever says no is obeyed. `confirmed`: how many said yes, where a majority
-// has answered but not with yes.
+// nobody says no, else not_ready: a refusal must not count as an outage. `confirmed`: how many said yes,
+// where a majority has answered but not with yes.
 Error no_quorum(const std::vector<std::string>& servers, const std::vector<std::optional<Error>>& errors,
                 std::optional<std::size_t> confirmed = std::nullopt);
 

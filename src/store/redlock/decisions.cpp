@@ -16,7 +16,7 @@ bool is_joined(const Attempt& attempt) {
   return lease != nullptr && lease->joined;
 }
 
-// Of the values alone, with their index.
+// Visits the successful answers, with their index.
 template <class Answer, class Visit>
 void for_values(const Answers<Answer>& answers, const Visit& visit) {
   for (std::size_t i = 0; i < answers.size(); ++i)
@@ -91,7 +91,7 @@ RenewalBallot judge_renewal(const Answers<Renewal>& answers, const std::vector<b
   });
   if (result.ballot.is_carried()) {
     renewed.deadline = quorum_value(std::move(deadlines), answers.size(), Instant{});
-    // A part of them reclaimed is no news: a majority has had it all the time.
+    // A restore on some servers is not reported if a majority has had the hold all the time.
     const std::size_t kept = count(answers, [](const Renewal& answer, std::size_t) {
                                const auto* yes = std::get_if<Renewed>(&answer);
                                return yes != nullptr && !yes->reclaimed;
@@ -112,13 +112,13 @@ RenewalBallot judge_renewal(const Answers<Renewal>& answers, const std::vector<b
 bool is_decided(const Answers<Released>& answers) {
   const Ballot done = count_done(answers);
   if (done.is_carried() || done.is_rejected() || done.open() == 0) return true;
-  // Whoever is silent may have it until its lease ends, but makes no majority.
+  // Silent servers may keep the hold until its lease ends, but they are not a majority.
   const Ballot free =
       count(answers, [](const Released& answer, std::size_t) { return answer != Released::not_mine; });
   return free.is_carried();
 }
 
-// One that does not have it is no loss as long as a majority may have had it.
+// A server without the hold does not mean a loss, as long as a majority may have had it.
 std::optional<Released> judge_release(const Answers<Released>& answers) {
   const Ballot done = count_done(answers);
   if (done.is_carried()) return Released::done;

@@ -21,14 +21,14 @@ struct Election {
   std::optional<Instant> joined_until = {};  // a majority has the joined hold until then
   std::optional<Holder> holder = {};         // who has most of the other votes
   bool cooldown = false;
-  std::size_t most_of_another = 0;  // votes
+  std::size_t most_of_another = 0;  // that holder's votes
 
   // Nobody can have a majority: several came at once.
   bool is_split() const { return most_of_another + held.failed + held.open() < quorum_of(held.servers); }
 };
 Election elect(const Answers<Attempt>& votes);
-// nearly: there can be no majority for anything any more, and the others only matter for the message; or it
-// is joined, which all should know of.
+// nearly: no majority is possible any more, and further answers only improve the message; or we have joined a
+// hold, which all servers should learn.
 Enough enough_of(const Answers<Attempt>& votes);
 
 // What a renewal or confirmation amounts to. `lacking[i]`: server i did not have it at the last one. Any
@@ -40,8 +40,8 @@ struct RenewalBallot {
 };
 RenewalBallot judge_renewal(const Answers<Renewal>& answers, const std::vector<bool>& lacking, bool reclaim);
 
-// nullopt: no majority has answered. More answers may change it until it is decided, and then no more than
-// whether a hold of which a majority has nothing left was lost before.
+// nullopt: no majority has answered. More answers may change the result until it is decided. After that, a
+// majority no longer has the hold, and they can only change whether it was lost before the release.
 bool is_decided(const Answers<Released>& answers);
 std::optional<Released> judge_release(const Answers<Released>& answers);
 

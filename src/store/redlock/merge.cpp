@@ -18,7 +18,7 @@ struct Sighting {
   const LockState* state = nullptr;  // where it was seen first
 };
 
-// Which a majority has had for at least so long, or will have for so long; the least where it has none.
+// How long a majority has had the hold, or will have it. Without a majority, the shortest time.
 std::optional<Milliseconds> majority_time(const std::vector<const Holder*>& seen, std::size_t servers,
                                           std::optional<Milliseconds> Holder::*time) {
   std::vector<Milliseconds> values;
@@ -100,7 +100,7 @@ std::vector<LockState> merge_lists(const std::vector<std::optional<std::vector<L
   }
   std::vector<LockState> merged;
   for (auto& [key, states] : by_key) {
-    // Who answered and does not name it has nothing of it.
+    // A server that answered without naming the lock does not have it.
     for (std::size_t i = 0; i < answers.size(); ++i)
       if (answers[i] && !states[i]) states[i].emplace();
     LockState state = merge_states(LockName{"", key}, states);
@@ -112,7 +112,7 @@ std::vector<LockState> merge_lists(const std::vector<std::optional<std::vector<L
 }
 
 std::vector<Event> EventMerger::merge(const std::vector<std::optional<std::vector<Event>>>& pages) {
-  // What is forgotten may be told twice by a server that was silent for long.
+  // A forgotten event may be shown twice if a server was silent for long.
   if (counts_.size() > k_most_counts) counts_.clear();
   std::map<std::string, std::size_t> at;  // in `merged`: of each event that is told now
   std::vector<Event> merged;
@@ -130,7 +130,7 @@ std::vector<Event> EventMerger::merge(const std::vector<std::optional<std::vecto
       } else if (const auto known = at.find(numbered); known != at.end()) {
         Event& told = merged[known->second];
         told.wall_us = std::min(told.wall_us, event.wall_us);
-        told.fence = std::max(told.fence, event.fence);  // a vote that came late knows none
+        told.fence = std::max(told.fence, event.fence);  // a late vote has no fence
       }
     }
   }

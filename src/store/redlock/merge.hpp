@@ -13,12 +13,12 @@
 
 namespace klock::redlock {
 
-// What several servers tell, as one. `answers`: of each server, nullopt where it did not answer; a majority
-// has. All pure but for what EventMerger remembers.
+// Merges the answers of several servers. `answers`: one for each server, nullopt if it did not answer; a
+// majority has answered. All pure, except for the state of EventMerger.
 
-// A hold is shown if a majority has it, or may have it as far as the silent ones can tell. If there is none,
-// but so many have something that nobody could get a majority, all that there is. Of times those are told
-// that a majority reaches, of fences the greatest.
+// A hold is shown if a majority has it, or may have it when the silent servers are counted. If there is no
+// such hold, but so many servers are taken that nobody could get a majority, all holds are shown. Times are
+// those that a majority reaches; the fence is the greatest.
 LockState merge_states(const LockName& lock, const std::vector<std::optional<LockState>>& answers);
 
 // The same of all locks that any server names, sorted by name.
@@ -39,11 +39,11 @@ class EventMerger {
   std::map<std::string, Count> counts_;
 };
 
-// Positions in the logs of several servers as one, and back; empty where there is none.
+// Joins the log positions of several servers into one, and splits it again. Empty: no position.
 std::string join_positions(const std::vector<std::string>& positions);
 std::vector<std::string> split_positions(const std::string& joined, std::size_t servers);
 
-// Of each group what the server tells that has counted most, sorted.
+// For each group, the figures of the server that has counted most. Sorted.
 std::vector<GroupStatistics> merge_statistics(
     const std::vector<std::optional<std::vector<GroupStatistics>>>& answers);
 

@@ -16,7 +16,7 @@ constexpr Duration k_longest_time = Milliseconds(2000);
 constexpr Duration k_first_pause = Milliseconds(40);  // between attempts
 constexpr Duration k_longest_pause = Milliseconds(320);
 constexpr int k_tries_when_split = 4;
-constexpr int k_silent_rounds = 16;  // times of an answer, for which a silent server is not waited for
+constexpr int k_silent_rounds = 16;              // do not wait for a silent server for this many answer times
 constexpr Duration k_grace = Milliseconds(100);  // for those that a release may yet reach
 // A renewal finds out who lacks a new hold, and the next gives it to them.
 constexpr int k_early_renewals = 2;
@@ -24,7 +24,7 @@ constexpr Duration k_longest_before_early = Milliseconds(1000);
 
 std::vector<std::unique_ptr<redis::Session>> sessions_of(const RedlockUrl& url, const std::string& prefix,
                                                          const Claim& claim) {
-  // What becomes of a record that has vanished is decided by all.
+  // The majority decides what happens to a missing record.
   Claim part = claim;
   part.reclaim = false;
   std::vector<std::unique_ptr<redis::Session>> sessions;
@@ -83,8 +83,8 @@ Result<Attempt> RedlockSession::attempt(bool enqueue, Instant deadline, Interrup
   }
 }
 
-// Whoever waits for a silent server keeps the votes that he has. If all did so each time, they would take
-// turns at single servers, and nobody would ever have a majority.
+// A client keeps its votes while it waits for a silent server. If all clients always did that, they would
+// take turns at single servers, and none would ever get a majority.
 Enough RedlockSession::enough_votes(const Answers<Attempt>& votes) const {
   const Enough enough = enough_of(votes);
   if (enough != Enough::no || !is_quorate(votes)) return enough;
@@ -121,7 +121,7 @@ RedlockSession::Try RedlockSession::try_once(Instant deadline, Interrupt interru
   give_back(deadline);
   if (!election.held.is_quorate()) {
     auto none = no_quorum_of(names_, votes);
-    // Some know of a holder: nobody is to run beside him because the others are away.
+    // Some servers know of a holder: nobody may run beside it just because the others are unreachable.
     if (election.held.no > 0 && none.value().kind == ErrorKind::unreachable)
       none.value().kind = ErrorKind::not_ready;
     return none;
@@ -223,9 +223,8 @@ Result<Wake> RedlockSession::await_news(Instant until, Interrupt interrupt) {
   return is_early ? Wake::news : Wake::timeout;
 }
 
-// Everything that we may have got, also where the answer has not come. Those that gave us something, or have
-// not said that they did not, are waited for: whoever ends before they have been told leaves it to them for a
-// whole lease.
+// Gives back every vote that we may have, even without an answer. Waits for each server that has or may have
+// voted for us: if we exited before telling it, the vote would stay for a whole lease.
 Instant RedlockSession::give_back(Instant deadline) {
   servers_.interrupt();
   const Instant until = std::min(deadline, BootClock::now() + server_time_);
@@ -291,7 +290,7 @@ Result<Renewal> RedlockSession::confirm_or_renew(bool extends, Instant deadline,
         if (settled) session.hold_as(*settled, lacking[i] || reclaim);
         return extends ? session.renew(deadline, over) : session.confirm(deadline, over);
       },
-      // All are to know of it, so that whoever asks another majority next hears the same.
+      // All servers should get it, so that a different majority gives the same answer later.
       [&](const Answers<Renewal>& some) {
         const auto outcome = judge(some).outcome;
         if (!outcome) return Enough::no;
@@ -312,13 +311,13 @@ Result<Renewal> RedlockSession::confirm_or_renew(bool extends, Instant deadline,
     unheard_[i] = false;
   }
   if (!contains(ours_, false)) early_renewals_ = 0;
-  // A server that gets the hold tells nothing of it, as it cannot know whether the majority had lost it.
+  // A server that gets the hold does not log that, as it cannot know whether the majority had lost it.
   const auto* renewed = std::get_if<Renewed>(&*judged.outcome);
   if (renewed != nullptr && renewed->reclaimed) note(EventKind::reclaimed, {}, deadline);
   return *std::move(judged.outcome);
 }
 
-// With those that have, or may have, something of ours; nearly, without.
+// yes needs answers from all servers that have, or may have, something of ours. Without them: nearly.
 Enough RedlockSession::with_all_of_ours(bool decided, const std::vector<bool>& answered) const {
   if (!decided) return Enough::no;
   bool all = holding_ || asked_;  // else we don't know

@@ -14,10 +14,10 @@
 
 namespace klock::redlock {
 
-// LockSession over several independent servers: what a majority of those configured says is so. There is no
-// queue: whoever waits tries again after pauses of random length. A hold is one only once a majority has its
-// fence (the greatest that they proposed) noted; whatever else was got is given back at once. The lease is
-// counted from before the first server was asked. Source: "Distributed Locks with Redis" (the Redlock
+// LockSession over several independent servers: a majority of the configured servers decides. There is no
+// queue: whoever waits tries again after pauses of random length. The lock is held only once a majority has
+// stored its fence (the greatest that they proposed); otherwise the votes are given back at once. The lease
+// is counted from before the first server was asked. Source: "Distributed Locks with Redis" (the Redlock
 // algorithm), redis.io.
 class RedlockSession final : public LockSession {
  public:
@@ -38,7 +38,7 @@ class RedlockSession final : public LockSession {
   std::optional<StopRequest> order_at_release() const override { return order_at_release_; }
 
  private:
-  // How one try ended, if not as the caller wants to hear of it. nullopt: another one may do better.
+  // The result of one try. nullopt: no result for the caller yet; another try may do better.
   using Try = Result<std::optional<Attempt>>;
 
   Enough enough_votes(const Answers<Attempt>& votes) const;
@@ -56,20 +56,20 @@ class RedlockSession final : public LockSession {
 
   const Claim claim_;
   const std::vector<std::string> names_;  // of the servers
-  const Duration server_time_;            // that one may take for an answer
+  const Duration server_time_;            // the time limit for one server's answer
   Servers<redis::Session> servers_;
   std::vector<bool> ours_;             // which servers have confirmed our vote, hold, or what we have joined
   std::vector<bool> unheard_;          // which have not answered yet: they may have something of ours too
   std::vector<Instant> silent_until_;  // until then a split vote does not wait for it
-  std::vector<bool> lacking_;     // which have told a renewal that was confirmed that they have nothing of it
-  std::optional<Holder> holder_;  // as the last try saw it
+  std::vector<bool> lacking_;          // which lacked the hold at a confirmed renewal
+  std::optional<Holder> holder_;       // as the last try saw it
   bool cooldown_ = false;
   bool holding_ = false;
   bool fence_restarted_ = false;
   std::uint64_t fence_ = 0;  // while holding
-  int early_renewals_ = 0;   // of a new hold that not all have: how many are still to come
+  int early_renewals_ = 0;   // how many remain, for a new hold that some servers lack
   bool joined_ = false;      // an ancestor's hold
-  bool asked_ = false;       // for votes, so that there may be some to give back
+  bool asked_ = false;       // we have asked for votes, so there may be some to give back
   std::optional<Instant> waiting_since_;
   Backoff pauses_;
   std::optional<EventKind> end_kind_;

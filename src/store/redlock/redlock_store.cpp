@@ -16,8 +16,8 @@ namespace klock {
 namespace redlock {
 namespace {
 
-constexpr Duration k_server_time = Milliseconds(2000);  // that one may take for an answer
-constexpr Duration k_examination = Milliseconds(4000);  // the same, where it is looked at closely
+constexpr Duration k_server_time = Milliseconds(2000);  // the time limit for one server's answer
+constexpr Duration k_examination = Milliseconds(4000);  // the same for the doctor
 constexpr Duration k_query_grace = Milliseconds(200);   // for the others once a majority has answered
 
 class Store final : public LockStore {
@@ -68,7 +68,7 @@ class Store final : public LockStore {
   EventMerger events_;
 };
 
-// Those that have one.
+// The successful answers.
 template <class Answer>
 std::vector<std::optional<Answer>> values_of(Answers<Answer>&& answers) {
   std::vector<std::optional<Answer>> values;

@@ -26,18 +26,18 @@ namespace klock::redlock {
 template <class Answer>
 using Answers = std::vector<std::optional<Result<Answer>>>;
 
-// Of a call that tells nothing but whether it went well.
+// For a call that returns only success or an error.
 inline Result<bool> answer_of(Status status) {
   if (!status) return tl::unexpected(std::move(status).error());
   return true;
 }
 
-// Whether the answers that there are will do. nearly: others are waited for as long as the grace.
+// Whether the answers so far are enough. nearly: wait for the others only for the grace time.
 enum class Enough { no, nearly, yes };
 
-// How long to wait for answers: until `deadline`, and once there are nearly enough for `grace`. What
-// interrupt() overtakes before a server's turn has come is not asked of it any more, unless it is `pressing`:
-// what gives something back has to follow what took it.
+// How long to wait for answers: until `deadline`, or for `grace` once there are nearly enough. interrupt()
+// drops questions that a server has not started yet, unless they are `pressing`: a release must follow the
+// request that took the lock.
 struct Patience {
   Instant deadline;
   Duration grace{};
@@ -66,8 +66,9 @@ class Servers {
 
   // Calls `question(subject, index, interrupt)`, which returns a Result<Answer>, for all at once, and waits
   // until `enough(answers)` (asked after each answer) is yes, all have answered, the patience ends or the
-  // caller is interrupted (then `interrupted` is set). Whoever has not answered by then goes on, and is asked
-  // the next thing when it has; so `question` must own what it works with, and bound its own time.
+  // caller is interrupted (then `interrupted` is set). A call that has not finished by then keeps running,
+  // and that server's next question waits for it. So `question` must own what it works with, and bound its
+  // own time.
   template <class Answer>
   Answers<Answer> ask(const Question<Answer>& question, const IsEnough<Answer>& enough, Patience patience,
                       Interrupt interrupt, bool& interrupted) {
@@ -91,7 +92,7 @@ class Servers {
     return wait<Answer>(*round, enough, patience, interrupt, interrupted);
   }
 
-  // What is still under way gives up at once; what was sent stays sent.
+  // Makes running calls give up at once. Requests that were sent are not undone.
   void interrupt() {
     if (over_) eventfd_write(over_->get(), 1);
     over_.reset();

@@ -24,7 +24,7 @@ bool Worker::post(std::function<void()> task) {
   }
   if (thread_.joinable()) thread_.join();  // it has nothing more to do
   try {
-    const Blocked blocked(all_signals());  // they are the main thread's business
+    const Blocked blocked(all_signals());  // the main thread handles signals
     thread_ = std::thread([this] { run(); });
   } catch (const std::system_error&) {
     tasks_.pop_back();

@@ -10,9 +10,9 @@
 
 namespace klock::redlock {
 
-// Does what it is given in a thread, one thing after the other. The thread lives only while there is
-// something to do and a moment longer, so a process that waits has none, and can fork after stop(). All
-// signals are blocked there. One thread at a time may post and stop.
+// Runs tasks in a thread, one after the other. The thread lives only while there is something to do and a
+// moment longer, so a process that waits has none, and can fork after stop(). All signals are blocked there.
+// One thread at a time may post and stop.
 class Worker {
  public:
   Worker() = default;

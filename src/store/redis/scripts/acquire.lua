@@ -1,12 +1,10 @@
 -- Try, claim and look in one. ARGV: token, ttl(ms), enqueue|once|claim|vote, our number in the queue (0: none yet),
--- polls(0|1), mode, life of a waiter's entry(ms), details, most waiters ('': any number), state of the holder's entry,
--- then the tokens of our ancestors' holds.
--- {'held', fence[, 'restarted']}, {'joined', fence, left(ms), its token, its mode},
--- {'busy', number, ahead, wait(ms), holder, 'full'|'', when a waiter in our way has to have answered (ms; 0: none was asked)},
--- {'completed', marker, left(ms)}, {'upgrade'}, or {'slots', their number}.
--- vote: of several independent servers that decide by majority this one's part. It is no hold yet: the fence is only
--- proposed (its entry has 0), and neither that nor the beginning is noted before settle.lua.
--- unprobed: once, with no plain write sent before it. {'probe'}: this server needs one; nothing was done.
+-- polls(0|1), mode, life of a waiter's entry(ms), details, most waiters ('': any number), state of the holder's entry, then
+-- the tokens of our ancestors' holds. {'held', fence[, 'restarted']}, {'joined', fence, left(ms), its token, its mode},
+-- {'busy', number, ahead, wait(ms), holder, 'full'|'', when a waiter in our way has to have answered (ms; 0: none was
+-- asked)}, {'completed', marker, left(ms)}, {'upgrade'}, or {'slots', their number}. vote: this server's part in a Redlock.
+-- It is not a hold yet: the fence is only proposed (its entry has 0), and neither that nor the beginning is noted before
+-- settle.lua. unprobed: once, with no plain write sent before it. {'probe'}: this server needs one; nothing was done.
 local token, ttl, how, number = ARGV[1], tonumber(ARGV[2]), ARGV[3], tonumber(ARGV[4])
 local mode, life, details = ARGV[6], tonumber(ARGV[7]), ARGV[8]
 local refusal, needs_probe = not_in_charge()
@@ -16,7 +14,7 @@ if how == 'unprobed' then
   how = 'once'
 end
 
--- Entries of those whose lease has ended while nobody came.
+-- Removes the entries of holders whose lease has ended unnoticed.
 local function drop_entries()
   local entries, ended = redis.pcall('HGETALL', HOLDERS), now + redis.call('PTTL', HOLDERS) - after
   for i = 1, #entries, 2 do
@@ -28,15 +26,15 @@ local function drop_entries()
   end
 end
 
--- Who may not publish wakes nobody when he releases: those who wait have to know, and look again and again.
+-- A user who may not publish wakes nobody at the release. Waiters must know that, so that they poll.
 local function may_publish()
   if not redis.acl_check_cmd then return type(redis.pcall('PUBLISH', channel_of(token), '')) == 'number' end
   local asked, answer = pcall(redis.acl_check_cmd, 'PUBLISH', channel_of(token), '')
   return asked and answer
 end
 
--- `place`: where our token stands already. Who may not use one of the commands that a release needs must learn it here,
--- before anything runs: so none of them is left out.
+-- `place`: where our token is already. Uses every command that a release needs, so that a missing right shows before the
+-- job runs.
 local function hold(place)
   local waiter = waiter_of(token)
   local waited = waiter and now - waiter.since or 0
@@ -84,9 +82,9 @@ local function others_hold()
   return false
 end
 
--- It is our turn. When a part of it is refused (a key of another type, a command that this user may not use) nothing may
--- stay held, nor be held again by who asks once more at once. The undoing makes do with what has been used before where
--- DEL, ZREM or ZREVRANGE is the very command. The first write is one that a full server refuses.
+-- It is our turn. If a step is refused (a key of another type, a forbidden command), nothing may stay held, and an
+-- immediate retry must not find a hold. If the forbidden command is DEL, ZREM or ZREVRANGE, the undo uses commands that
+-- have worked before. The first write is one that a full server refuses.
 local function hold_or_undo(place)
   local set = place_for(mode)
   local done, answer = pcall(function()
@@ -124,7 +122,7 @@ local function is_full(most)
   return waiting >= most
 end
 
--- We had it, and its lease ended before the answer reached us: with a grant that hold must not come back, nor its fence.
+-- We had the lock, but its lease ended before the answer reached us. A grant must not revive that hold or its fence.
 local function forget_our_hold()
   local ended = holder_of(token)
   if ended then
@@ -178,8 +176,8 @@ local function ahead_of_us()
   return (redis.call('ZRANK', QUEUE, token) or at) - at
 end
 
--- Whether the hold is that of a run or shell around us. One that its holder has released stands for those who have joined
--- it, and for what they run.
+-- Whether the hold belongs to an outer run or shell. After its holder's release it still covers the joined runs and their
+-- children.
 local function covers(ancestor, holder)
   if not holder or holder.state == '1' then return false end
   if holder.state ~= '2' then return true end
@@ -191,8 +189,9 @@ local function covers(ancestor, holder)
   return false
 end
 
--- An ancestor's hold covers ours, unless ours asks for more. A reader goes beside one that is not exclusive, past the
--- queue: whoever waits there may wait for our ancestor. Others are noted, so that the hold stays while they run.
+-- An ancestor's hold covers ours, unless ours asks for more. A reader gets its own hold beside a non-exclusive one. It
+-- skips the queue, whose waiters may be waiting for our ancestor. Other claims are recorded, so that the hold lasts while
+-- they run.
 local function join()
   for i = 11, #ARGV do
     local ancestor = ARGV[i]
@@ -225,7 +224,7 @@ local our_turn, look_in
 if held ~= 'one' then our_turn, look_in = hand_over(token, mode, number > 0 and number or nil) end
 if our_turn then
   local answer = hold_or_undo(nil)
-  -- We have waited, and nobody gave it to us: nor to those behind us, who may go with us.
+  -- We have waited and got no grant. Nor did the waiters behind us, which may be able to share the lock.
   if number > 0 and held == 'several' and not answer.err then hand_over() end
   return answer
 end

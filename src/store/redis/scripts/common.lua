@@ -1,21 +1,21 @@
 -- In front of every script that deals with a lock, behind log.lua. A script touches the keys in KEYS alone, always in this
--- order. ONCE is K again where there is no marker to look after; a user who may not use the last ones leaves them out.
--- INDEX is K where they lie in another slot of a Cluster: what is to be noted there is part of the answer then, {notes
--- (packed; '': none), answer}, and notes.lua writes it.
+-- order. ONCE is K again where there is no marker; a user who may not use the last ones leaves them out. INDEX is K where
+-- they lie in another slot of a Cluster: the notes for them are then part of the answer, {notes (packed; '': none),
+-- answer}, and notes.lua writes it.
 local K, HOLDERS, WAITERS, QUEUE, FENCE, REQUESTS, READERS, SLOTS, JOINED, ONCE = unpack(KEYS, 1, 10)
 INDEX, EVENTS, GROUPS, STATS, OTHER_STATS = unpack(KEYS, 11)
 local notes = INDEX == K and {} or nil
 
 local function id_of(token) return string.sub(token, 1, 12) end
 
--- What stands at K while several hold it: READERS and SLOTS tell who they are, with the time (ms) when each lease ends.
+-- The value of K while several hold it: READERS and SLOTS tell who they are, with the time (ms) when each lease ends.
 local MARK = 'klock:shared'
 
--- What stands at K (`value` only of a string), and who has the lock: 'none', 'one' (klock's or not), 'several'. Whether
--- runs within runs have joined a hold: JOINED has 'HOLDER:OWN' (tokens) of each, with the time when it is forgotten.
+-- The type of K, its value (strings only), and who has the lock: 'none', 'one' (klock's or not), 'several'. `joined`:
+-- whether nested runs have joined a hold. JOINED has 'HOLDER:OWN' (tokens) for each, with its expiry time.
 local kind, value, held, joined
 
--- Where a hold or a grant of `token` stands: K, READERS or SLOTS. nil: there is none.
+-- Where a hold or a grant of `token` is stored: K, READERS or SLOTS. nil: there is none.
 local function place_of(token)
   if held == 'one' then return value == token and K or nil end
   if held == 'none' then return nil end
@@ -39,7 +39,7 @@ local function keep_mark(life)
   end
 end
 
--- Sets the end of what stands at `place`, or puts it there.
+-- Sets the expiry of the token at `place`, and adds the token if it is missing.
 local function lease(token, place, life)
   if place == K then
     if value == token then redis.call('PEXPIRE', K, text(life))
@@ -54,7 +54,7 @@ end
 
 local function place_for(mode) return mode == 'exclusive' and K or mode == 'shared' and READERS or SLOTS end
 
--- K ends with the last of several.
+-- Makes K expire with the last of its holders.
 local function settle_mark()
   local last = 0
   for _, set in ipairs({READERS, SLOTS}) do
@@ -81,8 +81,8 @@ local function left_of(token, place)
   return tonumber(redis.call('ZSCORE', place, token)) - now
 end
 
--- Notes that `own` has joined the hold of `token`: until its own lease would end, and as long as it may rely on the other.
--- Returns what is left of that one.
+-- Notes that `own` has joined the hold of `token`: until its own lease would end, and as long as it may rely on the
+-- holder's lease. Returns the time left of the holder's lease.
 local function note_join(token, place, own, ttl)
   local left = left_of(token, place)
   local life = math.max(ttl, left)
@@ -134,7 +134,7 @@ end
 -- A full server refuses ZADD and HSET as a first write, and takes them after this one.
 local function begin_writing() redis.call('HDEL', REQUESTS, '') end
 
--- How long (ms) the entry of a hold that has just expired can still be told of.
+-- How long (ms) the entry of an expired hold is kept, so that its end can be logged.
 local after = 3600000
 
 -- An entry of HOLDERS: since(ms) fence mode min_hold(ms; 0 until the release says it) state details. State: 0 a run, 1
@@ -156,8 +156,8 @@ local function write_holder(token, holder, life)
   if held == 'several' then extend(HOLDERS, life + after) else redis.call('PEXPIRE', HOLDERS, text(life + after)) end
 end
 
--- An entry of WAITERS: alive_until(ms) since(ms) ttl(ms) polls(0|1) mode details. nil: none, or damaged. The details of one
--- who was told when to look begin with that time (ms), until he does: there an older klock passes over it.
+-- An entry of WAITERS: alive_until(ms) since(ms) ttl(ms) polls(0|1) mode details. nil: none, or damaged. If the waiter was
+-- told when to look, its details begin with that time (ms) until it has looked. An older klock ignores it there.
 local DUE = '{"due":(%d+),'
 local function waiter_of(token)
   local entry = redis.call('HGET', WAITERS, token)
@@ -175,8 +175,8 @@ local function log(what, token, entry, facts, likely)
   if notes then notes[#notes + 1] = {now, event} else write_event(unpack(event)) end
 end
 
--- The end of a hold is told by whoever takes its entry out of HOLDERS, in that very step: so once. The start of a
--- cooldown was its end. `ended`: when it was (ms), if not now.
+-- The step that removes a hold's entry from HOLDERS logs its end, so it is logged once. A hold in cooldown ended when the
+-- cooldown began. `ended`: the time (ms), if not now.
 local function log_end(what, token, holder, facts, ended)
   if not holder or holder.state == '1' then return end
   facts = facts or {}
@@ -185,9 +185,8 @@ local function log_end(what, token, holder, facts, ended)
   log(what, token, holder, facts)
 end
 
--- A loss, told by whoever finds it out for his own command. It may be told already: by an answer of ours that came too late
--- to be heard; and where somebody came since, he has told that it expired, unless this server took over from one that kept
--- the hold to itself.
+-- Logs a loss that the holder has noticed. It may be logged already: by an earlier call whose answer came too late, or as
+-- expired by the next client, unless the hold never reached this server before a failover.
 local function log_loss(token, fence, entry, reason)
   local holder = holder_of(token)
   if holder then

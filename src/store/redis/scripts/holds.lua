@@ -1,4 +1,4 @@
--- Behind queue.lua: who holds a lock, and the end of a hold by force or by expiry.
+-- Comes after queue.lua: who holds a lock, and the end of a hold by force or by expiry.
 local sizes = {hash = 'HLEN', list = 'LLEN', set = 'SCARD', zset = 'ZCARD', stream = 'XLEN'}
 
 -- {source, type, id or value, digest, size, now(ms), entry}: the entry is that of HOLDERS ('held', 'cooldown') or of
@@ -19,7 +19,7 @@ local function members()
   return tokens
 end
 
--- Whoever has the lock; of several one, if possible one that runs.
+-- Describes the holder. If there are several, it picks one, a running one if possible.
 local function describe()
   if held == 'several' then
     local some
@@ -69,14 +69,15 @@ local function evict(token)
   end
 end
 
--- Of what was shown. The end of a hold that is in its cooldown was told before: then only that, who and why.
+-- Logs the removal of the hold that was shown. For a hold in cooldown the end is logged already, so only who removed it and
+-- why.
 local function log_removal(shown, token, holder, request)
   if holder and holder.state == '1' then return log('forced', token, holder, {'request', request}) end
   if holder then return log_end('forced', token, holder, {'request', request}) end
   log('forced', shown[4], {mode = 'exclusive', details = shown[1] == 'granted' and shown[7] or ''}, {'request', request})
 end
 
--- `left`: of the lease. Whoever hears nothing finds it at the next renewal.
+-- `left`: the time left of the lease. A holder that misses the message finds the request at its next renewal.
 local function put_request(token, request, left)
   -- A full server refuses HSET as a first write, and here it must not.
   redis.call('HDEL', REQUESTS, id_of(token))
@@ -110,13 +111,13 @@ local function look()
     drop_expired(SLOTS)
     drop_expired(JOINED)
     joined = redis.call('EXISTS', JOINED) > 0
-    -- Somebody may have deleted the mark; the holders are none the less there.
+    -- Somebody may have deleted the mark, but the holders still count.
     if kind == 'none' and redis.call('EXISTS', READERS, SLOTS) > 0 then held = 'several' end
   end
   if value == MARK then held = 'several' end
 end
 
--- What is returned, see above.
+-- Builds the script's reply; see common.lua.
 local function with_notes(answer)
   if not notes then return answer end
   return {#notes > 0 and cmsgpack.pack(notes) or '', answer}

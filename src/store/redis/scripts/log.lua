@@ -1,5 +1,5 @@
 -- In front of common.lua and of notes.lua: the index of the locks, the audit log (a stream) and the statistics. They only
--- serve those who look: a lock must not fail because of them.
+-- provide information: a lock must not fail because of them.
 local INDEX, EVENTS, GROUPS, STATS, OTHER_STATS
 
 local time = redis.call('TIME')
@@ -11,7 +11,7 @@ local function text(number) return string.format('%.0f', number) end
 
 local month = 2592000000
 
--- The statistics of our group; of the others where there are too many groups.
+-- The statistics key of our group, or OTHER_STATS if there are too many groups.
 local function stats_key()
   local known = redis.pcall('ZSCORE', GROUPS, STATS)
   if type(known) == 'table' then return nil end
@@ -60,8 +60,8 @@ end
 
 local ends = {expired = true, forced = true, lost = true}
 
--- Whether the last thing that the log knows of the hold `id` (one run has the same for all its locks) is how it has ended.
--- nil: the log is not to be read.
+-- Whether the last logged event of the hold `id` is its end (a run has the same id for all its locks). nil: the log cannot
+-- be read.
 local function is_end_told(key, id)
   local entries = EVENTS and redis.pcall('XREVRANGE', EVENTS, '+', '-', 'COUNT', '500')
   if not entries or entries.err then return nil end
@@ -73,8 +73,8 @@ local function is_end_told(key, id)
   return false
 end
 
--- `facts`: names and values of what else is to be told. `likely`: of an end that may have been told already; whether it is
--- likely to have been, where the log is not to be read. nil: it has not.
+-- `facts`: further names and values. `likely` is for an end that may be logged already: what to assume if the log cannot be
+-- read. nil: it is not logged yet.
 local function write_event(what, key, id, mode, details, fence, state, facts, likely)
   if likely ~= nil then
     local told = is_end_told(key, id)

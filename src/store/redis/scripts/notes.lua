@@ -1,7 +1,7 @@
 -- With log.lua alone: writes what scripts on other servers of a Cluster have noted. KEYS: INDEX, EVENTS, GROUPS, STATS,
 -- OTHER_STATS, as in common.lua. ARGV: what each of them answered, packed. {'done'}.
 INDEX, EVENTS, GROUPS, STATS, OTHER_STATS = unpack(KEYS)
--- From then on an event tells when it was.
+-- An event that is this late (ms) carries its own time.
 local late = 1000
 for _, packed in ipairs(ARGV) do
   for _, note in ipairs(cmsgpack.unpack(packed)) do

@@ -1,10 +1,10 @@
--- Behind common.lua: the waiters, and the hand-over to them.
+-- Comes after common.lua: the waiters, and the hand-over to them.
 local function leave_queue(token)
   redis.call('ZREM', QUEUE, token)
   redis.call('HDEL', WAITERS, token)
 end
 
--- Whose process is gone.
+-- Removes a waiter whose process is gone.
 local function drop_waiter(token, waiter)
   leave_queue(token)
   if waiter then
@@ -31,18 +31,18 @@ local function note_in_index(life)
   if notes then notes[#notes + 1] = {now, life, K} else write_index(K, life) end
 end
 
--- On a Cluster it could come after the note of whoever has taken the lock since: there an entry ends by its score.
+-- Not on a Cluster: the removal could arrive after the next holder's note. There an entry expires by its score.
 local function forget_in_index()
   if INDEX and not notes and redis.pcall('EXISTS', K, QUEUE) == 0 then redis.pcall('ZREM', INDEX, K) end
 end
 
 -- How long (ms) the lock waits for a waiter: so that the next one has it within a second.
 local TURN = 950
--- So many are told when to look. Those behind look by themselves, after a second for each one before them.
+-- This many waiters are told when to look. The others look by themselves, after one second for each waiter ahead.
 local CALLED = 32
 
--- Has a waiter look in `wait` ms at the latest. False: he does not listen. One who will anyway is left asleep: so where the
--- lock goes from hand to hand quickly, each is told once.
+-- Tells a waiter to look in `wait` ms at the latest. False: it does not listen. A waiter that will look by then anyway is
+-- not woken, so each is told only once when the lock changes hands quickly.
 local function call_waiter(token, wait)
   local entry = redis.call('HGET', WAITERS, token) or ''
   local due = string.match(entry, '^[%w ]+' .. DUE)
@@ -67,7 +67,7 @@ local function call_waiters(at, wait)
   until all or left == 0
 end
 
--- The number of slots by which others hold slots, if it is not the one of `mode`.
+-- The --slots number of the other holders, if it differs from that of `mode`.
 local function other_slots(mode)
   local cap = held == 'several' and cap_of(mode)
   local other = cap and redis.call('ZRANGE', SLOTS, 0, 0)[1]
@@ -76,7 +76,7 @@ local function other_slots(mode)
   return theirs ~= cap and theirs or nil
 end
 
--- Whether a claim of this mode goes together with those who have the lock.
+-- Whether a claim of this mode is compatible with the holders.
 local function admits(mode)
   if held ~= 'several' then return held == 'none' end
   if mode == 'exclusive' then return false end
@@ -84,7 +84,7 @@ local function admits(mode)
   return not cap or (redis.call('ZCARD', SLOTS) < cap and not other_slots(mode))
 end
 
--- When it may be free for a claim of this mode without anyone telling (ms). A reader may stand behind one who wants a slot.
+-- When (ms) the lock may become free for this mode without a message. A reader may be queued behind a waiter for a slot.
 local function wait_for(mode)
   if held == 'several' and mode ~= 'exclusive' then
     local first = redis.call('ZRANGE', SLOTS, 0, 0, 'WITHSCORES')[2]
@@ -93,14 +93,14 @@ local function wait_for(mode)
   return redis.call('PTTL', K)
 end
 
--- How long (ms) a grant lasts. Where the lock has lain free, the turn began when the waiter should have come for it: so
--- frozen ones use theirs up together.
+-- How long (ms) a grant lasts. If the lock was already free, the turn began when the waiter should have looked. So the
+-- turns of frozen waiters overlap.
 local function turn_of(waiter, lay_free)
   local late = lay_free and waiter.due and math.max(now - waiter.due, 0) or 0
   return math.min(TURN - late, waiter.polls and TURN or waiter.ttl)
 end
 
--- False: he does not listen. One whose turn is over is told all the same, so that he asks as soon as he runs again.
+-- False: the waiter does not listen. It is told even if its turn is over, so that it asks as soon as it runs again.
 local function grant(token, waiter, life)
   if not waiter.polls and not tell(token, 'grant') then return false end
   if life > 0 then lease(token, place_for(waiter.mode), life) end
@@ -108,19 +108,20 @@ local function grant(token, waiter, life)
   return true
 end
 
--- A waiter who can't get in gets no grant that would show whether he is frozen. So where he keeps out others who could, he
--- is told to look, and they pass him if he does not within this time (ms). One who polls does not hear that.
+-- A waiter that cannot get in gets no grant, so we cannot see whether it is frozen. If it blocks others that could get in,
+-- it is told to look, and they pass it unless it does so within this time (ms). A waiter that polls does not get that
+-- message.
 local function time_to_answer(waiter) return waiter.polls and 2 * TURN or TURN end
 
 local function is_silent(waiter) return waiter.due and now >= waiter.due + time_to_answer(waiter) end
 
--- Returns when his answer has to be there (ms from now).
+-- Returns when its answer is due (ms from now).
 local function ask_for_sign(token, waiter)
   call_waiter(token, 0)
   return math.min((waiter.due or now) - now, 0) + time_to_answer(waiter)
 end
 
--- Whether he has looked just now, and since `me` came. Without this the two would wake each other every second.
+-- Whether the waiter has looked just now, and since `me` came. Without this the two would wake each other every second.
 local function has_answered(waiter, me)
   local mine = waiter_of(me)
   if not mine or (waiter.due and waiter.due <= now) then return false end
@@ -129,7 +130,7 @@ local function has_answered(waiter, me)
   return looked >= math.max(mine.since, now - 3 * TURN)
 end
 
--- Asks the waiter at position `at` if some behind him could get in, and has them look for the answer.
+-- Asks the waiter at position `at` for a sign of life if waiters behind it could get in, and tells those when to check.
 local function ask_for_those_behind(at, token, waiter)
   local wait
   for _, other in ipairs(redis.call('ZRANGE', QUEUE, at + 1, at + CALLED)) do
@@ -141,11 +142,11 @@ local function ask_for_those_behind(at, token, waiter)
   end
 end
 
--- Gives the lock to those waiters whose turn it is, who go together and who still have a connection, for the short time
--- in which a running waiter claims it: so nobody barges in, and a frozen one delays the others little. One without a
--- connection keeps its place, as it may be reconnecting. `me`, whose place is before the one with a number above
--- `my_number`, takes it himself: true if he may. If not, and a waiter in his way was asked for a sign of life: also when to
--- look again (ms).
+-- Grants the lock to the next waiters that are compatible and still connected. A grant lasts just long enough for a running
+-- waiter to claim it, so nobody jumps the queue and a frozen waiter causes little delay. A waiter without a connection
+-- keeps its place, as it may be reconnecting. `me` comes before the first waiter with a number above `my_number` and takes
+-- the lock itself: returns true if it may. If not, and a waiter in its way was asked for a sign of life, also returns when
+-- to look again (ms).
 local function hand_over(me, my_mode, my_number)
   local at, granted, called = 0, nil, false
   while true do
@@ -159,7 +160,7 @@ local function hand_over(me, my_mode, my_number)
       drop_waiter(token, waiter)
     elseif not admits(waiter.mode) then
       if not is_silent(waiter) and (waiter.polls or listens(token)) then
-        -- What they knew of when to look holds no more: some were granted and may be frozen, or the longest lease is over.
+        -- The waiters' times to look are out of date: some got a grant and may be frozen, or the longest lease is over.
         local news = granted or (not me and wait_for(waiter.mode))
         if news then call_waiters(at, news) end
         -- It has to learn at once that others count the slots differently.

@@ -1,10 +1,8 @@
 -- Ends a hold, a grant, a place in the queue, or our part in the hold that we joined. ARGV: token, reclaim(0|1; 2 and 3: one
 -- of several servers), marker ('': none), its life(ms), own|other (other: of a process that does not know yet),
--- min_hold(ms), what to log (of a waiter what has become of it; of a hold lost: it is not ours
--- any more as far as we know; '': nothing, as for a vote that came to nothing), why, and for the latter our fence, mode and
--- details.
--- {'done'|'gone'|'not_mine'|'asked', the order to stop if there is one}.
--- The first write is always one that a full server accepts: then it accepts the others.
+-- min_hold(ms), what to log (for a waiter its outcome; lost for a hold that we believe is no longer ours; '': nothing, as
+-- for a vote that won no majority), why, and for the latter our fence, mode and details. {'done'|'gone'|'not_mine'|'asked',
+-- the order to stop if there is one}. The first write is always one that a full server accepts: then it accepts the others.
 local token, marker, whose = ARGV[1], ARGV[3], ARGV[5]
 
 local ancestor, member = joined_by(token)
@@ -16,9 +14,9 @@ if ancestor then
 end
 local place, holder = place_of(token), holder_of(token)
 local request = redis.call('HGET', REQUESTS, id_of(token)) or nil
--- What settle.lua has told the beginning of has an end.
+-- If settle.lua has logged the start, the end must be logged too.
 if ARGV[7] == '' and not (holder and holder.fence ~= '0') then log = function() end end
--- That of a run within counts for nothing.
+-- The --min-hold of a nested run is ignored.
 if holder and not ancestor then holder.min_hold = tonumber(ARGV[6]) end
 
 local function mark()
@@ -73,7 +71,7 @@ local was_first = held == 'one' and not place and redis.call('ZRANGE', QUEUE, 0,
 if not place or not holder then leave_queue(token) end
 if held == 'one' and not place then
   if not holder then log_it(waiter) end
-  -- The first one alone looks often where the holder is another client, which tells nobody of its end.
+  -- Only the first waiter polls often if the holder is another client, whose release sends no message.
   if was_first and not (value and holder_of(value)) then call_waiters(0, 0) end
   forget_in_index()
   return {'not_mine', request}

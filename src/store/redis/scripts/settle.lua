@@ -1,4 +1,4 @@
--- Of several independent servers that decide by majority: they have given the lock to `token`, and this is the fence, the
+-- In a Redlock: the majority of the servers has given the lock to `token`, and this is the fence, the
 -- greatest that one of them proposed. ARGV: token, fence, waited(ms), ttl(ms). {'done'|'not_mine'}.
 local token, fence = ARGV[1], ARGV[2]
 local place, holder = place_of(token), holder_of(token)

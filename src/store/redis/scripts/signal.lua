@@ -1,4 +1,4 @@
--- On its own: wakes one who waits for a lock of python-redis-lock, as a release of that client does. KEYS: its list of
+-- On its own: wakes a waiter for a lock of python-redis-lock, as a release of that client does. KEYS: its list of
 -- signals. A key that is something else stays as it is.
 local kind = redis.call('TYPE', KEYS[1])['ok']
 if kind ~= 'none' and kind ~= 'list' then return redis.error_reply('WRONGTYPE ' .. kind) end

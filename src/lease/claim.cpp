@@ -124,7 +124,7 @@ tl::unexpected<Error> asks_for_more(Mode held, Mode wanted) {
   return failure(ErrorKind::config,
                  std::string("the outer run holds it ") + (held == Mode::slots ? "with --slots" : "shared") +
                      "; this run wants it " + how,
-                 "take it " + how + " in the first place");
+                 "take it " + how + " in the outer run too");
 }
 
 }  // namespace klock

@@ -74,7 +74,7 @@ Status check_lock_name(std::string_view name) {
 }
 
 Status check_once_key(std::string_view key) {
-  return check_word(key, "the key of once-only work");
+  return check_word(key, "the --once key");
 }
 
 std::string normal_word(std::string_view word) {

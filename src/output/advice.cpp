@@ -36,11 +36,11 @@ std::string on_lease(const GroupStatistics& group) {
   const std::uint64_t lost = group.count(EventKind::lost) + group.count(EventKind::expired);
   // A renewal is tried every third of the lease, so an outage may begin up to a third after the last one.
   if (outage * 3 > ttl)
-    return "the store was away for up to " + as_measured(outage) + " of the " + as_measured(ttl) +
+    return "the store was unreachable for up to " + as_measured(outage) + " of the " + as_measured(ttl) +
            " lease: --ttl " + as_option(outage * 3) + " would leave room";
   if (lost > 0 && ttl < 10'000)
-    return std::to_string(lost) + " leases were lost or ended by themselves: one of " + as_measured(ttl) +
-           " leaves little time for a restart of the store; --ttl 15s rides out more";
+    return std::to_string(lost) + " leases were lost or expired: a lease of " + as_measured(ttl) +
+           " leaves little time for a restart of the store; --ttl 15s survives longer outages";
   return {};
 }
 
@@ -56,7 +56,7 @@ std::string on_outliers(const GroupStatistics& group) {
   if (group.held.total() < k_enough) return {};
   const std::uint64_t usual = std::max<std::uint64_t>(percentile_ms(group.held, 0.95), 1000);
   if (group.held.max_ms < usual * 4) return {};
-  return "the longest hold took " + as_measured(group.held.max_ms) + ", 95 of 100 at most " +
+  return "the longest hold took " + as_measured(group.held.max_ms) + ", while 95% took at most " +
          as_measured(usual) + ": --max-hold " + as_option(usual * 2) + " would have stopped the outliers";
 }
 
@@ -66,7 +66,7 @@ std::string on_time_outs(const GroupStatistics& group) {
   if (waited < k_enough / 4 || waited * 10 < group.attempts()) return {};
   return "one in " + std::to_string(group.attempts() / waited) + " gave up waiting: the usual hold takes " +
          as_measured(std::max<std::uint64_t>(percentile_ms(group.held, 0.95), 1)) +
-         " (p95), choose --wait by it";
+         " (p95); set --wait to match";
 }
 
 }  // namespace

@@ -141,7 +141,7 @@ def test_a_host_that_has_left_the_cluster(calm, common_site, tmp_path):
         holder = calm.hold("n", "--url", url)
         assert calm.run("status", "--url", url, "n").status == 0
         assert "n" in calm.run("list", "--url", url).out
-        assert "nobody has" not in calm.run("doctor", "--url", url).out
+        assert "no master serves" not in calm.run("doctor", "--url", url).out
         assert holder.status is None
     finally:
         alone.kill()

@@ -95,7 +95,7 @@ def test_without_channels_whoever_waits_is_told_once_that_he_looks_again(user):
     holder, waiters = take_part(klock)
     assert holder.err == ""
     for waiter in waiters:
-        assert waiter.err.count("does not let this user subscribe") == 1 and waiter.err.count("\n") == 1
+        assert waiter.err.count("does not let us subscribe") == 1 and waiter.err.count("\n") == 1
 
 
 @pytest.mark.parametrize("missing", rights("lock"))

@@ -119,7 +119,7 @@ def test_a_server_that_is_no_master_is_not_used(site, make_klock):
     done = klock.run("run", "--store-timeout", "0.5", "n", "--", "touch", "ran")
     assert done.status in (0, 69)
     if done.status == 69:
-        assert "no master" in done.err and not os.path.exists(os.path.join(klock.directory, "ran"))
+        assert "not a master" in done.err and not os.path.exists(os.path.join(klock.directory, "ran"))
 
 
 @pytest.mark.deep

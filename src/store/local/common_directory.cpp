@@ -135,13 +135,13 @@ Finding examine_common_directory(const std::string& path) {
   std::string fault;
   if (!exists) {
     if (!may_use(parent, W_OK | X_OK) && !(root && errno == ENOENT))
-      fault = "cannot be made: " + std::string(std::strerror(errno));
+      fault = "cannot be created: " + std::string(std::strerror(errno));
   } else if (!S_ISDIR(info.st_mode)) {
     if (!root) fault = "is not a directory";
   } else if (!may_use(path, R_OK | W_OK | X_OK)) {
     fault = "cannot be used: " + std::string(std::strerror(errno));
   } else if (!root && (info.st_mode & S_IRWXO) != S_IRWXO) {
-    fault = "is closed to them";
+    fault = "is not accessible to them";
   }
   if (fault.empty()) return {Severity::ok, "other users", "excluded through " + path};
   return {Severity::warning, "other users", "other users are not excluded, as " + path + " " + fault,

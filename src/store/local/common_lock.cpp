@@ -213,7 +213,7 @@ Result<bool> CommonLock::restore() {
   CommonLock anew(directory_path_, name_);
   KLOCK_TRY(in, anew.enter(*me_));
   if (!in) return false;
-  if (!anew.me_) return failure(ErrorKind::refused, path_ + " was removed, and we may not make it again");
+  if (!anew.me_) return failure(ErrorKind::refused, path_ + " was removed, and we may not create it again");
   if (dup3(anew.file_.get(), file_.get(), O_CLOEXEC) < 0) return path_failure("cannot keep", path_, errno);
   directory_ = std::move(anew.directory_);
   me_ = std::move(anew.me_);

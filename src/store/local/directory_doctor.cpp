@@ -51,7 +51,7 @@ Finding judge_file_system(const struct statfs& info) {
     return {Severity::danger, "file system", name + ", mounted read-only: no lock can be taken",
             k_choose_another};
   if (name == "overlayfs")
-    return {Severity::ok, "file system", name + ": the locks are those of this container alone"};
+    return {Severity::ok, "file system", name + ": the locks apply only inside this container"};
   return {Severity::ok, "file system", name};
 }
 
@@ -64,17 +64,17 @@ bool may_write(const std::string& path) {
 Finding judge_missing(const std::string& path) {
   struct stat info {};
   if (lstat(path.c_str(), &info) == 0)
-    return {Severity::danger, "directory", path + " is a link that leads nowhere", k_choose_another};
+    return {Severity::danger, "directory", path + " is a broken symbolic link", k_choose_another};
   const std::string above = path.substr(0, path.rfind('/'));
   const std::string parent = above.empty() ? "/" : above;
   struct statfs system {};
   if (statfs(parent.c_str(), &system) == 0)
     if (const auto fit = check_file_system(parent, static_cast<std::uint32_t>(system.f_type)); !fit)
       return {Severity::danger, "directory", fit.error().what, fit.error().hint};
-  if (may_write(parent)) return {Severity::ok, "directory", path + " is made with the first lock"};
+  if (may_write(parent)) return {Severity::ok, "directory", path + " will be created with the first lock"};
   return {Severity::danger, "directory",
-          path + " does not exist, and we cannot make it in " + parent + ": " + std::strerror(errno),
-          "make it, or " + std::string(k_choose_another)};
+          path + " does not exist, and we cannot create it in " + parent + ": " + std::strerror(errno),
+          "create it, or " + std::string(k_choose_another)};
 }
 
 }  // namespace
@@ -86,10 +86,10 @@ Finding judge_rights(const struct stat& directory, gid_t group) {
   const bool for_others = (directory.st_mode & S_IWOTH) != 0;
   if (for_others && (directory.st_mode & S_ISVTX) == 0)
     return {Severity::warning, "rights", what + ": everybody can delete the files of locks that are held",
-            "chmod o-w, and a group for those who share the locks (chmod 2775)"};
+            "chmod o-w, and use a group for the users who share the locks (chmod 2775)"};
   if (for_group && !for_others && (directory.st_mode & S_ISGID) == 0 && directory.st_gid != group)
     return {Severity::warning, "rights",
-            what + ": files that we make there are not of its group, whose members cannot take our locks",
+            what + ": our new files there do not get its group, so its members cannot take our locks",
             "chmod g+s"};
   return {Severity::ok, "rights", what};
 }

@@ -68,7 +68,7 @@ Result<Eviction> await_departure(const LockFile& file, const Holder& shown, Inst
     if (BootClock::now() >= deadline)
       return failure(ErrorKind::system,
                      "the lock file has to stay, and the process of this hold does not let go",
-                     "it has been told; look again: klock status");
+                     "it has been told to stop; check with klock status");
     sleep_until(BootClock::now() + std::chrono::milliseconds(5), {});
   }
 }
@@ -152,8 +152,8 @@ Result<Eviction> evict_common(CommonLock& common, const Occupant& hold, Instant 
     KLOCK_TRY(gone, common.evict(hold));
     if (gone) return Eviction::done;
     if (BootClock::now() >= deadline)
-      return failure(ErrorKind::system, "the process of this hold keeps " + common.path() + " locked",
-                     "it has been told; look again: klock status");
+      return failure(ErrorKind::system, "the holder's process keeps " + common.path() + " locked",
+                     "it has been told to stop; check with klock status");
     sleep_until(BootClock::now() + std::chrono::milliseconds(5), {});
   }
 }

@@ -240,7 +240,7 @@ Result<Released> LocalSession::ask_to_release(LockFile& file, Seat seat, Instant
     KLOCK_TRY(still, find_hold(file, claim_.token));
     if (!still) return Released::done;
     if (BootClock::now() >= deadline)
-      return failure(ErrorKind::system, "the process that keeps it does not give it up");
+      return failure(ErrorKind::system, "the process that keeps it did not release it");
   }
 }
 

@@ -79,8 +79,8 @@ Status check_file_system(const std::string& path, std::uint32_t type) {
     return failure(ErrorKind::refused, path + " is on a network file system, whose locks cannot be trusted",
                    k_choose_another);
   if (type == PROC_SUPER_MAGIC || type == SYSFS_MAGIC || type == CGROUP2_SUPER_MAGIC)
-    return failure(ErrorKind::refused,
-                   path + " is in a file system of the kernel's, where nobody makes files", k_choose_another);
+    return failure(ErrorKind::refused, path + " is on a kernel file system, where no files can be created",
+                   k_choose_another);
   return {};
 }
 

@@ -142,7 +142,7 @@ Status StatisticsFile::add(const std::string& name, const Event& event) const {
   for (int round = 0; round < k_tries; ++round) {
     const std::size_t number = find_slot(file, group);
     if (!lock_slot(file, number))
-      return failure(ErrorKind::system, file_.path() + " is kept by another process");
+      return failure(ErrorKind::system, file_.path() + " is locked by another process");
     const auto slot = read_slot(file, number);
     if (slot && number != 0 && !has_name(*slot, group)) continue;
     if (!slot && !has_room(file))
@@ -156,7 +156,7 @@ Status StatisticsFile::add(const std::string& name, const Event& event) const {
       return path_failure("cannot write the statistics", file_.path(), put < 0 ? errno : ENOSPC);
     return {};
   }
-  return failure(ErrorKind::system, file_.path() + " is changed by others all the time");
+  return failure(ErrorKind::system, file_.path() + " is constantly being changed by other processes");
 }
 
 Result<std::vector<GroupStatistics>> StatisticsFile::read() const {

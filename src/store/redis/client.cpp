@@ -19,7 +19,7 @@ constexpr Duration k_short_try = std::chrono::milliseconds(500);
 constexpr Duration k_longest_silence = std::chrono::seconds(1);
 
 tl::unexpected<Fault> unexpected_reply() {
-  return fault(Cause::final, ErrorKind::protocol, "the server gave an answer that makes no sense");
+  return fault(Cause::final, ErrorKind::protocol, "unexpected reply from the server");
 }
 
 // The script's reply: as it came, or out of the transaction that it ran in.

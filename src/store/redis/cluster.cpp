@@ -215,7 +215,7 @@ std::optional<Finding> find_strangers(const std::vector<RedisUrl>& hosts, const 
   return Finding{Severity::danger, "hosts",
                  "not in the Cluster of " + describe_endpoint(slots.told_by()) + ": " +
                      join(strangers, ", ") +
-                     ": whoever asks there first is refused, or gets a lock that is held here",
+                     ": a client that asks there first is refused, or gets a lock that is already held here",
                  "name only servers of one Cluster in the URL"};
 }
 
@@ -226,7 +226,7 @@ Finding judge_slots(const SlotMap& slots) {
   const std::string masters = std::to_string(slots.masters().size()) + " masters";
   if (unserved > 0)
     return {Severity::danger, k_subject,
-            masters + ", and nobody has " + std::to_string(unserved) + " of the slots",
+            masters + ", and no master serves " + std::to_string(unserved) + " of the slots",
             "redis-cli --cluster fix"};
   if (!alone.empty()) {
     std::string names;

@@ -205,7 +205,8 @@ Io<void> Connection::read_login_step(Instant deadline, Interrupt interrupt) {
   if (step == Asked::standing) return hear_standing(reply);
   if (step == Asked::probe && !doubt_about(reply, redirects_)) return {};
   if (step == Asked::role && !reply.is_error() && reply.text_at(0) != "master")
-    return fault(Cause::later, ErrorKind::not_ready, "the server is no master", "is a failover on its way?");
+    return fault(Cause::later, ErrorKind::not_ready, "the server is not a master",
+                 "is a failover in progress?");
   if (kind_ == Login::member && hello_field(reply, "mode") == "standalone")
     return fault(Cause::login, ErrorKind::config, "it is no Redis Cluster", "use redis:// with it");
   if (!reply.is_error()) return {};

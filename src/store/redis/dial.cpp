@@ -86,7 +86,7 @@ Io<Fd> finish_connect(Fd socket, Instant deadline, Interrupt interrupt) {
       return interrupted_fault();
     case Ready::timeout:
       return fault(Cause::timeout, ErrorKind::unreachable, "cannot connect in time",
-                   "is the server running there, and no firewall between?");
+                   "is the server running there, or does a firewall block it?");
     case Ready::descriptor:
       break;
   }

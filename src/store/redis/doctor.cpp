@@ -142,7 +142,7 @@ Io<std::vector<Finding>> examine_cluster(const ClusterUrl& url, Duration ttl, In
   }
   std::vector<Finding> findings = merge_findings(servers);
   findings.push_back(slots ? judge_slots(*slots)
-                           : Finding{Severity::unknown, "cluster", "this user may not ask who has the slots",
+                           : Finding{Severity::unknown, "cluster", "this user may not run CLUSTER SLOTS",
                                      "ACL SETUSER USER +cluster|slots"});
   if (!slots) return findings;
   // Silent hosts must leave time for what is looked at next.
@@ -161,12 +161,12 @@ Finding judge_round_trips(std::vector<Duration> samples, Duration ttl) {
   std::string what = "p50 " + fraction(percentile(samples, 50), milliseconds(1), "ms") + ", p99 " +
                      fraction(most, milliseconds(1), "ms") + " of " + std::to_string(samples.size()) +
                      ", lease " + format_duration(ttl);
-  const char* remedy = "a longer --ttl, or a server nearer by";
+  const char* remedy = "use a longer --ttl, or a closer server";
   // A renewal is due every third of the lease, and has to be tried again when it fails.
   if (most > ttl / 3)
-    return {Severity::danger, "round trip", what + ": too slow to keep a lock of this lease", remedy};
+    return {Severity::danger, "round trip", what + ": too slow to keep a lock with this lease", remedy};
   if (most > ttl / 10)
-    return {Severity::warning, "round trip", what + ": leaves little time to try a renewal again", remedy};
+    return {Severity::warning, "round trip", what + ": leaves little time to retry a renewal", remedy};
   return {Severity::ok, "round trip", what};
 }
 
@@ -181,9 +181,9 @@ Finding judge_clock(const std::optional<Contact::Clock>& clock) {
   return {
       Severity::warning, "clock",
       fraction(apart, seconds(1), "s") + (ahead ? " ahead of" : " behind") +
-          " this host's: leases do not depend on it, but times shown and --min-hold do, and a step of the "
+          " this host's: leases do not depend on it, but times shown and --min-hold do, and a jump of the "
           "server's clock ends leases",
-      "keep both hosts on time (NTP)"};
+      "synchronise both clocks (NTP)"};
 }
 
 std::vector<Finding> merge_findings(const std::vector<ServerFindings>& servers) {

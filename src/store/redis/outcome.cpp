@@ -38,8 +38,8 @@ Io<Released> await_end(const std::function<Io<bool>()>& stands, Instant deadline
     KLOCK_TRY(it_stands, stands());
     if (!it_stands) return Released::done;
     if (BootClock::now() >= deadline)
-      return fault(Cause::final, ErrorKind::system, "the process that keeps it does not give it up in time",
-                   "it has been asked, and releases when its command has ended");
+      return fault(Cause::final, ErrorKind::system, "the process that keeps it did not release it in time",
+                   "it has been asked to, and will release when its command has ended");
   }
 }
 

@@ -115,7 +115,7 @@ struct Consequence {
 constexpr std::array<Consequence, 7> k_consequences{{
     {Need::lock, Severity::danger, "permissions", "no lock can be taken and kept"},
     {Need::scripts, Severity::warning, "scripts",
-     "only exclusive locks, in no order, and not in klock log and klock stats"},
+     "only exclusive locks work, without a queue, and klock log and klock stats do not show them"},
     {Need::plain, Severity::danger, "transactions", "without scripts no lock can be taken and kept"},
     {Need::channels, Severity::warning, "channels",
      "waiters are not woken but look again four times a second"},
@@ -250,7 +250,7 @@ std::vector<Finding> judge_permissions(const std::vector<Trial>& trials, const s
       const bool index = trial.need == Need::index;
       findings.push_back({Severity::warning, index ? "index" : "log",
                           "the key " + trial.touches + " is in use for something else: klock " +
-                              (index ? "list" : "log") + " is blind",
+                              (index ? "list" : "log") + " does not work",
                           "rename that key, or choose another --prefix"});
     }
   }

@@ -24,7 +24,7 @@ constexpr const char* k_wrong_login_hint =
 constexpr const char* k_needless_login_hint =
     "remove the password (URL, KLOCK_PASSWORD_FILE, password-file or REDISCLI_AUTH)";
 constexpr const char* k_acl_hint =
-    "klock doctor tells which are missing; see Rights in Redis in klock-stores(7)";
+    "klock doctor shows which rights are missing; see Rights in Redis in klock-stores(7)";
 
 // The text after it is the same as after NOPERM (Redis since 7.2, and Valkey).
 constexpr std::string_view k_forbidden_in_script = "ERR ACL failure in script: ";
@@ -38,10 +38,10 @@ constexpr Meaning k_meanings[] = {
      false},
     {"ERR invalid password", Cause::final, ErrorKind::refused, "the server did not accept the login",
      k_wrong_login_hint, false},
-    {"ERR AUTH", Cause::final, ErrorKind::refused, "the server has no password but we were given one",
+    {"ERR AUTH", Cause::final, ErrorKind::refused, "the server has no password, but klock was given one",
      k_needless_login_hint, false},
     {"ERR Client sent AUTH", Cause::final, ErrorKind::refused,
-     "the server has no password but we were given one", k_needless_login_hint, false},
+     "the server has no password, but klock was given one", k_needless_login_hint, false},
     {"NOPERM", Cause::no_permission, ErrorKind::refused, "the server forbids it", k_acl_hint, true},
     {"ERR The user executing the script", Cause::no_permission, ErrorKind::refused, "the server forbids it",
      k_acl_hint, true},
@@ -69,7 +69,7 @@ constexpr Meaning k_meanings[] = {
      "a Redis Cluster has only database 0", "use redis-cluster:// without a database number", false},
     {"LOADING", Cause::later, ErrorKind::unreachable, "the server is still loading its data",
      "try again later", false},
-    {"BUSY ", Cause::later, ErrorKind::not_ready, "the server is busy with somebody's script",
+    {"BUSY ", Cause::later, ErrorKind::not_ready, "the server is busy with another client's script",
      "try again later", false},
     {"MASTERDOWN", Cause::later, ErrorKind::not_ready, "the server has lost its master", "", false},
     {"TRYAGAIN", Cause::split, ErrorKind::not_ready, "the lock's slot is being moved to another server",
@@ -85,7 +85,7 @@ constexpr Meaning k_meanings[] = {
     {"WRITABLE replica", Cause::not_master, ErrorKind::not_ready,  // from scripts/common.lua
      "the server is a replica, and its master would not know of the lock", "give the master's address",
      false},
-    {"NOREPLICAS", Cause::final, ErrorKind::not_ready, "the server misses its replicas and refuses to write",
+    {"NOREPLICAS", Cause::final, ErrorKind::not_ready, "the server has too few replicas and refuses to write",
      "bring them back, or lower min-replicas-to-write there", false},
     {"ERR max number of clients", Cause::final, ErrorKind::not_ready, "the server has too many clients",
      "raise maxclients there", false},
@@ -151,7 +151,8 @@ Fault fault_of(std::string_view error_reply) {
     if (forbids(error, "eval")) {
       const bool by_rights = error.starts_with("NOPERM");
       fault.cause = Cause::no_scripting;
-      fault.error.what = by_rights ? "this user may not run scripts" : "the server has no scripts";
+      fault.error.what = by_rights ? "this user may not run scripts"
+                                   : "the server has no scripts (EVAL is renamed or disabled)";
       fault.error.hint = by_rights ? "ACL SETUSER USER +eval +evalsha" : k_missing_command_hint;
     }
     if (fault.cause == Cause::moved || fault.cause == Cause::ask)

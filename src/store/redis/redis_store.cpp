@@ -203,7 +203,7 @@ Result<Eviction> Store::evict(const Script& script, const LockName& lock, const 
   if (word == "changed") return Eviction::changed;
   if (word == "gone") return Eviction::gone;
   if (word == "foreign") return Eviction::foreign;
-  return failure(ErrorKind::protocol, "the server gave an answer that makes no sense");
+  return failure(ErrorKind::protocol, "unexpected reply from the server");
 }
 
 Status Store::wake_others(const LockName& lock, const Holder& removed, Instant deadline) {

@@ -20,7 +20,7 @@ Fault fault_of_sentinel(const RedisUrl& sentinel, Fault fault) {
   const bool understood = fault.cause != Cause::tls;
   if (understood && error.kind == ErrorKind::refused)
     error.hint =
-        "--sentinel-user and KLOCK_SENTINEL_PASSWORD_FILE log in there; it needs SENTINEL "
+        "log in with --sentinel-user and KLOCK_SENTINEL_PASSWORD_FILE; that user needs SENTINEL "
         "GET-MASTER-ADDR-BY-NAME";
   if ((understood && error.kind == ErrorKind::protocol) ||
       error.what.find("command that klock needs") != std::string::npos)
@@ -48,7 +48,7 @@ Io<std::optional<RedisUrl>> ask(const SentinelUrl& url, const RedisUrl& sentinel
   if (reply.type == Reply::Type::nil) return std::nullopt;
   const auto port = port_of(reply.text_at(1));
   if (!port || !is_plain_host(reply.text_at(0)))
-    return fault(Cause::final, ErrorKind::protocol, "an answer that makes no sense");
+    return fault(Cause::final, ErrorKind::protocol, "unexpected reply from the server");
   RedisUrl server = url.server;
   server.host = reply.text_at(0);
   server.port = *port;
@@ -127,7 +127,7 @@ Io<std::unique_ptr<Connection>> SentinelRoute::open(Instant deadline, Interrupt 
   // The order of the hosts in the URL must not decide where the lock is.
   if (named.tied)
     return fault(Cause::later, ErrorKind::not_ready, "the Sentinels name different masters",
-                 "unless a failover is on its way, check the hosts in the URL; klock doctor tells more");
+                 "unless a failover is in progress, check the hosts in the URL; klock doctor tells more");
   const RedisUrl& master = master_ = std::move(named.server);
   ask_again_ = BootClock::now() + k_fresh;
   const Instant until = std::min(deadline, BootClock::now() + patience(deadline - BootClock::now()));
@@ -196,10 +196,10 @@ Finding judge_sentinels(const std::vector<Vote>& votes) {
   if (what.empty()) what = "none of " + all + " names a master";
   what += failed;
   if (2 * most <= votes.size())
-    return {Severity::danger, k_subject, what + ": one that has been replaced may be taken for the master",
+    return {Severity::danger, k_subject, what + ": a replaced master may be mistaken for the current one",
             "more than half of them must agree"};
   if (most < votes.size())
-    return {Severity::warning, k_subject, what + ": if more are missing, no other master is chosen",
+    return {Severity::warning, k_subject, what + ": if more of them fail, no failover is possible",
             "bring them all back"};
   if (votes.size() < 3)
     return {Severity::warning, k_subject, what + ": too few to outvote one that is cut off",

@@ -67,10 +67,11 @@ Finding judge_append_only_file(const ServerFacts& facts) {
   const std::string sync = facts.setting("appendfsync").value_or("");
   std::string what = "append-only file";
   if (sync == "no")
-    return {
-        Severity::warning, "persistence",
-        what + ", synced when the kernel likes: a crash of its host may lose the last half minute of locks",
-        "appendfsync everysec, or always"};
+    return {Severity::warning, "persistence",
+            what +
+                ", synced only when the kernel decides to: a crash of its host may lose the last half minute "
+                "of locks",
+            "appendfsync everysec, or always"};
   if (sync == "always") what += ", synced with every write";
   if (sync == "everysec")
     what += ", synced every second: a crash of its host may lose the last second of locks";
@@ -99,10 +100,9 @@ Finding judge_persistence(const ServerFacts& facts) {
   const Text save = facts.setting("save");
   if (save && !save->empty())
     return {Severity::warning, "persistence",
-            "snapshots only: a crash loses the locks since the last one, and with them who holds what",
-            remedy};
+            "snapshots only: a crash loses the locks taken since the last snapshot", remedy};
   return {Severity::warning, "persistence",
-          std::string(save ? "none" : "no append-only file") + ": a restart may lose who holds what", remedy};
+          std::string(save ? "none" : "no append-only file") + ": a restart may lose held locks", remedy};
 }
 
 Number most_memory(const ServerFacts& facts) {
@@ -115,13 +115,14 @@ Finding judge_eviction(const ServerFacts& facts) {
   const Text policy = told ? told : facts.setting("maxmemory-policy");
   if (!policy) return facts.unknown("eviction");
   if (*policy == "noeviction") return {Severity::ok, "eviction", *policy};
-  const char* remedy = "maxmemory-policy noeviction, or a server of its own for the locks";
+  const char* remedy = "maxmemory-policy noeviction, or a separate server for the locks";
   if (most_memory(facts) == 0)
-    return {
-        Severity::warning, "eviction",
-        *policy + ": harmless only as long as maxmemory is 0; else a full server deletes locks that are held",
-        remedy};
-  std::string what = *policy + ": a full server deletes locks that are held, and two hold them";
+    return {Severity::warning, "eviction",
+            *policy +
+                ": harmless only while maxmemory is 0; otherwise held locks are evicted when memory is full",
+            remedy};
+  std::string what =
+      *policy + ": when memory is full, held locks are evicted and a second client can take them";
   if (const Number evicted = facts.info_number("evicted_keys"); evicted && *evicted > 0)
     what += " (" + with_unit(*evicted, "key") + " evicted so far)";
   return {Severity::danger, "eviction", what, remedy};
@@ -149,7 +150,7 @@ Finding judge_role(const ServerFacts& facts) {
   std::string what = "replica of " + facts.info("master_host").value_or("?") + " port " +
                      facts.info("master_port").value_or("?");
   if (facts.info("master_link_status") == "down") what += ", with the link to it down";
-  return {Severity::danger, "role", what + ": locks can be taken at the master alone",
+  return {Severity::danger, "role", what + ": locks can be taken only on the master",
           "give the master's address (--url)"};
 }
 
@@ -187,8 +188,7 @@ Finding judge_replication(const ServerFacts& facts, Duration ttl) {
     if (!trouble.empty()) troubles += ": " + trouble;
   }
   if (troubles.empty()) return {Severity::ok, "replication", what};
-  return {Severity::warning, "replication",
-          what + troubles + ": after a failover to it locks that are held are free",
+  return {Severity::warning, "replication", what + troubles + ": a failover to it would lose held locks",
           "look at the replica, its network and its load"};
 }
 
@@ -218,20 +218,20 @@ Finding judge_min_replicas(const ServerFacts& facts) {
   if ((*least > 0 || *count > 0) && scripts_ignore_min_replicas(facts))
     return {too_few ? Severity::danger : Severity::warning, "min-replicas",
             what + (too_few ? ", and there are fewer" : "") +
-                ": before Redis 6.2.7 it does not hold for scripts, so a master that is cut off may go on "
-                "giving locks to other programs and to an older klock; this one takes none there",
+                ": before Redis 6.2.7 it does not apply to scripts, so a master that is cut off may go on "
+                "giving locks to other programs and to an older klock; this klock takes none there",
             std::string("upgrade the server to 6.2.7 or later") +
                 (*least == 0 ? ", and min-replicas-to-write 1" : "")};
   if (too_few)
     return {Severity::danger, "min-replicas", what + ", and there are fewer: the server refuses to write",
             "bring the replicas back"};
   if (*least > 0 || *count == 0) return {Severity::ok, "min-replicas", what};
-  return {
-      Severity::warning, "min-replicas",
-      what +
-          ": a master that is cut off from its replicas goes on giving locks that their next master gives "
-          "again",
-      "min-replicas-to-write 1, min-replicas-max-lag 10, if a replica may become the master"};
+  return {Severity::warning, "min-replicas",
+          what +
+              ": a master that is cut off from its replicas keeps granting locks, and the next master grants "
+              "them "
+              "again",
+          "min-replicas-to-write 1, min-replicas-max-lag 10, if a replica may become the master"};
 }
 
 Finding judge_restart(const ServerFacts& facts, Duration ttl) {
@@ -244,7 +244,7 @@ Finding judge_restart(const ServerFacts& facts, Duration ttl) {
     return {Severity::ok, "restart", since + ", and no lock was lost (appendfsync always)"};
   return {Severity::warning, "restart",
           since + ", less than a lease of " + format_duration(ttl) +
-              ": locks of before may be lost while their commands still run",
+              ": earlier locks may be lost while their commands still run",
           "wait for one lease before you rely on the locks"};
 }
 

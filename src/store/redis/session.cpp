@@ -116,7 +116,7 @@ Io<void> Session::check_replicas(Instant deadline, Interrupt interrupt) {
   return fault(Cause::final, ErrorKind::unsafe,
                "only " + std::to_string(*have) + " of " + std::to_string(claim_.wait_replicas) +
                    " replicas have the lock; it is released again",
-               "are they running, and in step? --wait-replicas asks for them");
+               "are they running and in sync? --wait-replicas asks for them");
 }
 
 // nullopt: the answer took so long that too little of the lease is left to start a command. Asking again
@@ -139,7 +139,7 @@ Result<std::optional<Attempt>> Session::hear(const Reply& answer, How how) {
                    "it is held with " + std::to_string(answer.number_at(1)) + " slots, not " +
                        std::to_string(claim_.slots),
                    "every user of a lock must give the same --slots");
-  return failure(ErrorKind::protocol, "the server gave an answer that makes no sense");
+  return failure(ErrorKind::protocol, "unexpected reply from the server");
 }
 
 Lease Session::held(const Reply& answer) {
@@ -172,7 +172,7 @@ Busy Session::busy(const Reply& answer, How how) {
   result.look_again = when_to_look(result, holder.mute, pttl);
   if (const std::int64_t answer_in = std::min<std::int64_t>(answer.number_at(6), 86'400'000); answer_in > 0)
     result.look_again = std::min(result.look_again, BootClock::now() + Milliseconds(answer_in) + k_slack);
-  if (!client_.can_listen()) result.why_polling = "the server does not let this user subscribe";
+  if (!client_.can_listen()) result.why_polling = "the server does not let us subscribe";
   return result;
 }
 
@@ -317,7 +317,7 @@ Result<Renewal> Session::renewal(const Reply& answer) {
   if (word == "not_mine")
     return Renewal(
         NotMine{parse_occupant(keys_.key, answer.at(3), answer.number_at(2)).holder, std::move(request)});
-  return failure(ErrorKind::protocol, "the server gave an answer that makes no sense");
+  return failure(ErrorKind::protocol, "unexpected reply from the server");
 }
 
 Io<Released> Session::release_once(Instant deadline, Interrupt interrupt) {

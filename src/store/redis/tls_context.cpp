@@ -122,7 +122,7 @@ Status use_key(SSL_CTX* context, const TlsSettings& settings) {
   const auto key = pem.key();
   if (pem.wants_password())
     return wrong_file("tls-key", settings.key, "it has a password",
-                      "klock needs it without, readable by its owner alone");
+                      "klock needs a key without a password, readable only by its owner");
   if (key == nullptr)
     return wrong_file("tls-key", settings.key, "there is no private key in it", "it must be PEM");
   if (SSL_CTX_use_PrivateKey(context, key.get()) != 1 || SSL_CTX_check_private_key(context) != 1)

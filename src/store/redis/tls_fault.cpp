@@ -133,7 +133,7 @@ Error refusal_of(X509_STORE_CTX* checking, const std::string& wanted_name) {
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
     case X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE:
       return refused("the server's certificate is signed by no authority that we trust",
-                     "name the file with the authority's certificate with --tls-ca");
+                     "give the authority's certificate file with --tls-ca");
     default:
       return refused(whose + " is not accepted: " + X509_verify_cert_error_string(code),
                      "give the server another one");
@@ -156,7 +156,7 @@ Fault fault_of_tls() {
 
 Fault no_tls_fault() {
   return {Cause::tls, Error{ErrorKind::protocol, "the server does not speak TLS on this port",
-                            "give its port for TLS, or redis:// for a connection that anyone can read"}};
+                            "give its TLS port, or use redis:// for an unencrypted connection"}};
 }
 
 }  // namespace klock::redis

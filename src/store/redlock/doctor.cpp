@@ -20,9 +20,9 @@ std::vector<Finding> explain_restart(std::vector<Finding> findings) {
     if (finding.severity != Severity::warning) continue;
     if (finding.subject == "restart") {
       finding.severity = Severity::danger;
-      finding.what += ", and it votes for others meanwhile: with it two may get a majority";
+      finding.what += ", and it votes for others meanwhile, so two clients may each get a majority";
       finding.remedy =
-          "after a restart keep it stopped for one lease, or let it lose nothing (appendfsync always)";
+          "after a restart keep it stopped for one lease, or make it save every write (appendfsync always)";
     } else if (finding.subject == "persistence") {
       finding.what += "; start it again only after one lease";
     }
@@ -58,7 +58,7 @@ std::vector<Finding> judge_names(const std::vector<redis::ServerFindings>& serve
     for (const std::string& name : same) what += (what.empty() ? "" : " and ") + name;
     findings.push_back({Severity::danger, "names",
                         what + " are one server, which has " + std::to_string(same.size()) +
-                            " votes: it may make a majority with fewer others",
+                            " votes: too few servers can form a majority",
                         "name each server once in the URL"});
   }
   return findings;
@@ -71,11 +71,12 @@ Finding judge_majority(std::size_t servers, const std::vector<std::string>& miss
   if (missing.empty()) {
     if (servers % 2 == 0)
       return {Severity::warning, "majority",
-              what + ": an even number outlasts no more failures than one less", "three or five servers"};
+              what + ": an even number tolerates no more failures than one server fewer",
+              "use three or five servers"};
     return {Severity::ok, "majority", what};
   }
   for (const std::string& one : missing) what += "; " + one;
-  return {Severity::warning, "majority", what, "bring back those that are missing"};
+  return {Severity::warning, "majority", what, "bring back the missing servers"};
 }
 
 }  // namespace klock::redlock

@@ -116,14 +116,12 @@ Status Store::accepts(const Claim& claim) const {
                    "use redis:// or redis-sentinel:// for that");
   };
   if (claim.mode == Mode::shared)
-    return refuse("--shared", "each server would let in readers and writers in another order");
-  if (claim.mode == Mode::slots)
-    return refuse("--slots", "servers that count apart from each other do not fill slots right");
+    return refuse("--shared", "each server would admit readers and writers in a different order");
+  if (claim.mode == Mode::slots) return refuse("--slots", "independent servers cannot count slots together");
   if (claim.max_waiters) return refuse("--max-waiters", "there is no queue that could be counted");
   if (claim.wait_replicas > 0) return refuse("--wait-replicas", "it counts the replicas of one server");
   if (claim.once)
-    return refuse("--once",
-                  "a mark has to outlive the servers' restarts, which only the lock's lease is made for");
+    return refuse("--once", "a mark must survive server restarts, which a Redlock does not guarantee");
   return {};
 }
 

@@ -2,18 +2,16 @@
 #include "store/local/other_users.hpp"
 
 #include "store/local/lock_directory.hpp"
+#include "util/file_locks.hpp"
 #include "util/number.hpp"
 #include "util/procfs.hpp"
-#include "util/split.hpp"
 
 #include <fcntl.h>
 #include <sys/stat.h>
-#include <sys/sysmacros.h>
 
 #include <algorithm>
 #include <array>
 #include <climits>
-#include <cstdio>
 #include <map>
 #include <set>
 
@@ -32,20 +30,13 @@ uid_t user_of(pid_t pid) {
   return stat(("/proc/" + std::to_string(pid)).c_str(), &info) == 0 ? info.st_uid : k_unknown_user;
 }
 
-// Who has flock(2) on the file. A line is "1: FLOCK ADVISORY WRITE 4711 00:1a:5 0 EOF"; a waiter's has "->".
 std::vector<Occupant> flock_holders(const std::string& path) {
   std::vector<Occupant> holders;
-  struct stat info {};
-  if (lstat(path.c_str(), &info) != 0) return holders;
-  std::array<char, 32> device{};
-  std::snprintf(device.data(), device.size(), "%02x:%02x:", major(info.st_dev), minor(info.st_dev));
-  const std::string file = device.data() + std::to_string(info.st_ino);
-  for (const std::string& line : split_at(read_small_file("/proc/locks", std::size_t{64} << 20), '\n')) {
-    const std::vector<std::string> words = split_at(line, ' ');
-    if (words.size() < 6 || words[1] != "FLOCK" || words[5] != file) continue;
+  for (const FileLock& lock : locks_on(file_identity(path))) {
+    if (lock.waits) continue;
     Occupant& holder = holders.emplace_back();
-    holder.mode = words[3] == "READ" ? Mode::shared : Mode::exclusive;
-    holder.pid = leading_number<pid_t>(words[4]);
+    holder.mode = lock.shared ? Mode::shared : Mode::exclusive;
+    holder.pid = lock.locker;
     holder.pid_namespace = pid_namespace_of(self());
     holder.uid = user_of(holder.pid);
   }

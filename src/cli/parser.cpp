@@ -47,7 +47,7 @@ int usage_failure(const Error& error, const Syntax& syntax, CommandLine line) {
 }
 
 int tell_about_klock(const ParsedWords& words) {
-  if (words.options.back().option->name == "version")
+  if (words.options.back().option->name != "help")
     return print_text("klock " + std::string(k_version) + "\n");
   return print_text(help_text(*words.syntax));
 }

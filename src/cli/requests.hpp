@@ -11,6 +11,7 @@ namespace klock {
 
 // These turn the words of a subcommand into its request. Errors: usage.
 Result<RunRequest> run_request(const ParsedWords& words);
+Result<FlockRequest> flock_request(const ParsedWords& words);
 Result<OnceRequest> once_request(const ParsedWords& words);
 Result<StatusRequest> status_request(const ParsedWords& words);
 Result<ListRequest> list_request(const ParsedWords& words);

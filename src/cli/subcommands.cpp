@@ -56,6 +56,26 @@ Environment:
   KLOCK_HELD, KLOCK_PLACES                          given to it for nested runs
 )";
 
+constexpr std::string_view k_flock_notes =
+    R"(Locks FILE as flock(1) does, and then its real path in the store. So the line
+excludes all hosts, not only this one; with --url local: only this one.
+Options end at FILE. Here --verbose prints what flock(1) prints.
+
+Examples:
+  klock flock -n /var/lock/report.lock ./report.sh
+  ( klock flock -n 9 || exit 1; ./report.sh ) 9>/var/lock/report.lock
+
+Exit status:
+  N         the command's own status; 128+S if it died of signal S
+  1         busy (-E changes it)
+  64        usage
+  65        bad descriptor
+  66, 73    the file cannot be opened, cannot be created
+  69        the command cannot be run, or store unreachable
+  77, 78    store refused us, configuration wrong
+  79        the lease was lost or forced while the command ran
+)";
+
 constexpr std::string_view k_acquire_notes =
     R"=(In a script:
   eval "$(klock acquire NAME)" || exit
@@ -230,6 +250,16 @@ constexpr Syntax k_subcommands[] = {
      .words = Words::name_and_command,
      .operands = {a_lock(), {.noun = "command", .offer = Offer::command}},
      .perform = perform<run_request, run>},
+    {.command = "flock",
+     .usage = "[OPTIONS] FILE|DIR COMMAND [ARG...]\n"
+              "       klock flock [OPTIONS] FILE|DIR -c 'SHELL COMMAND'\n"
+              "       klock flock [OPTIONS] FD\n"
+              "       klock flock [OPTIONS] --fd FD COMMAND [ARG...]",
+     .summary = "flock(1), but for all hosts",
+     .notes = k_flock_notes,
+     .words = Words::flock,
+     .operands = {a_file(), {.noun = "command", .offer = Offer::command}},
+     .perform = perform<flock_request, flock_command>},
     {.command = "acquire",
      .usage = "[OPTIONS] NAME",
      .summary = "take a lock for a shell script",

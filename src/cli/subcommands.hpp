@@ -16,6 +16,7 @@ struct ParsedWords;
 enum class Words {
   subcommand,       // klock itself: its options end at the first word
   operands,         // options and words in any order
+  flock,            // options end at the first other word, as in flock(1)
   name_and_command  // `run`: the first word is NAME, then comes a command whose words are not ours
 };
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "cli/words.hpp"
 
+#include "cli/flock_dialect.hpp"
 #include "cli/forgotten_name.hpp"
 #include "cli/unknown_option.hpp"
 
@@ -21,7 +22,7 @@ class Splitter {
       if (word == "--")
         end_options();
       else if (word.size() > 1 && word.front() == '-')
-        KLOCK_CHECK(take_option(word));
+        KLOCK_CHECK(is_flock() ? take_flock_option(word) : take_option(word));
       else
         take_word(word);
     }
@@ -30,12 +31,13 @@ class Splitter {
   }
 
  private:
+  bool is_flock() const { return syntax_.words == Words::flock; }
   bool has_command() const { return syntax_.words == Words::name_and_command; }
 
   void take_word(const std::string& word) {
     if (syntax_.words == Words::subcommand) {
       done_ = true;
-    } else if (has_command() && !split_.operands.empty()) {
+    } else if (is_flock() || (has_command() && !split_.operands.empty())) {
       take_command();
     } else {
       split_.operands.push_back(word);
@@ -55,6 +57,7 @@ class Splitter {
       done_ = true;
       return;
     }
+    if (is_flock()) return take_command();
     if (has_command()) {
       if (split_.operands.empty() && at_ < words_.size()) {
         split_.operands.push_back(words_[at_++]);
@@ -64,6 +67,13 @@ class Splitter {
       return;
     }
     for (; at_ < words_.size(); ++at_) split_.operands.push_back(words_[at_]);
+  }
+
+  Status take_flock_option(const std::string& word) {
+    KLOCK_TRY(whole, unabbreviate_for_flock(word));
+    KLOCK_CHECK(take_option(whole));
+    if (whole == "--verbose") split_.options.back().option = &k_flock_verbose;
+    return {};
   }
 
   Status take_option(const std::string& word) {

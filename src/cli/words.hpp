@@ -15,7 +15,7 @@ struct ParsedWords {
   const Syntax* syntax = nullptr;
   std::vector<GivenOption> options;   // in the order given
   std::vector<std::string> operands;  // subcommand: none; name_and_command: NAME or nothing
-  std::vector<std::string> command;   // name_and_command: byte for byte
+  std::vector<std::string> command;   // byte for byte; flock: all words after the options
   std::size_t used = 0;               // how many words were looked at: for `subcommand` all before its name
   bool has_double_dash = false;       // a `--` ended the options
 

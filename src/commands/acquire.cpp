@@ -78,8 +78,8 @@ class ShellAcquisition {
  private:
   Status prepare() {
     if (settings_.conflict_exit_code.value == k_exit_ok)
-      return failure(ErrorKind::usage,
-                     settings_.conflict_exit_code.where + " 0 would let the shell continue without the lock");
+      return failure(ErrorKind::usage, settings_.conflict_exit_code.source() +
+                                           " 0 would let the shell continue without the lock");
     KLOCK_TRY(claim, make_claim(request_, settings_));
     KLOCK_TRY(signal, stop_signal(settings_));
     signal_ = signal;

@@ -38,6 +38,17 @@ struct RunRequest : LockRequest {
 };
 int run(const RunRequest& request);
 
+// A line written for flock(1). `name` is its FILE or FD as typed; there may be no command.
+struct FlockRequest : RunRequest {
+  std::optional<int> fd;         // nullopt: `name` is a path
+  std::optional<Duration> wait;  // nullopt: for ever
+  int busy_status = 1;
+  bool unlock = false;   // -u
+  bool close = false;    // -o
+  bool verbose = false;  // --verbose, as flock(1) has it
+};
+int flock_command(const FlockRequest& request);
+
 struct OnceRequest {
   RawValues flags;
   enum class What { show, clear } what = What::show;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "commands/commands.hpp"
 #include "commands/context.hpp"
+#include "commands/flock_state.hpp"
 #include "commands/listed_name.hpp"
 #include "commands/old_spelling.hpp"
 #include "util/backoff.hpp"
@@ -102,6 +103,12 @@ class ForcedRelease {
   }
 
   bool is_refused(const Holder& holder) {
+    if (holder.file_only) {
+      const std::string pid = std::to_string(holder.who.pid);
+      no("klock cannot end this hold: pid " + pid + " has locked the file without this store",
+         "kill " + pid + " and its children; fuser -v " + shell_word(lock_.file) + " lists them");
+      return true;
+    }
     if (request_.now) return false;
     if (holder.cooldown) {
       no(of(holder) + "nobody runs; --min-hold keeps it taken", "--now frees it at once");
@@ -260,7 +267,7 @@ int force_release(const ForceReleaseRequest& request) {
   const auto fail = [&](const Error& error) {
     return report_failure(context->say, request.name, context->store->describe(), error);
   };
-  auto lock = make_lock_name(context->settings.prefix.value, request.name, request.key);
+  auto lock = lock_to_look_at(context->settings.prefix.value, request.name, request.key);
   if (!lock) return fail(lock.error());
   if (request.now && request.stale)
     return fail({ErrorKind::usage, "--now and --stale cannot be used together",

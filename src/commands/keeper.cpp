@@ -6,17 +6,15 @@
 #include "lease/renewer.hpp"
 #include "output/message.hpp"
 #include "supervise/guard_descriptors.hpp"
+#include "supervise/keeper_process.hpp"
 #include "supervise/others_stderr.hpp"
 #include "supervise/process_kind.hpp"
 #include "supervise/signals.hpp"
 #include "util/procfs.hpp"
-#include "util/signal_set.hpp"
 
 #include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
-#include <sys/prctl.h>
-#include <sys/signalfd.h>
 #include <sys/socket.h>
 #include <sys/timerfd.h>
 #include <sys/wait.h>
@@ -68,17 +66,7 @@ class KeeperProcess {
 
  private:
   bool settle() {
-    setsid();
-    prctl(PR_SET_NAME, k_keeper_name);
-    release_standard(options_.shell.fd());
-    close_descriptors_of_caller();
-    // Do not keep the shell's directory busy, which would block an unmount. Best effort.
-    [[maybe_unused]] const int moved = chdir("/");
-    const sigset_t all = all_signals();
-    sigprocmask(SIG_SETMASK, &all, nullptr);
-    signal(SIGTERM, SIG_DFL);  // the shell may have had it ignored
-    const sigset_t terminate = only(SIGTERM);
-    terminate_.reset(signalfd(-1, &terminate, SFD_CLOEXEC | SFD_NONBLOCK));
+    terminate_ = become_keeper(options_.shell.fd());
     timer_.reset(timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK));
     mark_ = mark_hold(options_.id);
     if (const auto reserved = renewer_.reserve(); !reserved) {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "commands/listed_name.hpp"
 
+#include "commands/flock_state.hpp"
 #include "output/escape.hpp"
 #include "output/shell_quote.hpp"
 
@@ -8,8 +9,21 @@
 
 namespace klock {
 
+Result<std::optional<LockState>> held_file_of(const Context& context, const LockName& lock, Instant deadline,
+                                              Interrupt interrupt) {
+  const auto file = file_lock_for(context.settings.prefix.value, lock.as_typed());
+  if (!file || file->key == lock.key) return std::nullopt;
+  auto state = inspect_file(*context.store, *file, deadline, interrupt);
+  // This user's rights may be limited to some keys.
+  if (state ? state->occupancy == Occupancy::free : state.error().kind == ErrorKind::refused)
+    return std::nullopt;
+  return state;
+}
+
 Result<std::vector<LockState>> namesakes_of(const Context& context, const LockName& lock, Instant deadline,
                                             Interrupt interrupt) {
+  KLOCK_TRY(file, held_file_of(context, lock, deadline, interrupt));
+  if (file) return std::vector{*std::move(file)};
   std::string pattern;
   for (const char letter : lock.name) {
     if (std::string_view("*?[\\").find(letter) != std::string_view::npos) pattern += '\\';

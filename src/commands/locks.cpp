@@ -170,6 +170,7 @@ std::vector<int> Locks::hold_fds() const {
   for (const HeldLock& lock : locks_)
     for (const int fd : lock.session->hold_fds())
       if (fd >= 0) fds.push_back(fd);
+  if (other_fd_ >= 0) fds.push_back(other_fd_);
   return fds;
 }
 

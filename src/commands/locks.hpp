@@ -53,8 +53,9 @@ class Locks {
   const Lease& lease() const { return locks_[first_].lease; }
   Instant deadline() const;  // of the lease that ends first
   std::vector<int> hold_fds() const;
-  Status count_min_hold(bool counts);  // see LockSession
-  void on_command_started();           // likewise
+  void add_hold_fd(int fd) { other_fd_ = fd; }  // of a kernel lock outside the store
+  Status count_min_hold(bool counts);           // see LockSession
+  void on_command_started();                    // likewise
 
  private:
   Result<Acquisition> take_all(const WaitPolicy& policy, Interrupt interrupt, const Observer& observer,
@@ -67,6 +68,7 @@ class Locks {
   std::vector<HeldLock> locks_;  // likewise
   std::size_t first_ = 0;        // NAME
   std::string last_name_;
+  int other_fd_ = -1;
 };
 
 }  // namespace klock

@@ -2,6 +2,7 @@
 #include "commands/commands.hpp"
 #include "commands/context.hpp"
 #include "commands/doubt.hpp"
+#include "commands/flock_state.hpp"
 #include "lease/name_pattern.hpp"
 #include "output/event_text.hpp"
 #include "output/screen.hpp"
@@ -64,6 +65,7 @@ class Log {
   bool is_wanted(const Event& event) const {
     if (event.wall_ms() < request_.since_ms || event.wall_ms() > request_.until_ms) return false;
     if (request_.key) return event.lock.key == *request_.key;
+    if (of_file_ && event.lock.key == of_file_->key) return true;
     const auto listed = plain_name(context_.settings.prefix.value, event.lock.key);
     return matches(event.lock.name, request_.pattern) || (listed && matches(*listed, request_.pattern));
   }
@@ -76,6 +78,7 @@ class Log {
 
   const LogRequest& request_;
   const Context& context_;
+  const std::optional<LockName> of_file_ = file_lock_for(context_.settings.prefix.value, request_.pattern);
   EventQuery query_;
   bool away_ = false;
 };

@@ -2,6 +2,7 @@
 #include "commands/old_spelling.hpp"
 
 #include "commands/ancestors.hpp"
+#include "commands/flock_state.hpp"
 #include "commands/waiting.hpp"
 #include "util/backoff.hpp"
 #include "util/random.hpp"
@@ -112,7 +113,8 @@ LockName old_lock(const LockName& lock) {
 
 Result<std::vector<LockState>> inspect_spellings(LockStore& store, const LockName& lock, Instant deadline,
                                                  Interrupt interrupt) {
-  KLOCK_TRY(state, store.inspect(lock, deadline, interrupt));
+  KLOCK_TRY(state, lock.file.empty() ? store.inspect(lock, deadline, interrupt)
+                                     : inspect_file(store, lock, deadline, interrupt));
   std::vector<LockState> states;
   states.push_back(std::move(state));
   if (lock.old_key.empty()) return states;

@@ -31,6 +31,10 @@ Result<Acquisition> Outage::acquire_or_fall_back(std::vector<Claim> claims,
   claims_ = std::move(claims);
   since_ = BootClock::now();
   auto acquisition = acquire();
+  if (only_shows_ && (!acquisition || std::holds_alternative<Busy>(*acquisition))) {
+    use(Fallback::unlocked);
+    return acquire();
+  }
   if (!acquisition && fall_back(acquisition.error())) acquisition = acquire();
   if (acquisition && !std::holds_alternative<Lease>(*acquisition)) end("nothing was acquired");
   return acquisition;
@@ -85,11 +89,15 @@ bool Outage::fall_back(Error& error) {
     if (on && once) error.hint = "with --once nothing is run: only the store knows whether the work was done";
     return false;
   }
-  fallback_ = choice == IfUnavailable::local ? Fallback::local : Fallback::unlocked;
-  fallback_context_.emplace(
-      Context{context_.settings, context_.say, open_fallback_store(context_, fallback_)});
+  use(choice == IfUnavailable::local ? Fallback::local : Fallback::unlocked);
   error_ = error;
   return true;
+}
+
+void Outage::use(Fallback fallback) {
+  fallback_ = fallback;
+  fallback_context_.emplace(
+      Context{context_.settings, context_.say, open_fallback_store(context_, fallback)});
 }
 
 const char* Outage::how() const {
@@ -98,13 +106,13 @@ const char* Outage::how() const {
 }
 
 void Outage::tell_fallback() const {
-  if (fallback_ == Fallback::none) return;
+  if (!is_degraded()) return;
   context_.say.tell(about(first().lock.as_typed(), error_.what, context_.store->describe(),
                           std::string(how()) + ", as --if-unavailable says"));
 }
 
 void Outage::note_fallback() {
-  if (fallback_ == Fallback::none) return;
+  if (!is_degraded()) return;
   Status noted;
   for (const Claim& claim : claims_)
     if (auto one = note(EventKind::degraded, claim, told(error_) + "; " + how()); !one)
@@ -114,7 +122,7 @@ void Outage::note_fallback() {
 }
 
 void Outage::note_failure(const std::string& why) {
-  if (fallback_ != Fallback::unlocked) return;
+  if (!is_degraded() || is_locked()) return;
   for (const Claim& claim : claims_) static_cast<void>(note(EventKind::gave_up, claim, why));
 }
 
@@ -152,7 +160,7 @@ bool Outage::note_return(Interrupt interrupt) {
 }
 
 std::unique_ptr<ReturnWatch> Outage::watch_return(std::function<void()> then) {
-  if (fallback_ == Fallback::none) return nullptr;
+  if (!is_degraded()) return nullptr;
   auto watch = ReturnWatch::start([this, then = std::move(then)](Interrupt interrupt) {
     const bool back = note_return(interrupt);
     if (back && then) then();

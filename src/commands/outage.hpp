@@ -23,7 +23,10 @@ std::unique_ptr<LockStore> open_fallback_store(const Context& context, Fallback 
 class Outage {
  public:
   // `context` must outlive it. Touches nothing until the store is found unreachable.
-  explicit Outage(const Context& context) : context_(context) {}
+  // `only_shows`: something else excludes, and the store only shows the hold. If it is busy or fails, we go
+  // on without it, in silence.
+  explicit Outage(const Context& context, bool only_shows = false)
+      : context_(context), only_shows_(only_shows) {}
 
   // `acquire` acquires in the store of context(). If that can't be reached and --if-unavailable says so, it
   // is called once more, for the fallback. This happens only if the store gave no answer: a store that
@@ -52,6 +55,8 @@ class Outage {
 
  private:
   bool fall_back(Error& error);
+  void use(Fallback fallback);
+  bool is_degraded() const { return fallback_ != Fallback::none && !only_shows_; }
   void end(const std::string& why);
   Status note(EventKind kind, const Claim& claim, const std::string& reason,
               std::optional<Duration> away = std::nullopt);
@@ -62,6 +67,7 @@ class Outage {
   const Claim& first() const { return claims_.front(); }
 
   const Context& context_;
+  const bool only_shows_;
   std::vector<Claim> claims_;
   std::unique_ptr<LockStore> host_;       // opened with the first event
   Instant since_{};                       // start of the outage

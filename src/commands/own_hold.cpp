@@ -8,7 +8,6 @@
 #include "util/exit_status.hpp"
 #include "util/procfs.hpp"
 
-#include <signal.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -29,11 +28,6 @@ std::optional<Token> known_token_of(const std::string& id) {
 // sudo, su and env -i take all variables away. A caller that removes only the tokens does not want to join.
 bool dropped_on_purpose() {
   return std::getenv("KLOCK_FENCE") != nullptr && known_tokens().empty();
-}
-
-// A script starts `command &` with these two signals ignored.
-bool looks_like_background(const ProcessFacts& process) {
-  return process.ignores(SIGINT) && process.ignores(SIGQUIT);
 }
 
 // Whether we are part of a daemon that the command of the run `holder` has started, such as a cron that it
@@ -152,6 +146,7 @@ bool OwnHold::adopt(std::vector<Claim>& claims) {
 }
 
 std::string OwnHold::remedy(const std::string& name) const {
+  if (purpose_ == Purpose::flock) return "lock the file only once";
   if (purpose_ == Purpose::run)
     return "to run under that hold, pass KLOCK_HELD on, as with sudo --preserve-env=KLOCK_HELD";
   if (!ancestor_.is_shell && purpose_ == Purpose::wait) return "it stays held until this command has ended";

@@ -16,7 +16,7 @@ namespace klock {
 // main thread only.
 class OwnHold {
  public:
-  enum class Purpose { run, acquire, wait };
+  enum class Purpose { run, acquire, wait, flock };
 
   OwnHold(Purpose purpose, Interrupt interrupt) : purpose_(purpose), interrupt_(interrupt) {}
 

@@ -52,7 +52,7 @@ Result<JobOptions> make_job_options(const RunRequest& request, const Settings& s
   KLOCK_TRY(signal, stop_signal(settings));
   KLOCK_CHECK(check_kill_after(settings));
   JobOptions job;
-  job.argv = request.shell_command ? shell_command(*request.shell_command) : request.command;
+  job.argv = command_of(request);
   if (request.unless) job.check = shell_command(*request.unless);
   job.stop_signal = signal;
   job.kill_after = settings.kill_after.value;
@@ -75,6 +75,10 @@ std::optional<Plan::Missing> find(const std::vector<std::string>& argv, std::str
 }
 
 }  // namespace
+
+std::vector<std::string> command_of(const RunRequest& request) {
+  return request.shell_command ? shell_command(*request.shell_command) : request.command;
+}
 
 Result<Plan> make_plan(const RunRequest& request, const Settings& settings) {
   Plan plan;

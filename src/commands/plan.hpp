@@ -28,4 +28,7 @@ struct Plan {
 // Errors: usage and config; system (no random numbers).
 Result<Plan> make_plan(const RunRequest& request, const Settings& settings);
 
+// Its argv; for -c that of the shell.
+std::vector<std::string> command_of(const RunRequest& request);
+
 }  // namespace klock

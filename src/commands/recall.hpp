@@ -12,6 +12,7 @@ namespace klock {
 // block to ask its store whether it still stands. They never fail: the command will meet the same error and
 // tell it.
 void recall_hold(RunRequest& request);
+void recall_hold(FlockRequest& request) = delete;  // its name is a file
 void recall_hold(AcquireRequest& request);
 void recall_hold(HoldingRequest& request);
 void recall_hold(WaitRequest& request);

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: MIT
+#include "commands/run.hpp"
+
 #include "commands/ancestors.hpp"
 #include "commands/check.hpp"
 #include "commands/commands.hpp"
@@ -36,11 +38,12 @@ constexpr Duration k_guard_release = seconds(10);
 // One run, from the resolved settings to the verdict.
 class Run {
  public:
-  Run(const RunRequest& request, const Context& context, SignalReader& signals)
+  Run(const RunRequest& request, const Context& context, SignalReader& signals, FlockLine* flock = nullptr)
       : request_(request),
         settings_(context.settings),
         signals_(signals),
-        outage_(context),
+        flock_(flock),
+        outage_(context, flock != nullptr && !context.store->has_leases()),
         verdict_(request.name) {}
 
   Verdict go() {
@@ -66,6 +69,7 @@ class Run {
     const auto* lease = std::get_if<Lease>(&acquisition);
     if (lease == nullptr) return not_acquired(acquisition);
     if (outage_.is_locked()) verdict_.acquired(lease->fence);
+    if (flock_) flock_->on_acquired();
     signals_.watch_all();
     auto work = work_under_locks(*job);
     if (!work) {
@@ -74,8 +78,9 @@ class Run {
       locks_->give_up(work.error().what);
       return tl::unexpected(std::move(work).error());
     }
-    release(*work);
+    if (!hand_over(job, work->end)) release(*work);
     decide(*work);
+    if (flock_ && work->end.asked_to_end == 0) verdict_.die_of = 0;  // flock(1) exits with 128+S
     verdict_.report.held_ms = std::chrono::floor<milliseconds>(BootClock::now() - lease->acquired_at).count();
     return {};
   }
@@ -109,6 +114,7 @@ class Run {
 
   // In the guard, once main is gone: fresh connections, as the old ones' replies belonged to main.
   void release_by_guard(bool started) {
+    if (flock_ && started) flock_->stop_left_behind(BootClock::now());
     guards_renewal_.reset();
     std::vector<std::unique_ptr<LockSession>> fresh;
     std::vector<LockSession*> sessions;
@@ -123,6 +129,7 @@ class Run {
     WaitPolicy policy = wait_policy(settings_, begun_);
     outage_.observe(policy);
     policy.is_own = [this](const Busy& busy) { return own_.is_in_the_way(context(), asked_claim(), busy); };
+    if (flock_) flock_->fit(policy);
     for (;;) {
       job.reset();  // the guard of an earlier attempt may know another store
       locks_.reset();
@@ -140,7 +147,8 @@ class Run {
   // Asks for the locks, makes the guard meanwhile, and waits.
   Result<Acquisition> take_locks(std::unique_ptr<Job>& job, const WaitPolicy& policy) {
     locks_.emplace(*context().store, plan_.claims);
-    locks_->begin(waits(), store_deadline(settings_), Interrupt{signals_.fd()});
+    if (flock_) locks_->add_hold_fd(flock_->fd());
+    locks_->begin(policy.wait, store_deadline(settings_), Interrupt{signals_.fd()});
     auto prepared = Job::prepare(plan_.job);
     if (!prepared) {
       locks_->withdraw(store_deadline(settings_));  // what we may have got
@@ -201,7 +209,10 @@ class Run {
     if (const auto* busy = std::get_if<Busy>(&acquisition)) {
       const int status = settings_.conflict_exit_code.value;
       const auto own = own_.report(context(), failed_name(), waits(), status);
-      if (!own) report_busy(context(), failed_name(), *busy, waits(), status);
+      if (flock_)
+        flock_->on_busy(*busy);
+      else if (!own)
+        report_busy(context(), failed_name(), *busy, waits(), status);
       verdict_.settle("busy", own.value_or(status));
       return {};
     }
@@ -262,6 +273,13 @@ class Run {
     KLOCK_CHECK(job.start(environment, locks_->deadline(), locks_->hold_fds()));
     locks_->on_command_started();
     return hold;
+  }
+
+  // True: the hold lasts beyond this run.
+  bool hand_over(std::unique_ptr<Job>& job, const HoldEnd& end) {
+    if (!flock_ || !outage_.is_locked()) return false;
+    job.reset();
+    return flock_->hand_over(context(), locks_->first(), plan_.claims.front().token.id(), end);
   }
 
   void release(Work& work) {
@@ -328,8 +346,9 @@ class Run {
   const RunRequest& request_;
   const Settings& settings_;
   SignalReader& signals_;
+  FlockLine* const flock_;  // nullptr: `klock run`
   Outage outage_;
-  OwnHold own_{OwnHold::Purpose::run, Interrupt{signals_.fd()}};
+  OwnHold own_{flock_ ? OwnHold::Purpose::flock : OwnHold::Purpose::run, Interrupt{signals_.fd()}};
   Fd shown_;  // for a klock within the command that has lost its environment
   const Instant begun_ = BootClock::now();
   Duration waited_{};
@@ -349,6 +368,11 @@ int conclude(const Verdict& verdict, const Messenger& say, const std::string& ou
 }
 
 }  // namespace
+
+Verdict run_flock_line(FlockLine& line, const Context& context, SignalReader& signals) {
+  const RunRequest request = line.store_request();
+  return Run(request, context, signals, &line).go();
+}
 
 int run(const RunRequest& request) {
   auto signals = SignalReader::open();

@@ -67,7 +67,8 @@ std::string missing_program_hint(const std::string& word) {
     return "for the file in the current directory write " + shell_word("./" + word) +
            (access(word.c_str(), X_OK) == 0 ? "" : "; " + permission_hint(word));
   if (std::string hint = shell_syntax_hint(word); !hint.empty()) return hint;
-  if (word.starts_with('-')) return "options of klock go before the --";
+  if (word.starts_with('-'))
+    return word == "--" ? "leave this -- out" : "options of klock go before the -- and the lock's name";
   const char* const path = std::getenv("PATH");
   if (path == nullptr) return "PATH is not set: give the full path";
   for (const std::string& directory : split_at(path, ':'))

@@ -2,6 +2,7 @@
 #include "commands/commands.hpp"
 #include "commands/context.hpp"
 #include "commands/doubt.hpp"
+#include "commands/flock_state.hpp"
 #include "commands/listed_name.hpp"
 #include "commands/old_spelling.hpp"
 #include "output/escape.hpp"
@@ -23,11 +24,14 @@ Result<std::vector<LockState>> look_at(const Context& context, const StatusReque
   if (request.names.empty()) return context.store->list({}, store_deadline(context.settings), {});
   std::vector<LockState> states;
   for (const std::string& name : request.names) {
-    KLOCK_TRY(lock, make_lock_name(context.settings.prefix.value, name, request.key));
+    KLOCK_TRY(lock, lock_to_look_at(context.settings.prefix.value, name, request.key));
     KLOCK_TRY(found, inspect_spellings(*context.store, lock, store_deadline(context.settings), {}));
     if (!request.key && found.front().occupancy == Occupancy::free) {
       KLOCK_TRY(others, namesakes_of(context, lock, store_deadline(context.settings), {}));
       if (!others.empty()) found = std::move(others);
+    } else if (!request.key) {
+      KLOCK_TRY(file, held_file_of(context, lock, store_deadline(context.settings), {}));
+      if (file) found.push_back(*std::move(file));
     }
     for (LockState& state : found) states.push_back(std::move(state));
   }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "commands/commands.hpp"
+#include "commands/flock_state.hpp"
 #include "commands/listed_name.hpp"
 #include "commands/old_spelling.hpp"
 #include "commands/own_hold.hpp"
@@ -128,7 +129,7 @@ int wait_until_free(const WaitRequest& request) {
   const auto fail = [&](const Error& error) {
     return report_failure(context->say, request.name, context->store->describe(), error);
   };
-  const auto lock = make_lock_name(context->settings.prefix.value, request.name, request.key);
+  const auto lock = lock_to_look_at(context->settings.prefix.value, request.name, request.key);
   if (!lock) return fail(lock.error());
   const auto end = FreedomWatch(request.name, *context, *lock, request.key.has_value(), *signals).run();
   if (!end) return fail(end.error());

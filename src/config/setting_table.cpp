@@ -114,13 +114,6 @@ std::vector<Text> in_order(const Listed<Text>& listed) {
   return texts;
 }
 
-bool counts_for(const Option& row, std::string_view subcommand) {
-  return has_item(row.also_for, subcommand) ||
-         std::any_of(row.uses.begin(), row.uses.end(), [&](const OptionUse& use) {
-           return use.subcommands == k_with_a_store || has_item(use.subcommands, subcommand);
-         });
-}
-
 template <class T>
 void add_line(const Option& row, const Setting<T>& setting, std::string_view subcommand,
               Listed<std::string>& lines) {
@@ -140,6 +133,13 @@ std::string absolute_path(std::string_view path) {
 
 std::span<const Option* const> setting_options() {
   return k_rows;
+}
+
+bool counts_for(const Option& row, std::string_view subcommand) {
+  return has_item(row.also_for, subcommand) ||
+         std::any_of(row.uses.begin(), row.uses.end(), [&](const OptionUse& use) {
+           return use.subcommands == k_with_a_store || has_item(use.subcommands, subcommand);
+         });
 }
 
 const Option* find_setting(std::string_view name) {

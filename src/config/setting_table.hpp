@@ -21,6 +21,9 @@ std::span<const Option* const> setting_options();
 // nullptr: no setting has that name.
 const Option* find_setting(std::string_view name);
 
+// Whether the subcommand makes use of this setting.
+bool counts_for(const Option& row, std::string_view subcommand);
+
 // The settings' environment variables, in display order.
 std::vector<std::string_view> setting_variables();
 

@@ -50,6 +50,14 @@ void fit_waiting(Settings& settings, std::string_view subcommand) {
   if (subcommand == "force-release") settings.wait = {std::chrono::seconds(30)};
 }
 
+// `nonblock = true` in a file must not make lines that were written for flock(1) skip.
+void drop_others_settings(RawValues& values, std::string_view subcommand) {
+  std::erase_if(values, [&](const auto& entry) {
+    const Option* const row = find_setting(entry.first);
+    return entry.second.from_file() && row != nullptr && !counts_for(*row, subcommand);
+  });
+}
+
 bool has_lease(const Settings& settings) {
   return !std::holds_alternative<LocalUrl>(settings.url);
 }
@@ -73,6 +81,7 @@ Duration kill_after_within_lease(const Settings& settings) {
 Result<Settings> load_settings(const RawValues& flags, std::string_view subcommand) {
   Settings settings;
   KLOCK_TRY(values, collect_values(flags));
+  if (subcommand == "flock") drop_others_settings(values, subcommand);
   KLOCK_CHECK(read_settings(values, settings));
   KLOCK_CHECK(take_url(settings, values));
   fit_waiting(settings, subcommand);

@@ -9,16 +9,17 @@
 namespace klock {
 
 struct WaitPolicy {
-  bool wait = true;          // false: one attempt (-n)
-  Instant limit = k_never;   // give up at exactly this time (-w)
-  Duration first_contact{};  // a silent server is unreachable after this (--store-timeout)
-  Duration reconnect{};      // how long a queued waiter tries to reconnect
-  bool outlast = false;      // also wait for an unreachable store, even at first contact, until `limit`
+  bool wait = true;            // false: one attempt (-n)
+  Instant limit = k_never;     // give up at exactly this time (-w)
+  Duration first_contact{};    // a silent server is unreachable after this (--store-timeout)
+  Duration reconnect{};        // how long a queued waiter tries to reconnect
+  bool outlast = false;        // also wait for an unreachable store, even at first contact, until `limit`
+  Instant earliest_timeout{};  // before this, `limit` does not cut a request short
 
   // The deadline for a request that is sent now.
   Instant contact_deadline() const {
     const Instant contact = BootClock::now() + first_contact;
-    return wait ? std::min(limit, contact) : contact;
+    return wait ? std::min(std::max(limit, earliest_timeout), contact) : contact;
   }
 
   // While we wait for the store: called once when it becomes unreachable, and once when it is back, with the

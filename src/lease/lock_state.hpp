@@ -26,6 +26,7 @@ struct Holder {
   std::string client;                      // foreign: the programs that write such locks; a guess, "": none
   std::size_t servers = 0;                 // how many of LockState::servers have this hold
   bool shares = false;                     // a reader, or in a slot: there may be other holders
+  bool file_only = false;                  // has flock(2) on LockName::file, and nothing in the store
 };
 
 struct Waiter {

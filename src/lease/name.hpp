@@ -17,6 +17,8 @@ struct LockName {
   std::string typed = {};
   std::string old_key = {};  // the key in a klock that does not normalise names; empty: the same key
 
+  std::string file = {};  // when looking at a lock of `klock flock`: the real path that it stands for
+
   // For messages and KLOCK_NAME.
   const std::string& as_typed() const { return typed.empty() ? name : typed; }
 };

@@ -49,7 +49,7 @@ std::string holder_lines(const Holder& holder, const LockState& state) {
   if (holder.cooldown)
     return "  kept taken by --min-hold after " + describe_holder(holder) +
            "\n    free again: " + time_left(holder) + "\n";
-  std::string details = time_left(holder);
+  std::string details = holder.file_only ? "flock(2) on this host; not in this store" : time_left(holder);
   if (!holder.id.empty()) details = "id " + escape_text(holder.id, 64) + ", " + details;
   if (holder.fence != 0) details += ", fence " + std::to_string(holder.fence);
   details += spread(holder, state);

@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 
 #include <algorithm>
+#include <csignal>
 #include <initializer_list>
 
 namespace klock {
@@ -55,6 +56,10 @@ bool is_interactive_shell(const ProcessFacts& process) {
   struct stat input {};
   const bool is_fed = stat(process.path("fd/0").c_str(), &input) == 0 && !S_ISCHR(input.st_mode);
   return call.has('i') || (call.operand.empty() && !is_fed);
+}
+
+bool looks_like_background(const ProcessFacts& process) {
+  return process.ignores(SIGINT) && process.ignores(SIGQUIT);
 }
 
 bool changes_user(const ProcessFacts& process) {

@@ -12,6 +12,9 @@ bool is_shell(const ProcessFacts& process);
 // A shell that takes its commands from a person.
 bool is_interactive_shell(const ProcessFacts& process);
 
+// A script starts `command &` with INT and QUIT ignored. With job control this tells nothing.
+bool looks_like_background(const ProcessFacts& process);
+
 // sudo, su and their like.
 bool changes_user(const ProcessFacts& process);
 

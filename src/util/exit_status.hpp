@@ -12,9 +12,12 @@ enum ExitStatus : int {
   k_exit_warning = 1,  // doctor
   k_exit_danger = 2,   // doctor
   k_exit_usage = 64,
+  k_exit_bad_descriptor = 65,
+  k_exit_no_file = 66,
   k_exit_unavailable = 69,
   k_exit_internal = 70,
   k_exit_system = 71,
+  k_exit_no_room = 73,
   k_exit_busy = 75,
   k_exit_refused = 77,
   k_exit_config = 78,
@@ -40,6 +43,12 @@ constexpr int exit_status(ErrorKind kind) {
       return k_exit_refused;
     case ErrorKind::forced:
       return k_exit_lost;
+    case ErrorKind::bad_descriptor:
+      return k_exit_bad_descriptor;
+    case ErrorKind::no_file:
+      return k_exit_no_file;
+    case ErrorKind::no_room:
+      return k_exit_no_room;
     case ErrorKind::system:
       return k_exit_system;
     case ErrorKind::internal:

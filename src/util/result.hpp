@@ -11,16 +11,19 @@ namespace klock {
 // The few kinds of failure that someone can act on; cli/ maps each to one exit status.
 // What a lock can answer (held, busy, not mine, gone) is never an error: those are values.
 enum class ErrorKind {
-  usage,        // the command line is wrong                      64
-  config,       // a file or the environment is wrong             78
-  unreachable,  // the store gave no usable answer in time        69
-  not_ready,    // the store is there, but takes no locks now     69
-  unsafe,       // it does not keep the lock as well as asked     69
-  refused,      // the store understood us and said no            77
-  protocol,     // the other side does not speak our protocol     69
-  forced,       // somebody ended the hold                        79
-  system,       // an operating system call failed                71
-  internal      // a fault of klock itself                        70
+  usage,           // the command line is wrong                      64
+  config,          // a file or the environment is wrong             78
+  unreachable,     // the store gave no usable answer in time        69
+  not_ready,       // the store is there, but takes no locks now     69
+  unsafe,          // it does not keep the lock as well as asked     69
+  refused,         // the store understood us and said no            77
+  protocol,        // the other side does not speak our protocol     69
+  forced,          // somebody ended the hold                        79
+  bad_descriptor,  // of `flock`: FD is not open                     65
+  no_file,         // of `flock`: FILE cannot be opened              66
+  no_room,         // of `flock`: the disk is full or read-only      73
+  system,          // an operating system call failed                71
+  internal         // a fault of klock itself                        70
 };
 
 // `what` completes the sentence "klock: NAME: <what> (<store>); <hint>": lower case, no full stop, no secret.

@@ -65,7 +65,7 @@ def redis_kitchen(on_redis, tmp_path):
 def test_every_recipe_is_tested():
     source = pathlib.Path(__file__).read_text()
     untested = [heading for heading in recipes() if f'recipes()["{heading}"]' not in source]
-    assert not untested and len(recipes()) == 8
+    assert not untested and len(recipes()) == 9
 
 
 def test_cache(kitchen, tmp_path):
@@ -116,6 +116,18 @@ def test_document(redis_kitchen, redis, client):
 
 def crontab_command(line):
     return re.fullmatch(r"15 3 \* \* \* (.*)\n", line)[1].replace("\\%", "%")
+
+
+@pytest.mark.parametrize("number", range(5))
+def test_flock(kitchen, number):
+    assert len(recipes()["COMING FROM FLOCK"]) == 5
+    code = recipes()["COMING FROM FLOCK"][number].removeprefix("15 3 * * * ")
+    kitchen.program("job", code.replace("/var/lock/", "./").replace("local:", f"local:{kitchen.directory}/locks"))
+    for name in ("backup-this-host", "nightly-report"):
+        kitchen.program(name, "klock list --names | grep -c ^flock:; env -u FLOCKER job; echo second: $?")
+    for _ in range(2):
+        done = kitchen.run("job")
+        assert (done.status, done.out, done.err) == (0, f"{int('--url' not in code)}\nsecond: 1\n", "")
 
 
 def test_cron(kitchen):

@@ -6,7 +6,7 @@ import signal
 import uuid
 
 import pytest
-from support import shells
+from support import flock, shells
 from support.certificates import Authority
 from support.clusters import Cluster
 from support.independent import Independent
@@ -98,6 +98,15 @@ def test_readers_and_slots(store):
     assert store.run("run", "-n", "--slots", "2", "s", "--", "true").status == 75
     let_go(first)
     assert store.run("run", "-n", "--slots", "2", "s", "--", "true").status == 0
+
+
+@everywhere
+@pytest.mark.parametrize("line", ["exec 9>f; klock flock 9", "klock flock f sh -c 'cat <&7 &' 7<&0"])
+def test_flock(store, line):
+    script = flock.script_up(store, f"{line} && echo up; cat")
+    assert flock.in_store(store) == [flock.name_of(store)] and store.run("flock", "-n", "f", "true").status == 1
+    assert shells.finish(script) == 0 and script.err == ""
+    flock.await_free(store)
 
 
 @but_on_redlock

@@ -47,6 +47,10 @@ MADE = {
          "group/o", NOBODY, 0o644),
         ("nobody", "klock run --outcome-file o n true; look", "o", NOBODY, lambda umask: 0o666 & ~umask),
     ],
+    "flock_file.cpp": [
+        ("root", "install -o 1 -m 604 /dev/null a; klock flock a look", "a", 1, 0o604),
+        ("nobody", "klock flock a look", "a", NOBODY, lambda umask: 0o666 & ~umask),
+    ],
     "line_file.cpp": [
         ("root", "install -o 1 -m 604 /dev/null a; klock run --audit-file a n true; test -s a; look", "a", 1, 0o604),
         ("nobody", "klock run --audit-file a n true; look", "a", NOBODY, lambda umask: 0o640 & ~umask),

@@ -17,8 +17,8 @@ COMPLETIONS = surfaces.ROOT / "completions"
 FILES = {"bash": "klock.bash", "zsh": "_klock", "fish": "klock.fish"}
 # Accepted everywhere, but offered only where they mean something.
 NOT_OFFERED = {
-    "--json": {"run", "acquire", "renew", "check", "release", "wait", "watch", "force-release", "completion"},
-    "--key": {"list", "watch", "stats", "doctor", "completion"},
+    "--json": {"run", "flock", "acquire", "renew", "check", "release", "wait", "watch", "force-release", "completion"},
+    "--key": {"flock", "list", "watch", "stats", "doctor", "completion"},
 }
 
 ASK_BASH = r"""
@@ -108,7 +108,8 @@ def check_words(found, env):
         expect(found, shell, "klock acquire --if-unavailable ", ask("klock acquire --if-unavailable ", env),
                {"fail", "wait", "local", "run"})
         expect(found, shell, "klock run --on-lost ", ask("klock run --on-lost ", env), {"stop", "warn"})
-        for line in ("klock run x cat /etc/host", "klock run x -n -- cat /etc/host"):
+        for line in ("klock run x cat /etc/host", "klock run x -n -- cat /etc/host", "klock flock -n /etc/host",
+                     "klock flock -w 1 f cat /etc/host"):
             paths = {path.lstrip("/").removeprefix("etc/").rstrip("*") for path in ask(line, env)}
             expect(found, shell, line, paths, {"hosts", "hostname"}, exactly=False)
     expect(found, "bash", "klock run night:", ask_bash("klock run night:", env), {"a"})

@@ -9,7 +9,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 SUBCOMMANDS = (
-    "run", "acquire", "renew", "check", "release", "wait", "status", "list", "watch", "force-release", "log", "stats",
+    "run", "flock", "acquire", "renew", "check", "release", "wait", "status", "list", "watch", "force-release", "log", "stats",
     "once", "doctor", "completion"
 )
 
@@ -82,7 +82,8 @@ def header_statuses():
 
 
 def man_statuses(source):
-    return {int(value) for value in re.findall(r"^\.It (\d+)", man_section(source, "EXIT STATUS"), re.M)}
+    items = re.findall(r"^\.It (\d+(?:, \d+)*)", man_section(source, "EXIT STATUS"), re.M)
+    return {int(value) for item in items for value in item.split(", ")}
 
 
 def readme_statuses(text):

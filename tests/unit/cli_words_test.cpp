@@ -308,7 +308,8 @@ TEST(Help, FitsATerminalAndNamesEveryOption) {
       start = end + 1;
     }
     for (const Option* option : options_of(syntax)) {
-      const std::string written = option->name.empty() ? "  -c STRING " : option->written() + " ";
+      const std::string written =
+          " " + option->written() + " " + (option->name.empty() ? option->value.placeholder() : "");
       EXPECT_TRUE(has_words(text, written)) << written;
     }
   }

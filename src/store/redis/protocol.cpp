@@ -18,7 +18,7 @@ struct Meaning {
 };
 
 constexpr const char* k_login_hint =
-    "give a user and password in the URL, KLOCK_PASSWORD_FILE or REDISCLI_AUTH";
+    "give a user and password in the URL, KLOCK_PASSWORD_FILE, password-file or REDISCLI_AUTH";
 constexpr const char* k_wrong_login_hint =
     "check the user and the password (URL, KLOCK_PASSWORD_FILE, password-file or REDISCLI_AUTH)";
 constexpr const char* k_needless_login_hint =

@@ -1,0 +1,175 @@
+// SPDX-License-Identifier: MIT
+#include "commands/flock_keeper.hpp"
+#include "commands/make_claim.hpp"
+#include "commands/outage.hpp"
+#include "commands/own_hold.hpp"
+#include "commands/plan.hpp"
+#include "commands/run.hpp"
+#include "commands/waiting.hpp"
+#include "commands/waiting_line.hpp"
+#include "supervise/process_kind.hpp"
+#include "util/exit_status.hpp"
+#include "util/signal_set.hpp"
+
+#include <poll.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+
+#include <cerrno>
+#include <cstring>
+
+namespace klock {
+namespace {
+
+// Ends the wait of a process that is to become a keeper. Unlike TERM it means nothing once it is one.
+constexpr int k_give_up = SIGHUP;
+
+// For a line that has no lease to keep. Returns only if there is no command, or it cannot be run.
+int become_command(const FlockRequest& request) {
+  std::vector<std::string> words = command_of(request);
+  if (words.empty()) return k_exit_ok;
+  std::vector<char*> argv(words.size() + 1);
+  std::transform(words.begin(), words.end(), argv.begin(), [](std::string& word) { return word.data(); });
+  execvp(argv[0], argv.data());
+  const std::string why = std::strerror(errno);
+  report_failure(request.flags, request.name, {ErrorKind::system, "cannot run " + words[0] + ": " + why});
+  return k_exit_unavailable;
+}
+
+// Needs neither settings nor a store: the keeper has both.
+int unlock_file(const FlockRequest& request, const FlockFile& file) {
+  const auto lock = lock_of_descriptor(0, file.fd());
+  file.unlock();
+  if (lock) ask_keeper_of(*lock);
+  if (request.close) file.hide_from_command();
+  return become_command(request);
+}
+
+class Flock {
+ public:
+  Flock(const FlockRequest& request, const Context& context, FlockFile& file)
+      : request_(request), context_(context), file_(file) {}
+
+  Interruption go() { return told(command_of(request_).empty() ? lock_in_keeper() : lock()); }
+
+ private:
+  Interruption told(const Result<Interruption>& end) const {
+    if (end) return *end;
+    return {report_failure(context_.say, request_.name, context_.store->describe(), end.error())};
+  }
+
+  // The keeper does all the locking itself: in a container /proc/locks shows a lock only while the process
+  // that took it lives.
+  Result<Interruption> lock_in_keeper() {
+    const pid_t front = getpid();
+    shell_ = facts_of(getppid()).value_or(ProcessFacts{});
+    while (is_wrapper(shell_)) shell_ = facts_of(shell_.parent).value_or(ProcessFacts{});
+    KLOCK_TRY(signals, SignalReader::open());
+    KLOCK_TRY(keeper, KeeperFork::make());
+    if (keeper.pid == 0) {
+      signal(k_give_up, SIG_DFL);
+      const sigset_t give_up = only(k_give_up);
+      sigprocmask(SIG_SETMASK, &signals.original_mask(), nullptr);
+      sigprocmask(SIG_UNBLOCK, &give_up, nullptr);
+      prctl(PR_SET_PDEATHSIG, k_give_up);
+      ready_ = std::move(keeper.line);
+      _exit(getppid() == front ? told(lock()).status : k_exit_system);
+    }
+    std::optional<Interruption> interrupted;
+    if (wait_ready(keeper.line.get(), POLLIN, k_never, Interrupt{signals.fd()}) == Ready::interrupted) {
+      interrupted = report_interruption(context_, request_.name, signals);
+      kill(keeper.pid, k_give_up);
+    }
+    const int status = keeper.await().value_or(0);
+    if (interrupted) return *interrupted;
+    return Interruption{WIFEXITED(status) ? WEXITSTATUS(status) : k_exit_signal + WTERMSIG(status)};
+  }
+
+  Result<Interruption> lock() {
+    KLOCK_TRY(signal, stop_signal(context_.settings));
+    FlockLine line(request_, context_, file_, signal);
+    KLOCK_TRY(busy, line.lock_file());
+    if (busy) return Interruption{*busy};
+    if (!line.needs_store()) {
+      line.on_acquired();
+      return Interruption{become_command(request_)};
+    }
+    KLOCK_TRY(signals, SignalReader::open());
+    if (ready_) return acquire_and_keep(line, signals);
+    const Verdict verdict = run_flock_line(line, context_, signals);
+    const int status = verdict.report.exit_status;
+    const bool not_run =
+        verdict.report.outcome == "error" && (status == k_exit_not_found || status == k_exit_cannot_execute);
+    return Interruption{not_run ? k_exit_unavailable : status, verdict.die_of};
+  }
+
+  Result<Claim> claim_for_shell(const FlockLine& line) const {
+    KLOCK_TRY(claim, make_claim(line.store_request(), context_.settings));
+    claim.reclaim = context_.settings.on_gone.value == OnGone::reclaim;
+    claim.ancestors = ancestor_tokens();
+    claim.who = describe_self(shell_.name, {});
+    if (shell_.pid != 0) claim.who.pid = shell_.pid;
+    KLOCK_CHECK(context_.store->accepts(claim));
+    return claim;
+  }
+
+  // In the keeper. Returns only if there is no hold to keep.
+  Result<Interruption> acquire_and_keep(FlockLine& line, SignalReader& signals) {
+    KLOCK_TRY(claim, claim_for_shell(line));
+    const Interrupt interrupt{signals.fd()};
+    Outage outage(context_, !context_.store->has_leases());
+    OwnHold own(OwnHold::Purpose::flock, interrupt);
+    HeldLock hold{claim.lock.name, nullptr, {}};
+    const auto take = [&] {
+      const Context& context = outage.context();
+      WaitPolicy policy = wait_policy(context.settings, BootClock::now());
+      policy.is_own = [&](const Busy& busy) { return own.is_in_the_way(context, claim, busy); };
+      outage.observe(policy);
+      line.fit(policy);
+      WaitingLine waiting(context.say, hold.name, context.store->describe(), BootClock::now());
+      hold.session = context.store->session(claim);
+      return acquire(*hold.session, policy, interrupt, std::ref(waiting));
+    };
+    KLOCK_TRY(acquisition, outage.acquire_or_fall_back({claim}, take));
+    if (const auto* busy = std::get_if<Busy>(&acquisition)) {
+      line.on_busy(*busy);
+      return Interruption{
+          own.report(context_, hold.name, true, request_.busy_status).value_or(request_.busy_status)};
+    }
+    if (!std::holds_alternative<Lease>(acquisition)) return interruption(SIGTERM);
+    hold.lease = std::get<Lease>(acquisition);
+    outage.tell_fallback();
+    outage.note_fallback();
+    line.on_acquired();
+    if (!outage.is_locked()) return Interruption{k_exit_ok};
+    Error error = line.become_keeper_of(outage.context(), hold, claim.token.id(), shell_.pid, ready_);
+    static_cast<void>(hold.session->release(store_deadline(context_.settings), {}));
+    return tl::unexpected(std::move(error));
+  }
+
+  const FlockRequest& request_;
+  const Context& context_;
+  FlockFile& file_;
+  ProcessFacts shell_;  // whose descriptor is locked
+  Fd ready_;            // open: we are to become the keeper
+};
+
+}  // namespace
+
+int flock_command(const FlockRequest& request) {
+  auto file = request.fd ? FlockFile::inherit(*request.fd) : FlockFile::open(request.name);
+  if (!file) return report_failure(request.flags, request.name, file.error());
+  if (request.unlock) return unlock_file(request, *file);
+  auto context = open_context(request.flags, "flock");
+  if (!context) return report_failure(request.flags, request.name, context.error());
+  Settings& settings = context->settings;
+  settings.conflict_exit_code.value = request.busy_status;
+  // There the file's lock excludes, whatever becomes of the record.
+  if (!context->store->has_leases()) settings.on_gone.value = OnGone::reclaim;
+  const Interruption end = Flock(request, *context, *file).go();
+  context->settings_list.show();
+  if (end.die_of != 0) die_of(end.die_of);
+  return end.status;
+}
+
+}  // namespace klock

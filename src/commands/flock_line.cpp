@@ -1,0 +1,152 @@
+// SPDX-License-Identifier: MIT
+#include "commands/flock_line.hpp"
+
+#include "commands/flock_keeper.hpp"
+#include "commands/flock_state.hpp"
+#include "commands/plan.hpp"
+#include "commands/waiting.hpp"
+#include "flock/file_name.hpp"
+#include "flock/own_lock.hpp"
+#include "output/stdout.hpp"
+#include "util/exit_status.hpp"
+
+#include <fcntl.h>
+#include <sys/wait.h>
+
+namespace klock {
+namespace {
+
+// `flock -w .007` gets a free lock, even from a store that is far away.
+constexpr Duration k_least_store_time = std::chrono::seconds(1);
+
+}  // namespace
+
+FlockLine::FlockLine(const FlockRequest& request, const Context& context, FlockFile& file, int stop_signal)
+    : request_(request),
+      context_(context),
+      file_(file),
+      stop_signal_(stop_signal),
+      limit_(request.wait ? begun_ + *request.wait : k_never) {}
+
+FlockLine::~FlockLine() {
+  if (give_back_) file_.unlock();
+}
+
+Result<std::optional<int>> FlockLine::lock_file() {
+  const auto before = file_.is_inherited() ? lock_of_descriptor(0, fd()) : std::nullopt;
+  auto locked = file_.lock(is_shared(), begun_);
+  // A change of mode ends the old lock, even if the new one is not granted.
+  const bool kept = before && ask_keeper_of(*before);
+  if (locked && !*locked) {
+    if (limit_ == k_never && is_held_by_caller(file_identity(file_.link()), is_shared())) {
+      context_.say.tell(about(request_.name, "busy: this shell or its caller holds it already", {},
+                              "lock the file only once"));
+      return request_.busy_status != k_exit_ok ? request_.busy_status : k_exit_no;
+    }
+    locked = file_.lock(is_shared(), limit_);
+  }
+  KLOCK_CHECK(locked);
+  if (!*locked) return report_busy_file();
+  if (request_.close) file_.hide_from_command();
+  give_back_ = !before || before->shared != is_shared();
+  if (kept && !give_back_) return std::nullopt;
+  KLOCK_TRY(path, file_.path());
+  if (path.empty()) return std::nullopt;
+  name_ = flock_name(path);
+  lock_ = lock_of_descriptor(0, fd());
+  if (!lock_ && file_.is_inherited())
+    return failure(ErrorKind::system, "/proc does not show the file's lock, so its end would go unnoticed",
+                   "use klock flock FILE COMMAND");
+  settle_keepers(name_, is_shared());
+  return std::nullopt;
+}
+
+int FlockLine::report_busy_file() const {
+  if (request_.verbose || context_.say.verbose()) on_busy({.holder = holder_of_file(file_.link())});
+  return request_.busy_status;
+}
+
+RunRequest FlockLine::store_request() const {
+  RunRequest request = static_cast<const RunRequest&>(request_);
+  request.name = name_;
+  return request;
+}
+
+void FlockLine::fit(WaitPolicy& policy) const {
+  const Instant now = BootClock::now();
+  policy.wait = now < limit_ && context_.store->has_leases();
+  policy.limit = limit_;
+  policy.earliest_timeout = now + k_least_store_time;
+  if (!policy.wait || limit_ != k_never) policy.is_own = nullptr;
+}
+
+void FlockLine::on_busy(const Busy& busy) const {
+  if (!request_.verbose && !context_.say.verbose()) return;
+  std::string what = limit_ == begun_ ? "failed to get lock" : "timeout while waiting to get lock";
+  if (busy.holder) what += ": held by " + describe_holder(*busy.holder);
+  context_.say.tell(about(request_.name, what, context_.store->describe(), {}));
+}
+
+void FlockLine::on_acquired() {
+  give_back_ = false;
+  if (!request_.verbose) return;
+  const std::chrono::duration<double> time = BootClock::now() - begun_;
+  std::string text = "flock: getting lock took " + std::to_string(time.count()) + " seconds\n";
+  if (const auto argv = command_of(request_); !argv.empty()) text += "flock: executing " + argv[0] + "\n";
+  static_cast<void>(write_stdout(text));
+}
+
+Error FlockLine::become_keeper_of(const Context& context, HeldLock& hold, const std::string& id, pid_t shell,
+                                  Fd& ready) {
+  LockWatch watch(file_.link(), {shell, fd(), lock_.value_or(FileLock{})});
+  KeeperSocket socket(name_, watch.lock(), id);
+  file_.close();
+  if (file_.is_inherited()) fcntl(fd(), F_SETFD, 0);  // so that it is closed with the caller's others
+  give_back_ = true;                                  // should we get past the next line
+  return keep_while_locked({context, hold, id, watch, socket, stop_signal_}, ready);
+}
+
+bool FlockLine::is_left_to_others() const {
+  if (!lock_) return false;
+  if (file_.is_inherited()) return true;
+  // Orphans of the command become our children.
+  siginfo_t child{};
+  return !request_.close && waitid(P_ALL, 0, &child, WEXITED | WNOHANG | WNOWAIT) == 0;
+}
+
+bool FlockLine::hand_over(const Context& context, HeldLock& hold, const std::string& id, const HoldEnd& end) {
+  if (!is_left_to_others()) return false;
+  if (end.stopped != StopCause::none || end.order) {
+    stop_left_behind(hold.lease.deadline);
+    give_back_ = file_.is_inherited();
+    return false;
+  }
+  if (hold.lost || !lock_ || lock_of_descriptor(0, fd()) != lock_) return false;
+  const pid_t caller = file_.is_inherited() ? getppid() : 0;
+  auto keeper = KeeperFork::make();
+  if (keeper && keeper->pid == 0) {
+    become_keeper_of(context, hold, id, caller, keeper->line);
+    _exit(k_exit_system);
+  }
+  if (!keeper || keeper->await()) {
+    context.say.tell(about(request_.name, "cannot start the keeper", context.store->describe(),
+                           "processes that still have the file locked exclude only this host"));
+    return false;
+  }
+  // If those processes do not have the file after all, the store is free before we end.
+  file_.close();
+  if (!file_.is_inherited()) ask_keeper_of(*lock_);
+  return true;
+}
+
+void FlockLine::stop_left_behind(Instant deadline) const {
+  // The caller's own descriptor is no reason to stop the caller: the exit status tells it.
+  if (!lock_ || file_.is_inherited()) return;
+  const Instant kill_at = std::min(deadline, BootClock::now() + context_.settings.kill_after.value);
+  Backoff looks(std::chrono::milliseconds(2), std::chrono::milliseconds(50));
+  for (int signal = stop_signal_; signal_users(*lock_, signal);
+       signal = BootClock::now() < kill_at ? 0 : SIGKILL)
+    sleep_until(BootClock::now() + looks.next(), {});
+}
+
+}  // namespace klock

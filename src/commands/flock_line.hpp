@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: MIT
+#pragma once
+
+#include "commands/commands.hpp"
+#include "commands/context.hpp"
+#include "commands/hold.hpp"
+#include "flock/flock_file.hpp"
+#include "util/file_locks.hpp"
+
+namespace klock {
+
+// A line written for flock(1) takes two locks: flock(2) on its file, and then the lock of that path in the
+// store. This is the first one, and what it means for the second. For the main thread only.
+class FlockLine {
+ public:
+  // The arguments must outlive it. Unless the line succeeds, its end gives back what it has locked.
+  FlockLine(const FlockRequest& request, const Context& context, FlockFile& file, int stop_signal);
+  ~FlockLine();
+  FlockLine(const FlockLine&) = delete;
+  FlockLine& operator=(const FlockLine&) = delete;
+
+  // Blocks like FlockFile::lock(). nullopt: locked; else the exit status, and all has been said.
+  Result<std::optional<int>> lock_file();
+
+  // The rest is for the time after that. False for a pipe, and for a descriptor that has its keeper already.
+  bool needs_store() const { return !name_.empty(); }
+  RunRequest store_request() const;
+  int fd() const { return file_.fd(); }
+
+  // Leaves the store what is left of -w.
+  void fit(WaitPolicy& policy) const;
+  // As flock(1), these say nothing without --verbose.
+  void on_busy(const Busy& busy) const;
+  void on_acquired();
+
+  // Instead of a command: see keep_while_locked(). `shell` has the descriptor too.
+  Error become_keeper_of(const Context& context, HeldLock& hold, const std::string& id, pid_t shell,
+                         Fd& ready);
+
+  // After the command. True: other processes still have the file's lock, and a keeper has taken `hold` over.
+  // If klock has stopped the command, they are stopped too; that blocks for kill-after. Precondition: the
+  // guard has been reaped.
+  bool hand_over(const Context& context, HeldLock& hold, const std::string& id, const HoldEnd& end);
+
+  // Stops what the command has left behind with the file's lock, by `deadline`. Also for the guard.
+  void stop_left_behind(Instant deadline) const;
+
+ private:
+  bool is_shared() const { return request_.mode == Mode::shared; }
+  bool is_left_to_others() const;
+  int report_busy_file() const;
+
+  const FlockRequest& request_;
+  const Context& context_;
+  FlockFile& file_;
+  const int stop_signal_;
+  const Instant begun_ = BootClock::now();
+  const Instant limit_;
+  std::string name_;              // in the store
+  std::optional<FileLock> lock_;  // nullopt: /proc does not show it
+  bool give_back_ = false;
+};
+
+}  // namespace klock

@@ -1,0 +1,57 @@
+// SPDX-License-Identifier: MIT
+#include "flock/file_name.hpp"
+
+#include "util/digest.hpp"
+#include "util/percent.hpp"
+
+#include <unistd.h>
+
+#include <cstdlib>
+#include <memory>
+
+namespace klock {
+namespace {
+
+constexpr std::string_view k_key_space = "flock:";
+constexpr std::size_t k_longest_flock_name = 200;  // as any lock name
+constexpr std::size_t k_kept_end = 80;             // of a longer one, on each side of a digest
+
+// Names that look alike are one lock, but paths that look alike are two files: so only ASCII stays as it is.
+bool needs_escape(char c) {
+  return c <= ' ' || c > '~' || std::string_view("%:{}").find(c) != std::string_view::npos;
+}
+
+}  // namespace
+
+std::string real_path(const std::string& path) {
+  std::string rest;
+  for (std::string known = path;;) {
+    // Unlike realpath(3), getcwd(3) has no limit of length.
+    const std::unique_ptr<char, decltype(&std::free)> resolved(
+        known == "." ? getcwd(nullptr, 0) : realpath(known.c_str(), nullptr), &std::free);
+    if (resolved)
+      return resolved.get() == std::string_view("/") && !rest.empty() ? rest : resolved.get() + rest;
+    if (known == "." || known == "/") return path;
+    const std::size_t slash = known.rfind('/');
+    if (const std::string last = known.substr(slash + 1); !last.empty() && last != ".")
+      rest.insert(0, "/" + last);
+    known = slash == known.npos ? "." : known.substr(0, slash == 0 ? 1 : slash);
+  }
+}
+
+std::string flock_name(std::string_view path) {
+  std::string name(k_key_space);
+  for (const char c : path) name += needs_escape(c) ? percent_escape(c) : std::string(1, c);
+  if (name.size() <= k_longest_flock_name) return name;
+  return name.substr(0, k_kept_end) + ":" + sha256_hex(path).substr(0, 32) + ":" +
+         name.substr(name.size() - k_kept_end);
+}
+
+std::optional<std::string> flock_path(std::string_view name) {
+  if (!name.starts_with(k_key_space)) return std::nullopt;
+  auto path = percent_decode(name.substr(k_key_space.size()));
+  if (!path || !path->starts_with('/') || flock_name(*path) != name) return std::nullopt;
+  return path;
+}
+
+}  // namespace klock

@@ -1,0 +1,156 @@
+// SPDX-License-Identifier: MIT
+#include "flock/flock_file.hpp"
+
+#include "flock/file_name.hpp"
+#include "util/signal_set.hpp"
+
+#include <fcntl.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <time.h>
+
+#include <array>
+#include <cerrno>
+#include <climits>
+#include <cstring>
+
+namespace klock {
+namespace {
+
+// flock(2) has no timeout, so a signal interrupts it. The signal repeats, as the first may come before the
+// call.
+class Alarm {
+ public:
+  explicit Alarm(Instant when) {
+    sigevent event{};
+    event.sigev_notify = SIGEV_SIGNAL;
+    event.sigev_signo = SIGRTMIN;
+    is_set_ = when != k_never && timer_create(CLOCK_BOOTTIME, &event, &timer_) == 0;
+    if (!is_set_) return;
+    struct sigaction action {};
+    action.sa_handler = [](int) {};
+    sigaction(SIGRTMIN, &action, &old_action_);
+    const sigset_t alarm = only(SIGRTMIN);
+    sigprocmask(SIG_UNBLOCK, &alarm, &old_mask_);
+    const auto ns = when.time_since_epoch().count();
+    const itimerspec times{.it_interval = {0, 10'000'000},
+                           .it_value = {ns / std::nano::den, ns % std::nano::den}};
+    timer_settime(timer_, TIMER_ABSTIME, &times, nullptr);
+  }
+  ~Alarm() {
+    if (!is_set_) return;
+    timer_delete(timer_);
+    sigprocmask(SIG_SETMASK, &old_mask_, nullptr);
+    sigaction(SIGRTMIN, &old_action_, nullptr);
+  }
+  Alarm(const Alarm&) = delete;
+  Alarm& operator=(const Alarm&) = delete;
+
+  bool is_set() const { return is_set_; }
+
+ private:
+  bool is_set_ = false;
+  timer_t timer_{};
+  struct sigaction old_action_ {};
+  sigset_t old_mask_{};
+};
+
+// Returns 0 or an errno value.
+int flock_until(int fd, int operation, Instant limit) {
+  if (BootClock::now() < limit) {
+    const Alarm alarm(limit);
+    if (limit != k_never && !alarm.is_set()) return ENOMEM;
+    while (BootClock::now() < limit) {
+      if (::flock(fd, operation) == 0) return 0;
+      if (errno != EINTR) return errno;
+    }
+  }
+  return ::flock(fd, operation | LOCK_NB) == 0 ? 0 : errno;
+}
+
+tl::unexpected<Error> cannot_open(int code) {
+  ErrorKind kind = ErrorKind::no_file;
+  if (code == EROFS || code == ENOSPC) kind = ErrorKind::no_room;
+  if (code == ENOMEM || code == EMFILE || code == ENFILE) kind = ErrorKind::system;
+  return failure(kind, std::string("cannot open lock file: ") + std::strerror(code),
+                 code == ENOENT ? "does its directory exist?" : "");
+}
+
+}  // namespace
+
+Result<FlockFile> FlockFile::open(const std::string& path) {
+  FlockFile file;
+  file.path_ = path;
+  KLOCK_CHECK(file.open_as(O_RDONLY));
+  return file;
+}
+
+Result<FlockFile> FlockFile::inherit(int fd) {
+  // One that is close-on-exec cannot be the caller's.
+  if (fcntl(fd, F_GETFD) != 0)
+    return failure(ErrorKind::bad_descriptor, std::strerror(EBADF),
+                   "open it for klock, as in ( ... ) " + std::to_string(fd) + ">FILE");
+  FlockFile file;
+  file.inherited_ = fd;
+  return file;
+}
+
+// With fs.protected_regular, O_CREAT fails on another user's file in /tmp, even for root. So plain O_CREAT
+// comes last: only a dangling symbolic link needs it.
+Status FlockFile::open_as(int access) {
+  opened_.reset();
+  for (const int creation : {0, O_CREAT | O_EXCL, 0, O_CREAT}) {
+    opened_.reset(::open(path_.c_str(), access | creation | O_NOCTTY, 0666));
+    if (opened_) return {};
+    if (errno != ENOENT && errno != EEXIST) break;
+  }
+  return cannot_open(errno);
+}
+
+bool FlockFile::is_current() const {
+  struct stat ours {};
+  struct stat named {};
+  if (is_inherited() || fstat(fd(), &ours) != 0) return true;
+  return stat(path_.c_str(), &named) == 0 && named.st_dev == ours.st_dev && named.st_ino == ours.st_ino;
+}
+
+Result<bool> FlockFile::lock(bool shared, Instant limit) {
+  for (int access = O_RDONLY;;) {
+    const int code = flock_until(fd(), shared ? LOCK_SH : LOCK_EX, limit);
+    if (code == 0 && is_current()) return true;
+    if (code == EWOULDBLOCK || code == EACCES) return false;
+    // NFS grants an exclusive lock only on a file that is open for writing.
+    if ((code == EBADF || code == EIO) && !shared && !is_inherited() && access == O_RDONLY)
+      access = O_RDWR;
+    else if (code != 0)
+      return failure(code == ENOLCK || code == ENOMEM ? ErrorKind::system : ErrorKind::bad_descriptor,
+                     std::string("cannot lock the file: ") + std::strerror(code));
+    KLOCK_CHECK(open_as(access));
+  }
+}
+
+void FlockFile::unlock() const {
+  ::flock(fd(), LOCK_UN);
+}
+
+void FlockFile::hide_from_command() const {
+  fcntl(fd(), F_SETFD, FD_CLOEXEC);
+}
+
+std::string FlockFile::link() const {
+  return "/proc/self/fd/" + std::to_string(fd());
+}
+
+Result<std::string> FlockFile::path() const {
+  std::array<char, PATH_MAX> buffer;
+  const ssize_t length = readlink(link().c_str(), buffer.data(), buffer.size());
+  if (length <= 0 && is_inherited()) return system_failure("cannot find the file's path in /proc", errno);
+  if (length <= 0) return real_path(path_);
+  std::string found(buffer.data(), static_cast<std::size_t>(length));
+  constexpr std::string_view k_removed = " (deleted)";
+  if (found.ends_with(k_removed) && access(found.c_str(), F_OK) != 0)
+    found.resize(found.size() - k_removed.size());
+  return found.starts_with('/') ? found : std::string();
+}
+
+}  // namespace klock

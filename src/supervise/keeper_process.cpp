@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: MIT
+#include "supervise/keeper_process.hpp"
+
+#include "supervise/guard_descriptors.hpp"
+#include "util/procfs.hpp"
+#include "util/signal_set.hpp"
+
+#include <sys/prctl.h>
+#include <sys/signalfd.h>
+
+namespace klock {
+
+Fd become_keeper(int harmless) {
+  setsid();
+  prctl(PR_SET_NAME, k_keeper_name);
+  release_standard(harmless);
+  close_descriptors_of_caller();
+  // So that the caller's file system can be unmounted.
+  [[maybe_unused]] const int moved = chdir("/");
+  const sigset_t all = all_signals();
+  sigprocmask(SIG_SETMASK, &all, nullptr);
+  signal(SIGTERM, SIG_DFL);  // the shell may have had it ignored
+  const sigset_t terminate = only(SIGTERM);
+  return Fd(signalfd(-1, &terminate, SFD_CLOEXEC | SFD_NONBLOCK));
+}
+
+}  // namespace klock

@@ -1,0 +1,139 @@
+# SPDX-License-Identifier: MIT
+"""Whom `klock flock` excludes, and for how long."""
+import os
+import signal
+import subprocess
+
+import pytest
+from support import shells
+from support.flock import await_free, file_is_free, in_store, name_of, script_up
+from support.proc import alive, holds_for, wait_until
+
+# Each holds f until its standard input ends.
+FORMS = {
+    "command": "klock flock f sh -c 'echo up; cat'",
+    "close": "klock flock -o f -c 'echo up; cat'",
+    "left behind": "klock flock f sh -c 'cat <&7 &' 7<&0; echo up",
+    "subshell": "( klock flock -n 9 || exit; echo up; cat ) 9>f",
+    "exec": "exec 9>f; klock flock -n 9 || exit; echo up; cat",
+    "child of the shell": "exec 9>f 7<&0; klock flock 9; cat <&7 & exec 9>&-; echo up",
+    "--fd": "exec 9>f; klock flock --fd 9 true; echo up; cat",
+    "locked before": "exec 9>f; flock 9; klock flock 9; klock flock -n 9 && echo up; cat",
+}
+
+
+@pytest.mark.parametrize("form", FORMS)
+def test_the_store_is_held_as_long_as_the_file(store, form):
+    script = script_up(store, FORMS[form])
+    assert not file_is_free(store) and holds_for(lambda: in_store(store) == [name_of(store)], 0.1)
+    (holder,) = store.state("./f")["holders"]
+    assert holder["id"] and alive(holder["pid"])
+    assert shells.finish(script) == 0 and script.err == ""
+    await_free(store)
+    wait_until(lambda: [line.split()[2] for line in store.run("log", "./f").out.splitlines()] == ["acquired", "released"],
+               what="the log has both events")
+
+
+@pytest.mark.parametrize("form", ["left behind", "subshell", "--fd"])
+def test_on_another_host_that_is_a_container(on_redis, form):
+    container = ["unshare", "--mount", "--pid", "--fork", "--mount-proc", "--kill-child"]
+    if subprocess.run([*container, "true"], check=False).returncode != 0:
+        pytest.skip("needs root, and namespaces")
+    script = script_up(on_redis, f'exec {" ".join(container)} bash -c "$TEXT"',
+                       env={"TEXT": f"mount -t tmpfs none .; cd $PWD; trap exit TERM; ( {FORMS[form]} ); sleep 1000"})
+    assert file_is_free(on_redis) and holds_for(lambda: on_redis.run("flock", "-n", "f", "true").status == 1, 0.7)
+    script.popen.stdin.close()
+    assert on_redis.run("flock", "f", "true").status == 0
+    script.send(signal.SIGKILL)
+
+
+@pytest.mark.parametrize("end", ["exec 9>&-", "flock -u 9", "klock flock -u 9", "env -u KLOCK_URL klock flock -u 9"])
+def test_the_shell_lets_go_and_goes_on(store, end):
+    script = script_up(store, f"exec 9>f; klock flock 9 && {end} && echo up; read -r line")
+    assert "klock" not in end or not in_store(store)
+    await_free(store)
+    shells.finish(script)
+
+
+@pytest.mark.parametrize("shell", ["bash", "dash", "zsh"])
+def test_a_loop_never_meets_its_last_turn(on_redis, shell):
+    done = shells.run(on_redis, """turn() { klock flock -n $1 9 && echo had; }
+        for i in 1 2 3 4 5; do ( turn -s ) 9>f; turn -x 9>f; rm f; klock flock -n f echo had; done""", shell, timeout=30)
+    assert (done.out, done.err) == ("had\n" * 15, "")
+
+
+def test_a_keeper_keeps_no_pipe_open(store):
+    assert shells.run(store, 'exec 9>f; echo "<$(klock flock 9 2>&1)>"').out == "<>\n"
+
+
+def test_a_daemon_without_the_file_keeps_nothing(store):
+    script = script_up(store, "klock flock f sh -c 'cat <&7 3<&- &' 7<&0; klock flock -o f sh -c 'cat <&7 &' 7<&0; echo up")
+    assert not in_store(store) and file_is_free(store)
+    shells.finish(script)
+
+
+def test_busy_on_another_host(on_redis):
+    other = on_redis.hold(name_of(on_redis), "-s")
+    done = shells.run(on_redis, """klock flock -n f echo no; echo $?; klock flock -w .05 -E 7 f echo no; echo $?
+        exec 9>f; klock flock -n 9; echo $?; timeout .2 klock flock 9; echo $?; flock -n f echo free
+        klock flock -sn f echo shared""")
+    assert (done.out.split(), done.err) == (["1", "7", "1", "124", "free", "shared"], "")
+    waiter = on_redis.start("flock", "f", "true")
+    wait_until(lambda: on_redis.waiters("./f") == 1, what="it waits")
+    other.send(signal.SIGTERM)
+    assert waiter.wait() == 0
+
+
+def test_a_file_that_was_removed_meanwhile(store):
+    first = script_up(store, "flock f sh -c 'echo up; cat; rm f'")
+    waiter = store.start("flock", "f", "flock", "-n", "-E", "42", "f", "true")
+    wait_until(lambda: store.waiters("./f") == 1, what="it waits for the file")
+    shells.finish(first)
+    assert waiter.wait() == 42
+
+
+def test_with_the_local_store_only_the_file_excludes(on_local):
+    on_local.hold(name_of(on_local))
+    done = shells.run(on_local, "klock flock f echo a; klock flock 9 9>f && klock flock --url local:/proc/none f echo b")
+    assert (done.out, done.err) == ("a\nb\n", "")
+
+
+@pytest.mark.parametrize("path", ["a b", "a\n{}%\udcff", "é", "/".join(["long" * 50] * 8)])
+def test_any_path(store, path):
+    os.makedirs(os.path.join(store.directory, path))
+    os.symlink(path, os.path.join(store.directory, "f"))
+    script = script_up(store, FORMS["command"])
+    (listed,) = in_store(store)
+    assert store.state("./" + path)["name"] == listed and not store.is_free(listed)
+    assert store.run("flock", "-n", path + "2", "true").status == 0
+    shells.finish(script)
+
+
+@pytest.mark.parametrize("line", ["klock flock f klock flock f true", "flock -o f klock flock f true",
+                                  "exec 9>f; klock flock 9; klock flock -E 0 f true; exit"])
+def test_nobody_waits_for_himself(store, line):
+    done = shells.run(store, line)
+    assert done.status == 1 and "holds it already" in done.err
+
+
+def test_a_name_and_a_file_are_two_locks(store):
+    done = shells.run(store, "klock run $PWD/f -- klock flock -n $PWD/f klock status $PWD/f")
+    assert done.status == 0 and done.out.count("held by") == 2
+
+
+@pytest.mark.parametrize("line", ["exec flock f sh -c 'echo up; cat'", "exec 9>f; flock 9; echo up; read -r line"])
+def test_an_untouched_line_is_shown_but_not_ended(store, line):
+    script = script_up(store, line)
+    assert [holder["pid"] for holder in store.state("f")["holders"]] == [script.pid]
+    forced = store.run("force-release", "--yes", "--now", "./f")
+    assert forced.status == 1 and "cannot end" in forced.err and f"kill {script.pid}" in forced.err
+    assert store.run("wait", "-w", "100ms", "./f").status == 75
+    shells.finish(script)
+    assert store.run("wait", "./f").status == 0
+
+
+def test_users_exclude_each_other(host):
+    script = script_up(host.nobody, "umask 022; " + FORMS["exec"])
+    assert host.root.run("flock", "-n", "f", "true").status == host.daemon.run("flock", "-n", "f", "true").status == 1
+    assert [holder["user"] for holder in host.daemon.state("./f")["holders"]] == ["nobody"]
+    assert host.root.run("force-release", "--yes", "./f").status == 0 and script.wait() == 143

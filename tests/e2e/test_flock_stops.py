@@ -1,0 +1,68 @@
+# SPDX-License-Identifier: MIT
+"""What holds a file through `klock flock` does not outlive the lease."""
+import signal
+
+import pytest
+from support import shells
+from support.flock import await_free, file_is_free, in_store, name_of, script_up
+from support.proc import SLOW, holds_for, wait_until
+
+# The script, and its status once it has been stopped.
+FORMS = {
+    "command": ("klock flock {} f sh -c 'setsid sleep 1000 & echo up; sleep 1000'", 79),
+    "descriptor": ("exec 9>f; klock flock {} 9; (trap '' TERM; echo up; sleep 1000); true", 143),
+    "left behind": ("klock flock {} f sh -c 'setsid sleep 1000 &'; echo up", 0),
+    "--fd": ("exec 9>f; klock flock {} --fd 9 sh -c 'echo up; sleep 1000'; exit", 79),
+}
+
+
+@pytest.mark.parametrize("form", FORMS)
+@pytest.mark.parametrize("how", [[], ["--now"]])
+def test_forced(store, form, how):
+    text, status = FORMS[form]
+    script = script_up(store, text.format("--kill-after 100ms"))
+    assert store.run("force-release", "--yes", "--reason", "stuck", *how, "./f").status == 0
+    assert script.wait() == status
+    await_free(store)
+    assert "reason: stuck" in script.err
+
+
+@pytest.mark.parametrize("form", FORMS)
+def test_the_server_hangs(on_redis, redis, form):
+    text, status = FORMS[form]
+    script = script_up(on_redis, text.format(f"--ttl {SLOW}"))
+    redis.freeze()
+    wait_until(lambda: file_is_free(on_redis), what="all that had the file is dead")
+    assert script.wait() == status and "lease" in script.err
+
+
+def test_the_keeper_renews_and_notices_a_loss(on_redis, client):
+    script = script_up(on_redis, f"exec 9>f; klock flock --ttl {SLOW} 9; echo up; read -r line")
+    key = "klock:" + name_of(on_redis)
+    assert holds_for(lambda: client.exists(key), 1.2 * SLOW)
+    client.set(key, "somebody else")
+    assert script.wait() == 143 and "lost" in script.err and client.get(key) == "somebody else"
+
+
+def test_term_to_the_keeper_stops_the_script_first(store):
+    script = script_up(store, "exec 9>f; klock flock 9; trap 'klock list --names; exit 3' TERM; echo up; read -r line")
+    store.start_program("sh", "-c", f"kill {shells.keeper(store)}").wait()
+    assert script.wait() == 3 and name_of(store) in script.out
+    await_free(store)
+
+
+def test_a_killed_klock_keeps_the_file_until_the_command_is_dead(store, signal_log):
+    holder = store.start("flock", "-o", "--ttl", "3m", "--kill-after", "1m", "f", *signal_log.command)
+    signal_log.wait_ready()
+    holder.send(signal.SIGKILL)
+    signal_log.wait_for(signal.SIGTERM)
+    assert not file_is_free(store) and in_store(store)
+    signal_log.end()
+    await_free(store)
+
+
+def test_the_server_is_down(on_redis, redis):
+    redis.kill()
+    done = shells.run(on_redis, """klock flock -E 0 f echo no; echo $?; exec 9>f; klock flock 9; echo $?; flock -n f echo free
+        klock flock --if-unavailable run 9 && ! flock -n f true""")
+    assert (done.status, done.out.split()) == (0, ["69", "69", "free"])

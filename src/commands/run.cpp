@@ -241,10 +241,13 @@ class Run {
       explain("the check of --unless says that the work is not done");
     }
     const bool warned = warn(warn_of_program(plan_.job.program, request_.shell_command));
-    KLOCK_TRY(hold, start(job));
+    // Before the start: on the local store the guard cannot add the cooldown if we are killed.
+    const Status counted = locks_->count_min_hold(true);
+    auto started = start(job);
+    if (!started) (void)locks_->count_min_hold(false);
+    KLOCK_TRY(hold, std::move(started));
     outage_.note_fallback();
-    if (const auto counted = locks_->count_min_hold(true); !counted)
-      tell_unwritten(context(), request_.name, counted.error().what);
+    if (!counted) tell_unwritten(context(), request_.name, counted.error().what);
     auto watch = outage_.watch_return();
     KLOCK_TRY(end, hold->run(warned));
     watch.reset();

@@ -128,8 +128,8 @@ class LockSession {
   // After complete(): an error if the lock was released, but the mark could not be written.
   virtual Status marked() const { return {}; }
 
-  // Sets whether Claim::min_hold applies at the release. It is off at first, because it applies only once the
-  // command has started. No effect on a joined hold. Errors: system.
+  // Sets whether Claim::min_hold applies at the release. It is off at first, because it applies only to a
+  // command that is started. No effect on a joined hold. Errors: system.
   virtual Status count_min_hold(bool counts) = 0;
 
   // Called once the command has started, for work that should not delay that start.

@@ -33,7 +33,7 @@ def parse():
     parser.add_argument("--no-peers", action="store_true", help="without etcdctl, redis-cli and redis-py")
     parser.add_argument("--json", metavar="FILE", help="write the figures there too")
     parser.add_argument("--readme", metavar="FILE", nargs="?", const="-",
-                        help="measure what the table in README.md tells, and print it, or put it into FILE")
+                        help="measure the tables of tests/bench/README.md, and print them, or put them into FILE")
     parser.add_argument("--klock", default=os.environ.get("KLOCK", HERE / "../../build/release/klock"))
     options = parser.parse_args()
     options.klock = os.path.abspath(options.klock)

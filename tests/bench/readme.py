@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: MIT
-"""The part of README.md that says what klock costs, out of what has been measured."""
+"""The tables in tests/bench/README.md, and the headline figures that the main README takes from them."""
 import datetime
 import os
+import pathlib
 import platform
 import re
 import subprocess
@@ -9,11 +10,13 @@ import subprocess
 from report import text as number
 
 BEGIN, END = "<!-- what follows is printed by tests/bench/bench.py --readme -->", "<!-- until here -->"
+PAGE = pathlib.Path(__file__).resolve().with_name("README.md")
+MAIN_PAGE = PAGE.parents[2] / "README.md"
 MEASURES = ("wrap", "handover", "contend", "idle", "recovery", "growth")
 PEERS = ("etcdctl", "redis-cli", "redis-py")
-HEAD = ("what", "Redis", "local", "best neighbour", "flock(1)")
+HEAD = ("what", "Redis", "local", "best other tool on a server", "flock(1)")
 COUNTS = ("1", "10", "100", "1,000")
-GROWTH_HEAD = ("so many locks, or waiters", *COUNTS)
+GROWTH_HEAD = ("N locks, or N waiters", *COUNTS)
 
 
 class Figure:
@@ -60,12 +63,12 @@ FIGURES = (
     Figure("`klock run x -- true`", "wrap", "median ms", " ms", "/flock"),
     *(Figure(f"from the end of one command to the start of the next, {waiters}", "handover", "median ms", " ms", "/flock",
              waiters=waiters.split()[0]) for waiters in ("1 waiter", "20 waiters", "100 waiters")),
-    Figure("... overtaken, 20 waiters", "handover", "overtaken", waiters="20"),
-    Figure("sections a second, 8 processes again and again", "contend", "sections/s", "", "/flock", best=max),
+    Figure("... waiters served out of order, with 20", "handover", "overtaken", waiters="20"),
+    Figure("short commands per second, with 8 processes competing for one lock", "contend", "sections/s", "", "/flock", best=max),
     Figure("commands of an idle waiter to the server in 15 s, a lease", "idle", "commands in 15 s", who=(" waiter",)),
     of_holder_and_waiter("memory (PSS) of a holder, klock with its guard; of a waiter", "PSS MiB", " MiB"),
     of_holder_and_waiter("CPU of an idle holder; of a waiter, a minute", "CPU ms/min", " ms"),
-    Figure("klock, or its like, killed: both commands run at once for", "recovery", "both ran (worst)"),
+    Figure("the locking tool is killed: both commands run at once for", "recovery", "both ran (worst)"),
     Figure("... the next one starts after the old one's end within", "recovery", "next after the old one's end ms", " ms"),
     Figure("the holder's host is gone, lease 4 s: the next one starts within", "recovery", "next after the kill ms", " ms",
            who=(" host",)),
@@ -91,12 +94,12 @@ class Growth:
 def growing():
     for store in ("Redis", "local"):
         tool = f"klock {store.lower()}"
-        yield Growth(f"{store}: `klock run x -- true` while so many locks are held", "growth-locks", tool, "run ms", " ms", "/flock")
+        yield Growth(f"{store}: `klock run x -- true` while N locks are held", "growth-locks", tool, "run ms", " ms", "/flock")
         yield Growth(f"{store}: `klock status x` then", "growth-locks", tool, "status ms", " ms")
         yield Growth(f"{store}: `klock list` then", "growth-locks", tool, "list ms", " ms")
         if store == "Redis":
             yield Growth("Redis: commands of each holder to the server in 15 s", "growth-locks", tool, "of each in 15 s")
-        yield Growth(f"{store}: from one command to the next with so many waiters", "growth-waiters", tool, "median ms", " ms",
+        yield Growth(f"{store}: from one command to the next with N waiters", "growth-waiters", tool, "median ms", " ms",
                      "/flock")
         yield Growth(f"{store}: memory (PSS) of a waiter", "growth-waiters", tool, "PSS MiB", " MiB")
         if store == "Redis":
@@ -138,8 +141,23 @@ def text(results):
                         markdown(GROWTH_HEAD, [row.row(results) for row in GROWTH]), END))
 
 
+def headline(page):
+    """The figures of the main README, from a page that has the tables."""
+    def times(figure):
+        row = re.search(rf"^\| {re.escape(figure.name)} \|(.*)", page, re.M)[1]
+        redis, local, _, flock = (re.sub(".* x flock, ", "", cell).strip() for cell in row.split("|")[:4])
+        return [local, redis, flock]
+
+    return markdown(("", "klock, this host", "klock, Redis on loopback", "flock"),
+                    [["lock, run `true`, release", *times(FIGURES[0])],
+                     ["from the end of one job to the start of the one that waited", *times(FIGURES[1])]])
+
+
 def put_into(path, results):
     old = path.read_text(encoding="utf-8")
     part = re.compile(f"{re.escape(BEGIN)}.*?{re.escape(END)}", re.S)
     assert len(part.findall(old)) == 1, f"{path} has no place for it, between {BEGIN} and {END}"
-    path.write_text(part.sub(lambda _: text(results), old), encoding="utf-8")
+    new = part.sub(lambda _: text(results), old)
+    path.write_text(new, encoding="utf-8")
+    if path.resolve() == PAGE:
+        MAIN_PAGE.write_text(MAIN_PAGE.read_text(encoding="utf-8").replace(headline(old), headline(new)), encoding="utf-8")

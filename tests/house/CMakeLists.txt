@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
 # The rules of the house.
-foreach(rule include_direction docs_compare script_keys bench_table file_calls)
+foreach(rule include_direction docs_compare script_keys bench_table file_calls readme_commands)
   klock_test(house.${rule} COMMAND ${KLOCK_PYTHON} ${rule}.py)
   klock_test(house.${rule}_finds_faults COMMAND ${KLOCK_PYTHON} ${rule}.py --self-test)
 endforeach()

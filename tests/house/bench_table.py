@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""What README.md says of klock's costs has the rows and columns that tests/bench/bench.py --readme prints.
+"""tests/bench/README.md has the rows and columns that bench.py --readme prints, and the main README has its figures.
 
 --self-test: the comparison finds a row, a column and a table that differ."""
 
@@ -53,7 +53,7 @@ def self_test():
     row = whole[0].splitlines(keepends=True)[3]
     assert len(differences(page(whole[0].replace(row, ""), whole[1]))) == 1
     assert len(differences(page(whole[0].replace(row, row + "| one more | 1 | 1 | 1 | 1 |\n"), whole[1]))) == 1
-    assert len(differences(page(whole[0].replace("best neighbour", "neighbour"), whole[1]))) == 2
+    assert len(differences(page(whole[0].replace("best other", "other"), whole[1]))) == 2
     first = whole[0].splitlines(keepends=True)[2]
     assert differences(page(whole[0].replace(row, "").replace(first, row + first), whole[1]))
 
@@ -62,7 +62,10 @@ def main():
     if "--self-test" in sys.argv:
         self_test()
         return 0
-    found = differences((surfaces.ROOT / "README.md").read_text())
+    page = readme.PAGE.read_text()
+    found = differences(page)
+    if not found and readme.headline(page) not in readme.MAIN_PAGE.read_text():
+        found.append("the main README should have:\n" + readme.headline(page))
     print("\n".join(found))
     return 1 if found else 0
 

@@ -51,16 +51,12 @@ def compare_help_with_man(helps, pages):
 
 
 def compare_readme(helps, readme):
-    everything = {option: value for options in helps.values() for option, value in options.items()}
+    everything = {option for options in helps.values() for option in options}
     return inventions(surfaces.readme_options(readme), "README.md", everything, "the --help texts")
 
 
-def compare_statuses(man, readme):
-    header = surfaces.header_statuses()
-    in_man = surfaces.man_statuses(man)
-    return differences(header, "exit_status.hpp", in_man, "klock(1)") + differences(
-        header, "exit_status.hpp", surfaces.readme_statuses(readme) | {0}, "README.md"
-    )
+def compare_statuses(man):
+    return differences(surfaces.header_statuses(), "exit_status.hpp", surfaces.man_statuses(man), "klock(1)")
 
 
 def compare_subcommands(top_help, pages):
@@ -144,7 +140,7 @@ def compare_all():
     return (
         compare_help_with_man(helps, pages)
         + compare_readme(helps, readme)
-        + compare_statuses(pages["klock(1)"], readme)
+        + compare_statuses(pages["klock(1)"])
         + compare_subcommands(texts[None], pages)
         + broken_references(pages)
         + check_configuration(helps, pages["klock(1)"])
@@ -159,7 +155,7 @@ def self_test():
     assert options_of(pages, "run")["--wait"] is True
     assert options_of(pages, "run")["-n"] is False
     assert set(options_of(pages, "check")) == {"--left", "--token", "--token-file"}
-    assert surfaces.readme_options("## Options\n\n| `-E`, `--code N` | x |\n") == {"-E": True, "--code": True}
+    assert surfaces.readme_options("`flock -a`, `--now`\n    klock run -E 0 x  # -b\n") == {"-E", "--now"}
     assert differences({"-a": True}, "l", {}, "r") == ["-a: in l, not in r"]
     assert differences({}, "l", {"-a": True}, "r") == ["-a: in r, not in l"]
     assert len(differences({"-a": True}, "l", {"-a": False}, "r")) == 1

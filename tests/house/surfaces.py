@@ -66,14 +66,9 @@ def man_options(source, subcommand=None):
 
 
 def readme_options(text):
-    """The first column of the table under "## Options"."""
-    section = re.search(r"^## Options$(.*?)(^## |\Z)", text, re.M | re.S).group(1)
-    options = {}
-    for line in section.splitlines():
-        if line.startswith("| `"):
-            cell = line.replace("\\|", "/").split("|")[1]
-            options.update(parse_spec(cell.replace("`", "")))
-    return options
+    """Those in its klock commands, and those that stand alone in backquotes."""
+    quoted = re.findall(r"(?<![\w/])klock [a-z][^`#\n]*|`-[^`]*`", text)
+    return {option for words in quoted for option in parse_spec(words)}
 
 
 def header_statuses():
@@ -84,9 +79,3 @@ def header_statuses():
 def man_statuses(source):
     items = re.findall(r"^\.It (\d+(?:, \d+)*)", man_section(source, "EXIT STATUS"), re.M)
     return {int(value) for item in items for value in item.split(", ")}
-
-
-def readme_statuses(text):
-    section = re.search(r"^## Exit status$(.*?)(^## |\Z)", text, re.M | re.S).group(1)
-    cells = [line.split("|")[1] for line in section.splitlines() if line.startswith("| ")]
-    return {int(value) for cell in cells for value in re.findall(r"\d+", cell)}

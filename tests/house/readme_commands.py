@@ -1,0 +1,114 @@
+# SPDX-License-Identifier: MIT
+"""The README is short and links every manual page; its klock commands work, and print what it shows. The commands that
+build and install are run by tests/package.
+
+--self-test: a wrong command and a wrong output are found."""
+
+import os
+import pathlib
+import re
+import subprocess
+import sys
+import tempfile
+
+import surfaces
+
+sys.path.insert(0, str(surfaces.ROOT / "tests/e2e"))
+from support.proc import wait_until  # noqa: E402
+from support.servers import RedisServer  # noqa: E402
+
+MOST_LINES = 120
+VARYING = {r"redis://[\w.:]+": "URL", r"(uid )?[\w.-]+@[\w.-]+": "WHO", r"id [0-9a-f]{12}\b": "ID",
+           r"(\d+(ms|[smhd]))+\b": "TIME", r"\d+": "N"}
+
+
+def shape(output):
+    for pattern, word in VARYING.items():
+        output = re.sub(pattern, word, output)
+    return output
+
+
+class Reader:
+    """Types the README's lines, with /etc/klock and /var/lock in a directory of its own."""
+
+    def __init__(self, directory, url):
+        self.directory, self.url, self.jobs = directory, url, []
+        self.env = {"PATH": f"{os.path.dirname(os.environ['KLOCK'])}:/usr/bin:/bin", "HOME": str(directory),
+                    "KLOCK_CONFIG": f"{directory}/etc/klock.toml"}
+        for name in ("import", "sync", "report", "job"):
+            script = directory / f"{name}.sh"
+            script.write_text(f"#!/bin/sh\necho >>{name}.ran\n" + ("exec sleep 1000\n" if name == "import" else ""))
+            script.chmod(0o755)
+
+    def start(self, line):
+        for shown, ours in (("sudo ", ""), ("/etc/klock", "etc"), ("/var/lock", "."), ("redis://redis.example.com", self.url)):
+            line = line.replace(shown, ours)
+        self.jobs.append(subprocess.Popen(["sh", "-c", line], cwd=self.directory, env=self.env, text=True,
+                                          stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT))
+        return self.jobs[-1]
+
+    def run(self, line):
+        job = self.start(line)
+        return job.communicate(timeout=60)[0], job.returncode
+
+    def runs_of(self, name):
+        path = self.directory / f"{name}.ran"
+        return len(path.read_text()) if path.exists() else 0
+
+
+def set_up(reader, text):
+    for line in re.findall(r"^    (.*/etc/klock.*|klock .*)$", text, re.M):
+        output, status = reader.run(line)
+        if status not in ((0, 1) if "doctor" in line else (0,)):  # a server that has just started gets a warning
+            yield f"{line}: {output}"
+
+
+def terminal(reader, text):
+    examples = re.findall(r"^    \$ (.*?) *(?:#.*)?\n((?:    [^$].*\n)*)", text, re.M)
+    assert len(examples) >= 5
+    for line, shown in examples:
+        if line.endswith("&"):
+            reader.start("exec " + line[:-1])
+            wait_until(lambda: reader.runs_of("import"), timeout=30, what="the job runs")
+        elif shape(output := reader.run(line)[0]) != shape(re.sub("(?m)^    ", "", shown)):
+            yield f"{line} prints:\n{output}"
+
+
+def silent_lines(reader, text):
+    crontab = re.findall(r"^    (?:[\d*/]+ ){5}(.*)$", text, re.M)
+    table = re.findall(r"^\|.* \| `([^`]*klock [^`]*)`", text, re.M)
+    for line in crontab + table:
+        if (end := reader.run(line.replace("\\", ""))) != ("", 0):
+            yield f"{line}: {end}"
+    if (runs := [reader.runs_of(name) for name in ("sync", "report", "job")]) != [1, 1, 4]:
+        yield f"the jobs ran {runs} times"
+
+
+def faults(text):
+    found = [f"{page.name} is not linked" for page in (surfaces.ROOT / "man").iterdir() if f"(man/{page.name})" not in text]
+    if text.count("\n") > MOST_LINES:
+        found.append(f"more than {MOST_LINES} lines")
+    with tempfile.TemporaryDirectory() as scratch:
+        server = RedisServer(pathlib.Path(scratch))
+        reader = Reader(pathlib.Path(scratch), server.url)
+        try:
+            return [*found, *set_up(reader, text), *terminal(reader, text), *silent_lines(reader, text)]
+        finally:
+            for job in reader.jobs:
+                job.terminate()
+                job.wait(60)
+            server.kill()
+
+
+def main():
+    text = (surfaces.ROOT / "README.md").read_text()
+    if "--self-test" in sys.argv:
+        wrong = text.replace("has ended", "is over").replace("acquire -n", "acquire -N") + "\n" * MOST_LINES
+        return len(faults(wrong)) != 3
+    found = faults(text)
+    print("\n".join(found))
+    return bool(found)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "commands/flock_keeper.hpp"
 
+#include "flock/lock_users.hpp"
 #include "lease/hold_mark.hpp"
 #include "lease/renewer.hpp"
 #include "supervise/guard_descriptors.hpp"
@@ -50,7 +51,7 @@ class FlockKeeper {
                                 pollfd{renewer_.event_fd(), POLLIN, 0}, pollfd{watch_.fd(), POLLIN, 0},
                                 pollfd{timer_.get(), POLLIN, 0}};
       if (poll(fds.data(), fds.size(), -1) < 0) continue;
-      if (watch_.has_ended()) release_and_end();
+      if (watch_.has_ended() && !users_.any_alive()) release_and_end();
       if (fds[0].revents != 0) {
         terminate.reset();
         stop("the keeper was sent TERM");
@@ -65,8 +66,8 @@ class FlockKeeper {
  private:
   void answer() {
     question_ = options_.socket.take_question();
-    if (!watch_.is_held()) release_and_end();
-    if (!lost_) KeeperSocket::answer_held(question_);
+    if (!watch_.is_held() && !users_.any_alive()) release_and_end();
+    if (!stopping_) KeeperSocket::answer_held(question_);
     question_.reset();
   }
 
@@ -90,7 +91,7 @@ class FlockKeeper {
     if (now < kill_at()) return;
     killing_ = true;
     // Another user's processes can only be waited for.
-    const bool reached = signal_users(watch_.lock(), SIGKILL);
+    const bool reached = users_.signal(SIGKILL);
     if (!reached && lost_) release_and_end();
     kill_at_ = BootClock::now() + (reached ? k_kill_again : 10 * k_kill_again);
   }
@@ -105,7 +106,7 @@ class FlockKeeper {
         lost.removed ? describe_release(*lost.removed) : "the lease was lost: " + lost.why;
     if (lost.removed || stops_when_lost() || stopping_) return stop(why);
     why_ = why;
-    tell(why, "only this host is excluded from now on (--on-lost warn)");
+    tell(why, "other hosts can take the lock now (--on-lost warn)");
     release_and_end();
   }
 
@@ -113,7 +114,7 @@ class FlockKeeper {
     if (std::exchange(stopping_, true)) return;
     why_ = why;
     tell(why, "stopping the processes that hold the file");
-    signal_users(watch_.lock(), options_.signal);
+    users_.signal(options_.signal);
     kill_at_ = BootClock::now() + kill_after_within_lease(settings_);
   }
 
@@ -146,9 +147,10 @@ class FlockKeeper {
   const FlockKeeperOptions& options_;
   const Settings& settings_;
   LockWatch& watch_;
-  Fd mark_;      // for --stale: the hold is not dead while we live
-  Fd timer_;     // counts time in suspend, which poll(2) does not
-  Fd question_;  // being answered
+  LockUsers users_{watch_.lock()};  // empty until a stop
+  Fd mark_;                         // for --stale: the hold is not dead while we live
+  Fd timer_;                        // counts time in suspend, which poll(2) does not
+  Fd question_;                     // being answered
   std::atomic<Instant> deadline_;
   Renewer renewer_;
   std::string why_ = "the file was closed or unlocked";  // for the log

@@ -6,6 +6,7 @@
 #include "commands/plan.hpp"
 #include "commands/waiting.hpp"
 #include "flock/file_name.hpp"
+#include "flock/lock_users.hpp"
 #include "flock/own_lock.hpp"
 #include "output/stdout.hpp"
 #include "util/exit_status.hpp"
@@ -13,11 +14,24 @@
 #include <fcntl.h>
 #include <sys/wait.h>
 
+#include <algorithm>
+#include <cerrno>
+
 namespace klock {
 namespace {
 
 // `flock -w .007` gets a free lock, even from a store that is far away.
 constexpr Duration k_least_store_time = std::chrono::seconds(1);
+
+// Whether a klock beside us has locked this very descriptor, and has no keeper for it yet.
+bool is_being_taken(const FileLock& lock) {
+  const auto locker = facts_of(lock.locker);
+  if (!locker || locker->state == 'Z' || locker->name != facts_of(getpid()).value_or(ProcessFacts{}).name)
+    return false;
+  const std::vector<ProcessFacts> callers = ancestor_processes();
+  return std::none_of(callers.begin(), callers.end(),
+                      [&](auto& caller) { return caller.pid == lock.locker; });
+}
 
 }  // namespace
 
@@ -32,13 +46,13 @@ FlockLine::~FlockLine() {
   if (give_back_) file_.unlock();
 }
 
-Result<std::optional<int>> FlockLine::lock_file() {
+Result<std::optional<int>> FlockLine::await_file() {
   const auto before = file_.is_inherited() ? lock_of_descriptor(0, fd()) : std::nullopt;
   auto locked = file_.lock(is_shared(), begun_);
   // A change of mode ends the old lock, even if the new one is not granted.
-  const bool kept = before && ask_keeper_of(*before);
+  if (before && before->shared != is_shared()) ask_keeper_of(*before);
   if (locked && !*locked) {
-    if (limit_ == k_never && is_held_by_caller(file_identity(file_.link()), is_shared())) {
+    if (limit_ == k_never && is_held_by_caller(file_identity(file_.proc_path()), is_shared())) {
       context_.say.tell(about(request_.name, "busy: this shell or its caller holds it already", {},
                               "lock the file only once"));
       return request_.busy_status != k_exit_ok ? request_.busy_status : k_exit_no;
@@ -47,22 +61,38 @@ Result<std::optional<int>> FlockLine::lock_file() {
   }
   KLOCK_CHECK(locked);
   if (!*locked) return report_busy_file();
+  lock_ = lock_of_descriptor(0, fd());
+  return std::nullopt;
+}
+
+Result<std::optional<int>> FlockLine::lock_file() {
+  for (Backoff looks(std::chrono::milliseconds(1), std::chrono::milliseconds(100));;) {
+    KLOCK_TRY(busy, await_file());
+    if (busy) return busy;
+    if (!lock_ || lock_->locker == getpid()) break;
+    // Look again: a klock that has just failed has unlocked the descriptor.
+    if (!is_being_taken(*lock_) && lock_ == lock_of_descriptor(0, fd())) break;
+    if (BootClock::now() >= std::max(limit_, begun_ + context_.settings.store_timeout.value))
+      return report_busy_file();
+    sleep_until(BootClock::now() + looks.next(), {});
+  }
   if (request_.close) file_.hide_from_command();
-  give_back_ = !before || before->shared != is_shared();
-  if (kept && !give_back_) return std::nullopt;
+  give_back_ = !lock_ || lock_->locker == getpid();
+  if (lock_ && !give_back_ && ask_keeper_of(*lock_, place())) return std::nullopt;
+  if (!lock_ && file_.is_inherited()) {
+    if (!context_.store->has_leases()) return std::nullopt;
+    return failure(ErrorKind::system, "/proc does not show the file's lock, so its end would go unnoticed",
+                   "use klock flock FILE COMMAND");
+  }
   KLOCK_TRY(path, file_.path());
   if (path.empty()) return std::nullopt;
   name_ = flock_name(path);
-  lock_ = lock_of_descriptor(0, fd());
-  if (!lock_ && file_.is_inherited())
-    return failure(ErrorKind::system, "/proc does not show the file's lock, so its end would go unnoticed",
-                   "use klock flock FILE COMMAND");
   settle_keepers(name_, is_shared());
   return std::nullopt;
 }
 
 int FlockLine::report_busy_file() const {
-  if (request_.verbose || context_.say.verbose()) on_busy({.holder = holder_of_file(file_.link())});
+  if (request_.verbose || context_.say.verbose()) on_busy({.holder = holder_of_file(file_.proc_path())});
   return request_.busy_status;
 }
 
@@ -98,8 +128,13 @@ void FlockLine::on_acquired() {
 
 Error FlockLine::become_keeper_of(const Context& context, HeldLock& hold, const std::string& id, pid_t shell,
                                   Fd& ready) {
-  LockWatch watch(file_.link(), {shell, fd(), lock_.value_or(FileLock{})});
-  KeeperSocket socket(name_, watch.lock(), id);
+  LockWatch watch(file_.proc_path(), {shell, fd(), lock_.value_or(FileLock{})});
+  KeeperSocket socket(name_, watch.lock(), place(), id);
+  if (shell != 0 && context.store->has_leases() && kill(shell, 0) != 0 && errno == EPERM)
+    context.say.tell(about(
+        request_.name,
+        "klock cannot stop pid " + std::to_string(shell) + " if the lease is lost: it runs as another user",
+        context.store->describe(), "run klock as that user"));
   file_.close();
   if (file_.is_inherited()) fcntl(fd(), F_SETFD, 0);  // so that it is closed with the caller's others
   give_back_ = true;                                  // should we get past the next line
@@ -130,7 +165,7 @@ bool FlockLine::hand_over(const Context& context, HeldLock& hold, const std::str
   }
   if (!keeper || keeper->await()) {
     context.say.tell(about(request_.name, "cannot start the keeper", context.store->describe(),
-                           "processes that still have the file locked exclude only this host"));
+                           "other hosts can take the lock while the file is still locked here"));
     return false;
   }
   // If those processes do not have the file after all, the store is free before we end.
@@ -143,9 +178,9 @@ void FlockLine::stop_left_behind(Instant deadline) const {
   // The caller's own descriptor is no reason to stop the caller: the exit status tells it.
   if (!lock_ || file_.is_inherited()) return;
   const Instant kill_at = std::min(deadline, BootClock::now() + context_.settings.kill_after.value);
+  LockUsers users(*lock_);
   Backoff looks(std::chrono::milliseconds(2), std::chrono::milliseconds(50));
-  for (int signal = stop_signal_; signal_users(*lock_, signal);
-       signal = BootClock::now() < kill_at ? 0 : SIGKILL)
+  for (int signal = stop_signal_; users.signal(signal); signal = BootClock::now() < kill_at ? 0 : SIGKILL)
     sleep_until(BootClock::now() + looks.next(), {});
 }
 

@@ -47,6 +47,8 @@ class FlockLine {
 
  private:
   bool is_shared() const { return request_.mode == Mode::shared; }
+  std::string place() const { return context_.store->describe() + " " + context_.settings.prefix.value; }
+  Result<std::optional<int>> await_file();
   bool is_left_to_others() const;
   int report_busy_file() const;
 

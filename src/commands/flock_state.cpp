@@ -94,6 +94,11 @@ std::optional<LockName> file_lock_for(const std::string& prefix, const std::stri
   return LockName{.name = stored, .key = prefix + stored, .file = *path};
 }
 
+std::optional<std::string> file_pattern_for(const std::string& pattern) {
+  if (!pattern.starts_with('/') && !pattern.starts_with("./")) return std::nullopt;
+  return flock_name(real_path(pattern));
+}
+
 Result<LockName> lock_to_look_at(const std::string& prefix, const std::string& name,
                                  const std::optional<std::string>& key) {
   auto lock = make_lock_name(prefix, name, key);

@@ -10,6 +10,9 @@ namespace klock {
 // The lock of the file that `name` may mean, with LockName::file. nullopt: it does not look like a lock file.
 std::optional<LockName> file_lock_for(const std::string& prefix, const std::string& name);
 
+// A pattern for the names of the files that match `pattern`; nullopt: it does not look like a path.
+std::optional<std::string> file_pattern_for(const std::string& pattern);
+
 // Like make_lock_name(), but a path that is no valid name, and a name that `list` shows for a file, give
 // file_lock_for(). Errors: usage.
 Result<LockName> lock_to_look_at(const std::string& prefix, const std::string& name,

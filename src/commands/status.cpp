@@ -38,6 +38,15 @@ Result<std::vector<LockState>> look_at(const Context& context, const StatusReque
   return states;
 }
 
+Result<std::vector<LockState>> list_matching(const Context& context, const std::string& pattern) {
+  KLOCK_TRY(states, context.store->list(pattern, store_deadline(context.settings), {}));
+  if (const auto of_files = file_pattern_for(pattern)) {
+    KLOCK_TRY(files, context.store->list(*of_files, store_deadline(context.settings), {}));
+    for (LockState& file : files) states.push_back(std::move(file));
+  }
+  return states;
+}
+
 // Keeps only holds that have lasted for at least `age`, and only locks that have such holds. Returns how many
 // holds were dropped because their age is unknown.
 std::size_t keep_older(std::vector<LockState>& states, Duration age) {
@@ -84,7 +93,7 @@ int list(const ListRequest& request) {
   const auto context = open_context(request.flags, "list");
   if (!context) return report_failure(request.flags, "list", context.error());
   show_despite_doubt(*context, "list");
-  auto states = context->store->list(request.pattern, store_deadline(context->settings), {});
+  auto states = list_matching(*context, request.pattern);
   const std::string where = context->store->describe();
   if (!states) return report_failure(context->say, "list", where, states.error());
   if (request.older_than) tell_unknown(*context, keep_older(*states, *request.older_than));

@@ -137,13 +137,13 @@ void FlockFile::hide_from_command() const {
   fcntl(fd(), F_SETFD, FD_CLOEXEC);
 }
 
-std::string FlockFile::link() const {
+std::string FlockFile::proc_path() const {
   return "/proc/self/fd/" + std::to_string(fd());
 }
 
 Result<std::string> FlockFile::path() const {
   std::array<char, PATH_MAX> buffer;
-  const ssize_t length = readlink(link().c_str(), buffer.data(), buffer.size());
+  const ssize_t length = readlink(proc_path().c_str(), buffer.data(), buffer.size());
   if (length <= 0 && is_inherited()) return system_failure("cannot find the file's path in /proc", errno);
   if (length <= 0) return real_path(path_);
   std::string found(buffer.data(), static_cast<std::size_t>(length));

@@ -31,7 +31,7 @@ class FlockFile {
 
   int fd() const { return is_inherited() ? inherited_ : opened_.get(); }
   bool is_inherited() const { return inherited_ >= 0; }
-  std::string link() const;  // in /proc; leads to it even if it has been removed
+  std::string proc_path() const;  // in /proc; leads to it even if it has been removed
 
   // Its real path, the last one if it has been removed; empty for a pipe or a socket. Errors: system.
   Result<std::string> path() const;

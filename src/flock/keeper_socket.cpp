@@ -17,15 +17,16 @@ namespace {
 
 constexpr Duration k_answer_time = std::chrono::seconds(2);
 
-// An address is "klock-flock/NAME/x/FILE/ID", or "klock-flock/NAME/sLOCKER/FILE/ID" for a shared lock.
+// An address is "klock-flock/NAME/MODE/FILE/PLACE/ID". MODE is "x", or "s" and the locker's pid.
 constexpr std::string_view k_family = "klock-flock/";
 
 std::string name_part(const std::string& name) {
   return std::string(k_family) + sha1_hex(name).substr(0, 16);
 }
 
-std::string lock_part(const FileLock& lock) {
-  return (lock.shared ? "/s" + std::to_string(lock.locker) : "/x") + "/" + lock.file + "/";
+std::string lock_part(const FileLock& lock, const std::string& place) {
+  return (lock.shared ? "/s" + std::to_string(lock.locker) : "/x") + "/" + lock.file + "/" +
+         (place.empty() ? "" : sha1_hex(place).substr(0, 12) + "/");
 }
 
 // `call`: bind or connect.
@@ -70,8 +71,9 @@ std::vector<ucred> ask_keepers(const std::string& part) {
 
 }  // namespace
 
-KeeperSocket::KeeperSocket(const std::string& name, const FileLock& lock, const std::string& id)
-    : socket_(socket_at(name_part(name) + lock_part(lock) + id, bind)) {
+KeeperSocket::KeeperSocket(const std::string& name, const FileLock& lock, const std::string& place,
+                           const std::string& id)
+    : socket_(socket_at(name_part(name) + lock_part(lock, place) + id, bind)) {
   if (socket_ && listen(socket_.get(), SOMAXCONN) != 0) socket_.reset();
 }
 
@@ -87,9 +89,9 @@ void settle_keepers(const std::string& name, bool shared) {
   ask_keepers(name_part(name) + (shared ? "/x" : "/"));
 }
 
-bool ask_keeper_of(const FileLock& lock) {
+bool ask_keeper_of(const FileLock& lock, const std::string& place) {
   // Anybody can listen at such an address.
-  for (const ucred& keeper : ask_keepers(lock_part(lock)))
+  for (const ucred& keeper : ask_keepers(lock_part(lock, place)))
     if (keeper.uid == geteuid() || keeper.uid == 0 || (keeper.pid != 0 && keeper.pid == lock.locker))
       return true;
   return false;

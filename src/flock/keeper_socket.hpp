@@ -17,8 +17,10 @@ namespace klock {
 // after the release. A keeper reads nothing from it.
 class KeeperSocket {
  public:
-  // `name`: flock_name(). `id`: of the hold. Best effort: without a socket fd() is -1.
-  KeeperSocket(const std::string& name, const FileLock& lock, const std::string& id);
+  // `name`: flock_name(). `place`: store and prefix. `id`: of the hold. Best effort: without a socket fd() is
+  // -1.
+  KeeperSocket(const std::string& name, const FileLock& lock, const std::string& place,
+               const std::string& id);
 
   int fd() const { return socket_.get(); }  // readable when somebody asks
   void close() { socket_.reset(); }
@@ -35,7 +37,8 @@ class KeeperSocket {
 // caller that wants a `shared` lock does not ask those of shared ones.
 void settle_keepers(const std::string& name, bool shared);
 
-// The same for the keeper of one lock. True: there is one, and the lock is still held.
-bool ask_keeper_of(const FileLock& lock);
+// The same for the keeper of one lock, in `place` or anywhere. True: there is one, and the lock is still
+// held.
+bool ask_keeper_of(const FileLock& lock, const std::string& place = {});
 
 }  // namespace klock

@@ -1,12 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "flock/lock_watch.hpp"
 
-#include "supervise/process_kind.hpp"
-
-#include <signal.h>
 #include <sys/inotify.h>
 
-#include <algorithm>
 #include <array>
 #include <cstring>
 
@@ -82,17 +78,6 @@ std::vector<FileLockUser> users_of(const FileLock& lock) {
     if (is_same_lock(lock, user.lock) && (users.empty() || users.back().pid != user.pid))
       users.push_back(std::move(user));
   return users;
-}
-
-bool signal_users(const FileLock& lock, int signal) {
-  bool reached = false;
-  for (const FileLockUser& user : users_of(lock)) {
-    const auto process = facts_of(user.pid);
-    if (!process || !still_uses(user, lock)) continue;
-    reached |= kill(user.pid, signal == SIGTERM && is_interactive_shell(*process) ? SIGHUP : signal) == 0;
-    kill(user.pid, SIGCONT);
-  }
-  return reached;
 }
 
 }  // namespace klock

@@ -41,8 +41,4 @@ class LockWatch {
 // The other processes that have `lock`, as far as we may see them, each once. Reads all of /proc.
 std::vector<FileLockUser> users_of(const FileLock& lock);
 
-// Sends them `signal`, and CONT. An interactive shell gets HUP instead of TERM, which it would ignore. False:
-// there was nobody whom we may signal.
-bool signal_users(const FileLock& lock, int signal);
-
 }  // namespace klock

@@ -62,6 +62,17 @@ def test_a_loop_never_meets_its_last_turn(on_redis, shell):
     assert (done.out, done.err) == ("had\n" * 15, "")
 
 
+def test_several_at_once_on_one_descriptor(on_redis):
+    done = shells.run(on_redis, """for round in 1 2 3 4 5; do
+        ( for i in 1 2 3 4; do klock flock -n 9 && echo had & done; wait ) 9>f; done""", timeout=30)
+    assert (done.out, done.err) == ("had\n" * 20, "")
+
+
+def test_a_second_store_for_one_descriptor(on_redis):
+    done = shells.run(on_redis, "exec 9>f; klock flock --prefix other: 9; klock flock 9; klock list --names './f*'; true")
+    assert done.out.split() == [name_of(on_redis)]
+
+
 def test_a_keeper_keeps_no_pipe_open(store):
     assert shells.run(store, 'exec 9>f; echo "<$(klock flock 9 2>&1)>"').out == "<>\n"
 

@@ -51,6 +51,16 @@ def test_term_to_the_keeper_stops_the_script_first(store):
     await_free(store)
 
 
+def test_a_child_without_the_descriptor_is_stopped_before_the_release(store, signal_log):
+    script = shells.start(store, f"exec 9>f; klock flock --ttl 3m -k 1m 9; {' '.join(signal_log.command)} 9>&-; true")
+    signal_log.wait_ready()
+    forced = store.start("force-release", "--yes", "./f")
+    signal_log.wait_for(signal.SIGTERM)
+    assert script.wait() == 143 and holds_for(lambda: in_store(store), 0.2)
+    signal_log.end()
+    assert forced.wait() == 0
+
+
 def test_a_killed_klock_keeps_the_file_until_the_command_is_dead(store, signal_log):
     holder = store.start("flock", "-o", "--ttl", "3m", "--kill-after", "1m", "f", *signal_log.command)
     signal_log.wait_ready()

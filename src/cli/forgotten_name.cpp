@@ -3,6 +3,7 @@
 
 #include "cli/given.hpp"
 #include "config/duration.hpp"
+#include "output/message.hpp"
 
 #include <algorithm>
 #include <cctype>
@@ -62,6 +63,8 @@ Status check_name_is_given(const ParsedWords& words) {
   const std::string& name = words.operands.front();
   if (!words.has_double_dash && (changes_user(name) || (begins_with_argument(words) && is_wrapper(name))))
     return usage_error(no_name_given(name));
+  // `klock run $UNSET -- sudo job`. It is also a valid way to write that name, so it is not refused.
+  if (words.name_after_double_dash && changes_user(name)) Messenger(0).usage(no_name_given(name));
   return {};
 }
 

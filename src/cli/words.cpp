@@ -61,7 +61,8 @@ class Splitter {
     if (has_command()) {
       if (split_.operands.empty() && at_ < words_.size()) {
         split_.operands.push_back(words_[at_++]);
-        if (at_ < words_.size() && words_[at_] == "--") ++at_;
+        split_.name_after_double_dash = at_ == words_.size() || words_[at_] != "--";
+        if (!split_.name_after_double_dash) ++at_;
       }
       take_command();
       return;

@@ -13,11 +13,12 @@ namespace klock {
 // A command line, taken apart.
 struct ParsedWords {
   const Syntax* syntax = nullptr;
-  std::vector<GivenOption> options;   // in the order given
-  std::vector<std::string> operands;  // subcommand: none; name_and_command: NAME or nothing
-  std::vector<std::string> command;   // byte for byte; flock: all words after the options
-  std::size_t used = 0;               // how many words were looked at: for `subcommand` all before its name
-  bool has_double_dash = false;       // a `--` ended the options
+  std::vector<GivenOption> options;     // in the order given
+  std::vector<std::string> operands;    // subcommand: none; name_and_command: NAME or nothing
+  std::vector<std::string> command;     // byte for byte; flock: all words after the options
+  bool name_after_double_dash = false;  // and no second one follows it
+  std::size_t used = 0;                 // how many words were looked at: for `subcommand` all before its name
+  bool has_double_dash = false;         // a `--` ended the options
 
   // Whether it ended at --help or --version.
   bool asks_about_klock() const {

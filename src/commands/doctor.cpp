@@ -24,8 +24,9 @@ int status_of(const std::vector<Finding>& findings) {
 
 void add_password_warnings(const RawValues& flags, std::vector<Finding>& findings) {
   const auto warn = [&](const std::string& path, const char* other_remedy) {
-    findings.push_back({Severity::warning, "password", "others can read the password in " + path,
-                        "chmod 600 " + path + " (640 to share it with a group)" + other_remedy});
+    findings.push_back(
+        {Severity::warning, "password", "others can read the password in " + path,
+         "chmod 600 " + path + " if only its owner runs klock, else chgrp it and chmod 640" + other_remedy});
   };
   const ExposedPasswords exposed = exposed_passwords(flags);
   for (const std::string& path : exposed.config_files) warn(path, ", or use the key password-file");

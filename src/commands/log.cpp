@@ -10,6 +10,7 @@
 #include "output/timeline.hpp"
 #include "util/exit_status.hpp"
 #include "util/interrupt.hpp"
+#include "util/wall_time.hpp"
 
 #include <algorithm>
 
@@ -26,7 +27,8 @@ class Log {
     std::int64_t now = wall_ms();
     query_.since_wall_ms = request_.since_ms;
     KLOCK_TRY(events, next());
-    if (events.empty() && !request_.json) tell_nothing_found(context_, request_.pattern, "no events found");
+    if (events.empty() && !request_.json)
+      tell_nothing_found(context_, request_.pattern, "no events found" + period());
     if (request_.timeline)
       return write_stdout(
           timeline_text(events, query_.since_wall_ms, std::min(now, request_.until_ms), screen_size().width));
@@ -68,6 +70,12 @@ class Log {
     if (of_file_ && event.lock.key == of_file_->key) return true;
     const auto listed = plain_name(context_.settings.prefix.value, event.lock.key);
     return matches(event.lock.name, request_.pattern) || (listed && matches(*listed, request_.pattern));
+  }
+
+  // "12:00" may have meant yesterday.
+  std::string period() const {
+    return (request_.since_ms > 0 ? " since " + local_time(request_.since_ms) : "") +
+           (request_.until_ms < wall_ms() ? " until " + local_time(request_.until_ms) : "");
   }
 
   Status print(const std::vector<Event>& events) const {

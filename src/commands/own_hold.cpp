@@ -147,12 +147,14 @@ bool OwnHold::adopt(std::vector<Claim>& claims) {
 
 std::string OwnHold::remedy(const std::string& name) const {
   if (purpose_ == Purpose::flock) return "lock the file only once";
+  const std::string end_keeper =
+      "kill " + std::to_string(ancestor_.keeper) + " ends that hold (that is its keeper)";
   if (purpose_ == Purpose::run)
-    return "to run under that hold, pass KLOCK_HELD on, as with sudo --preserve-env=KLOCK_HELD";
+    return "to run under that hold, pass KLOCK_HELD on, as with sudo --preserve-env=KLOCK_HELD" +
+           (ancestor_.keeper != 0 ? "; " + end_keeper : "");
   if (!ancestor_.is_shell && purpose_ == Purpose::wait) return "it stays held until this command has ended";
   if (known_token_of(holder_.id)) return "klock release " + name + " releases it";
-  if (ancestor_.keeper != 0)
-    return "its token is not in KLOCK_HELD, but kill " + std::to_string(ancestor_.keeper) + " ends that hold";
+  if (ancestor_.keeper != 0) return "its token is not in KLOCK_HELD, but " + end_keeper;
   return "klock run can join that hold if it gets KLOCK_HELD, as with sudo --preserve-env=KLOCK_HELD";
 }
 

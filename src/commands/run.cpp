@@ -24,6 +24,7 @@
 #include "lease/hold_mark.hpp"
 #include "output/human_time.hpp"
 #include "util/exit_status.hpp"
+#include "util/join.hpp"
 
 #include <algorithm>
 
@@ -91,9 +92,11 @@ class Run {
     plan_ = std::move(plan);
     for (const Claim& claim : plan_.claims) KLOCK_CHECK(context().store->accepts(claim));
     if (plan_.missing) {
-      const std::string hint = missing_program_hint(plan_.missing->program);
-      verdict_.cannot_run(plan_.missing->program, plan_.missing->error,
-                          hint + (hint.empty() ? "" : "; ") + "nothing was acquired", teller(request_.name));
+      std::vector<std::string> hints{mistaken_name_hint(request_.name),
+                                     missing_program_hint(plan_.missing->program), "nothing was acquired"};
+      std::erase(hints, "");
+      verdict_.cannot_run(plan_.missing->program, plan_.missing->error, join(hints, "; "),
+                          teller(request_.name));
       return {};
     }
     plan_.job.original_mask = signals_.original_mask();

@@ -76,6 +76,15 @@ std::string missing_program_hint(const std::string& word) {
   return std::string("it is not in PATH=") + path;  // cron's is shorter than people expect
 }
 
+std::string mistaken_name_hint(const std::string& name) {
+  const std::string taken = "'" + name + "' was taken as the lock's name";
+  if (name == "flock" || name.ends_with("bin/flock"))
+    return taken + "; for a line written for flock(1) use klock flock";
+  if (name.find_first_not_of("0123456789") == name.npos)
+    return taken + "; for several holders use --slots " + name;
+  return std::holds_alternative<std::string>(find_program(name)) ? "no name given? " + taken : "";
+}
+
 std::string failed_exec_hint(const std::string& word, int error) {
   if (error != ENOENT && error != EACCES) return {};
   if (std::string hint = line_ending_hint(word); !hint.empty()) return hint;

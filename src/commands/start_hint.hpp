@@ -11,6 +11,9 @@ namespace klock {
 // After find_program() has failed.
 std::string missing_program_hint(const std::string& word);
 
+// Likewise, if the lock's `name` looks like a part of the command.
+std::string mistaken_name_hint(const std::string& name);
+
 // After execve(2) has failed with the errno `error`.
 std::string failed_exec_hint(const std::string& word, int error);
 

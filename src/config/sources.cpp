@@ -61,7 +61,7 @@ Status add_named_file(const Setting<std::string>& path, RawValues& values) {
 }
 
 Status add_usual_files(RawValues& values) {
-  constexpr const char* k_hint = "set KLOCK_CONFIG to use another file";
+  constexpr const char* k_hint = "make it readable, or set KLOCK_CONFIG to use another file";
   KLOCK_CHECK(
       add_file(k_system_file, Origin::system_file, Need::optional, ErrorKind::config, k_hint, values));
   const std::string path = user_file();

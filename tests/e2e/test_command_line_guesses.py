@@ -79,7 +79,7 @@ def test_forgotten_name(on_local, local_directory, line):
 
 
 @pytest.mark.parametrize("line", [
-    "sudo -- true", "sudo -n -- true", "-- sudo true", "su -c true --", "/var/lock/sudo true", "sudoers true", "env true",
+    "sudo -- true", "sudo -n -- true", "-- sudo -- true", "su -c true --", "/var/lock/sudo true", "sudoers true", "env true",
     "env true A=1", "sh -c true", "sh -c A=1", "nice -n true", "timeout -w 5 true", "n env A=1 true"])
 def test_a_name_may_be_that_of_a_program(on_local, line):
     done = on_local.run("run", *line.split())
@@ -115,3 +115,11 @@ def test_the_examples_of_help_work_and_are_in_the_manual(on_local):
     assert [on_local.run(*example.split()).status for example in examples] == [0, 0, 1]
     manual = (pathlib.Path(__file__).parents[2] / "man/klock.1").read_text()
     assert all(f".Dl klock {example}\n" in manual for example in examples)
+
+
+@pytest.mark.parametrize("words, status, advice", [
+    ("-- sudo true", 0, "no name given?"), ("sleep 5", 127, "no name given?"), ("-n 3 no-such true", 127, "--slots 3"),
+    ("flock -n ./f true", 127, "klock flock")])
+def test_a_word_that_became_the_name(on_local, words, status, advice):
+    done = on_local.run("run", *words.split())
+    assert done.status == status and advice in done.err

@@ -310,7 +310,7 @@ def test_a_version_that_is_too_old(make_klock, authority):
                            stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     try:
         wait_until(lambda: connects(port), what="the old server listens")
-        refused(with_tls(make_klock(f"rediss://127.0.0.1:{port}"), authority), "no version of TLS that klock does",
+        refused(with_tls(make_klock(f"rediss://127.0.0.1:{port}"), authority), "no version of TLS in common",
                 status=69)
     finally:
         old.kill()

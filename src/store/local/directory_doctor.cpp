@@ -104,8 +104,7 @@ Finding judge_space(const struct statvfs& system, bool root) {
   const char* remedy = "make room there";
   if (counts_files && files == 0) return {Severity::danger, "space", what + ": no lock can be taken", remedy};
   if (bytes == 0)
-    return {Severity::danger, "space",
-            what + ": no hold without a process can be taken, and --min-hold is lost", remedy};
+    return {Severity::danger, "space", what + ": --for, --no-keeper and --min-hold do not work", remedy};
   if (bytes < k_little_space || (counts_files && files < k_few_files))
     return {Severity::warning, "space", what, remedy};
   return {Severity::ok, "space", what};

@@ -66,8 +66,7 @@ Result<Eviction> await_departure(const LockFile& file, const Holder& shown, Inst
     KLOCK_TRY(still, find_shown(file, shown));
     if (!still) return Eviction::done;
     if (BootClock::now() >= deadline)
-      return failure(ErrorKind::system,
-                     "the lock file has to stay, and the process of this hold does not let go",
+      return failure(ErrorKind::system, "the holder does not let go, and the lock file cannot be removed",
                      "it has been told to stop; check with klock status");
     sleep_until(BootClock::now() + std::chrono::milliseconds(5), {});
   }

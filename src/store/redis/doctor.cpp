@@ -171,8 +171,7 @@ Finding judge_round_trips(std::vector<Duration> samples, Duration ttl) {
 }
 
 Finding judge_clock(const std::optional<Contact::Clock>& clock) {
-  if (!clock)
-    return {Severity::unknown, "clock", "the server does not tell this user", "ACL SETUSER USER +time"};
+  if (!clock) return {Severity::unknown, "clock", "this user may not read it", "ACL SETUSER USER +time"};
   const Duration apart = clock->ahead < Duration::zero() ? -clock->ahead : clock->ahead;
   const bool ahead = clock->ahead > Duration::zero();
   if (apart - clock->doubt <= k_clock_tolerance)

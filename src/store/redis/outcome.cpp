@@ -39,7 +39,7 @@ Io<Released> await_end(const std::function<Io<bool>()>& stands, Instant deadline
     if (!it_stands) return Released::done;
     if (BootClock::now() >= deadline)
       return fault(Cause::final, ErrorKind::system, "the process that keeps it did not release it in time",
-                   "it has been asked to, and will release when its command has ended");
+                   "it will release once its command has stopped");
   }
 }
 

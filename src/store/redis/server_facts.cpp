@@ -269,7 +269,7 @@ void ServerFacts::add_setting(std::string_view name, std::string_view value) {
 Finding ServerFacts::unknown(std::string subject, const std::string& command) const {
   const auto allowed = allowed_.find(command);
   if (allowed == allowed_.end())
-    return {Severity::unknown, std::move(subject), "the server does not tell this user",
+    return {Severity::unknown, std::move(subject), "this user may not read it",
             command == "INFO" ? "ACL SETUSER USER +info" : "ACL SETUSER USER +info +config|get"};
   if (!allowed->second) return without_command(std::move(subject), command);
   return {Severity::unknown, std::move(subject),

@@ -85,7 +85,7 @@ constexpr AlertMeaning k_alerts[] = {
     {SSL_AD_CERTIFICATE_EXPIRED, ErrorKind::refused, k_not_ours, k_own_hint},
     {SSL_AD_CERTIFICATE_UNKNOWN, ErrorKind::refused, k_not_ours, k_own_hint},
     {SSL_AD_ACCESS_DENIED, ErrorKind::refused, k_not_ours, k_own_hint},
-    {SSL_AD_PROTOCOL_VERSION, ErrorKind::protocol, "the server speaks no version of TLS that klock does",
+    {SSL_AD_PROTOCOL_VERSION, ErrorKind::protocol, "the server and klock have no version of TLS in common",
      "allow 1.2 or 1.3 there"},
     // What TLS 1.2 says for a certificate that is missing as well as for ciphers.
     {SSL_AD_HANDSHAKE_FAILURE, ErrorKind::refused, "the server ended the TLS handshake",

@@ -54,8 +54,8 @@ local function hold(place)
               state = ARGV[10], details = details}
     if held == 'several' then
       redis.call('DEL', FENCE)
-      redis.call('ZREVRANGE', READERS, 0, 0)
-      redis.call('ZRANGEBYSCORE', READERS, 0, 0)
+      redis.call('ZREVRANGE', READERS, '0', '0')
+      redis.call('ZRANGEBYSCORE', READERS, '0', '0')
       redis.call('ZSCORE', READERS, token)
       if redis.call('ZCARD', READERS) + redis.call('ZCARD', SLOTS) == 1 then drop_entries() end
     else
@@ -74,7 +74,7 @@ end
 
 local function others_hold()
   for _, set in ipairs({READERS, SLOTS}) do
-    local entries = redis.call('ZRANGE', set, 0, -1, 'WITHSCORES')
+    local entries = redis.call('ZRANGE', set, '0', '-1', 'WITHSCORES')
     for i = 1, #entries, 2 do
       if entries[i] ~= token and tonumber(entries[i + 1]) > now then return true end
     end
@@ -116,7 +116,7 @@ local function is_full(most)
   if not most or redis.call('ZSCORE', QUEUE, token) then return false end
   if redis.call('ZCARD', QUEUE) < most then return false end
   local waiting = 0
-  for _, other in ipairs(redis.call('ZRANGE', QUEUE, 0, -1)) do
+  for _, other in ipairs(redis.call('ZRANGE', QUEUE, '0', '-1')) do
     if is_connected(other) then waiting = waiting + 1 end
   end
   return waiting >= most
@@ -134,7 +134,7 @@ end
 local function enqueue()
   local score = redis.call('ZSCORE', QUEUE, token)
   if not score then
-    local last = redis.call('ZRANGE', QUEUE, -1, -1, 'WITHSCORES')[2]
+    local last = redis.call('ZRANGE', QUEUE, '-1', '-1', 'WITHSCORES')[2]
     score = number > 0 and text(number) or text(math.max((tonumber(last) or 0) + 1, now_us))
     redis.call('ZADD', QUEUE, score, token)
   end
@@ -162,7 +162,7 @@ end
 local function ahead_of_us()
   local at = 0
   while true do
-    local other = redis.call('ZRANGE', QUEUE, at, at)[1]
+    local other = redis.call('ZRANGE', QUEUE, text(at), text(at))[1]
     if not other or other == token then break end
     local waiter = waiter_of(other)
     if not waiter or not waiter.alive then

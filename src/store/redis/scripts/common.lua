@@ -58,7 +58,7 @@ local function place_for(mode) return mode == 'exclusive' and K or mode == 'shar
 local function settle_mark()
   local last = 0
   for _, set in ipairs({READERS, SLOTS}) do
-    last = math.max(last, tonumber(redis.call('ZREVRANGE', set, 0, 0, 'WITHSCORES')[2]) or 0)
+    last = math.max(last, tonumber(redis.call('ZREVRANGE', set, '0', '0', 'WITHSCORES')[2]) or 0)
   end
   if last > now then
     redis.call('PEXPIRE', K, text(last - now))
@@ -94,7 +94,7 @@ end
 
 -- The token of the hold that `own` has joined, and the member of JOINED that says so.
 local function joined_by(own)
-  for _, member in ipairs(joined and redis.call('ZRANGE', JOINED, 0, -1) or {}) do
+  for _, member in ipairs(joined and redis.call('ZRANGE', JOINED, '0', '-1') or {}) do
     local holder, joiner = split_join(member)
     if joiner == own then return holder, member end
   end
@@ -105,7 +105,7 @@ end
 local function joiners_of(token)
   local found, last = {}, 0
   if not joined then return found, last end
-  local entries = redis.call('ZRANGE', JOINED, 0, -1, 'WITHSCORES')
+  local entries = redis.call('ZRANGE', JOINED, '0', '-1', 'WITHSCORES')
   for i = 1, #entries, 2 do
     local holder, own = split_join(entries[i])
     if holder == token then
@@ -133,9 +133,6 @@ end
 
 -- A full server refuses ZADD and HSET as a first write, and takes them after this one.
 local function begin_writing() redis.call('HDEL', REQUESTS, '') end
-
--- How long (ms) the entry of an expired hold is kept, so that its end can be logged.
-local after = 3600000
 
 -- An entry of HOLDERS: since(ms) fence mode min_hold(ms; 0 until the release says it) state details. State: 0 a run, 1
 -- cooldown, 2 a run that has ended and stays for those who have joined, 3 a script's, 4 without any process. nil: none, or

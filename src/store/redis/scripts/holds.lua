@@ -14,8 +14,8 @@ local function describe_string(text_at_k)
 end
 
 local function members()
-  local tokens = redis.call('ZRANGE', READERS, 0, -1)
-  for _, token in ipairs(redis.call('ZRANGE', SLOTS, 0, -1)) do tokens[#tokens + 1] = token end
+  local tokens = redis.call('ZRANGE', READERS, '0', '-1')
+  for _, token in ipairs(redis.call('ZRANGE', SLOTS, '0', '-1')) do tokens[#tokens + 1] = token end
   return tokens
 end
 

@@ -14,7 +14,7 @@ for _, packed in ipairs(ARGV) do
       end
       write_event(unpack(what))
     else
-      write_index(key, at + what - now)
+      write_index(INDEX, key, at + what - now)
     end
   end
 end

@@ -28,7 +28,7 @@ local function listens(token)
 end
 
 local function note_in_index(life)
-  if notes then notes[#notes + 1] = {now, life, K} else write_index(K, life) end
+  if notes then notes[#notes + 1] = {now, life, K} else write_index(INDEX, K, life) end
 end
 
 -- Not on a Cluster: the removal could arrive after the next holder's note. There an entry expires by its score.
@@ -58,7 +58,7 @@ end
 local function call_waiters(at, wait)
   local left = CALLED
   repeat
-    local tokens = redis.call('ZRANGE', QUEUE, at, at + left - 1)
+    local tokens = redis.call('ZRANGE', QUEUE, text(at), text(at + left - 1))
     local all = #tokens < left
     for _, token in ipairs(tokens) do
       if call_waiter(token, wait) then left = left - 1 end
@@ -70,7 +70,7 @@ end
 -- The --slots number of the other holders, if it differs from that of `mode`.
 local function other_slots(mode)
   local cap = held == 'several' and cap_of(mode)
-  local other = cap and redis.call('ZRANGE', SLOTS, 0, 0)[1]
+  local other = cap and redis.call('ZRANGE', SLOTS, '0', '0')[1]
   local entry = other and (holder_of(other) or waiter_of(other))
   local theirs = entry and cap_of(entry.mode)
   return theirs ~= cap and theirs or nil
@@ -87,7 +87,7 @@ end
 -- When (ms) the lock may become free for this mode without a message. A reader may be queued behind a waiter for a slot.
 local function wait_for(mode)
   if held == 'several' and mode ~= 'exclusive' then
-    local first = redis.call('ZRANGE', SLOTS, 0, 0, 'WITHSCORES')[2]
+    local first = redis.call('ZRANGE', SLOTS, '0', '0', 'WITHSCORES')[2]
     if first then return math.max(tonumber(first) - now, 0) end
   end
   return redis.call('PTTL', K)
@@ -133,7 +133,7 @@ end
 -- Asks the waiter at position `at` for a sign of life if waiters behind it could get in, and tells those when to check.
 local function ask_for_those_behind(at, token, waiter)
   local wait
-  for _, other in ipairs(redis.call('ZRANGE', QUEUE, at + 1, at + CALLED)) do
+  for _, other in ipairs(redis.call('ZRANGE', QUEUE, text(at + 1), text(at + CALLED))) do
     local behind = waiter_of(other)
     if behind and admits(behind.mode) then
       wait = wait or ask_for_sign(token, waiter)
@@ -150,7 +150,7 @@ end
 local function hand_over(me, my_mode, my_number)
   local at, granted, called = 0, nil, false
   while true do
-    local entry = redis.call('ZRANGE', QUEUE, at, at, 'WITHSCORES')
+    local entry = redis.call('ZRANGE', QUEUE, text(at), text(at), 'WITHSCORES')
     local token = entry[1]
     if not token or token == me or (my_number and tonumber(entry[2]) > my_number) then
       return me and admits(my_mode)

@@ -1,0 +1,45 @@
+-- The usual cases of acquire.lua, with the same arguments and effect: an exclusive lock that is free and not waited for, or
+-- that was granted to us. `break` leaves all others to acquire.lua, before anything is written.
+local K, HOLDERS, WAITERS, QUEUE, FENCE, REQUESTS, READERS, SLOTS, JOINED, ONCE, INDEX, EVENTS, GROUPS, STATS = unpack(KEYS)
+local token, ttl, how, details, state = ARGV[1], ARGV[2], ARGV[3], ARGV[8], ARGV[10]
+local may = redis.acl_check_cmd  -- since Redis 7.0
+if not may or not STATS or how == 'vote' or ARGV[6] ~= 'exclusive' or ONCE ~= K then break end
+
+local since
+if how == 'claim' then
+  if redis.pcall('GET', K) ~= token or redis.call('EXISTS', HOLDERS, READERS, SLOTS, JOINED) > 0 then break end
+  since = string.match(redis.call('HGET', WAITERS, token) or '', '^%d+ (%d+) ')
+  if not since then break end
+elseif redis.call('EXISTS', K, HOLDERS, WAITERS, QUEUE, READERS, SLOTS, JOINED) > 0 then
+  break
+end
+if not is_kept_up(EVENTS, GROUPS, STATS) then break end
+
+-- A right that the hold or its release lacks has to show before the job runs; and a writable replica gives no locks.
+local id = string.sub(token, 1, 12)
+local asked, fit = pcall(function()
+  return may('HSET', K, '', '') and may('PEXPIRE', K, '') and may('DEL', K) and may('TYPE', K) and may('HGET', K, '') and
+         may('HDEL', K, '') and may('ZREM', K, '') and may('ZRANGE', K, '', '') and
+         may('PUBLISH', string.sub(QUEUE, 1, -6) .. 'wake:' .. id, '') and
+         (not may('INFO') or string.find(redis.pcall('INFO', 'replication'), 'role:master', 1, true))
+end)
+local last, fence = redis.pcall('GET', FENCE), text(now_us)
+if not asked or not fit or (last and not ((tonumber(last) or now_us) < now_us)) then break end
+-- The first write: a server that is full or not in charge refuses it.
+if redis.pcall('SET', FENCE, fence, 'PX', '86400000').err then break end
+
+redis.call('SET', K, token, 'PX', ttl)
+redis.call('HSET', HOLDERS, token, string.sub(fence, 1, -4) .. ' ' .. fence .. ' exclusive 0 ' .. state .. ' ' .. details)
+redis.call('PEXPIRE', HOLDERS, text(ttl + after))
+if since then
+  redis.call('ZREM', QUEUE, token)
+  redis.call('HDEL', WAITERS, token)
+end
+local waited = since and now - since or 0
+write_index(INDEX, K, tonumber(ttl))
+redis.pcall('XADD', EVENTS, 'MAXLEN', '~', '10000', '*', 'event', 'acquired', 'key', K, 'id', id, 'mode', 'exclusive',
+            'details', details, 'fence', fence, 'waited', text(waited), 'ttl', ttl)
+redis.pcall('HINCRBY', STATS, 'acquired', '1')
+redis.pcall('HSET', STATS, state == '4' and 'uttl' or 'ttl', ttl)
+count_time(STATS, 'w', waited)
+return {'held', fence}

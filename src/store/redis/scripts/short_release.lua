@@ -1,0 +1,17 @@
+-- The usual case of release.lua, with the same arguments and effect: our own exclusive hold ends, and nobody waits for it, has
+-- joined it or has asked it to stop. `break` leaves all others to release.lua, before anything is written.
+local K, HOLDERS, WAITERS, QUEUE, FENCE, REQUESTS, READERS, SLOTS, JOINED, ONCE, INDEX, EVENTS, GROUPS, STATS = unpack(KEYS)
+local token, what = ARGV[1], ARGV[7]
+if not STATS or ARGV[2] ~= '0' or ARGV[3] ~= '' or ARGV[5] ~= 'own' or ARGV[6] ~= '0' or what == '' or what == 'lost' then break end
+if redis.call('EXISTS', QUEUE, REQUESTS, READERS, SLOTS, JOINED) > 0 or redis.pcall('GET', K) ~= token then break end
+local since, fence, details = string.match(redis.call('HGET', HOLDERS, token) or '', '^(%d+) (%d+) exclusive 0 [03] (.*)')
+if not since or not is_kept_up(EVENTS, GROUPS, STATS) then break end
+
+redis.call('DEL', K, HOLDERS)
+redis.pcall('ZREM', INDEX, K)
+local held = math.max(now - since, 0)
+redis.pcall('XADD', EVENTS, 'MAXLEN', '~', '10000', '*', 'event', 'released', 'key', K, 'id', string.sub(token, 1, 12),
+            'mode', 'exclusive', 'details', details, 'fence', fence, 'reason', ARGV[8], 'held', text(held))
+redis.pcall('HINCRBY', STATS, 'released', '1')
+count_time(STATS, 'h', held)
+return {'done'}

@@ -1,0 +1,16 @@
+-- The usual case of renew.lua, with the same arguments and effect: our own exclusive hold is extended in good time, and nobody
+-- has joined it or has asked it to stop. `break` leaves all others to renew.lua, before anything is written.
+local K, HOLDERS, WAITERS, QUEUE, FENCE, REQUESTS, READERS, SLOTS, JOINED, ONCE, INDEX, EVENTS, GROUPS, STATS = unpack(KEYS)
+local token, ttl, may = ARGV[1], tonumber(ARGV[2]), redis.acl_check_cmd
+if not may or INDEX == K or ttl == 0 or ARGV[7] ~= '' or ARGV[9] ~= 'own' then break end
+if redis.call('EXISTS', REQUESTS, READERS, SLOTS, JOINED) > 0 or redis.pcall('GET', K) ~= token then break end
+if not string.find(redis.call('HGET', HOLDERS, token) or '', '^%d+ %d+ exclusive 0 [03] ') then break end
+local left = redis.call('PTTL', K)
+local asked, is_master = pcall(function()
+  return not may('INFO') or string.find(redis.pcall('INFO', 'replication'), 'role:master', 1, true)
+end)
+if not asked or not is_master or left > ttl or left < ttl / 2 or redis.pcall('PEXPIRE', K, ARGV[2]) ~= 1 then break end
+
+redis.call('PEXPIRE', HOLDERS, text(ttl + after))
+write_index(INDEX, K, ttl)
+return {'renewed', '', ARGV[2]}

@@ -222,7 +222,7 @@ Result<Released> LocalSession::end_hold() {
   if (claim_.mode == Mode::slots) file->touch();
   if (current && !cooling && !closing) tidy_up(path_);
   // Our own file stays for the cooldown. Earlier runs have probably left such files too, so clean up.
-  if (cooling) sweep_all(*directory_);
+  if (cooling) sweep_some(*directory_);
   return undisturbed ? Released::done : Released::gone;
 }
 

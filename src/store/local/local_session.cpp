@@ -93,7 +93,7 @@ void LocalSession::detach() {
   common_.leave();
   leave(place_);
   // Otherwise the files of expired holds might never be removed.
-  sweep_all(*directory_);
+  sweep_some(*directory_);
 }
 
 // From outside: takes the lock, or a place in the queue.

@@ -4,8 +4,8 @@
 #include "lease/stored_json.hpp"
 #include "store/local/lock_directory.hpp"
 #include "store/local/state_directory.hpp"
+#include "store/local/sweep_some.hpp"
 #include "util/clock.hpp"
-#include "util/directory.hpp"
 #include "util/fd.hpp"
 #include "util/file_limit.hpp"
 #include "util/json_text.hpp"
@@ -177,15 +177,14 @@ Result<bool> Markers::clear(const std::string& lock_key, const std::string& once
 }
 
 void Markers::sweep() const {
-  const Directory entries = open_directory(directory_);
-  if (!entries) return;
-  while (const dirent* entry = readdir(entries.get())) {
-    const std::string_view name = entry->d_name;
-    if (!name.ends_with(k_mark_suffix) || name.find_first_of("%~") == std::string_view::npos) continue;
-    const std::string file = directory_ + "/" + std::string(name);
+  const auto is_mark = [](std::string_view name) {
+    return name.ends_with(k_mark_suffix) && name.find_first_of("%~") != std::string_view::npos;
+  };
+  sweep_some(directory_, is_mark, [&](const std::string& name) {
+    const std::string file = directory_ + "/" + name;
     const auto mark = read_entry(file).value_or(std::nullopt);
-    if (mark && mark->until_ms != 0 && mark->until_ms <= wall_ms()) unlink(file.c_str());
-  }
+    return mark && mark->until_ms != 0 && mark->until_ms <= wall_ms() && unlink(file.c_str()) == 0;
+  });
 }
 
 std::optional<Finding> Markers::examine() const {

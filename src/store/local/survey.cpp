@@ -6,6 +6,7 @@
 #include "store/local/file_origin.hpp"
 #include "store/local/lock_file.hpp"
 #include "store/local/seats.hpp"
+#include "store/local/sweep_some.hpp"
 #include "util/directory.hpp"
 
 #include <sys/stat.h>
@@ -173,6 +174,13 @@ void sweep(const LockDirectory& directory, const std::string& file_name) {
   tidy_up(path);
   if (!directory.common().empty() && !is_regular(path))
     CommonLock(directory.common(), file_name).tidy(record->slots);
+}
+
+void sweep_some(const LockDirectory& directory) {
+  sweep_some(directory.path(), is_lock_file_name, [&](const std::string& name) {
+    sweep(directory, name);
+    return !is_regular(directory.path() + "/" + name);
+  });
 }
 
 void sweep_all(const LockDirectory& directory, const std::vector<LockState>& in_use) {

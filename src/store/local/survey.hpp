@@ -26,7 +26,9 @@ Result<std::vector<LockState>> survey_all(const LockDirectory& directory, const 
 // a look at those that are known to be `in_use`. Files without a record of ours stay. Best effort, never
 // blocks.
 void sweep(const LockDirectory& directory, const std::string& file_name);
-void sweep_all(const LockDirectory& directory, const std::vector<LockState>& in_use = {});
+void sweep_all(const LockDirectory& directory, const std::vector<LockState>& in_use);
+// The same for some of them: see sweep_some.hpp.
+void sweep_some(const LockDirectory& directory);
 
 // False if the name of a lock file shows that its lock does not match. Pure.
 bool may_match(const std::string& file_name, const std::string& prefix, const std::string& pattern);

@@ -30,6 +30,7 @@ WaitPolicy wait_policy(const Settings& settings, Instant begun) {
   WaitPolicy policy;
   policy.wait = settings.wait.value != Duration::zero();
   if (settings.wait.value) policy.limit = begun + *settings.wait.value;
+  if (policy.limit - begun > std::chrono::seconds(1)) policy.ask_own_from = begun + k_short_wait;
   policy.first_contact = settings.store_timeout.value;
   policy.reconnect = std::max(k_reconnect, settings.ttl.value);
   policy.outlast = settings.if_unavailable.value == IfUnavailable::wait;

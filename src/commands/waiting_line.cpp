@@ -67,10 +67,11 @@ Instant WaitingLine::operator()(const Busy& busy) {
     say_.tell(about(name_, busy.why_polling + ", so klock looks again and again until it is free", store_,
                     "klock doctor shows why"));
   }
+  if (!on_terminal_ && !say_.verbose()) return k_never;
   const std::string holder = waited_for(busy, on_terminal_);
   if (!on_terminal_) {
     const std::string& id = busy.holder ? busy.holder->id : holder;
-    if (say_.verbose() && id != last_holder_)
+    if (id != last_holder_)
       say_.explain(about(name_, "waiting for " + holder + ", " + std::to_string(busy.ahead) + " before us",
                          store_, {}));
     last_holder_ = id;

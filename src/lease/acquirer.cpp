@@ -37,11 +37,9 @@ class Wait {
       if (auto* done = std::get_if<Completed>(&*attempt)) return give_up(std::move(*done));
       busy_ = std::get<Busy>(std::move(*attempt));
       pauses_.restart();
-      const bool own = policy_.is_own && policy_.is_own(*busy_);
-      if (!policy_.wait || busy_->full) return Acquisition(*busy_);
-      if (own) {
-        session_.explain_end(EventKind::gave_up, "its own caller holds the lock");
-        return give_up(*busy_);
+      if (!policy_.wait || busy_->full) {
+        is_own();  // for the caller's message
+        return Acquisition(*busy_);
       }
       if (auto end = sleep()) return std::move(*end);
     }
@@ -49,6 +47,8 @@ class Wait {
 
  private:
   using End = std::optional<Result<Acquisition>>;
+
+  bool is_own() const { return policy_.is_own && policy_.is_own(*busy_); }
 
   Result<Acquisition> give_up(Acquisition outcome) {
     session_.withdraw(BootClock::now() + k_withdraw_time);
@@ -100,8 +100,15 @@ class Wait {
   End sleep() {
     const Instant look = std::min(policy_.limit, busy_->look_again);
     Instant tell = observer_ ? observer_(*busy_) : k_never;
-    for (;;) {
-      auto wake = session_.await_news(std::min(look, tell), interrupt_);
+    for (Instant ask_own = policy_.ask_own_from;;) {
+      if (BootClock::now() >= ask_own) {
+        ask_own = k_never;
+        if (is_own()) {
+          session_.explain_end(EventKind::gave_up, "its own caller holds the lock");
+          return give_up(*busy_);
+        }
+      }
+      auto wake = session_.await_news(std::min({look, tell, ask_own}), interrupt_);
       if (!wake) {
         error_ = std::move(wake).error();
         return after_error(k_withdraw_time);

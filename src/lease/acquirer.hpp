@@ -28,8 +28,9 @@ struct WaitPolicy {
   std::function<void(Duration away)> on_back = {};
 
   // Asked whenever the lock is found busy. True: we would wait for ourselves, and the outcome is Busy at
-  // once.
+  // once. The answer is costly, so a waiter asks only from `ask_own_from` on.
   std::function<bool(const Busy& busy)> is_own = {};
+  Instant ask_own_from{};
 };
 
 // The result of acquire(). Busy: not acquired in the time given, or the queue is `full`; it describes the

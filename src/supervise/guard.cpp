@@ -31,7 +31,7 @@ namespace {
 
 using std::chrono::milliseconds;
 
-constexpr int k_settled_ms = 2;  // a lock that is free takes less
+constexpr int k_settled_ms = k_short_wait / milliseconds(1);
 
 int wait_status(const siginfo_t& info) {
   if (info.si_code == CLD_EXITED) return (info.si_status & 0xff) << 8;

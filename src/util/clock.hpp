@@ -25,6 +25,9 @@ struct BootClock {
 using Instant = BootClock::time_point;
 inline constexpr Instant k_never = Instant::max();
 
+// Many waits for a lock are over within this time. What only a longer one needs is put off until then.
+inline constexpr Duration k_short_wait = std::chrono::milliseconds(30);
+
 // Wall clock, milliseconds since 1970: only to tell people when something happened.
 std::int64_t wall_ms();
 std::int64_t wall_us();  // microseconds

@@ -237,10 +237,11 @@ Status CommonLock::reserve(const std::string& id, Instant until, bool cooldown) 
   return code == 0 ? Status() : path_failure("cannot leave a reservation beside", path_, code);
 }
 
-void CommonLock::leave() {
+void CommonLock::leave(const std::function<bool()>& is_wanted) {
   if (me_) unlock(me_->slot);
   me_.reset();
   reservation_.reset();
+  if (is_wanted && is_wanted()) file_.reset();
   remove_unused(0);
 }
 

@@ -7,6 +7,7 @@
 #include "util/fd.hpp"
 #include "util/result.hpp"
 
+#include <functional>
 #include <optional>
 #include <string>
 #include <vector>
@@ -53,7 +54,9 @@ class CommonLock {
   // Keeps our lock taken until `until`, even after we exit. A time in the past ends the reservation.
   Status reserve(const std::string& id, Instant until, bool cooldown);
 
-  void leave();
+  // `is_wanted` is asked once we have unlocked. True: the file stays for a waiter, who will leave() or
+  // tidy().
+  void leave(const std::function<bool()>& is_wanted = {});
 
   // Ends the reservation of `hold`, and tells its processes to stop, if the file is ours or we are root. Only
   // the last order is kept.

@@ -203,7 +203,7 @@ Result<Released> LocalSession::end_hold() {
   const bool undisturbed = current && !removed && common_.restore().value_or(true);
   if (record_.reserved_until_ns != 0 && !(current && cooling)) (void)common_.reserve(record_.id, {}, true);
   // First, or the next of our own queue would find it taken.
-  common_.leave();
+  common_.leave([&] { return current && file->is_contested().value_or(false); });
   guest_ = false;
   bool closing = false;
   if (current && alone() && !joined_) {

@@ -396,7 +396,7 @@ void LocalSession::withdraw(Instant) {
   leave(place_);
   // The holder may have given up removing the file because of our ticket: the last to leave removes it.
   tidy_up(path_);
-  common_.leave();
+  common_.tidy();
 }
 
 }  // namespace klock

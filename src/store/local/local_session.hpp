@@ -59,6 +59,7 @@ class LocalSession final : public LockSession {
     Instant idle_since{};                  // since then
     Instant looked_at = BootClock::now();  // when we last checked whether we could take the lock
     Instant overtake_at = k_never;         // then we wait for them no longer
+    Instant watch_from = looked_at + k_short_wait;  // `changes`: closing it takes milliseconds
     bool overtake = false;
     Instant move_at = k_never;  // the file is removed: until then its holder may take the new one first
   };
@@ -143,6 +144,7 @@ class LocalSession final : public LockSession {
   void post_lookout(const std::vector<Ticket>& before);
   Status move_up();
   void watch_changes();
+  Result<Wake> sleep_for_news(Instant until, Interrupt interrupt);
   static void leave(Place& place);
 
   const std::shared_ptr<const LockDirectory> directory_;

@@ -182,7 +182,17 @@ Instant LocalSession::next_look() const {
 Result<Wake> LocalSession::await_news(Instant until, Interrupt interrupt) {
   // The first two in the queue, as the second may become the first without waking. inotify instances are
   // scarce.
-  if (lease_ || (place_.ticket && place_.ahead <= 1)) watch_changes();
+  if (lease_ || (place_.ticket && place_.ahead <= 1)) {
+    if (!lease_ && place_.watch && BootClock::now() < place_.watch_from) {
+      KLOCK_TRY(wake, sleep_for_news(std::min(until, place_.watch_from), interrupt));
+      if (wake != Wake::timeout || until <= place_.watch_from) return wake;
+    }
+    watch_changes();
+  }
+  return sleep_for_news(until, interrupt);
+}
+
+Result<Wake> LocalSession::sleep_for_news(Instant until, Interrupt interrupt) {
   // After the watch is set, or a change just before it would be missed.
   bool look = place_.file != nullptr;
   for (;;) {

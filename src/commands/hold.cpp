@@ -53,13 +53,14 @@ Hold::Hold(Job& job, Locks& locks, SignalReader& signals, const Settings& settin
     renewers_.push_back(std::make_unique<Renewer>(
         *lock.session, lock.lease, settings.ttl.value, [this, i](Instant deadline) { extend(i, deadline); },
         Renewer::WhenAsked::go_on));
+    renewers_[i]->use_thread(*lock.thread);
     renewing_from_ =
         std::min({renewing_from_, renewers_[i]->first_due(), lock.lease.acquired_at + k_settled});
   }
 }
 
 Status Hold::prepare() {
-  // Before the threads start: they must block SIGTSTP too. If this fails, Ctrl-Z works without a message.
+  // If this fails, Ctrl-Z works without a message.
   if (std::any_of(locks_.begin(), locks_.end(), [](auto& lock) { return lock.lease.deadline != k_never; }))
     if (auto suspension = Suspension::open()) suspension_.emplace(*std::move(suspension));
   for (const auto& renewer : renewers_) {

@@ -3,6 +3,7 @@
 
 #include "lease/acquirer.hpp"
 #include "lease/lock_store.hpp"
+#include "util/parked_thread.hpp"
 
 #include <cstddef>
 #include <functional>
@@ -17,6 +18,7 @@ struct HeldLock {
   std::unique_ptr<LockSession> session;
   Lease lease;        // its deadline is the last confirmed one
   bool lost = false;  // nothing of ours is left to release
+  std::unique_ptr<ParkedThread> thread = std::make_unique<ParkedThread>();  // for the renewals
 };
 
 // The locks of one run: NAME, and those of --also. They are taken in the order of their keys, which prevents

@@ -158,6 +158,8 @@ class Run {
       return tl::unexpected(std::move(prepared).error());
     }
     job = *std::move(prepared);
+    // While the store answers, not between the grant and the start. A failure shows in Hold::prepare().
+    if (context().store->has_leases()) locks_->first().thread->reserve();
     return wait_for_locks(policy);
   }
 

@@ -7,7 +7,6 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <system_error>
 
 namespace klock {
 namespace {
@@ -49,33 +48,12 @@ Renewer::~Renewer() {
 }
 
 Status Renewer::make_thread() {
-  if (thread_.joinable()) return {};
   for (Fd* event : {&stop_requested_, &events_ready_}) {
     if (!*event) event->reset(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK));
     if (!*event) return system_failure("cannot prepare the renewal thread", errno);
   }
-  try {
-    thread_ = std::thread([this] {
-      if (pass_gate()) run();
-    });
-  } catch (const std::system_error& fault) {
-    return system_failure("cannot start the renewal thread", fault.code().value());
-  }
+  if (const int code = thread_->reserve(); code != 0) return system_failure("cannot start the renewal thread", code);
   return {};
-}
-
-void Renewer::open_gate(Gate how) {
-  {
-    const Locked locked(mutex_);
-    if (gate_ == Gate::closed) gate_ = how;
-  }
-  gate_opened_.notify_one();
-}
-
-bool Renewer::pass_gate() {
-  Locked locked(mutex_);
-  while (gate_ == Gate::closed) locked.wait(gate_opened_);
-  return gate_ == Gate::to_work;
 }
 
 Status Renewer::reserve() {
@@ -87,8 +65,7 @@ Status Renewer::reserve() {
 
 Status Renewer::start() {
   KLOCK_CHECK(make_thread());
-  started_ = true;
-  open_gate(Gate::to_work);
+  if (!std::exchange(started_, true)) thread_->run([this] { run(); });
   return {};
 }
 
@@ -104,11 +81,9 @@ void Renewer::look() {
 
 void Renewer::stop() {
   // If we were frozen before the thread began, the first renewal is overdue.
-  if (!started_) note_awake(BootClock::now(), first_due());
-  if (!thread_.joinable()) return;
-  open_gate(Gate::to_end);
+  if (!started_) return note_awake(BootClock::now(), first_due());
   raise_event(stop_requested_.get());
-  thread_.join();
+  thread_->join();
 }
 
 std::vector<RenewalEvent> Renewer::take_events() {

@@ -4,12 +4,11 @@
 #include "lease/lock_store.hpp"
 #include "util/fd.hpp"
 #include "util/mutex.hpp"
+#include "util/parked_thread.hpp"
 
-#include <condition_variable>
 #include <functional>
 #include <optional>
 #include <string>
-#include <thread>
 #include <variant>
 #include <vector>
 
@@ -57,6 +56,9 @@ class Renewer {
   // Reports only Lost and StopAsked. Call it before start().
   void report_ends_only() { ends_only_ = true; }
 
+  // Renews in `thread`, which must outlive this, and which stays parked unless start() is called. Call it first.
+  void use_thread(ParkedThread& thread) { thread_ = &thread; }
+
   // Creates the thread in advance, so that start() cannot fail. Call it before anything relies on the lease.
   // The session is not used until start(). Does nothing for a hold that needs no renewal. Errors: system.
   Status reserve();
@@ -84,11 +86,7 @@ class Renewer {
   std::string why_expired() const;
 
  private:
-  enum class Gate { closed, to_work, to_end };  // where a new thread waits
-
   Status make_thread();
-  void open_gate(Gate how);
-  bool pass_gate();
   void run();
   bool rest(Instant due);
   Instant due_from(Instant confirmed) const;
@@ -110,10 +108,9 @@ class Renewer {
   Fd stop_requested_;
   Fd events_ready_;
   Mutex mutex_;
-  std::condition_variable gate_opened_;
-  Gate gate_ KLOCK_GUARDED_BY(mutex_) = Gate::closed;
   std::vector<RenewalEvent> events_ KLOCK_GUARDED_BY(mutex_);
-  std::thread thread_;
+  ParkedThread own_thread_;
+  ParkedThread* thread_ = &own_thread_;
 };
 
 }  // namespace klock

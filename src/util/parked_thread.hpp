@@ -1,0 +1,37 @@
+// SPDX-License-Identifier: MIT
+#pragma once
+
+#include "util/mutex.hpp"
+
+#include <functional>
+#include <thread>
+
+namespace klock {
+
+// A thread that is made while there is time, and sleeps until it gets work. All its signals are blocked.
+// For one owning thread.
+class ParkedThread {
+ public:
+  ParkedThread() = default;
+  ~ParkedThread() { join(); }
+  ParkedThread(const ParkedThread&) = delete;
+  ParkedThread& operator=(const ParkedThread&) = delete;
+
+  // Makes the thread, unless it is there. Returns 0 or an errno value.
+  int reserve();
+  // Precondition: it is reserved, and has no work yet.
+  void run(std::function<void()> work);
+  // Blocks until the work, if any, has returned. Afterwards there is no thread.
+  void join();
+
+ private:
+  std::function<void()> await_work();
+
+  Mutex mutex_;
+  std::condition_variable has_work_;
+  std::function<void()> work_ KLOCK_GUARDED_BY(mutex_);
+  bool parked_ = false;
+  std::thread thread_;
+};
+
+}  // namespace klock

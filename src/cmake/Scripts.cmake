@@ -2,9 +2,10 @@
 # Embeds the Lua scripts of src/store/redis/scripts. The files of `library` are put in front of each of the others, but for
 # those that begin with "-- On its own" or "-- With log.lua alone". What follows them is a function whose answer is returned
 # with the notes that were taken. The SHA-1 that EVALSHA wants is computed here, so that no start of the program has to.
-# short_NAME.lua comes right after base.lua: it answers for NAME.lua, or leaves its block with `break`.
+# short_NAME.lua comes right after base.lua: it answers for NAME.lua, or leaves its block with `break`. The line
+# "--include wake" in it stands for wake.lua.
 function(klock_embed_scripts directory output)
-  set(library base log common queue holds)
+  set(library base log common wake queue holds)
   foreach(name IN LISTS library)
     file(READ ${directory}/${name}.lua ${name})
   endforeach()
@@ -25,14 +26,16 @@ function(klock_embed_scripts directory output)
       set(short "")
       if(EXISTS ${directory}/short_${name}.lua)
         file(READ ${directory}/short_${name}.lua short)
+        string(REPLACE "--include wake" "${wake}" short "${short}")
       endif()
-      set(whole "${base}repeat\n${short}until true\n${log}${common}${queue}${holds}local function main()\n${body}end\nreturn with_notes(main())\n")
+      set(whole "${base}repeat\n${short}until true\n${log}${common}${wake}${queue}${holds}local function main()\n${body}end\nreturn with_notes(main())\n")
     endif()
     string(REGEX REPLACE "--[^\n]*" "" whole "${whole}")
     string(REGEX REPLACE "\n[ \t]+" "\n" whole "${whole}")
     string(REGEX REPLACE "\n+" "\n" whole "${whole}")
     string(SHA1 sha "${whole}")
-    string(APPEND text "inline constexpr Script k_${name}{\"${sha}\", R\"lua(${whole})lua\"};\n\n")
+    string(APPEND text "inline constexpr char k_${name}_text[] = R\"lua(${whole})lua\";\n"
+                       "inline constexpr Script k_${name}{\"${sha}\", k_${name}_text};\n\n")
   endforeach()
   string(APPEND text "}  // namespace klock::redis::scripts\n")
   file(CONFIGURE OUTPUT ${output} CONTENT "${text}" @ONLY)

@@ -8,6 +8,8 @@ local now = (now_us - now_us % 1000) / 1000
 local after = 3600000
 -- Log and statistics expire after a month without use. That is renewed once a minute, not with each event.
 local month, fresh = '2592000000', 2592000000 - 60000
+-- In the details of a waiter: see waiter_of() in common.lua.
+local DUE = '{"due":(%d+),'
 
 -- A whole number. tostring() would write 1.7e+15, '%.0f' is slow, and '%d' has only 32 bits on some servers.
 local function text(number)

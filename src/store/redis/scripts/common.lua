@@ -155,7 +155,6 @@ end
 
 -- An entry of WAITERS: alive_until(ms) since(ms) ttl(ms) polls(0|1) mode details. nil: none, or damaged. If the waiter was
 -- told when to look, its details begin with that time (ms) until it has looked. An older klock ignores it there.
-local DUE = '{"due":(%d+),'
 local function waiter_of(token)
   local entry = redis.call('HGET', WAITERS, token)
   if not entry then return nil end

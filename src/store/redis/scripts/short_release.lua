@@ -1,14 +1,30 @@
--- The usual case of release.lua, with the same arguments and effect: our own exclusive hold ends, and nobody waits for it, has
--- joined it or has asked it to stop. `break` leaves all others to release.lua, before anything is written.
+-- The usual case of release.lua, with the same arguments and effect: our own exclusive hold ends, nobody has joined it or has
+-- asked it to stop, and the first waiter, if any, wants it exclusively and listens.
+-- `break` leaves all others to release.lua, before anything is written.
 local K, HOLDERS, WAITERS, QUEUE, FENCE, REQUESTS, READERS, SLOTS, JOINED, ONCE, INDEX, EVENTS, GROUPS, STATS = unpack(KEYS)
 local token, what = ARGV[1], ARGV[7]
 if not STATS or ARGV[2] ~= '0' or ARGV[3] ~= '' or ARGV[5] ~= 'own' or ARGV[6] ~= '0' or what == '' or what == 'lost' then break end
-if redis.call('EXISTS', QUEUE, REQUESTS, READERS, SLOTS, JOINED) > 0 or redis.pcall('GET', K) ~= token then break end
+local others = redis.call('EXISTS', QUEUE, REQUESTS, READERS, SLOTS, JOINED)
+if others > 1 or redis.pcall('GET', K) ~= token then break end
 local since, fence, details = string.match(redis.call('HGET', HOLDERS, token) or '', '^(%d+) (%d+) exclusive 0 [03] (.*)')
 if not since or not is_kept_up(EVENTS, GROUPS, STATS) then break end
 
-redis.call('DEL', K, HOLDERS)
-redis.pcall('ZREM', INDEX, K)
+if others == 0 then
+  redis.call('DEL', K, HOLDERS)
+  redis.pcall('ZREM', INDEX, K)
+else
+  --include wake
+  local first = redis.call('ZRANGE', QUEUE, '0', '0')[1]
+  local alive_until, ttl = string.match(first and redis.call('HGET', WAITERS, first) or '', '^(%d+) %d+ (%d+) 0 exclusive ')
+  if not ttl or tonumber(alive_until) <= now or tonumber(ttl) < TURN or not listens(first) then break end
+  redis.call('DEL', K, HOLDERS)
+  -- As hand_over() in queue.lua.
+  call_waiters(1, TURN)
+  if tell(first, 'grant') then
+    redis.call('SET', K, first, 'PX', text(TURN))
+    redis.call('ZREM', QUEUE, first)
+  end
+end
 local held = math.max(now - since, 0)
 redis.pcall('XADD', EVENTS, 'MAXLEN', '~', '10000', '*', 'event', 'released', 'key', K, 'id', string.sub(token, 1, 12),
             'mode', 'exclusive', 'details', details, 'fence', fence, 'reason', ARGV[8], 'held', text(held))

@@ -2,12 +2,17 @@
 #include "cli/parser.hpp"
 #include "util/exit_status.hpp"
 
+#include <malloc.h>
 #include <unistd.h>
 
 #include <cstring>
 #include <exception>
 
 int main(int argc, char** argv) {
+#ifdef M_ARENA_MAX
+  mallopt(M_ARENA_MAX,
+          1);  // our threads allocate next to nothing, and an arena for each costs time and memory
+#endif
   try {
     return klock::run_cli(argc, argv);
   } catch (const std::exception& fault) {

@@ -27,6 +27,7 @@
 #include "util/join.hpp"
 
 #include <algorithm>
+#include <cstdlib>
 
 namespace klock {
 namespace {
@@ -52,6 +53,8 @@ class Run {
     verdict_.report.waited_ms = std::chrono::floor<milliseconds>(waited_).count();
     if (outage_.fallback() != Fallback::none)
       verdict_.report.degraded = outage_.is_locked() ? "local" : "run";
+    if (locks_)
+      for (HeldLock& lock : locks_->held()) lock.session.reset();  // it may have something left to send
     return std::move(verdict_);
   }
 
@@ -392,9 +395,11 @@ int run(const RunRequest& request) {
     const auto file = request.flags.find("outcome-file");
     return conclude(verdict, Messenger(0), file == request.flags.end() ? "" : file->second.value);
   }
-  const Verdict verdict = Run(request, *context, *signals).go();
+  Run one(request, *context, *signals);
+  const Verdict verdict = one.go();
   context->settings_list.show();
-  return conclude(verdict, context->say, context->settings.outcome_file.value);
+  // Without destructors: the kernel ends a parked thread faster than we can.
+  std::exit(conclude(verdict, context->say, context->settings.outcome_file.value));
 }
 
 }  // namespace klock

@@ -41,6 +41,13 @@ if(KLOCK_STATIC)
   # the name service's modules (store/redis/lookup.hpp).
   target_link_options(klock PRIVATE -static -no-pie -Wl,--gc-sections -Wl,-O1 -Wl,-z,noseparate-code
                       -Wl,--wrap=OPENSSL_cpuid_setup)  # store/redis/tls_context.cpp
+  set(hot ${CMAKE_CURRENT_SOURCE_DIR}/hot_sections.ld)
+  include(CheckLinkerFlag)
+  check_linker_flag(CXX "-static;LINKER:-T,${hot}" KLOCK_LINKER_ORDERS_SECTIONS)
+  if(KLOCK_LINKER_ORDERS_SECTIONS)
+    target_link_options(klock PRIVATE LINKER:-T,${hot} LINKER:-Map,$<TARGET_FILE:klock>.map)
+    set_target_properties(klock PROPERTIES LINK_DEPENDS ${hot})
+  endif()
   foreach(library hiredis libmd libutf8proc)
     find_library(${library}_static lib${${library}_LIBRARIES}.a REQUIRED)
     set_target_properties(PkgConfig::${library} PROPERTIES INTERFACE_LINK_LIBRARIES ${${library}_static})

@@ -52,7 +52,8 @@ Status Renewer::make_thread() {
     if (!*event) event->reset(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK));
     if (!*event) return system_failure("cannot prepare the renewal thread", errno);
   }
-  if (const int code = thread_->reserve(); code != 0) return system_failure("cannot start the renewal thread", code);
+  if (const int code = thread_->reserve(); code != 0)
+    return system_failure("cannot start the renewal thread", code);
   return {};
 }
 

@@ -56,7 +56,8 @@ class Renewer {
   // Reports only Lost and StopAsked. Call it before start().
   void report_ends_only() { ends_only_ = true; }
 
-  // Renews in `thread`, which must outlive this, and which stays parked unless start() is called. Call it first.
+  // Renews in `thread`, which must outlive this, and which stays parked unless start() is called. Call it
+  // first.
   void use_thread(ParkedThread& thread) { thread_ = &thread; }
 
   // Creates the thread in advance, so that start() cannot fail. Call it before anything relies on the lease.

@@ -1,0 +1,91 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: MIT
+"""Writes src/hot_sections.ld: what a short run touches in build/release/klock, as valgrind sees it."""
+import bisect
+import pathlib
+import re
+import subprocess
+import sys
+import tempfile
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+sys.path.insert(0, str(ROOT / "tests/e2e"))
+from support.servers import RedisServer  # noqa: E402
+
+KLOCK = ROOT / "build/release/klock"
+LONGEST_NAME = 64  # the rest of a mangled name is mostly the types of its parameters
+# Our output sections, where they go, and what they take.
+KINDS = {".text": "AFTER .fini", ".rodata": "BEFORE .rodata", ".data": "AFTER .data", ".bss": "BEFORE .bss"}
+# Strings, and what libc chooses for processors and kernels that valgrind does not emulate.
+ALWAYS = {(".text", f"*libc.a:{name}.o(.text*)") for name in ("mem*-evex*", "strlen-evex", "strncmp-evex", "clone3")} | {
+    (".rodata", "*libklock_*.a:*(.rodata*.str*)"), (".rodata", "*libc.a:*(.rodata.str*)")}
+HEAD = """/* SPDX-License-Identifier: MIT
+ * Written by tests/bench/hot_sections.py. It puts what a short run touches side by side, which saves page faults.
+ * A line that no longer matches anything does no harm. */
+"""
+
+
+def input_sections():
+    """[(start, end, section, file)] from the linker's map."""
+    text = KLOCK.with_suffix(".map").read_text().split("Linker script and memory map")[1]
+    rows = re.findall(r"^ (\.\S+)\s+0x(\w+) +0x(\w+) (\S+)$", text, re.M)
+    return sorted((int(at, 16), int(at, 16) + int(size, 16), name, file) for name, at, size, file in rows if int(size, 16))
+
+
+def traces(url, directory):
+    """The addresses that klock and its guard touch in a run that finds the lock free, and in one that waits."""
+    run = [KLOCK, "run", f"hot-{directory.name}"]
+    env = {"PATH": "/usr/bin:/bin", "KLOCK_URL": url}
+
+    def trace(*options):
+        with subprocess.Popen(["valgrind", "--tool=lackey", "--trace-mem=yes", f"--log-file={directory}/trace.%p", *run,
+                               *options, "true"], env=env) as klock:
+            assert klock.wait() == 0
+        own, guards = set(), set()
+        for path in directory.glob("trace.*"):
+            (own if path.suffix == f".{klock.pid}" else guards).update(re.findall(r" ([0-9a-f]{8}),", path.read_text()))
+            path.unlink()
+        return own, guards
+
+    subprocess.run([*run, "true"], env=env, check=True)  # loads the scripts
+    free, guard = trace()
+    with subprocess.Popen([*run, "sh", "-c", "echo; sleep 4"], env=env, stdout=subprocess.PIPE) as holder:
+        holder.stdout.readline()
+        return free, guard, trace("-w", "1m")[0]
+
+
+def patterns(addresses):
+    """{(section, pattern)} of the sections that have one of the addresses. The map is wrong about merged strings."""
+    addresses = sorted(int(address, 16) for address in addresses)
+    return {(name, pattern(name, file)) for start, end, name, file in input_sections()
+            if bisect.bisect_left(addresses, start) < bisect.bisect_left(addresses, end) and not re.search(r"\.rel\.ro|\.str\d", name)}
+
+
+def pattern(name, file):
+    if "._Z" in name:
+        return f"*({name[:LONGEST_NAME]}*)" if len(name) > LONGEST_NAME else f"*({name})"
+    member = re.fullmatch(r".*/(.*\.a)\((.*)\)", file)
+    return f"*{member[1]}:{member[2]}({name})" if member else f"*/{pathlib.Path(file).name}({name})"
+
+
+def main():
+    with tempfile.TemporaryDirectory() as scratch:
+        directory = pathlib.Path(scratch)
+        server = RedisServer(directory)
+        try:
+            local, local_guard, local_waiter = map(patterns, traces("local:", directory))
+            redis, redis_guard, redis_waiter = map(patterns, traces(server.url, directory))
+        finally:
+            server.kill()
+    # Each process finds what it needs in one stretch.
+    guard = local_guard | redis_guard
+    groups = [local - redis - guard, guard, ALWAYS, local & redis, redis, local_waiter & redis_waiter, redis_waiter, local_waiter]
+    text = HEAD
+    for kind, place in KINDS.items():
+        lines = dict.fromkeys(line for group in groups for name, line in sorted(group) if name.startswith(kind))
+        text += f"SECTIONS {{ .hot{kind} : {{\n" + "\n".join(lines) + f"\n}} }} INSERT {place};\n"
+    (ROOT / "src/hot_sections.ld").write_text(text)
+
+
+if __name__ == "__main__":
+    main()

@@ -92,18 +92,26 @@ Result<LockState> LocalStore::inspect(const LockName& lock, Instant, Interrupt) 
   return state;
 }
 
+// Then no other user can hold it.
+bool is_ours_alone(const LockState& state) {
+  return state.mode == Mode::exclusive && state.holders.size() == 1 && !state.holders.front().id.empty();
+}
+
 Result<std::vector<LockState>> LocalStore::list(const std::string& pattern, Instant deadline,
                                                 Interrupt interrupt) {
   KLOCK_TRY(states, survey_all(*directory_, prefix_, pattern, deadline, interrupt));
   if (pattern.empty()) sweep_all(*directory_, states);
   std::map<std::string, std::size_t> listed;  // by the name of its file
   for (const LockState& state : states) listed.emplace(lock_file_name(state.lock.key), listed.size());
-  for (const std::string& file_name : common_locks(directory_->common(), pattern.empty())) {
+  for (const auto& [file_name, slots] : common_locks(directory_->common())) {
     if (!may_match(file_name, prefix_, pattern)) continue;
+    const auto known = listed.find(file_name);
+    if (known != listed.end() && is_ours_alone(states[known->second])) continue;
     CommonLock common(directory_->common(), file_name);
+    if (pattern.empty()) common.tidy(slots);
     const auto holds = holds_of(common);
     if (!holds || holds->empty()) continue;
-    if (const auto known = listed.find(file_name); known != listed.end()) {
+    if (known != listed.end()) {
       add_holds(states[known->second], *holds);
     } else if (const auto key = lock_file_key(file_name); key && key->starts_with(prefix_)) {
       const LockName lock{key->substr(prefix_.size()), *key};

@@ -107,7 +107,7 @@ void add_holds(LockState& state, const std::vector<Occupant>& holds) {
   }
 }
 
-std::vector<std::string> common_locks(const std::string& path, bool sweep) {
+std::map<std::string, std::size_t> common_locks(const std::string& path) {
   std::map<std::string, std::size_t> slots;  // by the name of the lock's file
   for (const std::string& name : names_in(open_common_directory(AT_FDCWD, path, Want::existing))) {
     const std::size_t dot = name.rfind('.');
@@ -116,12 +116,7 @@ std::vector<std::string> common_locks(const std::string& path, bool sweep) {
     const auto slot = to_number<std::size_t>(std::string_view(name).substr(dot + 1));
     if (slot && *slot < k_most_slots) most = std::max(most, *slot + 1);
   }
-  std::vector<std::string> names;
-  for (const auto& [name, count] : slots) {
-    if (sweep) CommonLock(path, name).tidy(count);
-    names.push_back(name);
-  }
-  return names;
+  return slots;
 }
 
 std::set<std::string> directories_of(const Occupant& hold, const std::string& file_name) {

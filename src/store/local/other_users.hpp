@@ -4,6 +4,7 @@
 #include "lease/lock_state.hpp"
 #include "store/local/common_lock.hpp"
 
+#include <map>
 #include <set>
 #include <string>
 #include <vector>
@@ -25,8 +26,8 @@ Holder as_holder(const Occupant& occupant);
 // Adds those that `state` does not have yet.
 void add_holds(LockState& state, const std::vector<Occupant>& holds);
 
-// The file names of the locks in the common directory `path`. With `sweep`, unused files are removed.
-std::vector<std::string> common_locks(const std::string& path, bool sweep);
+// The file names of the locks in the common directory `path`, each with the number of its slots.
+std::map<std::string, std::size_t> common_locks(const std::string& path);
 
 // The directories that may contain the record of `hold`, as its user claims and as far as we may see (root
 // sees all). Reads all of /proc.

@@ -2,6 +2,7 @@
 #include "store/local/seats.hpp"
 
 #include "lease/lock_store.hpp"
+#include "util/random.hpp"
 
 #include <sched.h>
 #include <time.h>
@@ -23,8 +24,15 @@ bool is_slot(Seat seat) {
   return seat % 2 == 0;
 }
 
-bool is_reserved(const std::vector<Reservation>& reserved, Seat seat) {
-  return std::any_of(reserved.begin(), reserved.end(), [=](const auto& one) { return one.seat == seat; });
+bool is_reserved(const LockFile& file, Seat seat) {
+  const auto record = read_hold(file, seat);
+  return record && reserved_until(file, *record, seat);
+}
+
+// A reader needs any free seat, not the first: among a thousand it tries fewer than a hundred.
+Seat step_after(Mode mode, Seat number) {
+  if (mode == Mode::slots || number < 16) return 1;
+  return 1 + static_cast<Seat>(random_below(static_cast<std::uint64_t>(number / 4)));
 }
 
 }  // namespace
@@ -70,16 +78,17 @@ Result<std::size_t> other_count(const LockFile& file, std::size_t ours,
 // other.
 Result<std::optional<Seat>> take_seat(LockFile& file, Mode mode, std::size_t slots) {
   Seat limit = LockFile::k_seat_limit / 2;
-  const std::vector<Reservation> reserved = reserved_seats(file);
+  std::vector<Reservation> reserved;
   if (mode == Mode::slots) {
+    reserved = reserved_seats(file);
     limit = static_cast<Seat>(slots);
     KLOCK_CHECK(file.try_cap(slots));
     KLOCK_TRY(other, other_count(file, slots, reserved));
     if (other != slots) return other_slots(other, slots);
   }
-  for (Seat number = 0; number < limit; ++number) {
+  for (Seat number = 0; number < limit; number += step_after(mode, number)) {
     const Seat seat = seat_at(mode, number);
-    if (is_reserved(reserved, seat)) continue;
+    if ((mode == Mode::shared || !reserved.empty()) && is_reserved(file, seat)) continue;
     KLOCK_TRY(taken, file.try_seat(seat));
     if (!taken) continue;
     // Only after we have the seat: a joining run registers first and then looks for the holder.

@@ -117,6 +117,7 @@ local function is_full(most)
   if redis.call('ZCARD', QUEUE) < most then return false end
   local waiting = 0
   for _, other in ipairs(redis.call('ZRANGE', QUEUE, '0', '-1')) do
+    if waiting >= most then break end
     if is_connected(other) then waiting = waiting + 1 end
   end
   return waiting >= most

@@ -22,7 +22,9 @@ end
 -- Describes the holder. If there are several, it picks one, a running one if possible.
 local function describe()
   if held == 'several' then
-    local some
+    local first = redis.call('ZRANGE', READERS, '0', '0')[1] or redis.call('ZRANGE', SLOTS, '0', '0')[1]
+    local some = first and describe_string(first)
+    if some and some[1] ~= 'cooldown' then return some end
     for _, token in ipairs(members()) do
       some = describe_string(token)
       if some[1] ~= 'cooldown' then break end

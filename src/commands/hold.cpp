@@ -75,12 +75,13 @@ Status Hold::prepare() {
 Result<HoldEnd> Hold::run(bool warned) {
   warned_ = warned;
   if (!may_signal_all()) next_look_ = BootClock::now() + looks_.next();
-  std::vector<pollfd> fds(3 + renewers_.size());
+  std::vector<pollfd> fds(4 + renewers_.size());
   for (;;) {
     fds[0] = {signals_.fd(), POLLIN, 0};
     fds[1] = {job_.event_fd(), POLLIN, 0};
     fds[2] = {suspension_ ? suspension_->fd() : -1, POLLIN, 0};
-    for (std::size_t i = 0; i < renewers_.size(); ++i) fds[3 + i] = {renewers_[i]->event_fd(), POLLIN, 0};
+    fds[3] = {next_resume_ == k_never ? child_news_.get() : -1, POLLIN, 0};
+    for (std::size_t i = 0; i < renewers_.size(); ++i) fds[4 + i] = {renewers_[i]->event_fd(), POLLIN, 0};
     if (poll(fds.data(), fds.size(), poll_timeout(next_due())) < 0 && errno != EINTR)
       return system_failure("cannot wait for the command", errno);
     if (fds[0].revents != 0) on_signals();
@@ -89,7 +90,7 @@ Result<HoldEnd> Hold::run(bool warned) {
       tell_suspension();
       obey_pending(SIGTSTP);
     }
-    if (std::any_of(fds.begin() + 3, fds.end(), [](const pollfd& fd) { return fd.revents != 0; }))
+    if (std::any_of(fds.begin() + 4, fds.end(), [](const pollfd& fd) { return fd.revents != 0; }))
       on_renewal_events();
     if (fds[1].revents != 0) {
       KLOCK_TRY(ended, on_job_event());
@@ -102,11 +103,19 @@ Result<HoldEnd> Hold::run(bool warned) {
       look_at_files();
     if (now >= next_look_) look_for_unstoppable();
     tell_overlap();
-    if (now >= next_resume_) {
-      job_.resume_guard();
-      next_resume_ = now + k_resume_guard;
-    }
+    if (fds[3].revents != 0) next_resume_ = now + k_resume_guard;
+    if (now >= next_resume_) resume_guard();
   }
+}
+
+// From the first time on only a SIGCHLD is a reason for it, so that an idle holder sleeps.
+void Hold::resume_guard() {
+  const sigset_t child = only(SIGCHLD);
+  if (!child_news_) child_news_.reset(signalfd(-1, &child, SFD_CLOEXEC | SFD_NONBLOCK));
+  const timespec at_once{};
+  sigtimedwait(&child, nullptr, &at_once);
+  job_.resume_guard();
+  next_resume_ = child_news_ ? k_never : BootClock::now() + k_resume_guard;
 }
 
 Instant Hold::next_due() const {

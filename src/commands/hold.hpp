@@ -59,6 +59,7 @@ class Hold {
   Instant next_due() const;
   bool has_unwatched_files() const { return !hold_fds_.empty() && renewing_from_ != k_never; }
   void look_at_files();
+  void resume_guard();
   void start_renewing();
   void extend(std::size_t lock, Instant deadline);
   void look_for_unstoppable();
@@ -86,6 +87,7 @@ class Hold {
 
   std::vector<std::atomic<Instant::rep>> deadlines_;  // one for each lock; written by its renewal thread
   std::vector<std::unique_ptr<Renewer>> renewers_;    // likewise
+  Fd child_news_;                                     // readable: the guard may have been frozen
   Instant next_resume_;
   Instant renewing_from_;                                                    // k_never once the threads run
   Backoff looks_{std::chrono::milliseconds(100), std::chrono::seconds(30)};  // for what cannot be stopped

@@ -83,7 +83,9 @@ Result<SignalReader> SignalReader::open() {
     sigaddset(&signals.watched_, signal);
     if (ends_waiting(signal)) sigaddset(&waiting, signal);
   }
-  if (sigprocmask(SIG_BLOCK, &signals.watched_, &signals.original_mask_) != 0)
+  sigset_t blocked = signals.watched_;
+  sigaddset(&blocked, SIGCHLD);
+  if (sigprocmask(SIG_BLOCK, &blocked, &signals.original_mask_) != 0)
     return system_failure("cannot block signals", errno);
   struct sigaction by_default {};
   struct sigaction before {};

@@ -14,11 +14,11 @@
 namespace klock {
 
 // Blocks, before anything else happens, each signal that can be caught and forwarded and makes it readable
-// from fd(). Not touched: the synchronous faults (SEGV, BUS, FPE, ILL, TRAP, SYS, ABRT), CHLD, TSTP,
-// TTIN, TTOU, and whatever was ignored when klock was started (nohup): that stays ignored. SIGCHLD is set to
-// its default (an inherited SIG_IGN would make wait(2) fail). The command gets the original mask and
-// dispositions back. Call open() while the process has one thread. A signal that arrives once is taken once;
-// for main only.
+// from fd(). Not touched: the synchronous faults (SEGV, BUS, FPE, ILL, TRAP, SYS, ABRT), TSTP,
+// TTIN, TTOU, and whatever was ignored when klock was started (nohup): that stays ignored. SIGCHLD is blocked
+// but not read, and set to its default (an inherited SIG_IGN would make wait(2) fail). The command gets the
+// original mask and dispositions back. Call open() while the process has one thread. A signal that arrives
+// once is taken once; for main only.
 class SignalReader {
  public:
   // At first only signals that end a wait (ends_waiting) show in fd(); the others stay pending until

@@ -6,7 +6,7 @@ import subprocess
 import time
 
 import pytest
-from support.proc import SLOW, alive, children, group, guard_of, holds_for, marked, wait_until, wipe_out
+from support.proc import SLOW, alive, children, group, guard_of, holds_for, marked, process, wait_until, wipe_out
 
 FAMILY = "sleep 1001 & sleep 1002"
 STUBBORN = "trap '' TERM; (trap '' TERM; while :; do sleep 1; done) & while :; do sleep 1; done"
@@ -205,3 +205,12 @@ def test_frozen_guard_hides_the_end_of_the_command_for_a_while_only(every_store)
     holder.popen.stdin.close()
     assert holder.wait(20) == 3
     assert every_store.is_free("n")
+
+
+@pytest.mark.deep
+def test_a_guard_that_is_frozen_again_is_resumed_again(store):
+    guard = guard_of(store.hold("n", "--ttl", "1h").pid)
+    for _ in range(2):
+        os.kill(guard, signal.SIGSTOP)
+        wait_until(lambda: process(guard).state == "T", what="frozen")
+        wait_until(lambda: process(guard).state != "T", timeout=10, what="resumed")

@@ -81,10 +81,10 @@ TEST(SignalReader, LeavesIgnoredSignalsAndTheMaskAlone) {
       if (sigismember(&signals->original_mask(), number) != (number == SIGUSR2)) return 4;
     sigset_t blocked;
     sigprocmask(SIG_SETMASK, nullptr, &blocked);
-    for (const int never : {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGTRAP, SIGSYS, SIGABRT, SIGCHLD, SIGTSTP,
-                            SIGTTIN, SIGTTOU, SIGHUP})
+    for (const int never :
+         {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGTRAP, SIGSYS, SIGABRT, SIGTSTP, SIGTTIN, SIGTTOU, SIGHUP})
       if (sigismember(&blocked, never) != 0) return 5;
-    return sigismember(&blocked, SIGRTMAX) == 1 ? 0 : 6;
+    return sigismember(&blocked, SIGRTMAX) == 1 && sigismember(&blocked, SIGCHLD) == 1 ? 0 : 6;
   });
   EXPECT_EQ(status, 0);
 }

@@ -159,6 +159,7 @@ bool FlockLine::hand_over(const Context& context, HeldLock& hold, const std::str
   if (hold.lost || !lock_ || lock_of_descriptor(0, fd()) != lock_) return false;
   const pid_t caller = file_.is_inherited() ? getppid() : 0;
   hold.thread->join();
+  hold.session->prepare_fork();
   auto keeper = KeeperFork::make();
   if (keeper && keeper->pid == 0) {
     become_keeper_of(context, hold, id, caller, keeper->line);

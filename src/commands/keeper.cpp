@@ -188,6 +188,7 @@ Result<Keeper> Keeper::start(const KeeperOptions& options) {
     return system_failure("cannot create a socket to the keeper", errno);
   Fd ours = off_standard(Fd(ends[0]));
   Fd keepers = off_standard(Fd(ends[1]));
+  options.session.prepare_fork();
   const pid_t pid = fork();
   if (pid < 0) return system_failure("cannot start the keeper", errno);
   if (pid == 0) {

@@ -26,6 +26,7 @@ class RecordingSession final : public LockSession {
   Status marked() const override { return inner_->marked(); }
   Status count_min_hold(bool counts) override { return inner_->count_min_hold(counts); }
   void on_command_started() override;
+  void prepare_fork() override { inner_->prepare_fork(); }
   void explain_end(EventKind kind, std::string reason) override;
   void note_lost(const std::string& reason) override;
   std::optional<StopRequest> order_at_release() const override { return inner_->order_at_release(); }

@@ -135,6 +135,10 @@ class LockSession {
   // Called once the command has started, for work that should not delay that start.
   virtual void on_command_started() {}
 
+  // Call it before a fork(2) whose child is to take over the hold. Blocks until the session's threads have
+  // ended.
+  virtual void prepare_fork() {}
+
   // Sets what the log will say about the coming end: for a waiter the outcome (timed_out, gave_up), for a
   // hold the reason. An order to stop takes precedence.
   virtual void explain_end(EventKind kind, std::string reason) {

@@ -153,8 +153,6 @@ RedlockSession::Try RedlockSession::settle(const Election& election, Instant sen
     lacking_.assign(names_.size(), false);
     early_renewals_ = contains(ours_, false) ? k_early_renewals : 0;
     waiting_since_.reset();
-    // A script's process forks its keeper next.
-    if (claim_.for_script) servers_.stop();
     return Attempt(lease);
   }
   give_back(until);
@@ -175,7 +173,6 @@ Lease RedlockSession::joined(const Answers<Attempt>& votes, const Election& elec
         return ours[i] ? Released::gone : session.take_back(until, over);
       },
       [](const auto&) { return Enough::yes; }, {until, {}, true}, Interrupt{}, interrupted);
-  if (claim_.for_script) servers_.stop();
   return Lease{BootClock::now(), *election.joined_until, election.fence, true};
 }
 

@@ -33,6 +33,7 @@ class RedlockSession final : public LockSession {
   Result<Released> release(Instant deadline, Interrupt interrupt) override;
   Result<Released> complete(Instant deadline, Interrupt interrupt) override;
   Status count_min_hold(bool counts) override;
+  void prepare_fork() override { servers_.stop(); }
   void explain_end(EventKind kind, std::string reason) override;
   void note_lost(const std::string& reason) override;
   std::optional<StopRequest> order_at_release() const override { return order_at_release_; }

@@ -175,9 +175,9 @@ def test_guard_is_not_called_klock_and_not_in_its_group(store):  # killall klock
 def test_killing_every_klock_by_name_leaves_no_orphan(store):
     holder = store.hold("n", command=FAMILY)
     pgid = holder.command
-    for process in marked(store.mark):
-        if process.comm.startswith("klock"):
-            os.kill(process.pid, signal.SIGKILL)
+    for one in marked(store.mark):
+        if one.comm.startswith("klock"):
+            os.kill(one.pid, signal.SIGKILL)
     wait_until(lambda: not group(pgid), what="the group is dead")
     wait_until(lambda: store.is_free("n"), what="released")
     holder.wait()

@@ -16,7 +16,9 @@ else
   --include wake
   local first = redis.call('ZRANGE', QUEUE, '0', '0')[1]
   local alive_until, ttl = string.match(first and redis.call('HGET', WAITERS, first) or '', '^(%d+) %d+ (%d+) 0 exclusive ')
-  if not ttl or tonumber(alive_until) <= now or tonumber(ttl) < TURN or not listens(first) then break end
+  if not ttl or tonumber(alive_until) <= now or tonumber(ttl) < TURN then break end
+  -- Not listens(): it says yes if we may not ask.
+  if redis.pcall('PUBSUB', 'NUMSUB', channel_of(first))[2] ~= 1 then break end
   redis.call('DEL', K, HOLDERS)
   -- As hand_over() in queue.lua.
   call_waiters(1, TURN)

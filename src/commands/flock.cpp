@@ -81,6 +81,9 @@ class Flock {
       kill(keeper.pid, k_give_up);
     }
     const int status = keeper.await().value_or(0);
+    // It may have died between locking the file and asking the store.
+    const auto left = WIFSIGNALED(status) ? lock_of_descriptor(0, file_.fd()) : std::nullopt;
+    if (left && left->locker == keeper.pid) file_.unlock();
     if (interrupted) return *interrupted;
     return Interruption{WIFEXITED(status) ? WEXITSTATUS(status) : k_exit_signal + WTERMSIG(status)};
   }

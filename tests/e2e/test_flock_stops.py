@@ -37,9 +37,9 @@ def test_the_server_hangs(on_redis, redis, form):
 
 
 def test_the_keeper_renews_and_notices_a_loss(on_redis, client):
-    script = script_up(on_redis, f"exec 9>f; klock flock --ttl {SLOW} 9; echo up; read -r line")
+    script = script_up(on_redis, f"exec 9>f; klock flock --ttl {2 * SLOW} 9; echo up; read -r line")
     key = "klock:" + name_of(on_redis)
-    assert holds_for(lambda: client.exists(key), 1.2 * SLOW)
+    assert holds_for(lambda: client.exists(key), 2.1 * SLOW)
     client.set(key, "somebody else")
     assert script.wait() == 143 and "lost" in script.err and client.get(key) == "somebody else"
 

@@ -36,7 +36,7 @@ struct RunRequest : LockRequest {
   std::vector<std::string> command;          // argv of the command, or
   std::optional<std::string> shell_command;  // -c
 };
-int run(const RunRequest& request);  // may exit with the status instead
+int run(const RunRequest& request);
 
 // A line written for flock(1). `name` is its FILE or FD as typed; there may be no command.
 struct FlockRequest : RunRequest {

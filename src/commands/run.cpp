@@ -27,7 +27,6 @@
 #include "util/join.hpp"
 
 #include <algorithm>
-#include <cstdlib>
 
 namespace klock {
 namespace {
@@ -54,7 +53,7 @@ class Run {
     if (outage_.fallback() != Fallback::none)
       verdict_.report.degraded = outage_.is_locked() ? "local" : "run";
     if (locks_)
-      for (HeldLock& lock : locks_->held()) lock.session.reset();  // it may have something left to send
+      for (HeldLock& lock : locks_->held()) lock.thread->abandon();
     return std::move(verdict_);
   }
 
@@ -395,11 +394,9 @@ int run(const RunRequest& request) {
     const auto file = request.flags.find("outcome-file");
     return conclude(verdict, Messenger(0), file == request.flags.end() ? "" : file->second.value);
   }
-  Run one(request, *context, *signals);
-  const Verdict verdict = one.go();
+  const Verdict verdict = Run(request, *context, *signals).go();
   context->settings_list.show();
-  // Without destructors: the kernel ends a parked thread faster than we can.
-  std::exit(conclude(verdict, context->say, context->settings.outcome_file.value));
+  return conclude(verdict, context->say, context->settings.outcome_file.value);
 }
 
 }  // namespace klock

@@ -12,7 +12,8 @@ int ParkedThread::reserve() {
   if (thread_.joinable()) return 0;
   try {
     const Blocked blocked(all_signals());
-    thread_ = std::thread([this] { await_work()(); });
+    inbox_ = std::make_shared<Inbox>();
+    thread_ = std::thread([inbox = inbox_] { inbox->take()(); });
   } catch (const std::system_error& fault) {
     return fault.code().value();
   }
@@ -20,19 +21,25 @@ int ParkedThread::reserve() {
   return 0;
 }
 
-std::function<void()> ParkedThread::await_work() {
-  Locked locked(mutex_);
-  while (!work_) locked.wait(has_work_);
-  return std::exchange(work_, nullptr);
+std::function<void()> ParkedThread::Inbox::take() {
+  Locked locked(mutex);
+  while (!work) locked.wait(has_work);
+  return std::move(work);
+}
+
+void ParkedThread::Inbox::put(std::function<void()> given) {
+  const Locked locked(mutex);
+  work = std::move(given);
+  has_work.notify_one();
 }
 
 void ParkedThread::run(std::function<void()> work) {
   parked_ = false;
-  {
-    const Locked locked(mutex_);
-    work_ = std::move(work);
-  }
-  has_work_.notify_one();
+  inbox_->put(std::move(work));
+}
+
+void ParkedThread::abandon() {
+  if (std::exchange(parked_, false)) thread_.detach();
 }
 
 void ParkedThread::join() {

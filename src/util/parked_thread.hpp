@@ -4,6 +4,7 @@
 #include "util/mutex.hpp"
 
 #include <functional>
+#include <memory>
 #include <thread>
 
 namespace klock {
@@ -23,13 +24,20 @@ class ParkedThread {
   void run(std::function<void()> work);
   // Blocks until the work, if any, has returned. Afterwards there is no thread.
   void join();
+  // For a process that is about to exit: the kernel ends a parked thread faster than join(). The last call.
+  void abandon();
 
  private:
-  std::function<void()> await_work();
+  struct Inbox {
+    void put(std::function<void()> given);
+    std::function<void()> take();
 
-  Mutex mutex_;
-  std::condition_variable has_work_;
-  std::function<void()> work_ KLOCK_GUARDED_BY(mutex_);
+    Mutex mutex;
+    std::condition_variable has_work;
+    std::function<void()> work KLOCK_GUARDED_BY(mutex);
+  };
+
+  std::shared_ptr<Inbox> inbox_;  // an abandoned thread keeps it
   bool parked_ = false;
   std::thread thread_;
 };

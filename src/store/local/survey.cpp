@@ -152,12 +152,12 @@ Result<std::vector<LockState>> survey_all(const LockDirectory& directory, const 
     return path_failure("cannot read", directory.path(), errno);
   }
   while (const dirent* entry = readdir(entries.get())) {
+    const std::string file_name = entry->d_name;
+    if (!is_lock_file_name(file_name) || !may_match(file_name, prefix, pattern)) continue;
     if (is_raised(interrupt))
       return failure(ErrorKind::system, "interrupted while reading " + directory.path());
     if (BootClock::now() >= deadline)
       return failure(ErrorKind::system, "reading " + directory.path() + " takes too long");
-    const std::string file_name = entry->d_name;
-    if (!is_lock_file_name(file_name) || !may_match(file_name, prefix, pattern)) continue;
     KLOCK_TRY(state, survey_entry(directory, file_name, prefix, pattern));
     if (state) states.push_back(*std::move(state));
   }

@@ -25,6 +25,7 @@ else()
   list(REMOVE_ITEM subjects valgrind)  # all of it is deep
   set(marks "not heavy and not deep")
   klock_e2e_test(deep DEEP COST 200 PYTEST -m deep -p xdist.plugin --numprocesses 4)
+  klock_e2e_test(upgrade DEEP COST 200 PYTEST upgrade.py)
   klock_e2e_test(heavy DEEP ALONE PYTEST -m heavy)
 endif()
 

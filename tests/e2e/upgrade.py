@@ -1,0 +1,84 @@
+# SPDX-License-Identifier: MIT
+"""The released klock and this one on one store, as while hosts are upgraded one by one. The released one is built from the
+repository's history, once; so this file is not named test_*, and runs only where it is asked for."""
+import json
+import pathlib
+import random
+import subprocess
+import time
+
+import pytest
+from support.loops import Loops
+from support.proc import wait_until
+
+RELEASED = "2e3c62f"
+TOP = pathlib.Path(__file__).parents[2]
+
+
+@pytest.fixture(scope="session")
+def released_path():
+    tree = TOP / "build/released" / RELEASED
+    program = tree / "build/release/klock"
+    if not program.exists():
+        tree.mkdir(parents=True, exist_ok=True)
+        sources = subprocess.run(["git", "archive", RELEASED], cwd=TOP, check=True, stdout=subprocess.PIPE).stdout
+        subprocess.run(["tar", "-x"], input=sources, cwd=tree, check=True)
+        subprocess.run(["cmake", "--preset", "release", "-DCMAKE_CXX_FLAGS_RELEASE=-O0"], cwd=tree, check=True)
+        subprocess.run(["cmake", "--build", "--preset", "release"], cwd=tree, check=True)
+    return str(program)
+
+
+@pytest.fixture(params=["old first", "new first"])
+def both(request, store, make_klock, released_path):
+    old = make_klock(store.url)
+    old.path = released_path
+    for klock in (old, store):  # so that the log is there, and the short paths are taken
+        assert klock.run("run", "n", "true").status == 0
+    return (old, store) if request.param == "old first" else (store, old)
+
+
+@pytest.mark.parametrize("held, wanted", [([], []), (["-s"], []), ([], ["-s"]), (["--slots", "1"], ["--slots", "1"])])
+def test_they_exclude_each_other(both, held, wanted):
+    one, other = both
+    holder = one.hold("n", *held)
+    assert other.run("run", "-n", *wanted, "n", "true").status == 75
+    assert other.run("force-release", "--yes", "n").status == 0 and holder.wait() == 79
+    assert other.run("run", "-n", *wanted, "n", "true").status == 0
+
+
+def test_waiters_of_both_get_their_turn_in_order(both, sections):
+    holder, waiters = both[0].hold("n"), []
+    for number, which in enumerate([1, 0, 0, 1, 1, 0]):
+        waiters.append(both[which].start("run", "n", "--", *sections.command(str(number))))
+        wait_until(lambda: all(klock.waiters("n") == len(waiters) for klock in both), timeout=10, what="both see it wait")
+    holder.popen.terminate()
+    assert [waiter.wait() for waiter in waiters] == [0] * 6
+    assert [section.id for section in sections.check()] == list("012345")
+
+
+def test_holds_marks_log_and_statistics_are_kept(both):
+    one, other = both
+    assert one.run("acquire", "--for", "1h", "m").status == 0
+    assert other.run("run", "-n", "m", "true").status == 75
+    assert one.run("run", "--once", "today", "n", "echo", "ran").out == "ran\n"
+    assert other.run("run", "--once", "today", "n", "echo", "ran").out == ""
+    for klock in both:
+        events = [json.loads(line)["event"] for line in klock.run("log", "--json", "n").out.splitlines()]
+        assert events == ["acquired", "released"] * 3 + ["skipped"]
+        (group,) = json.loads(klock.run("stats", "--json", "n").out)
+        assert group["acquired"] == 3
+
+
+def test_no_overlap_while_both_are_killed(both, sections):
+    chance = random.Random(1)
+    crowds = [Loops(klock, sections) for klock in both]
+    for number in range(8):
+        crowds[number % 2].add("n", "--", *sections.command(f"c{number}"))
+
+    def disturb():
+        time.sleep(chance.uniform(0.01, 0.1))
+        chance.choice(crowds).kill_one(chance)
+
+    crowds[0].run_until(500, disturb, 180)
+    crowds[1].stop(20)
+    assert len({section.id for section in sections.check()}) == 8

@@ -16,14 +16,15 @@ import growth  # noqa: E402
 import readme  # noqa: E402
 import recovery  # noqa: E402
 import report  # noqa: E402
+import server_time  # noqa: E402
 import standing  # noqa: E402
 import stores  # noqa: E402
 import turns  # noqa: E402
 from tools import Bench  # noqa: E402
 
-MEASURES = {"wrap": costs.wrap, "modes": costs.modes, "shell": costs.shell, "handover": turns.handover,
-            "contend": turns.contend, "idle": standing.idle, "recovery": recovery.recovery, "growth": growth.growth,
-            "list": stores.list_, "history": stores.history}
+MEASURES = {"server": server_time.server, "wrap": costs.wrap, "modes": costs.modes, "shell": costs.shell,
+            "handover": turns.handover, "contend": turns.contend, "idle": standing.idle, "recovery": recovery.recovery,
+            "growth": growth.growth, "list": stores.list_, "history": stores.history}
 
 
 def parse():

@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: MIT
 """Locks that are held until we say so, and waiters for them; and the log that all the commands write."""
+import contextlib
 import os
 import random
+import signal
 import time
 
 from processes import asleep
@@ -71,6 +73,18 @@ class Queue:
             waiter.kill()
             waiter.wait()
         del self.waiters[:count]
+
+    @contextlib.contextmanager
+    def frozen_first(self, count):
+        """The first waiters are stopped, and release() does not wait for them."""
+        frozen, self.waiters = self.waiters[:count], self.waiters[count:]
+        for waiter in frozen:
+            waiter.send_signal(signal.SIGSTOP)
+            os.waitid(os.P_PID, waiter.pid, os.WSTOPPED)
+        yield
+        for waiter in frozen:
+            waiter.send_signal(signal.SIGCONT)
+        assert not any(waiter.wait(60) for waiter in frozen)
 
     def release(self):
         """Lets all of them run to their end. Returns (ms from each end to the next begin; how many were overtaken)."""

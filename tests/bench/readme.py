@@ -12,7 +12,7 @@ from report import text as number
 BEGIN, END = "<!-- what follows is printed by tests/bench/bench.py --readme -->", "<!-- until here -->"
 PAGE = pathlib.Path(__file__).resolve().with_name("README.md")
 MAIN_PAGE = PAGE.parents[2] / "README.md"
-MEASURES = ("wrap", "handover", "contend", "idle", "recovery", "growth")
+MEASURES = ("server", "wrap", "handover", "contend", "idle", "recovery", "growth")
 PEERS = ("etcdctl", "redis-cli", "redis-py")
 HEAD = ("what", "Redis", "local", "best other tool on a server", "flock(1)")
 COUNTS = ("1", "10", "100", "1,000")
@@ -21,7 +21,7 @@ GROWTH_HEAD = ("N locks, or N waiters", *COUNTS)
 
 class Figure:
     """A row of the first table: a column of a measure. `who` are the words after the tool's name, for several figures of a
-    kind; `base`: the column that has the ratio to flock, for klock and its neighbours."""
+    kind; `base`: the column that has the ratio, named "/flock" or after whatever else is the yardstick."""
 
     def __init__(self, name, measure, column, unit="", base=None, who=("",), best=min, **where):
         self.name, self.measure, self.column, self.unit, self.base = name, measure, column, unit, base
@@ -46,7 +46,7 @@ class Figure:
         if not rows or "-" in [row[self.column] for row in rows]:
             return "-"
         values = "; ".join(number(row[self.column]) for row in rows) + self.unit
-        return f"{number(rows[0][self.base])} x flock, {values}" if self.base and ratio else values
+        return f"{number(rows[0][self.base])} x {self.base[1:]}, {values}" if self.base and ratio else values
 
 
 def leading(value):
@@ -65,6 +65,7 @@ FIGURES = (
              waiters=waiters.split()[0]) for waiters in ("1 waiter", "20 waiters", "100 waiters")),
     Figure("... waiters served out of order, with 20", "handover", "overtaken", waiters="20"),
     Figure("short commands per second, with 8 processes competing for one lock", "contend", "sections/s", "", "/flock", best=max),
+    Figure("the server's time for a lock and its release", "server", "µs", " µs", "/lean"),
     Figure("commands of an idle waiter to the server in 15 s, a lease", "idle", "commands in 15 s", who=(" waiter",)),
     of_holder_and_waiter("memory (PSS) of a holder, klock with its guard; of a waiter", "PSS MiB", " MiB"),
     of_holder_and_waiter("CPU of an idle holder; of a waiter, a minute", "CPU ms/min", " ms"),
@@ -73,6 +74,7 @@ FIGURES = (
     Figure("the holder's host is gone, lease 4 s: the next one starts within", "recovery", "next after the kill ms", " ms",
            who=(" host",)),
     Figure("9 waiters killed: the tenth starts after the holder's end within", "recovery-waiters", "median ms", " ms", "/flock"),
+    Figure("5 waiters frozen: the sixth starts after the holder's end within", "recovery-frozen", "median ms", " ms"),
 )
 
 

@@ -50,6 +50,7 @@ def overlap(both, to_its_end):
 def recovery(bench, report):
     holders(bench, report)
     waiters(bench, report)
+    frozen_waiters(bench, report)
 
 
 def holders(bench, report):
@@ -85,3 +86,18 @@ def waiters(bench, report):
     rows = [[name, median[name], max(gaps[name]), median[name] / median["flock"]] for name in MAIN]
     report.add("recovery-waiters", f"SIGKILL of the {dead} waiters before the last one, which starts after the holder's end, {rounds} times",
                ["tool", "median ms", "worst", "/flock"], rows)
+
+
+def frozen_waiters(bench, report):
+    """Those in front of the last one are stopped, and stay connected."""
+    rounds, frozen = (1 if bench.quick else 3), 5
+    rows = []
+    for name in MAIN:
+        gaps = []
+        for _ in range(rounds):
+            queue = Queue(bench, name, frozen + 1)
+            with queue.frozen_first(frozen):
+                gaps += queue.release()[0]
+        rows.append([name, statistics.median(gaps), max(gaps)])
+    report.add("recovery-frozen", f"SIGSTOP of the {frozen} waiters before the last one, {rounds} times",
+               ["tool", "median ms", "worst"], rows)

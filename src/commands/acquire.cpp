@@ -17,6 +17,7 @@
 #include "supervise/signals.hpp"
 #include "util/exit_status.hpp"
 #include "util/interrupt_set.hpp"
+#include "util/procfs.hpp"
 #include "util/wall_time.hpp"
 
 #include <unistd.h>
@@ -102,10 +103,11 @@ class ShellAcquisition {
       return without_token_.is_in_the_way(context(), claim_, busy);
     };
     WaitingLine line(context().say, request_.name, context().store->describe(), begun);
+    const WaitObserver observer = [&](const Busy& busy) { return std::min(line(busy), shell_.look()); };
     for (;;) {
-      KLOCK_TRY(end, await_old_lock(*context().store, claim_, policy, interrupt, std::ref(line)));
+      KLOCK_TRY(end, await_old_lock(*context().store, claim_, policy, interrupt, observer));
       if (end) return *std::move(end);
-      KLOCK_TRY(acquisition, take(policy, interrupt, line));
+      KLOCK_TRY(acquisition, take(policy, interrupt, observer));
       const auto* lease = std::get_if<Lease>(&acquisition);
       if (lease == nullptr) return acquisition;
       auto in_the_way = is_old_lock_in_the_way(
@@ -117,7 +119,7 @@ class ShellAcquisition {
     }
   }
 
-  Result<Acquisition> take(const WaitPolicy& policy, Interrupt interrupt, WaitingLine& line) {
+  Result<Acquisition> take(const WaitPolicy& policy, Interrupt interrupt, const WaitObserver& observer) {
     session_ = context().store->session(claim_);
     const std::vector<Token> ours = ancestor_tokens();
     if (policy.wait && !ours.empty()) {
@@ -126,7 +128,7 @@ class ShellAcquisition {
       own_ = state && is_among(state->holders, ours) && !has_room(*state, claim_);
       if (own_) return Busy{};
     }
-    return klock::acquire(*session_, policy, interrupt, std::ref(line));
+    return klock::acquire(*session_, policy, interrupt, observer);
   }
 
   int busy_status() const { return settings_.conflict_exit_code.value; }
@@ -234,8 +236,10 @@ class ShellAcquisition {
     const std::string message =
         "klock: " + about(request_.name, "the hold has ended with the subshell or script that acquired it",
                           {}, "name the shell with --pid $$");
-    return "test -d /proc/" + std::to_string(shell_.pid()) + " || { printf '%s\\n' " +
-           shell_quoted(message, request_.shell) + " >&2; (exit " + std::to_string(k_exit_usage) + "); };\n";
+    const std::string pid = std::to_string(shell_.pid());
+    return (is_our_proc() ? "test -d /proc/" + pid : "kill -0 " + pid + " 2>/dev/null") +
+           " || { printf '%s\\n' " + shell_quoted(message, request_.shell) + " >&2; (exit " +
+           std::to_string(k_exit_usage) + "); };\n";
   }
 
   // The Unix time until which an unrenewed lease is sure to last. The allowance for drift must not round a

@@ -5,6 +5,7 @@
 #include "output/findings.hpp"
 #include "output/stdout.hpp"
 #include "util/exit_status.hpp"
+#include "util/procfs.hpp"
 
 namespace klock {
 namespace {
@@ -42,6 +43,11 @@ int doctor(const DoctorRequest& request) {
   auto findings = context->store->examine(settings.ttl.value, store_deadline(settings), {});
   if (!findings) return report_failure(context->say, "doctor", context->store->describe(), findings.error());
   add_password_warnings(request.flags, *findings);
+  if (!is_our_proc())
+    findings->push_back(
+        {Severity::warning, "processes",
+         "/proc does not show them: a stop misses what a command runs in other process groups",
+         "mount /proc for this PID namespace"});
   const std::string text = request.json ? findings_json(*findings) : findings_text(*findings);
   if (const auto written = write_stdout(text); !written)
     return report_failure(context->say, "doctor", {}, written.error());

@@ -4,10 +4,10 @@
 #include "flock/lock_users.hpp"
 #include "lease/hold_mark.hpp"
 #include "lease/renewer.hpp"
-#include "supervise/guard_descriptors.hpp"
 #include "supervise/keeper_process.hpp"
 #include "supervise/others_stderr.hpp"
 #include "supervise/signals.hpp"
+#include "util/descriptors.hpp"
 
 #include <poll.h>
 #include <sys/socket.h>

@@ -5,11 +5,11 @@
 #include "lease/hold_mark.hpp"
 #include "lease/renewer.hpp"
 #include "output/message.hpp"
-#include "supervise/guard_descriptors.hpp"
 #include "supervise/keeper_process.hpp"
 #include "supervise/others_stderr.hpp"
 #include "supervise/process_kind.hpp"
 #include "supervise/signals.hpp"
+#include "util/descriptors.hpp"
 #include "util/procfs.hpp"
 
 #include <fcntl.h>
@@ -49,7 +49,7 @@ class KeeperProcess {
     if (!settle()) _exit(1);
     if (options_.begin) options_.begin();
     for (;;) {
-      arm_timer(timer_.get(), next_due());
+      arm_timer(timer_.get(), std::min(next_due(), options_.shell.look()));
       std::array<pollfd, 5> fds{pollfd{terminate_.get(), POLLIN, 0}, pollfd{options_.shell.fd(), POLLIN, 0},
                                 pollfd{line_.get(), POLLIN, 0}, pollfd{renewer_.event_fd(), POLLIN, 0},
                                 pollfd{timer_.get(), POLLIN, 0}};
@@ -68,12 +68,17 @@ class KeeperProcess {
   bool settle() {
     terminate_ = become_keeper(options_.shell.fd());
     timer_.reset(timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK));
+    const Status ready = prepare();
+    const std::string said =
+        ready ? std::string(1, k_word) : ready.error().what + k_word + ready.error().hint;
+    return send(line_.get(), said.data(), said.size(), MSG_NOSIGNAL) > 0 && ready;
+  }
+
+  Status prepare() {
+    if (!terminate_ || !timer_) return system_failure("the keeper could not start", errno);
     mark_ = mark_hold(options_.id);
-    if (const auto reserved = renewer_.reserve(); !reserved) {
-      send(line_.get(), reserved.error().what.data(), reserved.error().what.size(), MSG_NOSIGNAL);
-      return false;
-    }
-    return terminate_ && timer_ && mark_ && write(line_.get(), &k_word, 1) == 1;
+    if (!mark_) return system_failure("the keeper could not start: memfd_create", errno);
+    return renewer_.reserve();
   }
 
   void hear() {
@@ -202,9 +207,11 @@ Result<Keeper> Keeper::start(const KeeperOptions& options) {
   do got = read(keeper.line_.get(), &word, 1);
   while (got < 0 && errno == EINTR);
   if (got != 1) return failure(ErrorKind::system, "the keeper could not start");
-  if (word != k_word)  // it says why not
-    return failure(ErrorKind::system, word + read_all(keeper.line_.get(), 1000), k_no_thread_hint);
-  return keeper;
+  if (word == k_word) return keeper;
+  // It says why not, and in a second line what to do.
+  const std::string said = word + read_all(keeper.line_.get(), 1000);
+  const std::size_t end = said.find(k_word);
+  return failure(ErrorKind::system, said.substr(0, end), said.substr(end + 1));
 }
 
 Keeper::~Keeper() {

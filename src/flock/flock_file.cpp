@@ -32,9 +32,7 @@ class Alarm {
     sigaction(SIGRTMIN, &action, &old_action_);
     const sigset_t alarm = only(SIGRTMIN);
     sigprocmask(SIG_UNBLOCK, &alarm, &old_mask_);
-    const auto ns = when.time_since_epoch().count();
-    const itimerspec times{.it_interval = {0, 10'000'000},
-                           .it_value = {ns / std::nano::den, ns % std::nano::den}};
+    const itimerspec times{.it_interval = {0, 10'000'000}, .it_value = for_kernel(when)};
     timer_settime(timer_, TIMER_ABSTIME, &times, nullptr);
   }
   ~Alarm() {

@@ -5,6 +5,7 @@
 #include "util/fd.hpp"
 #include "util/file_limit.hpp"
 #include "util/interrupt.hpp"
+#include "util/may_access.hpp"
 
 #include <fcntl.h>
 #include <limits.h>
@@ -78,7 +79,7 @@ Status replace(const std::string& path, const std::string& text, const struct st
     const bool alike = old ? make_like(file, path, *old) : ::fchmod(file.get(), new_file_mode()) == 0;
     Status written = write_all(file.get(), text, path);
     // Replace a file that root has left in our directory: a stale outcome would be worse than a new owner.
-    const bool closed = !alike && ::faccessat(AT_FDCWD, path.c_str(), W_OK, AT_EACCESS) != 0;
+    const bool closed = !alike && !may_access(path, W_OK);
     if ((alike || closed) && written && ::rename(temporary.c_str(), path.c_str()) == 0) return {};
     ::unlink(temporary.c_str());
     if (!written) return written;

@@ -34,8 +34,6 @@ using RenewalEvent = std::variant<Trouble, Recovered, Reclaimed, Lost, StopAsked
 
 // The pause before we try again to start a thread.
 inline constexpr Duration k_start_again = std::chrono::milliseconds(100);
-inline constexpr char k_no_thread_hint[] =
-    "check the limits (ulimit -u, -n, -v), and that a container allows clone3";
 
 // Keeps a lease alive from its own thread. Renews after a third of the ttl and waits in await_news() in
 // between, so that an order to stop arrives at once. While it exists, nobody else may use the session. A

@@ -3,6 +3,7 @@
 
 #include "supervise/output_reader.hpp"
 #include "supervise/process_kind.hpp"
+#include "util/procfs.hpp"
 
 #include <sys/stat.h>
 #include <unistd.h>
@@ -78,6 +79,7 @@ Result<OtherProcess> calling_shell() {
 }
 
 bool may_pass_text_on(pid_t shell) {
+  if (!is_our_proc()) return true;
   const auto facts = facts_of(shell);
   if (!facts || !is_shell(*facts)) return false;
   const auto parent = facts_of(facts->parent);

@@ -11,7 +11,7 @@ namespace klock {
 Result<OtherProcess> calling_shell();
 
 // Whether that process may only catch our text, print it for another shell, and end: a subshell, or a script
-// that another shell reads from.
+// that another shell reads from. Without /proc any process may.
 bool may_pass_text_on(pid_t shell);
 
 }  // namespace klock

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: MIT
 #include "supervise/guard.hpp"
 
-#include "supervise/guard_descriptors.hpp"
 #include "supervise/process_group.hpp"
 #include "supervise/signals.hpp"
 #include "supervise/spawn.hpp"
 #include "util/backoff.hpp"
+#include "util/descriptors.hpp"
 #include "util/procfs.hpp"
 #include "util/signal_set.hpp"
 

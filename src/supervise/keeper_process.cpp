@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "supervise/keeper_process.hpp"
 
-#include "supervise/guard_descriptors.hpp"
+#include "util/descriptors.hpp"
 #include "util/procfs.hpp"
 #include "util/signal_set.hpp"
 

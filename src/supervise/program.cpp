@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "supervise/program.hpp"
 
-#include <fcntl.h>
+#include "util/may_access.hpp"
+
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -20,7 +21,7 @@ int check_executable(const std::string& path) {
   struct stat info {};
   if (stat(path.c_str(), &info) != 0) return errno;
   if (!S_ISREG(info.st_mode)) return EACCES;
-  return faccessat(AT_FDCWD, path.c_str(), X_OK, AT_EACCESS) == 0 ? 0 : errno;
+  return may_access(path, X_OK) ? 0 : errno;
 }
 
 }  // namespace

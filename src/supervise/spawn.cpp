@@ -114,6 +114,7 @@ int run_image(const Image& image, const JobOptions& options, pid_t group, GuardP
   alignas(16) std::array<char, k_stack> stack;
   const pid_t child = clone(become, stack.data() + stack.size(), CLONE_VM | CLONE_VFORK | SIGCHLD, &birth);
   if (child < 0) return errno;
+  page.command.store(child);  // qemu-user lets us go on before the child has written it
   const int error = page.exec_error.load();
   if (error == 0) return 0;
   page.command.store(0);

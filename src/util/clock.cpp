@@ -1,6 +1,10 @@
 // SPDX-License-Identifier: MIT
 #include "util/clock.hpp"
 
+#include "util/number.hpp"
+#include "util/procfs.hpp"
+#include "util/split.hpp"
+
 #include <sys/timerfd.h>
 #include <time.h>
 
@@ -8,11 +12,41 @@
 #include <limits>
 
 namespace klock {
+namespace {
+
+// A line is "boottime SECONDS NANOSECONDS", or "7 ..." in Linux 5.6.
+Duration read_namespace_offset() {
+  for (const std::string& line : split_at(read_small_file("/proc/self/timens_offsets", 256), '\n'))
+    if (const auto words = split_at(line, ' ');
+        words.size() == 3 && (words[0] == "boottime" || words[0] == "7"))
+      return std::chrono::seconds(leading_number<std::int64_t>(words[1])) +
+             Duration(leading_number<std::int64_t>(words[2]));
+  return {};
+}
+
+// How far the boot clock of our time namespace is ahead of the host's.
+Duration namespace_offset() {
+  static const Duration offset = read_namespace_offset();
+  return offset;
+}
+
+}  // namespace
 
 BootClock::time_point BootClock::now() noexcept {
   timespec ts{};
   clock_gettime(CLOCK_BOOTTIME, &ts);
-  return time_point(std::chrono::seconds(ts.tv_sec) + Duration(ts.tv_nsec));
+  return from_kernel(std::chrono::seconds(ts.tv_sec) + Duration(ts.tv_nsec));
+}
+
+Instant from_kernel(Duration since_boot) {
+  return Instant(since_boot - namespace_offset());
+}
+
+timespec for_kernel(Instant when) {
+  // An all-zero value would disarm a timer: a time in the past must fire at once instead.
+  const auto at = std::max(when.time_since_epoch() + namespace_offset(), Duration(1));
+  const auto seconds = std::chrono::floor<std::chrono::seconds>(at);
+  return {static_cast<time_t>(seconds.count()), static_cast<long>((at - seconds).count())};
 }
 
 std::int64_t wall_ms() {
@@ -33,13 +67,7 @@ int poll_timeout(Instant when) {
 
 void arm_timer(int fd, Instant when) {
   itimerspec spec{};
-  if (when != k_never) {
-    // An all-zero value would disarm the timer: a time in the past must fire at once instead.
-    const auto at = std::max(when.time_since_epoch(), Duration(1));
-    const auto seconds = std::chrono::floor<std::chrono::seconds>(at);
-    spec.it_value.tv_sec = static_cast<time_t>(seconds.count());
-    spec.it_value.tv_nsec = static_cast<long>((at - seconds).count());
-  }
+  if (when != k_never) spec.it_value = for_kernel(when);
   timerfd_settime(fd, TFD_TIMER_ABSTIME, &spec, nullptr);
 }
 

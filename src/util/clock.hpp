@@ -12,7 +12,8 @@ namespace klock {
 using Duration = std::chrono::nanoseconds;
 
 // CLOCK_BOOTTIME: monotonic, and it goes on while the machine is suspended. The only clock for leases,
-// deadlines and waiting; the wall clock is only for display.
+// deadlines and waiting; the wall clock is only for display. It is the host's, without the offset of a time
+// namespace, so that all who share a lock directory agree on it. The first call reads that offset from /proc.
 struct BootClock {
   using duration = Duration;
   using rep = duration::rep;
@@ -24,6 +25,10 @@ struct BootClock {
 
 using Instant = BootClock::time_point;
 inline constexpr Instant k_never = Instant::max();
+
+// To and from CLOCK_BOOTTIME as the kernel shows it to this process. Precondition: `when` is not k_never.
+Instant from_kernel(Duration since_boot);
+timespec for_kernel(Instant when);
 
 // Many waits for a lock are over within this time. What only a longer one needs is put off until then.
 inline constexpr Duration k_short_wait = std::chrono::milliseconds(30);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "util/file_locks.hpp"
 
-#include "util/fd.hpp"
+#include "util/mounts.hpp"
 #include "util/number.hpp"
 #include "util/procfs.hpp"
 #include "util/split.hpp"
@@ -24,23 +24,6 @@ std::string descriptor_info(pid_t pid, int fd) {
   return read_small_file("/proc/" + process + "/fdinfo/" + std::to_string(fd), k_largest_listing);
 }
 
-template <class Number>
-Number number_after(std::string_view text, std::string_view mark) {
-  const std::size_t at = text.rfind(mark);
-  return at == text.npos ? 0 : leading_number<Number>(text.substr(at + mark.size()));
-}
-
-// Locks are listed with the device of the mount. On btrfs and overlayfs stat(2) gives another one.
-std::optional<dev_t> device_of_mount(int fd) {
-  const std::string mount = std::to_string(number_after<int>(descriptor_info(0, fd), "mnt_id:\t")) + " ";
-  for (const std::string& line : split_at(read_small_file("/proc/self/mountinfo", k_largest_listing), '\n')) {
-    if (!line.starts_with(mount)) continue;
-    if (const auto words = split_at(line, ' '); words.size() > 2)
-      return makedev(leading_number<unsigned>(words[2]), number_after<unsigned>(words[2], ":"));
-  }
-  return std::nullopt;
-}
-
 }  // namespace
 
 // A line is "1: FLOCK ADVISORY WRITE 4711 00:1a:5 0 EOF"; a waiter's has "->" after the number.
@@ -56,10 +39,10 @@ std::vector<FileLock> parse_file_locks(std::string_view text) {
 }
 
 std::string file_identity(const std::string& path) {
-  const Fd file(open(path.c_str(), O_PATH | O_CLOEXEC));
   struct stat info {};
-  if (!file || fstat(file.get(), &info) != 0) return {};
-  const dev_t device = device_of_mount(file.get()).value_or(info.st_dev);
+  if (stat(path.c_str(), &info) != 0) return {};
+  const auto mount = mount_of(path);  // locks are listed with its device
+  const dev_t device = mount ? mount->device : info.st_dev;
   std::array<char, 32> text{};
   std::snprintf(text.data(), text.size(), "%02x:%02x:", major(device), minor(device));
   return text.data() + std::to_string(info.st_ino);

@@ -24,4 +24,11 @@ Number leading_number(std::string_view text) {
   return value;
 }
 
+// The number after the last `mark` in `text`; 0 if there is none.
+template <class Number>
+Number number_after(std::string_view text, std::string_view mark) {
+  const std::size_t at = text.rfind(mark);
+  return at == text.npos ? 0 : leading_number<Number>(text.substr(at + mark.size()));
+}
+
 }  // namespace klock

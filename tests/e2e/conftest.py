@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Fixtures of the end-to-end tests. KLOCK names the binary; KLOCK_TEST_SLOW stretches every limit."""
+import functools
 import os
 import pathlib
 import shutil
@@ -40,6 +41,21 @@ def child(tmp_path_factory):
     subprocess.run(["cc", "-O1", "-Wall", "-o", program, HERE / "support/child.c"], check=True)
     program.parent.chmod(0o755)
     return str(program)
+
+
+@pytest.fixture(scope="session")
+def deny(tmp_path_factory):
+    """deny(call, error, commands) -> the program in front of one that is refused this call, see support/deny.c."""
+
+    @functools.cache
+    def make(call, error="EPERM", commands=()):
+        program = tmp_path_factory.mktemp("deny") / call
+        limits = [f"-D{end}={command}" for end, command in zip(("FIRST", "LAST"), commands)]
+        subprocess.run(["cc", "-Wall", f"-DCALL=SYS_{call}", f"-DERROR={error}", *limits, "-o", program,
+                        HERE / "support/deny.c"], check=True)
+        return str(program)
+
+    return make
 
 
 @pytest.fixture

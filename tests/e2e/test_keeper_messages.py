@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The keeper writes to the shell's standard error wherever the shell could, and only there."""
-import pathlib
 import socket
-import subprocess
 
 import pytest
 from support import shells
@@ -10,13 +8,9 @@ from support.proc import SLOW, wait_until
 
 
 @pytest.fixture(params=["pidfd_getfd works", "pidfd_getfd is refused"])
-def force(request, on_local, tmp_path):
+def force(request, on_local, deny):
     """force(redirection, stderr): a shell takes a lock, and loses it by force."""
-    through = []
-    if "refused" in request.param:
-        through = [tmp_path / "no_getfd"]
-        subprocess.run(["cc", "-Wall", "-DCALL=SYS_pidfd_getfd", "-o", *through, pathlib.Path(__file__).parent / "support/deny.c"],
-                       check=True)
+    through = [deny("pidfd_getfd")] if "refused" in request.param else []
 
     def run(redirection, **options):
         script = f'exec {redirection}; eval "$(klock acquire n)"; echo up; while :; do sleep 0.05; done'

@@ -1,8 +1,5 @@
 # SPDX-License-Identifier: MIT
 """klock where it gets no thread."""
-import pathlib
-import subprocess
-
 import pytest
 from support import shells
 from support.ports import free_port
@@ -13,12 +10,9 @@ RUN = "exec klock run n -c 'echo up; exec sleep 1000'"
 
 
 @pytest.fixture(scope="module")
-def start(tmp_path_factory):
+def start(deny):
     """start(klock, script)"""
-    program = tmp_path_factory.mktemp("no_threads") / "no_threads"
-    subprocess.run(["cc", "-Wall", "-DCALL=SYS_clone3", "-o", program, pathlib.Path(__file__).parent / "support/deny.c"],
-                   check=True)
-    return lambda klock, script: klock.start_program(program, "sh", "-c", script, env=shells.environment(klock))
+    return lambda klock, script: klock.start_program(deny("clone3"), "sh", "-c", script, env=shells.environment(klock))
 
 
 @pytest.mark.parametrize("script", [RUN, ACQUIRE, "klock run --also m --min-hold 1h --unless 'echo check' n true"])

@@ -18,7 +18,7 @@ def main():
     scripts, python = written_in(".bash", b"bash", b"bin/sh"), written_in(".py", b"python3")
     assert surfaces.ROOT / "tests/run" in scripts and surfaces.ROOT / "tests/package/clean_root" in python
     checks = [["mandoc", "-T", "lint", "-W", "warning", page] for page in sorted((surfaces.ROOT / "man").iterdir())]
-    checks += [["shellcheck", "--shell=bash", path] for path in scripts]
+    checks += [["shellcheck", "--shell=bash", "--external-sources", f"--source-path={surfaces.ROOT}", path] for path in scripts]
     checks += [[sys.executable, "-m", "pyflakes", *python]]
     failed = False
     for check in checks:

@@ -2,6 +2,7 @@
 #include "store/local/common_directory.hpp"
 
 #include "util/directory.hpp"
+#include "util/may_access.hpp"
 #include "util/random.hpp"
 #include "util/umask.hpp"
 
@@ -125,20 +126,17 @@ std::vector<std::string> names_in(const Fd& directory) {
 }
 
 Finding examine_common_directory(const std::string& path) {
-  const auto may_use = [](const std::string& where, int rights) {
-    return faccessat(AT_FDCWD, where.c_str(), rights, AT_EACCESS) == 0;
-  };
   const std::string parent = path.substr(0, path.rfind('/'));
   struct stat info {};
   const bool exists = lstat(path.c_str(), &info) == 0;
   const bool root = geteuid() == 0;
   std::string fault;
   if (!exists) {
-    if (!may_use(parent, W_OK | X_OK) && !(root && errno == ENOENT))
+    if (!may_access(parent, W_OK | X_OK) && !(root && errno == ENOENT))
       fault = "cannot be created: " + std::string(std::strerror(errno));
   } else if (!S_ISDIR(info.st_mode)) {
     if (!root) fault = "is not a directory";
-  } else if (!may_use(path, R_OK | W_OK | X_OK)) {
+  } else if (!may_access(path, R_OK | W_OK | X_OK)) {
     fault = "cannot be used: " + std::string(std::strerror(errno));
   } else if (!root && (info.st_mode & S_IRWXO) != S_IRWXO) {
     fault = "is not accessible to them";

@@ -110,7 +110,7 @@ Result<bool> CommonLock::find_room(Occupant& me, bool lock_slot) {
     if (!lock_slot) return true;
     // Without the slot's file the badge alone keeps others out.
     slot_ = open_common_file(directory_.get(), slot_name(me.slot), Want::make);
-    if (!slot_ || flock(slot_.get(), LOCK_EX | LOCK_NB) == 0) return true;
+    if (!slot_ || flock(slot_.get(), LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK) return true;
     slot_.reset();
   }
   return false;
@@ -142,7 +142,7 @@ Result<bool> CommonLock::has_room(Occupant me) {
   KLOCK_TRY(room, find_room(me, false));
   if (!room || !file_) return room;
   // Another program shows no badge.
-  if (!lock_file(me.mode)) return false;
+  if (!lock_file(me.mode)) return errno != EWOULDBLOCK;  // take() reports an error
   flock(file_.get(), LOCK_UN);
   return true;
 }
@@ -150,7 +150,12 @@ Result<bool> CommonLock::has_room(Occupant me) {
 Result<CommonLock::Try> CommonLock::try_take(Occupant& me) {
   KLOCK_TRY(room, find_room(me, true));
   if (!room) return Try::busy;
-  if (!lock_file(me.mode)) return Try::unsettled;
+  if (!lock_file(me.mode)) {
+    if (errno == EWOULDBLOCK) return Try::unsettled;
+    auto refusal = path_failure("cannot call flock(2) on", path_, errno);
+    refusal.value().hint = "the default store needs it; allow it, or " + std::string(k_choose_another);
+    return refusal;
+  }
   KLOCK_CHECK(show(me));
   return is_excluded(me, links().read()) ? Try::unsettled : Try::in;
 }

@@ -84,7 +84,7 @@ class CommonLock {
   bool is_excluded(const Occupant& me, const std::vector<Occupant>& reservations) const;
   std::vector<Occupant> look() const;
   Status show(const Occupant& me);
-  bool lock_file(Mode mode);
+  bool lock_file(Mode mode);  // false: errno says why
   void unlock(std::size_t slot);
   void remove_unused(std::size_t slots);
   std::string slot_name(std::size_t slot) const { return stem_ + "." + std::to_string(slot); }

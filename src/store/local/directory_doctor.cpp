@@ -1,6 +1,11 @@
 // SPDX-License-Identifier: MIT
 #include "store/local/directory_doctor.hpp"
 
+#include "store/local/byte_locks.hpp"
+#include "store/local/file_system.hpp"
+#include "util/fd.hpp"
+#include "util/may_access.hpp"
+
 #include <fcntl.h>
 #include <linux/magic.h>
 #include <sys/vfs.h>
@@ -28,7 +33,6 @@ std::string octal(mode_t mode) {
 std::string file_system_name(std::uint32_t type) {
   constexpr std::uint32_t k_xfs = 0x58465342;
   constexpr std::uint32_t k_zfs = 0x2FC12FC1;
-  constexpr std::uint32_t k_fuse = 0x65735546;
   constexpr std::array<std::pair<std::uint32_t, const char*>, 8> k_names{
       {{TMPFS_MAGIC, "tmpfs"},
        {RAMFS_MAGIC, "ramfs"},
@@ -37,7 +41,7 @@ std::string file_system_name(std::uint32_t type) {
        {BTRFS_SUPER_MAGIC, "btrfs"},
        {k_zfs, "zfs"},
        {OVERLAYFS_SUPER_MAGIC, "overlayfs"},
-       {k_fuse, "fuse"}}};
+       {FUSE_SUPER_MAGIC, "fuse"}}};
   for (const auto& [magic, name] : k_names)
     if (magic == type) return name;
   char text[32];
@@ -55,13 +59,22 @@ Finding judge_file_system(const struct statfs& info) {
   return {Severity::ok, "file system", name};
 }
 
-// Uses the effective user, not the caller of a set-user-ID program.
+std::optional<Finding> judge_kernel_locks(const std::string& path) {
+  const Fd directory(open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  std::optional<ForeignLock> found;
+  const int code = directory ? find_lock(directory.get(), {0, 1}, ByteLock::shared, found) : 0;
+  if (code == 0) return std::nullopt;
+  const Error error = lock_failure(path, code).value();
+  return Finding{Severity::danger, "kernel locks", error.what, error.hint};
+}
+
 bool may_write(const std::string& path) {
-  return faccessat(AT_FDCWD, path.c_str(), W_OK | X_OK, AT_EACCESS) == 0;
+  return may_access(path, W_OK | X_OK);
 }
 
 // It is made when the first lock is taken, in a directory that is there already.
-Finding judge_missing(const std::string& path) {
+Finding judge_missing(const LockDirectory& directory) {
+  const std::string& path = directory.path();
   struct stat info {};
   if (lstat(path.c_str(), &info) == 0)
     return {Severity::danger, "directory", path + " is a broken symbolic link", k_choose_another};
@@ -69,8 +82,11 @@ Finding judge_missing(const std::string& path) {
   const std::string parent = above.empty() ? "/" : above;
   struct statfs system {};
   if (statfs(parent.c_str(), &system) == 0)
-    if (const auto fit = check_file_system(parent, static_cast<std::uint32_t>(system.f_type)); !fit)
+    if (const auto fit =
+            check_file_system(parent, static_cast<std::uint32_t>(system.f_type), directory.is_default());
+        !fit)
       return {Severity::danger, "directory", fit.error().what, fit.error().hint};
+  if (auto missing = judge_kernel_locks(parent)) return *std::move(missing);
   if (may_write(parent)) return {Severity::ok, "directory", path + " will be created with the first lock"};
   return {Severity::danger, "directory",
           path + " does not exist, and we cannot create it in " + parent + ": " + std::strerror(errno),
@@ -114,7 +130,7 @@ std::vector<Finding> examine_directory(const LockDirectory& directory) {
   const std::string& path = directory.path();
   const auto exists = directory.check();
   if (!exists) return {{Severity::danger, "directory", exists.error().what, exists.error().hint}};
-  if (!*exists) return {judge_missing(path)};
+  if (!*exists) return {judge_missing(directory)};
 
   struct stat info {};
   struct statfs system {};
@@ -133,6 +149,7 @@ std::vector<Finding> examine_directory(const LockDirectory& directory) {
                         "ask its owner, or " + std::string(k_choose_another)});
   findings.push_back(judge_rights(info, getegid()));
   findings.push_back(judge_file_system(system));
+  if (auto missing = judge_kernel_locks(path)) findings.push_back(*std::move(missing));
   findings.push_back(judge_space(room, geteuid() == 0));
   return findings;
 }

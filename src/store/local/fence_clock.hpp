@@ -15,9 +15,6 @@ namespace klock {
 // symbolic link, which never changes. (A link is created atomically with its target, needs no descriptor, and
 // is not subject to a file size limit.) The link's name identifies the boot, so there is a new link after a
 // reboot. Without /proc, or on a file system without links, the plain wall clock is used.
-//
-// Containers that share the directory must share the boot clock, as for all times in a lock file: no separate
-// time namespace.
 class FenceClock {
  public:
   using Wall = std::int64_t (*)();

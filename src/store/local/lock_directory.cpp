@@ -5,13 +5,10 @@
 #include "util/number.hpp"
 #include "util/percent.hpp"
 
-#include <linux/magic.h>
 #include <sys/stat.h>
 #include <sys/vfs.h>
 #include <unistd.h>
 
-#include <algorithm>
-#include <array>
 #include <cerrno>
 #include <cstdint>
 #include <cstdlib>
@@ -30,18 +27,6 @@ std::string default_directory() {
   if (runtime != nullptr && runtime[0] == '/' && runtime != "/run/user/" + id)
     return std::string(runtime) + "/klock";
   return "/run/lock/klock-" + id;
-}
-
-bool is_network_file_system(std::uint32_t type) {
-  constexpr std::uint32_t k_cifs = 0xFF534D42;
-  constexpr std::uint32_t k_smb2 = 0xFE534D42;
-  constexpr std::uint32_t k_kafs = 0x6B414653;
-  constexpr std::uint32_t k_ceph = 0x00C36400;
-  constexpr std::uint32_t k_lustre = 0x0BD00BD0;
-  constexpr std::array<std::uint32_t, 10> k_types{NFS_SUPER_MAGIC, SMB_SUPER_MAGIC, k_cifs, k_smb2,
-                                                  V9FS_MAGIC,      AFS_SUPER_MAGIC, k_kafs, k_ceph,
-                                                  k_lustre,        CODA_SUPER_MAGIC};
-  return std::find(k_types.begin(), k_types.end(), type) != k_types.end();
 }
 
 constexpr std::string_view k_suffix = ".lock";
@@ -72,16 +57,6 @@ tl::unexpected<Error> path_failure(const char* doing, const std::string& path, i
   return failure(refused ? ErrorKind::refused : ErrorKind::system,
                  std::string(doing) + " " + path + ": " + std::strerror(code),
                  refused ? "ask its owner, or choose another directory with --url local:/DIR" : "");
-}
-
-Status check_file_system(const std::string& path, std::uint32_t type) {
-  if (is_network_file_system(type))
-    return failure(ErrorKind::refused, path + " is on a network file system, whose locks cannot be trusted",
-                   k_choose_another);
-  if (type == PROC_SUPER_MAGIC || type == SYSFS_MAGIC || type == CGROUP2_SUPER_MAGIC)
-    return failure(ErrorKind::refused, path + " is on a kernel file system, where no files can be created",
-                   k_choose_another);
-  return {};
 }
 
 bool is_default_directory(const std::string& chosen) {
@@ -123,7 +98,7 @@ Result<bool> LockDirectory::check() const {
     if (errno == ENOENT) return false;
     return path_failure("cannot use the lock directory", path_, errno);
   }
-  KLOCK_CHECK(check_file_system(path_, static_cast<std::uint32_t>(info.f_type)));
+  KLOCK_CHECK(check_file_system(path_, static_cast<std::uint32_t>(info.f_type), is_default()));
   if (ours_alone_) KLOCK_CHECK(check_owner());
   return true;
 }

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "store/local/access.hpp"
+#include "store/local/file_system.hpp"
 #include "util/result.hpp"
 
 #include <sys/types.h>
@@ -23,11 +24,12 @@ class LockDirectory {
 
   const std::string& path() const { return path_; }
   const std::string& common() const { return common_; }
+  bool is_default() const { return ours_alone_; }
   std::string file_path(const std::string& key) const;
   Access access() const;  // to a new lock file
 
   // Before something is locked: makes the directory if need be, and refuses one that cannot be trusted
-  // (a network file system or one of the kernel's own; a default directory that others could write to).
+  // (see check_file_system(); a default directory that others could write to).
   // Errors: refused, system.
   Status prepare() const;
 
@@ -45,12 +47,6 @@ class LockDirectory {
 
 // Whether `chosen` means the default directory of some user: it is empty, or the path that messages show.
 bool is_default_directory(const std::string& chosen);
-
-// The advice for an unusable directory.
-inline constexpr char k_choose_another[] = "choose a directory on a local disk with --url local:/DIR";
-
-// Whether locks can be kept at `path` on a file system of this type (statfs(2)). Errors: refused.
-Status check_file_system(const std::string& path, std::uint32_t type);
 
 // The file name of a lock: injective, one path component, at most 255 bytes. A byte that is not a letter, a
 // digit or one of "_-+@=:." becomes %XX; a name that would be too long ends in "~" and a digest of the whole

@@ -107,14 +107,13 @@ off_t LockFile::size() const {
 
 Result<bool> LockFile::try_lock(ByteRange range, ByteLock kind) {
   const int code = try_lock_bytes(fd(), range, kind);
-  if (code != 0 && code != EAGAIN) return path_failure("cannot lock", path_, code);
+  if (code != 0 && code != EAGAIN) return lock_failure(path_, code);
   return code == 0;
 }
 
 Result<std::optional<ForeignLock>> LockFile::find(ByteRange range, ByteLock kind) const {
   std::optional<ForeignLock> found;
-  if (const int code = find_lock(fd(), range, kind, found); code != 0)
-    return path_failure("cannot query the locks of", path_, code);
+  if (const int code = find_lock(fd(), range, kind, found); code != 0) return lock_failure(path_, code);
   if (found && found->range.start < k_fence)
     return failure(ErrorKind::refused, "another program has locked " + path_,
                    "choose another name or directory");

@@ -11,9 +11,9 @@
 namespace klock::redis {
 
 // The addresses of `host` in numbers, best first, as getent(1) knows them: the name service of this machine
-// with all its modules, in a process of its own. That one can be killed when the deadline has passed, while
-// getaddrinfo(3) can't be cancelled; and it lets klock be linked statically. Faults: interrupted, timeout,
-// no_contact (no such name), final.
+// with all its modules, which a static klock cannot load. Without a usable getent, as /etc/hosts and DNS know
+// them. Either is asked in a process of its own, which can be killed when the deadline has passed, while
+// getaddrinfo(3) can't be cancelled. Faults: interrupted, timeout, no_contact (no such name), final.
 Io<std::vector<std::string>> look_up(const std::string& host, Instant deadline, Interrupt interrupt);
 
 }  // namespace klock::redis

@@ -12,6 +12,7 @@
 
 #include <array>
 #include <cerrno>
+#include <cstdlib>
 #include <cstring>
 #include <ctime>
 #include <optional>
@@ -29,6 +30,15 @@ static void klock_processor_check() {}
 
 namespace klock::redis {
 namespace {
+
+constexpr std::array k_system_bundles{
+    "/etc/ssl/certs/ca-certificates.crt",                 // Debian, Ubuntu, Alpine, Arch, Gentoo
+    "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",  // Fedora, RHEL
+    "/etc/pki/tls/certs/ca-bundle.crt",                   // likewise, older ones
+    "/etc/ssl/ca-bundle.pem",                             // openSUSE
+    "/etc/pki/tls/cacert.pem",                            // OpenELEC
+    "/etc/ssl/cert.pem",                                  // Alpine
+};
 
 struct Free {
   void operator()(BIO* bio) const { BIO_free(bio); }
@@ -79,10 +89,27 @@ Result<std::string> read_pem(const std::string& option, const std::string& path)
       wrong_file(option, path, std::string("cannot read it: ") + std::strerror(text.error())).error());
 }
 
+bool is_set(const char* variable) {
+  const char* const value = std::getenv(variable);
+  return value != nullptr && *value != '\0';
+}
+
+// OpenSSL knows only the places of the distribution that klock was built on.
+void trust_system(SSL_CTX* context) {
+  SSL_CTX_set_default_verify_paths(context);
+  if (is_set("SSL_CERT_FILE") || is_set("SSL_CERT_DIR")) return;
+  for (const char* directory : {"/etc/ssl/certs", "/etc/pki/tls/certs"})
+    SSL_CTX_load_verify_dir(context, directory);
+  // An empty variable keeps OpenSSL from reading its own file.
+  if (std::getenv("SSL_CERT_FILE") == nullptr && ::access(X509_get_default_cert_file(), R_OK) == 0) return;
+  for (const char* bundle : k_system_bundles)
+    if (SSL_CTX_load_verify_file(context, bundle) == 1) return;
+}
+
 Status trust(SSL_CTX* context, const std::string& path) {
   constexpr const char* k_option = "tls-ca";
   if (path.empty()) {
-    SSL_CTX_set_default_verify_paths(context);
+    trust_system(context);
     return {};
   }
   struct stat status {};

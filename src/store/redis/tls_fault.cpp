@@ -132,8 +132,9 @@ Error refusal_of(X509_STORE_CTX* checking, const std::string& wanted_name) {
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
     case X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE:
-      return refused("the server's certificate is signed by no authority that we trust",
-                     "give the authority's certificate file with --tls-ca");
+      return refused(
+          "the server's certificate is signed by no authority that we trust",
+          "give the authority's certificate file with --tls-ca; for a public one, install ca-certificates");
     default:
       return refused(whose + " is not accepted: " + X509_verify_cert_error_string(code),
                      "give the server another one");

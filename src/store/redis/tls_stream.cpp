@@ -56,6 +56,7 @@ class TlsStream final : public Stream {
 };
 
 void TlsStream::expect_name() {
+  if (name_.size() > 1 && name_.ends_with('.')) name_.pop_back();  // that dot is only for the resolver
   X509_VERIFY_PARAM* const expected = SSL_get0_param(ssl_.get());
   bool done = X509_VERIFY_PARAM_set1_ip_asc(expected, name_.c_str()) == 1;
   if (!done) {

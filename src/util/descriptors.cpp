@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "supervise/guard_descriptors.hpp"
+#include "util/descriptors.hpp"
 
 #include <dirent.h>
 #include <fcntl.h>

@@ -7,9 +7,9 @@
 
 namespace klock {
 
-// Descriptor handling for the guard and the keeper. The guard keeps what klock was given for the command
-// (0-2, a make job server, a script's `exec 3>`) until the command has it, and not longer: a guard that
-// outlives the command must not hold a pipe open. A shell's keeper keeps nothing of it.
+// Descriptor handling for forked processes. The guard keeps what klock was given for the command (0-2, a make
+// job server, a script's `exec 3>`) until the command has it, and not longer: a guard that outlives the
+// command must not hold a pipe open. A shell's keeper keeps nothing of it.
 
 // The same descriptor at a number above 2: klock may have been started without stdin, stdout or stderr.
 Fd off_standard(Fd fd);

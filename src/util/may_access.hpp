@@ -1,0 +1,19 @@
+// SPDX-License-Identifier: MIT
+#pragma once
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <string>
+
+namespace klock {
+
+// Whether the effective user has these `rights` (R_OK, W_OK, X_OK). If not, errno says why.
+inline bool may_access(const std::string& path, int rights) {
+  if (faccessat(AT_FDCWD, path.c_str(), rights, AT_EACCESS) == 0) return true;
+  // Older containers deny faccessat2(2). access(2) differs only for a set-user-ID program and capabilities.
+  return errno == EPERM && access(path.c_str(), rights) == 0;
+}
+
+}  // namespace klock

@@ -1,0 +1,20 @@
+// SPDX-License-Identifier: MIT
+#pragma once
+
+#include <sys/types.h>
+
+#include <optional>
+#include <string>
+
+namespace klock {
+
+// A line of /proc/self/mountinfo.
+struct Mount {
+  dev_t device = 0;  // on btrfs and overlayfs stat(2) gives another one
+  std::string type;  // "ext4", "fuse.sshfs"
+};
+
+// The mount that `path` leads to; nullopt: there is no such file, or /proc does not tell.
+std::optional<Mount> mount_of(const std::string& path);
+
+}  // namespace klock

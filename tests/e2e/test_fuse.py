@@ -1,0 +1,60 @@
+# SPDX-License-Identifier: MIT
+"""The local store on FUSE. Needs root."""
+import os
+import subprocess
+
+import pytest
+from support.proc import wait_until
+
+
+@pytest.fixture
+def mount(tmp_path):
+    """mount(program, options...) -> a directory that the program serves, in a mount namespace of its own."""
+    if os.geteuid() != 0 or not os.path.exists("/dev/fuse"):
+        pytest.skip("needs root, and FUSE")
+    servers = []
+
+    def make(*words):
+        for name in ("lower", "upper", "work", "view"):
+            (tmp_path / name).mkdir()
+        servers.append(subprocess.Popen(["unshare", "--mount", *words, "-f", "view"], cwd=tmp_path))
+        view = f"{tmp_path}/view"
+
+        def is_mounted():
+            with open(f"/proc/{servers[-1].pid}/mountinfo", encoding="utf-8") as mounts:
+                return view in mounts.read()
+
+        wait_until(is_mounted, what="mounted")
+        return view, ["nsenter", f"--target={servers[-1].pid}", "--mount"]
+
+    yield make
+    for server in servers:
+        server.kill()
+        server.wait()
+
+
+def test_a_second_view_of_files_is_refused(mount, make_klock):
+    view, enter = mount("bindfs", "lower")
+    for directory in (view, f"{view}/new"):
+        klock = make_klock(f"local:{directory}")
+        klock.through = enter
+        done = klock.run("run", "n", "echo", "ran")
+        assert (done.status, done.out) == (77, "") and "FUSE" in done.err
+        assert "FUSE" in klock.run("doctor").out
+
+
+def test_the_root_of_a_rootless_container_will_do(mount, make_klock):
+    view, enter = mount("fuse-overlayfs", "-o", "lowerdir=lower,upperdir=upper,workdir=work")
+    klock = make_klock(f"local:{view}")
+    klock.through = enter
+    klock.hold("n")
+    assert klock.run("run", "-n", "n", "true").status == 75
+
+
+def test_the_default_store_is_used_wherever_it_lies(mount, make_klock):
+    view, enter = mount("bindfs", "lower")
+    subprocess.run([*enter, "sh", "-c", f"mount --bind {view} /run/lock && mount -t tmpfs none /var/lib"], check=True)
+    klock = make_klock()
+    klock.through = enter
+    klock.hold("n")
+    assert klock.run("run", "-n", "n", "true").status == 75

@@ -1,0 +1,60 @@
+# SPDX-License-Identifier: MIT
+"""Host names, whatever getent there is. /etc/hosts is the test's own, and nothing else is asked. Needs root."""
+import subprocess
+
+import pytest
+
+# Alpine's takes no options, and ends at the first word that it does not find.
+ALPINES = '[ "$*" = "ahosts only.getent.test" ] && echo "127.0.0.1       STREAM $2" || exit 2'
+WITHOUT_AHOSTS = 'echo "Unknown database: $1" >&2; exit 1'
+
+
+@pytest.fixture
+def with_getent(make_klock, redis, tmp_path):
+    """with_getent(script, host) is a klock whose PATH has this getent (None: none) and nothing else."""
+    if subprocess.run(["unshare", "--mount", "true"], check=False).returncode != 0:
+        pytest.skip("needs root, and a mount namespace")
+    (tmp_path / "hosts").write_text("127.0.0.1 redis.klock.test\n")
+    (tmp_path / "bin").mkdir()
+
+    def make(script, host):
+        if script:
+            (tmp_path / "bin/getent").write_text(f"#!/bin/sh\n{script}\n")
+            (tmp_path / "bin/getent").chmod(0o755)
+        klock = make_klock(f"redis://{host}:{redis.port}")
+        enter = f'mount --bind {tmp_path}/hosts /etc/hosts && PATH={tmp_path}/bin exec "$@"'
+        klock.through = ["unshare", "--mount", "sh", "-c", enter, "sh"]
+        return klock
+
+    return make
+
+
+@pytest.mark.parametrize("script, host", [(ALPINES, "only.getent.test"), (WITHOUT_AHOSTS, "redis.klock.test"),
+                                          (None, "redis.klock.test")])
+def test_the_server_is_found(with_getent, script, host):
+    done = with_getent(script, host).run("run", "n", "/bin/echo", "ran")
+    assert (done.status, done.out, done.err) == (0, "ran\n", "")
+
+
+def test_a_no_of_getent_is_final(with_getent):
+    done = with_getent(ALPINES, "redis.klock.test").run("run", "n", "/bin/true")
+    assert done.status == 69 and "there is no host redis.klock.test" in done.err
+
+
+def test_a_host_is_never_an_option(with_getent):
+    done = with_getent('echo "127.0.0.1 STREAM"', "-s").run("run", "n", "/bin/true")
+    assert done.status == 69 and "there is no host -s" in done.err
+
+
+def test_without_getent_an_unknown_host_is_unreachable(with_getent):
+    klock = with_getent(None, "unknown.klock.test")
+    klock.through.insert(1, "--net")  # so that no name server is reached
+    done = klock.run("run", "n", "/bin/true")
+    assert done.status == 69 and "unknown.klock.test" in done.err
+
+
+def test_where_clone3_is_denied(with_getent, deny):
+    klock = with_getent(None, "redis.klock.test")
+    klock.through.append(deny("clone3"))
+    done = klock.run("status", "n")
+    assert "free" in done.out and done.err == ""

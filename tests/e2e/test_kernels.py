@@ -1,0 +1,89 @@
+# SPDX-License-Identifier: MIT
+"""Kernels that lack a system call (ENOSYS), and containers that deny it (EPERM). For threads see test_no_threads.py."""
+import json
+import os
+import subprocess
+
+import pytest
+from support import shells
+from support.proc import alive, holds_for, wait_until
+
+ERRORS = ["ENOSYS", "EPERM"]
+OFD = ("F_OFD_GETLK", "F_OFD_SETLKW")
+
+
+@pytest.fixture(params=ERRORS)
+def without_pidfd(request, store, deny):
+    store.through = [deny(call, request.param) for call in ("pidfd_open", "pidfd_send_signal", "pidfd_getfd")]
+    return store
+
+
+@pytest.mark.parametrize("call, error", [("clone3", "ENOSYS"), *((call, error) for error in ERRORS for call in (
+    "close_range", "faccessat2", "pidfd_open", "pidfd_send_signal", "pidfd_getfd", "statx", "inotify_init1"))])
+def test_all_works_without(store, deny, call, error):
+    store.through = [deny(call, error)]
+    shell = shells.hold(store, "n")
+    waiter = store.start("run", "--outcome-file", "outcome", "n", "--", "sh", "-c", "find /proc/$$/fd -mindepth 1 -printf '%f '; :")
+    wait_until(lambda: store.waiters("n"), what="it waits")
+    assert store.run("force-release", "-y", "n").status == 0
+    assert shell.wait() == 143 and "forced the release" in shell.err
+    assert (waiter.wait(), waiter.out.split(), waiter.err) == (0, ["0", "1", "2"], "")
+    assert store.run("flock", "-n", "file", "true").status == 0
+    assert "DANGER" not in store.run("doctor").out
+
+
+@pytest.mark.parametrize("error", ERRORS)
+def test_a_command_that_may_not_run_is_still_noticed(on_local, deny, error):
+    on_local.through = [deny("faccessat2", error)]
+    on_local.let("plain")
+    done = on_local.run("run", "n", "./plain")
+    assert done.status == 126 and "nothing was acquired" in done.err
+
+
+def test_the_hold_ends_with_its_shell_and_not_before(without_pidfd):
+    klock = without_pidfd
+    shell = shells.hold(klock, "n")
+    assert holds_for(lambda: not klock.is_free("n"), 0.5)
+    os.kill(shell.pid, 9)  # not waited for: a zombie has ended too
+    wait_until(lambda: klock.is_free("n"), what="released")
+
+
+def test_a_waiter_leaves_when_its_shell_has_ended(without_pidfd):
+    klock = without_pidfd
+    klock.hold("n")
+    shell = shells.start(klock, 'eval "$(klock acquire n)"; :')
+    wait_until(lambda: klock.waiters("n"), what="it waits")
+    shell.popen.kill()
+    wait_until(lambda: not klock.waiters("n"), what="it has left")
+
+
+def test_a_process_that_is_gone_gets_no_lock(without_pidfd):
+    with subprocess.Popen(["true"]) as gone:
+        gone.wait()
+    assert not alive(gone.pid)
+    done = without_pidfd.run("acquire", "--pid", str(gone.pid), "n")
+    assert done.status == 64 and "there is no process" in done.err
+
+
+@pytest.mark.parametrize("error, status", [("EINVAL", 71), ("EPERM", 77)])
+def test_the_local_store_says_that_it_needs_ofd_locks(on_local, on_redis, deny, error, status):
+    on_local.through = on_redis.through = [deny("fcntl", error, OFD)]
+    done = on_local.run("run", "n", "echo", "ran")
+    assert (done.status, done.out) == (status, "") and "OFD locks (Linux 3.15)" in done.err and done.err.count("\n") == 1
+    assert "OFD locks" in json.dumps(json.loads(on_local.run("doctor", "--json").out))
+    assert on_redis.run("run", "n", "echo", "ran").out == "ran\n"
+
+
+@pytest.mark.parametrize("options", [[], ["-n"], ["--slots", "2"]])
+@pytest.mark.parametrize("error, status", [("ENOSYS", 71), ("EPERM", 77)])
+def test_the_default_store_says_that_it_needs_flock(host, deny, error, status, options):
+    host.root.through.append(deny("flock", error))
+    done = host.root.run("run", *options, "n", "echo", "ran")
+    assert (done.status, done.out) == (status, "") and "flock(2)" in done.err
+
+
+def test_a_keeper_says_that_it_needs_memfd_create(store, deny):
+    store.through = [deny("memfd_create", "ENOSYS")]
+    script = shells.run(store, 'eval "$(klock acquire n)" || exit; echo ran')
+    assert (script.status, script.out) == (71, "") and "memfd_create" in script.err
+    assert store.run("run", "-n", "n", "echo", "ran").out == "ran\n"

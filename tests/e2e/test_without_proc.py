@@ -1,0 +1,47 @@
+# SPDX-License-Identifier: MIT
+"""A chroot without /proc, and a service that sees only a part of it. Needs root."""
+import subprocess
+
+import pytest
+from support import shells
+
+NONE, ONLY_PROCESSES = "-t tmpfs", "-t proc -o subset=pid"
+
+
+@pytest.fixture
+def with_proc(make_klock, on_local):
+    """with_proc(options of mount) is a klock with the store of `on_local`."""
+    if subprocess.run(["unshare", "--mount", "true"], check=False).returncode != 0:
+        pytest.skip("needs root, and a mount namespace")
+
+    def make(options):
+        klock = make_klock(on_local.url)
+        klock.through = ["unshare", "--mount", "sh", "-c", f'mount {options} none /proc && exec "$@"', "sh"]
+        return klock
+
+    return make
+
+
+@pytest.mark.parametrize("options", [NONE, ONLY_PROCESSES])
+def test_holds_without_a_process_count_in_both_directions(with_proc, on_local, options):
+    blind = with_proc(options)
+    for name, one, other in ("a", on_local, blind), ("b", blind, on_local):
+        assert one.run("acquire", "--for", "1h", name).status == 0
+        assert other.state(name)["state"] == "held" and other.run("run", "-n", name, "true").status == 75
+
+
+@pytest.mark.parametrize("shell", ["bash", "dash"])
+def test_a_shell_holds(with_proc, on_local, shell):
+    script = shells.hold(with_proc(NONE), "n", shell)
+    assert on_local.run("run", "-n", "n", "true").status == 75
+    assert shells.finish(script) == 0 and on_local.run("run", "n", "true").status == 0
+
+
+@pytest.mark.parametrize("wrapped", ["timeout 20 klock acquire n", "klock acquire n | cat"])
+def test_a_shell_does_not_go_on_when_the_hold_has_ended_with_a_wrapper(with_proc, wrapped):
+    script = shells.run(with_proc(NONE), f'eval "$({wrapped})" || exit; echo ran')
+    assert (script.status, script.out) == (64, "") and "--pid $$" in script.err
+
+
+def test_the_doctor_warns(with_proc, on_local):
+    assert "mount /proc" in with_proc(NONE).run("doctor").out and "/proc" not in on_local.run("doctor").out

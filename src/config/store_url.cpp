@@ -155,17 +155,22 @@ std::optional<Wrong> misplaced_login(std::string_view rest) {
                "give one login, before all hosts; in a password write , as %2C"};
 }
 
+constexpr char k_only_database[] = "after the hosts only /DB, a number, is allowed";
+
+// False: `path` is neither empty nor the number of a database.
+bool take_database(std::string_view path, RedisUrl& url) {
+  const std::optional<int> database = path.empty() ? 0 : parse_database(path);
+  url.database = database.value_or(0);
+  return database.has_value();
+}
+
 Parsed parse_tcp(std::string_view rest) {
   RedisUrl url;
   const auto place = take_place(rest, url);
   if (!place) return tl::unexpected<Wrong>(place.error());
   if (const std::string wrong = take_endpoint(place->hosts, url); !wrong.empty())
     return malformed(wrong, "after '://' write [USER[:PASSWORD]@]HOST[:PORT][/DB]");
-  if (!place->path.empty()) {
-    const std::optional<int> database = parse_database(place->path);
-    if (!database) return malformed("after the host only /DB, a number, is allowed");
-    url.database = *database;
-  }
+  if (!take_database(place->path, url)) return malformed("after the host only /DB, a number, is allowed");
   return url;
 }
 
@@ -185,11 +190,10 @@ Parsed parse_cluster(std::string_view rest) {
   RedisUrl login;
   const auto place = take_place(rest, login);
   if (!place) return tl::unexpected<Wrong>(place.error());
+  if (!take_database(place->path, login)) return malformed(k_only_database);
   ClusterUrl url;
   if (const std::string wrong = take_endpoints(place->hosts, login, url.nodes); !wrong.empty())
     return malformed(wrong);
-  if (!place->path.empty())
-    return malformed("a Redis Cluster has only database 0", "write nothing after the hosts");
   return url;
 }
 
@@ -199,11 +203,7 @@ Parsed parse_redlock(std::string_view rest) {
   RedisUrl like;
   const auto place = take_place(rest, like);
   if (!place) return tl::unexpected<Wrong>(place.error());
-  if (!place->path.empty()) {
-    const std::optional<int> database = parse_database(place->path);
-    if (!database) return malformed("after the hosts only /DB, a number, is allowed");
-    like.database = *database;
-  }
+  if (!take_database(place->path, like)) return malformed(k_only_database);
   RedlockUrl url;
   if (const std::string wrong = take_endpoints(place->hosts, like, url.servers); !wrong.empty())
     return malformed(wrong);

@@ -69,10 +69,11 @@ using StoreUrl = std::variant<LocalUrl, RedisUrl, SentinelUrl, ClusterUrl, Redlo
 
 // Parses `local:[/dir]`, `redis://[user[:password]@]host[:port][/db]`, `unix:///path.sock[?db=N]`,
 // `redis-sentinel://[user[:password]@]host[:port],.../master[/db]`,
-// `redis-cluster://[user[:password]@]host[:port],...`, `redlock://[user[:password]@]host[:port],...[/db]`;
-// `rediss` instead of `redis`, and `redlocks`, use TLS, whose settings are not in the URL. User and
-// password are percent-decoded; Sentinels have their own login. Errors (usage): a malformed URL, an unknown
-// scheme, port 0, too few or equal servers of a Redlock, with the redacted URL and the reason.
+// `redis-cluster://[user[:password]@]host[:port],...[/db]`,
+// `redlock://[user[:password]@]host[:port],...[/db]`; `rediss` instead of `redis`, and `redlocks`, use TLS,
+// whose settings are not in the URL. User and password are percent-decoded; Sentinels have their own login.
+// Errors (usage): a malformed URL, an unknown scheme, port 0, too few or equal servers of a Redlock, with the
+// redacted URL and the reason.
 Result<StoreUrl> parse_store_url(const std::string& text);
 
 // Every server in the URL, including the Sentinels' master, whose host is not known yet.

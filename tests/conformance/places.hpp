@@ -179,8 +179,10 @@ class ClusterPlace : public Place {
     constexpr int k_share = 5500;
     for (int first = 0; first < k_slots; first += k_share) {
       servers_.push_back(RedisServer::cluster_node());
-      const int last = std::min(first + k_share, k_slots) - 1;
-      servers_.back()->command({"CLUSTER", "ADDSLOTSRANGE", std::to_string(first), std::to_string(last)});
+      std::vector<std::string> words{"CLUSTER", "ADDSLOTS"};  // ADDSLOTSRANGE came with Redis 7.0
+      for (int slot = first; slot < std::min(first + k_share, k_slots); ++slot)
+        words.push_back(std::to_string(slot));
+      servers_.back()->command(words);
     }
     for (const auto& server : servers_) servers_[0]->meet(*server);
   }

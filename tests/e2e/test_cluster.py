@@ -147,8 +147,18 @@ def test_a_host_that_has_left_the_cluster(calm, common_site, tmp_path):
         alone.kill()
 
 
-def test_databases_and_bad_urls(on_local):
-    for url in ("redis-cluster://h:1/1", "redis-cluster://", "redis-cluster://h:0", "redis-cluster://a,,b"):
+def test_a_cluster_without_databases(make_klock, tmp_path):
+    made = Cluster(tmp_path, masters=1, replicas=False)
+    try:
+        assert make_klock(made.url + "/0").run("run", "n", "true").status == 0
+        refused = make_klock(made.url + "/1").run("run", "n", "echo", "ran")
+        assert (refused.status, refused.out) == (78, "") and "database" in refused.err
+    finally:
+        made.servers[0].kill()
+
+
+def test_bad_urls(on_local):
+    for url in ("redis-cluster://h:1/x", "redis-cluster://", "redis-cluster://h:0", "redis-cluster://a,,b"):
         assert on_local.run("run", "--url", url, "n", "--", "true").status == 64
 
 

@@ -104,6 +104,22 @@ int claim_port_share() {
   throw std::runtime_error("all shares of ports are taken");
 }
 
+// Before Redis 7.0 the port of a Cluster's bus is always this much higher.
+constexpr int k_bus_distance = 10'000;
+
+bool has_cluster_port() {
+  static const bool has =
+      RedisServer().command({"CONFIG", "GET", "cluster-port"}).starts_with("cluster-port");
+  return has;
+}
+
+// One whose bus is above all ports of others. It may be taken itself: then the server gets another one.
+std::uint16_t port_below_bus() {
+  std::random_device seed;
+  return static_cast<std::uint16_t>(std::uniform_int_distribution<int>(61'000, 65'535)(seed) -
+                                    k_bus_distance);
+}
+
 }  // namespace
 
 std::uint16_t free_port() {
@@ -125,6 +141,12 @@ std::unique_ptr<RedisServer> RedisServer::sentinel_of(const RedisServer& master)
 }
 
 std::unique_ptr<RedisServer> RedisServer::cluster_node() {
+  if (!has_cluster_port()) {
+    auto server =
+        std::unique_ptr<RedisServer>(new RedisServer({"--cluster-enabled", "yes"}, {}, port_below_bus));
+    server->bus_port_ = static_cast<std::uint16_t>(server->port_ + k_bus_distance);
+    return server;
+  }
   const std::uint16_t bus = free_port();
   auto server = std::make_unique<RedisServer>(
       std::vector<std::string>{"--cluster-enabled", "yes", "--cluster-port", std::to_string(bus)});
@@ -136,13 +158,14 @@ void RedisServer::meet(const RedisServer& other) {
   command({"CLUSTER", "MEET", "127.0.0.1", std::to_string(other.port_), std::to_string(other.bus_port_)});
 }
 
-RedisServer::RedisServer(std::vector<std::string> options, std::string sentinel_config)
+RedisServer::RedisServer(std::vector<std::string> options, std::string sentinel_config,
+                         std::uint16_t (*next_port)())
     : options_(std::move(options)), sentinel_config_(std::move(sentinel_config)) {
   std::string pattern = std::filesystem::temp_directory_path().string() + "/klock-redis-XXXXXX";
   if (mkdtemp(pattern.data()) == nullptr) throw std::runtime_error("mkdtemp failed");
   directory_ = pattern;
   for (int tries = 1;; ++tries) {
-    port_ = free_port();
+    port_ = next_port();
     try {
       start();
       return;

@@ -16,6 +16,9 @@ struct redisContext;
 
 namespace klock::test {
 
+// A port on which nobody listens, and which no test in another process takes. For one thread.
+std::uint16_t free_port();
+
 // A redis-server of the test's own, on a free port of 127.0.0.1 and a Unix socket, with an empty directory
 // and without persistence unless `options` say more. KLOCK_TEST_SERVER names another program to be started
 // instead. It dies with the thread that started it. Everything throws std::runtime_error on failure.
@@ -47,7 +50,8 @@ class RedisServer {
   long long number(const std::vector<std::string>& words);
 
  private:
-  RedisServer(std::vector<std::string> options, std::string sentinel_config);
+  RedisServer(std::vector<std::string> options, std::string sentinel_config,
+              std::uint16_t (*next_port)() = free_port);
 
   std::vector<std::string> options_;
   std::string sentinel_config_;  // empty: no Sentinel
@@ -57,8 +61,5 @@ class RedisServer {
   pid_t pid_ = -1;
   redisContext* client_ = nullptr;
 };
-
-// A port on which nobody listens, and which no test in another process takes. For one thread.
-std::uint16_t free_port();
 
 }  // namespace klock::test

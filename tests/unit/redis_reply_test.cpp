@@ -57,6 +57,15 @@ TEST(RedisReply, RefusesGarbageAndWhatIsTooBigOrTooDeep) {
   EXPECT_TRUE(refused);
 }
 
+TEST(RedisReply, RefusesBooleansAndDoubles) {
+  for (const char* bad : {"#t\r\n", "#f\r\n", ",1.5\r\n", "*2\r\n:1\r\n#t\r\n", "*1\r\n*1\r\n,inf\r\n"}) {
+    ReplyReader reader;
+    const auto result = read_one(reader, bad);
+    ASSERT_FALSE(result) << bad;
+    EXPECT_EQ(result.error().kind, ErrorKind::protocol);
+  }
+}
+
 TEST(RedisReply, NestedGarbageLeaksNothing) {
   ReplyReader reader;
   EXPECT_FALSE(read_one(reader, "*3\r\n*2\r\n$1\r\na\r\n$1\r\nb\r\n!oops\r\n"));
@@ -82,6 +91,18 @@ TEST(RedisErrors, ClassifiesErrors) {
        ErrorKind::not_ready},
       {"ERR Error running script (call to f_abc): @user_script:12: -READONLY You can't write",
        Cause::not_master, ErrorKind::not_ready},
+      {"ERR Error running script (call to f_abc): @user_script:3: @user_script: 3: The user executing the "
+       "script can't run this command or subcommand",
+       Cause::no_permission, ErrorKind::refused},
+      {"The user executing the script can't access at least one of the keys", Cause::no_permission,
+       ErrorKind::refused},
+      {"ERR Error running script (call to f_abc): @user_script:3: @user_script: 3: Unknown Redis command "
+       "called from Lua script",
+       Cause::final, ErrorKind::refused},
+      {"ERR Unknown command called from script script: abc, on @user_script:3.", Cause::final,
+       ErrorKind::refused},
+      {"ERR Error running script (call to abc): -OOM Out of memory", Cause::final, ErrorKind::not_ready},
+      {"ERR Error running script", Cause::final, ErrorKind::protocol},
       {"ERR DB index is out of range", Cause::final, ErrorKind::config},
       {"MOVED 1 127.0.0.1:7000", Cause::moved, ErrorKind::config},
       {"ASK 1 127.0.0.1:7000", Cause::ask, ErrorKind::config},

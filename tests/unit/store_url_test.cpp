@@ -125,8 +125,9 @@ TEST(StoreUrl, Cluster) {
   EXPECT_EQ(nodes[2].host, "::1");
   for (const RedisUrl& node : nodes) EXPECT_EQ(node.user + node.password.reveal(), "mes/cret");
   EXPECT_TRUE(parse_store_url("redis-cluster://c1/"));
+  EXPECT_EQ(std::get<ClusterUrl>(parse_store_url("redis-cluster://c1,c2/3").value()).nodes.at(1).database, 3);
   for (const char* text : {"redis-cluster://", "redis-cluster://c1,", "redis-cluster://c1:0",
-                           "redis-cluster://c1/0", "redis-cluster://c1 c2", "redis-cluster://u:p@c1,u:p@c2"})
+                           "redis-cluster://c1/x", "redis-cluster://c1 c2", "redis-cluster://u:p@c1,u:p@c2"})
     EXPECT_FALSE(parse_store_url(text)) << text;
   EXPECT_EQ(redact_url("redis-cluster://me:geheim@c1,c2:7000"), "redis-cluster://me:***@c1,c2:7000");
 }

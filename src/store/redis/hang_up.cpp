@@ -45,7 +45,7 @@ std::optional<Error> explain_hang_up(const RedisUrl& url, Instant deadline, Inte
   const Io<void> pong = bare_ping(url, until, interrupt);
   if (pong)
     return Error{ErrorKind::unreachable, "the server closed the connection, although it answers PING",
-                 "if it is a proxy that rejects some commands, connect to Redis directly"};
+                 "if it is a proxy that rejects some commands, such as twemproxy, connect to Redis directly"};
   if (pong.error().cause != Cause::closed) return std::nullopt;
   const std::optional<bool> tls = speaks_tls(url, until, interrupt);
   if (!tls) return std::nullopt;

@@ -25,6 +25,7 @@ constexpr const char* k_needless_login_hint =
     "remove the password (URL, KLOCK_PASSWORD_FILE, password-file or REDISCLI_AUTH)";
 constexpr const char* k_acl_hint =
     "klock doctor shows which rights are missing; see Rights in Redis in klock-stores(7)";
+constexpr const char* k_renamed_hint = "was it renamed or disabled? klock doctor shows which one";
 
 // The text after it is the same as after NOPERM (Redis since 7.2, and Valkey).
 constexpr std::string_view k_forbidden_in_script = "ERR ACL failure in script: ";
@@ -66,7 +67,7 @@ constexpr Meaning k_meanings[] = {
     {"ERR This instance has cluster support disabled", Cause::final, ErrorKind::config,
      "it is no Redis Cluster", "use redis:// with it", false},
     {"ERR SELECT is not allowed in cluster mode", Cause::final, ErrorKind::config,
-     "a Redis Cluster has only database 0", "use redis-cluster:// without a database number", false},
+     "this Cluster has only database 0", "use redis-cluster:// without a database number", false},
     {"LOADING", Cause::later, ErrorKind::unreachable, "the server is still loading its data",
      "try again later", false},
     {"BUSY ", Cause::later, ErrorKind::not_ready, "the server is busy with another client's script",
@@ -90,21 +91,35 @@ constexpr Meaning k_meanings[] = {
     {"ERR max number of clients", Cause::final, ErrorKind::not_ready, "the server has too many clients",
      "raise maxclients there", false},
     {"ERR Unknown Redis command called from", Cause::final, ErrorKind::refused,
-     "the server does not know a command that klock needs",
-     "was it renamed or disabled? klock doctor shows which one", false},
+     "the server does not know a command that klock needs", k_renamed_hint, false},
+    {"ERR Unknown command called from", Cause::final, ErrorKind::refused,  // Valkey since 8
+     "the server does not know a command that klock needs", k_renamed_hint, false},
     {"ERR unknown command", Cause::final, ErrorKind::refused,
      "the server does not know a command that klock needs",
      "was it renamed or disabled, or is this a proxy or a Sentinel? klock doctor shows more", true},
 };
 
-// Redis before 7.0 wraps the error of a command in a script into "ERR Error running script (...): ...: -OOM
-// ...". All versions wrap the error that aborts a transaction.
+// Redis before 7.0 wraps the error of a command in a script: "ERR Error running script (...): @user_script:1:
+// @user_script: 1: -OOM ...", and its own errors without a code. Dragonfly leaves out the places. All wrap
+// the error that aborts a transaction.
 std::string_view unwrap(std::string_view error) {
-  constexpr std::string_view k_discarded = "EXECABORT Transaction discarded because of: ";
-  if (error.starts_with(k_discarded)) return error.substr(k_discarded.size());
-  if (!error.starts_with("ERR Error running script")) return error;
-  const auto dash = error.rfind(": -");
-  return dash == std::string_view::npos ? error : error.substr(dash + 3);
+  const auto skip = [&](std::string_view start, std::string_view end) {
+    const auto at = error.starts_with(start) ? error.find(end, start.size()) : error.npos;
+    if (at != error.npos) error.remove_prefix(at + end.size());
+    return at != error.npos;
+  };
+  skip("EXECABORT Transaction discarded because of:", " ");
+  skip("ERR Error running script", "): ");
+  while (skip("@user_script: ", ": ") || skip("@user_script:", ": ")) {
+  }
+  skip("-", "");
+  return error;
+}
+
+// Within a script some servers leave out "ERR".
+bool has_meaning(std::string_view error, const Meaning& meaning) {
+  return error.starts_with(meaning.prefix) ||
+         (meaning.prefix.starts_with("ERR ") && error.starts_with(meaning.prefix.substr(4)));
 }
 
 // Removes our arguments, which Redis repeats after an unknown command, and the position in our script.
@@ -144,7 +159,7 @@ Error sentinel_as_server() {
 Fault fault_of(std::string_view error_reply) {
   const std::string_view error = unwrap(error_reply);
   for (const Meaning& meaning : k_meanings) {
-    if (!error.starts_with(meaning.prefix)) continue;
+    if (!has_meaning(error, meaning)) continue;
     std::string what = meaning.what;
     if (meaning.quote) what += ": " + quoted(error);
     Fault fault{meaning.cause, Error{meaning.kind, std::move(what), meaning.hint}};

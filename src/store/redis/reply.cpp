@@ -12,6 +12,7 @@ namespace {
 
 constexpr std::size_t k_max_reply_bytes = 8u << 20;
 constexpr long long k_max_elements = 1 << 20;
+constexpr int k_max_depth = 16;  // hiredis 1.x has no limit, and freeing a Reply is recursive
 
 // Where the reader's next object goes: into its parent's slot, or a new root.
 Reply* place(const redisReadTask* task) {
@@ -30,10 +31,16 @@ void* create_string(const redisReadTask* task, char* text, std::size_t size) {
   return reply;
 }
 
+int depth_of(const redisReadTask* task) {
+  int depth = 0;
+  for (; task != nullptr; task = task->parent) ++depth;
+  return depth;
+}
+
 // A template, as the count is an int in hiredis 0.14 and a size_t since 1.0.
 template <class Count>
 void* create_array(const redisReadTask* task, Count count) {
-  if (static_cast<long long>(count) > k_max_elements) return nullptr;
+  if (static_cast<long long>(count) > k_max_elements || depth_of(task) > k_max_depth) return nullptr;
   Reply* reply = place(task);
   if (reply == nullptr) return nullptr;
   reply->type = Reply::Type::array;
@@ -57,8 +64,21 @@ void free_object(void* root) {
   delete static_cast<Reply*>(root);
 }
 
+// klock never asks for RESP3, so these are errors. Without a function for them hiredis 1.x hands out the
+// number of the type as if it were a pointer. A template, as 0.14 does not have them.
+template <class Functions>
+void refuse_resp3(Functions& functions) {
+  if constexpr (requires { functions.createBool; }) {
+    functions.createDouble = [](const redisReadTask*, double, char*, std::size_t) -> void* {
+      return nullptr;
+    };
+    functions.createBool = [](const redisReadTask*, int) -> void* { return nullptr; };
+  }
+}
+
 redisReplyObjectFunctions make_functions() {
   redisReplyObjectFunctions functions{};
+  refuse_resp3(functions);
   functions.createString = create_string;
   functions.createArray = create_array;
   functions.createInteger = create_integer;

@@ -56,7 +56,8 @@ std::string describe_url(const SentinelUrl& url) {
 }
 
 std::string describe_url(const ClusterUrl& url) {
-  return scheme_of(url.nodes[0]) + "-cluster://" + login_of(url.nodes[0]) + hosts_of(url.nodes);
+  return scheme_of(url.nodes[0]) + "-cluster://" + login_of(url.nodes[0]) + hosts_of(url.nodes) +
+         database_of(url.nodes[0]);
 }
 
 std::unique_ptr<Route> route_to(const RedisUrl& url, std::string_view) {

@@ -40,7 +40,7 @@ def nodes_conf(own, ports, masters):
 class Cluster:
     """`servers`: the masters, then a replica of each, as they begin."""
 
-    def __init__(self, directory, masters=3, replicas=True, password=None):
+    def __init__(self, directory, masters=3, replicas=True, password=None, options=()):
         self.password = password
         login = ["--requirepass", password, "--masterauth", password] if password else []
         self.servers, self._copies = [], 2 if replicas else 1
@@ -53,7 +53,7 @@ class Cluster:
             self.servers.append(RedisServer(place, "--cluster-enabled", "yes", "--cluster-port", str(bus),
                                             "--cluster-node-timeout", "1500", "--repl-diskless-sync-delay", "0",
                                             "--repl-ping-replica-period", "1", "--cluster-allow-replica-migration", "no",
-                                            *login, port=port))
+                                            *login, *options, port=port))
         wait_until(self.is_whole, timeout=60, what="the Cluster is whole")
 
     def client(self, server, **options):

@@ -12,6 +12,7 @@ local month, fresh = '2592000000', 2592000000 - 60000
 local DUE = '{"due":(%d+),'
 
 -- A whole number. tostring() would write 1.7e+15, '%.0f' is slow, and '%d' has only 32 bits on some servers.
+-- Lua 5.4 (Dragonfly) fails on a fraction.
 local function text(number)
   if number < 1e9 then return string.format('%d', number) end
   local low = number % 1e9
@@ -22,7 +23,7 @@ end
 -- lease/statistics.hpp).
 local function count_time(key, letter, ms)
   if ms < 1 then return redis.pcall('HINCRBY', key, letter .. '0', '1') end
-  local bucket = math.log(ms) / math.log(2) * 4 + 1
+  local bucket = math.floor(math.log(ms) / math.log(2) * 4) + 1
   redis.pcall('HINCRBY', key, letter .. text(bucket < 127 and bucket or 127), '1')
   redis.pcall('HINCRBY', key, letter .. 'sum', text(ms))
   if (tonumber(redis.pcall('HGET', key, letter .. 'max')) or 0) < ms then redis.pcall('HSET', key, letter .. 'max', text(ms)) end

@@ -16,3 +16,8 @@ set_tests_properties(house.hardening_of_release PROPERTIES FIXTURES_REQUIRED rel
 
 klock_test(house.tidy DEEP COST 300 COMMAND ${KLOCK_PYTHON} tidy.py ${PROJECT_BINARY_DIR})
 klock_test(house.tidy_finds_faults DEEP COMMAND ${KLOCK_PYTHON} tidy.py --self-test)
+
+file(GLOB actionlint CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/build/tools/actionlint/root/bin/actionlint)
+if(actionlint)
+  klock_test(house.workflows DEEP COMMAND ${KLOCK_PYTHON} workflows.py ${actionlint})
+endif()

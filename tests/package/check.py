@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
-"""The packages are what they should be; and one is installed, used, upgraded, removed and purged in a clean Debian root."""
+"""The packages are what they should be; and one is installed, used, upgraded, removed and purged in a clean Debian root.
+Each takes a lock by a host name over TLS, in a root of its kind."""
 
 import gzip
 import os
@@ -11,6 +12,9 @@ import tempfile
 
 import debian_root
 import packages
+from other_roots import LikeAlpine, LikeFedora
+from root import BUILD, need_root
+from tls_server import HOST, RAN, TRIAL, tls_server
 
 EXAMPLES = "/usr/share/doc/klock/examples"
 CONFIG = "/etc/klock/klock.toml"
@@ -138,11 +142,21 @@ def check_removal(root, before):
     assert all_paths(root) == before, all_paths(root) ^ before
 
 
+def check_tls_by_name(root, bundle):
+    with tls_server() as (url, authority):
+        root.file("/etc/hosts").write_text(f"127.0.0.1 {HOST}\n")
+        assert "no authority" in root.run("klock", "run", "--url", url, "job", "true", status=77)
+        root.file(bundle).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(authority, root.file(bundle))
+        assert root.run("env", f"KLOCK_URL={url}", "sh", "-c", TRIAL) == RAN
+    assert root.run("sh", "-c", TRIAL.replace('--url "$KLOCK_URL"', "")) == RAN
+
+
 def main():
-    debian_root.need_root()
+    need_root()
     os.chdir(packages.TOP)
-    debian_root.BUILD.mkdir(exist_ok=True)
-    with tempfile.TemporaryDirectory(prefix="packages-", dir=debian_root.BUILD) as name:
+    BUILD.mkdir(exist_ok=True)
+    with tempfile.TemporaryDirectory(prefix="packages-", dir=BUILD) as name:
         directory = pathlib.Path(name)
         built = packages.build(directory)
         packages.check_deb(built["DEB"])
@@ -158,6 +172,12 @@ def main():
             check_examples(root)
             check_upgrade(root, packages.next_version(built["DEB"], directory))
             check_removal(root, before)
+            install(root, built["DEB"])
+            check_tls_by_name(root, "/etc/ssl/certs/ca-certificates.crt")
+        for kind in LikeAlpine, LikeFedora:
+            with kind() as root:
+                root.install(built)
+                check_tls_by_name(root, root.bundle)
     return 0
 
 

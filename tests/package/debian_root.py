@@ -1,39 +1,20 @@
 # SPDX-License-Identifier: MIT
-"""A clean Debian root to install and run things in. Needs root, and nothing of it outlives the process that made it.
+"""A clean Debian root. It is made once, from the sources that this machine's apt has, and then unpacked for each use."""
 
-It is made once, from the sources that this machine's apt has, and then unpacked for each use. What runs in it has
-namespaces of its own for processes and mounts: when run() ends the kernel has ended and unmounted all of it.
-"""
-
-import os
 import pathlib
 import re
-import shutil
-import signal
 import subprocess
 import sys
 import tempfile
 
+from root import BUILD, Root
+
 SUITE = "bookworm"
 # For tmpfiles.d and to verify units; and where somebody may become another user.
 PACKAGES = "systemd,util-linux,passwd"
-BUILD = pathlib.Path(__file__).parents[2] / "build"
 SOURCES = "$(ORIGIN) $(RELEASE) $(COMPONENT) $(CREATED_BY) $(REPO_URI)"
 # How this machine gets to its mirror, and whether that may be an old one.
 APT_OPTIONS = re.compile(r"Acquire::(https?::Proxy\S*|Check-\S+) .*")
-PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-# Within: processes, devices; then the command, as a child: the first process gets no signals, and logs elsewhere. The root is a
-# mount, as a root is, so that another one can be entered from it.
-ENTER = """
-mount --bind "$0" "$0" || exit 71
-mount -t proc proc "$0/proc" && mount --rbind /dev "$0/dev" && mount --make-rslave "$0/dev" || exit 71
-chroot "$0" "$@" || exit $?
-"""
-
-
-def need_root():
-    if os.geteuid() != 0:
-        sys.exit("a Debian root can be made and entered by root alone: run this as root")
 
 
 def lines_of(*command):
@@ -73,43 +54,6 @@ def tarball():
     return kept
 
 
-class DebianRoot:
-    def __enter__(self):
-        need_root()
-        signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))  # not without cleaning up
-        BUILD.mkdir(exist_ok=True)
-        start = tarball()
-        self.path = pathlib.Path(tempfile.mkdtemp(prefix="root-", dir=BUILD))
-        self.path.chmod(0o755)
-        self.processes = []
-        subprocess.run(["tar", "-xf", start, "-C", self.path, "--exclude=./dev/*"], check=True, timeout=300)
-        return self
-
-    def __exit__(self, *_):
-        for process in self.processes:
-            process.kill()
-            process.wait()
-        shutil.rmtree(self.path)
-
-    def file(self, name):
-        return self.path / name.lstrip("/")
-
-    def start(self, *command, user=None, **options):
-        """A process in it; ending it ends all that it started."""
-        if user:
-            command = ("setpriv", f"--reuid={user}", f"--regid={user}", "--clear-groups", *command)
-        namespaces = ["unshare", "--mount", "--pid", "--fork", "--kill-child"]
-        environment = {"PATH": PATH, "LC_ALL": "C.UTF-8", "HOME": f"/home/{user}" if user else "/root", "DEBIAN_FRONTEND": "noninteractive"}
-        command = [*namespaces, "sh", "-c", ENTER, self.path, *command]
-        process = subprocess.Popen(command, env=environment, **{"stdin": subprocess.DEVNULL, **options})
-        self.processes.append(process)
-        return process
-
-    def run(self, *command, user=None, status=0, timeout=120):
-        """What the command printed, having ended with this status."""
-        pipe = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True}
-        process = self.start(*command, user=user, **pipe)
-        said, _ = process.communicate(timeout=timeout)
-        if process.returncode != status:
-            raise AssertionError(f"{' '.join(command)}: status {process.returncode}, not {status}\n{said}")
-        return said
+class DebianRoot(Root):
+    def fill(self):
+        subprocess.run(["tar", "-xf", tarball(), "-C", self.path, "--exclude=./dev/*"], check=True, timeout=300)

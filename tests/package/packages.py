@@ -6,7 +6,6 @@ import pathlib
 import subprocess
 
 TOP = pathlib.Path(__file__).parents[2]
-RELEASE = TOP / "build/release"
 # Where zsh looks for completions.
 ZSH_OF_DEBIAN, ZSH_OF_OTHERS = "/usr/share/zsh/vendor-completions", "/usr/share/zsh/site-functions"
 
@@ -19,11 +18,8 @@ def said_by(*command, timeout=300):
 
 def build(directory):
     """{DEB: path, RPM: ..., TGZ: ...}."""
-    said_by("cmake", "--preset", "release")
-    said_by("cmake", "--build", "--preset", "release", timeout=3600)
+    said_by(TOP / "packaging/make-packages", directory, timeout=3600)
     endings = {"DEB": "*.deb", "RPM": "*.rpm", "TGZ": "*.tar.gz"}
-    for generator in endings:
-        said_by("cpack", "--config", RELEASE / "CPackConfig.cmake", "-G", generator, "-B", directory)
     found = {generator: list(directory.glob(ending)) for generator, ending in endings.items()}
     assert all(len(paths) == 1 for paths in found.values()), found
     return {generator: paths[0] for generator, paths in found.items()}
@@ -75,6 +71,7 @@ def check_rpm(rpm, deb):
 
 def check_tarball(tarball, directory):
     """It runs from where it is unpacked, and needs no library."""
+    assert os.uname().machine in tarball.name  # a release has one for each
     said_by("tar", "-xf", tarball, "-C", directory)
     (top,) = [path for path in directory.glob("klock-*") if path.is_dir()]
     klock = top / "bin/klock"

@@ -110,7 +110,7 @@ std::string_view unwrap(std::string_view error) {
   };
   skip("EXECABORT Transaction discarded because of:", " ");
   skip("ERR Error running script", "): ");
-  while (skip("@user_script: ", ": ") || skip("@user_script:", ": ")) {
+  while (skip("@user_script:", ": ")) {
   }
   skip("-", "");
   return error;

@@ -39,9 +39,9 @@ has_micromamba() {
   return 1
 }
 
-# conda_forge DIRECTORY PACKAGE...
+# conda_forge PACKAGE=VERSION DIRECTORY: into DIRECTORY/root.
 conda_forge() {
-  micromamba create --quiet --yes --channel conda-forge --prefix "$@" >>"$log" 2>&1 || fail "micromamba failed"
+  micromamba create --quiet --yes --channel conda-forge --prefix "$2/root" "$1" >>"$log" 2>&1 || fail "micromamba failed"
 }
 
 # once DIRECTORY COMMAND...: unless it is there, COMMAND fills it, and gets its path as the last word. All or nothing.

@@ -12,6 +12,7 @@ import uuid
 
 import pytest
 from support.hosts import Host
+from support.mounts import need_mount_namespace
 from support.proc import marked, wait_until
 from support.runner import NOBODY, Klock, give_away
 from support.sections import Sections
@@ -179,8 +180,7 @@ def as_nobody(klock_path, tmp_path):
 @pytest.fixture
 def host(klock_path, make_klock):
     """Three users with the default store, which no other test sees."""
-    if subprocess.run(["unshare", "--mount", "true"], check=False).returncode != 0:
-        pytest.skip("needs root, and a mount namespace")
+    need_mount_namespace()
     made = Host(klock_path, make_klock)
     yield made
     made.end()

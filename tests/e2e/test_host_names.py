@@ -1,8 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Host names, whatever getent there is. /etc/hosts is the test's own, and nothing else is asked. Needs root."""
-import subprocess
-
 import pytest
+from support.mounts import after_mounts
 
 # Alpine's takes no options, and ends at the first word that it does not find.
 ALPINES = '[ "$*" = "ahosts only.getent.test" ] && echo "127.0.0.1       STREAM $2" || exit 2'
@@ -12,8 +11,6 @@ WITHOUT_AHOSTS = 'echo "Unknown database: $1" >&2; exit 1'
 @pytest.fixture
 def with_getent(make_klock, redis, tmp_path):
     """with_getent(script, host) is a klock whose PATH has this getent (None: none) and nothing else."""
-    if subprocess.run(["unshare", "--mount", "true"], check=False).returncode != 0:
-        pytest.skip("needs root, and a mount namespace")
     (tmp_path / "hosts").write_text("127.0.0.1 redis.klock.test\n")
     (tmp_path / "bin").mkdir()
 
@@ -22,8 +19,7 @@ def with_getent(make_klock, redis, tmp_path):
             (tmp_path / "bin/getent").write_text(f"#!/bin/sh\n{script}\n")
             (tmp_path / "bin/getent").chmod(0o755)
         klock = make_klock(f"redis://{host}:{redis.port}")
-        enter = f'mount --bind {tmp_path}/hosts /etc/hosts && PATH={tmp_path}/bin exec "$@"'
-        klock.through = ["unshare", "--mount", "sh", "-c", enter, "sh"]
+        klock.through = after_mounts(f"mount --bind {tmp_path}/hosts /etc/hosts && export PATH={tmp_path}/bin")
         return klock
 
     return make

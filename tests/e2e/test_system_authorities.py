@@ -4,6 +4,7 @@ import subprocess
 
 import pytest
 from support.certificates import Authority
+from support.mounts import after_mounts
 
 BUNDLES = ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
            "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem", "/etc/pki/tls/cacert.pem", "/etc/ssl/cert.pem"]
@@ -13,8 +14,6 @@ DIRECTORIES = ["/etc/ssl/certs", "/etc/pki/tls/certs"]
 @pytest.fixture
 def system_with(make_klock, make_redis, tmp_path):
     """system_with(path) is a klock that has the server's authority there, nothing else in /etc, and no /usr/lib/ssl."""
-    if subprocess.run(["unshare", "--mount", "true"], check=False).returncode != 0:
-        pytest.skip("needs root, and a mount namespace")
     authority = Authority(tmp_path / "authority")
     authority.sign("server")
     server = make_redis(tls=authority.options())
@@ -26,8 +25,7 @@ def system_with(make_klock, make_redis, tmp_path):
         if place.name == "own.pem":
             subprocess.run(["openssl", "rehash", place.parent], check=True)
         klock = make_klock(server.tls_url)
-        enter = f'mount -t tmpfs none /usr/lib/ssl && mount --bind {tmp_path}/etc /etc && exec "$@"'
-        klock.through = ["unshare", "--mount", "sh", "-c", enter, "sh"]
+        klock.through = after_mounts(f"mount -t tmpfs none /usr/lib/ssl && mount --bind {tmp_path}/etc /etc")
         return klock
 
     return make

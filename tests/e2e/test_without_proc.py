@@ -1,9 +1,8 @@
 # SPDX-License-Identifier: MIT
 """A chroot without /proc, and a service that sees only a part of it. Needs root."""
-import subprocess
-
 import pytest
 from support import shells
+from support.mounts import after_mounts
 
 NONE, ONLY_PROCESSES = "-t tmpfs", "-t proc -o subset=pid"
 
@@ -11,12 +10,10 @@ NONE, ONLY_PROCESSES = "-t tmpfs", "-t proc -o subset=pid"
 @pytest.fixture
 def with_proc(make_klock, on_local):
     """with_proc(options of mount) is a klock with the store of `on_local`."""
-    if subprocess.run(["unshare", "--mount", "true"], check=False).returncode != 0:
-        pytest.skip("needs root, and a mount namespace")
 
     def make(options):
         klock = make_klock(on_local.url)
-        klock.through = ["unshare", "--mount", "sh", "-c", f'mount {options} none /proc && exec "$@"', "sh"]
+        klock.through = after_mounts(f"mount {options} none /proc")
         return klock
 
     return make

@@ -75,8 +75,8 @@ class Contenders:
         """One `klock run` of that contender, to its end."""
         who, host = f"c{number}.{count}", number % HOSTS
         env = {**self._environment, **self._environment_of(host)}
-        argv = [self._klock, *step.words(), "--", self._job, "hold", self._journal, who, step.name, step.mode,
-                str(step.hold_ms), step.kind]
+        argv = [self._klock, *step.words(self._store.has_leases), "--", self._job, "hold", self._journal, who, step.name,
+                step.mode, str(step.hold_ms), step.kind]
         if step.limit:
             argv = ["prlimit", step.limit, *argv]
         self._writer.note("start", who, step.name, step.mode, step.ttl_ms, step.kill_after_ms)

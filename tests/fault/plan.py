@@ -29,13 +29,16 @@ class Step(NamedTuple):
 
     @property
     def kill_after_ms(self):
-        """klock's own default."""
+        """klock's own default, where the store has leases."""
         return min(5000, self.ttl_ms // 3)
 
-    def words(self):
+    def words(self, has_leases):
         options = {"exclusive": [], "shared": ["--shared"], "slots": ["--slots", str(SLOT_COUNT)]}[self.mode]
         wait = [] if self.wait is None else ["--wait", str(self.wait)]
-        return ["run", "-q", "--ttl", f"{self.ttl_ms}ms", *options, *wait, *(["--tree"] if self.tree else []), self.name]
+        # Without a lease the default is longer than any command here lives, and a SIGKILL that never came would not show.
+        grace = [] if has_leases else ["--kill-after", f"{self.kill_after_ms}ms"]
+        tree = ["--tree"] if self.tree else []
+        return ["run", "-q", "--ttl", f"{self.ttl_ms}ms", *options, *wait, *grace, *tree, self.name]
 
 
 def steps(seed, contender, modes=MODES):

@@ -29,6 +29,7 @@ class Store:
     on_hosts = ()  # the kinds that befall a host
     modes = plan.MODES
     in_order = True  # who came first is served first
+    has_leases = True
 
     def url(self, host):
         raise NotImplementedError
@@ -54,6 +55,8 @@ class Store:
 
 
 class Local(Store):
+    has_leases = False
+
     def __init__(self, directory):
         self._locks = pathlib.Path(directory, "locks")
         self._locks.mkdir()

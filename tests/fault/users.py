@@ -25,6 +25,7 @@ def leave_the_system_alone():
 
 class Users(Store):
     """Every other "host" is nobody."""
+    has_leases = False
 
     def __init__(self, directory):
         leave_the_system_alone()

@@ -24,11 +24,6 @@ std::string read_all(int fd, std::size_t limit);
 // This boot of this kernel; empty if /proc does not tell. It is asked once.
 const std::string& boot_id();
 
-// Whether something that was noted with the boot id `id` may be of this boot: also if either is not known.
-inline bool may_be_this_boot(const std::string& id) {
-  return id == boot_id() || id.empty() || boot_id().empty();
-}
-
 // Whether /proc is that of our pid namespace. In another one our numbers mean other processes.
 bool is_our_proc();
 

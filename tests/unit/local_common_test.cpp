@@ -2,8 +2,11 @@
 // What the users of a host share. Here a directory stands for a user; tests/e2e/test_users.py has real ones.
 #include "store/local/badges.hpp"
 #include "store/local/common_lock.hpp"
+#include "store/local/reservation_links.hpp"
 #include "support/local_fixture.hpp"
 #include "util/digest.hpp"
+#include "util/json_text.hpp"
+#include "util/procfs.hpp"
 
 #include <atomic>
 #include <filesystem>
@@ -93,6 +96,24 @@ TEST_F(CommonLockTest, ADamagedLinkIsNoReservationOrASaneOne) {
   }
   EXPECT_GT(believed, 0);
   EXPECT_LT(believed, 1000);
+}
+
+TEST_F(CommonLockTest, WithoutABootIdAStartInTheFutureIsOfAnEarlierBoot) {
+  const auto is_believed = [&](const std::string& boot, Duration begins_in) {
+    const Instant since = BootClock::now() + begins_in;
+    JsonText text;
+    text.add("id", occupant(1).id);
+    text.add("since_ns", since.time_since_epoch().count());
+    text.add("until_ns", (since + std::chrono::hours(1)).time_since_epoch().count());
+    text.add("boot_id", boot);
+    std::filesystem::remove(directory_ + "/x.held");
+    std::filesystem::create_symlink(text.take(), directory_ + "/x.held");
+    return !ReservationLinks(open_common_directory(AT_FDCWD, directory_, Want::existing), "x").read().empty();
+  };
+  EXPECT_TRUE(is_believed("", Duration::zero()));
+  EXPECT_FALSE(is_believed("", std::chrono::hours(1)));
+  EXPECT_FALSE(is_believed("another", Duration::zero()));
+  EXPECT_TRUE(is_believed(boot_id(), std::chrono::hours(1)));
 }
 
 TEST_F(CommonLockTest, NobodyGetsInBesideAHoldThatExcludesHim) {

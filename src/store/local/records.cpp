@@ -210,14 +210,17 @@ std::optional<StopRecord> read_stop(const LockFile& file, const std::string& id,
       id, {object.text("by"), object.text("reason"), object.flag("released")}, object.flag("removed")};
 }
 
+bool may_be_this_boot(const std::string& boot, Instant since) {
+  if (boot.empty() || boot_id().empty()) return since <= BootClock::now();
+  return boot == boot_id();
+}
+
 std::optional<Instant> reserved_until(const LockFile& file, const HoldRecord& record, Seat seat) {
   if (record.reserved_until_ns == 0) return std::nullopt;
   const Instant until{Duration(record.reserved_until_ns)};
   const Instant now = BootClock::now();
   if (until <= now || until - now > k_longest_reservation) return std::nullopt;
-  // Without boot ids only a start in the future tells of an earlier boot.
-  const bool has_begun = record.boot_id == boot_id() || Instant(Duration(record.acquired_ns)) <= now;
-  if (!has_begun || !may_be_this_boot(record.boot_id)) return std::nullopt;
+  if (!may_be_this_boot(record.boot_id, Instant(Duration(record.acquired_ns)))) return std::nullopt;
   if (read_stop(file, record.id, seat)) return std::nullopt;
   return until;
 }

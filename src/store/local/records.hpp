@@ -87,6 +87,10 @@ Delivery put_stop(LockFile& file, const StopRecord& record, Seat seat = k_alone)
 // nullopt also if it is meant for another hold than `id`.
 std::optional<StopRecord> read_stop(const LockFile& file, const std::string& id, Seat seat = k_alone);
 
+// Whether a hold that began at `since` in the boot with the id `boot` may be of this boot. Where that id or
+// ours is not known, only a start in the future tells of an earlier boot.
+bool may_be_this_boot(const std::string& boot, Instant since);
+
 // The end of the record's reservation, if it is in the future. A hold that was asked to stop reserves
 // nothing.
 std::optional<Instant> reserved_until(const LockFile& file, const HoldRecord& record, Seat seat = k_alone);

@@ -58,7 +58,7 @@ std::optional<Occupant> read_reservation(const Fd& directory, const std::string&
   reservation.cooldown = object.flag("cooldown");
   reservation.directory = object.text("directory");
   const Instant until{Duration(object.number("until_ns"))};
-  const bool this_boot = may_be_this_boot(object.text("boot_id"));
+  const bool this_boot = may_be_this_boot(object.text("boot_id"), reservation.since);
   reservation.until = this_boot && until - BootClock::now() <= k_longest_reservation ? until : Instant{};
   return reservation;
 }

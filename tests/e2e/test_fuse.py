@@ -33,7 +33,7 @@ def mount(tmp_path):
         server.wait()
 
 
-def test_a_second_view_of_files_is_refused(mount, make_klock):
+def test_a_second_view_of_files_is_refused(mount, make_klock, tmp_path):
     view, enter = mount("bindfs", "lower")
     for directory in (view, f"{view}/new"):
         klock = make_klock(f"local:{directory}")
@@ -41,6 +41,7 @@ def test_a_second_view_of_files_is_refused(mount, make_klock):
         done = klock.run("run", "n", "echo", "ran")
         assert (done.status, done.out) == (77, "") and "FUSE" in done.err
         assert "FUSE" in klock.run("doctor").out
+    assert not os.listdir(tmp_path / "lower")
 
 
 def test_the_root_of_a_rootless_container_will_do(mount, make_klock):

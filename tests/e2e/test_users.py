@@ -297,6 +297,30 @@ def test_where_the_directory_cannot_be_made_that_is_told(host):
     assert finding()["severity"] == "ok" and "excluded" not in host.daemon.run("run", "-v", "n", "true").err
 
 
+def test_where_only_root_may_write_to_run_lock(host, two):
+    first, second = two
+    shell(host.root, "chmod 755 /run/lock")
+    refused = host.nobody.run("run", "n", "true")
+    advice = re.search("as root: (.*?);", refused.err)[1]
+    assert refused.status == 77 and advice in host.nobody.run("doctor").out
+    shell(host.root, advice)
+    holder = first.hold("n")
+    assert not gets(first) and not gets(second) and len(json.loads(second.run("list", "--json").out)) == 1
+    assert host.root.run("force-release", "-y", "n").status == 0 and holder.wait() == 79
+    token = reserve(first, "--for", "1h")
+    assert not gets(second) and first.run("release", "n", env={"KLOCK_TOKEN": token}).status == 0 and gets(second)
+    assert "DANGER" not in host.nobody.run("doctor").out and host.root.run("list").out == ""
+    assert owner_and_mode(host.common / f".klock-{NOBODY}") == (NOBODY, 0o700)
+
+
+def test_without_run_lock_roots_first_lock_opens_the_store_to_all(host):
+    shell(host.root, "mount -t tmpfs -o mode=755 none /run")
+    assert "DANGER" not in host.root.run("doctor").out
+    refused = host.nobody.run("run", "n", "true")
+    assert refused.status == 71 and "install -d" in refused.err
+    assert gets(host.root) and gets(host.nobody)
+
+
 def test_only_the_default_directories_take_part(host):
     host.nobody.hold("n")
     assert gets(host.root, "--url", "local:/var/lib/locks")

@@ -78,19 +78,18 @@ Finding judge_missing(const LockDirectory& directory) {
   struct stat info {};
   if (lstat(path.c_str(), &info) == 0)
     return {Severity::danger, "directory", path + " is a broken symbolic link", k_choose_another};
-  const std::string above = path.substr(0, path.rfind('/'));
-  const std::string parent = above.empty() ? "/" : above;
-  struct statfs system {};
-  if (statfs(parent.c_str(), &system) == 0)
-    if (const auto fit =
-            check_file_system(parent, static_cast<std::uint32_t>(system.f_type), directory.is_default());
-        !fit)
-      return {Severity::danger, "directory", fit.error().what, fit.error().hint};
+  if (const auto fit = directory.check_parent(); !fit)
+    return {Severity::danger, "directory", fit.error().what, fit.error().hint};
+  const std::string parent = directory.parent();
   if (auto missing = judge_kernel_locks(parent)) return *std::move(missing);
-  if (may_write(parent)) return {Severity::ok, "directory", path + " will be created with the first lock"};
+  // Root's default directory is made with its parent.
+  if (may_write(parent) || (errno == ENOENT && directory.is_default() && geteuid() == 0))
+    return {Severity::ok, "directory", path + " will be created with the first lock"};
+  const std::string why = std::strerror(errno);
+  const std::string advice = directory.advice_to_create();
   return {Severity::danger, "directory",
-          path + " does not exist, and we cannot create it in " + parent + ": " + std::strerror(errno),
-          "create it, or " + std::string(k_choose_another)};
+          path + " does not exist, and we cannot create it in " + parent + ": " + why,
+          advice.empty() ? "create it, or " + std::string(k_choose_another) : advice};
 }
 
 }  // namespace

@@ -9,8 +9,8 @@
 namespace klock {
 
 // Locks of this host, from the kernel's open-file-description locks: no server, no lease, nothing to renew.
-// `directory` empty: /run/lock/klock for root, else /run/lock/klock-UID, or $XDG_RUNTIME_DIR/klock where that
-// is not just the session's own /run/user/UID. Locks in these exclude all users of the host.
+// `directory` empty: the user's default directory (see klock-stores(7)). Locks in those exclude all users of
+// the host.
 std::unique_ptr<LockStore> open_local_store(const std::string& directory, const std::string& prefix);
 
 // A store whose locks exclude all stores with the same `common` directory; empty: no other stores.

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: MIT
 #include "store/local/lock_directory.hpp"
 
+#include "store/local/common_directory.hpp"
 #include "util/digest.hpp"
+#include "util/may_access.hpp"
 #include "util/number.hpp"
 #include "util/percent.hpp"
 
@@ -9,6 +11,7 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstdint>
 #include <cstdlib>
@@ -17,16 +20,30 @@
 namespace klock {
 namespace {
 
+constexpr char k_lock_place[] = "/run/lock";
+constexpr char k_roots[] = "/run/lock/klock";
+// The uid follows. The dot keeps the second apart from the files of locks.
+constexpr char k_users[] = "/run/lock/klock-";
+constexpr char k_users_in_common[] = "/run/lock/klock.all/.klock-";
+
 // Not the login session's own directory: cron jobs do not see it, which would let a command run twice, and it
 // goes with all locks when the user logs out.
-std::string default_directory() {
-  const uid_t uid = geteuid();
-  if (uid == 0) return "/run/lock/klock";
-  const std::string id = std::to_string(uid);
+std::optional<std::string> runtime_directory() {
   const char* runtime = std::getenv("XDG_RUNTIME_DIR");
-  if (runtime != nullptr && runtime[0] == '/' && runtime != "/run/user/" + id)
-    return std::string(runtime) + "/klock";
-  return "/run/lock/klock-" + id;
+  if (geteuid() == 0 || runtime == nullptr || runtime[0] != '/' ||
+      runtime == "/run/user/" + std::to_string(geteuid()))
+    return std::nullopt;
+  return std::string(runtime) + "/klock";
+}
+
+std::string default_directory() {
+  if (geteuid() == 0) return k_roots;
+  if (auto runtime = runtime_directory()) return *std::move(runtime);
+  const std::string id = std::to_string(geteuid());
+  // On Fedora and Alpine users may not write to /run/lock.
+  const bool is_shut_out = !may_access(k_lock_place, W_OK | X_OK) && !may_access(k_users + id, F_OK) &&
+                           may_access(k_common_directory, W_OK | X_OK);
+  return (is_shut_out ? k_users_in_common : k_users) + id;
 }
 
 constexpr std::string_view k_suffix = ".lock";
@@ -60,12 +77,13 @@ tl::unexpected<Error> path_failure(const char* doing, const std::string& path, i
 }
 
 bool is_default_directory(const std::string& chosen) {
-  constexpr std::string_view k_users = "/run/lock/klock-";
   if (chosen.empty()) return true;
   std::string path = chosen.substr(0, chosen.find_last_not_of('/') + 1);
   if (path.starts_with("/var/lock/")) path.replace(0, 4, "/run");  // a link, wherever there is a /run/lock
-  return path == "/run/lock/klock" || path == default_directory() ||
-         (path.starts_with(k_users) && to_number<uid_t>(std::string_view(path).substr(k_users.size())));
+  const auto is_one_of = [&](std::string_view users) {
+    return path.starts_with(users) && to_number<uid_t>(std::string_view(path).substr(users.size()));
+  };
+  return path == k_roots || path == runtime_directory() || is_one_of(k_users) || is_one_of(k_users_in_common);
 }
 
 LockDirectory::LockDirectory(const std::string& chosen, std::string common)
@@ -103,11 +121,28 @@ Result<bool> LockDirectory::check() const {
   return true;
 }
 
+std::string LockDirectory::parent() const {
+  return path_.substr(0, std::max<std::size_t>(path_.rfind('/'), 1));
+}
+
+Status LockDirectory::check_parent() const {
+  struct statfs info {};
+  if (statfs(parent().c_str(), &info) != 0) return {};  // creating says why
+  return check_file_system(parent(), static_cast<std::uint32_t>(info.f_type), is_default());
+}
+
+std::string LockDirectory::advice_to_create() const {
+  if (!ours_alone_ || !path_.starts_with(k_users)) return {};
+  return std::string("as root: install -d -m 1777 ") + k_common_directory + "; or " + k_choose_another;
+}
+
 Status LockDirectory::create() const {
-  const std::string parent = path_.substr(0, path_.rfind('/') + 1);
-  if (ours_alone_) make_directory(parent, 0755);  // a minimal container has no /run/lock
-  if (make_directory(path_, ours_alone_ ? 0700 : mode_of_directory_in(parent))) return {};
-  return path_failure("cannot create the lock directory", path_, errno);
+  KLOCK_CHECK(check_parent());
+  if (ours_alone_) make_directory(parent(), 0755);  // a minimal container has no /run/lock
+  if (make_directory(path_, ours_alone_ ? 0700 : mode_of_directory_in(parent()))) return {};
+  auto failed = path_failure("cannot create the lock directory", path_, errno);
+  if (const auto advice = advice_to_create(); !advice.empty()) failed.value().hint = advice;
+  return failed;
 }
 
 Status LockDirectory::check_owner() const {

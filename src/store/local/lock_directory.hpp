@@ -19,12 +19,14 @@ namespace klock {
 class LockDirectory {
  public:
   // `chosen` empty: the default directory of this user (see local_store.hpp); it must belong to us alone.
+  // Looks where that can be.
   // `common`: where its users exclude those of other directories (common_lock.hpp); empty: they do not.
   explicit LockDirectory(const std::string& chosen, std::string common = {});
 
   const std::string& path() const { return path_; }
   const std::string& common() const { return common_; }
   bool is_default() const { return ours_alone_; }
+  std::string parent() const;
   std::string file_path(const std::string& key) const;
   Access access() const;  // to a new lock file
 
@@ -35,6 +37,12 @@ class LockDirectory {
 
   // Before something is looked at: false if there is no such directory. Creates nothing. Errors as above.
   Result<bool> check() const;
+
+  // For a directory that is not there yet: looks whether its parent's file system will do. Errors: refused.
+  Status check_parent() const;
+
+  // What to do if a default directory cannot be made; empty: there is no special advice.
+  std::string advice_to_create() const;
 
  private:
   Status create() const;

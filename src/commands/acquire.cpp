@@ -237,9 +237,9 @@ class ShellAcquisition {
         "klock: " + about(request_.name, "the hold has ended with the subshell or script that acquired it",
                           {}, "name the shell with --pid $$");
     const std::string pid = std::to_string(shell_.pid());
-    return (is_our_proc() ? "test -d /proc/" + pid : "kill -0 " + pid + " 2>/dev/null") +
-           " || { printf '%s\\n' " + shell_quoted(message, request_.shell) + " >&2; (exit " +
-           std::to_string(k_exit_usage) + "); };\n";
+    // Where /proc is missing, /dev/null may be too.
+    return (is_our_proc() ? "test -d /proc/" + pid : "kill -0 " + pid + " 2>&-") + " || { printf '%s\\n' " +
+           shell_quoted(message, request_.shell) + " >&2; (exit " + std::to_string(k_exit_usage) + "); };\n";
   }
 
   // The Unix time until which an unrenewed lease is sure to last. The allowance for drift must not round a

@@ -32,6 +32,14 @@ def test_the_server_is_found(with_getent, script, host):
     assert (done.status, done.out, done.err) == (0, "ran\n", "")
 
 
+def test_without_getent_each_line_of_a_name_counts(with_getent, tmp_path):
+    klock = with_getent(None, "twice.klock.test")
+    (tmp_path / "etc").mkdir()
+    (tmp_path / "etc/hosts").write_text("::1 twice.klock.test\n127.0.0.1 twice.klock.test\n")
+    klock.through = after_mounts(f"mount --bind {tmp_path}/etc /etc && export PATH={tmp_path}/bin")
+    assert klock.run("run", "n", "/bin/echo", "ran").out == "ran\n"
+
+
 def test_a_no_of_getent_is_final(with_getent):
     done = with_getent(ALPINES, "redis.klock.test").run("run", "n", "/bin/true")
     assert done.status == 69 and "there is no host redis.klock.test" in done.err

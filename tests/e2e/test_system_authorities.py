@@ -41,6 +41,13 @@ def test_an_empty_variable_is_no_choice(system_with):
     assert system_with(BUNDLES[0]).run("run", "n", "true", env={"SSL_CERT_FILE": "", "SSL_CERT_DIR": ""}).status == 0
 
 
+@pytest.mark.parametrize("name", ["cert.pem", "certs/own.pem"])
+def test_an_empty_variable_leaves_openssls_own_places(system_with, tmp_path, name):
+    klock = system_with(f"/etc/openssl/{name}")
+    klock.through = after_mounts(f"mount --bind {tmp_path}/etc/openssl /usr/lib/ssl && mount --bind {tmp_path}/etc /etc")
+    assert klock.run("run", "n", "true", env={"SSL_CERT_FILE": "", "SSL_CERT_DIR": ""}).status == 0
+
+
 def test_a_dot_at_the_end_of_the_name_is_in_no_certificate(system_with):
     assert system_with(BUNDLES[0]).run("run", "--tls-server-name", "localhost.", "n", "true").status == 0
 

@@ -34,6 +34,13 @@ def test_a_shell_holds(with_proc, on_local, shell):
     assert shells.finish(script) == 0 and on_local.run("run", "n", "true").status == 0
 
 
+@pytest.mark.parametrize("shell", ["bash", "dash"])
+def test_a_shell_holds_without_dev_too(on_local, shell):
+    on_local.through = after_mounts("mount -t tmpfs none /proc && mount -t tmpfs -o ro none /dev")
+    script = shells.run(on_local, 'eval "$(klock acquire n)" || exit; klock check n && echo held', shell)
+    assert (script.status, script.out, script.err) == (0, "held\n", "")
+
+
 @pytest.mark.parametrize("wrapped", ["timeout 20 klock acquire n", "klock acquire n | cat"])
 def test_a_shell_does_not_go_on_when_the_hold_has_ended_with_a_wrapper(with_proc, wrapped):
     script = shells.run(with_proc(NONE), f'eval "$({wrapped})" || exit; echo ran')

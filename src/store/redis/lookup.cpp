@@ -16,6 +16,7 @@
 #include <array>
 #include <cerrno>
 #include <cstdio>
+#include <cstdlib>
 #include <cstring>
 #include <string_view>
 #include <utility>
@@ -52,6 +53,7 @@ int start_own_resolver(const std::string& host, Fd out, pid_t& pid) {
   release_standard(out.get());
   // These two are part of the C library. Other modules would have to be loaded, and may be for another one.
   __nss_configure_lookup("hosts", "files dns");
+  setenv("RESOLV_MULTI", "on", 0);  // all lines of a name in /etc/hosts, also without an /etc/host.conf
   addrinfo wanted{};
   wanted.ai_socktype = SOCK_STREAM;
   addrinfo* found = nullptr;

@@ -94,14 +94,20 @@ bool is_set(const char* variable) {
   return value != nullptr && *value != '\0';
 }
 
+bool is_empty(const char* variable) {
+  return std::getenv(variable) != nullptr && !is_set(variable);
+}
+
 // OpenSSL knows only the places of the distribution that klock was built on.
 void trust_system(SSL_CTX* context) {
   SSL_CTX_set_default_verify_paths(context);
+  // An empty variable keeps OpenSSL from looking in its own place.
+  if (is_empty("SSL_CERT_FILE")) SSL_CTX_load_verify_file(context, X509_get_default_cert_file());
+  if (is_empty("SSL_CERT_DIR")) SSL_CTX_load_verify_dir(context, X509_get_default_cert_dir());
   if (is_set("SSL_CERT_FILE") || is_set("SSL_CERT_DIR")) return;
   for (const char* directory : {"/etc/ssl/certs", "/etc/pki/tls/certs"})
     SSL_CTX_load_verify_dir(context, directory);
-  // An empty variable keeps OpenSSL from reading its own file.
-  if (std::getenv("SSL_CERT_FILE") == nullptr && ::access(X509_get_default_cert_file(), R_OK) == 0) return;
+  if (::access(X509_get_default_cert_file(), R_OK) == 0) return;
   for (const char* bundle : k_system_bundles)
     if (SSL_CTX_load_verify_file(context, bundle) == 1) return;
 }

@@ -2,10 +2,15 @@
 #include "commands/commands.hpp"
 #include "commands/context.hpp"
 #include "config/exposed_passwords.hpp"
+#include "lease/hold_mark.hpp"
 #include "output/findings.hpp"
 #include "output/stdout.hpp"
 #include "util/exit_status.hpp"
+#include "util/parked_thread.hpp"
 #include "util/procfs.hpp"
+#include "util/random.hpp"
+
+#include <cstring>
 
 namespace klock {
 namespace {
@@ -34,6 +39,25 @@ void add_password_warnings(const RawValues& flags, std::vector<Finding>& finding
   for (const std::string& path : exposed.password_files) warn(path, "");
 }
 
+// What a container or an old kernel may withhold, whatever the store.
+void add_system_findings(const LockStore& store, std::vector<Finding>& findings) {
+  const auto lacks = [&](Severity severity, const std::string& what, const char* remedy) {
+    findings.push_back({severity, "kernel", what, remedy});
+  };
+  if (const auto token = random_hex128(); !token)
+    lacks(Severity::danger, token.error().what + ": no lock can be taken", "allow getrandom(2)");
+  if (const int code = store.has_leases() ? ParkedThread().reserve() : 0; code != 0)
+    lacks(Severity::danger,
+          std::string("cannot start a thread: ") + std::strerror(code) + ": no lease can be renewed",
+          k_thread_hint);
+  if (!mark_hold("doctor"))
+    lacks(Severity::warning, "no memfd_create(2): klock acquire cannot start a keeper", "allow it");
+  if (!is_our_proc())
+    findings.push_back({Severity::warning, "processes",
+                        "/proc does not show them: a stop misses what a command runs in other process groups",
+                        "mount /proc for this PID namespace"});
+}
+
 }  // namespace
 
 int doctor(const DoctorRequest& request) {
@@ -43,11 +67,7 @@ int doctor(const DoctorRequest& request) {
   auto findings = context->store->examine(settings.ttl.value, store_deadline(settings), {});
   if (!findings) return report_failure(context->say, "doctor", context->store->describe(), findings.error());
   add_password_warnings(request.flags, *findings);
-  if (!is_our_proc())
-    findings->push_back(
-        {Severity::warning, "processes",
-         "/proc does not show them: a stop misses what a command runs in other process groups",
-         "mount /proc for this PID namespace"});
+  add_system_findings(*context->store, *findings);
   const std::string text = request.json ? findings_json(*findings) : findings_text(*findings);
   if (const auto written = write_stdout(text); !written)
     return report_failure(context->say, "doctor", {}, written.error());

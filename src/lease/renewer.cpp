@@ -60,7 +60,7 @@ Status Renewer::make_thread() {
 Status Renewer::reserve() {
   if (lease_.deadline == k_never) return {};
   auto made = make_thread();
-  if (!made) made.error().hint = "check the limits (ulimit -u, -n, -v), and that a container allows clone3";
+  if (!made) made.error().hint = k_thread_hint;
   return made;
 }
 

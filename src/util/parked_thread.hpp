@@ -9,6 +9,10 @@
 
 namespace klock {
 
+// The advice where a thread cannot be made.
+inline constexpr char k_thread_hint[] =
+    "check the limits (ulimit -u, -n, -v), and that a container allows clone3";
+
 // A thread that is made while there is time, and sleeps until it gets work. All its signals are blocked.
 // For one owning thread.
 class ParkedThread {

@@ -85,6 +85,7 @@ def test_a_cluster_as_a_single_server(make_klock, tmp_path):
         says(make_klock(server.url), 77, "part of a Redis Cluster", calls=[RUN])
         says(make_klock(server.url + "/1"), 78, "redis-cluster://")
         assert "redis-cluster://" in findings(make_klock(server.url))["cluster"]["remedy"]
+        assert findings(make_klock(server.url))["slots"]["severity"] == "danger"
     finally:
         server.kill()
 

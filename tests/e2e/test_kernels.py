@@ -80,10 +80,21 @@ def test_the_default_store_says_that_it_needs_flock(host, deny, error, status, o
     host.root.through.append(deny("flock", error))
     done = host.root.run("run", *options, "n", "echo", "ran")
     assert (done.status, done.out) == (status, "") and "flock(2)" in done.err
+    doctor = host.root.run("doctor")
+    assert doctor.status == 2 and "flock(2)" in doctor.out
+
+
+@pytest.mark.parametrize("error", ERRORS)
+def test_a_token_needs_getrandom(on_local, deny, error):
+    on_local.through = [deny("getrandom", error)]
+    assert on_local.run("run", "n", "true").status == 71
+    doctor = on_local.run("doctor")
+    assert doctor.status == 2 and "getrandom" in doctor.out
 
 
 def test_a_keeper_says_that_it_needs_memfd_create(store, deny):
     store.through = [deny("memfd_create", "ENOSYS")]
     script = shells.run(store, 'eval "$(klock acquire n)" || exit; echo ran')
     assert (script.status, script.out) == (71, "") and "memfd_create" in script.err
+    assert "memfd_create" in store.run("doctor").out
     assert store.run("run", "-n", "n", "echo", "ran").out == "ran\n"

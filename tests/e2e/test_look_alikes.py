@@ -50,6 +50,8 @@ def test_dragonfly(make_klock, redis, sections):
         klock = make_klock(server.url)
         waiters = take_turns(klock, sections)
         assert all("does not let us subscribe" in waiter.err for waiter in waiters)
+        (channels,) = [one for one in json.loads(klock.run("doctor", "--json").out) if one["subject"] == "channels"]
+        assert channels["severity"] == "warning" and "not allowed inside a transaction" in channels["what"]
         for options in (["-s"], ["--slots", "2"], ["--once", "k"], ["--min-hold", "1ms"]):
             assert klock.run("run", *options, "n", "echo", "ran").out == "ran\n"
 

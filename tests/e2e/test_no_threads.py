@@ -23,6 +23,12 @@ def test_nothing_starts_under_a_lease_that_nobody_would_renew(on_redis, start, s
     assert on_redis.is_free("n") and on_redis.is_free("m")
 
 
+def test_the_doctor_tells_where_it_matters(on_redis, on_local, start):
+    with_lease, without = start(on_redis, "klock doctor"), start(on_local, "klock doctor")
+    assert with_lease.wait() == 2 and "clone3" in with_lease.out
+    assert without.wait() < 2 and "clone3" not in without.out
+
+
 def test_a_redlock_does_not_take_it_for_an_outage(make_klock, make_redis, start):
     klock = make_klock("redlock://" + ",".join(f"127.0.0.1:{make_redis().port}" for _ in range(3)))
     run = start(klock, "klock run --if-unavailable run n echo ran")

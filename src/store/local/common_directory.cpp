@@ -7,6 +7,7 @@
 #include "util/umask.hpp"
 
 #include <fcntl.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 
 #include <cerrno>
@@ -126,6 +127,11 @@ std::vector<std::string> names_in(const Fd& directory) {
 }
 
 Finding examine_common_directory(const std::string& path) {
+  // No descriptor: a kernel that has the call says just that.
+  if (flock(-1, LOCK_UN) != 0 && errno != EBADF)
+    return {Severity::danger, "kernel locks",
+            std::string("cannot call flock(2): ") + std::strerror(errno) + ": no lock can be taken",
+            "allow it, or choose a directory with --url local:/DIR"};
   const std::string parent = path.substr(0, path.rfind('/'));
   struct stat info {};
   const bool exists = lstat(path.c_str(), &info) == 0;

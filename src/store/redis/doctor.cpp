@@ -92,12 +92,13 @@ Io<std::vector<Finding>> try_permissions(const Site& site, const std::string& pr
   if (!random) return tl::unexpected<Fault>(Fault{Cause::final, random.error()});
   const std::string name = "doctor-" + *random;
   const std::vector<Trial> all = trials(prefix, name);
+  const bool in_cluster = std::holds_alternative<ClusterUrl>(site);
   std::vector<Trial> tried;
   std::vector<Reply> answers;
   for (const bool common : {false, true}) {
     Pipeline out;
     for (const Trial& trial : all) {
-      if (trial.on_common_key != common) continue;
+      if (trial.on_common_key != common || (in_cluster && trial.need == Need::one_shard)) continue;
       out.add(std::vector<std::string_view>(trial.words.begin(), trial.words.end()));
       tried.push_back(trial);
     }

@@ -7,6 +7,7 @@
 
 #include <algorithm>
 #include <array>
+#include <optional>
 
 namespace klock::redis {
 namespace {
@@ -105,6 +106,8 @@ std::string remedy_for(const Refusals& refusals) {
   return text;
 }
 
+constexpr const char* k_not_woken = "waiters are not woken but look again four times a second";
+
 struct Consequence {
   Need need;
   Severity severity;
@@ -117,8 +120,7 @@ constexpr std::array<Consequence, 7> k_consequences{{
     {Need::scripts, Severity::warning, "scripts",
      "only exclusive locks work, without a queue, and klock log and klock stats do not show them"},
     {Need::plain, Severity::danger, "transactions", "without scripts no lock can be taken and kept"},
-    {Need::channels, Severity::warning, "channels",
-     "waiters are not woken but look again four times a second"},
+    {Need::channels, Severity::warning, "channels", k_not_woken},
     {Need::index, Severity::warning, "index", "klock list and the completions do not show this user's locks"},
     {Need::log, Severity::warning, "log", "klock log and klock stats do not show what this user does"},
     {Need::status, Severity::warning, "status",
@@ -160,6 +162,7 @@ void Trials::try_keys() {
   for (std::size_t i = 0; i < real_names.size(); ++i)
     add(Need::lock, shown_names[i], {"EVALSHA", k_no_script, "1", real_names[i]});
   add(Need::scripts, "", {"EVAL", "return 1", "0"});
+  add(Need::one_shard, "", {"EVALSHA", k_no_script, "2", keys_.key, keys_.index});
   for (std::size_t i = 0; i < real_names.size(); ++i)
     add(Need::lock, shown_names[i], {"PEXPIRE", real_names[i], "1"});
 }
@@ -209,8 +212,23 @@ void Trials::try_channels() {
   add(Need::channels, any_channel, {"PUBSUB", "NUMSUB", channel});
   add(Need::channels, "", {"UNSUBSCRIBE"});
   add(Need::channels, "", {"MULTI"});
-  add(Need::channels, "", {"EXEC"});
   add(Need::channels, any_channel, {"SUBSCRIBE", channel});
+  add(Need::channels, "", {"EXEC"});
+}
+
+// What a server that only resembles Redis refuses, whatever the rights.
+std::optional<Finding> judge_difference(const Trial& trial, const Reply& reply) {
+  if (!reply.is_error()) return std::nullopt;
+  if (trial.need == Need::one_shard && reply.text.starts_with("CROSSSLOT"))
+    return Finding{Severity::danger, "slots",
+                   "the server refuses a script over several slots: no lock can be taken",
+                   "use redis-cluster://; for shards behind one address see klock-platforms(7)"};
+  if (const Error error = fault_of(reply.text).error;
+      trial.words[0] == "SUBSCRIBE" && error.kind == ErrorKind::protocol)
+    return Finding{Severity::warning, "channels",
+                   "to SUBSCRIBE in a transaction " + error.what + ": " + k_not_woken,
+                   "see klock-platforms(7)"};
+  return std::nullopt;
 }
 
 Finding judge_writes(const Reply& reply) {
@@ -243,6 +261,8 @@ std::vector<Finding> judge_permissions(const std::vector<Trial>& trials, const s
       const bool of_scripts =
           (what == Refused::command || what == Refused::unknown) && forbids(reply.text, "eval");
       if (!told) note_refusal(of(of_scripts ? Need::scripts : trial.need), trial, what);
+    } else if (auto difference = judge_difference(trial, reply)) {
+      findings.push_back(*std::move(difference));
     } else if (trial.words[0] == "SET") {
       findings.push_back(judge_writes(reply));
     } else if ((trial.need == Need::index || trial.words[0] == "XRANGE") && reply.is_error() &&

@@ -13,14 +13,15 @@ namespace klock::redis {
 
 // What a command is needed for.
 enum class Need : std::uint8_t {
-  lock,      // taking, renewing and releasing
-  scripts,   // running the scripts that do so
-  queue,     // commands that the scripts use for the queue
-  plain,     // instead of scripts
-  channels,  // waking those who wait
-  index,     // noting the lock for `klock list`
-  log,       // noting events, and `klock log`
-  status     // `klock status` and `klock list`
+  lock,       // taking, renewing and releasing
+  scripts,    // running the scripts that do so
+  queue,      // commands that the scripts use for the queue
+  plain,      // instead of scripts
+  one_shard,  // a script over the keys of the lock and of the prefix; not with the URL of a Cluster
+  channels,   // waking those who wait
+  index,      // noting the lock for `klock list`
+  log,        // noting events, and `klock log`
+  status      // `klock status` and `klock list`
 };
 
 // A command that klock uses, in a form that has no effect on a server without the key. The server looks at
@@ -33,7 +34,7 @@ struct Trial {
 };
 
 // `name` is a lock name that nobody uses. To be sent in this order, as the last commands of a connection:
-// those for the lock end with a subscription.
+// those for the lock end with a transaction that subscribes.
 std::vector<Trial> trials(const std::string& prefix, const std::string& name);
 
 // Whether klock may do all that, and whether the server takes writes. `replies`: to each of `trials`. Pure.

@@ -126,6 +126,7 @@ class Run {
     for (const Claim& claim : plan_.claims) {
       sessions.push_back(fresh.emplace_back(context().store->session(claim)).get());
       (void)sessions.back()->count_min_hold(started);
+      if (started) sessions.back()->on_command_started();
     }
     give_back(sessions, BootClock::now() + k_guard_release, "klock was killed");
   }

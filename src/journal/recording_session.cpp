@@ -72,6 +72,7 @@ void RecordingSession::tell_start() {
 }
 
 void RecordingSession::on_command_started() {
+  command_started_ = true;
   tell_start();
   inner_->on_command_started();
 }
@@ -161,16 +162,20 @@ bool RecordingSession::is_guards_release() const {
   return !tried_ && !claim_.by_token;
 }
 
-// A killed process may not have logged the start of its hold, and an end needs a start. Only recent events
-// matter. If the log cannot be read, the end is logged.
-bool RecordingSession::has_begun(Instant deadline, Interrupt interrupt) const {
+// Whether the log has the start of our hold and not its end: a killed process may have logged neither, and a
+// remover logs the end. Only recent events matter. If the log cannot be read, the end is logged.
+bool RecordingSession::lacks_end(Instant deadline, Interrupt interrupt) const {
   if (recorder_->store().notes_events()) return true;
   const auto page = recorder_->store().events({}, deadline, interrupt);
   if (!page) return true;
   const std::string id = claim_.token.id();
-  return std::any_of(page->events.begin(), page->events.end(), [&](const Event& event) {
-    return event.kind == EventKind::acquired && event.id == id && event.lock.key == claim_.lock.key;
-  });
+  const auto has = [&](EventKind kind) {
+    return std::any_of(page->events.begin(), page->events.end(), [&](const Event& event) {
+      return event.kind == kind && event.id == id && event.lock.key == claim_.lock.key;
+    });
+  };
+  return has(EventKind::acquired) && !has(EventKind::released) && !has(EventKind::forced) &&
+         !has(EventKind::lost);
 }
 
 // The hold that we have joined, as long as it is there, in a store that does not note events itself.
@@ -204,10 +209,12 @@ void RecordingSession::note_release(Released released, bool unattended, Instant 
                                     Interrupt interrupt) {
   if (released == Released::interrupted) return;
   if (inner_->stays()) return lease_.reset();
-  if (released != Released::done) return note_loss(order_, reason_);
+  // A hold of the kernel's is over before the guard gets here, so the next holder may have taken its record.
+  const bool ended_with_main = is_guards_release() && command_started_ && !recorder_->store().notes_events();
+  if (released != Released::done && !ended_with_main) return note_loss(order_, reason_);
   if (lease_) return note_end(order_ ? EventKind::forced : EventKind::released);
   // Read the log only for a hold that has ended: with many killed waiters, reading would delay the live ones.
-  if (!unattended || (is_guards_release() && !has_begun(deadline, interrupt))) return;
+  if (!unattended || (is_guards_release() && !lacks_end(deadline, interrupt))) return;
   Event end = event(EventKind::released);
   if (since_) end.held = since(*since_);
   end.unrenewed = claim_.by_token;

@@ -45,7 +45,7 @@ class RecordingSession final : public LockSession {
   void note_loss(std::optional<StopRequest> order, std::string reason);
   bool is_unattended(Instant deadline, Interrupt interrupt);
   bool is_guards_release() const;
-  bool has_begun(Instant deadline, Interrupt interrupt) const;
+  bool lacks_end(Instant deadline, Interrupt interrupt) const;
   std::optional<Holder> joined_hold(Instant deadline, Interrupt interrupt) const;
   void note_end_of_joined(const Holder& hold) const;
   void note_release(Released released, bool unattended, Instant deadline, Interrupt interrupt);
@@ -54,6 +54,7 @@ class RecordingSession final : public LockSession {
   const Claim claim_;
   const std::unique_ptr<LockSession> inner_;
   bool tried_ = false;  // false: we know the hold, if any, only by its token
+  bool command_started_ = false;
   std::optional<Instant> waiting_since_;
   std::optional<Lease> lease_;  // our own hold, until its end has been noted
   std::optional<Event> start_;  // not noted yet, as the command comes first

@@ -10,7 +10,7 @@ import subprocess
 import time
 
 import pytest
-from support.proc import SLOW, wait_until, wipe_out
+from support.proc import SLOW, alive, guard_of, wait_until, wipe_out
 
 EXPIRY = {"timeout": 20}
 
@@ -61,6 +61,30 @@ def test_a_killed_klock_is_told_by_its_guard(store):
     holder.send(signal.SIGKILL)
     wait_until(lambda: "released" in kinds(store), what="the guard has released")
     assert only(store, "released")["reason"] == "klock was killed"
+
+
+def test_a_killed_klock_is_told_though_the_next_holder_is_quicker_than_its_guard(store):
+    def killed():
+        return [event for event in events_of(store) if event.get("reason") == "klock was killed"]
+
+    for count in range(1, 21):
+        holder = store.hold("n", "--ttl", "60s")
+        wait_until(lambda: kinds(store)[-1:] == ["acquired"], what="its start is logged")
+        (waiter,) = store.queue("n", 1)
+        holder.send(signal.SIGKILL)
+        assert waiter.wait() == 0
+        wait_until(lambda count=count: len(killed()) == count, what="the guard has told it")
+
+
+def test_a_killed_klock_adds_no_end_to_a_forced_one(on_local):
+    holder = on_local.hold("n")
+    wait_until(lambda: kinds(on_local) == ["acquired"], what="its start is logged")
+    guard = guard_of(holder.pid)
+    holder.send(signal.SIGSTOP)
+    assert on_local.run("force-release", "-y", "--now", "n").status == 0
+    holder.send(signal.SIGKILL)
+    wait_until(lambda: not alive(guard), what="the guard has ended")
+    assert kinds(on_local) == ["acquired", "forced"]
 
 
 def test_waiting_and_what_came_of_it(store):

@@ -19,7 +19,7 @@ namespace klock {
 class LockDirectory {
  public:
   // `chosen` empty: the default directory of this user (see local_store.hpp); it must belong to us alone.
-  // Looks where that can be.
+  // Which one that is depends on the rights in /run/lock, so this looks there.
   // `common`: where its users exclude those of other directories (common_lock.hpp); empty: they do not.
   explicit LockDirectory(const std::string& chosen, std::string common = {});
 

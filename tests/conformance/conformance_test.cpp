@@ -151,6 +151,18 @@ TEST_P(LeaseConformance, ExpiredLeaseIsFreeAndLost) {
   EXPECT_EQ(*mine->release(soon(), {}), Released::not_mine);
 }
 
+TEST_P(LeaseConformance, AnUnansweredAttemptDoesNotHideALaterLoss) {
+  auto mine = session();
+  ASSERT_TRUE(take(*mine));
+  ASSERT_EQ(*mine->release(soon(), {}), Released::done);  // it is connected now
+  place_->stall();
+  EXPECT_FALSE(mine->attempt(true, in(milliseconds(100)), {}));
+  place_->resume();
+  ASSERT_TRUE(take(*mine));
+  place_->lose_record("klock:n");
+  EXPECT_NE(*mine->release(soon(), {}), Released::done);
+}
+
 TEST_P(LeaseConformance, StalledStoreIsDoubtByTheDeadlineAndNeverLoss) {
   auto mine = session();
   ASSERT_TRUE(take(*mine));

@@ -42,6 +42,7 @@ Result<Released> Session::take_back(Instant deadline, Interrupt interrupt) {
   silent_ = true;
   auto released = release(deadline, interrupt);
   silent_ = false;
+  release_sent_ = false;  // even without an answer: the next release is that of another vote
   token_ = claim_.token.value;
   hold_mode_ = mode_;
   return released;

@@ -149,15 +149,18 @@ TEST(Release, IsALossWhenAMajorityDoesNotHaveIt) {
   EXPECT_EQ(judge_release({R(Released::done), failed<Released>(), failed<Released>()}), std::nullopt);
 }
 
-TEST(Release, IsDecidedOnceAMajorityIsFreeOrNoneIsLeft) {
+TEST(Release, WaitsForAnAnswerThatMayChangeIt) {
   using R = Result<Released>;
-  EXPECT_FALSE(is_decided({R(Released::done), std::nullopt, std::nullopt}));
-  EXPECT_TRUE(is_decided({R(Released::done), R(Released::gone), std::nullopt})) << "the third may never come";
-  EXPECT_TRUE(
-      is_decided({R(Released::done), R(Released::gone), R(Released::done), std::nullopt, std::nullopt}));
-  EXPECT_FALSE(is_decided({R(Released::done), R(Released::not_mine), std::nullopt}))
+  const auto enough = [](const Answers<Released>& answers) { return enough_of(answers); };
+  EXPECT_EQ(enough({R(Released::done), std::nullopt, std::nullopt}), Enough::no);
+  EXPECT_EQ(enough({R(Released::done), R(Released::done), std::nullopt}), Enough::yes);
+  EXPECT_EQ(enough({R(Released::done), R(Released::gone), std::nullopt}), Enough::nearly)
+      << "the third tells whether it was lost, but may never come";
+  EXPECT_EQ(enough({R(Released::done), R(Released::gone), R(Released::done), std::nullopt, std::nullopt}),
+            Enough::nearly);
+  EXPECT_EQ(enough({R(Released::done), R(Released::not_mine), std::nullopt}), Enough::no)
       << "the third tells whether somebody else has got it";
-  EXPECT_TRUE(is_decided({R(Released::done), R(Released::not_mine), failed<Released>()}));
+  EXPECT_EQ(enough({R(Released::done), R(Released::not_mine), failed<Released>()}), Enough::yes);
 }
 
 TEST(Eviction, CountsWhereItWasDone) {

@@ -109,13 +109,13 @@ RenewalBallot judge_renewal(const Answers<Renewal>& answers, const std::vector<b
   return result;
 }
 
-bool is_decided(const Answers<Released>& answers) {
+Enough enough_of(const Answers<Released>& answers) {
   const Ballot done = count_done(answers);
-  if (done.is_carried() || done.is_rejected() || done.open() == 0) return true;
+  if (done.is_carried() || done.is_rejected() || done.open() == 0) return Enough::yes;
   // Silent servers may keep the hold until its lease ends, but they are not a majority.
   const Ballot free =
       count(answers, [](const Released& answer, std::size_t) { return answer != Released::not_mine; });
-  return free.is_carried();
+  return free.is_carried() ? Enough::nearly : Enough::no;
 }
 
 // A server without the hold does not mean a loss, as long as a majority may have had it.

@@ -40,9 +40,10 @@ struct RenewalBallot {
 };
 RenewalBallot judge_renewal(const Answers<Renewal>& answers, const std::vector<bool>& lacking, bool reclaim);
 
-// nullopt: no majority has answered. More answers may change the result until it is decided. After that, a
-// majority no longer has the hold, and they can only change whether it was lost before the release.
-bool is_decided(const Answers<Released>& answers);
+// nearly: a majority no longer has the hold, and further answers can only tell whether it was lost before the
+// release.
+Enough enough_of(const Answers<Released>& answers);
+// nullopt: no majority has answered.
 std::optional<Released> judge_release(const Answers<Released>& answers);
 
 // Of ask_stop() and remove().

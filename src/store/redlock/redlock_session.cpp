@@ -230,7 +230,7 @@ Instant RedlockSession::give_back(Instant deadline) {
       [until](redis::Session& session, std::size_t, Interrupt over) {
         return session.take_back(until, over);
       },
-      [this](const Answers<Released>& answers) { return with_all_of_ours(true, has_answered(answers)); },
+      [this](const Answers<Released>& answers) { return with_all_of_ours(has_answered(answers)); },
       {until, k_grace, true}, Interrupt{}, interrupted);
   ours_.assign(names_.size(), false);
   unheard_ = ours_;
@@ -315,8 +315,7 @@ Result<Renewal> RedlockSession::confirm_or_renew(bool extends, Instant deadline,
 }
 
 // yes needs answers from all servers that have, or may have, something of ours. Without them: nearly.
-Enough RedlockSession::with_all_of_ours(bool decided, const std::vector<bool>& answered) const {
-  if (!decided) return Enough::no;
+Enough RedlockSession::with_all_of_ours(const std::vector<bool>& answered) const {
   bool all = holding_ || asked_;  // else we don't know
   for (std::size_t i = 0; i < answered.size(); ++i) all &= answered[i] || !(ours_[i] || unheard_[i]);
   return all ? Enough::yes : Enough::nearly;
@@ -339,7 +338,8 @@ Result<Released> RedlockSession::release(Instant deadline, Interrupt interrupt) 
         return answer;
       },
       [this](const Answers<Released>& some) {
-        return with_all_of_ours(is_decided(some), has_answered(some));
+        const Enough enough = enough_of(some);
+        return enough == Enough::yes ? with_all_of_ours(has_answered(some)) : enough;
       },
       {deadline, k_grace, true}, interrupt, interrupted);
   if (interrupted) return Released::interrupted;
@@ -378,7 +378,7 @@ void RedlockSession::note_lost(const std::string& reason) {
         session.note_lost(reason);
         return true;
       },
-      [this](const Answers<bool>& answers) { return with_all_of_ours(true, has_answered(answers)); },
+      [this](const Answers<bool>& answers) { return with_all_of_ours(has_answered(answers)); },
       {until, redis::k_note_time, true}, Interrupt{}, interrupted);
 }
 

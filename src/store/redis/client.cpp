@@ -236,9 +236,7 @@ bool Client::gives_up_transaction(const Received& received, Tried& tried) {
   const bool for_listening = asked == Asked::multi || asked == Asked::queued_subscribe;
   if (!for_listening && asked != Asked::queued_script) return false;
   // Dragonfly and some proxies do not allow all of this in a transaction, each in its own words.
-  const Fault meaning = fault_of(reply.text);
-  const bool is_strange = meaning.cause == Cause::final && meaning.error.kind == ErrorKind::protocol;
-  if (is_strange || (for_listening && forbids(reply.text))) can_listen_ = false;
+  if (is_strange(fault_of(reply.text)) || (for_listening && forbids(reply.text))) can_listen_ = false;
   if (reply.text.starts_with("OOM")) tried.no_transaction = true;  // a full server queues nothing
   return !can_listen_ || tried.no_transaction;
 }

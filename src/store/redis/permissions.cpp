@@ -223,10 +223,9 @@ std::optional<Finding> judge_difference(const Trial& trial, const Reply& reply) 
     return Finding{Severity::danger, "slots",
                    "the server refuses a script over several slots: no lock can be taken",
                    "use redis-cluster://; for shards behind one address see klock-platforms(7)"};
-  if (const Error error = fault_of(reply.text).error;
-      trial.words[0] == "SUBSCRIBE" && error.kind == ErrorKind::protocol)
+  if (const Fault meaning = fault_of(reply.text); trial.words[0] == "SUBSCRIBE" && is_strange(meaning))
     return Finding{Severity::warning, "channels",
-                   "to SUBSCRIBE in a transaction " + error.what + ": " + k_not_woken,
+                   "to SUBSCRIBE in a transaction " + meaning.error.what + ": " + k_not_woken,
                    "see klock-platforms(7)"};
   return std::nullopt;
 }

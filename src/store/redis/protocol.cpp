@@ -185,6 +185,10 @@ bool is_unknown_command(std::string_view error_reply) {
   return unwrap(error_reply).starts_with("ERR unknown command");
 }
 
+bool is_strange(const Fault& fault) {
+  return fault.cause == Cause::final && fault.error.kind == ErrorKind::protocol;
+}
+
 bool is_of_command(const Fault& fault) {
   return fault.cause == Cause::no_permission && fault.error.what.find(" to run the '") != std::string::npos;
 }

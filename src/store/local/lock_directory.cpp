@@ -28,18 +28,18 @@ constexpr char k_users_in_common[] = "/run/lock/klock.all/.klock-";
 
 // Not the login session's own directory: cron jobs do not see it, which would let a command run twice, and it
 // goes with all locks when the user logs out.
-std::optional<std::string> runtime_directory() {
+std::optional<std::string> runtime_directory(uid_t uid) {
   const char* runtime = std::getenv("XDG_RUNTIME_DIR");
-  if (geteuid() == 0 || runtime == nullptr || runtime[0] != '/' ||
-      runtime == "/run/user/" + std::to_string(geteuid()))
+  if (uid == 0 || runtime == nullptr || runtime[0] != '/' || runtime == "/run/user/" + std::to_string(uid))
     return std::nullopt;
   return std::string(runtime) + "/klock";
 }
 
 std::string default_directory() {
-  if (geteuid() == 0) return k_roots;
-  if (auto runtime = runtime_directory()) return *std::move(runtime);
-  const std::string id = std::to_string(geteuid());
+  const uid_t uid = geteuid();
+  if (uid == 0) return k_roots;
+  if (auto runtime = runtime_directory(uid)) return *std::move(runtime);
+  const std::string id = std::to_string(uid);
   // On Fedora and Alpine users may not write to /run/lock.
   const bool is_shut_out = !may_access(k_lock_place, W_OK | X_OK) && !may_access(k_users + id, F_OK) &&
                            may_access(k_common_directory, W_OK | X_OK);
@@ -83,7 +83,8 @@ bool is_default_directory(const std::string& chosen) {
   const auto is_one_of = [&](std::string_view users) {
     return path.starts_with(users) && to_number<uid_t>(std::string_view(path).substr(users.size()));
   };
-  return path == k_roots || path == runtime_directory() || is_one_of(k_users) || is_one_of(k_users_in_common);
+  return path == k_roots || path == runtime_directory(geteuid()) || is_one_of(k_users) ||
+         is_one_of(k_users_in_common);
 }
 
 LockDirectory::LockDirectory(const std::string& chosen, std::string common)

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: MIT
 #include "commands/ancestors.hpp"
 
+#include "util/environment.hpp"
 #include "util/split.hpp"
 
 #include <algorithm>
 #include <cstddef>
-#include <cstdlib>
 #include <string_view>
 
 namespace klock {
@@ -18,11 +18,6 @@ constexpr std::string_view k_unlocked = "none:";
 
 std::string_view mark_of(Fallback fallback) {
   return fallback == Fallback::local ? k_local : fallback == Fallback::unlocked ? k_unlocked : "";
-}
-
-std::string_view environment(const char* name) {
-  const char* const value = std::getenv(name);
-  return value != nullptr ? value : "";
 }
 
 std::string& adopted_tokens() {
@@ -71,8 +66,8 @@ void adopt_tokens(const std::vector<KnownToken>& tokens) {
 }
 
 std::vector<KnownToken> known_tokens() {
-  std::vector<KnownToken> tokens = parse_tokens(adopted_tokens() + std::string(environment("KLOCK_HELD")));
-  add(tokens, environment("KLOCK_TOKEN"));
+  std::vector<KnownToken> tokens = parse_tokens(adopted_tokens() + variable_text("KLOCK_HELD"));
+  add(tokens, variable_text("KLOCK_TOKEN"));
   thin_out(tokens, k_most_ancestors);
   return tokens;
 }

@@ -6,10 +6,9 @@
 #include "config/setting_table.hpp"
 #include "config/sources.hpp"
 #include "util/digest.hpp"
+#include "util/environment.hpp"
 
 #include <unistd.h>
-
-#include <cstdlib>
 
 namespace klock {
 namespace {
@@ -23,11 +22,6 @@ constexpr std::pair<const char*, Setting<std::string> Settings::*> k_ways_in[] =
     {"tls-cert", &Settings::tls_cert},
     {"tls-key", &Settings::tls_key},
     {"tls-server-name", &Settings::tls_server_name}};
-
-std::string variable_text(const char* name) {
-  const char* const value = std::getenv(name);
-  return value != nullptr ? value : "";
-}
 
 std::string store_variables() {
   const std::string url = redact_url(variable_text("KLOCK_URL"));

@@ -2,6 +2,7 @@
 #include "store/redis/tls_context.hpp"
 
 #include "config/read_file.hpp"
+#include "util/environment.hpp"
 #include "util/mutex.hpp"
 
 #include <openssl/err.h>
@@ -89,13 +90,8 @@ Result<std::string> read_pem(const std::string& option, const std::string& path)
       wrong_file(option, path, std::string("cannot read it: ") + std::strerror(text.error())).error());
 }
 
-bool is_set(const char* variable) {
-  const char* const value = std::getenv(variable);
-  return value != nullptr && *value != '\0';
-}
-
 bool is_empty(const char* variable) {
-  return std::getenv(variable) != nullptr && !is_set(variable);
+  return std::getenv(variable) != nullptr && variable_text(variable).empty();
 }
 
 // OpenSSL knows only the places of the distribution that klock was built on.
@@ -104,7 +100,7 @@ void trust_system(SSL_CTX* context) {
   // An empty variable keeps OpenSSL from looking in its own place.
   if (is_empty("SSL_CERT_FILE")) SSL_CTX_load_verify_file(context, X509_get_default_cert_file());
   if (is_empty("SSL_CERT_DIR")) SSL_CTX_load_verify_dir(context, X509_get_default_cert_dir());
-  if (is_set("SSL_CERT_FILE") || is_set("SSL_CERT_DIR")) return;
+  if (!variable_text("SSL_CERT_FILE").empty() || !variable_text("SSL_CERT_DIR").empty()) return;
   for (const char* directory : {"/etc/ssl/certs", "/etc/pki/tls/certs"})
     SSL_CTX_load_verify_dir(context, directory);
   if (::access(X509_get_default_cert_file(), R_OK) == 0) return;

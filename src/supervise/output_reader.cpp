@@ -71,6 +71,12 @@ bool may_build_pipelines(const ProcessFacts& process) {
   return is_shell(process) || process.words().empty();
 }
 
+// zsh keeps the reading end until the whole pipeline is started, and sleeps after each command. If that is a
+// subshell, it would be taken for the reader.
+bool has_handed_on(const ProcessFacts& shell, const ProcessFacts& neighbour, const OpenFile& pipe) {
+  return shell.only_forked && leads_to(neighbour.path("fd/0"), pipe) && !leads_to(shell.path("fd/0"), pipe);
+}
+
 struct PipeEnd {
   const ProcessFacts* ancestor = nullptr;
   std::optional<ProcessFacts> neighbour = {};
@@ -85,7 +91,8 @@ PipeEnd end_of_pipe(const Ancestors& line, const OpenFile& pipe, Instant limit) 
     if (ancestor && !may_build_pipelines(*ancestor)) return {ancestor};
     const bool rested = !ancestor || is_at_rest(ancestor->pid);
     auto neighbour = reading_neighbour(line, pipe);
-    const bool built = rested && (!neighbour || is_at_rest(neighbour->pid)) &&
+    const bool will_close = ancestor && neighbour && has_handed_on(*ancestor, *neighbour, pipe);
+    const bool built = rested && !will_close && (!neighbour || is_at_rest(neighbour->pid)) &&
                        (!ancestor || (is_at_rest(ancestor->pid) && reads(*ancestor, pipe)));
     if (built || BootClock::now() >= limit) return {ancestor, std::move(neighbour)};
     sleep_until(BootClock::now() + pauses.next(), {});

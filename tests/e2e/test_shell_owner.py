@@ -44,6 +44,13 @@ def test_other_ways_to_evaluate(on_local, shell, text):
     assert owners(on_local, script, "n") == [script.pid]
 
 
+def test_a_subshell_that_is_slow_to_close_a_pipe_that_it_has_handed_on(on_local):
+    """As zsh is on a busy machine."""
+    inner = "exec 9< <(klock acquire n); cat <&9 & sleep 0.3 9<&-; exec 9<&-; wait"
+    script = shells.start(on_local, f'eval "$({inner})" || exit; echo up; read line')
+    assert owners(on_local, script, "n") == [script.pid]
+
+
 @pytest.mark.parametrize("around", ["( {} ); true", "x=$( {} )", "( {} ) | cat"])
 def test_a_subshell_that_evaluates(on_local, around):
     inner = 'eval "$(timeout 600 klock acquire n | cat)"; echo $BASHPID up >&3; read line'

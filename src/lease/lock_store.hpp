@@ -4,6 +4,7 @@
 #include "lease/claim.hpp"
 #include "lease/diagnosis.hpp"
 #include "lease/event.hpp"
+#include "lease/lease_times.hpp"
 #include "lease/lock_state.hpp"
 #include "lease/statistics.hpp"
 #include "util/clock.hpp"
@@ -36,9 +37,6 @@ struct Lease {
 
 // Lua and JavaScript count exactly up to here. The clock reaches it in the year 2255.
 inline constexpr std::uint64_t k_fence_limit = (std::uint64_t{1} << 53) - 2;
-
-// A safe deadline for a request sent at `sent` that gives the lease `ttl`.
-Instant lease_deadline(Instant sent, Duration ttl);
 
 struct Interrupted {};
 

@@ -15,18 +15,11 @@ using std::chrono::milliseconds;
 using std::chrono::seconds;
 
 constexpr Duration k_shortest_pause = milliseconds(20);
-constexpr Duration k_longest_pause = milliseconds(500);
 constexpr Duration k_after_error = milliseconds(100);
 constexpr Duration k_noticeable = seconds(1);
 
 void raise_event(int fd) {
   eventfd_write(fd, 1);
-}
-
-// One stalled connection must not use up the whole lease: several tries have to fit.
-Instant try_deadline(Instant now, Instant deadline, Duration ttl) {
-  const Duration longest = std::clamp<Duration>(ttl / 6, milliseconds(50), seconds(2));
-  return std::min(deadline, now + longest);
 }
 
 std::string seconds_text(Duration value) {
@@ -121,8 +114,8 @@ Instant Renewer::first_due() const {
 // An ancestor renews its lease with its own ttl, so we go by the time that is left.
 Instant Renewer::due_from(Instant confirmed) const {
   if (lease_.deadline == k_never) return k_never;
-  if (!lease_.joined) return confirmed + ttl_ / 3;
-  return confirmed + std::max<Duration>((lease_.deadline - confirmed) / 3, k_shortest_pause);
+  if (!lease_.joined) return confirmed + renewal_interval(ttl_);
+  return confirmed + std::max(renewal_interval(lease_.deadline - confirmed), k_shortest_pause);
 }
 
 void Renewer::note_awake(Instant now, Instant due) {
@@ -138,7 +131,7 @@ std::string Renewer::why_expired() const {
 
 void Renewer::run() {
   Instant due = first_due();
-  Backoff pauses(k_shortest_pause, k_longest_pause);
+  Backoff pauses(k_shortest_pause, k_longest_renewal_pause);
   for (;;) {
     const bool interrupted = !rest(due);
     const Instant now = BootClock::now();
@@ -161,7 +154,8 @@ void Renewer::run() {
 
 // False when there is nothing more to renew.
 bool Renewer::renew_once(Instant now) {
-  auto renewal = session_.renew(try_deadline(now, lease_.deadline, ttl_), Interrupt{stop_requested_.get()});
+  auto renewal = session_.renew(std::min(lease_.deadline, now + renewal_timeout(ttl_)),
+                                Interrupt{stop_requested_.get()});
   if (!renewal) {
     own_fault_ = renewal.error().kind == ErrorKind::system ? renewal.error().what : "";
     if (!std::exchange(in_trouble_, true)) report(Trouble{std::move(renewal).error(), lease_.deadline});

@@ -34,7 +34,7 @@ std::string on_lease(const GroupStatistics& group) {
   if (ttl == 0) return {};
   const std::uint64_t outage = group.late.max_ms;
   const std::uint64_t lost = group.count(EventKind::lost) + group.count(EventKind::expired);
-  // A renewal is tried every third of the lease, so an outage may begin up to a third after the last one.
+  // An outage may begin up to a third of the lease after the last renewal.
   if (outage * 3 > ttl)
     return "the store was unreachable for up to " + as_measured(outage) + " of the " + as_measured(ttl) +
            " lease: --ttl " + as_option(outage * 3) + " would leave room";

@@ -20,9 +20,6 @@
 namespace klock {
 namespace {
 
-// `flock -w .007` gets a free lock, even from a store that is far away.
-constexpr Duration k_least_store_time = std::chrono::seconds(1);
-
 // Whether a klock beside us has locked this very descriptor, and has no keeper for it yet.
 bool is_being_taken(const FileLock& lock) {
   const auto locker = facts_of(lock.locker);
@@ -103,10 +100,8 @@ RunRequest FlockLine::store_request() const {
 }
 
 void FlockLine::fit(WaitPolicy& policy) const {
-  const Instant now = BootClock::now();
-  policy.wait = now < limit_ && context_.store->has_leases();
+  policy.wait = BootClock::now() < limit_ && context_.store->has_leases();
   policy.limit = limit_;
-  policy.earliest_timeout = now + k_least_store_time;
   if (!policy.wait || limit_ != k_never) policy.is_own = nullptr;
 }
 

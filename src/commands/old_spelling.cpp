@@ -138,14 +138,12 @@ Result<std::optional<Marker>> old_marker(LockStore& store, const LockName& lock,
   return marker;
 }
 
-Result<std::optional<Acquisition>> await_old_lock(LockStore& store, Claim& claim, WaitPolicy& policy,
+Result<std::optional<Acquisition>> await_old_lock(LockStore& store, Claim& claim, const WaitPolicy& policy,
                                                   Interrupt interrupt, const WaitObserver& observer) {
   if (!has_old_spelling(claim)) return std::nullopt;
   OldLockWatch watch(store, claim);
   KLOCK_TRY(end, acquire(watch, policy, interrupt, observer));
   if (!std::holds_alternative<Lease>(end)) return end;
-  // Without any time to answer, the store would seem to be away.
-  policy.limit = std::max(policy.limit, BootClock::now() + k_one_attempt);
   return std::nullopt;
 }
 

@@ -28,10 +28,10 @@ Result<std::optional<Marker>> old_marker(LockStore& store, const LockName& lock,
                                          Instant deadline);
 
 // To be called before anything is acquired. Blocks like acquire() while the old lock of `claim` is in the
-// way, and keeps nothing. nullopt: go on, and `policy` has time left for one attempt; else how the
+// way, and keeps nothing. nullopt: go on; else how the
 // acquisition ends, never with a Lease. Where an ancestor holds the old lock, the claim becomes one for that
 // lock, so that we do not wait for ourselves.
-Result<std::optional<Acquisition>> await_old_lock(LockStore& store, Claim& claim, WaitPolicy& policy,
+Result<std::optional<Acquisition>> await_old_lock(LockStore& store, Claim& claim, const WaitPolicy& policy,
                                                   Interrupt interrupt, const WaitObserver& observer);
 
 // To be called once all is acquired, as an older klock may have come, or done the work, while we waited.

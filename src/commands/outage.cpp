@@ -49,6 +49,7 @@ Status Outage::note(EventKind kind, const Claim& claim, const std::string& reaso
 }
 
 void Outage::observe(WaitPolicy& policy) {
+  policy.falls_back = fallback_ == Fallback::none && wants_fallback();
   policy.on_away = [this](const Error& error) {
     away_ = true;
     since_ = BootClock::now();
@@ -73,6 +74,11 @@ void Outage::end(const std::string& why) {
   away_ = false;
 }
 
+bool Outage::wants_fallback() const {
+  const IfUnavailable choice = context_.settings.if_unavailable.value;
+  return choice == IfUnavailable::local || choice == IfUnavailable::run;
+}
+
 // Whether there is a fallback after `error` ended the acquisition. If not, that is noted, and `error` may
 // have a better hint.
 bool Outage::fall_back(Error& error) {
@@ -81,7 +87,7 @@ bool Outage::fall_back(Error& error) {
     return false;
   }
   const IfUnavailable choice = context_.settings.if_unavailable.value;
-  const bool on = choice == IfUnavailable::local || choice == IfUnavailable::run;
+  const bool on = wants_fallback();
   const bool once = std::any_of(claims_.begin(), claims_.end(), [](const Claim& one) { return one.once; });
   if (!on || once || error.kind != ErrorKind::unreachable) {
     static_cast<void>(note(EventKind::gave_up, first(), told(error)));

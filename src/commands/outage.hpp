@@ -35,7 +35,7 @@ class Outage {
   Result<Acquisition> acquire_or_fall_back(std::vector<Claim> claims,
                                            const std::function<Result<Acquisition>()>& acquire);
 
-  // For `acquire`: makes `policy` report the time spent waiting for the store.
+  // For `acquire`: tells `policy` of the fallback, and makes it report the time spent waiting for the store.
   void observe(WaitPolicy& policy);
 
   // The context of the store, or of the fallback once there is one.
@@ -54,6 +54,7 @@ class Outage {
   std::unique_ptr<ReturnWatch> watch_return(std::function<void()> then = {});
 
  private:
+  bool wants_fallback() const;
   bool fall_back(Error& error);
   void use(Fallback fallback);
   bool is_degraded() const { return fallback_ != Fallback::none && !only_shows_; }

@@ -167,7 +167,7 @@ class Run {
   }
 
   // Waits for all of them before any lock is taken: an older klock takes several in another order.
-  Result<std::optional<Acquisition>> wait_for_old_locks(WaitPolicy& policy) {
+  Result<std::optional<Acquisition>> wait_for_old_locks(const WaitPolicy& policy) {
     for (Claim& claim : plan_.claims) {
       last_name_ = claim.lock.as_typed();
       std::optional<WaitingLine> line;

@@ -18,7 +18,6 @@ using std::chrono::milliseconds;
 
 constexpr Duration k_first_look = milliseconds(20);
 constexpr Duration k_longest_look = milliseconds(500);
-constexpr Duration k_least_list_time = milliseconds(1000);
 constexpr Duration k_slack = milliseconds(5);  // past an expiry, before looking
 
 // Polls until nobody holds the lock, and never takes it.
@@ -51,7 +50,8 @@ class FreedomWatch {
         if (busy_.holder && busy_.holder->expires_in)
           again = std::min<Instant>(again, now + *busy_.holder->expires_in + k_slack);
       }
-      if (away_ && now >= policy_.limit) return tl::unexpected(*std::move(away_));
+      // The limit may have cut the last look short, so it takes an earlier failure to prove an outage.
+      if (failed_looks_ > 1 && now >= policy_.limit) return tl::unexpected(*std::move(away_));
       if (!policy_.wait || now >= policy_.limit) {
         const int status = settings_.conflict_exit_code.value;
         report_busy(context_, name_, busy_, true, status);
@@ -66,20 +66,12 @@ class FreedomWatch {
   // The state of the lock; if that is free, of a taken one that is listed under its name.
   Result<LockState> inspect() const {
     const Interrupt interrupt{signals_.fd()};
-    KLOCK_TRY(states, inspect_spellings(*context_.store, lock_, look_deadline(), interrupt));
+    KLOCK_TRY(states, inspect_spellings(*context_.store, lock_, policy_.contact_deadline(), interrupt));
     if (exact_ || states.front().occupancy != Occupancy::free) return std::move(states.front());
-    const Instant deadline = std::max<Instant>(look_deadline(), BootClock::now() + k_least_list_time);
-    KLOCK_TRY(others, namesakes_of(context_, lock_, deadline, interrupt));
+    KLOCK_TRY(others, namesakes_of(context_, lock_, store_deadline(settings_), interrupt));
     for (LockState& other : others)
       if (other.occupancy != Occupancy::free) return std::move(other);
     return std::move(states.front());
-  }
-
-  // The last look comes at the limit.
-  Instant look_deadline() const {
-    if (!seen_at_) return policy_.contact_deadline();
-    const Instant last = std::max<Instant>(policy_.limit, BootClock::now() + k_longest_look);
-    return std::min(store_deadline(settings_), last);
   }
 
   // nullopt: the store is `away_` but may come back, or else a signal came.
@@ -88,6 +80,7 @@ class FreedomWatch {
     const Instant now = BootClock::now();
     if (state) {
       away_.reset();
+      failed_looks_ = 0;
       seen_at_ = now;
       return std::optional<LockState>(*std::move(state));
     }
@@ -99,6 +92,7 @@ class FreedomWatch {
     }
     if (passing) {
       away_ = std::move(state).error();
+      ++failed_looks_;
       return std::nullopt;
     }
     return tl::unexpected(std::move(state).error());
@@ -117,6 +111,7 @@ class FreedomWatch {
   Busy busy_;
   std::optional<Instant> seen_at_;
   std::optional<Error> away_;
+  int failed_looks_ = 0;  // since the last answer
 };
 
 }  // namespace

@@ -10,8 +10,10 @@ namespace {
 
 using std::chrono::milliseconds;
 
-// Enough for one round trip; a request that was sent counts even if its reply comes too late for us.
-constexpr Duration k_withdraw_time = milliseconds(150);
+// Enough for one round trip to a store nearby.
+constexpr Duration k_least_request_time = milliseconds(150);
+// A request may take this many times as long as the slowest one that was answered.
+constexpr int k_latency_factor = 3;
 // Enough to send the request to a store that does not answer.
 constexpr Duration k_parting_time = milliseconds(20);
 
@@ -22,16 +24,15 @@ class Wait {
 
   Result<Acquisition> run() {
     for (;;) {
-      const Instant deadline = policy_.contact_deadline();
+      const Instant sent = BootClock::now();
+      const Instant deadline =
+          busy_ || away_since_ ? policy_.request_deadline(request_time_) : policy_.contact_deadline();
       auto attempt = session_.attempt(policy_.wait, deadline, interrupt_);
       if (!attempt) {
-        // The earlier error says more than a try that the deadline cut short.
-        const bool silent = BootClock::now() >= deadline;
-        if (!silent || !away_since_) error_ = std::move(attempt).error();
-        if (auto end = after_error(silent ? k_parting_time : k_withdraw_time)) return std::move(*end);
+        if (auto end = after_failure(std::move(attempt).error(), deadline)) return std::move(*end);
         continue;
       }
-      if (!std::holds_alternative<Interrupted>(*attempt)) is_back();
+      if (!std::holds_alternative<Interrupted>(*attempt)) on_answer(BootClock::now() - sent);
       if (const auto* lease = std::get_if<Lease>(&*attempt)) return Acquisition(*lease);
       if (std::holds_alternative<Interrupted>(*attempt)) return give_up(Interrupted{});
       if (auto* done = std::get_if<Completed>(&*attempt)) return give_up(std::move(*done));
@@ -51,22 +52,19 @@ class Wait {
   bool is_own() const { return policy_.is_own && policy_.is_own(*busy_); }
 
   Result<Acquisition> give_up(Acquisition outcome) {
-    session_.withdraw(BootClock::now() + k_withdraw_time);
+    session_.withdraw(BootClock::now() + request_time_);
     return outcome;
   }
 
   // The limit is reached: who has it now? This leaves the queue as well.
   Result<Acquisition> look_last() {
-    const Instant deadline = BootClock::now() + k_withdraw_time;
-    auto last = session_.attempt(false, deadline, interrupt_);
+    auto last = session_.attempt(false, policy_.request_deadline(request_time_), interrupt_);
     if (last && std::holds_alternative<Lease>(*last)) return Acquisition(std::get<Lease>(*last));
     if (last && std::holds_alternative<Busy>(*last)) return Acquisition(std::get<Busy>(*std::move(last)));
     session_.explain_end(last ? EventKind::gave_up : EventKind::timed_out, {});
-    session_.withdraw(deadline);
     if (last && std::holds_alternative<Completed>(*last))
-      return Acquisition(std::get<Completed>(*std::move(last)));
-    if (last) return Acquisition(Interrupted{});
-    return Acquisition(*busy_);
+      return give_up(std::get<Completed>(*std::move(last)));
+    return last ? give_up(Interrupted{}) : give_up(*busy_);
   }
 
   void is_away(const Error& error) {
@@ -74,10 +72,25 @@ class Wait {
     away_since_ = BootClock::now();
     if (policy_.on_away) policy_.on_away(error);
   }
-  void is_back() {
+  void on_answer(Duration latency) {
+    request_time_ = std::max(request_time_, std::min(k_latency_factor * latency, policy_.first_contact));
+    has_failed_ = false;
     if (!away_since_) return;
     if (policy_.on_back) policy_.on_back(BootClock::now() - *away_since_);
     away_since_.reset();
+  }
+
+  End after_failure(Error error, Instant deadline) {
+    // The limit may have cut this attempt short, so it takes an earlier failure to prove an outage.
+    if (busy_ && !has_failed_ && may_pass(error.kind) && BootClock::now() >= policy_.limit) {
+      session_.explain_end(EventKind::timed_out, {});
+      return give_up(*busy_);
+    }
+    // The earlier error says more than a try that the deadline cut short.
+    const bool silent = BootClock::now() >= deadline;
+    if (!silent || !away_since_) error_ = std::move(error);
+    has_failed_ = true;
+    return after_error(silent ? k_parting_time : request_time_);
   }
 
   // A store that never answered is unreachable. A queued waiter keeps trying to reconnect for a while.
@@ -110,8 +123,9 @@ class Wait {
       }
       auto wake = session_.await_news(std::min({look, tell, ask_own}), interrupt_);
       if (!wake) {
+        if (BootClock::now() >= policy_.limit) return look_last();
         error_ = std::move(wake).error();
-        return after_error(k_withdraw_time);
+        return after_error(request_time_);
       }
       if (*wake == Wake::interrupted) return give_up(Interrupted{});
       const Instant now = BootClock::now();
@@ -127,7 +141,9 @@ class Wait {
   const WaitObserver& observer_;
   std::optional<Busy> busy_;  // set once the store has answered
   std::optional<Instant> away_since_;
-  Error error_{ErrorKind::internal, {}};  // why the store is unreachable
+  bool has_failed_ = false;                       // an attempt has failed since the last answer
+  Duration request_time_ = k_least_request_time;  // what a request is given even beyond the limit
+  Error error_{ErrorKind::internal, {}};          // why the store is unreachable
   Backoff pauses_{milliseconds(50), milliseconds(1000)};
 };
 

@@ -8,18 +8,26 @@
 
 namespace klock {
 
-struct WaitPolicy {
-  bool wait = true;            // false: one attempt (-n)
-  Instant limit = k_never;     // give up at exactly this time (-w)
-  Duration first_contact{};    // a silent server is unreachable after this (--store-timeout)
-  Duration reconnect{};        // how long a queued waiter tries to reconnect
-  bool outlast = false;        // also wait for an unreachable store, even at first contact, until `limit`
-  Instant earliest_timeout{};  // before this, `limit` does not cut a request short
+// How long the first request may take even beyond the limit of the wait, so that `-w 10ms` gets an answer
+// from a store that is far away.
+inline constexpr Duration k_least_contact_time = std::chrono::seconds(1);
 
-  // The deadline for a request that is sent now.
+struct WaitPolicy {
+  bool wait = true;          // false: one attempt (-n)
+  Instant limit = k_never;   // give up at this time (-w)
+  Duration first_contact{};  // a silent server is unreachable after this (--store-timeout)
+  Duration reconnect{};      // how long a queued waiter tries to reconnect
+  bool outlast = false;      // also wait for an unreachable store, even at first contact, until `limit`
+  bool falls_back = false;   // the work goes on without a store that is unreachable
+
+  // The deadline for a request that is sent now. `limit` leaves the request at least `least`.
+  Instant request_deadline(Duration least) const {
+    const Instant now = BootClock::now();
+    return wait ? std::min(std::max(limit, now + least), now + first_contact) : now + first_contact;
+  }
+  // The same for the first request. Before a fallback `limit` does not count, as it is no proof of an outage.
   Instant contact_deadline() const {
-    const Instant contact = BootClock::now() + first_contact;
-    return wait ? std::min(std::max(limit, earliest_timeout), contact) : contact;
+    return request_deadline(falls_back ? first_contact : k_least_contact_time);
   }
 
   // While we wait for the store: called once when it becomes unreachable, and once when it is back, with the
@@ -42,7 +50,8 @@ using WaitObserver = std::function<Instant(const Busy& busy)>;
 
 // Waits for the lock: makes an attempt, sleeps until there is news, and repeats. Blocks until the lock is
 // held, `policy` is exhausted, or the interrupt is raised. Unless the result is a Lease, the session has left
-// the queue. Errors: the store's, once `policy` allows no further try.
+// the queue. A request that the limit cuts short is no outage: the result is the last Busy. Errors: the
+// store's, once `policy` allows no further try.
 Result<Acquisition> acquire(LockSession& session, const WaitPolicy& policy, Interrupt interrupt,
                             const WaitObserver& observer);
 

@@ -30,7 +30,7 @@ Duration renewal_interval(Duration ttl) {
 }
 
 Duration renewal_timeout(Duration ttl) {
-  return std::clamp<Duration>(ttl / 6, std::chrono::milliseconds(50), std::chrono::seconds(2));
+  return std::clamp<Duration>(ttl / 6, std::chrono::milliseconds(50), std::chrono::seconds(5));
 }
 
 Duration survivable_outage(Duration ttl, Duration kill_after) {

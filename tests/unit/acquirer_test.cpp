@@ -110,6 +110,21 @@ TEST(Acquirer, AStoreThatIsAwayAtTheLimitIsTakenLeaveOf) {
   EXPECT_EQ(session.calls().back(), "withdraw");
 }
 
+TEST(Acquirer, ARequestThatTheLimitCutsShortIsNoOutage) {
+  FakeSession session;
+  session.attempts = {k_busy, [](Instant deadline, Interrupt) -> Result<Attempt> {
+                        sleep_until(deadline, {});
+                        return failure(ErrorKind::unreachable, "no answer");
+                      }};
+  session.wakes = {[](Instant, Interrupt) -> Result<Wake> { return Wake::news; }};
+  auto policy = patient();
+  policy.limit = BootClock::now() + 300ms;
+  const auto got = acquire(session, policy, {}, {});
+  ASSERT_TRUE(got);
+  EXPECT_EQ(std::get<Busy>(*got).ahead, 2u);
+  EXPECT_EQ(session.calls().back(), "withdraw");
+}
+
 TEST(Acquirer, GivesUpWhenInterruptedAndLeavesTheQueue) {
   const Fd interrupt(eventfd(1, EFD_CLOEXEC));
   FakeSession session;

@@ -16,9 +16,9 @@ TEST(LeaseTimes, RenewsAfterAThirdAndAtLeastEveryTenSeconds) {
 }
 
 TEST(LeaseTimes, ALongLeaseIsNearlyAllAvailableForAnOutage) {
-  EXPECT_EQ(survivable_outage(15s, 5s), 3348ms);
-  EXPECT_EQ(survivable_outage(2min, 5s), 102298ms);
-  EXPECT_EQ(survivable_outage(2min, 30s), 77298ms);
+  EXPECT_EQ(survivable_outage(15s, 5s), 3098ms);
+  EXPECT_EQ(survivable_outage(2min, 5s), 100798ms);
+  EXPECT_EQ(survivable_outage(2min, 30s), 75798ms);
   EXPECT_EQ(survivable_outage(200ms, 66ms), 0s);
 }
 

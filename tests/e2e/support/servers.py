@@ -5,6 +5,7 @@ import signal
 import socket
 import subprocess
 import threading
+import time
 
 import redis
 
@@ -193,11 +194,11 @@ def answering(reply):
 
 
 class Proxy(FalseServer):
-    """Passes bytes to a real server. After lose_reply() the next reply is swallowed and the connection cut:
-    the server has done what was asked, and the client cannot know."""
+    """Passes bytes to a real server, and its replies after `latency` seconds. After lose_reply() the next reply is swallowed
+    and the connection cut: the server has done what was asked, and the client cannot know."""
 
-    def __init__(self, server):
-        self._server, self._lose, self.lost = server, 0, 0
+    def __init__(self, server, latency=0):
+        self._server, self._lose, self.lost, self.latency = server, 0, 0, latency
         super().__init__(self._pass)
 
     def lose_reply(self, count=1):
@@ -212,6 +213,7 @@ class Proxy(FalseServer):
                 self._lose -= 1
                 self.lost += 1
                 break
+            time.sleep(self.latency)
             client.sendall(data)
         for end in (client, upstream):
             try:

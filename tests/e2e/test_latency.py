@@ -1,0 +1,65 @@
+# SPDX-License-Identifier: MIT
+"""A healthy server that is far away: the end of our own wait is no outage."""
+import contextlib
+
+import pytest
+from support import shells
+from support.proc import wait_until
+from support.servers import Proxy
+
+WAITS = ["1ms", "50ms", *(f"0.{hundredths}" for hundredths in range(60, 80, 3))]
+
+
+@pytest.fixture(params=[1, 3], ids=["redis", "redlock"])
+def far(request, make_klock, make_redis):
+    """klock with servers that are 80 ms away; `.clients` reach them at once."""
+    with contextlib.ExitStack() as ends:
+        servers = [make_redis() for _ in range(request.param)]
+        proxies = [ends.enter_context(Proxy(server, 0.08)) for server in servers]
+        scheme = "redis" if request.param == 1 else "redlock"
+        klock = make_klock(f"{scheme}://" + ",".join(f"127.0.0.1:{proxy.port}" for proxy in proxies))
+        klock.clients, klock.proxies = [server.client() for server in servers], proxies
+        assert klock.run("run", "first", "true").status == 0, "the servers know the scripts now"
+        yield klock
+
+
+def take_for_another_program(klock, name):
+    for client in klock.clients:
+        client.set(f"klock:{name}", "other", px=600_000)
+
+
+@pytest.mark.parametrize("words", [
+    "run -w {wait} {name} echo ran", "run -w {wait} --if-unavailable run {name} echo ran",
+    "run -w {wait} --if-unavailable local --also a{name} {name} echo ran", "wait -w {wait} {name}",
+    "acquire -w {wait} --if-unavailable run {name} >/dev/null"])
+def test_a_wait_that_runs_out_is_busy(far, words):
+    waiters = []
+    for number, wait in enumerate(WAITS):
+        take_for_another_program(far, f"n{number}")
+        waiters.append(shells.start(far, "klock " + words.format(wait=wait, name=f"n{number}"), "dash"))
+    assert [(waiter.wait(), waiter.out) for waiter in waiters] == [(75, "")] * len(WAITS), [w.err for w in waiters]
+
+
+def test_a_short_wait_gets_a_free_lock(far):
+    done = far.run("run", "-w", "1ms", "n", "echo", "ran")
+    assert (done.status, done.out, done.err) == (0, "ran\n", "")
+
+
+def test_only_the_store_timeout_leads_to_a_fallback(make_klock, redis, client):
+    client.set("klock:n", "other")
+    assert make_klock(redis.url).run("run", "-n", "n", "true").status == 75
+    with Proxy(redis, 1.2) as proxy:
+        done = make_klock(proxy.url).run("run", "-w", "100ms", "--store-timeout", "20s", "--if-unavailable", "run", "n",
+                                         "echo", "ran")
+    assert (done.status, done.out) == (75, "")
+
+
+def test_a_lock_that_is_granted_to_the_last_look_is_not_left_behind(make_klock, redis, client):
+    client.set("klock:n", "other")
+    with Proxy(redis, 0.3) as proxy:
+        klock = make_klock(proxy.url)
+        waiter = klock.start("run", "-w", "1ms", "--ttl", "10m", "n", "echo", "ran")
+        wait_until(lambda: client.exists("{klock:n}:queue") or waiter.status is not None, what="queued")
+        client.delete("klock:n")
+        assert (waiter.wait(), waiter.out) in ((0, "ran\n"), (75, ""))
+        assert not client.exists("klock:n")

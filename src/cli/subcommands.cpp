@@ -189,8 +189,8 @@ constexpr std::string_view k_log_notes =
     R"(NAME may be a shell pattern such as 'backup:*'; without it: all. One line per
 event, oldest first; with --json one JSON object per line. Events: waiting,
 acquired, timed_out, gave_up, skipped, renewed_late, reclaimed, released,
-forced, lost, expired, degraded, reconnected. The log has a size limit: old
-events are dropped.
+forced, lost, expired, degraded, reconnected, stop_requested. The log has a
+size limit: old events are dropped.
 TIME is local: 22:00 (the latest one), today, yesterday, 2026-12-23 (at 00:00),
 '2026-12-23 22:00:05'; or ISO 8601; or a duration such as 1h30m (that long ago).
 

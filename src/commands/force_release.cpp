@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: MIT
+#include "commands/await_stop.hpp"
 #include "commands/commands.hpp"
 #include "commands/context.hpp"
 #include "commands/flock_state.hpp"
 #include "commands/listed_name.hpp"
 #include "commands/old_spelling.hpp"
-#include "util/backoff.hpp"
 #include "util/exit_status.hpp"
 
 #include <unistd.h>
@@ -12,17 +12,9 @@
 #include <algorithm>
 #include <array>
 #include <cctype>
-#include <chrono>
 
 namespace klock {
 namespace {
-
-using std::chrono::milliseconds;
-
-constexpr Duration k_first_stop_look = milliseconds(20);
-constexpr Duration k_longest_stop_look = milliseconds(250);
-constexpr const char* k_no_answer_hint =
-    "wait longer with -w, or remove its lock with --now: the command may then overlap with the next one";
 
 class ForcedRelease {
  public:
@@ -53,8 +45,11 @@ class ForcedRelease {
           tell_outcome(answer, holder);
       }
     }
-    KLOCK_CHECK(await_end(std::move(asked)));
-    return worst_;
+    const auto tell_of = [this](const Holder& holder, const std::string& what, const std::string& hint) {
+      tell(of(holder) + what, hint);
+    };
+    KLOCK_TRY(in_time, await_stop({context_, lock_, order_, tell_of}, std::move(asked), seen_at_));
+    return in_time ? worst_ : k_exit_busy;
   }
 
  private:
@@ -83,6 +78,7 @@ class ForcedRelease {
 
   // Finds the holds to end: all, or the one with --id, except those that is_refused() rejects.
   Status find_holders() {
+    seen_at_ = BootClock::now();
     KLOCK_TRY(state, choose_lock());
     if (state.occupancy == Occupancy::free)
       no("nobody holds it", {});
@@ -152,43 +148,6 @@ class ForcedRelease {
     return {};
   }
 
-  // The holders' klocks stop their commands and release; only then is the job done.
-  Status await_end(std::vector<Holder> asked) {
-    const Instant limit = BootClock::now() + context_.settings.wait.value.value_or(Duration());
-    for (Backoff looks(k_first_stop_look, k_longest_stop_look); !asked.empty();) {
-      const auto state = store_.inspect(lock_, store_deadline(context_.settings), {});
-      const bool is_over = BootClock::now() >= limit;
-      if (!state && (is_over || !may_pass(state.error().kind))) {
-        for (const Holder& holder : asked)
-          tell(of(holder) + "cannot see whether the holder has stopped; the request to stop stands", {});
-        return tl::unexpected(state.error());
-      }
-      std::erase_if(asked, [&](const Holder& holder) {
-        if (!state || stands(*state, holder)) return false;
-        tell(of(holder) + "the hold has ended", {});
-        return true;
-      });
-      if (asked.empty()) break;
-      if (is_over) {
-        for (const Holder& holder : asked)
-          tell(of(holder) + "its holder has not let go in time; the request to stop stands",
-               k_no_answer_hint);
-        worst_ = k_exit_busy;
-        break;
-      }
-      sleep_until(std::min(limit, BootClock::now() + looks.next()), {});
-    }
-    return {};
-  }
-
-  static bool stands(const LockState& state, const Holder& holder) {
-    return std::any_of(state.holders.begin(), state.holders.end(), [&](const Holder& now) {
-      // What was shown may have been a grant, which had no fence yet. A hold that is left to another user's
-      // run has that one's id.
-      return (holder.fence == 0 ? now.id == holder.id : now.fence == holder.fence) && !now.cooldown;
-    });
-  }
-
   void tell_outcome(Eviction outcome, const Holder& holder) {
     switch (outcome) {
       case Eviction::done:
@@ -255,6 +214,7 @@ class ForcedRelease {
   LockName lock_;
   const StopRequest order_;
   std::vector<Holder> holders_;
+  Instant seen_at_{};     // the holders were read after this time
   bool several_ = false;  // there is more than one holder
   int worst_ = k_exit_ok;
 };

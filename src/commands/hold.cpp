@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "commands/hold.hpp"
 
+#include "commands/lease_advice.hpp"
 #include "commands/unstoppable.hpp"
 #include "config/duration.hpp"
 #include "output/human_time.hpp"
@@ -209,6 +210,7 @@ void Hold::on(HeldLock& lock, const Lost& lost) {
     end_.lost = why;
     end_.lock = lock.name;
     end_.order = lost.removed;
+    end_.expired = lost.expired;
   }
   if (is_stopping || settings_.on_lost.value == OnLost::stop) return job_.stop(StopCause::lost);
   tell_(lock.name, "the lease is lost: " + why + "; the command keeps running (--on-lost warn)", {});
@@ -221,14 +223,12 @@ void Hold::on(HeldLock& lock, const StopAsked& asked) {
 
 void Hold::on(HeldLock& lock, const Trouble& trouble) {
   if (trouble.deadline == k_never) return tell_(lock.name, trouble.error.what, "trying again");
-  const Duration left = std::max<Duration>(
-      std::chrono::floor<milliseconds>(trouble.deadline - BootClock::now()), Duration::zero());
   look_for_unstoppable();
-  const std::string then = warned_ ? "the lock is lost in " : "the command is killed in ";
-  tell_(lock.name, "the lease can't be renewed just now: " + trouble.error.what,
-        settings_.on_lost.value == OnLost::stop
-            ? "trying again; if that fails, " + then + format_duration(left)
-            : "trying again");
+  std::string hint = "trying again";
+  if (settings_.on_lost.value == OnLost::stop)
+    hint = warned_ ? describe_countdown("the lock is lost", trouble.deadline)
+                   : describe_countdown("the command is stopped", job_.safe_until());
+  tell_(lock.name, "the lease can't be renewed just now: " + trouble.error.what, hint);
 }
 
 void Hold::on(HeldLock& lock, const Recovered&) {
@@ -274,6 +274,7 @@ HoldEnd Hold::finish() {
       settings_.on_lost.value == OnLost::warn && BootClock::now() >= locks_[first].lease.deadline;
   if (end_.lost.empty() && (end_.stopped == StopCause::deadline || unwatched)) {
     end_.lost = renewers_[first]->why_expired();
+    end_.expired = true;
     end_.lock = locks_[first].name;
     locks_[first].lost = true;
   }

@@ -30,6 +30,7 @@ struct HoldEnd {
   std::optional<int> exec_error;        // errno, if it could not be
   StopCause stopped = StopCause::none;  // why klock ended it
   std::string lost;                     // why the lease was lost; "" if it was not
+  bool expired = false;                 // it was lost because no renewal came in time
   std::optional<StopRequest> order;     // who ended the hold, or wanted to
   std::string lock;                     // the lock that `lost` or `order` is about
   int asked_to_end = 0;                 // the first INT, TERM, HUP or QUIT that klock got

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "commands/verdict.hpp"
 
+#include "commands/lease_advice.hpp"
 #include "commands/start_hint.hpp"
 #include "config/duration.hpp"
 #include "supervise/signals.hpp"
@@ -100,9 +101,11 @@ bool Verdict::decide_loss(const HoldEnd& end, bool ordered, const Settings& sett
   if (ordered)
     return settle_as("forced", k_exit_lost, describe_order(*end.order),
                      describe_release(*end.order) + stop_text, {});
-  if (!end.lost.empty())
-    return settle_as("lost", k_exit_lost, end.lost, "the lease was lost: " + end.lost + stop_text,
-                     ran ? "somebody else may have run since; check what " + who + " did" : "");
+  if (!end.lost.empty()) {
+    std::string hint = ran ? "somebody else may have run since; check what " + who + " did" : "";
+    if (end.expired) hint += (ran ? "; " : "") + advise_longer_lease(settings);
+    return settle_as("lost", k_exit_lost, end.lost, "the lease was lost: " + end.lost + stop_text, hint);
+  }
   if (lost_at_release_)
     return settle_as("lost", k_exit_lost, "not ours at the release",
                      "the lease was lost: the lock was not ours any more when klock came to release it",

@@ -12,7 +12,7 @@ struct Named {
   std::string_view name;
 };
 
-constexpr std::array<Named, 13> k_names{{
+constexpr std::array<Named, 14> k_names{{
     {EventKind::waiting, "waiting"},
     {EventKind::acquired, "acquired"},
     {EventKind::timed_out, "timed_out"},
@@ -26,6 +26,7 @@ constexpr std::array<Named, 13> k_names{{
     {EventKind::expired, "expired"},
     {EventKind::degraded, "degraded"},
     {EventKind::reconnected, "reconnected"},
+    {EventKind::stop_requested, "stop_requested"},
 }};
 
 }  // namespace

@@ -24,11 +24,12 @@ enum class EventKind {
   renewed_late,  // renewed only `late` after the previous confirmation
   reclaimed,     // its record was missing and has been restored
   released,
-  forced,      // ended by somebody else's order (`by`)
-  lost,        // noticed by the holder
-  expired,     // the lease had ended; noticed by the next client
-  degraded,    // the store is unreachable: the run goes on with a local lock or none
-  reconnected  // the store is reachable again after an outage of `late`
+  forced,         // ended by somebody else's order (`by`)
+  lost,           // noticed by the holder
+  expired,        // the lease had ended; noticed by the next client
+  degraded,       // the store is unreachable: the run goes on with a local lock or none
+  reconnected,    // the store is reachable again after an outage of `late`
+  stop_requested  // a holder has not answered this request (`by`); the statistics do not count it
 };
 
 // For example "renewed_late"; "" for an invalid value.

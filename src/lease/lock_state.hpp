@@ -2,6 +2,7 @@
 #pragma once
 
 #include "lease/claim.hpp"
+#include "lease/lease_times.hpp"
 
 #include <cstdint>
 #include <optional>
@@ -11,6 +12,13 @@
 namespace klock {
 
 using Milliseconds = std::chrono::milliseconds;
+
+// Someone's order to end a hold.
+struct StopRequest {
+  std::string by;  // user@host
+  std::string reason;
+  bool released = false;  // it came from someone who has the hold's token: a release, not a forced one
+};
 
 struct Holder {
   std::string id;           // see Token::id; for a foreign holder a digest of what it stored
@@ -26,7 +34,17 @@ struct Holder {
   std::string client;                      // foreign: the programs that write such locks; a guess, "": none
   std::size_t servers = 0;                 // how many of LockState::servers have this hold
   bool shares = false;                     // a reader, or in a slot: there may be other holders
+  bool in_slot = false;                    // of those, in a slot
   bool file_only = false;                  // has flock(2) on LockName::file, and nothing in the store
+  std::optional<Milliseconds> ttl;         // the lease that its process renews; nullopt: none, or unknown
+  std::optional<StopRequest> stop;         // it has been asked to stop; only LockStore::inspect and list tell
+
+  // The time since the last renewal, if half an interval more than planned has passed: the holder may be
+  // frozen, cut off or dead.
+  std::optional<Milliseconds> unrenewed_for() const {
+    if (!ttl || !expires_in || *ttl - *expires_in <= renewal_interval(*ttl) * 3 / 2) return std::nullopt;
+    return *ttl - *expires_in;
+  }
 };
 
 struct Waiter {
@@ -59,13 +77,6 @@ struct LockState {
   std::vector<Waiter> waiters;  // in order of arrival
   std::size_t servers = 0;      // how many servers vote; 0: the store does not vote
   std::size_t answered = 0;     // how many of them answered
-};
-
-// Someone's order to end a hold.
-struct StopRequest {
-  std::string by;  // user@host
-  std::string reason;
-  bool released = false;  // it came from someone who has the hold's token: a release, not a forced one
 };
 
 // Records that once-only work was completed (Once).

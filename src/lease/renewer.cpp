@@ -139,7 +139,7 @@ void Renewer::run() {
     if (interrupted) return;
     // Check this first: after being suspended or frozen we must not assume that we still hold the lock.
     if (now >= lease_.deadline) {
-      report(Lost{why_expired(), std::nullopt, std::nullopt});
+      report(Lost{why_expired(), std::nullopt, std::nullopt, true});
       return;
     }
     if (!renew_once(now)) return;

@@ -26,6 +26,7 @@ struct Lost {
   std::string why;
   std::optional<StopRequest> removed = {};
   std::optional<Holder> now = {};  // who has it instead, if that is known
+  bool expired = false;            // no renewal was confirmed in time
 };
 struct StopAsked {
   StopRequest request;

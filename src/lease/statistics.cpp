@@ -68,6 +68,7 @@ std::uint64_t GroupStatistics::attempts() const {
 }
 
 void GroupStatistics::add(const Event& event) {
+  if (event.kind == EventKind::stop_requested) return;
   ++counts.at(static_cast<std::size_t>(event.kind));
   if (since_wall_ms == 0) since_wall_ms = event.wall_ms();
   if (event.kind == EventKind::timed_out && event.waited == Milliseconds(0)) ++refused;

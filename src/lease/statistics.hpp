@@ -33,7 +33,7 @@ struct Histogram {
 
 // What happened under the names of one group. Its size does not depend on the number of names.
 struct GroupStatistics {
-  static constexpr std::size_t k_kinds = 13;  // of EventKind
+  static constexpr std::size_t k_kinds = 13;  // of EventKind, without stop_requested
 
   std::string group;
   std::int64_t since_wall_ms = 0;               // the first event; 0: unknown

@@ -113,6 +113,11 @@ std::string describe_holder(const Holder& holder) {
   return text;
 }
 
+std::string describe_unrenewed(const Holder& holder) {
+  return "not renewed for " + human_duration(*holder.unrenewed_for()) +
+         ": the holder may be frozen, cut off or dead";
+}
+
 std::string describe_marker(const Marker& marker) {
   std::string text = "completed by " + describe_person(marker.who);
   const std::string since = marker.since_wall_ms > 0 ? local_time(marker.since_wall_ms) : std::string();

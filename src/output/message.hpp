@@ -34,6 +34,8 @@ std::string about(const std::string& name, const Error& error, const std::string
 // "root@host pid 123 (import.sh) since 2026-11-29 17:53:00 (12s): message", with what is unknown left out;
 // for a foreign holder "another client, probably redsync (string "abc")".
 std::string describe_holder(const Holder& holder);
+// "not renewed for 48s: ...". Precondition: Holder::unrenewed_for().
+std::string describe_unrenewed(const Holder& holder);
 // "another client, probably redsync": of a foreign holder.
 std::string describe_client(const Holder& holder);
 // Who ended a hold, and why, escaped: "by ann@db1, reason: ...".

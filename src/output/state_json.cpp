@@ -34,6 +34,10 @@ Json holder_json(const Holder& holder) {
       {"cooldown", holder.cooldown},
       {"foreign", holder.foreign}};
   if (holder.servers != 0) json["servers"] = holder.servers;
+  if (const auto time = holder.unrenewed_for()) json["unrenewed_ms"] = time->count();
+  if (holder.stop)
+    json["stop_requested"] = {{"by", text_or_null(holder.stop->by)},
+                              {"reason", text_or_null(holder.stop->reason)}};
   if (!holder.foreign) return json;
   json["what"] = text_or_null(holder.what);
   json["client"] = text_or_null(holder.client);

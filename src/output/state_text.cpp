@@ -53,6 +53,8 @@ std::string holder_lines(const Holder& holder, const LockState& state) {
   if (!holder.id.empty()) details = "id " + escape_text(holder.id, 64) + ", " + details;
   if (holder.fence != 0) details += ", fence " + std::to_string(holder.fence);
   details += spread(holder, state);
+  if (holder.unrenewed_for()) details += "\n    " + describe_unrenewed(holder);
+  if (holder.stop) details += "\n    stop requested: " + describe_release(*holder.stop);
   return "  held by " + describe_holder(holder) + "\n    " + details + "\n";
 }
 

@@ -88,7 +88,7 @@ Span& span_of(Lane& lane, const Event& event) {
 }
 
 void take(Lane& lane, const Event& event) {
-  if (event.kind == EventKind::reconnected) return;
+  if (event.kind == EventKind::reconnected || event.kind == EventKind::stop_requested) return;
   Span& span = span_of(lane, event);
   if (event.kind == EventKind::degraded && span.holds) return;  // held on its host
   if (span.who.empty() || !event.who.host.empty()) span.who = describe_person(event.who);

@@ -29,7 +29,7 @@ Event sample() {
 
 TEST(EventJson, EveryKindHasANameOfItsOwn) {
   std::string names;
-  for (int kind = 0; kind <= static_cast<int>(EventKind::reconnected); ++kind) {
+  for (int kind = 0; kind <= static_cast<int>(EventKind::stop_requested); ++kind) {
     const std::string name(event_name(static_cast<EventKind>(kind)));
     EXPECT_FALSE(name.empty());
     EXPECT_EQ(names.find(" " + name + " "), std::string::npos) << name;

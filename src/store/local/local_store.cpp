@@ -63,6 +63,7 @@ class LocalStore final : public LockStore {
   bool notes_events() const override { return false; }
   Status note(const Event& event, Instant, Interrupt) override {
     auto logged = events_.append(event);
+    if (event.kind == EventKind::stop_requested) return logged;
     auto counted = statistics_.add(group_of(event.lock.name, event.group), event);
     return logged ? counted : logged;
   }

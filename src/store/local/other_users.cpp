@@ -86,6 +86,7 @@ Holder as_holder(const Occupant& occupant) {
     holder.since_wall_ms = wall_ms() - holder.held->count();
   }
   holder.shares = occupant.mode != Mode::exclusive;
+  holder.in_slot = occupant.mode == Mode::slots;
   if (occupant.until) holder.expires_in = std::chrono::ceil<Milliseconds>(*occupant.until - BootClock::now());
   holder.cooldown = occupant.cooldown;
   return holder;

@@ -244,6 +244,7 @@ Holder to_holder(const std::optional<HoldRecord>& record) {
   holder.held = elapsed_since(record->acquired_ns);
   holder.fence = record->fence;
   holder.shares = record->mode != Mode::exclusive;
+  holder.in_slot = record->mode == Mode::slots;
   return holder;
 }
 

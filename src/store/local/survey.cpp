@@ -28,7 +28,9 @@ void add_holder(LockState& state, const std::optional<HoldRecord>& record, Holde
 void add_kept(LockState& state, const LockFile& file, Seat seat) {
   const auto record = read_hold(file, seat);
   const auto until = record ? detached_until(file, *record, seat) : std::nullopt;
-  add_holder(state, record, until ? to_holder(*record, *until) : to_holder(record));
+  Holder holder = until ? to_holder(*record, *until) : to_holder(record);
+  if (auto stop = read_stop(file, holder.id, seat)) holder.stop = std::move(stop->request);
+  add_holder(state, record, std::move(holder));
 }
 
 // Adds a reservation, which has no process.
@@ -45,8 +47,7 @@ Status add_holders(LockState& state, const LockFile& file) {
   KLOCK_TRY(kind, file.hold_kind());
   if (kind == ByteLock::exclusive) {
     state.occupancy = Occupancy::held;
-    const auto record = read_hold(file);
-    add_holder(state, record, to_holder(record));
+    add_kept(state, file, k_alone);
     return {};
   }
   KLOCK_TRY(seats, kept_seats(file));

@@ -72,7 +72,19 @@ bool may_have_moved(Cause cause) {
 }
 
 // The answers to one lock's part of the first round.
-enum { a_value, a_size, a_pttl, a_holders, a_queue, a_waiters, a_readers, a_slots, a_value_again, k_answers };
+enum {
+  a_value,
+  a_size,
+  a_pttl,
+  a_holders,
+  a_queue,
+  a_waiters,
+  a_readers,
+  a_slots,
+  a_requests,
+  a_value_again,
+  k_answers
+};
 // For the closer look at a key that is not a string. Only the size command for its type succeeds.
 constexpr std::string_view k_sizes[] = {"HLEN", "LLEN", "SCARD", "ZCARD", "XLEN"};
 enum { b_type, b_dump, b_fields, b_members, b_sizes };
@@ -116,6 +128,7 @@ std::vector<LockReader::Look::Question> LockReader::Look::questions() const {
           {"HGETALL", keys.waiters},
           {"ZRANGE", keys.readers, "0", "999", "WITHSCORES"},
           {"ZRANGE", keys.slots, "0", "999", "WITHSCORES"},
+          {"HGETALL", keys.requests},
           {"GETRANGE", keys.key, "0", k_longest_value}};
 }
 
@@ -145,6 +158,9 @@ void LockReader::Look::hear(const Reply* answers, std::int64_t now_ms) {
   if (!other_type && !nothing && state.holders.empty())
     take_occupant(state, occupant_of(keys.key, answers[a_value].text, answers[a_size].integer, pttl, holders,
                                      waiters, now_ms));
+  const Entries requests = entries_of(answers[a_requests]);
+  for (Holder& holder : state.holders)
+    if (auto stored = parse_request(find(requests, holder.id))) holder.stop = std::move(stored->request);
   hear_queue(answers[a_queue], waiters, now_ms);
 }
 

@@ -128,7 +128,7 @@ std::optional<Error> PlainSession::refusal() const {
 // The entry of a new hold. Its waiters are not told when it ends.
 std::string PlainSession::new_entry(const Seen& seen, const std::string& fence) const {
   return hold_entry_text({seen.now_us / 1000, fence, mode_text(Mode::exclusive, 0), 0, entry_state(claim_),
-                          details_json(claim_.lock, claim_.who, true)});
+                          details_json(claim_.lock, claim_.who, true, claim_.ttl)});
 }
 
 // Uses every command that a release needs, so that a missing right shows before the job runs. SET comes

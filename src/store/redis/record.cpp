@@ -14,6 +14,8 @@ namespace {
 
 constexpr std::size_t k_max_text = 1000;
 
+constexpr std::int64_t k_longest_ttl_ms = 100'000'000'000;  // three years; more could overflow a Duration
+
 constexpr std::string_view k_slots_word = "slots";
 
 template <class Entry>
@@ -57,8 +59,11 @@ std::optional<Occupant> hold_occupant(std::string_view text, std::int64_t now_ms
   result.holder.fence = leading_number<std::uint64_t>(entry->fence);
   take_mode(entry->mode, result);
   result.holder.shares = result.mode != Mode::exclusive;
+  result.holder.in_slot = result.mode == Mode::slots;
   result.holder.cooldown = entry->state == k_cooldown;
   Details details = parse_details(entry->details);
+  if (details.ttl > Milliseconds(0) && (entry->state == k_run || entry->state == k_script))
+    result.holder.ttl = details.ttl;
   result.mute = details.mute;
   result.name = std::move(details.name);
   result.holder.who = std::move(details.who);
@@ -88,7 +93,7 @@ Occupant foreign_occupant(const Sighting& seen) {
 
 }  // namespace
 
-std::string details_json(const LockName& lock, const Person& who, bool mute) {
+std::string details_json(const LockName& lock, const Person& who, bool mute, Duration ttl) {
   JsonText json;
   json.add("name", lock.name);
   json.add("user", who.user);
@@ -98,13 +103,15 @@ std::string details_json(const LockName& lock, const Person& who, bool mute) {
   if (!who.message.empty()) json.add("message", first_bytes(who.message, k_max_text));
   if (!who.origin.empty()) json.add("origin", who.origin);
   if (!who.command.empty()) json.add("command", first_bytes(who.command, k_max_text));
+  if (ttl > Duration::zero()) json.add("ttl", std::chrono::ceil<Milliseconds>(ttl).count());
   if (mute) json.add_flag("mute", true);
   return json.take();
 }
 
 Details parse_details(std::string_view text) {
   const StoredJson json(text);
-  return {json.text("name"), json.person(), json.flag("mute")};
+  return {json.text("name"), json.person(), json.flag("mute"),
+          Milliseconds(std::min(json.number("ttl"), k_longest_ttl_ms))};
 }
 
 std::string mode_text(Mode mode, std::size_t slots) {

@@ -16,13 +16,14 @@ namespace klock::redis {
 // The JSON that klock stores for other people, and the scripts' answers about holders. Reading never fails:
 // other hosts wrote it, so malformed parts are left out.
 
-// `mute`: this holder's release wakes nobody.
-std::string details_json(const LockName& lock, const Person& who, bool mute = false);
+// `mute`: this holder's release wakes nobody. `ttl`: its lease; 0: not told.
+std::string details_json(const LockName& lock, const Person& who, bool mute = false, Duration ttl = {});
 
 struct Details {
   std::string name;  // of the lock; empty: unknown
   Person who;
   bool mute = false;
+  Milliseconds ttl{};  // 0: unknown
 };
 Details parse_details(std::string_view json);
 

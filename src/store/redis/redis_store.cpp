@@ -159,13 +159,16 @@ Result<std::vector<Finding>> Store::examine(Duration ttl, Instant deadline, Inte
 
 Status Store::note(const Event& event, Instant deadline, Interrupt interrupt) {
   const LockKeys keys(event.lock.key, prefix_, group_of(event.lock.name, event.group));
+  const std::string reason = event.kind == EventKind::stop_requested
+                                 ? request_json({event.by, event.reason}, event.id)
+                                 : event.reason;
   Client client(site_, keys.key);
   auto noted =
       client.call({scripts::k_note,
                    keys.own(),
                    keys.common(),
                    {event.id, std::string(event_name(event.kind)), mode_text(event.mode, event.slots),
-                    details_json(event.lock, event.who), event.reason}},
+                    details_json(event.lock, event.who), reason}},
                   deadline, interrupt);
   if (!noted) return tl::unexpected(plain_error(std::move(noted).error()));
   return {};

@@ -37,7 +37,7 @@ Session::Session(const Site& site, const std::string& prefix, Claim claim)
       keys_(claim_.lock.key, prefix, group_of(claim_.lock.name, claim_.group)),
       once_key_(claim_.once ? keys_.once_key(claim_.once->key) : std::string()),
       mode_(mode_text(claim_.mode, claim_.slots)),
-      details_(details_json(claim_.lock, claim_.who)),
+      details_(details_json(claim_.lock, claim_.who, false, claim_.ttl)),
       ttl_(text(whole(claim_.ttl))),
       waiter_life_(text(waiter_life(claim_.ttl))),
       max_waiters_(claim_.max_waiters ? std::to_string(*claim_.max_waiters) : std::string()),

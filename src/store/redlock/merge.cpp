@@ -37,7 +37,10 @@ Holder merge_holder(const std::vector<const Holder*>& seen, std::size_t servers)
   merged.servers = seen.size();
   merged.expires_in = majority_time(seen, servers, &Holder::expires_in);
   merged.held = majority_time(seen, servers, &Holder::held);
-  for (const Holder* holder : seen) merged.fence = std::max(merged.fence, holder->fence);
+  for (const Holder* holder : seen) {
+    merged.fence = std::max(merged.fence, holder->fence);
+    if (holder->stop) merged.stop = holder->stop;
+  }
   return merged;
 }
 

@@ -47,7 +47,7 @@ local function is_end_told(key, id)
   for _, entry in ipairs(entries) do
     local fields = {}
     for i = 1, #entry[2], 2 do fields[entry[2][i]] = entry[2][i + 1] end
-    if fields.id == id and fields.key == key then return ends[fields.event] or false end
+    if fields.id == id and fields.key == key and fields.event ~= 'stop_requested' then return ends[fields.event] or false end
   end
   return false
 end
@@ -60,7 +60,7 @@ local function write_event(what, key, id, mode, details, fence, state, facts, li
     if told or (told == nil and likely) then return end
   end
   local kept_up = is_kept_up(EVENTS, GROUPS, STATS)
-  count(what, state, facts, kept_up)
+  if what ~= 'stop_requested' then count(what, state, facts, kept_up) end
   if not EVENTS then return end
   if fence ~= '' then facts = {'fence', fence, unpack(facts)} end
   local added = redis.pcall('XADD', EVENTS, 'MAXLEN', '~', '10000', '*', 'event', what, 'key', key, 'id', id, 'mode', mode,

@@ -43,6 +43,7 @@ Exit status:
   69        store unreachable
   70, 71    internal error, operating system error
   75        busy: not acquired in the time given (-E changes it)
+  76        a holder is overdue (--overdue)
   77, 78    store refused us, configuration wrong
   79        the lease was lost or forced while the command ran
   124       --max-hold reached
@@ -93,6 +94,7 @@ Exit status:
   69        store unreachable
   70, 71    internal error, operating system error
   75        busy: not acquired in the time given (-E changes it)
+  76        a holder is overdue (--overdue)
   77, 78    store refused us, configuration wrong
   128+S     interrupted by signal S while waiting
 )=";

@@ -7,7 +7,9 @@
 #include "commands/make_claim.hpp"
 #include "commands/old_spelling.hpp"
 #include "commands/outage.hpp"
+#include "commands/overdue.hpp"
 #include "commands/own_hold.hpp"
+#include "commands/script_keeper.hpp"
 #include "commands/waiting.hpp"
 #include "commands/waiting_line.hpp"
 #include "output/human_time.hpp"
@@ -87,9 +89,10 @@ class ShellAcquisition {
     claim_ = std::move(claim);
     claim_.ttl = request_.maintenance.value_or(settings_.ttl.value);
     claim_.detached = !is_kept(request_);
+    claim_.reclaim = !claim_.detached && settings_.on_gone.value == OnGone::reclaim;
     claim_.for_script = true;
-    claim_.who =
-        describe_self(request_.maintenance ? "maintenance" : shell_.program(), settings_.message.value);
+    claim_.who = describe_self(request_.maintenance ? k_maintenance_program : shell_.program(),
+                               settings_.message.value);
     // The pid that an administrator should look for. A detached hold has none, because it outlives the shell.
     claim_.who.pid = claim_.detached ? 0 : shell_.pid();
     return context().store->accepts(claim_);
@@ -102,6 +105,7 @@ class ShellAcquisition {
     policy.is_own = [this](const Busy& busy) {
       return without_token_.is_in_the_way(context(), claim_, busy);
     };
+    policy.is_overdue = [&](Busy& busy) { return overdue_.check(context(), claim_, busy, interrupt); };
     WaitingLine line(context().say, request_.name, context().store->describe(), begun);
     const WaitObserver observer = [&](const Busy& busy) { return std::min(line(busy), shell_.look()); };
     for (;;) {
@@ -141,8 +145,9 @@ class ShellAcquisition {
                                  "klock release " + request_.name + " releases it"));
         return {busy_status()};
       }
-      if (!without_token_.report(context(), request_.name, true, busy_status()))
-        report_busy(context(), request_.name, *busy, settings_.wait.value != Duration::zero(), busy_status());
+      if (without_token_.report(context(), request_.name, true, busy_status())) return {busy_status()};
+      if (overdue_.found()) return {overdue_.report(context(), request_)};
+      report_busy(context(), request_.name, *busy, settings_.wait.value != Duration::zero(), busy_status());
       return {busy_status()};
     }
     if (!shell_.has_ended()) return report_interruption(context(), request_.name, signals_);
@@ -267,6 +272,7 @@ class ShellAcquisition {
   Claim claim_;
   std::unique_ptr<LockSession> session_;
   bool own_ = false;  // held by this shell itself, as its token shows
+  Overdue overdue_;
   OwnHold without_token_{OwnHold::Purpose::acquire, Interrupt{signals_.fd()}};
 };
 

@@ -2,6 +2,7 @@
 #include "commands/flock_keeper.hpp"
 #include "commands/make_claim.hpp"
 #include "commands/outage.hpp"
+#include "commands/overdue.hpp"
 #include "commands/own_hold.hpp"
 #include "commands/plan.hpp"
 #include "commands/run.hpp"
@@ -122,11 +123,13 @@ class Flock {
     const Interrupt interrupt{signals.fd()};
     Outage outage(context_, !context_.store->has_leases());
     OwnHold own(OwnHold::Purpose::flock, interrupt);
+    Overdue overdue;
     HeldLock hold{claim.lock.name, nullptr, {}};
     const auto take = [&] {
       const Context& context = outage.context();
       WaitPolicy policy = wait_policy(context.settings, BootClock::now());
       policy.is_own = [&](const Busy& busy) { return own.is_in_the_way(context, claim, busy); };
+      policy.is_overdue = [&](Busy& busy) { return overdue.check(context, claim, busy, interrupt); };
       outage.observe(policy);
       line.fit(policy);
       WaitingLine waiting(context.say, hold.name, context.store->describe(), BootClock::now());
@@ -135,9 +138,10 @@ class Flock {
     };
     KLOCK_TRY(acquisition, outage.acquire_or_fall_back({claim}, take));
     if (const auto* busy = std::get_if<Busy>(&acquisition)) {
+      const auto own_status = own.report(context_, hold.name, true, request_.busy_status);
+      if (!own_status && overdue.found()) return Interruption{overdue.report(outage.context(), request_)};
       line.on_busy(*busy);
-      return Interruption{
-          own.report(context_, hold.name, true, request_.busy_status).value_or(request_.busy_status)};
+      return Interruption{own_status.value_or(request_.busy_status)};
     }
     if (!std::holds_alternative<Lease>(acquisition)) return interruption(SIGTERM);
     hold.lease = std::get<Lease>(acquisition);

@@ -43,6 +43,18 @@ FlockLine::~FlockLine() {
   if (give_back_) file_.unlock();
 }
 
+// Only the store knows since when the file is locked.
+bool FlockLine::has_overdue_holder() {
+  if (context_.settings.overdue.value == Duration::zero()) return false;
+  LockState state;
+  if (const auto path = file_.path(); path && !path->empty()) {
+    const std::string name = flock_name(*path);
+    const LockName lock{name, context_.settings.prefix.value + name};
+    state = context_.store->inspect(lock, store_deadline(context_.settings), {}).value_or(LockState{});
+  }
+  return overdue_.check(context_, state, request_.mode);
+}
+
 Result<std::optional<int>> FlockLine::await_file() {
   const auto before = file_.is_inherited() ? lock_of_descriptor(0, fd()) : std::nullopt;
   auto locked = file_.lock(is_shared(), begun_);
@@ -54,7 +66,12 @@ Result<std::optional<int>> FlockLine::await_file() {
                               "lock the file only once"));
       return request_.busy_status != k_exit_ok ? request_.busy_status : k_exit_no;
     }
-    locked = file_.lock(is_shared(), limit_);
+    for (bool is_over = limit_ == begun_; locked && !*locked;) {
+      if (has_overdue_holder()) return overdue_.report(context_, request_);
+      if (is_over) break;
+      locked = file_.lock(is_shared(), std::min(limit_, overdue_.next_check()));
+      is_over = BootClock::now() >= limit_;
+    }
   }
   KLOCK_CHECK(locked);
   if (!*locked) return report_busy_file();
@@ -103,6 +120,8 @@ void FlockLine::fit(WaitPolicy& policy) const {
   policy.wait = BootClock::now() < limit_ && context_.store->has_leases();
   policy.limit = limit_;
   if (!policy.wait || limit_ != k_never) policy.is_own = nullptr;
+  // There the file's lock excludes, and we have it.
+  if (!context_.store->has_leases()) policy.is_overdue = nullptr;
 }
 
 void FlockLine::on_busy(const Busy& busy) const {

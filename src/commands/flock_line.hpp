@@ -4,6 +4,7 @@
 #include "commands/commands.hpp"
 #include "commands/context.hpp"
 #include "commands/hold.hpp"
+#include "commands/overdue.hpp"
 #include "flock/flock_file.hpp"
 #include "util/file_locks.hpp"
 
@@ -49,6 +50,7 @@ class FlockLine {
   bool is_shared() const { return request_.mode == Mode::shared; }
   std::string place() const { return context_.store->describe() + " " + context_.settings.prefix.value; }
   Result<std::optional<int>> await_file();
+  bool has_overdue_holder();
   bool is_left_to_others() const;
   int report_busy_file() const;
 
@@ -60,6 +62,7 @@ class FlockLine {
   const Instant limit_;
   std::string name_;              // in the store
   std::optional<FileLock> lock_;  // nullopt: /proc does not show it
+  Overdue overdue_;
   bool give_back_ = false;
 };
 

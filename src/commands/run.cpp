@@ -10,6 +10,7 @@
 #include "commands/locks.hpp"
 #include "commands/old_spelling.hpp"
 #include "commands/outage.hpp"
+#include "commands/overdue.hpp"
 #include "commands/own_hold.hpp"
 #include "commands/plan.hpp"
 #include "commands/release.hpp"
@@ -135,6 +136,9 @@ class Run {
     WaitPolicy policy = wait_policy(settings_, begun_);
     outage_.observe(policy);
     policy.is_own = [this](const Busy& busy) { return own_.is_in_the_way(context(), asked_claim(), busy); };
+    policy.is_overdue = [this](Busy& busy) {
+      return overdue_.check(context(), asked_claim(), busy, Interrupt{signals_.fd()});
+    };
     if (flock_) flock_->fit(policy);
     for (;;) {
       job.reset();  // the guard of an earlier attempt may know another store
@@ -217,6 +221,10 @@ class Run {
     if (const auto* busy = std::get_if<Busy>(&acquisition)) {
       const int status = settings_.conflict_exit_code.value;
       const auto own = own_.report(context(), failed_name(), waits(), status);
+      if (!own && overdue_.found()) {
+        verdict_.settle("overdue", overdue_.report(context(), request_));
+        return {};
+      }
       if (flock_)
         flock_->on_busy(*busy);
       else if (!own)
@@ -360,6 +368,7 @@ class Run {
   FlockLine* const flock_;  // nullptr: `klock run`
   Outage outage_;
   OwnHold own_{flock_ ? OwnHold::Purpose::flock : OwnHold::Purpose::run, Interrupt{signals_.fd()}};
+  Overdue overdue_;
   Fd shown_;  // for a klock within the command that has lost its environment
   const Instant begun_ = BootClock::now();
   Duration waited_{};

@@ -17,6 +17,8 @@ constexpr int k_latency_factor = 3;
 // Enough to send the request to a store that does not answer.
 constexpr Duration k_parting_time = milliseconds(20);
 
+constexpr char k_own_hold_reason[] = "its own caller holds the lock";
+
 class Wait {
  public:
   Wait(LockSession& session, const WaitPolicy& policy, Interrupt interrupt, const WaitObserver& observer)
@@ -38,9 +40,14 @@ class Wait {
       if (auto* done = std::get_if<Completed>(&*attempt)) return give_up(std::move(*done));
       busy_ = std::get<Busy>(std::move(*attempt));
       pauses_.restart();
+      const bool overdue = is_overdue();
       if (!policy_.wait || busy_->full) {
         is_own();  // for the caller's message
         return Acquisition(*busy_);
+      }
+      if (overdue) {
+        session_.explain_end(EventKind::timed_out, is_own() ? k_own_hold_reason : "its holder is overdue");
+        return give_up(*busy_);
       }
       if (auto end = sleep()) return std::move(*end);
     }
@@ -50,6 +57,7 @@ class Wait {
   using End = std::optional<Result<Acquisition>>;
 
   bool is_own() const { return policy_.is_own && policy_.is_own(*busy_); }
+  bool is_overdue() { return policy_.is_overdue && policy_.is_overdue(*busy_); }
 
   Result<Acquisition> give_up(Acquisition outcome) {
     session_.withdraw(BootClock::now() + request_time_);
@@ -60,7 +68,11 @@ class Wait {
   Result<Acquisition> look_last() {
     auto last = session_.attempt(false, policy_.request_deadline(request_time_), interrupt_);
     if (last && std::holds_alternative<Lease>(*last)) return Acquisition(std::get<Lease>(*last));
-    if (last && std::holds_alternative<Busy>(*last)) return Acquisition(std::get<Busy>(*std::move(last)));
+    if (last && std::holds_alternative<Busy>(*last)) {
+      busy_ = std::get<Busy>(*std::move(last));
+      is_overdue();  // for the caller's message
+      return Acquisition(*busy_);
+    }
     session_.explain_end(last ? EventKind::gave_up : EventKind::timed_out, {});
     if (last && std::holds_alternative<Completed>(*last))
       return give_up(std::get<Completed>(*std::move(last)));
@@ -117,7 +129,7 @@ class Wait {
       if (BootClock::now() >= ask_own) {
         ask_own = k_never;
         if (is_own()) {
-          session_.explain_end(EventKind::gave_up, "its own caller holds the lock");
+          session_.explain_end(EventKind::gave_up, k_own_hold_reason);
           return give_up(*busy_);
         }
       }

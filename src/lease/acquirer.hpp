@@ -39,6 +39,10 @@ struct WaitPolicy {
   // once. The answer is costly, so a waiter asks only from `ask_own_from` on.
   std::function<bool(const Busy& busy)> is_own = {};
   Instant ask_own_from{};
+
+  // Asked whenever the lock is found busy. True: the outcome is Busy at once. It may bring Busy::look_again
+  // forward, to be asked again then.
+  std::function<bool(Busy& busy)> is_overdue = {};
 };
 
 // The result of acquire(). Busy: not acquired in the time given, or the queue is `full`; it describes the

@@ -32,6 +32,9 @@ struct Person {
   std::string command = {};  // the whole command line, only with --record-command full
 };
 
+// Person::program of a hold of `acquire --for`.
+inline constexpr char k_maintenance_program[] = "maintenance";
+
 // The name in /etc/passwd, or else "uid N".
 std::string user_name(uid_t uid);
 

@@ -19,6 +19,7 @@ enum ExitStatus : int {
   k_exit_system = 71,
   k_exit_no_room = 73,
   k_exit_busy = 75,
+  k_exit_overdue = 76,
   k_exit_refused = 77,
   k_exit_config = 78,
   k_exit_lost = 79,

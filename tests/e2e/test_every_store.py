@@ -57,6 +57,16 @@ def let_go(holder):
 
 
 @everywhere
+def test_a_hung_holder_is_overdue(store):
+    holder = store.hold("n")
+    assert store.run("run", "-n", "--overdue", "1h", "n", "--", "true").status == 75
+    for waiting in [], ["-n", "-E", "0"]:
+        done = store.run("run", "--overdue", "300ms", *waiting, "n", "--", "true")
+        assert done.status == 76 and f"pid {holder.pid} " in done.err
+    let_go(holder)
+
+
+@everywhere
 def test_a_stuck_holder_is_seen_and_freed(store, kind):
     holder = store.hold("n", "-m", "weekly")
     busy = store.run("run", "-n", "n", "--", "true")

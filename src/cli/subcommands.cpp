@@ -79,9 +79,9 @@ Exit status:
 
 constexpr std::string_view k_acquire_notes =
     R"=(In a script:
-  eval "$(klock acquire NAME)" || exit
+  lock=$(klock acquire NAME) && eval "$lock" || exit
 In fish:
-  klock acquire --shell fish NAME | source; or exit
+  set lock (klock acquire --shell fish NAME); and eval $lock; or exit
 It prints assignments of KLOCK_NAME, KLOCK_TOKEN, KLOCK_FENCE, KLOCK_MODE,
 KLOCK_HELD and KLOCK_PLACES. If it fails, it prints a command that fails with
 the same exit status.

@@ -3,7 +3,6 @@
 #include "commands/commands.hpp"
 #include "commands/hold_advice.hpp"
 #include "commands/hold_places.hpp"
-#include "commands/keeper.hpp"
 #include "commands/make_claim.hpp"
 #include "commands/old_spelling.hpp"
 #include "commands/outage.hpp"
@@ -33,7 +32,6 @@ namespace {
 using std::chrono::seconds;
 
 constexpr Duration k_local_release = seconds(5);
-constexpr Duration k_least_clean_up = seconds(15);  // half of what force-release waits
 
 bool is_kept(const AcquireRequest& request) {
   return request.keeper && !request.maintenance;
@@ -157,11 +155,9 @@ class ShellAcquisition {
 
   Result<Interruption> hand_over(const Lease& lease) {
     std::unique_ptr<ReturnWatch> watch;  // the keeper's, not ours
-    auto keeper = Keeper::start(
-        {*session_, claim_.token.id(), lease, settings_.ttl.value, kill_after_within_lease(settings_),
-         std::max(settings_.kill_after.value, k_least_clean_up), shell_, signal_,
-         settings_.on_lost.value == OnLost::stop, [this](auto& what, auto& hint) { tell(what, hint); },
-         [&] { watch = watch_return(); }});
+    auto keeper = ScriptKeeper::start(
+        {context(), request_.name, *session_, lease, claim_.token.id(), [&] { watch = watch_return(); }},
+        shell_, signal_);
     if (!keeper) {
       release(lease);
       return tl::unexpected(std::move(keeper).error());
@@ -220,8 +216,9 @@ class ShellAcquisition {
          "to release it: KLOCK_TOKEN=" + token_text({claim_.token, outage_.fallback()}) + " " +
              command("release"));
     if (request_.maintenance) return;
-    const char* const usual =
-        request_.shell == Shell::fish ? "klock acquire ... | source" : "eval \"$(klock acquire ...)\"";
+    const char* const usual = request_.shell == Shell::fish
+                                  ? "set lock (klock acquire ...); and eval $lock; or exit"
+                                  : "lock=$(klock acquire ...) && eval \"$lock\" || exit";
     context().say.tell(about(request_.name, "the variables above are not set in this shell", {},
                              std::string("next time use ") + usual));
   }

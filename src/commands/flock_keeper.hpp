@@ -1,40 +1,41 @@
 // SPDX-License-Identifier: MIT
+// The keeper of a hold that lasts as long as a file's lock (`klock flock`); see keeper.hpp.
 #pragma once
 
-#include "commands/context.hpp"
-#include "commands/locks.hpp"
+#include "commands/keeper.hpp"
 #include "flock/keeper_socket.hpp"
 #include "flock/lock_watch.hpp"
 
 namespace klock {
 
-struct FlockKeeperOptions {
-  const Context& context;
-  HeldLock& hold;
-  std::string id;  // of the hold
-  LockWatch& watch;
-  KeeperSocket& socket;
-  int signal;  // for a stop
-};
+// How to stop the processes that work under `lock`: those that have its descriptor, and their descendants in
+// the same session, since ksh and Python do not pass descriptors on.
+StopPlan stop_plan_for_file(const FileLock& lock, int signal, Duration grace);
 
-// Turns this process into the keeper of a hold that lasts as long as a file's lock: it renews until the lock
-// has ended, releases, and exits. If the lease is lost or about to end, on a forced release, and on SIGTERM,
-// it first stops the processes that have the file's lock.
-//
-// Closes the descriptors that are not close-on-exec, and then sends one byte to `ready`, a socket. Returns
-// only if it cannot start; nothing has changed then. Precondition: this process does not lead a process
-// group.
-Error keep_while_locked(const FlockKeeperOptions& options, Fd& ready);
+// The work under a file's lock. The lock cannot be taken from its processes, so the keeper stops them on
+// SIGTERM too.
+class LockedFile final : public KeptWork {
+ public:
+  // The references must outlive this. `signal` and `grace` are for a stop.
+  LockedFile(LockWatch& watch, KeeperSocket& socket, int signal, Duration grace)
+      : watch_(watch), socket_(socket), signal_(signal), grace_(grace) {}
 
-// A child process that is to call keep_while_locked(), and the line for its byte.
-struct KeeperFork {
-  pid_t pid;  // 0: we are the child
-  Fd line;
+  std::array<int, 2> fds() const override { return {socket_.fd(), watch_.fd()}; }
+  Instant next_look() const override { return watch_.next_look(); }
+  const char* end(bool is_stopping) override;
+  bool may_release() const override { return false; }
+  StopPlan stop_plan() const override { return stop_plan_for_file(watch_.lock(), signal_, grace_); }
+  std::string describe_stop() const override { return "stopping the processes that hold the file"; }
+  bool is_visible() const override { return true; }  // what we do not see keeps the file locked
+  Fd open_stderr() const override;
+  void close() override;
 
-  // Errors: system.
-  static Result<KeeperFork> make();
-  // In the parent. Blocks until the child keeps the hold (nullopt) or has ended (its wait status).
-  std::optional<int> await() const;
+ private:
+  LockWatch& watch_;
+  KeeperSocket& socket_;
+  const int signal_;
+  const Duration grace_;
+  Fd question_;  // its answer is the release
 };
 
 }  // namespace klock

@@ -6,7 +6,6 @@
 #include "commands/plan.hpp"
 #include "commands/waiting.hpp"
 #include "flock/file_name.hpp"
-#include "flock/lock_users.hpp"
 #include "flock/own_lock.hpp"
 #include "output/stdout.hpp"
 #include "util/exit_status.hpp"
@@ -141,7 +140,7 @@ void FlockLine::on_acquired() {
 }
 
 Error FlockLine::become_keeper_of(const Context& context, HeldLock& hold, const std::string& id, pid_t shell,
-                                  Fd& ready) {
+                                  const Fd& ready) {
   LockWatch watch(file_.proc_path(), {shell, fd(), lock_.value_or(FileLock{})});
   KeeperSocket socket(name_, watch.lock(), place(), id);
   if (shell != 0 && context.store->has_leases() && kill(shell, 0) != 0 && errno == EPERM)
@@ -152,7 +151,8 @@ Error FlockLine::become_keeper_of(const Context& context, HeldLock& hold, const 
   file_.close();
   if (file_.is_inherited()) fcntl(fd(), F_SETFD, 0);  // so that it is closed with the caller's others
   give_back_ = true;                                  // should we get past the next line
-  return keep_while_locked({context, hold, id, watch, socket, stop_signal_}, ready);
+  LockedFile work(watch, socket, stop_signal_, kill_after_within_lease(context.settings));
+  return keep_hold({context, hold.name, *hold.session, hold.lease, id}, work, ready);
 }
 
 bool FlockLine::is_left_to_others() const {
@@ -193,11 +193,9 @@ bool FlockLine::hand_over(const Context& context, HeldLock& hold, const std::str
 void FlockLine::stop_left_behind(Instant deadline) const {
   // The caller's own descriptor is no reason to stop the caller: the exit status tells it.
   if (!lock_ || file_.is_inherited()) return;
-  const Instant kill_at = std::min(deadline, BootClock::now() + context_.settings.kill_after.value);
-  LockUsers users(*lock_);
-  Backoff looks(std::chrono::milliseconds(2), std::chrono::milliseconds(50));
-  for (int signal = stop_signal_; users.signal(signal); signal = BootClock::now() < kill_at ? 0 : SIGKILL)
-    sleep_until(BootClock::now() + looks.next(), {});
+  ProcessStop stop(stop_plan_for_file(*lock_, stop_signal_, context_.settings.kill_after.value));
+  for (Instant next = stop.tend(deadline); stop.any_alive() && !stop.is_stuck(); next = stop.tend(deadline))
+    sleep_until(next, {});
 }
 
 }  // namespace klock

@@ -34,9 +34,9 @@ class FlockLine {
   void on_busy(const Busy& busy) const;
   void on_acquired();
 
-  // Instead of a command: see keep_while_locked(). `shell` has the descriptor too.
+  // Instead of a command: see keep_hold(). `shell` has the descriptor too.
   Error become_keeper_of(const Context& context, HeldLock& hold, const std::string& id, pid_t shell,
-                         Fd& ready);
+                         const Fd& ready);
 
   // After the command. True: other processes still have the file's lock, and a keeper has taken `hold` over.
   // If klock has stopped the command, they are stopped too; that blocks for kill-after. Precondition: the

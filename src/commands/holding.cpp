@@ -3,12 +3,14 @@
 #include "commands/commands.hpp"
 #include "commands/context.hpp"
 #include "commands/hold_advice.hpp"
-#include "commands/keeper.hpp"
 #include "commands/old_spelling.hpp"
 #include "commands/outage.hpp"
+#include "commands/script_keeper.hpp"
 #include "commands/tokens.hpp"
 #include "config/duration.hpp"
 #include "util/exit_status.hpp"
+
+#include <poll.h>
 
 #include <algorithm>
 
@@ -96,8 +98,12 @@ class Holding {
 
   Result<int> release() {
     if (known_.fallback == Fallback::unlocked) end_keepers(known_.token.id());
+    // One deadline for both requests. If the first fails, the release says why.
+    const Instant deadline = store_deadline(context_.settings);
+    if (const auto held = session_->confirm(deadline, {}); held && release_through_keeper(*held))
+      return k_exit_ok;
     session_->explain_end(EventKind::gave_up, "klock release");
-    KLOCK_TRY(released, session_->release(store_deadline(context_.settings), {}));
+    KLOCK_TRY(released, session_->release(deadline, {}));
     if (released == Released::done) return k_exit_ok;
     if (const auto still = session_->confirm(store_deadline(context_.settings), {});
         still && std::holds_alternative<Renewed>(*still))
@@ -112,6 +118,23 @@ class Holding {
   }
 
  private:
+  // During a forced release a trap may call us while the step that it has interrupted still runs. The keeper
+  // knows when that step has ended. False: no stop is under way, or the keeper is not on this host.
+  bool release_through_keeper(const Renewal& renewal) const {
+    const auto* held = std::get_if<Renewed>(&renewal);
+    if (held == nullptr || !held->stop || held->stop->released) return false;
+    const std::vector<OtherProcess> keepers = end_keepers(known_.token.id());
+    if (keepers.empty()) return false;
+    const OtherProcess& keeper = keepers.front();
+    const Instant limit = store_deadline(context_.settings) + context_.settings.kill_after.value;
+    while (!keeper.has_ended() && BootClock::now() < limit)
+      wait_ready(keeper.fd(), POLLIN, std::min(limit, keeper.look()), {});
+    if (!keeper.has_ended())
+      context_.say.tell(
+          line("a step of the script still runs", "the lock is released when that step has ended"));
+    return true;
+  }
+
   std::string line(const std::string& what, const std::string& hint) const {
     return about(request_.name, what, store_.describe(), hint);
   }

@@ -1,240 +1,227 @@
 // SPDX-License-Identifier: MIT
 #include "commands/keeper.hpp"
 
-#include "config/duration.hpp"
+#include "commands/lease_advice.hpp"
+#include "commands/unstoppable.hpp"
 #include "lease/hold_mark.hpp"
 #include "lease/renewer.hpp"
-#include "output/message.hpp"
 #include "supervise/keeper_process.hpp"
-#include "supervise/others_stderr.hpp"
-#include "supervise/process_kind.hpp"
-#include "supervise/signals.hpp"
 #include "util/descriptors.hpp"
-#include "util/procfs.hpp"
 
-#include <fcntl.h>
 #include <poll.h>
-#include <signal.h>
 #include <sys/socket.h>
 #include <sys/timerfd.h>
 #include <sys/wait.h>
-#include <unistd.h>
 
 #include <algorithm>
-#include <array>
 #include <atomic>
 #include <cerrno>
 
 namespace klock {
 namespace {
 
-using std::chrono::milliseconds;
-using std::chrono::seconds;
+// SIGKILL comes a twentieth of the lease before its end, but no earlier than this: finding the processes
+// takes time too.
+constexpr Duration k_longest_kill_margin = std::chrono::milliseconds(500);
+constexpr Duration k_release_time = std::chrono::seconds(10);
 
-constexpr Duration k_release_time = seconds(10);
-constexpr char k_shell_ended[] = "the shell has ended";
-constexpr char k_word = '\n';  // over the socket: "ready", and then "confirmed"
-
-class KeeperProcess {
+class Keeper {
  public:
-  KeeperProcess(Fd line, const KeeperOptions& options)
+  Keeper(const KeeperOptions& options, KeptWork& work)
       : options_(options),
-        line_(std::move(line)),
+        settings_(options.context.settings),
+        work_(work),
         deadline_(options.lease.deadline),
         renewer_(
-            options.session, options.lease, options.ttl,
+            options.session, options.lease, settings_.ttl.value,
             [this](Instant deadline) { deadline_.store(deadline); }, Renewer::WhenAsked::go_on) {}
 
-  [[noreturn]] void run() {
-    if (!settle()) _exit(1);
-    if (options_.begin) options_.begin();
-    for (;;) {
-      arm_timer(timer_.get(), std::min(next_due(), options_.shell.look()));
-      std::array<pollfd, 5> fds{pollfd{terminate_.get(), POLLIN, 0}, pollfd{options_.shell.fd(), POLLIN, 0},
-                                pollfd{line_.get(), POLLIN, 0}, pollfd{renewer_.event_fd(), POLLIN, 0},
-                                pollfd{timer_.get(), POLLIN, 0}};
-      if (poll(fds.data(), fds.size(), -1) < 0) continue;
-      if (fds[0].revents != 0 || fds[1].revents != 0)
-        release_and_end(options_.shell.has_ended() ? k_shell_ended : "the keeper was ended by TERM");
-      if (fds[2].revents != 0) hear();
-      if (fds[3].revents != 0)
-        for (const RenewalEvent& event : renewer_.take_events())
-          std::visit([this](const auto& one) { on(one); }, event);
-      on_time(BootClock::now());
-    }
-  }
-
- private:
-  bool settle() {
-    terminate_ = become_keeper(options_.shell.fd());
-    timer_.reset(timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK));
-    const Status ready = prepare();
-    const std::string said =
-        ready ? std::string(1, k_word) : ready.error().what + k_word + ready.error().hint;
-    return send(line_.get(), said.data(), said.size(), MSG_NOSIGNAL) > 0 && ready;
-  }
-
   Status prepare() {
-    if (!terminate_ || !timer_) return system_failure("the keeper could not start", errno);
-    mark_ = mark_hold(options_.id);
+    timer_ = off_standard(Fd(timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK)));
+    if (timer_) terminate_ = off_standard(open_terminate());
+    if (!timer_ || !terminate_) return system_failure("the keeper could not start", errno);
+    mark_ = off_standard(mark_hold(options_.id));
     if (!mark_) return system_failure("the keeper could not start: memfd_create", errno);
     return renewer_.reserve();
   }
 
-  void hear() {
-    char word = 0;
-    const ssize_t got = read(line_.get(), &word, 1);
-    if (got < 0 && errno == EINTR) return;
-    if (got != 1) release_and_end("klock died before the shell had its lock");
-    line_.reset();
+  [[noreturn]] void run(const Fd& ready) {
+    become_keeper(timer_.get());
+    send(ready.get(), "\n", 1, MSG_NOSIGNAL);
+    if (options_.begin) options_.begin();
+    for (;;) {
+      const bool is_terminated = sleep();
+      if (ended_ == nullptr) ended_ = work_.end(stop_.has_value());
+      if (ended_ != nullptr && !stop_) release_and_exit(ended_);
+      if (is_terminated) on_terminate();
+      for (const RenewalEvent& event : renewer_.take_events())
+        std::visit([this](const auto& one) { on(one); }, event);
+      const Instant now = BootClock::now();
+      if (now >= start_at_) start_at_ = renewer_.start_or_look() ? k_never : now + k_start_again;
+      if (now >= stop_time()) stop_for_outage();
+      if (stop_) tend_stop();
+    }
   }
 
-  Instant next_due() const { return std::min({start_at_, warn_at(), release_at_, kill_at_}); }
+ private:
+  // Until there is something to do. True: SIGTERM has come.
+  bool sleep() {
+    const bool goes_on = ended_ == nullptr;
+    arm_timer(timer_.get(),
+              std::min({start_at_, stop_time(), tend_at_, goes_on ? work_.next_look() : k_never}));
+    const std::array<int, 2> work = goes_on ? work_.fds() : std::array{-1, -1};
+    std::array<pollfd, 5> fds{pollfd{terminate_.get(), POLLIN, 0}, pollfd{renewer_.event_fd(), POLLIN, 0},
+                              pollfd{timer_.get(), POLLIN, 0}, pollfd{work[0], POLLIN, 0},
+                              pollfd{work[1], POLLIN, 0}};
+    return poll(fds.data(), fds.size(), -1) > 0 && fds[0].revents != 0;
+  }
 
-  // When the shell has to be told that the lease will end, if nothing else extends it.
-  Instant warn_at() const {
+  bool stops_when_lost() const { return settings_.on_lost.value == OnLost::stop; }
+
+  Instant before_deadline(Duration time) const {
     const Instant deadline = deadline_.load();
-    if (!options_.signal_when_lost || deadline == k_never || release_at_ != k_never) return k_never;
-    return deadline - options_.grace;
+    const Duration margin = std::min(settings_.ttl.value / 20, k_longest_kill_margin);
+    return stops_when_lost() && deadline != k_never ? deadline - std::max(time, margin) : k_never;
+  }
+  // Without another renewal: when the work has to be told to stop, and when it has to be killed.
+  Instant stop_time() const { return stop_ ? k_never : before_deadline(kill_after_within_lease(settings_)); }
+  Instant kill_limit() const { return before_deadline({}); }
+
+  void on_terminate() {
+    terminate_.reset();
+    if (!work_.may_release()) return stop("the keeper was sent TERM");
+    on_release("the keeper was ended by TERM");
   }
 
-  void on_time(Instant now) {
-    if (now >= start_at_) start_at_ = renewer_.start_or_look() ? k_never : now + k_start_again;
-    if (now >= release_at_) release_and_end("the lease could not be renewed");
-    if (now >= kill_at_) kill_shell();
-    if (now < warn_at()) return;
-    tell("the lease ends in " + format_duration(std::chrono::floor<milliseconds>(deadline_.load() - now)) +
-             " and could not be renewed",
-         signalled());
-    options_.shell.send(shell_signal());
-    release_at_ = deadline_.load();
-    renewer_.stop();
+  // A trap may release while the step that we are stopping still runs.
+  void on_release(const char* why) {
+    if (!stop_) release_and_exit(why);
+    stop_->spare_shell();
+    ended_ = why;
   }
 
   void on(const Trouble& trouble) {
-    tell("the lease can't be renewed just now: " + trouble.error.what, "trying again");
+    const Instant stop = stop_time();
+    tell("the lease can't be renewed just now: " + trouble.error.what,
+         stop == k_never ? "trying again" : describe_countdown("the work is stopped", stop));
   }
   void on(const Recovered&) { tell("the lease is renewed again", {}); }
   void on(const Reclaimed&) {}
-  void on(const Lost& lost) {
-    const bool by_token = lost.removed && lost.removed->released;
-    const bool wanted = options_.signal_when_lost || lost.removed;
-    if (lost.removed && !by_token)
-      tell(*lost.removed);
-    else if (!by_token && release_at_ == k_never)
-      tell("the lease was lost: " + lost.why, wanted ? signalled() : "");
-    if (!by_token && wanted && release_at_ == k_never) options_.shell.send(shell_signal());
-    _exit(0);  // nothing of ours is left to release
-  }
   void on(const StopAsked& asked) {
-    if (asked.request.released) release_and_end("klock release");
-    tell(asked.request);
-    // The hold stays while the shell lives. Only a shell that handles the signal needs time to clean up.
-    const auto shell = facts_of(options_.shell.pid());
-    const bool hears = shell && !shell->ignores(shell_signal()) && !is_interactive_shell(*shell);
-    options_.shell.send(shell_signal());
-    kill_at_ = std::min(kill_at_, BootClock::now() + (hears ? options_.clean_up : options_.grace));
+    if (asked.request.released && work_.may_release()) return on_release("klock release");
+    stop(describe_release(asked.request));
+  }
+  void on(const Lost& lost) {
+    lost_ = true;
+    if (lost.removed && lost.removed->released && work_.may_release()) {
+      if (!stop_) _exit(0);  // the release is logged, and nothing of ours is left
+      return on_release("klock release");
+    }
+    if (lost.removed) return stop(describe_release(*lost.removed));
+    const std::string why = "the lease was lost: " + lost.why;
+    if (stops_when_lost() || stop_) return stop(why, lost.expired ? advise_longer_lease(settings_) : "");
+    tell(why, "other hosts can take the lock now (--on-lost warn)");
+    release_and_exit(why);
   }
 
-  void kill_shell() {
-    kill_at_ = k_never;
-    tell("this shell still runs after the forced release", "it is sent SIGKILL");
-    if (!options_.shell.send(SIGKILL) && !options_.shell.has_ended())
-      release_and_end("the shell is another user's and could not be stopped");
+  void stop_for_outage() {
+    expired_ = true;
+    stop("the lease could not be renewed in time", advise_longer_lease(settings_));
   }
 
-  // Interactive shells ignore TERM. On HUP they end, and their jobs with them.
-  int shell_signal() const {
-    const auto shell = facts_of(options_.shell.pid());
-    return options_.signal == SIGTERM && shell && is_interactive_shell(*shell) ? SIGHUP : options_.signal;
+  void stop(const std::string& why, const std::string& advice = {}) {
+    if (stop_) return;
+    why_ = why;
+    last_stderr_ = work_.open_stderr();
+    is_blind_ = !work_.is_visible();
+    std::string hint = work_.describe_stop();
+    if (is_blind_) hint += "; /proc does not show what it has started, so that may still run";
+    // The message comes first, so that it stands before the output of a trap.
+    tell(why, advice.empty() ? hint : hint + "; " + advice);
+    stop_.emplace(work_.stop_plan());
   }
 
-  std::string signalled() const { return "this shell is sent SIG" + signal_name(shell_signal()); }
-
-  void tell(const StopRequest& order) { tell(describe_release(order), signalled()); }
-
-  void tell(const std::string& what, const std::string& hint) {
-    const Fd shells = stderr_.open();
-    if (!shells || dup2(shells.get(), STDERR_FILENO) < 0) return;
-    options_.tell(what, hint);
-    release_standard(options_.shell.fd());
+  void tend_stop() {
+    if (stop_->is_shell_overdue(kill_limit()) && !std::exchange(told_kill_, true))
+      tell("this shell has not ended in time", "it is sent SIGKILL");
+    tend_at_ = stop_->tend(kill_limit());
+    if (ended_ != nullptr && !stop_->any_alive())
+      release_and_exit(is_blind_ ? why_ + "; /proc did not show what the shell had started" : why_);
+    if (stop_->refused() != 0 && !std::exchange(told_refusal_, true)) {
+      const Warning warning = warn_of_refusal({stop_->refused(), SIGKILL, Refusal::Of::stop});
+      tell(warning.what, warning.hint);
+    }
+    if (stop_->is_stuck() && lost_) release_and_exit(why_);
   }
 
-  [[noreturn]] void release_and_end(const char* why) {
+  void tell(const std::string& what, const std::string& hint) const {
+    const Fd current = work_.open_stderr();
+    if (dup2((current ? current : last_stderr_).get(), STDERR_FILENO) < 0) return;
+    options_.context.say.tell(about(options_.name, what, options_.context.store->describe(), hint));
+    release_standard(timer_.get());
+  }
+
+  [[noreturn]] void release_and_exit(const std::string& why) {
     renewer_.stop();
     const Instant now = BootClock::now();
     const Instant limit = std::min(deadline_.load(), now + k_release_time);
-    options_.session.explain_end(EventKind::gave_up, why);
-    if (now < limit)
-      static_cast<void>(options_.session.release(limit, {}));
-    else
+    options_.session.explain_end(EventKind::released, why);
+    if (lost_ || expired_ || is_blind_)
+      options_.session.note_lost(why);
+    else if (now >= limit)
       options_.session.note_lost("the lease ended by itself before the release");
+    else
+      static_cast<void>(options_.session.release(limit, {}));
+    work_.close();
     _exit(0);
   }
 
   const KeeperOptions& options_;
-  const OthersStderr stderr_{options_.shell};
-  Fd line_;
+  const Settings& settings_;
+  KeptWork& work_;
   Fd terminate_;
-  Fd mark_;   // the hold is not dead while we live
+  Fd mark_;   // for --stale: the hold is not dead while we live
   Fd timer_;  // counts time in suspend, which poll(2) does not
   std::atomic<Instant> deadline_;
   Renewer renewer_;
-  Instant start_at_{};            // of the renewing
-  Instant release_at_ = k_never;  // set: the shell was told that the lease ends
-  Instant kill_at_ = k_never;     // set: the shell was told of a forced release
+  Instant start_at_{};           // of the renewing
+  const char* ended_ = nullptr;  // why the work has ended
+  std::optional<ProcessStop> stop_;
+  Instant tend_at_ = k_never;
+  Fd last_stderr_;         // for messages during the stop, when the work has none any more
+  std::string why_;        // of the stop
+  bool lost_ = false;      // the store has said so, or the deadline has passed
+  bool expired_ = false;   // the stop was for a lease that could not be renewed
+  bool is_blind_ = false;  // the stop may have missed processes, so the hold does not end cleanly
+  bool told_kill_ = false;
+  bool told_refusal_ = false;
 };
 
 }  // namespace
 
-Result<Keeper> Keeper::start(const KeeperOptions& options) {
+Error keep_hold(const KeeperOptions& options, KeptWork& work, const Fd& ready) {
+  Keeper keeper(options, work);
+  if (auto prepared = keeper.prepare(); !prepared) return std::move(prepared).error();
+  keeper.run(ready);
+}
+
+Result<KeeperFork> KeeperFork::make() {
   std::array<int, 2> ends{};
   if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends.data()) != 0)
-    return system_failure("cannot create a socket to the keeper", errno);
-  Fd ours = off_standard(Fd(ends[0]));
-  Fd keepers = off_standard(Fd(ends[1]));
-  options.session.prepare_fork();
-  const pid_t pid = fork();
-  if (pid < 0) return system_failure("cannot start the keeper", errno);
-  if (pid == 0) {
-    ours.reset();
-    KeeperProcess(std::move(keepers), options).run();
-  }
-  keepers.reset();
-  Keeper keeper(std::move(ours), pid);
-  char word = 0;
-  ssize_t got = -1;
-  do got = read(keeper.line_.get(), &word, 1);
-  while (got < 0 && errno == EINTR);
-  if (got != 1) return failure(ErrorKind::system, "the keeper could not start");
-  if (word == k_word) return keeper;
-  // It says why not, and in a second line what to do.
-  const std::string said = word + read_all(keeper.line_.get(), 1000);
-  const std::size_t end = said.find(k_word);
-  return failure(ErrorKind::system, said.substr(0, end), said.substr(end + 1));
+    return system_failure("cannot start the keeper", errno);
+  Fd parents = off_standard(Fd(ends[0]));
+  Fd childs = off_standard(Fd(ends[1]));
+  const pid_t child = fork();
+  if (child < 0) return system_failure("cannot start the keeper", errno);
+  return KeeperFork{child, std::move(child == 0 ? childs : parents)};
 }
 
-Keeper::~Keeper() {
-  if (!line_) return;
-  line_.reset();
-  while (waitpid(pid_, nullptr, 0) < 0 && errno == EINTR) {
-  }
-}
-
-void end_keepers(std::string_view id) {
-  for (const pid_t pid : all_processes()) {
-    if (!marks_hold(pid, id)) continue;
-    const auto keeper = OtherProcess::open(pid);
-    // Check again: the pid may have been reused before we opened it.
-    if (keeper && marks_hold(pid, id)) keeper->send(SIGTERM);
-  }
-}
-
-Status Keeper::confirm() {
-  if (send(line_.get(), &k_word, 1, MSG_NOSIGNAL) != 1)
-    return system_failure("the keeper has ended already", errno);
-  line_.reset();
-  return {};
+std::optional<int> KeeperFork::await() const {
+  char byte = 0;
+  if (TEMP_FAILURE_RETRY(read(line.get(), &byte, 1)) == 1) return std::nullopt;
+  int status = SIGKILL;
+  TEMP_FAILURE_RETRY(waitpid(pid, &status, 0));
+  return status;
 }
 
 }  // namespace klock

@@ -1,65 +1,75 @@
 // SPDX-License-Identifier: MIT
+// The keeper: the process that keeps a hold after klock itself has ended, for a script (script_keeper.hpp) or
+// for a locked file (flock_keeper.hpp).
 #pragma once
 
-#include "lease/lock_store.hpp"
-#include "supervise/other_process.hpp"
+#include "commands/context.hpp"
+#include "supervise/process_stop.hpp"
 #include "util/fd.hpp"
 
 #include <sys/types.h>
 
+#include <array>
 #include <functional>
+#include <optional>
 #include <string>
-#include <string_view>
 
 namespace klock {
 
+// What a keeper holds its lock for. No call may block for long.
+class KeptWork {
+ public:
+  virtual ~KeptWork() = default;
+
+  // To sleep on: end() is called when one of these is readable (-1: none), and at next_look() at the latest.
+  virtual std::array<int, 2> fds() const = 0;
+  virtual Instant next_look() const = 0;
+  // Why the work has ended, for the log; nullptr while it goes on. `is_stopping`: the keeper is stopping it.
+  virtual const char* end(bool is_stopping) = 0;
+
+  // Whether the work may go on without the lock when SIGTERM or a release by token ends the hold.
+  virtual bool may_release() const = 0;
+  virtual StopPlan stop_plan() const = 0;
+  // What that stop does, for the message.
+  virtual std::string describe_stop() const = 0;
+  // Whether that stop finds all processes of the work.
+  virtual bool is_visible() const = 0;
+
+  // Where the work writes its errors now. The keeper has no standard error of its own, as a pipe that it kept
+  // open would keep its reader waiting. Invalid: there is none to be had.
+  virtual Fd open_stderr() const = 0;
+  // Called after the release, as the last thing that the keeper does.
+  virtual void close() {}
+};
+
 struct KeeperOptions {
+  const Context& context;
+  std::string name;      // of the lock, for messages
   LockSession& session;  // holds the lock; only the keeper uses it from now on
-  std::string id;        // of the hold
   Lease lease;
-  Duration ttl{};
-  Duration grace{};              // between the signal and the end of a lease that can't be renewed
-  Duration clean_up{};           // for a script that hears of a forced release; other shells get `grace`
-  const OtherProcess& shell;     // the owner of the hold
-  int signal = 0;                // sent to the shell when it has to stop
-  bool signal_when_lost = true;  // false: --on-lost warn
-  // Says what happened, and a hint, on standard error, which is the shell's for that time.
-  std::function<void(const std::string& what, const std::string& hint)> tell;
+  std::string id;                    // of the hold
   std::function<void()> begin = {};  // called in the keeper, once it is on its own
 };
 
-// The process that keeps a shell's hold after klock itself has ended: it renews until the shell ends or
-// somebody releases the hold by its token, and then releases. It keeps none of the shell's descriptors, is in
-// a session of its own, and ends with a release on SIGTERM; it ignores other signals.
+// Turns this process into the keeper: it renews the lease until `work` has ended, releases, and exits. It is
+// in a session of its own, and ignores all signals but SIGTERM. On a forced release, and when the lease is
+// lost or about to end, it stops the work, waits until that is dead, and only then releases. A process that
+// it may not kill keeps the lock.
 //
-// When the lease is lost, or cannot be renewed until shortly before its end, or somebody asks for a stop, it
-// signals the shell; on the shell's standard error it says so, who asked, and why. It can't do more: a
-// shell's commands can't be told apart from other processes. After a request to stop the hold stays until the
-// shell has ended, so that nobody overlaps with it; a shell that does not end in time is killed.
-class Keeper {
- public:
-  // Forks it; returns once it has closed all of the shell's descriptors. Blocks for as long as that takes.
-  // Preconditions: one thread, signals blocked. Errors: system; the hold is still the caller's then.
-  static Result<Keeper> start(const KeeperOptions& options);
+// Closes the descriptors that are not close-on-exec, and then sends one byte to `ready`, a socket. Returns
+// only if it cannot start; nothing has changed then. Preconditions: one thread; this process does not lead a
+// process group.
+Error keep_hold(const KeeperOptions& options, KeptWork& work, const Fd& ready);
 
-  // Without confirm() the keeper releases the lock, and this waits for it.
-  ~Keeper();
-  Keeper(Keeper&&) = default;
-  Keeper& operator=(Keeper&&) = delete;
-  Keeper(const Keeper&) = delete;
-  Keeper& operator=(const Keeper&) = delete;
+// A child process that is to call keep_hold(), and the socket for its byte.
+struct KeeperFork {
+  pid_t pid;  // 0: we are the child
+  Fd line;
 
-  // The shell has been told of its hold. Errors: system; the keeper has ended, and nobody renews the hold.
-  Status confirm();
-
- private:
-  Keeper(Fd line, pid_t pid) : line_(std::move(line)), pid_(pid) {}
-
-  Fd line_;  // closed: confirmed, or moved away
-  pid_t pid_;
+  // Errors: system.
+  static Result<KeeperFork> make();
+  // In the parent. Blocks until the child keeps the hold (nullopt) or has ended (its wait status).
+  std::optional<int> await() const;
 };
-
-// Ends the keepers of the hold with this id, which only they know of (--if-unavailable run). Best effort.
-void end_keepers(std::string_view id);
 
 }  // namespace klock

@@ -42,7 +42,7 @@ Result<std::vector<KnownToken>> find_tokens(const std::optional<std::string>& gi
   if (ours == nullptr || *ours == '\0') {
     if (!held.empty()) return std::vector(held.rbegin(), held.rend());
     return failure(ErrorKind::usage, "there is no token: KLOCK_TOKEN is not set",
-                   "eval \"$(klock acquire NAME)\" sets it; or use --token-file FILE");
+                   "lock=$(klock acquire NAME) && eval \"$lock\" sets it; or use --token-file FILE");
   }
   KLOCK_TRY(token, checked(ours, "KLOCK_TOKEN", ErrorKind::config));
   std::vector<KnownToken> tokens{std::move(token)};

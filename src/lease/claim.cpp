@@ -52,15 +52,6 @@ bool is_orphaned_guard(pid_t pid, const std::string& name) {
   return parent != 0 && words_of(parent) != words;  // 0: it has just ended
 }
 
-// Whether a process with this environment was started under the hold with this id.
-bool is_under_hold(const std::string& environment, std::string_view id) {
-  if (environment.find("KLOCK_TOKEN=" + std::string(id)) != std::string::npos) return true;
-  const std::size_t held = environment.find("KLOCK_HELD=");
-  if (held == std::string::npos) return false;
-  const std::size_t end = environment.find('\0', held);
-  return environment.substr(held, end - held).find(id) != std::string::npos;
-}
-
 }  // namespace
 
 // Without the name service: its modules cost more than the rest of a start.

@@ -47,6 +47,19 @@ bool marks_hold(pid_t pid, std::string_view id) {
   return !find_memory_file(pid, mark_name(id)).empty();
 }
 
+bool is_under_hold(const std::string& environment, std::string_view id) {
+  if (environment.find("KLOCK_TOKEN=" + std::string(id)) != std::string::npos) return true;
+  const std::size_t held = environment.find("KLOCK_HELD=");
+  if (held == std::string::npos) return false;
+  const std::size_t end = environment.find('\0', held);
+  return environment.substr(held, end - held).find(id) != std::string::npos;
+}
+
+bool runs_under_hold(pid_t pid, std::string_view id) {
+  return is_under_hold(read_small_file("/proc/" + std::to_string(pid) + "/environ", k_largest_environment),
+                       id);
+}
+
 Fd show_variables(const std::vector<std::string>& variables) {
   const std::string text = join(variables, std::string_view("\0", 1));
   Fd file(memfd_create(k_shown_variables, MFD_CLOEXEC));

@@ -19,6 +19,11 @@ Fd mark_hold(std::string_view id);
 // Whether `pid` has such a mark. False if the process cannot be inspected.
 bool marks_hold(pid_t pid, std::string_view id);
 
+// Whether a process with this environment, as /proc shows it, was started under the hold with this id.
+bool is_under_hold(const std::string& environment, std::string_view id);
+// The same for a living process. False if the process cannot be inspected.
+bool runs_under_hold(pid_t pid, std::string_view id);
+
 // Publishes the variables (NAME=VALUE) that a run gives its command, because after `env -i` they exist
 // nowhere else. Only users who may read the command's environment can see them. Lasts until the descriptor is
 // closed. Best effort.

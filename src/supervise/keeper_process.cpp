@@ -10,7 +10,12 @@
 
 namespace klock {
 
-Fd become_keeper(int harmless) {
+Fd open_terminate() {
+  const sigset_t terminate = only(SIGTERM);
+  return Fd(signalfd(-1, &terminate, SFD_CLOEXEC | SFD_NONBLOCK));
+}
+
+void become_keeper(int harmless) {
   setsid();
   prctl(PR_SET_NAME, k_keeper_name);
   release_standard(harmless);
@@ -20,8 +25,6 @@ Fd become_keeper(int harmless) {
   const sigset_t all = all_signals();
   sigprocmask(SIG_SETMASK, &all, nullptr);
   signal(SIGTERM, SIG_DFL);  // the shell may have had it ignored
-  const sigset_t terminate = only(SIGTERM);
-  return Fd(signalfd(-1, &terminate, SFD_CLOEXEC | SFD_NONBLOCK));
 }
 
 }  // namespace klock

@@ -5,6 +5,7 @@
 #include "util/procfs.hpp"
 #include "util/split.hpp"
 
+#include <signal.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -39,6 +40,7 @@ std::optional<ProcessFacts> facts_of(pid_t pid) {
   facts.name = text.substr(name_at, name_end - name_at);
   facts.state = rest[0][0];
   facts.parent = static_cast<pid_t>(field(4));
+  facts.threads = field(20);
   facts.only_forked = (field(9) & 0x40) != 0;  // PF_FORKNOEXEC
   facts.started = from_kernel(std::chrono::milliseconds(field(22) * 1000 / sysconf(_SC_CLK_TCK)));
   facts.ignored = static_cast<std::uint64_t>(field(33));
@@ -62,6 +64,25 @@ std::vector<ProcessFacts> child_processes(const ProcessFacts& parent) {
     if (auto facts = facts_of(pid); facts && facts->parent == parent.pid)
       children.push_back(*std::move(facts));
   return children;
+}
+
+std::vector<ProcessFacts> all_children(pid_t parent) {
+  std::vector<ProcessFacts> children;
+  if (!is_our_proc()) return children;
+  for (const pid_t pid : Family().children_of(parent))
+    children.push_back(facts_of(pid).value_or(ProcessFacts{.pid = pid, .parent = parent, .name = {}}));
+  return children;
+}
+
+bool is_same_process(const ProcessFacts& one, const ProcessFacts& other) {
+  return one.pid == other.pid && (one.state == 0 || other.state == 0 || one.started == other.started);
+}
+
+bool has_ended(const ProcessFacts& process) {
+  const auto now = facts_of(process.pid);
+  if (!now) return kill(process.pid, 0) != 0 && errno == ESRCH;
+  // A process whose first thread has ended looks like a zombie while the others run.
+  return !is_same_process(process, *now) || ((now->state == 'Z' || now->state == 'X') && now->threads <= 1);
 }
 
 }  // namespace klock

@@ -17,8 +17,9 @@ namespace klock {
 struct ProcessFacts {
   pid_t pid = 0;
   pid_t parent = 0;
-  std::string name;           // of its program or script; at most 15 bytes
-  char state = 0;             // as in ps(1): 'S' waits for something
+  std::string name;  // of its program or script; at most 15 bytes
+  char state = 0;    // as in ps(1): 'S' waits for something
+  std::int64_t threads = 0;
   bool only_forked = false;   // it still runs the program of its parent, as a subshell does
   Instant started{};          // rounded down to a clock tick, 10 ms
   std::uint64_t ignored = 0;  // a bit for each signal from 1 to 31
@@ -36,5 +37,14 @@ std::optional<ProcessFacts> facts_of(pid_t pid);
 std::vector<ProcessFacts> ancestor_processes();
 
 std::vector<ProcessFacts> child_processes(const ProcessFacts& parent);
+// Also the children that /proc lists but hides (hidepid); of those only the pid and the parent are known.
+std::vector<ProcessFacts> all_children(pid_t parent);
+
+// Whether two snapshots are of one process. If /proc hid the process from one of them, the pid decides.
+bool is_same_process(const ProcessFacts& one, const ProcessFacts& other);
+
+// Whether the process of this snapshot has ended by now. A process that /proc hides lives while its pid
+// exists.
+bool has_ended(const ProcessFacts& process);
 
 }  // namespace klock

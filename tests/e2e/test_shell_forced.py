@@ -12,7 +12,7 @@ from support.proc import SLOW, alive, close_terminal, wait_until
 
 def test_the_message_and_the_log_of_the_script_both_stay_whole(store):
     script = shells.start(store, """exec 3>&1 >log 2>&1; echo start; trap 'echo cleaning up; exit 3' TERM
-        eval "$(klock acquire n)" || exit; echo up >&3; while :; do sleep 0.05; done""")
+        eval "$(klock acquire n)" || exit; echo up >&3; while :; do read -t 0.05 line; done""")
     wait_until(lambda: "up" in script.out, what="held")
     assert store.run("force-release", "--yes", "n").status == 0
     assert script.wait() == 3

@@ -2,13 +2,14 @@
 """Commands that run as another user, so that klock cannot stop them. support/become.c stands in for sudo."""
 import os
 import pathlib
+import re
 import shutil
 import signal
 import subprocess
 
 import pytest
 from support.proc import SLOW, alive, guard_of, wait_until
-from support.runner import give_away
+from support.runner import NOBODY, give_away
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="only root can be two users")
 
@@ -68,7 +69,7 @@ def finish(klock, run):
     assert alive(run.job)
     klock.let("go")
     status = run.wait()
-    assert "was stopped" not in run.err and "is killed in" not in run.err
+    assert "was stopped" not in run.err and "is stopped in" not in run.err
     return status
 
 
@@ -139,6 +140,23 @@ def test_the_lease_is_renewed_while_the_job_lives(on_redis, client, start, becom
     assert on_redis.run("force-release", "-y", "--stale", "n").status == 1
     assert finish(on_redis, run) == status
     wait_until(lambda: ("forced" if cause == "force" else "released") in on_redis.run("log").out, 10)
+
+
+def test_a_script_keeps_the_lock_while_a_step_of_another_user_lives(store, as_nobody, local_directory, become, tmp_path):
+    give_away(local_directory)
+    os.chmod(store.directory, 0o755)
+    as_nobody(store, "--version").wait()  # makes the copy of klock that nobody may run
+    text = f'lock=$({tmp_path}/klock-binary acquire {" ".join(TTL)} n) && eval "$lock" || exit; {become} itself; echo next'
+    script = store.start_program("sh", "-c", text, user=NOBODY, group=NOBODY, extra_groups=[])
+    step = int(wait_until(lambda: script.out, 10, "the step runs"))
+    forced = as_nobody(store, "force-release", "-y", "-w", "1s", "--reason", "stuck", "n")
+    assert forced.wait() == 75 and "may still run" in forced.err and "has ended" not in forced.err
+    assert script.wait() == 143 and alive(step) and as_nobody(store, "run", "-n", "n", "true").wait() == 75
+    log = as_nobody(store, "log")
+    assert log.wait() == 0 and re.search("stop_requested.*reason: stuck", log.out)
+    await_text(script, f"process {step} (become) was refused")
+    store.let("go")
+    assert as_nobody(store, "run", "n", "true").wait() == 0
 
 
 def test_a_signal_that_cannot_be_passed_on_is_told(on_local, start, become):

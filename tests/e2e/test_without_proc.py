@@ -47,5 +47,11 @@ def test_a_shell_does_not_go_on_when_the_hold_has_ended_with_a_wrapper(with_proc
     assert (script.status, script.out) == (64, "") and "--pid $$" in script.err
 
 
+def test_a_stop_that_cannot_see_the_steps_says_so(with_proc, on_local):
+    script = shells.hold(with_proc(NONE), "n")
+    forced = on_local.run("force-release", "--yes", "n")
+    assert script.wait() == 143 and "may still run" in forced.err and "has ended" not in forced.err
+
+
 def test_the_doctor_warns(with_proc, on_local):
     assert "mount /proc" in with_proc(NONE).run("doctor").out and "/proc" not in on_local.run("doctor").out

@@ -1,0 +1,152 @@
+# SPDX-License-Identifier: MIT
+"""When a script's hold is forced or lost, its keeper stops the steps too, and releases only then."""
+import json
+import os
+import pathlib
+import signal
+
+import pytest
+from support import shells
+from support.proc import SLOW, alive, holds_for, wait_until
+
+ACQUIRE = 'lock=$(klock acquire {} n) && eval "$lock" || exit'
+ACQUIRE_IN_FISH = "klock acquire --shell fish {} n | source; or exit"
+TRAP = "trap 'echo trapped; exit 3' TERM"
+TRAP_IN_FISH = "function on_term --on-signal TERM; echo trapped; exit 3; end"
+
+FORMS = {"foreground": "{}", "pipeline": "{} | cat", "subshell": "({}; echo next)", "background": "{} & wait",
+         "timeout": "timeout 1000 {}", "script": "sh -c '{}; echo next'", "session": "setsid -w {}"}
+
+
+def start(klock, text, options="", shell="bash", trap=False, before="true"):
+    fish = shell == "fish"
+    lines = [before, (ACQUIRE_IN_FISH if fish else ACQUIRE).format(options), text, "echo next"]
+    if trap:
+        lines.insert(2, TRAP_IN_FISH if fish else TRAP)
+    return shells.start(klock, "\n".join(lines), shell)
+
+
+def pid_in(klock, name):
+    path = pathlib.Path(klock.directory, name)
+    return int(wait_until(lambda: path.exists() and path.read_text(), 10, f"{name} runs"))
+
+
+def write_step(klock, name="step", first="true"):
+    """A program that writes its pid to NAME.pid, and then runs for ever."""
+    path = pathlib.Path(klock.directory, name)
+    path.write_text(f"#!/bin/sh\n{first}\necho $$ >{name}.pid\nexec sleep 1000\n")
+    path.chmod(0o755)
+    return f"./{name}"
+
+
+def next_holder_sees(klock, pid):
+    """Queues a run that tells whether the process still lives when the lock is passed on."""
+    return klock.queue("n", 1, "sh", "-c", f"grep -qs '^State:.[^ZX]' /proc/{pid}/status && echo overlap; true")[0]
+
+
+@pytest.mark.parametrize("trap", [False, True], ids=["", "trap"])
+@pytest.mark.parametrize("shell, form", [(shell, form) for shell in [*shells.POSIX, "fish"] for form in FORMS
+                                         if (shell, form) != ("fish", "subshell")])
+def test_a_forced_release_stops_the_step(on_local, shell, form, trap):
+    script = start(on_local, FORMS[form].format(write_step(on_local)), shell=shell, trap=trap)
+    step = pid_in(on_local, "step.pid")
+    script.await_rest()
+    done = on_local.run("force-release", "--yes", "n")
+    assert not alive(step) and done.status == 0 and "the hold has ended" in done.err
+    script.wait()
+    assert ("trapped" in script.out) == trap and "forced the release" in script.err
+    # The exit in a handler of fish ends only the handler.
+    assert "next" not in script.out or (shell == "fish" and trap)
+
+
+@pytest.mark.parametrize("trap", [False, True], ids=["", "trap"])
+def test_a_step_that_ignores_term_is_killed_before_the_next_holder_starts(store, trap):
+    script = start(store, write_step(store, first="trap '' TERM"), f"--ttl {3 * SLOW}", trap=trap)
+    waiter = next_holder_sees(store, pid_in(store, "step.pid"))
+    assert store.run("force-release", "--yes", "n").status == 0
+    assert (waiter.wait(), waiter.out) == (0, "")
+    assert (script.wait(), script.out) == ((3, "trapped\n") if trap else (143, ""))
+
+
+@pytest.mark.parametrize("how", ["removed", "deleted", "taken"])
+def test_a_lost_lease_stops_the_step(on_redis, client, how):
+    script = start(on_redis, write_step(on_redis, first="trap '' TERM"), f"--ttl {SLOW}", trap=True)
+    step = pid_in(on_redis, "step.pid")
+    {"removed": lambda: on_redis.run("force-release", "--yes", "--now", "n"), "deleted": lambda: client.delete("klock:n"),
+     "taken": lambda: client.set("klock:n", "other")}[how]()
+    assert (script.wait(), script.out) == (3, "trapped\n") and not alive(step)
+
+
+@pytest.mark.parametrize("trap", ["trap - TERM", "trap 'sleep 1000' TERM", "trap '' TERM"])
+def test_everything_is_dead_before_a_lease_ends_that_cannot_be_renewed(on_redis, redis, client, trap):
+    script = start(on_redis, f"{trap}; " + write_step(on_redis, first="trap '' TERM"), f"--ttl {2 * SLOW}")
+    step = pid_in(on_redis, "step.pid")
+    keeper = shells.keeper(on_redis)
+    client.execute_command("CLIENT", "PAUSE", 60_000, "WRITE")
+    wait_until(lambda: client.pttl("klock:n") < 0, what="the lease has ended")
+    assert not alive(step) and [p.pid for p in on_redis.leftovers()] in ([], [keeper])
+    client.execute_command("CLIENT", "UNPAUSE")
+    assert "with --ttl 2m" in script.err
+
+
+def test_processes_from_before_the_hold_and_daemons_are_left_alone(store):
+    earlier, daemon = write_step(store, "earlier"), write_step(store, "daemon")
+    script = start(store, f"({daemon} &); {write_step(store)}", before=f"{earlier} &")
+    spared = [pid_in(store, "earlier.pid"), pid_in(store, "daemon.pid")]
+    step = pid_in(store, "step.pid")
+    # /proc tells the start of a process to a hundredth of a second only.
+    assert holds_for(lambda: alive(step), 0.05)
+    assert store.run("force-release", "--yes", "n").status == 0
+    assert script.wait() == 143 and not alive(step) and all(map(alive, spared))
+    for pid in spared:
+        os.kill(pid, signal.SIGKILL)
+
+
+def test_the_commands_of_a_trap_are_not_disturbed(store):
+    script = start(store, "trap 'sleep 0.5 && echo clean; exit 3' TERM; " + write_step(store))
+    pid_in(store, "step.pid")
+    assert store.run("force-release", "--yes", "n").status == 0
+    assert (script.status, script.out) == (3, "clean\n")
+
+
+def test_a_trap_that_releases_waits_for_the_step(store):
+    step = write_step(store, first="trap '' TERM")
+    script = start(store, f"trap 'klock release n; echo released $?; read -r line; exit 3' TERM; {step} & wait",
+                   f"--ttl {3 * SLOW}")
+    waiter = next_holder_sees(store, pid_in(store, "step.pid"))
+    assert store.run("force-release", "--yes", "n").status == 0
+    assert (waiter.wait(), waiter.out) == (0, "")
+    wait_until(lambda: script.out == "released 0\n" and not shells.keepers(store), what="the trap goes on")
+    assert shells.finish(script) == 3
+
+
+def test_a_run_within_the_script_gets_one_signal_and_frees_its_own_lock(store, signal_log):
+    script = start(store, "klock run --ttl 10m inner " + " ".join(signal_log.command), f"--ttl {3 * SLOW}")
+    command = signal_log.wait_ready()
+    assert store.run("force-release", "--yes", "n").status == 0
+    assert script.wait() == 143 and not alive(command) and signal_log.count(signal.SIGTERM) == 1
+    assert store.is_free("inner")
+
+
+@pytest.mark.parametrize("step", ["sleep 1000 &", "(sleep 1000; true) &"])
+def test_a_step_that_starts_during_the_stop_is_found(store, step):
+    """The shell ends before the keeper can have seen the step as its child."""
+    script = start(store, f"trap '{step} exit 3' TERM; echo up; while :; do read -t 0.05 line; done")
+    wait_until(lambda: "up" in script.out, what="held")
+    assert store.run("force-release", "--yes", "n").status == 0
+    assert script.wait() == 3 and [p for p in store.leftovers() if p.comm != "klock-keeper"] == []
+
+
+def test_the_log_has_one_end_for_a_stopped_script(store):
+    start(store, write_step(store), trap=True)
+    pid_in(store, "step.pid")
+    assert store.run("force-release", "--yes", "--reason", "stuck", "n").status == 0
+    events = [json.loads(line) for line in store.run("log", "--json").out.splitlines()]
+    assert [(event["event"], event.get("reason")) for event in events] == [("acquired", None), ("forced", "stuck")]
+
+
+def test_a_script_reclaims_its_lock(on_redis, client):
+    script = shells.hold(on_redis, f"--ttl {SLOW} --on-gone reclaim n")
+    client.delete("klock:n")
+    wait_until(lambda: client.get("klock:n") == script.token, what="the record is back")
+    assert shells.finish(script) == 0 and "over" in script.out

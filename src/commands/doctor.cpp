@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: MIT
 #include "commands/commands.hpp"
 #include "commands/context.hpp"
+#include "config/duration.hpp"
 #include "config/exposed_passwords.hpp"
 #include "lease/hold_mark.hpp"
+#include "lease/lease_times.hpp"
 #include "output/findings.hpp"
 #include "output/stdout.hpp"
 #include "util/exit_status.hpp"
@@ -10,6 +12,7 @@
 #include "util/procfs.hpp"
 #include "util/random.hpp"
 
+#include <algorithm>
 #include <cstring>
 
 namespace klock {
@@ -26,6 +29,35 @@ int status_of(const std::vector<Finding>& findings) {
       return k_exit_ok;
   }
   return k_exit_internal;
+}
+
+// Says where the line goes, as a line that a stronger source overrides would change nothing.
+std::string ttl_remedy(const Settings& settings, Duration outage) {
+  const Duration kill_after = wanted_kill_after(settings);
+  const Duration ttl = std::max(ttl_to_survive(outage, kill_after), 3 * kill_after);  // check_kill_after()
+  const std::string write = "write ttl = \"" + format_duration(ttl) + "\" into ";
+  if (settings.ttl.from_file()) return write + settings.ttl.where;
+  return write + "klock.toml" + (settings.ttl.given() ? ", and leave out " + settings.ttl.where : "");
+}
+
+// Adds the outage that a job survives, and warns of a failover that takes longer.
+void judge_outages(const Settings& settings, std::vector<Finding>& findings) {
+  const Duration kill_after = kill_after_within_lease(settings);
+  const Duration exact = survivable_outage(settings.ttl.value, kill_after);
+  const Duration survived = exact < std::chrono::seconds(1)
+                                ? Duration(std::chrono::floor<std::chrono::milliseconds>(exact))
+                                : Duration(std::chrono::floor<std::chrono::seconds>(exact));
+  for (Finding& finding : findings) {
+    if (!finding.failover || *finding.failover <= survived) continue;
+    finding.severity = Severity::warning;
+    finding.what +=
+        ", but a job survives only " + format_duration(survived) + ": a failover stops running jobs";
+    finding.remedy = ttl_remedy(settings, *finding.failover);
+  }
+  findings.push_back({Severity::ok, "outage",
+                      "a running job survives " + format_duration(survived) + " without the store (ttl " +
+                          format_duration(settings.ttl.value) + ", kill-after " +
+                          format_duration(kill_after) + ")"});
 }
 
 void add_password_warnings(const RawValues& flags, std::vector<Finding>& findings) {
@@ -66,6 +98,7 @@ int doctor(const DoctorRequest& request) {
   const Settings& settings = context->settings;
   auto findings = context->store->examine(settings.ttl.value, store_deadline(settings), {});
   if (!findings) return report_failure(context->say, "doctor", context->store->describe(), findings.error());
+  if (context->store->has_leases()) judge_outages(settings, *findings);
   add_password_warnings(request.flags, *findings);
   add_system_findings(*context->store, *findings);
   const std::string text = request.json ? findings_json(*findings) : findings_text(*findings);

@@ -62,11 +62,14 @@ bool has_lease(const Settings& settings) {
   return !std::holds_alternative<LocalUrl>(settings.url);
 }
 
+Duration default_kill_after() {
+  return parse_duration(find_setting("kill-after")->preset).value_or(Duration::zero());
+}
+
 void fit_kill_after(Settings& settings) {
   Setting<Duration>& time = settings.kill_after;
   // A file that only repeats the default changes nothing.
-  if (time.from_file() && time.value == parse_duration(find_setting("kill-after")->preset))
-    time.origin = Origin::built_in;
+  if (time.from_file() && time.value == default_kill_after()) time.origin = Origin::built_in;
   if (!time.given()) time.value = kill_after_within_lease(settings);
 }
 
@@ -76,6 +79,10 @@ Duration kill_after_within_lease(const Settings& settings) {
   if (!has_lease(settings)) return settings.kill_after.value;
   const auto third = std::chrono::floor<std::chrono::milliseconds>(settings.ttl.value / 3);
   return std::min<Duration>(settings.kill_after.value, third);
+}
+
+Duration wanted_kill_after(const Settings& settings) {
+  return settings.kill_after.given() ? settings.kill_after.value : default_kill_after();
 }
 
 Result<Settings> load_settings(const RawValues& flags, std::string_view subcommand) {

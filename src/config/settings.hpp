@@ -71,6 +71,8 @@ bool asks_for_quiet(const RawValues& flags);
 Status check_kill_after(const Settings& settings);
 // kill-after, shortened to that limit.
 Duration kill_after_within_lease(const Settings& settings);
+// kill-after as it would be with a lease that is long enough for it.
+Duration wanted_kill_after(const Settings& settings);
 
 // One line per setting that counts for the subcommand, "ttl 15s (default)", for -v. Never shows a secret.
 std::vector<std::string> describe_settings(const Settings& settings, std::string_view subcommand = "run");

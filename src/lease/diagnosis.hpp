@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: MIT
 #pragma once
 
+#include "util/clock.hpp"
+
 #include <algorithm>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -20,6 +23,8 @@ struct Finding {
   std::string what;           // what was found, and what follows from it
   std::string remedy = {};    // empty: nothing to be done
   std::string identity = {};  // identifies the server under any host name; not shown
+  // How long the store may be away when it replaces a master. The caller compares this with the lease.
+  std::optional<Duration> failover = {};
 };
 
 // Severity::ok if there are no findings.

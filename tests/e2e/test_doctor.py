@@ -56,7 +56,7 @@ def test_good_server_is_0_and_nothing_changes(make_klock, make_redis):
     found = examine(klock)
     assert severities(found, "unknown", "warning", "danger") == {}
     assert set(found) == {"server", "persistence", "eviction", "memory", "role", "replication", "min-replicas", "restart",
-                          "writes", "permissions", "clock", "round trip"}
+                          "writes", "permissions", "clock", "round trip", "outage"}
     assert server.keys() == before and klock.state("n")["state"] == "held"
     about = server.client().info("server")
     assert about.get("valkey_version", about["redis_version"]) in found["server"]["what"]
@@ -174,7 +174,7 @@ def test_the_rights_of_the_manual_are_enough(user):
                  "+@connection", "+time", "-@dangerous")
     found = examine(klock)
     assert severities(found, "warning", "danger") == {}
-    assert severities(found, "ok").keys() == {"writes", "permissions", "clock", "round trip"}
+    assert severities(found, "ok").keys() == {"writes", "permissions", "clock", "round trip", "outage"}
 
 
 @pytest.mark.parametrize("denied", [["-info"], ["-config"], ["-client"], ["-acl"], ["-info", "-config", "-client", "-acl"],

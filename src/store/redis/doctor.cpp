@@ -4,6 +4,7 @@
 #include "config/duration.hpp"
 #include "store/redis/client.hpp"
 #include "store/redis/cluster.hpp"
+#include "store/redis/failover.hpp"
 #include "store/redis/keys.hpp"
 #include "store/redis/permissions.hpp"
 #include "store/redis/sentinel.hpp"
@@ -122,6 +123,7 @@ Io<std::vector<Finding>> examine_server(const Site& site, bool in_cluster, Durat
   std::vector<Finding> findings = judge_server(facts, ttl);
   findings.push_back(contact.knows_time ? judge_clock(contact.clock) : without_command("clock", "TIME"));
   findings.push_back(judge_round_trips(std::move(contact.round_trips), ttl));
+  if (in_cluster) findings.push_back(cluster_failover(facts));
   if (!in_cluster && facts.mode() == "cluster")
     findings.push_back({Severity::unknown, "cluster",
                         "the server is part of a Redis Cluster, but the URL is for a single server",
@@ -163,7 +165,7 @@ Finding judge_round_trips(std::vector<Duration> samples, Duration ttl) {
                      fraction(most, milliseconds(1), "ms") + " of " + std::to_string(samples.size()) +
                      ", lease " + format_duration(ttl);
   const char* remedy = "use a longer --ttl, or a closer server";
-  // A renewal is due every third of the lease, and has to be tried again when it fails.
+  // A renewal is due after a third of the lease at the latest, and has to be tried again when it fails.
   if (most > ttl / 3)
     return {Severity::danger, "round trip", what + ": too slow to keep a lock with this lease", remedy};
   if (most > ttl / 10)
@@ -192,10 +194,11 @@ std::vector<Finding> merge_findings(const std::vector<ServerFindings>& servers) 
     for (const Finding& finding : findings) {
       const auto same = std::find_if(merged.begin(), merged.end(),
                                      [&](const Finding& one) { return one.subject == finding.subject; });
-      if (finding.severity == Severity::ok && same != merged.end()) continue;
+      if (finding.severity == Severity::ok && same != merged.end() && finding.failover <= same->failover)
+        continue;
       Finding told = finding;
       if (servers.size() > 1) told.what = server + ": " + told.what;
-      if (same != merged.end() && same->severity == Severity::ok)
+      if (same != merged.end() && same->severity == Severity::ok && finding.failover >= same->failover)
         *same = std::move(told);
       else
         merged.insert(same == merged.end() ? same : same + 1, std::move(told));
@@ -207,7 +210,8 @@ std::vector<Finding> merge_findings(const std::vector<ServerFindings>& servers) 
 Io<std::vector<Finding>> examine(const Site& site, const std::string& prefix, Duration ttl, Instant deadline,
                                  Interrupt interrupt) {
   std::optional<Finding> sentinels;
-  if (const auto* const sentinel = std::get_if<SentinelUrl>(&site)) {
+  const auto* const sentinel = std::get_if<SentinelUrl>(&site);
+  if (sentinel != nullptr) {
     const std::vector<Vote> votes = ask_sentinels(*sentinel, deadline, interrupt);
     sentinels = judge_sentinels(votes);
     if (is_tied(votes)) return std::vector<Finding>{*sentinels};  // there is no master to look at
@@ -219,7 +223,10 @@ Io<std::vector<Finding>> examine(const Site& site, const std::string& prefix, Du
   if (cluster == nullptr && findings->size() == 1) return findings;  // a Sentinel: rights do not matter
   KLOCK_TRY(permissions, try_permissions(site, prefix, deadline, interrupt));
   std::move(permissions.begin(), permissions.end(), std::back_inserter(*findings));
-  if (sentinels) findings->push_back(*std::move(sentinels));
+  if (sentinels) {
+    findings->push_back(*std::move(sentinels));
+    findings->push_back(ask_failover(*sentinel, deadline, interrupt));
+  }
   return findings;
 }
 

@@ -29,7 +29,7 @@ Finding judge_round_trips(std::vector<Duration> samples, Duration ttl);
 Finding judge_clock(const std::optional<Contact::Clock>& clock);
 
 // Merges the findings of several servers by subject. Keeps every finding that is not OK; if all are OK, keeps
-// the first. Pure.
+// the first. The longest failover is always kept. Pure.
 struct ServerFindings {
   std::string server;  // "host:port"
   std::vector<Finding> findings;

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "store/redis/sentinel.hpp"
 
+#include "store/redis/failover.hpp"
+
 #include <algorithm>
 #include <map>
 #include <utility>
@@ -35,16 +37,23 @@ bool is_plain_host(std::string_view host) {
          std::all_of(host.begin(), host.end(), [](char c) { return c > ' ' && c < '\x7f'; });
 }
 
-// nullopt: it does not know the master.
-Io<std::optional<RedisUrl>> ask(const SentinelUrl& url, const RedisUrl& sentinel, Instant deadline,
-                                Interrupt interrupt) {
+// The answer to SENTINEL `subcommand` for the URL's master.
+Io<Reply> ask_about_master(const SentinelUrl& url, const RedisUrl& sentinel, std::string_view subcommand,
+                           Instant deadline, Interrupt interrupt) {
   const Instant until = silent_until(sentinel, deadline);
   KLOCK_TRY(connection, Connection::open(sentinel, Login::plain, until, interrupt));
   Pipeline out;
-  out.add({"SENTINEL", "GET-MASTER-ADDR-BY-NAME", url.master});
+  out.add({"SENTINEL", subcommand, url.master});
   KLOCK_CHECK(connection->write(out, until, interrupt));
   KLOCK_TRY(reply, connection->read(until, interrupt));
   if (reply.is_error()) return tl::unexpected<Fault>(fault_of(reply.text));
+  return reply;
+}
+
+// nullopt: it does not know the master.
+Io<std::optional<RedisUrl>> ask(const SentinelUrl& url, const RedisUrl& sentinel, Instant deadline,
+                                Interrupt interrupt) {
+  KLOCK_TRY(reply, ask_about_master(url, sentinel, "GET-MASTER-ADDR-BY-NAME", deadline, interrupt));
   if (reply.type == Reply::Type::nil) return std::nullopt;
   const auto port = port_of(reply.text_at(1));
   if (!port || !is_plain_host(reply.text_at(0)))
@@ -166,6 +175,25 @@ std::vector<Vote> ask_sentinels(const SentinelUrl& url, Instant deadline, Interr
       vote.server = describe_endpoint(**named);
   }
   return votes;
+}
+
+Finding ask_failover(const SentinelUrl& url, Instant deadline, Interrupt interrupt) {
+  std::int64_t longest = -1;
+  bool refused = false;
+  for (const RedisUrl& sentinel : url.sentinels) {
+    const auto about = ask_about_master(url, sentinel, "MASTER", deadline, interrupt);
+    refused |= !about && about.error().cause == Cause::no_permission;
+    for (std::size_t i = 0; about && i < about->items.size(); i += 2)
+      if (about->text_at(i) == "down-after-milliseconds")
+        longest = std::max(longest, about->number_at(i + 1));
+  }
+  if (longest >= 0) return sentinel_failover(longest);
+  const std::string what = "depends on down-after-milliseconds: ";
+  if (!refused) return {Severity::unknown, "failover", what + "no Sentinel tells it"};
+  const std::string& user = url.sentinels.front().user;
+  return {Severity::unknown, "failover", what + "this user may not read it",
+          "on each Sentinel: ACL SETUSER " + (user.empty() ? "default" : user) +
+              " +sentinel|master; SENTINEL FLUSHCONFIG, or ACL SAVE if there is an aclfile"};
 }
 
 bool is_tied(const std::vector<Vote>& votes) {

@@ -61,4 +61,7 @@ bool is_tied(const std::vector<Vote>& votes);
 // Asks each of them, for 300 ms at most (600 with TLS).
 std::vector<Vote> ask_sentinels(const SentinelUrl& url, Instant deadline, Interrupt interrupt);
 
+// The "failover" finding (failover.hpp) by the slowest Sentinel that answers. Asks them in the same way.
+Finding ask_failover(const SentinelUrl& url, Instant deadline, Interrupt interrupt);
+
 }  // namespace klock::redis

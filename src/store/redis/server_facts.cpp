@@ -301,7 +301,8 @@ std::vector<std::string_view> wanted_settings() {
           "maxmemory",
           "maxmemory-policy",
           "min-replicas-to-write",
-          "min-replicas-max-lag"};
+          "min-replicas-max-lag",
+          "cluster-node-timeout"};
 }
 
 std::vector<Finding> judge_server(const ServerFacts& facts, Duration ttl) {

@@ -48,7 +48,7 @@ class ServerFacts {
 // The finding for a subject that cannot be checked because the server does not have `command`.
 Finding without_command(std::string subject, const std::string& command);
 
-// The settings that judge_server() looks at, for CONFIG GET.
+// The settings that the doctor looks at, for CONFIG GET.
 std::vector<std::string_view> wanted_settings();
 
 // Server, persistence, eviction, memory, role, replication, min-replicas, restart: one finding each, except

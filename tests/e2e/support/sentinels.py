@@ -127,6 +127,10 @@ class Sentinels:
         login = f":{self.server_password}@" if self.server_password else ""
         return f"redis{'s' if self.tls else ''}-sentinel://{login}{hosts}/{NAME}"
 
+    def configure(self, name, value):
+        for sentinel in self.sentinels:
+            sentinel.client().sentinel_set(NAME, name, value)
+
     def named(self):
         """The server that a majority of the Sentinels name as the master."""
         ports = []

@@ -57,6 +57,12 @@ def test_a_writer_who_runs_is_not_passed_with_him(store):
     assert holds_for(lambda: not reader_gets_in(store) and not row.served(), 3)
 
 
+def test_a_waiter_for_a_slot_is_not_taken_for_frozen(store):
+    store.hold("n", *MODES["p"], *LEASE)
+    row = Row(store, "ps")
+    assert holds_for(lambda: not row.served(), 2)
+
+
 def test_asking_does_not_go_on_and_on(on_redis, client):
     def are_quiet():
         entries = client.hgetall("{klock:n}:waiters")  # each look changes one

@@ -20,12 +20,6 @@ namespace {
 constexpr std::chrono::seconds k_slice{1};
 // The same when we can be woken: only to keep the file's date fresh.
 constexpr std::chrono::minutes k_freshen{10};
-// While we sleep, all waiters ahead of us may leave except a frozen one, and then nothing wakes us. So with
-// up to k_near tickets ahead we check often (k_near_slice), and less often the further back we are.
-constexpr std::size_t k_near = 8;
-constexpr std::chrono::milliseconds k_slice_behind{1500};
-constexpr std::chrono::seconds k_longest_slice{15};
-constexpr std::size_t k_far_behind = 16;
 
 // The kinds of all events that have come.
 std::uint32_t drain(int fd) {
@@ -121,13 +115,15 @@ Result<bool> LocalSession::may_overtake() {
   }
   if (place_.no_room) return true;
   KLOCK_TRY(before, place_.file->tickets_before(*place_.ticket));
+  const Offers offers = offer_turns(*place_.file, before, now, claim_.who.origin);
   if (before != place_.idle) {
     place_.idle = std::move(before);
     // A time before our last check was recorded by a waiter that could take the lock then; we could not.
-    place_.idle_since = std::max(last_look, offer_turns(*place_.file, place_.idle, now, claim_.who.origin));
+    place_.idle_since = std::max(last_look, offers.since);
   }
-  if (!place_.idle.empty())
-    place_.overtake_at = place_.idle_since + length_of_turns(*place_.file, place_.idle, claim_.who.origin);
+  if (place_.idle.empty()) return false;
+  const Duration turns = length_of_turns(*place_.file, place_.idle, claim_.who.origin);
+  place_.overtake_at = std::max(place_.idle_since + turns, offers.answers_due);
   place_.overtake = now >= place_.overtake_at;
   return place_.overtake;
 }
@@ -139,11 +135,11 @@ Result<bool> LocalSession::is_queue_frozen(LockFile& file) {
   if (!open) return false;
   KLOCK_TRY(waiters, file.tickets_before(LockFile::k_ticket_limit));
   const Instant now = BootClock::now();
-  const Instant since = offer_turns(file, waiters, now, claim_.who.origin);
-  const std::vector<Ticket> offered = queued_at(file, waiters, since);
-  if (offered.empty() || now < since + length_of_turns(file, offered, claim_.who.origin)) return false;
-  mark_overtaken(file, offered);
-  return offered == waiters;
+  const Offers offers = offer_turns(file, waiters, now, claim_.who.origin);
+  if (waiters.empty() || !offers.all_written || now < offers.answers_due) return false;
+  if (now < offers.since + length_of_turns(file, waiters, claim_.who.origin)) return false;
+  mark_overtaken(file, waiters);
+  return true;
 }
 
 // A long queue may be served between two of our looks.
@@ -167,16 +163,15 @@ bool LocalSession::is_behind() const {
   return !lease_ && place_.ahead > 0;
 }
 
-// When to look at the file though nothing wakes us.
+// When to look at the file though nothing wakes us. While we sleep, all waiters ahead of us may leave except
+// a frozen one. So we check often near the front, and less often the further back we are.
 Instant LocalSession::next_look() const {
   const Instant now = BootClock::now();
   if (place_.move_at != k_never) return now + k_near_slice;
   if (!is_behind()) return now + (place_.changes ? Duration(k_freshen) : k_slice);
   if (place_.ahead <= k_near && !place_.behind_holder)
     return std::min(now + k_near_slice, place_.overtake_at);
-  const auto far = static_cast<std::int64_t>(place_.ahead / k_far_behind);
-  const auto rest = std::clamp<Duration>(k_slice_behind * far, k_slice_behind, k_longest_slice);
-  return std::min(now + rest, place_.overtake_at);
+  return std::min(now + far_slice(place_.ahead), place_.overtake_at);
 }
 
 Result<Wake> LocalSession::await_news(Instant until, Interrupt interrupt) {

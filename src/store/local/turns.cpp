@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <utility>
 
 namespace klock {
 namespace {
@@ -14,7 +15,21 @@ namespace {
 // free lock.
 constexpr std::chrono::seconds k_older_turn{2};
 
+constexpr std::chrono::milliseconds k_slice_behind{1500};
+constexpr std::chrono::seconds k_longest_slice{15};
+constexpr std::size_t k_far_behind = 16;
+
+Duration time_to_answer(const WaitRecord& wait, std::size_t tickets_ahead, const std::string& origin) {
+  if (tickets_ahead <= k_near || is_known_to_be_stopped(wait, origin)) return k_turn;
+  return far_slice(tickets_ahead) + k_turn;
+}
+
 }  // namespace
+
+Duration far_slice(std::size_t tickets_ahead) {
+  const auto far = static_cast<std::int64_t>(tickets_ahead / k_far_behind);
+  return std::clamp<Duration>(k_slice_behind * far, k_slice_behind, k_longest_slice);
+}
 
 bool is_known_to_be_stopped(const WaitRecord& wait, const std::string& origin) {
   if (wait.who.origin != origin) return false;
@@ -23,20 +38,31 @@ bool is_known_to_be_stopped(const WaitRecord& wait, const std::string& origin) {
   return status.find("\nState:\tT") != std::string::npos;
 }
 
-Instant offer_turns(LockFile& file, const std::vector<Ticket>& waiters, Instant now,
-                    const std::string& origin) {
-  for (const Ticket ticket : waiters) {
-    auto wait = read_wait(file, ticket);
-    if (!wait) break;
-    if (wait->overtaken) continue;
-    if (wait->offered_ns > 0) return std::min(now, Instant(Duration(wait->offered_ns)));
-    wait->offered_ns = now.time_since_epoch().count();
-    (void)write_wait(file, *wait);
-    // Wake it, so that it clears this note if it continues in time and cannot take the lock yet.
-    if (is_known_to_be_stopped(*wait, origin)) file.touch();
-    break;
+Offers offer_turns(LockFile& file, const std::vector<Ticket>& waiters, Instant now,
+                   const std::string& origin) {
+  Offers offers{.since = now};
+  bool first = true;
+  for (std::size_t ahead = 0; ahead < waiters.size(); ++ahead) {
+    auto wait = read_wait(file, waiters[ahead]);
+    if (wait && wait->overtaken) continue;
+    const bool is_first = std::exchange(first, false);
+    const bool is_new = wait && wait->offered_ns == 0;
+    if (is_new) wait->offered_ns = now.time_since_epoch().count();
+    if (!wait || (is_new && !write_wait(file, *wait))) {
+      offers.all_written = false;
+      continue;
+    }
+    const Instant offered = std::min(now, Instant(Duration(wait->offered_ns)));
+    offers.answers_due = std::max(offers.answers_due, offered + time_to_answer(*wait, ahead, origin));
+    if (!is_first) continue;
+    offers.since = offered;
+    const bool stopped = is_known_to_be_stopped(*wait, origin);
+    // Wake it, so that it clears this offer if it continues in time and cannot take the lock yet.
+    if (stopped && is_new) file.touch();
+    // In an ordinary hand-over the first waiter is about to take the lock, and the others need no offer.
+    if (!stopped && now < offers.answers_due) break;
   }
-  return now;
+  return offers;
 }
 
 Duration length_of_turns(const LockFile& file, const std::vector<Ticket>& waiters,
@@ -52,14 +78,6 @@ Duration length_of_turns(const LockFile& file, const std::vector<Ticket>& waiter
     length = slow && !is_known_to_be_stopped(*wait, origin) ? k_older_turn * turns : length + k_turn;
   }
   return length;
-}
-
-std::vector<Ticket> queued_at(const LockFile& file, std::vector<Ticket> waiters, Instant time) {
-  std::erase_if(waiters, [&](Ticket ticket) {
-    const auto wait = read_wait(file, ticket);
-    return !wait || (!wait->overtaken && wait->since_ns > time.time_since_epoch().count());
-  });
-  return waiters;
 }
 
 void mark_overtaken(LockFile& file, const std::vector<Ticket>& waiters) {

@@ -5,7 +5,7 @@
 # short_NAME.lua comes right after base.lua: it answers for NAME.lua, or leaves its block with `break`. The line
 # "--include wake" in it stands for wake.lua.
 function(klock_embed_scripts directory output)
-  set(library base log common wake queue holds)
+  set(library base log common wake queue holds restore)
   foreach(name IN LISTS library)
     file(READ ${directory}/${name}.lua ${name})
   endforeach()
@@ -28,7 +28,7 @@ function(klock_embed_scripts directory output)
         file(READ ${directory}/short_${name}.lua short)
         string(REPLACE "--include wake" "${wake}" short "${short}")
       endif()
-      set(whole "${base}repeat\n${short}until true\n${log}${common}${wake}${queue}${holds}local function main()\n${body}end\nreturn with_notes(main())\n")
+      set(whole "${base}repeat\n${short}until true\n${log}${common}${wake}${queue}${holds}${restore}local function main()\n${body}end\nreturn with_notes(main())\n")
     endif()
     string(REGEX REPLACE "--[^\n]*" "" whole "${whole}")
     string(REGEX REPLACE "\n[ \t]+" "\n" whole "${whole}")

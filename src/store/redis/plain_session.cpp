@@ -126,9 +126,16 @@ std::optional<Error> PlainSession::refusal() const {
 }
 
 // The entry of a new hold. Its waiters are not told when it ends.
-std::string PlainSession::new_entry(const Seen& seen, const std::string& fence) const {
-  return hold_entry_text({seen.now_us / 1000, fence, mode_text(Mode::exclusive, 0), 0, entry_state(claim_),
-                          details_json(claim_.lock, claim_.who, true, claim_.ttl)});
+HoldEntry PlainSession::new_entry(const Seen& seen, const std::string& fence) const {
+  // The fence of a hold that is restored tells when it began.
+  const auto began_us = leading_number<std::int64_t>(fence);
+  const std::int64_t since_us = began_us > 0 ? std::min(began_us, seen.now_us) : seen.now_us;
+  return {since_us / 1000,
+          fence,
+          mode_text(Mode::exclusive, 0),
+          0,
+          entry_state(claim_),
+          details_json(claim_.lock, claim_.who, true, claim_.ttl)};
 }
 
 // Uses every command that a release needs, so that a missing right shows before the job runs. SET comes
@@ -144,7 +151,7 @@ Pipeline PlainSession::writes_of_take(const Seen& seen, const std::string& fence
   out.add({"HDEL", keys_.requests, claim_.token.id()});
   out.add({"HDEL", keys_.waiters, claim_.token.value});
   out.add({"SET", keys_.fence, fence, "PX", k_fence_life});
-  out.add({"HSET", keys_.holders, claim_.token.value, new_entry(seen, fence)});
+  out.add({"HSET", keys_.holders, claim_.token.value, hold_entry_text(new_entry(seen, fence))});
   out.add({"PEXPIRE", keys_.holders, text(ttl + k_after)});
   return out;
 }
@@ -197,7 +204,7 @@ Result<Attempt> PlainSession::attempt(bool, Instant deadline, Interrupt interrup
 
 // The holder's details take another look.
 std::optional<Holder> PlainSession::holder(const Seen& seen, Instant deadline, Interrupt interrupt) {
-  const std::string& token = seen.one.empty() ? seen.token : seen.one;
+  const std::string& token = seen.occupant();
   Pipeline look;
   look.add({"HGET", keys_.holders, token});
   look.add({"HGET", keys_.waiters, token});
@@ -243,7 +250,8 @@ Pipeline PlainSession::writes_of_renewal(const Seen& seen) const {
   Pipeline out;
   out.add({"PEXPIRE", keys_.key, text(life)});
   if (!seen.entry)
-    out.add({"HSET", keys_.holders, claim_.token.value, new_entry(seen, fence_.empty() ? "0" : fence_)});
+    out.add({"HSET", keys_.holders, claim_.token.value,
+             hold_entry_text(new_entry(seen, fence_.empty() ? "0" : fence_))});
   out.add({"PEXPIRE", keys_.holders, text(life + k_after)});
   return out;
 }
@@ -256,24 +264,53 @@ Result<Renewal> PlainSession::confirm(Instant deadline, Interrupt interrupt) {
   return renew_or_confirm(false, deadline, interrupt);
 }
 
+// Whether nobody has acquired the lock since we did; as in scripts/restore.lua.
+bool PlainSession::is_newest(const Seen& seen) const {
+  const auto last = last_fence(seen.fence);
+  const auto ours = leading_number<std::int64_t>(fence_);
+  if (fence_.empty() || !last || *last > ours) return false;
+  return *last == 0 || *last == ours || seen.now_us >= ours;
+}
+
+// A hold that was removed on purpose stays removed.
+bool PlainSession::may_restore(const Seen& seen) const {
+  return claim_.reclaim && seen.request.empty() && !is_over(seen) && is_newest(seen) &&
+         (!seen.is_taken || (!older_.empty() && seen.occupant() == older_));
+}
+
+// Whether the lock turns out to be taken by a record from before our hold, which a snapshot has brought back.
+// The look has to be repeated then.
+bool PlainSession::finds_older(const Seen& seen, Instant deadline, Interrupt interrupt) {
+  if (!seen.is_taken || is_mine(seen) || seen.occupant() == older_ || !is_newest(seen)) return false;
+  if (seen.fence == fence_ && !claim_.reclaim) return false;
+  const auto other = holder(seen, deadline, interrupt);
+  if (!other || other->foreign || other->fence >= leading_number<std::uint64_t>(fence_)) return false;
+  older_ = seen.occupant();
+  return true;
+}
+
+Pipeline PlainSession::writes_of_restore(const Seen& seen) const {
+  Pipeline out;
+  out.add({"DEL", keys_.key, keys_.readers, keys_.slots});
+  out.add(writes_of_take(seen, fence_));
+  return out;
+}
+
 Result<Renewal> PlainSession::renew_or_confirm(bool extend, Instant deadline, Interrupt interrupt) {
   bool reclaims = false;
   auto done = look_and_write(
       [&](const Seen& seen) {
         reclaims = false;
         if (is_mine(seen)) return extend && !is_over(seen) ? writes_of_renewal(seen) : Pipeline();
-        // The fence shows whether somebody held the lock meanwhile. A hold that was removed on purpose stays
-        // removed.
-        reclaims = extend && claim_.reclaim && !seen.is_taken && seen.request.empty() && !fence_.empty() &&
-                   (seen.fence.empty() || seen.fence == fence_);
-        return reclaims ? writes_of_take(seen, fence_) : Pipeline();
+        reclaims = extend && may_restore(seen);
+        return reclaims ? writes_of_restore(seen) : Pipeline();
       },
       false, deadline, interrupt);
   if (!done) return outcome_of<Renewal>(std::move(done).error(), Interrupted{});
   const Seen& seen = done->seen;
+  if (finds_older(seen, deadline, interrupt)) return renew_or_confirm(extend, deadline, interrupt);
   const std::optional<Reply> first = done->answers.empty() ? std::optional<Reply>() : done->answers[0];
-  if (reclaims && first && first->text == "OK")
-    return Renewal(Renewed{lease_deadline(client_.sent_at(), claim_.ttl), std::nullopt, true});
+  if (reclaims) return Renewal(Renewed{lease_deadline(client_.sent_at(), claim_.ttl), std::nullopt, true});
   if (!is_mine(seen) || is_over(seen) || (extend && (!first || first->integer != 1)))
     return loss(seen, deadline, interrupt);
   const Milliseconds life = extend ? renewed_life(seen) : Milliseconds(seen.pttl);
@@ -290,7 +327,8 @@ std::optional<StopRequest> PlainSession::stop_request(const Seen& seen) const {
 }
 
 Result<Renewal> PlainSession::loss(const Seen& seen, Instant deadline, Interrupt interrupt) {
-  if (!seen.is_taken || is_mine(seen)) return Renewal(Gone{stop_request(seen)});
+  const bool is_older = !older_.empty() && seen.occupant() == older_;
+  if (!seen.is_taken || is_mine(seen) || is_older) return Renewal(Gone{stop_request(seen)});
   return Renewal(NotMine{holder(seen, deadline, interrupt), stop_request(seen)});
 }
 
@@ -340,8 +378,11 @@ Pipeline PlainSession::writes_of_release(const Seen& seen) const {
   out.add({"HDEL", keys_.requests, id});
   leave_mark();
   // A renewal of ours that is still on its way must not take the lock back.
-  if (claim_.reclaim && !seen.fence.empty())
-    out.add({"SET", keys_.fence, std::to_string(last_fence(seen.fence).value_or(0) + 1), "PX", k_fence_life});
+  if (claim_.reclaim && (!seen.fence.empty() || !fence_.empty()))
+    out.add({"SET", keys_.fence,
+             std::to_string(
+                 std::max(last_fence(seen.fence).value_or(0), leading_number<std::int64_t>(fence_)) + 1),
+             "PX", k_fence_life});
   if (is_of_another()) ask();
   return out;
 }
@@ -356,6 +397,16 @@ Io<Released> PlainSession::release_once(Instant deadline, Interrupt interrupt) {
                       },
                       true, deadline, interrupt));
   const Seen& seen = done.seen;
+  // The server may have forgotten the hold since its last renewal. It then ends like any other.
+  if (claim_.reclaim && !lost_ && !is_mine(seen) &&
+      (may_restore(seen) || finds_older(seen, deadline, interrupt))) {
+    KLOCK_TRY(again,
+              look_and_write(
+                  [&](const Seen& now) { return may_restore(now) ? writes_of_restore(now) : Pipeline(); },
+                  true, deadline, interrupt));
+    release_sent_ = retry;
+    if (!again.answers.empty()) return release_once(deadline, interrupt);
+  }
   if (is_of_another() && over) return Released::gone;
   if (is_of_another() && is_mine(seen)) publish(claim_.token.value, "stop", deadline);
   if (is_of_another() && is_mine(seen) && seen.entry && seen.entry->state == k_run) {
@@ -397,6 +448,7 @@ void PlainSession::withdraw(Instant deadline) {
 }
 
 void PlainSession::note_lost(const std::string&) {
+  lost_ = true;
   withdraw(BootClock::now() + k_note_time);
 }
 

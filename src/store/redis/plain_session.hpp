@@ -51,6 +51,8 @@ class PlainSession final : public LockSession {
     std::string first_waiter;        // its token
     std::int64_t joined_until = 0;   // the latest end of any run that has joined our hold
     std::optional<Marker> marker;
+
+    const std::string& occupant() const { return one.empty() ? token : one; }
   };
 
   Io<Seen> seen_in(const std::vector<Reply>& replies) const;
@@ -72,7 +74,7 @@ class PlainSession final : public LockSession {
   }
   // The process that keeps the hold does not know of our release.
   bool is_of_another() const { return !tried_ && claim_.by_token; }
-  std::string new_entry(const Seen& seen, const std::string& fence) const;
+  HoldEntry new_entry(const Seen& seen, const std::string& fence) const;
   std::optional<StopRequest> stop_request(const Seen& seen) const;
   Pipeline writes_of_take(const Seen& seen, const std::string& fence) const;
   Milliseconds renewed_life(const Seen& seen) const;
@@ -80,6 +82,10 @@ class PlainSession final : public LockSession {
   Pipeline writes_of_release(const Seen& seen) const;
   Result<Attempt> busy(const Seen& seen, Instant deadline, Interrupt interrupt);
   Result<Renewal> renew_or_confirm(bool extend, Instant deadline, Interrupt interrupt);
+  bool is_newest(const Seen& seen) const;
+  bool may_restore(const Seen& seen) const;
+  bool finds_older(const Seen& seen, Instant deadline, Interrupt interrupt);
+  Pipeline writes_of_restore(const Seen& seen) const;
   Result<Renewal> loss(const Seen& seen, Instant deadline, Interrupt interrupt);
   Io<Released> release_once(Instant deadline, Interrupt interrupt);
   std::optional<Holder> holder(const Seen& seen, Instant deadline, Interrupt interrupt);
@@ -94,8 +100,10 @@ class PlainSession final : public LockSession {
   bool min_hold_counts_ = false;
   bool tried_ = false;  // false: any hold with our token is kept by another process
   std::optional<StopRequest> order_at_release_;
+  bool lost_ = false;          // so a release must not restore the hold
   bool release_sent_ = false;  // and the answer was lost
   std::string fence_;          // of our hold
+  std::string older_;          // the token of a hold or grant from before ours that has come back
   Client client_;
 };
 

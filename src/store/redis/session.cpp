@@ -326,8 +326,9 @@ Io<Released> Session::release_once(Instant deadline, Interrupt interrupt) {
       scripts::k_release,
       keys_.own(once_key_),
       keys_.common(),
-      {claim_.token.value, silent_ ? "0" : reclaim(), marker_, keep_, whose(), min_hold_,
-       silent_ ? std::string_view() : event_name(end_kind_), end_reason_, fence_, mode_, details_},
+      {claim_.token.value, silent_ ? "0" : reclaim(), marker_, keep_, has_joined() ? "joined" : whose(),
+       min_hold_, silent_ ? std::string_view() : event_name(end_kind_), end_reason_, fence_, hold_mode_,
+       details_, entry_state(claim_)},
       false};
   KLOCK_TRY(answer, client_.call_in_order(call, deadline, interrupt));
   if (answer.text_at(0) == "asked") {

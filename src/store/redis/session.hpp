@@ -38,7 +38,7 @@ class Session final : public LockSession {
   // on a renewal logs no loss, as one server alone does not decide that.
   Result<Attempt> vote(Instant deadline, Interrupt interrupt);
   // Call it before renew() and release() of a hold that the majority gave us with this fence, because
-  // settle() may not have reached this server. `adds`: renew() also adds the hold if the server has neither
+  // settle() may not have reached this server. `adds`: both also add the hold if the server has neither
   // it nor a later one (Renewed::reclaimed).
   void hold_as(std::uint64_t fence, bool adds);
   // The majority has given us the lock: notes its fence and that it was acquired after `waited`. False: this

@@ -328,9 +328,9 @@ Result<Released> RedlockSession::release(Instant deadline, Interrupt interrupt) 
   const auto orders = std::make_shared<std::vector<std::optional<StopRequest>>>(servers_.size());
   const auto answers = servers_.ask<Released>(
       [deadline, orders, settled = settled_fence(), kind = end_kind_, reason = end_reason_,
-       counts = min_hold_counts_](redis::Session& session, std::size_t index,
-                                  Interrupt over) -> Result<Released> {
-        if (settled) session.hold_as(*settled, false);
+       counts = min_hold_counts_, reclaim = claim_.reclaim](redis::Session& session, std::size_t index,
+                                                            Interrupt over) -> Result<Released> {
+        if (settled) session.hold_as(*settled, reclaim);
         KLOCK_CHECK(session.count_min_hold(counts));
         if (kind) session.explain_end(*kind, reason);
         auto answer = session.release(deadline, over);

@@ -39,25 +39,25 @@ end
 
 local ends = {expired = true, forced = true, lost = true}
 
--- Whether the last logged event of the hold `id` is its end (a run has the same id for all its locks). nil: the log cannot
--- be read.
-local function is_end_told(key, id)
+-- The last logged event of the hold `id` (a run has the same id for all its locks); '': none of late. nil: the log cannot be
+-- read.
+local function last_event(key, id)
   local entries = EVENTS and redis.pcall('XREVRANGE', EVENTS, '+', '-', 'COUNT', '500')
   if not entries or entries.err then return nil end
   for _, entry in ipairs(entries) do
     local fields = {}
     for i = 1, #entry[2], 2 do fields[entry[2][i]] = entry[2][i + 1] end
-    if fields.id == id and fields.key == key and fields.event ~= 'stop_requested' then return ends[fields.event] or false end
+    if fields.id == id and fields.key == key and fields.event ~= 'stop_requested' then return fields.event end
   end
-  return false
+  return ''
 end
 
 -- `facts`: further names and values. `likely` is for an end that may be logged already: what to assume if the log cannot be
 -- read. nil: it is not logged yet.
 local function write_event(what, key, id, mode, details, fence, state, facts, likely)
   if likely ~= nil then
-    local told = is_end_told(key, id)
-    if told or (told == nil and likely) then return end
+    local told = last_event(key, id)
+    if ends[told or ''] or (not told and likely) then return end
   end
   local kept_up = is_kept_up(EVENTS, GROUPS, STATS)
   if what ~= 'stop_requested' then count(what, state, facts, kept_up) end

@@ -1,7 +1,7 @@
 -- Ends a hold, a grant, a place in the queue, or our part in the hold that we joined. ARGV: token, reclaim(0|1; 2 and 3: one
--- of several servers), marker ('': none), its life(ms), own|other (other: of a process that does not know yet),
--- min_hold(ms), what to log (for a waiter its outcome; lost for a hold that we believe is no longer ours; '': nothing, as
--- for a vote that won no majority), why, and for the latter our fence, mode and details. {'done'|'gone'|'not_mine'|'asked',
+-- of several servers), marker ('': none), its life(ms), own|joined|other (other: of a process that does not know yet),
+-- min_hold(ms), what to log (for a waiter its outcome; lost for a hold that we believe is no longer ours; '': nothing, as for
+-- a vote that won no majority), why, our fence, mode, details and the state of our entry. {'done'|'gone'|'not_mine'|'asked',
 -- the order to stop if there is one}. The first write is always one that a full server accepts: then it accepts the others.
 local token, marker, whose = ARGV[1], ARGV[3], ARGV[5]
 
@@ -13,6 +13,15 @@ if ancestor then
   token = ancestor
 end
 local place, holder = place_of(token), holder_of(token)
+-- The server may have forgotten the hold since its last renewal. It then ends like any other, with mark and cooldown.
+local reclaims = not ancestor and (ARGV[2] == '1' or ARGV[2] == '3') and ARGV[7] ~= 'lost'
+if reclaims and not (place and holder) and may_restore(token, ARGV[9], ARGV[10]) then
+  if whose == 'joined' then return {'done'} end  -- its holder restores it
+  holder = {fence = ARGV[9], mode = ARGV[10], state = ARGV[12], details = ARGV[11]}
+  restore(token, holder, TURN)
+  if ARGV[2] == '1' then log('reclaimed', token, holder) end
+  place = place_of(token)
+end
 local request = redis.call('HGET', REQUESTS, id_of(token)) or nil
 -- If settle.lua has logged the start, the end must be logged too.
 if ARGV[7] == '' and not (holder and holder.fence ~= '0') then log = function() end end
@@ -100,7 +109,7 @@ mark()
 if place or (waiter and not holder) then log_it(waiter) end
 -- A renewal of ours that is still on its way must not take the lock back, nor add it here.
 local last = last_fence()
-local fence = ARGV[2] == '1' and holder and last > 0 and last or ARGV[2] > '1' and math.max(last, tonumber(ARGV[9]))
+local fence = (ARGV[2] > '1' or (ARGV[2] == '1' and holder)) and math.max(last, tonumber(holder and holder.fence or 0), tonumber(ARGV[9]))
 if fence then redis.call('SET', FENCE, text(fence + 1), 'PX', '86400000') end
 if whose == 'other' and place then tell_released() end
 hand_over()

@@ -14,11 +14,7 @@ local request = redis.call('HGET', REQUESTS, id_of(token)) or ''
 if joiner ~= '' and string.find(request, '"released":true', 1, true) then request = '' end
 
 -- If a joined run restores the hold, it is marked as left: its holder may have ended meanwhile.
-local function hold(life)
-  write_holder(token, {since = now, fence = fence, mode = mode, min_hold = 0, state = joiner ~= '' and '2' or ARGV[8],
-                       details = ARGV[6]}, life)
-end
-
+local state_of_entry = joiner ~= '' and '2' or ARGV[8]
 local mine = {mode = mode, fence = fence, details = ARGV[6]}
 
 -- A removal was already logged by the remover.
@@ -56,7 +52,8 @@ if place then
     if place ~= K then settle_mark() end
     call_waiters(0, life)  -- waiters sleep until the old end
   end
-  if not holder then hold(life)
+  if not holder then
+    write_holder(token, {since = now, fence = fence, mode = mode, min_hold = 0, state = state_of_entry, details = ARGV[6]}, life)
   elseif place == K then redis.call('PEXPIRE', HOLDERS, text(life + after))
   else extend(HOLDERS, life + after) end
   note_in_index(life)
@@ -70,38 +67,26 @@ end
 redis.call('ZREM', READERS, token)
 redis.call('ZREM', SLOTS, token)
 if value == MARK then settle_mark() end
-if held == 'one' or (held == 'several' and mode == 'exclusive') then
-  tell_loss('somebody else holds it')
-  return {'not_mine', request, redis.call('PTTL', K), describe()}
-end
-
--- Nobody held the lock meanwhile if the fence is unchanged. With several holders, the first to come back stores its own
--- fence, and its entry is newer than that fence.
-local last = redis.call('GET', FENCE)
-local function nobody_between()
-  if held == 'none' then return not last or last == fence end
-  if not admits(mode) then return false end
-  for _, other in ipairs(members()) do
-    local holder = holder_of(other)
-    if holder and holder.fence == last and tonumber(last) < holder.since * 1000 then return true end
-  end
-  return false
-end
 
 -- In a Redlock the majority decides, and this server may have missed or lost the hold. It is added unless this server knows
 -- of a later hold, or of this hold's release.
-local function nobody_later() return held == 'none' and (tonumber(last) or 0) <= tonumber(fence) end
+local function nobody_later()
+  return (held == 'none' and last_fence() <= tonumber(fence)) or is_newest(token, fence)
+end
 
-local takes_back = (ARGV[4] == '1' and nobody_between()) or (ARGV[4] == '3' and nobody_later())
 -- A hold that was removed on purpose stays removed.
-if takes_back and ttl > 0 and request == '' then
-  lease(token, place_for(mode), ttl)
-  redis.call('SET', FENCE, text(math.max(tonumber(last) or 0, tonumber(fence))), 'PX', '86400000')
-  hold(ttl)
+if ttl > 0 and request == '' and ((ARGV[4] == '1' and may_restore(token, fence, mode)) or (ARGV[4] == '3' and nobody_later())) then
+  mine.state = state_of_entry
+  restore(token, mine, ttl)
   if joiner ~= '' then note_join(token, place_for(mode), joiner, ttl) end
-  note_in_index(ttl)
   if ARGV[4] == '1' then log('reclaimed', token, mine) end
   return {'reclaimed', request, text(ttl)}
+end
+-- The record of a hold from before ours has come back with a snapshot: its job holds nothing.
+local is_in_the_way = held == 'one' or (held == 'several' and mode == 'exclusive')
+if is_in_the_way and (last_fence() >= tonumber(fence) or not is_newest(token, fence)) then
+  tell_loss('somebody else holds it')
+  return {'not_mine', request, redis.call('PTTL', K), describe()}
 end
 tell_loss('nothing is held with its token')
 return {'gone', request, '0'}

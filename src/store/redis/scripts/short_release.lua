@@ -3,11 +3,11 @@
 -- `break` leaves all others to release.lua, before anything is written.
 local K, HOLDERS, WAITERS, QUEUE, FENCE, REQUESTS, READERS, SLOTS, JOINED, ONCE, INDEX, EVENTS, GROUPS, STATS = unpack(KEYS)
 local token, what = ARGV[1], ARGV[7]
-if not STATS or ARGV[2] ~= '0' or ARGV[3] ~= '' or ARGV[5] ~= 'own' or ARGV[6] ~= '0' or what == '' or what == 'lost' then break end
+if not STATS or ARGV[2] > '1' or ARGV[3] ~= '' or ARGV[5] ~= 'own' or ARGV[6] ~= '0' or what == '' or what == 'lost' then break end
 local others = redis.call('EXISTS', QUEUE, REQUESTS, READERS, SLOTS, JOINED)
 if others > 1 or redis.pcall('GET', K) ~= token then break end
 local since, fence, details = string.match(redis.call('HGET', HOLDERS, token) or '', '^(%d+) (%d+) exclusive 0 [03] (.*)')
-if not since or not is_kept_up(EVENTS, GROUPS, STATS) then break end
+if not since or fence == '0' or not is_kept_up(EVENTS, GROUPS, STATS) then break end
 
 if others == 0 then
   redis.call('DEL', K, HOLDERS)
@@ -27,6 +27,7 @@ else
     redis.call('ZREM', QUEUE, first)
   end
 end
+if ARGV[2] == '1' then redis.call('SET', FENCE, text(fence + 1), 'PX', '86400000') end
 local held = math.max(now - since, 0)
 redis.pcall('XADD', EVENTS, 'MAXLEN', '~', '10000', '*', 'event', 'released', 'key', K, 'id', string.sub(token, 1, 12),
             'mode', 'exclusive', 'details', details, 'fence', fence, 'reason', ARGV[8], 'held', text(held))

@@ -111,6 +111,7 @@ def check_examples(root):
     for unit in "klock-report.service", "klock-report.timer":
         shutil.copy(root.file(f"{EXAMPLES}/{unit}"), root.file("/etc/systemd/system"))
     assert root.run("systemd-analyze", "verify", "--man=no", "klock-report.timer", "klock-report.service") == ""
+    assert root.file(f"{EXAMPLES}/klock-hardened.service").exists()
     cron = root.file(f"{EXAMPLES}/klock-report.cron").read_text().splitlines()[-1].split(maxsplit=6)
     assert cron[5] == "root" and root.run("sh", "-c", cron[6].replace("1m", "1ms")) == "report\n"
     service = root.file(f"{EXAMPLES}/klock-report.service").read_text()

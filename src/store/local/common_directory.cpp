@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "store/local/common_directory.hpp"
 
+#include "store/local/file_system.hpp"
 #include "util/directory.hpp"
 #include "util/may_access.hpp"
 #include "util/random.hpp"
@@ -149,7 +150,9 @@ Finding examine_common_directory(const std::string& path) {
   }
   if (fault.empty()) return {Severity::ok, "other users", "excluded through " + path};
   return {Severity::warning, "other users", "other users are not excluded, as " + path + " " + fault,
-          "as root, run any job with klock once, or: install -d -o root -m 1777 " + path};
+          is_read_only(exists ? path : parent)
+              ? k_make_writable
+              : "as root, run any job with klock once, or: install -d -o root -m 1777 " + path};
 }
 
 }  // namespace klock

@@ -4,6 +4,7 @@
 #include "util/mounts.hpp"
 
 #include <linux/magic.h>
+#include <sys/statvfs.h>
 
 #include <algorithm>
 #include <array>
@@ -53,6 +54,11 @@ tl::unexpected<Error> lock_failure(const std::string& path, int code) {
       code == EPERM ? ErrorKind::refused : ErrorKind::system,
       "cannot lock " + path + ": " + std::strerror(code),
       missing ? "the local store needs OFD locks (Linux 3.15); allow them, or use a Redis server" : "");
+}
+
+bool is_read_only(const std::string& path) {
+  struct statvfs info {};
+  return statvfs(path.c_str(), &info) == 0 && (info.f_flag & ST_RDONLY) != 0;
 }
 
 }  // namespace klock

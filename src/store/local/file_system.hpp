@@ -10,6 +10,12 @@ namespace klock {
 
 // The advice for an unusable directory.
 inline constexpr char k_choose_another[] = "choose a directory on a local disk with --url local:/DIR";
+// The advice where the default store is mounted read-only.
+inline constexpr char k_make_writable[] =
+    "give a systemd service ReadWritePaths=/run/lock/klock.all, or choose a directory with --url local:/DIR";
+
+// Whether `path` is on a read-only mount. False if that is not known.
+bool is_read_only(const std::string& path);
 
 // Whether locks can be kept at `path` on a file system of this type (statfs(2)). `is_default`: nobody has
 // chosen the directory, so nobody expects it to reach beyond this mount. Reads /proc for FUSE. Errors:

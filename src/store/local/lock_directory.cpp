@@ -37,13 +37,14 @@ std::optional<std::string> runtime_directory(uid_t uid) {
 
 std::string default_directory() {
   const uid_t uid = geteuid();
-  if (uid == 0) return k_roots;
   if (auto runtime = runtime_directory(uid)) return *std::move(runtime);
   const std::string id = std::to_string(uid);
-  // On Fedora and Alpine users may not write to /run/lock.
-  const bool is_shut_out = !may_access(k_lock_place, W_OK | X_OK) && !may_access(k_users + id, F_OK) &&
+  const std::string own = uid == 0 ? k_roots : k_users + id;
+  // On Fedora and Alpine users may not write to /run/lock. To a sandboxed service it is read-only, and so is
+  // a directory that the same user has made there from outside.
+  const bool is_shut_out = !may_access(k_lock_place, W_OK | X_OK) && !may_access(own, W_OK | X_OK) &&
                            may_access(k_common_directory, W_OK | X_OK);
-  return (is_shut_out ? k_users_in_common : k_users) + id;
+  return is_shut_out ? k_users_in_common + id : own;
 }
 
 constexpr std::string_view k_suffix = ".lock";
@@ -70,9 +71,10 @@ std::string encode(std::string_view key) {
 }  // namespace
 
 tl::unexpected<Error> path_failure(const char* doing, const std::string& path, int code) {
+  const std::string what = std::string(doing) + " " + path + ": " + std::strerror(code);
+  if (code == EROFS && path.starts_with(k_roots)) return failure(ErrorKind::refused, what, k_make_writable);
   const bool refused = code == EACCES || code == EPERM || code == EROFS || code == ELOOP || code == EISDIR;
-  return failure(refused ? ErrorKind::refused : ErrorKind::system,
-                 std::string(doing) + " " + path + ": " + std::strerror(code),
+  return failure(refused ? ErrorKind::refused : ErrorKind::system, what,
                  refused ? "ask its owner, or choose another directory with --url local:/DIR" : "");
 }
 
@@ -133,7 +135,9 @@ Status LockDirectory::check_parent() const {
 }
 
 std::string LockDirectory::advice_to_create() const {
-  if (!ours_alone_ || !path_.starts_with(k_users)) return {};
+  if (!ours_alone_) return {};
+  if (path_.starts_with(k_roots) && is_read_only(parent())) return k_make_writable;
+  if (!path_.starts_with(k_users)) return {};
   return std::string("as root: install -d -m 1777 ") + k_common_directory + "; or " + k_choose_another;
 }
 

@@ -1,0 +1,78 @@
+# SPDX-License-Identifier: MIT
+"""The default store in a service with ProtectSystem=strict or DynamicUser=yes. Mounts do what systemd would do."""
+import copy
+import json
+import os
+import pathlib
+
+import pytest
+from support.hosts import become
+from support.runner import NOBODY
+from test_users import end, gets, shell
+
+UNIT = pathlib.Path(__file__).parents[2] / "packaging/examples/klock-hardened.service"
+COMMON = "/run/lock/klock.all"
+DYNAMIC = 61234  # in systemd's range for such users, who have no name and no home
+
+
+def service(host, uid, *writable, env=()):
+    """klock as that user, to whom the directories of klock are read-only, except those that are `writable`."""
+    mounts = [f"mount --bind {path} {path}" for path in writable]
+    mounts += [f"mount -o remount,bind,ro {path}" for path in ("/run/lock", "/var/lib")]
+    inside = copy.copy(host.root)
+    inside.through = [*host.root.through, "unshare", "--mount", "sh", "-ec", "; ".join([*mounts, 'exec "$@"']), "sh", *become(uid)]
+    inside.env = {**{name: value for name, value in host.root.env.items() if name != "HOME"}, **dict(env)}
+    return inside
+
+
+def setting(name):
+    (value,) = [line.split("=", 1)[1] for line in UNIT.read_text().splitlines() if line.startswith(name + "=")]
+    return value
+
+
+@pytest.mark.parametrize("user, uid", [("root", 0), ("nobody", NOBODY)])
+def test_a_service_and_its_user_outside_exclude_each_other(host, user, uid):
+    outside, inside = getattr(host, user), service(host, uid, COMMON)
+    shell(host.root, f"install -d -m 1777 {COMMON}")
+    holder = outside.hold("n")
+    assert not gets(inside)
+    end(holder)
+    holder = inside.hold("n")
+    assert not gets(outside)
+    assert outside.run("force-release", "--yes", "n").status == 0
+    assert holder.wait() == 79
+
+
+@pytest.mark.parametrize("uid", [0, NOBODY])
+@pytest.mark.parametrize("used_before", [False, True])
+def test_without_a_writable_path_the_advice_works(host, uid, used_before):
+    shell(host.root, f"install -d -m 1777 {COMMON}")
+    if used_before:
+        assert gets(host.nobody) and gets(host.root)
+    refused = service(host, uid).run("run", "n", "true")
+    assert refused.status == 77 and f"ReadWritePaths={COMMON}" in refused.err and "install -d" not in refused.err
+    assert gets(service(host, uid, COMMON))
+
+
+def test_a_service_that_cannot_exclude_other_users_is_told_how(host):
+    assert gets(host.root)
+    findings = json.loads(service(host, 0, "/run/lock/klock").run("doctor", "--json").out)
+    (finding,) = [one for one in findings if "other users are not excluded" in json.dumps(one)]
+    assert f"ReadWritePaths={COMMON}" in finding["remedy"]
+
+
+def test_the_hardened_unit(host):
+    state = "/var/lib/" + setting("StateDirectory")
+    private = "/var/lib/private/" + setting("StateDirectory")  # where systemd keeps it for a dynamic user
+    shell(host.root, f"install -d -m 1777 {COMMON}; install -d -o {DYNAMIC} {private}; ln -s {private} {state}")
+    inside = service(host, DYNAMIC, setting("ReadWritePaths"), private, env=[setting("Environment").split("=")])
+    _, *words, _ = setting("ExecStart").split()
+    name = words[-2]
+    holder = host.nobody.hold(name)
+    assert inside.run(*words, "true").status == int(setting("SuccessExitStatus"))
+    end(holder)
+    for printed in "ran\n", "":
+        done = inside.run("run", "--once", "today", *words[1:], "echo", "ran")
+        assert (done.status, done.out, done.err) == (0, printed, "")
+    assert "released" in inside.run("log", name).out
+    assert os.listdir(host.path(private)) == ["klock"]

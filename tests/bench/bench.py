@@ -13,6 +13,7 @@ HERE = pathlib.Path(__file__).parent
 sys.path.insert(0, str(HERE.parent / "e2e"))
 import costs  # noqa: E402
 import growth  # noqa: E402
+import readers  # noqa: E402
 import readme  # noqa: E402
 import recovery  # noqa: E402
 import report  # noqa: E402
@@ -24,7 +25,7 @@ from tools import Bench  # noqa: E402
 
 MEASURES = {"server": server_time.server, "wrap": costs.wrap, "modes": costs.modes, "shell": costs.shell,
             "handover": turns.handover, "contend": turns.contend, "idle": standing.idle, "recovery": recovery.recovery,
-            "growth": growth.growth, "list": stores.list_, "history": stores.history}
+            "growth": growth.growth, "readers": readers.readers, "list": stores.list_, "history": stores.history}
 
 
 def parse():

@@ -50,6 +50,27 @@ std::optional<off_t> some_locked_byte(int fd, ByteRange range) {
   return found->range.start;
 }
 
+// The kernel names any one lock of a range: the others are before and behind it.
+std::vector<off_t> badge_bytes(int fd) {
+  std::vector<off_t> bytes;
+  for (std::vector<ByteRange> unsearched{{0, k_details_at}}; !unsearched.empty();) {
+    const ByteRange range = unsearched.back();
+    unsearched.pop_back();
+    const auto byte = some_locked_byte(fd, range);
+    if (!byte) continue;
+    bytes.push_back(*byte);
+    unsearched.push_back({range.start, *byte - range.start});
+    unsearched.push_back({*byte + 1, range.start + range.length - *byte - 1});
+  }
+  return bytes;
+}
+
+std::string id_at(off_t byte) {
+  std::array<char, 17> digits{};
+  std::snprintf(digits.data(), digits.size(), "%012" PRIx64, static_cast<std::uint64_t>(byte % k_place_size));
+  return digits.data();
+}
+
 // nullopt: it disappeared while we read it.
 std::optional<Occupant> read_badge(int fd, off_t byte) {
   const off_t id = byte % k_place_size;
@@ -57,9 +78,7 @@ std::optional<Occupant> read_badge(int fd, off_t byte) {
   const auto read = [&](Detail detail) {
     return static_cast<std::uint32_t>(some_locked_byte(fd, values_of(detail, id)).value_or(0));
   };
-  std::array<char, 17> digits{};
-  std::snprintf(digits.data(), digits.size(), "%012" PRIx64, static_cast<std::uint64_t>(id));
-  Occupant occupant{digits.data()};
+  Occupant occupant{id_at(byte)};
   if (place > 0) occupant.mode = place < k_first_slot ? Mode::shared : Mode::slots;
   if (occupant.mode == Mode::slots) occupant.slot = static_cast<std::size_t>(place - k_first_slot);
   occupant.slots = read(Detail::slots);
@@ -109,19 +128,17 @@ std::optional<Occupant> some_badge(int fd, Mode mode) {
   return byte ? read_badge(fd, *byte) : std::nullopt;
 }
 
-// The kernel names any one lock of a range: the others are before and behind it.
 std::vector<Occupant> all_badges(int fd) {
   std::vector<Occupant> badges;
-  for (std::vector<ByteRange> unsearched{{0, k_details_at}}; !unsearched.empty();) {
-    const ByteRange range = unsearched.back();
-    unsearched.pop_back();
-    const auto byte = some_locked_byte(fd, range);
-    if (!byte) continue;
-    if (auto badge = read_badge(fd, *byte)) badges.push_back(*std::move(badge));
-    unsearched.push_back({range.start, *byte - range.start});
-    unsearched.push_back({*byte + 1, range.start + range.length - *byte - 1});
-  }
+  for (const off_t byte : badge_bytes(fd))
+    if (auto badge = read_badge(fd, byte)) badges.push_back(*std::move(badge));
   return badges;
+}
+
+std::vector<std::string> badge_ids(int fd) {
+  std::vector<std::string> ids;
+  for (const off_t byte : badge_bytes(fd)) ids.push_back(id_at(byte));
+  return ids;
 }
 
 }  // namespace klock

@@ -4,6 +4,7 @@
 #include "store/local/occupant.hpp"
 
 #include <optional>
+#include <string>
 #include <vector>
 
 namespace klock {
@@ -28,5 +29,7 @@ bool is_badge_in_the_way(int fd, const Occupant& occupant);
 // Any one badge of this mode, or all badges.
 std::optional<Occupant> some_badge(int fd, Mode mode);
 std::vector<Occupant> all_badges(int fd);
+// Only their ids, for a fifth of the queries.
+std::vector<std::string> badge_ids(int fd);
 
 }  // namespace klock

@@ -92,6 +92,26 @@ Result<std::vector<Occupant>> CommonLock::occupants() {
   return look();
 }
 
+Result<std::vector<std::string>> CommonLock::occupant_ids() {
+  KLOCK_CHECK(open(Want::existing));
+  std::vector<std::string> ids;
+  if (file_) ids = badge_ids(file_.get());
+  if (directory_)
+    for (Occupant& reservation : links().read()) ids.push_back(std::move(reservation.id));
+  return ids;
+}
+
+Result<std::optional<Occupant>> CommonLock::reservation_of(const std::string& id) {
+  KLOCK_CHECK(open(Want::existing));
+  return directory_ ? links().find(id) : std::nullopt;
+}
+
+// Those that decide whether `me` may get in. An exclusive reservation is the only one of its lock, so any one
+// tells a writer or a reader as much as all.
+std::vector<Occupant> CommonLock::reservations_for(const Occupant& me) const {
+  return me.mode == Mode::slots ? links().read() : links().read(1);
+}
+
 bool CommonLock::is_excluded(const Occupant& me, const std::vector<Occupant>& reservations) const {
   const auto excludes = [&](const Occupant& other) { return exclude_each_other(me, other); };
   return std::any_of(reservations.begin(), reservations.end(), excludes) ||
@@ -100,7 +120,7 @@ bool CommonLock::is_excluded(const Occupant& me, const std::vector<Occupant>& re
 
 // Sets the slot of `me`.
 Result<bool> CommonLock::find_room(Occupant& me, bool lock_slot) {
-  std::vector<Occupant> others = links().read();
+  std::vector<Occupant> others = reservations_for(me);
   if (me.mode != Mode::slots) return !is_excluded(me, others);
   if (auto one = some_badge(file_.get(), Mode::slots)) others.push_back(*std::move(one));
   for (const Occupant& other : others)
@@ -157,10 +177,12 @@ Result<CommonLock::Try> CommonLock::try_take(Occupant& me) {
     return refusal;
   }
   KLOCK_CHECK(show(me));
-  return is_excluded(me, links().read()) ? Try::unsettled : Try::in;
+  return is_excluded(me, reservations_for(me)) ? Try::unsettled : Try::in;
 }
 
 Result<CommonLock::Try> CommonLock::try_enter(Occupant& me) {
+  // Where a new reader gets in, there is no need to find our hold among all the others.
+  if (me.mode == Mode::shared && try_take(me) == Try::in) return Try::in;
   const auto is_kin = [&](const Occupant& other) { return other.fence == me.fence; };
   const std::vector<Occupant> before = look();
   const auto has_our_place = [&](const Occupant& other) { return is_kin(other) && other.mode == me.mode; };
@@ -255,7 +277,8 @@ void CommonLock::leave(const std::function<bool()>& is_wanted) {
 Status CommonLock::enter_to_end(const Occupant& hold) {
   KLOCK_CHECK(open(Want::existing));
   if (!hold.id.empty()) KLOCK_CHECK(enter(as_visitor(hold)));
-  for (const Occupant& reservation : links().read())
+  const auto own = links().find(hold.id);
+  for (const Occupant& reservation : own ? std::vector{*own} : links().read())
     if (reservation.fence == hold.fence) links().remove(reservation.id);
   return {};
 }
@@ -264,6 +287,12 @@ Status CommonLock::ask_stop(const Occupant& hold) {
   KLOCK_CHECK(enter_to_end(hold));
   put_order(file_, hold.fence);
   leave();
+  return {};
+}
+
+Status CommonLock::tell_to_stop(std::uint64_t fence) {
+  KLOCK_CHECK(open(Want::existing));
+  if (file_) put_order(file_, fence);
   return {};
 }
 
@@ -297,7 +326,7 @@ void CommonLock::remove_unused(std::size_t slots) {
     if (!has_badge() && leads_to(directory_.get(), name_, file_)) {
       for (std::size_t slot = 0; slot < slots; ++slot) unlinkat(directory_.get(), slot_name(slot).c_str(), 0);
       links().tidy();
-      if (links().read().empty()) unlinkat(directory_.get(), name_.c_str(), 0);
+      if (links().read(1).empty()) unlinkat(directory_.get(), name_.c_str(), 0);
     }
     flock(file_.get(), LOCK_UN);
   }

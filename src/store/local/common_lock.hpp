@@ -37,6 +37,9 @@ class CommonLock {
 
   // Processes and reservations, except ourselves and other programs that have locked the file.
   Result<std::vector<Occupant>> occupants();
+  Result<std::vector<std::string>> occupant_ids();
+  // The reservation with this id, unless it has expired.
+  Result<std::optional<Occupant>> reservation_of(const std::string& id);
   // Whether take() is likely to succeed.
   Result<bool> has_room(Occupant me);
 
@@ -61,6 +64,8 @@ class CommonLock {
   // Ends the reservation of `hold`, and tells its processes to stop, if the file is ours or we are root. Only
   // the last order is kept.
   Status ask_stop(const Occupant& hold);
+  // Only tells the processes of the hold with this fence.
+  Status tell_to_stop(std::uint64_t fence);
   bool is_asked_to_stop() const;
 
   // Takes `hold` away, also from a frozen process. False: it stays until that process lets go,
@@ -83,6 +88,7 @@ class CommonLock {
   Result<bool> find_room(Occupant& me, bool lock_slot);
   bool is_excluded(const Occupant& me, const std::vector<Occupant>& reservations) const;
   std::vector<Occupant> look() const;
+  std::vector<Occupant> reservations_for(const Occupant& me) const;
   Status show(const Occupant& me);
   bool lock_file(Mode mode);  // false: errno says why
   void unlock(std::size_t slot);

@@ -40,22 +40,32 @@ struct Shown {
   bool others = false;  // others hold the lock too
 };
 
+// `shared`: processes hold the lock together.
+Result<std::optional<Shown>> find_at(const LockFile& file, Seat seat, bool shared) {
+  KLOCK_TRY(kept, file.is_kept(seat, seat + 1));
+  const auto record = read_hold(file, seat);
+  if (!record || !(kept || reserved_until(file, *record, seat))) return std::nullopt;
+  KLOCK_TRY(before, file.is_kept(k_alone, seat));
+  KLOCK_TRY(behind, file.is_kept(seat + 1, LockFile::k_seat_limit));
+  const bool others =
+      before || behind || (shared && !kept) || is_reserved_against(file, Mode::exclusive, seat);
+  return Shown{seat, kept, others};
+}
+
 Result<std::optional<Shown>> find_shown(const LockFile& file, const Holder& shown) {
   KLOCK_TRY(kind, file.hold_kind());
-  KLOCK_TRY(seats, kept_seats(file));
-  const std::vector<Reservation> reserved = unkept_reservations(file, seats);
-  const bool others = seats.size() + reserved.size() > 1;
   // A holder whose record nobody can read has no id either.
   if (kind == ByteLock::exclusive) {
     const auto record = read_hold(file);
     if ((record ? record->id : std::string()) != shown.id) return std::nullopt;
     return Shown{k_alone, true, false};
   }
-  for (const Seat seat : seats)
-    if (const auto record = read_hold(file, seat); record && record->id == shown.id)
-      return Shown{seat, true, others};
-  for (const Reservation& one : reserved)
-    if (one.record.id == shown.id) return Shown{one.seat, false, others || kind};
+  const auto noted = noted_seat(shown);
+  const auto there = noted ? read_hold(file, *noted) : std::nullopt;
+  for (const Seat seat : there && there->id == shown.id ? std::vector{*noted} : seats_of(file, shown.id)) {
+    KLOCK_TRY(found, find_at(file, seat, kind.has_value()));
+    if (found) return found;
+  }
   return std::nullopt;
 }
 
@@ -97,7 +107,7 @@ Result<Eviction> remove_in(const LockDirectory& directory, const LockName& lock,
   if (!found) {
     KLOCK_TRY(held, file->is_held());
     KLOCK_TRY(joined, file->is_joined());
-    return held || joined || reservation(*file, Mode::exclusive) ? Eviction::changed : Eviction::gone;
+    return held || joined || is_reserved_against(*file, Mode::exclusive) ? Eviction::changed : Eviction::gone;
   }
   if (found->others || origin_of(*file) != FileOrigin::klock) {
     auto removed = remove_one(*file, *found, shown, request, deadline);
@@ -140,6 +150,10 @@ class AsUser {
 };
 
 Result<std::optional<Occupant>> find_common(CommonLock& common, const Holder& shown) {
+  if (shown.shares) {
+    KLOCK_TRY(reserved, common.reservation_of(shown.id));
+    if (reserved && reserved->fence == shown.fence) return reserved;
+  }
   KLOCK_TRY(holds, holds_of(common));
   for (Occupant& hold : holds)
     if (hold.fence == shown.fence && (hold.fence != 0 || hold.pid == shown.who.pid)) return std::move(hold);
@@ -167,6 +181,11 @@ Result<Eviction> end_by_force(Force force, const LockDirectory& directory, const
   const std::string file_name = lock_file_name(lock.key);
   CommonLock common(directory.common(), file_name);
   KLOCK_TRY(ours, end_in(directory, shown));
+  // A reader that has been told needs no search among all the others, unless it has a link to remove.
+  if (force == Force::ask && ours == Eviction::done && noted_seat(shown)) {
+    KLOCK_TRY(reserved, common.reservation_of(shown.id));
+    if (!reserved) return common.tell_to_stop(shown.fence).map([] { return Eviction::done; });
+  }
   KLOCK_TRY(hold, find_common(common, shown));
   if (!hold || ours == Eviction::foreign) return ours;
   const bool told = ours == Eviction::done;

@@ -71,7 +71,7 @@ void tidy_up(const std::string& path) {
   // busy.
   if (!file.try_close().value_or(false) || !file.try_hold().value_or(false)) return;
   if (!file.condition() || !file.is_current().value_or(false)) return;
-  if (file.is_joined().value_or(true) || reservation(file, Mode::exclusive)) return;
+  if (file.is_joined().value_or(true) || is_reserved_against(file, Mode::exclusive)) return;
   dispose_of(file);
 }
 

@@ -48,7 +48,7 @@ bool LocalSession::may_have_had_rival() const {
 Result<std::optional<Seat>> LocalSession::hold_again(LockFile& file) {
   KLOCK_TRY(taken, take_hold(file));
   KLOCK_TRY(joined, alone() ? file.is_joined() : file.is_joined(k_alone));
-  if (!taken || joined || reservation(file, claim_.mode) || may_have_had_rival()) return std::nullopt;
+  if (!taken || joined || is_reserved_against(file, claim_.mode) || may_have_had_rival()) return std::nullopt;
   KLOCK_TRY(seat, alone() ? std::optional(k_alone) : take_seat(file, claim_.mode, claim_.slots));
   if (seat && !write_hold(file, record_, *seat)) pin_hold(file, record_, *seat);
   return seat;

@@ -283,7 +283,7 @@ Result<LocalSession::Step> LocalSession::get_in(LockFile& file, std::optional<Ti
   if (!condition.linked) return Step::again;
   const auto last = condition.size > 0 ? read_hold(file) : std::nullopt;
   if (last && reserved_until(file, *last)) return Step::cooldown;
-  if (alone() && condition.size > 0 && !reserved_seats(file).empty()) return Step::cooldown;
+  if (alone() && condition.size > 0 && is_reserved_against(file, Mode::exclusive)) return Step::cooldown;
   // Before our record is written: a waiter is not to be seen as the holder.
   if (ticket && !others_leave_room(claim_.mode)) return Step::no_room;
   KLOCK_TRY(sat, sit_down(file));

@@ -185,6 +185,20 @@ Result<std::optional<std::size_t>> LockFile::other_cap(std::size_t slots) const 
   return std::nullopt;
 }
 
+Result<bool> LockFile::is_seated(Seat from, Seat limit) const {
+  from = std::max<Seat>(from, 0);
+  if (from >= limit) return false;
+  KLOCK_TRY(found, find({k_seats + from, limit - from}, ByteLock::shared));
+  return found.has_value();
+}
+
+Result<bool> LockFile::is_kept(Seat from, Seat limit) const {
+  KLOCK_TRY(seated, is_seated(from, limit));
+  if (seated || from >= limit) return seated;
+  KLOCK_TRY(found, find({joins_of(from).start, (limit - from) * k_joins_per_seat}, ByteLock::shared));
+  return found.has_value();
+}
+
 Result<bool> LockFile::is_joined() const {
   KLOCK_TRY(found, find(k_all_joins, ByteLock::shared));
   return found.has_value();

@@ -103,7 +103,9 @@ class LockFile {
   Result<std::optional<ByteLock>> hold_kind() const;
   Result<std::optional<std::size_t>> other_cap(std::size_t slots) const;  // held with another number of slots
   Result<std::vector<Seat>> seats() const;                                // ascending
-  Result<bool> is_joined() const;                                         // whether any hold is joined
+  Result<bool> is_seated(Seat from, Seat limit) const;  // whether a holder has a seat in [from, limit)
+  Result<bool> is_kept(Seat from, Seat limit) const;  // likewise, or a run has joined there; from k_alone on
+  Result<bool> is_joined() const;                     // whether any hold is joined
   Result<bool> is_joined(Seat seat) const;
   Result<bool> is_joined(Seat seat, Joiner joiner) const;  // by this joiner
   Result<std::vector<Seat>> joined_seats() const;          // ascending, k_alone too
@@ -129,6 +131,8 @@ class LockFile {
   std::string read(off_t offset, std::size_t limit) const;
   Status write(off_t offset, std::string_view text);              // and a NUL behind it
   std::string read_bytes(off_t offset, std::size_t limit) const;  // NULs too
+  // The first offset from `offset` on that is not in a hole; nullopt: there is none.
+  std::optional<off_t> next_data(off_t offset) const;
   // It was somebody else's empty file before the first write(): see file_origin.hpp.
   bool is_marked_borrowed() const;
 

@@ -62,6 +62,12 @@ std::string LockFile::read(off_t offset, std::size_t limit) const {
   return text;
 }
 
+std::optional<off_t> LockFile::next_data(off_t offset) const {
+  const off_t found = lseek(fd(), offset, SEEK_DATA);
+  if (found >= 0) return found;
+  return errno == ENXIO ? std::nullopt : std::optional(offset);
+}
+
 Status LockFile::write(off_t offset, std::string_view text) {
   struct stat info {};
   const bool borrows = fstat(fd(), &info) == 0 && info.st_size == 0 && (info.st_mode & S_ISVTX) == 0;

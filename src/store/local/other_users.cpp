@@ -92,6 +92,16 @@ Holder as_holder(const Occupant& occupant) {
   return holder;
 }
 
+bool has_every_hold(const LockState& state, CommonLock& lock) {
+  std::set<std::string> known;
+  for (const Holder& holder : state.holders) known.insert(holder.id);
+  if (known.size() < 2 || known.contains("")) return false;
+  const auto ids = lock.occupant_ids();
+  const auto is_known = [&](const std::string& id) { return known.contains(id); };
+  // Without any occupant another program may have the file locked.
+  return ids && (lock.path().empty() || !ids->empty()) && std::ranges::all_of(*ids, is_known);
+}
+
 void add_holds(LockState& state, const std::vector<Occupant>& holds) {
   if (holds.empty()) return;
   // That is one of our own processes, which only tests whether it can get the lock.

@@ -23,6 +23,9 @@ Result<std::vector<Occupant>> holds_of(CommonLock& lock);
 
 Holder as_holder(const Occupant& occupant);
 
+// Whether `state` has several holders, and holds_of() would add none. This is much cheaper than that call.
+bool has_every_hold(const LockState& state, CommonLock& lock);
+
 // Adds those that `state` does not have yet.
 void add_holds(LockState& state, const std::vector<Occupant>& holds);
 

@@ -11,6 +11,7 @@
 
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <charconv>
 
@@ -156,7 +157,24 @@ bool was_hold_written(const LockFile& file, Seat seat) {
 
 Seat seat_records(const LockFile& file) {
   const off_t size = file.size();
-  return size <= k_seats_at ? 0 : (size - k_seats_at + k_seat_size - 1) / k_seat_size;
+  return size <= k_seats_at ? 0 : std::min((size - k_seats_at - 1) / k_seat_size + 1, LockFile::k_seat_limit);
+}
+
+std::vector<Seat> written_seats(const LockFile& file) {
+  std::vector<Seat> seats;
+  const Seat limit = seat_records(file);
+  for (Seat seat = 0; seat < limit; ++seat) {
+    const auto data = file.next_data(base_of(seat));
+    if (!data) break;
+    seat = (*data - k_seats_at) / k_seat_size;
+    if (seat < limit) seats.push_back(seat);
+  }
+  return seats;
+}
+
+bool is_written_with(const LockFile& file, Seat seat, const std::string& id) {
+  const std::string start = R"({"id":")" + id + '"';
+  return file.read(base_of(seat) + k_hold_at, start.size()) == start;
 }
 
 Status write_fence(LockFile& file, std::uint64_t fence) {

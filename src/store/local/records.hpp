@@ -8,6 +8,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 namespace klock {
 
@@ -74,6 +75,10 @@ std::optional<HoldRecord> read_hold(const LockFile& file, Seat seat = k_alone);
 bool was_hold_written(const LockFile& file, Seat seat);
 // All seats that have or had a record are below this number.
 Seat seat_records(const LockFile& file);
+// The seats that may have a record, ascending. A file's size alone adds none: holes are passed over.
+std::vector<Seat> written_seats(const LockFile& file);
+// Whether the record that was written at `seat` has this id. Much quicker than read_hold().
+bool is_written_with(const LockFile& file, Seat seat, const std::string& id);
 
 Status write_fence(LockFile& file, std::uint64_t fence);
 std::uint64_t read_fence(const LockFile& file);  // 0: none

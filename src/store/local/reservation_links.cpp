@@ -22,6 +22,8 @@ namespace {
 constexpr std::size_t k_longest_link = 1024;  // on XFS
 // After that nobody is about to renew it any more.
 constexpr Duration k_long_over = std::chrono::seconds(10);
+// Tidying stops after so many links that are still needed, so that its cost does not grow with the readers.
+constexpr int k_most_needed_links = 8;
 
 std::string link_text(const Occupant& reservation) {
   JsonText text;
@@ -38,6 +40,10 @@ std::string link_text(const Occupant& reservation) {
   return text.take();
 }
 
+bool is_id(const std::string& text) {
+  return text.size() == Token::k_id_size && text.find_first_not_of("0123456789abcdef") == std::string::npos;
+}
+
 // nullopt: not klock's link. A link from another boot counts as long expired.
 std::optional<Occupant> read_reservation(const Fd& directory, const std::string& name) {
   std::array<char, k_longest_link> text;
@@ -48,9 +54,7 @@ std::optional<Occupant> read_reservation(const Fd& directory, const std::string&
   const StoredJson object({text.data(), static_cast<std::size_t>(length)});
   Occupant reservation{object.text("id"), object.mode("mode")};
   reservation.slot = static_cast<std::size_t>(object.number("slot"));
-  if (reservation.id.size() != Token::k_id_size || reservation.slot >= k_most_slots ||
-      reservation.id.find_first_not_of("0123456789abcdef") != std::string::npos)
-    return std::nullopt;
+  if (!is_id(reservation.id) || reservation.slot >= k_most_slots) return std::nullopt;
   reservation.slots = static_cast<std::size_t>(object.number("slots"));
   reservation.fence = static_cast<std::uint64_t>(object.number("fence"));
   reservation.since = Instant(Duration(object.number("since_ns")));
@@ -81,9 +85,25 @@ int replace_link(const Fd& directory, const std::string& name, const Occupant& r
   return code;
 }
 
-void remove_if_over(const Fd& directory, const std::string& name, Instant by) {
+// False: it is still needed.
+bool remove_if_over(const Fd& directory, const std::string& name, Instant by) {
   const auto reservation = read_reservation(directory, name);
-  if (reservation && *reservation->until <= by) unlinkat(directory.get(), name.c_str(), 0);
+  if (reservation && *reservation->until > by) return false;
+  if (reservation) unlinkat(directory.get(), name.c_str(), 0);
+  return true;
+}
+
+// Starts anywhere, so that every link has its turn.
+void remove_some_that_are_over(const Fd& directory, Instant by) {
+  const std::vector<std::string> names = names_in(directory);
+  const std::size_t start = names.empty() ? 0 : random_below(names.size());
+  int needed = 0;
+  for (std::size_t i = 0; i < names.size() && needed < k_most_needed_links; ++i)
+    if (!remove_if_over(directory, names[(start + i) % names.size()], by)) ++needed;
+}
+
+bool lasts(const std::optional<Occupant>& reservation) {
+  return reservation && *reservation->until > BootClock::now();
 }
 
 }  // namespace
@@ -91,16 +111,24 @@ void remove_if_over(const Fd& directory, const std::string& name, Instant by) {
 ReservationLinks::ReservationLinks(const Fd& directory, const std::string& stem)
     : directory_(directory), first_(stem + ".held"), more_(stem + ".more") {}
 
-std::vector<Occupant> ReservationLinks::read() const {
+std::vector<Occupant> ReservationLinks::read(std::size_t most) const {
   std::vector<Occupant> found;
-  const auto add = [&](const Fd& directory, const std::string& name) {
-    auto reservation = read_reservation(directory, name);
-    if (reservation && *reservation->until > BootClock::now()) found.push_back(*std::move(reservation));
-  };
-  add(directory_, first_);
+  if (auto first = read_reservation(directory_, first_); lasts(first)) found.push_back(*std::move(first));
+  if (found.size() >= most) return found;
   const Fd more = open_common_directory(directory_.get(), more_, Want::existing);
-  for (const std::string& name : names_in(more)) add(more, name);
+  for (const std::string& name : names_in(more)) {
+    if (auto one = read_reservation(more, name); lasts(one) && one->id == name)
+      found.push_back(*std::move(one));
+    if (found.size() >= most) break;
+  }
   return found;
+}
+
+std::optional<Occupant> ReservationLinks::find(const std::string& id) const {
+  if (auto first = read_reservation(directory_, first_); lasts(first) && first->id == id) return first;
+  if (!is_id(id)) return std::nullopt;
+  auto one = read_reservation(open_common_directory(directory_.get(), more_, Want::existing), id);
+  return lasts(one) && one->id == id ? std::move(one) : std::nullopt;
 }
 
 bool ReservationLinks::is_first(const std::string& id) const {
@@ -116,23 +144,21 @@ int ReservationLinks::put(const Occupant& reservation) const {
   const Fd more = open_common_directory(directory_.get(), more_, Want::make);
   if (!more) return errno;
   // A lock that always has a reader is never tidied up.
-  for (const std::string& name : names_in(more)) remove_if_over(more, name, BootClock::now() - k_long_over);
+  remove_some_that_are_over(more, BootClock::now() - k_long_over);
   return replace_link(more, reservation.id, reservation);
 }
 
 void ReservationLinks::remove(const std::string& id) const {
   if (is_first(id)) unlinkat(directory_.get(), first_.c_str(), 0);
   const Fd more = open_common_directory(directory_.get(), more_, Want::existing);
-  for (const std::string& name : names_in(more))
-    if (const auto one = read_reservation(more, name); one && one->id == id)
-      unlinkat(more.get(), name.c_str(), 0);
+  if (is_id(id) && read_reservation(more, id)) unlinkat(more.get(), id.c_str(), 0);
 }
 
 void ReservationLinks::tidy() const {
   remove_if_over(directory_, first_, BootClock::now());
   const Fd more = open_common_directory(directory_.get(), more_, Want::existing);
   if (!more) return;
-  for (const std::string& name : names_in(more)) remove_if_over(more, name, BootClock::now());
+  remove_some_that_are_over(more, BootClock::now());
   unlinkat(directory_.get(), more_.c_str(), AT_REMOVEDIR);
 }
 

@@ -4,6 +4,9 @@
 #include "store/local/occupant.hpp"
 #include "util/fd.hpp"
 
+#include <cstddef>
+#include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -18,14 +21,16 @@ class ReservationLinks {
   // `directory` must outlive this.
   ReservationLinks(const Fd& directory, const std::string& stem);
 
-  // The reservations that have not expired.
-  std::vector<Occupant> read() const;
+  // The reservations that have not expired: any `most` of them, or the one with this id.
+  std::vector<Occupant> read(std::size_t most = SIZE_MAX) const;
+  std::optional<Occupant> find(const std::string& id) const;
 
   // Precondition of both: we show a badge on the lock's file, so nobody tidies up meanwhile.
   int put(const Occupant& reservation) const;  // in place of the one with its id; 0 or an errno
   void remove(const std::string& id) const;
 
-  // Removes expired reservations, as far as we may. Precondition: nobody else has the lock's file locked.
+  // Removes expired reservations, as far as we may; among many that last, only some. Precondition: nobody
+  // else has the lock's file locked.
   void tidy() const;
 
  private:

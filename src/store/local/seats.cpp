@@ -2,6 +2,7 @@
 #include "store/local/seats.hpp"
 
 #include "lease/lock_store.hpp"
+#include "util/number.hpp"
 #include "util/random.hpp"
 
 #include <sched.h>
@@ -29,6 +30,13 @@ bool is_reserved(const LockFile& file, Seat seat) {
   return record && reserved_until(file, *record, seat);
 }
 
+// Whether the holder itself has the byte of its seat.
+Result<bool> has_holder(const LockFile& file, Seat seat) {
+  if (seat != k_alone) return file.is_seated(seat, seat + 1);
+  KLOCK_TRY(kind, file.hold_kind());
+  return kind == ByteLock::exclusive;
+}
+
 // A reader needs any free seat, not the first: among a thousand it tries fewer than a hundred.
 Seat step_after(Mode mode, Seat number) {
   if (mode == Mode::slots || number < 16) return 1;
@@ -39,8 +47,7 @@ Seat step_after(Mode mode, Seat number) {
 
 std::vector<Reservation> reserved_seats(const LockFile& file) {
   std::vector<Reservation> reserved;
-  const Seat limit = seat_records(file);
-  for (Seat seat = 0; seat < limit; ++seat) {
+  for (const Seat seat : written_seats(file)) {
     auto record = read_hold(file, seat);
     if (!record) continue;
     if (const auto until = reserved_until(file, *record, seat))
@@ -57,6 +64,15 @@ std::optional<Reservation> reservation(const LockFile& file, Mode mode) {
   for (Reservation& one : reserved_seats(file))
     if (!longest || one.until > longest->until) longest = std::move(one);
   return longest;
+}
+
+bool is_reserved_against(const LockFile& file, Mode mode, std::optional<Seat> except) {
+  const auto counts = [&](Seat seat) { return seat != except && is_reserved(file, seat); };
+  if (counts(k_alone)) return true;
+  if (mode != Mode::exclusive) return false;
+  // The last seat first, as holds tend to end from the first seat on.
+  const Seat limit = seat_records(file);
+  return limit > 0 && (counts(limit - 1) || std::ranges::any_of(written_seats(file), counts));
 }
 
 // The --slots number that the other holders use; `ours` if there are none. Nobody locks the cap for slots
@@ -139,25 +155,13 @@ Result<NextFence> next_fence(LockFile& file, Mode mode, std::uint64_t last, cons
 
 Result<std::optional<FoundHold>> find_hold(const LockFile& file, const Token& token) {
   const std::string id = token.id();
-  const auto fits = [&](const std::optional<HoldRecord>& record) {
-    return record && record->id == id && !record->left && record->proof == proof_of(token);
-  };
-  if (auto record = read_hold(file); fits(record)) {
-    if (record->detached) {
-      const auto until = reserved_until(file, *record);
-      if (!until) return std::nullopt;
-      return FoundHold{k_alone, *std::move(record), until};
-    }
-    KLOCK_TRY(kind, file.hold_kind());
-    if (kind != ByteLock::exclusive) return std::nullopt;
-    return FoundHold{k_alone, *std::move(record), std::nullopt};
+  for (const Seat seat : seats_of(file, id)) {
+    auto record = read_hold(file, seat);
+    if (!record || record->id != id || record->left || record->proof != proof_of(token)) continue;
+    const auto until = detached_until(file, *record, seat);
+    KLOCK_TRY(stands, record->detached ? until.has_value() : has_holder(file, seat));
+    if (stands) return FoundHold{seat, *std::move(record), until};
   }
-  for (Reservation& one : reserved_seats(file))
-    if (one.record.detached && fits(one.record)) return FoundHold{one.seat, std::move(one.record), one.until};
-  KLOCK_TRY(seats, file.seats());
-  for (const Seat seat : seats)
-    if (auto record = read_hold(file, seat); fits(record) && !record->detached)
-      return FoundHold{seat, *std::move(record), std::nullopt};
   return std::nullopt;
 }
 
@@ -199,11 +203,36 @@ std::vector<Reservation> unkept_reservations(const LockFile& file, const std::ve
   return reserved;
 }
 
+std::vector<Seat> seats_of(const LockFile& file, const std::string& id) {
+  const auto is_at = [&](Seat seat) {
+    const auto record = read_hold(file, seat);
+    return record && record->id == id;
+  };
+  if (is_at(k_alone)) return {k_alone};
+  std::vector<Seat> seats = written_seats(file);
+  std::erase_if(seats, [&](Seat seat) { return !is_written_with(file, seat, id) || !is_at(seat); });
+  if (!seats.empty()) return seats;
+  // On a full disk the record is pinned, by a process that keeps the hold.
+  seats = kept_seats(file).value_or(seats);
+  std::erase_if(seats, [&](Seat seat) { return !is_at(seat); });
+  return seats;
+}
+
 std::optional<Seat> seat_of(const LockFile& file, const std::string& id) {
-  const Seat limit = seat_records(file);
-  for (Seat seat = k_alone; seat < limit; ++seat)
-    if (const auto record = read_hold(file, seat); record && record->id == id) return seat;
-  return std::nullopt;
+  const std::vector<Seat> seats = seats_of(file, id);
+  return seats.empty() ? std::nullopt : std::optional(seats.front());
+}
+
+Holder with_seat(Holder holder, Seat seat) {
+  if (seat != k_alone) holder.fingerprint += "@" + std::to_string(seat);
+  return holder;
+}
+
+std::optional<Seat> noted_seat(const Holder& holder) {
+  const std::size_t at = holder.fingerprint.rfind('@');
+  const auto seat =
+      at == std::string::npos ? std::nullopt : to_number<Seat>(holder.fingerprint.substr(at + 1));
+  return seat >= 0 && seat < LockFile::k_seat_limit ? seat : std::nullopt;
 }
 
 std::optional<HoldRecord> some_record(const LockFile& file) {

@@ -29,6 +29,9 @@ std::vector<Reservation> reserved_seats(const LockFile& file);
 // not count here: see take_seat().
 std::optional<Reservation> reservation(const LockFile& file, Mode mode);
 
+// Whether there is such a reservation, other than at `except`. It does not read the records of all readers.
+bool is_reserved_against(const LockFile& file, Mode mode, std::optional<Seat> except = {});
+
 // A seat for one of several holders, locked. Precondition: try_share() said yes. nullopt: all slots are
 // taken. Errors: config, if it is held with a different number of slots.
 Result<std::optional<Seat>> take_seat(LockFile& file, Mode mode, std::size_t slots);
@@ -78,8 +81,14 @@ Result<std::vector<Seat>> kept_seats(const LockFile& file);
 // The reservations that no process keeps, including k_alone. `kept`: from kept_seats().
 std::vector<Reservation> unkept_reservations(const LockFile& file, const std::vector<Seat>& kept);
 
-// Where the record of the hold with this id is, whether or not that has ended.
+// Where the record of the hold with this id is, whether or not that has ended. A token that has taken the
+// lock again may have left a record at another seat as well.
+std::vector<Seat> seats_of(const LockFile& file, const std::string& id);
 std::optional<Seat> seat_of(const LockFile& file, const std::string& id);
+
+// Holder::fingerprint notes the seat, so that ending each of many readers takes no search.
+Holder with_seat(Holder holder, Seat seat);
+std::optional<Seat> noted_seat(const Holder& holder);
 
 // The record that tells whose lock this file is.
 std::optional<HoldRecord> some_record(const LockFile& file);

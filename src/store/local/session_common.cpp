@@ -60,7 +60,11 @@ void LocalSession::name_other_user(Busy& busy) {
 
 // A hold with one of these tokens, whose record is in another directory than ours.
 Result<std::optional<Occupant>> LocalSession::find_elsewhere(const std::vector<Token>& tokens) {
-  if (tokens.empty()) return std::nullopt;
+  if (tokens.empty() || directory_->common().empty()) return std::nullopt;
+  // The usual case, without a look at all the other readers.
+  const auto file =
+      tokens.size() == 1 ? LockFile::open(path_, LockFile::Open::look).value_or(nullptr) : nullptr;
+  if (file && find_hold(*file, tokens.front()).value_or(std::nullopt)) return std::nullopt;
   KLOCK_TRY(occupants, common_.occupants());
   for (Occupant& one : occupants) {
     const auto is_its = [&](const Token& token) { return token.id() == one.id; };
@@ -86,6 +90,8 @@ Result<bool> LocalSession::update_link(const HoldRecord& record) {
 
 // Likewise, and changes nothing.
 Result<bool> LocalSession::still_excludes(const HoldRecord& record) {
+  KLOCK_TRY(own, common_.reservation_of(record.id));
+  if (own && own->fence == record.fence) return true;
   KLOCK_TRY(occupants, common_.occupants());
   const auto is_it = [&](const Occupant& one) { return one.fence == record.fence; };
   if (occupants.empty() || std::any_of(occupants.begin(), occupants.end(), is_it)) return true;

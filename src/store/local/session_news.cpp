@@ -20,6 +20,8 @@ namespace {
 constexpr std::chrono::seconds k_slice{1};
 // The same when we can be woken: only to keep the file's date fresh.
 constexpr std::chrono::minutes k_freshen{10};
+// An order to one reader wakes all of them. So after a change that was not for us we let further ones gather.
+constexpr std::chrono::milliseconds k_gather{50};
 
 // The kinds of all events that have come.
 std::uint32_t drain(int fd) {
@@ -77,7 +79,7 @@ Result<bool> LocalSession::has_changed() {
 Result<bool> LocalSession::is_open_to_us(const LockFile& file) {
   KLOCK_TRY(kind, file.hold_kind());
   if (kind && (kind == ByteLock::exclusive || alone())) return false;
-  if (reservation(file, claim_.mode)) return false;
+  if (is_reserved_against(file, claim_.mode)) return false;
   KLOCK_TRY(joined, alone() ? file.is_joined() : file.is_joined(k_alone));
   if (joined) return false;
   if (claim_.mode == Mode::slots) {
@@ -92,7 +94,8 @@ Result<bool> LocalSession::is_open_to_us(const LockFile& file) {
     if (wait && (wait->mode != Mode::exclusive || wait->overtaken)) continue;
     // A writer ahead of us gets its turn only when nobody has the lock at all.
     KLOCK_TRY(kept, file.is_joined());
-    if (!kind && !kept && !reservation(file, Mode::exclusive) && others_leave_room(Mode::exclusive)) break;
+    if (!kind && !kept && !is_reserved_against(file, Mode::exclusive) && others_leave_room(Mode::exclusive))
+      break;
     // Until then it sleeps, so only the kernel knows whether it is frozen.
     if (!wait || !is_known_to_be_stopped(*wait, claim_.who.origin)) return false;
   }
@@ -107,7 +110,7 @@ Result<bool> LocalSession::may_overtake() {
   const Instant now = BootClock::now();
   const Instant last_look = std::exchange(place_.looked_at, now);
   // We are first, and wait for something that has no byte to sleep on.
-  if (place_.cooldown && !reservation(*place_.file, claim_.mode)) return true;
+  if (place_.cooldown && !is_reserved_against(*place_.file, claim_.mode)) return true;
   KLOCK_TRY(open, is_open_to_us(*place_.file));
   if (!open) {
     place_.idle.clear();
@@ -190,16 +193,19 @@ Result<Wake> LocalSession::await_news(Instant until, Interrupt interrupt) {
 Result<Wake> LocalSession::sleep_for_news(Instant until, Interrupt interrupt) {
   // After the watch is set, or a change just before it would be missed.
   bool look = place_.file != nullptr;
+  Instant listen_from{};
   for (;;) {
     if (look) {
       KLOCK_TRY(changed, has_changed());
       if (changed) return Wake::news;
       look = false;
     }
-    const Instant slice = place_.file ? std::min(until, next_look()) : until;
+    const bool listens = BootClock::now() >= listen_from;
+    const Instant slice =
+        std::min({until, place_.file ? next_look() : k_never, listens ? k_never : listen_from});
     std::array<pollfd, 4> fds{pollfd{interrupt.fd, POLLIN, 0},
                               pollfd{place_.watch ? place_.watch->event_fd() : -1, POLLIN, 0},
-                              pollfd{place_.changes.get(), POLLIN, 0},
+                              pollfd{listens ? place_.changes.get() : -1, POLLIN, 0},
                               pollfd{place_.lookout ? place_.lookout->event_fd() : -1, POLLIN, 0}};
     const int ready = poll(fds.data(), fds.size(), poll_timeout(slice));
     if (ready > 0) {
@@ -207,6 +213,7 @@ Result<Wake> LocalSession::sleep_for_news(Instant until, Interrupt interrupt) {
       if (fds[1].revents != 0) return Wake::news;
       const std::uint32_t changes = drain(place_.changes.get());
       look = changes != 0;
+      if (look && lease_ && !alone()) listen_from = BootClock::now() + k_gather;
       // The hold may end earlier than announced. But ignore closes: every reader of the common file causes
       // one.
       if (!lease_ && (changes & ~std::uint32_t{IN_CLOSE_NOWRITE}) != 0) return Wake::news;
@@ -214,7 +221,7 @@ Result<Wake> LocalSession::sleep_for_news(Instant until, Interrupt interrupt) {
     }
     const Instant now = BootClock::now();
     if (until != k_never && now >= until) return Wake::timeout;
-    if (place_.file && now >= slice) look = true;
+    if (place_.file && listens && now >= slice) look = true;
   }
 }
 

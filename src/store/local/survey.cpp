@@ -30,7 +30,7 @@ void add_kept(LockState& state, const LockFile& file, Seat seat) {
   const auto until = record ? detached_until(file, *record, seat) : std::nullopt;
   Holder holder = until ? to_holder(*record, *until) : to_holder(record);
   if (auto stop = read_stop(file, holder.id, seat)) holder.stop = std::move(stop->request);
-  add_holder(state, record, std::move(holder));
+  add_holder(state, record, with_seat(std::move(holder), seat));
 }
 
 // Adds a reservation, which has no process.
@@ -38,7 +38,7 @@ void add_reserved(LockState& state, const Reservation& reserved) {
   // Somebody who runs, or a hold without a process, makes it held.
   if (state.occupancy != Occupancy::held)
     state.occupancy = reserved.record.detached ? Occupancy::held : Occupancy::cooldown;
-  Holder holder = to_holder(reserved.record, reserved.until);
+  Holder holder = with_seat(to_holder(reserved.record, reserved.until), reserved.seat);
   holder.cooldown = !reserved.record.detached;
   add_holder(state, reserved.record, std::move(holder));
 }

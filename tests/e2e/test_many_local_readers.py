@@ -1,0 +1,53 @@
+# SPDX-License-Identifier: MIT
+"""The work on a local lock grows neither with the square of its readers nor with the size of its file. System calls are
+counted, as times depend on the machine."""
+import os
+
+import pytest
+from test_users import reserve
+
+FEW, MANY = 10, 100
+
+
+def calls(klock, *words):
+    """How many system calls on files klock makes."""
+    traced = klock.start_program("strace", "-e", "trace=%file,%desc", klock.path, *words,
+                                 env={"ASAN_OPTIONS": "detect_leaks=0"})
+    assert traced.wait(30) == 0, traced.err[-1000:]
+    return traced.err.count("\n")
+
+
+@pytest.fixture(params=["directory", "default"])
+def local(request):
+    return request.getfixturevalue("on_local") if request.param == "directory" else request.getfixturevalue("host").nobody
+
+
+def take(klock, count):
+    script = f'for i in $(seq {count}); do "$0" acquire -s --for 10m n >/dev/null; done'
+    assert klock.start_program("sh", "-ec", script, klock.path).wait(30) == 0
+
+
+def test_ten_times_the_readers_cost_at_most_twelve_times_as_much(local):
+    costs = []
+    for count in FEW, MANY:
+        take(local, count)
+        costs.append(calls(local, "force-release", "-q", "--yes", "n"))
+        assert local.is_free("n")
+    assert costs[1] <= 12 * costs[0]
+
+
+def test_one_more_reader_does_not_read_the_records_of_all_others(local):
+    take(local, MANY)
+    among_many = calls(local, "acquire", "-s", "--for", "10m", "n")
+    take(local, 2 * MANY)
+    assert calls(local, "acquire", "-s", "--for", "10m", "n") < among_many + 4 * MANY
+
+
+def test_a_huge_lock_file(on_local, local_directory):
+    token = reserve(on_local, "-s", "--for", "10m")
+    os.truncate(local_directory / "klock:n.lock", 1 << 40)
+    assert len(on_local.state("n")["holders"]) == 1
+    assert on_local.run("run", "-n", "n", "--", "true").status == 75
+    assert on_local.run("run", "--slots", "2", "n", "--", "true").status == 0
+    assert calls(on_local, "release", "--token", token, "n") < 1000
+    assert on_local.run("run", "-n", "n", "--", "true").status == 0

@@ -82,6 +82,7 @@ class LocalStore final : public LockStore {
 Result<LockState> LocalStore::inspect(const LockName& lock, Instant, Interrupt) {
   const std::string file_name = lock_file_name(lock.key);
   CommonLock common(directory_->common(), file_name);
+  if (auto ours = survey(*directory_, lock); ours && has_every_hold(*ours, common)) return ours;
   // First, so that a hold of ours that just begins is shown with all its details.
   KLOCK_TRY(holds, holds_of(common));
   KLOCK_TRY(state, survey(*directory_, lock));

@@ -189,6 +189,15 @@ Children children() {
   return info.si_pid == 0 ? Children::living : Children::some_dead;
 }
 
+// The usual end of a stopped command, which needs no look at every process of the host. In this order: the
+// children of a process are ours by the time it is dead, and none leaves our list until we reap it.
+bool is_only_child_and_dead(pid_t pid) {
+  siginfo_t info{};
+  if (pid <= 0 || waitid(P_PID, static_cast<id_t>(pid), &info, WEXITED | WNOHANG | WNOWAIT) != 0)
+    return false;
+  return info.si_pid == pid && is_our_proc() && Family().children_of(getpid()) == std::vector{pid};
+}
+
 }  // namespace
 
 // Dismisses most processes by one call.
@@ -300,6 +309,7 @@ bool ProcessGroup::any_alive() const {
   if (ours == Children::none) return false;
   // Every descendant is our child, or is below one.
   if (ours == Children::living && scope_ == Scope::tree) return true;
+  if (ours == Children::some_dead && is_only_child_and_dead(command_)) return false;
   Processes processes;
   if (!processes.usable()) {
     if (scope_ != Scope::own_group) return true;

@@ -84,6 +84,11 @@ std::string_view mode_name(Mode mode) {
   return "exclusive";
 }
 
+std::string_view result_name(RunResult result) {
+  if (result == RunResult::none) return "";
+  return result == RunResult::succeeded ? "succeeded" : "failed";
+}
+
 Person describe_self(std::string program, std::string message) {
   message.resize(first_bytes(message, k_longest_message).size());
   return Person{user_name(geteuid()), host_name(),        getpid(),

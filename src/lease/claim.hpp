@@ -30,6 +30,9 @@ struct Person {
   std::string message;       // -m
   std::string origin;        // boot id and pid namespace: equal only where `pid` means the same process
   std::string command = {};  // the whole command line, only with --record-command full
+  // For whoever counts the hold or the waiter in the statistics. An older klock stores neither.
+  std::string group = {};   // see group_of(); empty: unknown
+  bool has_result = false;  // a run whose failure is to be counted if somebody else finds or ends its hold
 };
 
 // Person::program of a hold of `acquire --for`.
@@ -67,6 +70,12 @@ struct Once {
   Duration keep{};         // how long the marker lives
   std::string typed = {};  // `key` before it got its normal spelling
 };
+
+// How the command of a run ended, for the statistics. none: no command was started, or the hold is not a
+// run's.
+enum class RunResult { none, succeeded, failed };
+// "succeeded", "failed"; "" for none.
+std::string_view result_name(RunResult result);
 
 // One run's request for one lock. It is fixed before anything is sent.
 struct Claim {

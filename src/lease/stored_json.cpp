@@ -60,7 +60,7 @@ Person StoredJson::person() const {
   const std::int64_t pid = number("pid");
   return {text("user"),    text("host"),    std::in_range<pid_t>(pid) ? static_cast<pid_t>(pid) : 0,
           text("program"), text("message"), text("origin"),
-          text("command")};
+          text("command"), text("group"),   flag("has_result")};
 }
 
 }  // namespace klock

@@ -52,6 +52,13 @@ void add_person(JsonText& text, const Person& who, const PersonLimits& limits) {
   text.add("origin", who.origin, limits.origin);
 }
 
+// Only if the record stays within `size` bytes.
+void add_group(JsonText& text, const Person& who, std::size_t size) {
+  constexpr std::size_t k_frame = 16;
+  if (!who.group.empty() && text.size() + k_frame + who.group.size() < size)
+    text.add("group", who.group, size - k_frame - text.size());
+}
+
 void add_mode(JsonText& text, Mode mode) {
   if (mode != Mode::exclusive) text.add("mode", mode_name(mode), 16);
 }
@@ -98,6 +105,8 @@ std::string text_of(const HoldRecord& record) {
   }
   if (record.reclaims) text.add_flag("reclaims", true);
   if (record.left) text.add_flag("left", true);
+  if (record.who.has_result && !record.left) text.add_flag("has_result", true);
+  add_group(text, record.who, k_region - 100);
   constexpr std::size_t k_frame = 20;  // of the last member, and the NUL
   text.add("message", record.who.message, k_region - k_frame - text.size());
   return text.take();
@@ -112,7 +121,7 @@ Status write_hold(LockFile& file, const HoldRecord& record, Seat seat) {
 }
 
 void pin_hold(LockFile& file, HoldRecord record, Seat seat) {
-  record.who.message = {};
+  record.who.message = record.who.group = {};
   if (text_of(record).size() > k_longest_pinned) record.name = record.key = {};
   pin_text(file.fd(), base_of(seat) + k_hold_at, text_of(record));
 }
@@ -197,6 +206,7 @@ Status write_wait(LockFile& file, const WaitRecord& record) {
   if (record.process > 0) text.add("process", record.process);
   add_mode(text, record.mode);
   add_person(text, record.who, {48, 80, 80, 100});
+  add_group(text, record.who, k_wait_size);
   return file.write(wait_at(record.ticket), text.take());
 }
 

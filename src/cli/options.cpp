@@ -111,6 +111,8 @@ constexpr Option k_options[] = {
 
     {.name = "prometheus", .one_of = "format",
      .uses = {{"stats", Heading::output, 1, "the text format of Prometheus"}}},
+    {.name = "expect", .value = a_duration(), .one_of = "format",
+     .uses = {{"stats", Heading::output, 2, "report groups without a success in this time"}}},
 
     {.name = "key", .value = a_text("KEY", "key"),
      .offered_in = "run, acquire, renew, check, release, wait, status, force-release, log, once",

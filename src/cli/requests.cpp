@@ -186,8 +186,11 @@ Result<StatsRequest> stats_request(const ParsedWords& words) {
   if (is_given(words, "key")) return usage_error("--key does not apply to stats");
   KLOCK_TRY(pattern, pattern_of(words, "GROUP or pattern"));
   KLOCK_CHECK(check_not_both(words, "json", "prometheus"));
+  KLOCK_CHECK(check_not_both(words, "expect", "json"));
+  KLOCK_CHECK(check_not_both(words, "expect", "prometheus"));
+  KLOCK_TRY(expect, duration_of(words, "expect"));
   return StatsRequest{flags_of(words), std::move(pattern), is_given(words, "json"),
-                      is_given(words, "prometheus")};
+                      is_given(words, "prometheus"), expect};
 }
 
 Result<DoctorRequest> doctor_request(const ParsedWords& words) {

@@ -205,11 +205,13 @@ Exit status:
 
 constexpr std::string_view k_stats_notes =
     R"(GROUP may be a shell pattern; without it: all. A group is the part before the
-first colon of a name, or the value of --group. Shows how often locks were
-taken, busy, lost and so on, the wait and hold times, and advice.
+first colon of a name, or the value of --group. Shows how often runs succeeded
+and failed, how often locks were taken, busy, lost and so on, the wait and hold
+times, and advice. With --expect it is silent as long as all is well.
 
 Exit status:
   0         done, also when there is nothing to show
+  1         --expect: a group has had no success, or no group matches
   64        usage
   69        store unreachable
   77, 78    store refused us, configuration wrong

@@ -93,6 +93,7 @@ struct StatsRequest {
   std::string pattern;  // of groups; empty: all
   bool json = false;
   bool prometheus = false;
+  std::optional<Duration> expect = {};
 };
 int stats(const StatsRequest& request);
 

@@ -185,6 +185,10 @@ void Locks::on_command_started() {
   for (const HeldLock& lock : locks_) lock.session->on_command_started();
 }
 
+void Locks::set_result(RunResult result) {
+  for (const HeldLock& lock : locks_) lock.session->set_result(result);
+}
+
 void Locks::give_up(const std::string& why) {
   release_first(locks_.size(), std::min(deadline(), BootClock::now() + k_give_up_time), why);
 }

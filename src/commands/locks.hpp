@@ -57,7 +57,8 @@ class Locks {
   std::vector<int> hold_fds() const;
   void add_hold_fd(int fd) { other_fd_ = fd; }  // of a kernel lock outside the store
   Status count_min_hold(bool counts);           // see LockSession
-  void on_command_started();                    // likewise
+  void on_command_started();
+  void set_result(RunResult result);  // likewise
 
  private:
   Result<Acquisition> take_all(const WaitPolicy& policy, Interrupt interrupt, const Observer& observer,

@@ -13,11 +13,13 @@
 #include "util/wall_time.hpp"
 
 #include <algorithm>
+#include <set>
 
 namespace klock {
 namespace {
 
 constexpr Duration k_look = std::chrono::milliseconds(500);  // --follow
+constexpr std::size_t k_most_ends = 100'000;                 // that are remembered
 
 class Log {
  public:
@@ -26,6 +28,7 @@ class Log {
   Status show() {
     std::int64_t now = wall_ms();
     query_.since_wall_ms = request_.since_ms;
+    query_.find_expired = true;
     KLOCK_TRY(events, next());
     if (events.empty() && !request_.json)
       tell_nothing_found(context_, request_.pattern, "no events found" + period());
@@ -46,8 +49,26 @@ class Log {
   Result<std::vector<Event>> next() {
     KLOCK_TRY(page, context_.store->events(query_, store_deadline(context_.settings), {}));
     query_.position = page.position;
-    std::erase_if(page.events, [&](const Event& event) { return !is_wanted(event); });
-    return std::move(page.events);
+    std::vector<Event> wanted;
+    for (Event& event : page.events)
+      if (is_news(event) && is_wanted(event)) wanted.push_back(std::move(event));
+    return wanted;
+  }
+
+  // A hold ends once. But an expiry may be found again (EventQuery::find_expired), or by a server that has
+  // missed the real end, and the holder may log its loss after we have shown the expiry.
+  bool is_news(const Event& event) {
+    if (ended_.size() > k_most_ends) ended_.clear();
+    const std::string hold = hold_key(event);
+    if (event.kind == EventKind::acquired || event.kind == EventKind::reclaimed) {
+      ended_.erase(hold);
+      query_.known_expired.erase(hold);
+    }
+    if (!ends_hold(event.kind)) return true;
+    const bool is_first = ended_.insert(hold).second;
+    if (event.kind != EventKind::expired) return !query_.known_expired.contains(hold);
+    if (query_.known_expired.size() > k_most_ends) query_.known_expired.clear();
+    return query_.known_expired.insert(hold).second && is_first;
   }
 
   // An unreachable store may come back.
@@ -88,6 +109,7 @@ class Log {
   const Context& context_;
   const std::optional<LockName> of_file_ = file_lock_for(context_.settings.prefix.value, request_.pattern);
   EventQuery query_;
+  std::set<std::string> ended_;  // by hold_key()
   bool away_ = false;
 };
 

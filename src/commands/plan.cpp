@@ -9,6 +9,7 @@
 
 #include <algorithm>
 #include <cstdlib>
+#include <set>
 
 namespace klock {
 namespace {
@@ -90,7 +91,12 @@ Result<Plan> make_plan(const RunRequest& request, const Settings& settings) {
   if (!plan.missing) plan.missing = find(plan.job.check, plan.job.check_program);
   Person who = describe_self(base_name(plan.job.argv[0]), settings.message.value);
   if (settings.record_command.value == RecordCommand::full) who.command = command_line(plan.job.argv);
-  for (Claim& claim : plan.claims) claim.who = who;
+  // A run counts once in each group, however many of the group's locks it takes.
+  std::set<std::string> groups;
+  for (Claim& claim : plan.claims) {
+    claim.who = who;
+    claim.who.has_result = groups.insert(group_of(claim.lock.name, claim.group)).second;
+  }
   return plan;
 }
 

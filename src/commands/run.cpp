@@ -127,6 +127,7 @@ class Run {
     for (const Claim& claim : plan_.claims) {
       sessions.push_back(fresh.emplace_back(context().store->session(claim)).get());
       (void)sessions.back()->count_min_hold(started);
+      sessions.back()->set_result(started ? RunResult::failed : RunResult::none);
       if (started) sessions.back()->on_command_started();
     }
     give_back(sessions, BootClock::now() + k_guard_release, "klock was killed");
@@ -262,11 +263,13 @@ class Run {
     auto started = start(job);
     if (!started) (void)locks_->count_min_hold(false);
     KLOCK_TRY(hold, std::move(started));
+    locks_->set_result(RunResult::failed);  // until we know better
     outage_.note_fallback();
     if (!counted) tell_unwritten(context(), request_.name, counted.error().what);
     auto watch = outage_.watch_return();
     KLOCK_TRY(end, hold->run(warned));
     watch.reset();
+    locks_->set_result(result_of(end));
     if (!end.wait_status) {  // it was not started
       (void)locks_->count_min_hold(false);
       outage_.note_failure(describe_end(end));
@@ -323,6 +326,10 @@ class Run {
         verdict_.found_lost_at_release();
         went_well = false;
       }
+      // The locks that are still to be released must not count a success.
+      if (!work.answer && work.end.wait_status &&
+          (how == Release::End::not_ours || result_of(work.end) == RunResult::failed))
+        locks_->set_result(RunResult::failed);
       return true;
     });
     if (free) verdict_.found_free();

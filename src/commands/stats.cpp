@@ -10,6 +10,37 @@
 #include <algorithm>
 
 namespace klock {
+namespace {
+
+// nullopt: the locks cannot be listed. The other metrics are still of use.
+std::optional<Activities> read_activities(const Context& context, const std::string& pattern) {
+  // A lock of any name may be in a group that matches.
+  const auto states = context.store->list({}, store_deadline(context.settings), {});
+  if (!states) {
+    context.say.tell(about({}, "the gauges of holds and waiters are left out: " + states.error().what,
+                           context.store->describe(), states.error().hint));
+    return std::nullopt;
+  }
+  Activities activities = activities_of(*states);
+  std::erase_if(activities, [&](const auto& activity) { return !matches(activity.first, pattern); });
+  return activities;
+}
+
+int expect_success(const Context& context, const std::vector<GroupStatistics>& groups,
+                   const std::string& pattern, Duration period) {
+  const std::string store = context.store->describe();
+  const std::string text = groups.empty()
+                               ? about(pattern, "no statistics found, and so no success", store,
+                                       "has the job ever run with this store and prefix?") +
+                                     "\n"
+                               : missed_successes(groups, std::chrono::ceil<Milliseconds>(period), store);
+  if (text.empty()) return k_exit_ok;
+  if (const auto written = write_stdout(text); !written)
+    return report_failure(context.say, {}, {}, written.error());
+  return k_exit_no;
+}
+
+}  // namespace
 
 int stats(const StatsRequest& request) {
   const auto context = open_context(request.flags, "stats");
@@ -20,9 +51,11 @@ int stats(const StatsRequest& request) {
   if (!groups) return report_failure(context->say, {}, store, groups.error());
   std::erase_if(*groups,
                 [&](const GroupStatistics& group) { return !matches(group.group, request.pattern); });
-  const std::string text = request.prometheus ? statistics_prometheus(*groups, store)
-                           : request.json     ? statistics_json(*groups)
-                                              : statistics_text(*groups);
+  if (request.expect) return expect_success(*context, *groups, request.pattern, *request.expect);
+  const std::string text =
+      request.prometheus ? statistics_prometheus(*groups, store, read_activities(*context, request.pattern))
+      : request.json     ? statistics_json(*groups)
+                         : statistics_text(*groups);
   if (text.empty()) tell_nothing_found(*context, request.pattern, "no statistics found");
   if (const auto written = write_stdout(text); !written)
     return report_failure(context->say, {}, {}, written.error());

@@ -45,6 +45,13 @@ std::string describe_end(const HoldEnd& end) {
   return "exit " + std::to_string(WEXITSTATUS(status));
 }
 
+RunResult result_of(const HoldEnd& end) {
+  if (!end.wait_status) return RunResult::none;
+  const bool undisturbed =
+      end.stopped == StopCause::none && end.lost.empty() && (!end.order || end.order->released);
+  return end.wait_status == 0 && undisturbed ? RunResult::succeeded : RunResult::failed;
+}
+
 void Verdict::settle(const std::string& outcome, int status) {
   report.outcome = outcome;
   report.exit_status = status;

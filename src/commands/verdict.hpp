@@ -14,6 +14,9 @@ namespace klock {
 // What ended the command, for the log: "exit 3", "signal TERM", "max-hold", why the lease was lost, ...
 std::string describe_end(const HoldEnd& end);
 
+// What the statistics count for a command that ended like this.
+RunResult result_of(const HoldEnd& end);
+
 // The result of a run: the report, the exit status, and the signal that klock should die of (0: none). The
 // rule: the command's own status stands only if it ran under the lock the whole time.
 struct Verdict {

@@ -88,6 +88,26 @@ void RecordingSession::explain_end(EventKind kind, std::string reason) {
   inner_->explain_end(kind, std::move(reason));
 }
 
+void RecordingSession::set_result(RunResult result) {
+  if (!claim_.who.has_result) return;
+  result_ = result;
+  inner_->set_result(result);
+}
+
+RunResult RecordingSession::result_of(EventKind end) const {
+  return result_ == RunResult::succeeded && end != EventKind::released ? RunResult::failed : result_;
+}
+
+// Our run has ended, and its hold stays for those who have joined it.
+void RecordingSession::note_result() {
+  if (result_ == RunResult::none || !(lease_ || is_guards_release())) return;
+  Event counted = event(EventKind::acquired);
+  counted.who.has_result = false;
+  counted.result = result_of(order_ ? EventKind::forced : EventKind::released);
+  counted.result_only = true;
+  static_cast<void>(recorder_->note(counted));
+}
+
 void RecordingSession::withdraw(Instant deadline) {
   inner_->withdraw(deadline);
   if (waiting_since_) note_no_lock(end_kind_);
@@ -98,6 +118,7 @@ void RecordingSession::note_end(EventKind kind, Recorder::To to) {
   tell_start();
   Event end = event(kind);
   end.held = since(lease_->acquired_at);
+  end.result = result_of(kind);
   end.reason = reason_;
   if (order_ && kind == EventKind::forced) {
     end.by = order_->by;
@@ -175,7 +196,7 @@ bool RecordingSession::lacks_end(Instant deadline, Interrupt interrupt) const {
     });
   };
   return has(EventKind::acquired) && !has(EventKind::released) && !has(EventKind::forced) &&
-         !has(EventKind::lost);
+         !has(EventKind::lost) && !has(EventKind::expired);
 }
 
 // The hold that we have joined, as long as it is there, in a store that does not note events itself.
@@ -208,7 +229,10 @@ void RecordingSession::note_end_of_joined(const Holder& hold) const {
 void RecordingSession::note_release(Released released, bool unattended, Instant deadline,
                                     Interrupt interrupt) {
   if (released == Released::interrupted) return;
-  if (inner_->stays()) return lease_.reset();
+  if (inner_->stays()) {
+    note_result();
+    return lease_.reset();
+  }
   // A hold of the kernel's is over before the guard gets here, so the next holder may have taken its record.
   const bool ended_with_main = is_guards_release() && command_started_ && !recorder_->store().notes_events();
   if (released != Released::done && !ended_with_main) return note_loss(order_, reason_);
@@ -218,6 +242,7 @@ void RecordingSession::note_release(Released released, bool unattended, Instant 
   Event end = event(EventKind::released);
   if (since_) end.held = since(*since_);
   end.unrenewed = claim_.by_token;
+  end.result = result_;
   end.reason = reason_;
   static_cast<void>(recorder_->note(end));
 }

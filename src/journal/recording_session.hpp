@@ -28,6 +28,7 @@ class RecordingSession final : public LockSession {
   void on_command_started() override;
   void prepare_fork() override { inner_->prepare_fork(); }
   void explain_end(EventKind kind, std::string reason) override;
+  void set_result(RunResult result) override;
   void note_lost(const std::string& reason) override;
   std::optional<StopRequest> order_at_release() const override { return inner_->order_at_release(); }
   std::vector<int> hold_fds() const override { return inner_->hold_fds(); }
@@ -37,9 +38,11 @@ class RecordingSession final : public LockSession {
 
   Result<Released> end_hold(Ending ending, Instant deadline, Interrupt interrupt);
   Event event(EventKind kind) const;
+  RunResult result_of(EventKind end) const;
   void begin_hold(const Lease& lease);
   void tell_start();
   void note_end(EventKind kind, Recorder::To to = Recorder::To::all);
+  void note_result();
   void note_no_lock(EventKind kind);
   void note_renewal(const Renewal& renewal);
   void note_loss(std::optional<StopRequest> order, std::string reason);
@@ -65,6 +68,7 @@ class RecordingSession final : public LockSession {
   std::optional<StopRequest> order_;
   EventKind end_kind_ = EventKind::gave_up;
   std::string reason_;
+  RunResult result_ = RunResult::none;
 };
 
 }  // namespace klock

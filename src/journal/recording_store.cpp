@@ -17,7 +17,7 @@ class RecordingStore final : public LockStore {
   bool has_leases() const override { return inner().has_leases(); }
   Status accepts(const Claim& claim) const override { return inner().accepts(claim); }
   std::unique_ptr<LockSession> session(Claim claim) override {
-    return std::make_unique<RecordingSession>(recorder_, std::move(claim));
+    return std::make_unique<RecordingSession>(recorder_, with_group(std::move(claim)));
   }
   void accept_doubt(const std::function<void(const Error&)>& on_doubt) override {
     inner().accept_doubt(on_doubt);
@@ -78,6 +78,8 @@ void RecordingStore::note_forced(const LockName& lock, const Holder& shown, cons
   // The end of a hold in cooldown was logged when the cooldown began.
   if (!shown.cooldown) event.held = shown.held;
   event.unrenewed = shown.who.pid == 0;
+  event.group = shown.who.group;
+  if (shown.who.has_result && !shown.cooldown) event.result = RunResult::failed;
   event.by = request.by;
   event.reason = request.reason;
   static_cast<void>(recorder_->note(event, to));
@@ -105,7 +107,7 @@ Status Recorder::note(const Event& event, To to) const {
   Status noted;
   if (to == To::all && !store_->notes_events()) noted = store_->note(event, k_never, {});
   if (!noted && journal_.log_failed) journal_.log_failed(noted.error());
-  if (journal_.audit_file.empty()) return noted;
+  if (journal_.audit_file.empty() || event.result_only) return noted;
   if (const auto written = write_audit(journal_.audit_file, event, store_->describe());
       !written && journal_.audit_failed)
     journal_.audit_failed(written.error());

@@ -44,4 +44,10 @@ std::optional<EventKind> parse_event_name(std::string_view name) {
   return found->kind;
 }
 
+void EventPage::merge(const std::vector<Event>& more) {
+  events.insert(events.end(), more.begin(), more.end());
+  std::stable_sort(events.begin(), events.end(),
+                   [](const Event& a, const Event& b) { return a.wall_us < b.wall_us; });
+}
+
 }  // namespace klock

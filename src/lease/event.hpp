@@ -6,6 +6,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -26,7 +27,7 @@ enum class EventKind {
   released,
   forced,         // ended by somebody else's order (`by`)
   lost,           // noticed by the holder
-  expired,        // the lease had ended; noticed by the next client
+  expired,        // the lease had ended; noticed by the next client, or by a reader
   degraded,       // the store is unreachable: the run goes on with a local lock or none
   reconnected,    // the store is reachable again after an outage of `late`
   stop_requested  // a holder has not answered this request (`by`); the statistics do not count it
@@ -35,6 +36,11 @@ enum class EventKind {
 // For example "renewed_late"; "" for an invalid value.
 std::string_view event_name(EventKind kind);
 std::optional<EventKind> parse_event_name(std::string_view name);
+
+constexpr bool ends_hold(EventKind kind) {
+  return kind == EventKind::released || kind == EventKind::forced || kind == EventKind::lost ||
+         kind == EventKind::expired;
+}
 
 // One entry of the audit log. Like everything that other hosts wrote it is untrusted text.
 struct Event {
@@ -55,19 +61,34 @@ struct Event {
   std::string group = {};                // as chosen (Claim::group)
   std::optional<Milliseconds> ttl = {};  // for `acquired`, in stores with leases
   bool unrenewed = false;                // a hold that nobody renews
+  RunResult result = RunResult::none;
+  bool result_only =
+      false;  // only `result` counts: the end of the hold is yet to come, or is counted already
 
   std::int64_t wall_ms() const { return wall_us / 1000; }
 };
+
+// Identifies a hold: a run has the same id for all its locks.
+inline std::string hold_key(const Event& event) {
+  return event.id + ' ' + event.lock.key;
+}
 
 // Selects the events from `since_wall_ms` on, or those after `position`, which comes from the previous page.
 struct EventQuery {
   std::int64_t since_wall_ms = 0;
   std::string position = {};  // empty: from the start
+  // Also look for holds that have ended with nobody there to log it, and give each an `expired` event. Such
+  // an event may come again on later pages, and the holder may yet log an end of its own.
+  bool find_expired = false;
+  std::set<std::string> known_expired = {};  // by hold_key(): these need not be looked at again
 };
 
 struct EventPage {
   std::vector<Event> events;  // oldest first
   std::string position;       // for the next query
+
+  // Adds events, each at the place of its time.
+  void merge(const std::vector<Event>& more);
 };
 
 }  // namespace klock

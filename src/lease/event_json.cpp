@@ -21,6 +21,9 @@ class Line {
   void add(const char* member, const std::optional<Milliseconds>& value) {
     if (value) text_.add(member, std::int64_t{value->count()});
   }
+  void add_flag(const char* member, bool value) {
+    if (value) text_.add_flag(member, true);
+  }
   std::string take() { return in_ascii(text_.take()); }
 
  private:
@@ -32,9 +35,7 @@ std::optional<Milliseconds> ms_of(const StoredJson& json, const char* member) {
   return Milliseconds(json.number(member));
 }
 
-}  // namespace
-
-std::string event_json(const Event& event, std::string_view store) {
+Line line_of(const Event& event, std::string_view store) {
   Line line;
   line.add("time", utc_time_us(event.wall_us));
   line.add("event", event_name(event.kind));
@@ -56,6 +57,21 @@ std::string event_json(const Event& event, std::string_view store) {
   line.add("late_ms", event.late);
   line.add("by", event.by);
   line.add("reason", event.reason);
+  return line;
+}
+
+}  // namespace
+
+std::string event_json(const Event& event, std::string_view store) {
+  return line_of(event, store).take();
+}
+
+std::string stored_event_json(const Event& event) {
+  Line line = line_of(event, {});
+  if (event.kind == EventKind::acquired) {
+    line.add("group", event.who.group);
+    line.add_flag("has_result", event.who.has_result);
+  }
   return line.take();
 }
 

@@ -14,6 +14,9 @@ namespace klock {
 // late_ms, by, reason. Unknown fields are left out.
 std::string event_json(const Event& event, std::string_view store = {});
 
+// For the log of the local store: `acquired` also has group and has_result.
+std::string stored_event_json(const Event& event);
+
 // nullopt: not a JSON object, or an unknown event. Fields of the wrong type are ignored.
 std::optional<Event> parse_event(std::string_view line);
 

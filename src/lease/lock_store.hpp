@@ -144,6 +144,11 @@ class LockSession {
     (void)reason;
   }
 
+  // Sets the result that the statistics count when the hold is released or lost; none at first. A success
+  // counts as a failure unless the hold is simply released. Only for a claim with Person::has_result, and not
+  // for a joined hold. Never blocks.
+  virtual void set_result(RunResult /*result*/) {}
+
   // After a release: the order to stop or to remove the hold that was found in the same step. A short hold
   // may not have heard of it before.
   virtual std::optional<StopRequest> order_at_release() const { return std::nullopt; }
@@ -230,7 +235,8 @@ class LockStore {
   // Reads the log. Its length is limited, so old events are gone. Errors: unreachable, refused, system.
   virtual Result<EventPage> events(const EventQuery& query, Instant deadline, Interrupt interrupt) = 0;
 
-  // All statistics since the store began to count, sorted by group. Errors as above.
+  // All statistics since the store began to count, sorted by group. They include the holds that
+  // EventQuery::find_expired finds. Errors as above.
   virtual Result<std::vector<GroupStatistics>> statistics(Instant deadline, Interrupt interrupt) = 0;
 
   // After another client's lock was removed (Holder::foreign): wakes that client's waiters, as its own

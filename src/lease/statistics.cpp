@@ -14,6 +14,10 @@ void add_up(GroupStatistics& sum, const GroupStatistics& more) {
   sum.since_wall_ms = std::min(sum.since_wall_ms, more.since_wall_ms);
   for (std::size_t i = 0; i < sum.counts.size(); ++i) sum.counts.at(i) += more.counts.at(i);
   sum.refused += more.refused;
+  sum.succeeded += more.succeeded;
+  sum.failed += more.failed;
+  sum.last_success_wall_ms = std::max(sum.last_success_wall_ms, more.last_success_wall_ms);
+  sum.last_failure_wall_ms = std::max(sum.last_failure_wall_ms, more.last_failure_wall_ms);
   for (const auto times : {&GroupStatistics::waited, &GroupStatistics::held, &GroupStatistics::unrenewed,
                            &GroupStatistics::late}) {
     Histogram& to = sum.*times;
@@ -69,6 +73,14 @@ std::uint64_t GroupStatistics::attempts() const {
 
 void GroupStatistics::add(const Event& event) {
   if (event.kind == EventKind::stop_requested) return;
+  if (event.result == RunResult::succeeded) {
+    ++succeeded;
+    last_success_wall_ms = event.wall_ms();
+  } else if (event.result == RunResult::failed) {
+    ++failed;
+    last_failure_wall_ms = std::max(last_failure_wall_ms, event.wall_ms());  // it may be found late
+  }
+  if (event.result_only) return;
   ++counts.at(static_cast<std::size_t>(event.kind));
   if (since_wall_ms == 0) since_wall_ms = event.wall_ms();
   if (event.kind == EventKind::timed_out && event.waited == Milliseconds(0)) ++refused;
@@ -92,8 +104,35 @@ std::vector<GroupStatistics> merged(std::vector<GroupStatistics> groups) {
   return sums;
 }
 
+void add_to_groups(std::vector<GroupStatistics>& groups, const std::vector<Event>& events) {
+  for (const Event& event : events)
+    if (const auto group = std::find_if(groups.begin(), groups.end(),
+                                        [&](const auto& one) { return one.group == event.group; });
+        group != groups.end())
+      group->add(event);
+}
+
+Activities activities_of(const std::vector<LockState>& states) {
+  Activities activities;
+  for (const LockState& state : states) {
+    for (const Holder& holder : state.holders) {
+      if (holder.cooldown || !holder.held) continue;
+      Milliseconds& oldest = activities[group_of(state.lock.name, holder.who.group)].oldest_hold;
+      oldest = std::max(oldest, *holder.held);
+    }
+    for (const Waiter& waiter : state.waiters)
+      ++activities[group_of(state.lock.name, waiter.who.group)].waiters;
+  }
+  return activities;
+}
+
 std::string group_of(std::string_view name, std::string_view chosen) {
   return std::string(chosen.empty() ? name.substr(0, name.find(':')) : chosen);
+}
+
+Claim with_group(Claim claim) {
+  claim.who.group = group_of(claim.lock.name, claim.group);
+  return claim;
 }
 
 }  // namespace klock

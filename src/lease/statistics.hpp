@@ -6,6 +6,7 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -46,6 +47,12 @@ struct GroupStatistics {
   Histogram unrenewed;                          // holds that nobody renews
   Histogram late;                               // late renewals: time since the last confirmation
 
+  std::uint64_t succeeded = 0;  // runs; see RunResult
+  std::uint64_t failed = 0;
+  std::int64_t last_success_wall_ms = 0;  // 0: none
+  std::int64_t last_failure_wall_ms = 0;
+  std::int64_t read_wall_ms = 0;  // when these figures were read, by the clock that gave the other times
+
   std::uint64_t count(EventKind kind) const { return counts.at(static_cast<std::size_t>(kind)); }
   // How many runs asked for the lock, and how many of them found it busy.
   std::uint64_t attempts() const;
@@ -54,14 +61,28 @@ struct GroupStatistics {
   void add(const Event& event);
 };
 
-// How many groups a store keeps. Events of further groups are counted under k_other_group.
+// The holds and waiters of a group at one moment.
+struct GroupActivity {
+  Milliseconds oldest_hold{};  // 0: nothing is held
+  std::size_t waiters = 0;
+};
+using Activities = std::map<std::string, GroupActivity>;  // by group
+Activities activities_of(const std::vector<LockState>& states);
+
+// How many groups a store keeps. Events of further groups are counted under k_other_group. When such a group
+// is acquired again, it takes the place of the oldest group that was acquired only once.
 inline constexpr std::size_t k_most_groups = 500;
 inline constexpr std::string_view k_other_group = "(other)";
 
 // Sorts the groups by name and adds up those with the same name.
 std::vector<GroupStatistics> merged(std::vector<GroupStatistics> groups);
 
+// Counts each event for the one of `groups` that Event::group names, if there is one.
+void add_to_groups(std::vector<GroupStatistics>& groups, const std::vector<Event>& events);
+
 // The group of a name: `chosen` (--group), else the name up to the first colon.
 std::string group_of(std::string_view name, std::string_view chosen);
+// The claim as a store keeps it: with its group in Claim::who.
+Claim with_group(Claim claim);
 
 }  // namespace klock

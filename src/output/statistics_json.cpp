@@ -27,11 +27,19 @@ Json times_json(const Histogram& times) {
           {"buckets", std::move(buckets)}};
 }
 
+Json time_json(std::int64_t wall_ms) {
+  return wall_ms > 0 ? Json(utc_time(wall_ms)) : Json(nullptr);
+}
+
 Json group_json(const GroupStatistics& group) {
   Json json{{"group", group.group}};
-  json["since"] = group.since_wall_ms > 0 ? Json(utc_time(group.since_wall_ms)) : Json(nullptr);
+  json["since"] = time_json(group.since_wall_ms);
   for (std::size_t kind = 0; kind < group.counts.size(); ++kind)
     json[std::string(event_name(static_cast<EventKind>(kind)))] = group.counts.at(kind);
+  json["succeeded"] = group.succeeded;
+  json["failed"] = group.failed;
+  json["last_success"] = time_json(group.last_success_wall_ms);
+  json["last_failure"] = time_json(group.last_failure_wall_ms);
   json["attempts"] = group.attempts();
   json["conflicts"] = group.conflicts();
   json["ttl_ms"] = group.ttl_ms != 0 ? Json(group.ttl_ms) : Json(nullptr);

@@ -48,10 +48,19 @@ class Exposition {
   Exposition(const std::vector<GroupStatistics>& groups, const std::string& store)
       : groups_(groups), store_(label_value(store)) {}
 
-  std::string text() {
+  std::string text(const std::optional<Activities>& activities) {
     events();
     counter("klock_conflicts_total", "Attempts that found the lock busy.",
             [](const GroupStatistics& group) { return group.conflicts(); });
+    counter("klock_succeeded_total", "Runs whose command exited 0 with the lock held to the end.",
+            [](const GroupStatistics& group) { return group.succeeded; });
+    counter("klock_failed_total", "Runs whose command was started and did not succeed.",
+            [](const GroupStatistics& group) { return group.failed; });
+    timestamp("klock_last_success_timestamp_seconds", "When a run last succeeded; 0 if none has.",
+              &GroupStatistics::last_success_wall_ms);
+    timestamp("klock_last_failure_timestamp_seconds", "When a run last failed; 0 if none has.",
+              &GroupStatistics::last_failure_wall_ms);
+    if (activities) gauges(*activities);
     histogram("klock_wait_seconds", "Time waited before the lock was acquired.", &GroupStatistics::waited);
     histogram("klock_hold_seconds", "Time that the lock was held.", &GroupStatistics::held);
     histogram("klock_unrenewed_hold_seconds", "Hold time of leases that are not renewed.",
@@ -63,7 +72,34 @@ class Exposition {
 
  private:
   std::string labels(const GroupStatistics& group, const std::string& more = {}) const {
-    return "{store=\"" + store_ + "\",group=\"" + group.group + "\"" + more + "}";
+    return labels(group.group, more);
+  }
+  std::string labels(const std::string& group, const std::string& more = {}) const {
+    return "{store=\"" + store_ + "\",group=\"" + group + "\"" + more + "}";
+  }
+
+  void timestamp(const std::string& name, const char* help, std::int64_t GroupStatistics::*wall_ms) {
+    text_ += header(name, help, "gauge");
+    for (const GroupStatistics& group : groups_)
+      text_ += name + labels(group) + " " + seconds(static_cast<std::uint64_t>(group.*wall_ms)) + "\n";
+  }
+
+  void gauges(const Activities& activities) {
+    Activities labelled;
+    for (const GroupStatistics& group : groups_) labelled.try_emplace(group.group);
+    for (const auto& [group, activity] : activities) {
+      GroupActivity& sum = labelled[label_value(group)];
+      sum.oldest_hold = std::max(sum.oldest_hold, activity.oldest_hold);
+      sum.waiters += activity.waiters;
+    }
+    text_ +=
+        header("klock_oldest_hold_seconds", "Age of the oldest current hold; 0 if nothing is held.", "gauge");
+    for (const auto& [group, activity] : labelled)
+      text_ += "klock_oldest_hold_seconds" + labels(group) + " " +
+               seconds(static_cast<std::uint64_t>(activity.oldest_hold.count())) + "\n";
+    text_ += header("klock_waiters", "Claims that wait in the queues.", "gauge");
+    for (const auto& [group, activity] : labelled)
+      text_ += "klock_waiters" + labels(group) + " " + std::to_string(activity.waiters) + "\n";
   }
 
   void events() {
@@ -110,11 +146,12 @@ class Exposition {
 
 }  // namespace
 
-std::string statistics_prometheus(const std::vector<GroupStatistics>& groups, const std::string& store) {
+std::string statistics_prometheus(const std::vector<GroupStatistics>& groups, const std::string& store,
+                                  const std::optional<Activities>& activities) {
   std::vector<GroupStatistics> labelled = groups;
   for (GroupStatistics& group : labelled) group.group = label_value(group.group);
   // Two names may give one label, and a series that comes twice spoils the whole scrape.
-  return Exposition(merged(std::move(labelled)), store).text();
+  return Exposition(merged(std::move(labelled)), store).text(activities);
 }
 
 }  // namespace klock

@@ -54,12 +54,24 @@ std::string times_line(const char* name, const Histogram& times) {
   return line + "  " + chart(times) + "\n";
 }
 
+std::string title_of(const GroupStatistics& group) {
+  return group.group.empty() ? "(no name)" : escape_text(group.group);
+}
+
+std::string results_line(const GroupStatistics& group) {
+  if (group.succeeded == 0 && group.failed == 0) return {};
+  const auto last = [](const char* what, std::int64_t wall_ms) {
+    return wall_ms > 0 ? std::string(", last ") + what + " " + local_time(wall_ms) : "";
+  };
+  return "  " + std::to_string(group.succeeded) + " succeeded, " + std::to_string(group.failed) + " failed" +
+         last("success", group.last_success_wall_ms) + last("failure", group.last_failure_wall_ms) + "\n";
+}
+
 std::string group_text(const GroupStatistics& group) {
   const auto count = [&](EventKind kind) { return group.count(kind); };
-  std::string text = (group.group.empty() ? "(no name)" : escape_text(group.group)) + ": " +
-                     std::to_string(count(EventKind::acquired)) + " acquired";
+  std::string text = title_of(group) + ": " + std::to_string(count(EventKind::acquired)) + " acquired";
   if (group.since_wall_ms > 0) text += " since " + local_time(group.since_wall_ms);
-  text += ", " + percent(group.conflicts(), group.attempts()) + " found it busy\n";
+  text += ", " + percent(group.conflicts(), group.attempts()) + " found it busy\n" + results_line(group);
   std::string ends =
       counter(count(EventKind::timed_out), "timed out") + counter(count(EventKind::gave_up), "gave up") +
       counter(count(EventKind::skipped), "skipped") + counter(count(EventKind::lost), "lost") +
@@ -75,6 +87,23 @@ std::string group_text(const GroupStatistics& group) {
 }
 
 }  // namespace
+
+std::string missed_successes(const std::vector<GroupStatistics>& groups, Milliseconds period,
+                             const std::string& store) {
+  std::string text;
+  for (const GroupStatistics& group : groups) {
+    const std::int64_t last = group.last_success_wall_ms;
+    const Milliseconds age(group.read_wall_ms - last);
+    if (last > 0 && age <= period) continue;
+    text +=
+        title_of(group) + ": no success within " + human_duration(period) + " (" + escape_text(store) + "); ";
+    text += last > 0 ? "last success " + local_time(last) + " (" + human_duration(age) + " ago)"
+                     : "it has never succeeded";
+    if (group.last_failure_wall_ms > last) text += ", last failure " + local_time(group.last_failure_wall_ms);
+    text += "\n";
+  }
+  return text;
+}
 
 std::string statistics_text(const std::vector<GroupStatistics>& groups) {
   std::string text;

@@ -9,7 +9,7 @@ import time
 
 import pytest
 from support.loops import Loops
-from support.proc import wait_until
+from support.proc import wait_until, wipe_out
 
 RELEASED = "2e3c62f"
 TOP = pathlib.Path(__file__).parents[2]
@@ -82,3 +82,20 @@ def test_no_overlap_while_both_are_killed(both, sections):
     crowds[0].run_until(500, disturb, 180)
     crowds[1].stop(20)
     assert len({section.id for section in sections.check()}) == 8
+
+
+def test_the_released_klock_keeps_the_results(store, make_klock, released_path):
+    old = make_klock(store.url)
+    old.path = released_path
+    for klock, command in ((old, "true"), (store, "true"), (store, "false"), (old, "true"), (store, "true"), (old, "false")):
+        klock.run("run", "n", command)
+    (group,) = json.loads(store.run("stats", "--json").out)
+    assert (group["acquired"], group["succeeded"], group["failed"]) == (6, 2, 1) and group["last_success"]
+    holder = store.hold("n", "--ttl", "1s")
+    wait_until(lambda: store.run("log").out.count("acquired") == 7, what="its start is logged")
+    wipe_out(holder)
+    assert old.run("run", "n", "true").status == 0
+    wait_until(lambda: json.loads(store.run("stats", "--json").out)[0]["failed"] == 2, what="the failure is counted")
+    for klock in (store, old):
+        (group,) = json.loads(klock.run("stats", "--json").out)
+        assert (group["acquired"], group["expired"]) == (8, 1) and klock.run("log").out.count("expired") == 1

@@ -3,6 +3,8 @@
 
 #include "lease/event_json.hpp"
 #include "store/local/lock_directory.hpp"
+#include "store/local/open_holds.hpp"
+#include "util/interrupt.hpp"
 #include "util/line_file.hpp"
 
 #include <fcntl.h>
@@ -23,6 +25,8 @@ namespace {
 constexpr off_t k_largest_log = off_t{2} << 20;
 constexpr off_t k_sample = 2048;
 constexpr int k_append_rounds = 10;
+constexpr std::size_t k_most_carried = 1000;
+constexpr Duration k_lock_time = std::chrono::seconds(1);
 
 Fd open_to_read(const std::string& path) {
   return Fd(open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY));
@@ -106,11 +110,19 @@ void EventFile::make_room(const Fd& file) const {
   if (flock(file.get(), LOCK_EX | LOCK_NB) != 0) return;
   if (inode_of(open_to_read(file_.path())) != inode_of(file)) return;
   const std::string last = file_.path() + ".1";
-  if (file_.may_replace(last) && rename(file_.path().c_str(), last.c_str()) == 0) return;
+  const Fd replaced = open_to_read(last);
+  const bool renamed = file_.may_replace(last) && rename(file_.path().c_str(), last.c_str()) == 0;
   // That name is another program's, or the directory is sticky and the file another user's, who may come in
   // time.
-  if (size_of(file) < 4 * k_largest_log) return;
-  [[maybe_unused]] const int emptied = ftruncate(file.get(), 0);
+  if (!renamed && size_of(file) < 4 * k_largest_log) return;
+  std::string lines;
+  for (const Fd* part : {&replaced, &file}) {
+    off_t start = 0;
+    lines += read_lines(*part, start, last).value_or("");
+  }
+  if (!renamed && ftruncate(file.get(), 0) != 0) return;
+  // Not into the new file: there a line could outlast the end of its hold.
+  for (const std::string& line : OpenHolds(lines).lines(k_most_carried)) append_line(file, line);
 }
 
 Status EventFile::append(const Event& event) const {
@@ -123,7 +135,9 @@ Status EventFile::append(const Event& event) const {
   const Fd& file = opened->file;
   if (!has_room(file))
     return failure(ErrorKind::system, file_.path() + " would take the space that locks need");
-  if (const int error = append_line(file, event_json(event)); error != 0)
+  if (const int error =
+          append_line(file, event.result_only ? OpenHolds::line_of(event) : stored_event_json(event));
+      error != 0)
     return path_failure("cannot write the log", file_.path(), error);
   return {};
 }
@@ -133,9 +147,9 @@ bool EventFile::takes_events() const {
   return opened && has_room(opened->file);
 }
 
-Result<EventPage> EventFile::read(const EventQuery& query) const {
-  EventPage page;
-  if (file_.path().empty()) return page;
+Result<std::string> EventFile::lines_from(std::string& position) const {
+  std::string lines;
+  if (file_.path().empty()) return lines;
   Fd current;
   Fd last;
   // The current one first: one that is renamed meanwhile is then found as the last one, and we look again.
@@ -145,7 +159,7 @@ Result<EventPage> EventFile::read(const EventQuery& query) const {
     last = open_to_read(file_.path() + ".1");
     if (!last || inode_of(last) != inode_of(current)) break;
   }
-  const Position from = parse_position(query.position);
+  const Position from = parse_position(position);
   const Fd& newest = current ? current : last;
   Position to{inode_of(newest), 0};
   const bool goes_on = from.file != 0 && from.file == to.file;
@@ -153,15 +167,39 @@ Result<EventPage> EventFile::read(const EventQuery& query) const {
   if (goes_on && from.offset <= size_of(newest)) to.offset = from.offset;
   if (!goes_on && current) {
     off_t start = from.file != 0 && from.file == inode_of(last) ? from.offset : 0;
-    KLOCK_TRY(lines, read_lines(last, start, file_.path() + ".1"));
-    add_events(lines, query.since_wall_ms, page.events);
+    KLOCK_TRY(older, read_lines(last, start, file_.path() + ".1"));
+    lines = std::move(older);
   }
-  KLOCK_TRY(lines, read_lines(newest, to.offset, file_.path()));
+  KLOCK_TRY(newer, read_lines(newest, to.offset, file_.path()));
+  position = std::to_string(to.file) + ":" + std::to_string(to.offset);
+  return lines + newer;
+}
+
+std::vector<Event> EventFile::open_holds() const {
+  std::string position;
+  const std::string lines = lines_from(position).value_or("");
+  return OpenHolds(lines).events();
+}
+
+Fd EventFile::lock() const {
+  auto opened = file_.open(O_APPEND);
+  if (!opened) return {};
+  const Instant limit = BootClock::now() + k_lock_time;
+  while (flock(opened->file.get(), LOCK_EX | LOCK_NB) != 0) {
+    if (BootClock::now() >= limit) return {};
+    sleep_until(BootClock::now() + std::chrono::milliseconds(5), {});
+  }
+  return std::move(opened->file);
+}
+
+Result<EventPage> EventFile::read(const EventQuery& query) const {
+  EventPage page;
+  page.position = query.position;
+  KLOCK_TRY(lines, lines_from(page.position));
   add_events(lines, query.since_wall_ms, page.events);
   // A release is logged just after it happens, so the next holder may have logged first.
   std::stable_sort(page.events.begin(), page.events.end(),
                    [](const Event& a, const Event& b) { return a.wall_us < b.wall_us; });
-  page.position = std::to_string(to.file) + ":" + std::to_string(to.offset);
   return page;
 }
 

@@ -11,7 +11,8 @@ namespace klock {
 
 // The audit log of the local store: `events.log`, JSON lines, in the state directory (state_directory.hpp),
 // or in a lock directory that was chosen. Its size is bounded: a file that is full becomes `events.log.1`,
-// replacing the previous one. Thread-safe; many processes write at once.
+// replacing the previous one. Holds that have not ended are carried over (open_holds.hpp). Thread-safe; many
+// processes write at once.
 class EventFile {
  public:
   // `chosen`: as for LockDirectory. Touches nothing.
@@ -26,10 +27,19 @@ class EventFile {
   // Skips lines that are not events. A missing file has no events. Errors as above.
   Result<EventPage> read(const EventQuery& query) const;
 
+  // The holds without an end; see OpenHolds::events(). Empty if the log cannot be read.
+  std::vector<Event> open_holds() const;
+
+  // For those who log the ends of others, so that each end is logged once. Blocks for a second at most. The
+  // lock ends with the descriptor; that is closed if the log cannot be written or locked.
+  Fd lock() const;
+
   std::optional<Finding> examine() const { return file_.examine(); }
 
  private:
   void make_room(const Fd& file) const;
+  // Whole lines from `position` on, which is advanced.
+  Result<std::string> lines_from(std::string& position) const;
 
   SharedFile file_;
 };

@@ -11,12 +11,26 @@
 #include "store/local/other_users.hpp"
 #include "store/local/statistics_file.hpp"
 #include "store/local/survey.hpp"
+#include "util/process_facts.hpp"
+
+#include <unistd.h>
 
 #include <algorithm>
 #include <map>
+#include <set>
 
 namespace klock {
 namespace {
+
+// A run or its guard logs the end of a hold just after that end. A reader gives it this long.
+constexpr Duration k_time_to_log = std::chrono::milliseconds(250);
+
+// Whether the process may be the klock of a hold, which logs the end itself however long it is frozen.
+bool is_live_klock(pid_t pid) {
+  const auto process = pid > 0 ? facts_of(pid) : std::nullopt;
+  return process && process->state != 'Z' &&
+         process->name == facts_of(getpid()).value_or(ProcessFacts{}).name;
+}
 
 class LocalStore final : public LockStore {
  public:
@@ -59,7 +73,12 @@ class LocalStore final : public LockStore {
     if (!directory_->common().empty()) findings.push_back(examine_common_directory(directory_->common()));
     return findings;
   }
-  Result<std::vector<GroupStatistics>> statistics(Instant, Interrupt) override { return statistics_.read(); }
+  Result<std::vector<GroupStatistics>> statistics(Instant, Interrupt) override {
+    const std::vector<Event> unlogged = log_expired({});
+    KLOCK_TRY(groups, statistics_.read());
+    add_to_groups(groups, unlogged);
+    return groups;
+  }
   bool notes_events() const override { return false; }
   Status note(const Event& event, Instant, Interrupt) override {
     auto logged = events_.append(event);
@@ -68,10 +87,17 @@ class LocalStore final : public LockStore {
     return logged ? counted : logged;
   }
   Result<EventPage> events(const EventQuery& query, Instant, Interrupt) override {
-    return events_.read(query);
+    const std::vector<Event> unlogged =
+        query.find_expired ? log_expired(query.known_expired) : std::vector<Event>();
+    KLOCK_TRY(page, events_.read(query));
+    page.merge(unlogged);
+    return page;
   }
 
  private:
+  std::vector<Event> find_expired(const std::function<bool(const Event&)>& is_wanted);
+  std::vector<Event> log_expired(const std::set<std::string>& known);
+
   const std::shared_ptr<const LockDirectory> directory_;
   const Markers markers_;
   const EventFile events_;
@@ -92,6 +118,52 @@ Result<LockState> LocalStore::inspect(const LockName& lock, Instant, Interrupt) 
     common.tidy();
   }
   return state;
+}
+
+// The `expired` events of the holds that are open in the log and gone from their locks.
+std::vector<Event> LocalStore::find_expired(const std::function<bool(const Event&)>& is_wanted) {
+  // Several hosts may share a home directory, and with it the log of the default store.
+  const std::string host = directory_->common().empty() ? "" : describe_self({}, {}).host;
+  std::map<std::string, Result<LockState>> states;  // by key
+  std::vector<Event> expired;
+  for (Event& hold : events_.open_holds()) {
+    if (!is_wanted(hold) || (!host.empty() && hold.who.host != host)) continue;
+    if (!states.contains(hold.lock.key)) states.emplace(hold.lock.key, inspect(hold.lock, k_never, {}));
+    const Result<LockState>& state = states.at(hold.lock.key);
+    const auto may_be_it = [&](const Holder& holder) {
+      return !holder.cooldown && (holder.id == hold.id || holder.id.empty());
+    };
+    if (!state || std::any_of(state->holders.begin(), state->holders.end(), may_be_it) ||
+        is_live_klock(hold.who.pid))
+      continue;
+    // It had ended by the time of the next hold. When exactly is not known.
+    hold.wall_us = hold.wall_us != 0 ? hold.wall_us - 1 : wall_us();
+    hold.kind = EventKind::expired;
+    hold.waited.reset();
+    hold.group = group_of(hold.lock.name, hold.who.group);
+    if (hold.who.has_result) hold.result = RunResult::failed;
+    expired.push_back(std::move(hold));
+  }
+  return expired;
+}
+
+// Logs and counts the holds that nobody outlived, except the `known` ones. Returns those that could not be
+// logged.
+std::vector<Event> LocalStore::log_expired(const std::set<std::string>& known) {
+  std::set<std::string> gone;
+  for (const Event& hold : find_expired([&](const Event& one) { return !known.contains(hold_key(one)); }))
+    gone.insert(hold_key(hold));
+  if (gone.empty()) return {};
+  sleep_until(BootClock::now() + k_time_to_log, {});
+  const Fd turn = events_.lock();
+  std::vector<Event> unlogged;
+  for (Event& hold : find_expired([&](const Event& one) { return gone.contains(hold_key(one)); })) {
+    if (turn && events_.append(hold))
+      static_cast<void>(statistics_.add(hold.group, hold));
+    else
+      unlogged.push_back(std::move(hold));
+  }
+  return unlogged;
 }
 
 // Then no other user can hold it.

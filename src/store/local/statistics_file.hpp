@@ -12,7 +12,8 @@ namespace klock {
 
 // The statistics of the local store: `statistics` beside the log (event_file.hpp). A slot of 8 KiB for each
 // group, found by the digest of its name; written under the kernel's lock on the slot. If that lock is busy
-// for more than a few milliseconds, the event is not counted. Thread-safe.
+// for more than a few milliseconds, or 100 for a result, the event is not counted. When all slots are taken,
+// a group that has not been used for 30 days gives way to a new one; see also k_most_groups. Thread-safe.
 //
 //   [0, 8192)   the slot of k_other_group
 //   from 8192   k_most_groups slots

@@ -45,10 +45,6 @@ void take_occupant(LockState& state, Occupant&& occupant) {
   state.holders.push_back(std::move(occupant.holder));
 }
 
-std::int64_t milliseconds_of(const Reply& time) {
-  return time.items.size() == 2 ? time.number_at(0) * 1000 + time.number_at(1) / 1000 : wall_ms();
-}
-
 // Who has this token, or what else the string is.
 Occupant occupant_of(std::string_view key, std::string_view token, std::int64_t size, std::int64_t pttl,
                      const Entries& holders, const Entries& waiters, std::int64_t now_ms) {

@@ -11,6 +11,8 @@ auto PermittedSession::by_right(const Call& call) {
     if (!scripted_.no_scripts()) return outcome;
     plain_ = std::make_unique<PlainSession>(site_, prefix_, scripted_.claim(), *scripted_.no_scripts());
     static_cast<void>(plain_->count_min_hold(min_hold_counts_));
+    plain_->explain_end(end_kind_, end_reason_);
+    plain_->set_result(result_);
   }
   return call(*plain_);
 }
@@ -53,7 +55,14 @@ Status PermittedSession::count_min_hold(bool counts) {
 }
 
 void PermittedSession::explain_end(EventKind kind, std::string reason) {
-  scripted_.explain_end(kind, std::move(reason));
+  end_kind_ = kind;
+  end_reason_ = std::move(reason);
+  by_right([&](auto& session) { return session.explain_end(kind, end_reason_), true; });
+}
+
+void PermittedSession::set_result(RunResult result) {
+  result_ = result;
+  by_right([&](auto& session) { return session.set_result(result), true; });
 }
 
 void PermittedSession::note_lost(const std::string& reason) {

@@ -27,6 +27,7 @@ class PermittedSession final : public LockSession {
   Result<Released> complete(Instant deadline, Interrupt interrupt) override;
   Status count_min_hold(bool counts) override;
   void explain_end(EventKind kind, std::string reason) override;
+  void set_result(RunResult result) override;
   void note_lost(const std::string& reason) override;
   std::optional<StopRequest> order_at_release() const override {
     return plain_ ? plain_->order_at_release() : scripted_.order_at_release();
@@ -40,7 +41,11 @@ class PermittedSession final : public LockSession {
   const std::string prefix_;
   Session scripted_;
   std::unique_ptr<PlainSession> plain_;
+  // What a plain session has to be told when it takes over.
   bool min_hold_counts_ = false;
+  EventKind end_kind_ = EventKind::gave_up;
+  std::string end_reason_;
+  RunResult result_ = RunResult::none;
 };
 
 }  // namespace klock::redis

@@ -15,6 +15,7 @@ constexpr std::uint64_t k_poll_spread = 100;       // ms, so that waiters don't 
 constexpr auto k_after = Milliseconds(3'600'000);  // as in scripts/common.lua
 constexpr const char* k_fence_life = "86400000";
 constexpr auto k_shortest_request = Milliseconds(60'000);
+constexpr auto k_longest_log = Milliseconds(1000);
 constexpr const char* k_index_life = "2592000000";
 
 bool is_refused_type(const Reply& reply) {
@@ -30,11 +31,13 @@ std::optional<std::int64_t> last_fence(const std::string& stored) {
 }  // namespace
 
 PlainSession::PlainSession(const Site& site, const std::string& prefix, const Claim& claim, Error no_scripts)
-    : claim_(claim),
+    : site_(site),
+      claim_(claim),
       no_scripts_(std::move(no_scripts)),
-      keys_(claim_.lock.key, prefix),
+      keys_(claim_.lock.key, prefix, group_of(claim_.lock.name, claim_.group)),
       once_key_(claim_.once ? keys_.once_key(claim_.once->key) : std::string()),
-      client_(site, keys_.key, {}, StandingCheck{}) {}
+      client_(site, keys_.key, {}, StandingCheck{}),
+      log_(site_, keys_, client_, std::min<Duration>(claim_.ttl / 6, k_longest_log)) {}
 
 Error PlainSession::needs_scripts(const std::string& what) const {
   return {ErrorKind::refused, no_scripts_.what + ", which " + what + " needs", no_scripts_.hint};
@@ -156,7 +159,7 @@ Pipeline PlainSession::writes_of_take(const Seen& seen, const std::string& fence
   return out;
 }
 
-Result<Attempt> PlainSession::attempt(bool, Instant deadline, Interrupt interrupt) {
+Result<Attempt> PlainSession::attempt(bool enqueue, Instant deadline, Interrupt interrupt) {
   if (auto error = refusal()) return tl::unexpected(*std::move(error));
   tried_ = true;
   for (;;) {
@@ -181,10 +184,7 @@ Result<Attempt> PlainSession::attempt(bool, Instant deadline, Interrupt interrup
       return outcome_of<Attempt>(std::move(done).error(), Interrupted{});
     }
     const Seen& seen = done->seen;
-    if (done->answers.empty()) {
-      if (seen.marker) return Attempt(Completed{*seen.marker});
-      return busy(seen, deadline, interrupt);
-    }
+    if (done->answers.empty()) return not_taken(seen, enqueue, deadline, interrupt);
     // Before Redis 6.0.9, WATCH does not notice that a key has expired.
     const Reply& first = done->answers[0];
     const bool is_held = first.type == Reply::Type::integer ? first.integer == 1 : first.text == "OK";
@@ -194,12 +194,30 @@ Result<Attempt> PlainSession::attempt(bool, Instant deadline, Interrupt interrup
       continue;
     }
     fence_ = fence;
+    confirmed_at_ = client_.sent_at();
     note_in_index(whole(claim_.ttl), deadline, interrupt);
+    log_start(EventKind::acquired, interrupt);
     return Attempt(Lease{.acquired_at = BootClock::now(),
                          .deadline = until,
                          .fence = leading_number<std::uint64_t>(fence),
                          .fence_restarted = !last_fence(seen.fence)});
   }
+}
+
+Result<Attempt> PlainSession::not_taken(const Seen& seen, bool enqueue, Instant deadline,
+                                        Interrupt interrupt) {
+  if (seen.marker) {
+    log_no_lock(EventKind::skipped, interrupt);
+    return Attempt(Completed{*seen.marker});
+  }
+  KLOCK_TRY(attempt, busy(seen, deadline, interrupt));
+  if (!enqueue) {
+    log_no_lock(EventKind::timed_out, interrupt);
+  } else if (!waiting_since_) {
+    waiting_since_ = BootClock::now();
+    log_.write(event(EventKind::waiting), interrupt);
+  }
+  return attempt;
 }
 
 // The holder's details take another look.
@@ -310,13 +328,27 @@ Result<Renewal> PlainSession::renew_or_confirm(bool extend, Instant deadline, In
   const Seen& seen = done->seen;
   if (finds_older(seen, deadline, interrupt)) return renew_or_confirm(extend, deadline, interrupt);
   const std::optional<Reply> first = done->answers.empty() ? std::optional<Reply>() : done->answers[0];
-  if (reclaims) return Renewal(Renewed{lease_deadline(client_.sent_at(), claim_.ttl), std::nullopt, true});
-  if (!is_mine(seen) || is_over(seen) || (extend && (!first || first->integer != 1)))
-    return loss(seen, deadline, interrupt);
+  if (reclaims) {
+    confirmed_at_ = client_.sent_at();
+    note_in_index(whole(claim_.ttl), deadline, interrupt);
+    log_start(EventKind::reclaimed, interrupt);
+    return Renewal(Renewed{lease_deadline(confirmed_at_, claim_.ttl), std::nullopt, true});
+  }
+  if (!is_mine(seen) || is_over(seen) || (extend && (!first || first->integer != 1))) {
+    auto lost = loss(seen, deadline, interrupt);
+    const bool is_taken = lost && std::holds_alternative<NotMine>(*lost);
+    if (extend && !is_over(seen))
+      log_loss(seen, is_taken ? "somebody else holds it" : "nothing is held with its token");
+    return lost;
+  }
   const Milliseconds life = extend ? renewed_life(seen) : Milliseconds(seen.pttl);
   Renewed renewed{lease_deadline(client_.sent_at(), life)};
   renewed.stop = stop_request(seen);
-  if (extend) note_in_index(life, deadline, interrupt);
+  if (extend) {
+    confirmed_at_ = client_.sent_at();
+    note_in_index(life, deadline, interrupt);
+    log_.extend(event(EventKind::acquired), life, seen.entry ? seen.entry->state : k_run, interrupt);
+  }
   return Renewal(std::move(renewed));
 }
 
@@ -405,7 +437,10 @@ Io<Released> PlainSession::release_once(Instant deadline, Interrupt interrupt) {
                   [&](const Seen& now) { return may_restore(now) ? writes_of_restore(now) : Pipeline(); },
                   true, deadline, interrupt));
     release_sent_ = retry;
-    if (!again.answers.empty()) return release_once(deadline, interrupt);
+    if (!again.answers.empty()) {
+      log_start(EventKind::reclaimed, interrupt);
+      return release_once(deadline, interrupt);
+    }
   }
   if (is_of_another() && over) return Released::gone;
   if (is_of_another() && is_mine(seen)) publish(claim_.token.value, "stop", deadline);
@@ -419,6 +454,13 @@ Io<Released> PlainSession::release_once(Instant deadline, Interrupt interrupt) {
   if (is_mine(seen) && !over && seen.joined_until == 0 && !seen.first_waiter.empty())
     publish(seen.first_waiter, "look", deadline);
   order_at_release_ = stop_request(seen);
+  if (is_mine(seen) && !over && (held_since_ || !tried_))
+    log_release(seen);
+  else if (retry && !lost_ && held_since_ && seen.request.empty() && (over || !seen.entry))
+    log_release(Seen{});  // the answer to our release was lost
+  else
+    log_loss(seen, end_reason_);
+  if (waiting_since_) log_no_lock(end_kind_, interrupt);
   // If the answer to a release was lost, we know only that the hold is over.
   if (retry || is_mine(seen)) return Released::done;
   return seen.is_taken ? Released::not_mine : Released::gone;
@@ -447,7 +489,8 @@ void PlainSession::withdraw(Instant deadline) {
   release_sent_ = false;
 }
 
-void PlainSession::note_lost(const std::string&) {
+void PlainSession::note_lost(const std::string& reason) {
+  end_reason_ = reason;
   lost_ = true;
   withdraw(BootClock::now() + k_note_time);
 }

@@ -4,6 +4,7 @@
 #include "lease/lock_store.hpp"
 #include "store/redis/client.hpp"
 #include "store/redis/keys.hpp"
+#include "store/redis/plain_log.hpp"
 #include "store/redis/record.hpp"
 
 #include <functional>
@@ -17,8 +18,8 @@ namespace klock::redis {
 // around whatever depends on what is there ("Distributed Locks with Redis"; "Transactions", Optimistic
 // locking). The same keys and entries as the scripts use, so that both see each other. There is no queue:
 // waiters poll, and the first one after a release gets the lock. A grant to our token, from when we could
-// still run scripts, counts as a free lock. Log and statistics are not written. These need scripts and are
-// refused: other modes, Claim::max_waiters, wait_replicas, and joining an ancestor's hold.
+// still run scripts, counts as a free lock. PlainLog writes the log and the statistics. These need scripts
+// and are refused: other modes, Claim::max_waiters, wait_replicas, and joining an ancestor's hold.
 class PlainSession final : public LockSession {
  public:
   // `no_scripts`: why scripts are not available.
@@ -33,6 +34,8 @@ class PlainSession final : public LockSession {
   Result<Released> release(Instant deadline, Interrupt interrupt) override;
   Result<Released> complete(Instant deadline, Interrupt interrupt) override;
   Status count_min_hold(bool counts) override;
+  void explain_end(EventKind kind, std::string reason) override;
+  void set_result(RunResult result) override { result_ = claim_.who.has_result ? result : RunResult::none; }
   void note_lost(const std::string& reason) override;
   std::optional<StopRequest> order_at_release() const override { return order_at_release_; }
 
@@ -80,6 +83,7 @@ class PlainSession final : public LockSession {
   Milliseconds renewed_life(const Seen& seen) const;
   Pipeline writes_of_renewal(const Seen& seen) const;
   Pipeline writes_of_release(const Seen& seen) const;
+  Result<Attempt> not_taken(const Seen& seen, bool enqueue, Instant deadline, Interrupt interrupt);
   Result<Attempt> busy(const Seen& seen, Instant deadline, Interrupt interrupt);
   Result<Renewal> renew_or_confirm(bool extend, Instant deadline, Interrupt interrupt);
   bool is_newest(const Seen& seen) const;
@@ -89,9 +93,15 @@ class PlainSession final : public LockSession {
   Result<Renewal> loss(const Seen& seen, Instant deadline, Interrupt interrupt);
   Io<Released> release_once(Instant deadline, Interrupt interrupt);
   std::optional<Holder> holder(const Seen& seen, Instant deadline, Interrupt interrupt);
+  Event event(EventKind kind) const;
+  void log_start(EventKind kind, Interrupt interrupt);
+  void log_no_lock(EventKind kind, Interrupt interrupt);
+  void log_release(const Seen& seen);
+  void log_loss(const Seen& seen, const std::string& reason);
   void note_in_index(Milliseconds life, Instant deadline, Interrupt interrupt);
   void publish(const std::string& token, const char* message, Instant deadline);
 
+  const Site site_;
   const Claim claim_;
   const Error no_scripts_;
   const LockKeys keys_;
@@ -105,6 +115,14 @@ class PlainSession final : public LockSession {
   std::string fence_;          // of our hold
   std::string older_;          // the token of a hold or grant from before ours that has come back
   Client client_;
+
+  PlainLog log_;
+  std::optional<Instant> waiting_since_;
+  std::optional<Instant> held_since_;  // of our own hold, until its end is logged
+  Instant confirmed_at_{};             // the lease counts from then
+  EventKind end_kind_ = EventKind::gave_up;
+  std::string end_reason_;
+  RunResult result_ = RunResult::none;
 };
 
 }  // namespace klock::redis

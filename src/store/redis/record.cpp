@@ -100,6 +100,9 @@ std::string details_json(const LockName& lock, const Person& who, bool mute, Dur
   json.add("host", who.host);
   json.add("pid", who.pid);
   if (!who.program.empty()) json.add("program", who.program);
+  if (!who.group.empty()) json.add("group", who.group);
+  if (who.has_result) json.add_flag("has_result", true);
+  // An open hold in the statistics may lack what follows (scripts/base.lua).
   if (!who.message.empty()) json.add("message", first_bytes(who.message, k_max_text));
   if (!who.origin.empty()) json.add("origin", who.origin);
   if (!who.command.empty()) json.add("command", first_bytes(who.command, k_max_text));
@@ -112,6 +115,10 @@ Details parse_details(std::string_view text) {
   const StoredJson json(text);
   return {json.text("name"), json.person(), json.flag("mute"),
           Milliseconds(std::min(json.number("ttl"), k_longest_ttl_ms))};
+}
+
+std::int64_t milliseconds_of(const Reply& time) {
+  return time.items.size() == 2 ? time.number_at(0) * 1000 + time.number_at(1) / 1000 : wall_ms();
 }
 
 std::string mode_text(Mode mode, std::size_t slots) {

@@ -27,6 +27,9 @@ struct Details {
 };
 Details parse_details(std::string_view json);
 
+// From the answer to TIME; by this host's clock if the server has refused it.
+std::int64_t milliseconds_of(const Reply& time);
+
 // "exclusive", "shared", "slots3": a mode in an entry.
 std::string mode_text(Mode mode, std::size_t slots);
 struct ModeText {

@@ -5,6 +5,7 @@
 #include "store/redis/client.hpp"
 #include "store/redis/doctor.hpp"
 #include "store/redis/event_log.hpp"
+#include "store/redis/expired_holds.hpp"
 #include "store/redis/foreign.hpp"
 #include "store/redis/keys.hpp"
 #include "store/redis/lock_reader.hpp"
@@ -33,7 +34,7 @@ class Store final : public LockStore {
   std::string describe() const override { return redis::describe(site_); }
   bool has_leases() const override { return true; }
   std::unique_ptr<LockSession> session(Claim claim) override {
-    return std::make_unique<PermittedSession>(site_, prefix_, std::move(claim));
+    return std::make_unique<PermittedSession>(site_, prefix_, with_group(std::move(claim)));
   }
   void accept_doubt(const std::function<void(const Error&)>& on_doubt) override {
     standing_.on_doubt = on_doubt;
@@ -178,19 +179,32 @@ Result<EventPage> Store::events(const EventQuery& query, Instant deadline, Inter
   Client client = common_client();
   auto page = read_events(client, prefix_, query, deadline, interrupt);
   if (!page) return tl::unexpected(plain_error(std::move(page).error()));
+  if (!query.find_expired) return *std::move(page);
+  // A user who may not read the statistics still gets the log.
+  std::vector<Event> overdue =
+      read_statistics(client, prefix_, deadline, interrupt).value_or(Counted{}).overdue;
+  std::erase_if(overdue, [&](const Event& hold) { return query.known_expired.contains(hold_key(hold)); });
+  LockReader reader(site_, prefix_, standing_);
+  std::vector<Event> expired =
+      confirm_expired(std::move(overdue), reader, client, prefix_, deadline, interrupt);
+  std::erase_if(expired, [](const Event& hold) { return hold.result_only; });
+  page->merge(expired);
   return *std::move(page);
 }
 
 Result<std::vector<GroupStatistics>> Store::statistics(Instant deadline, Interrupt interrupt) {
   Client client = common_client();
-  auto groups = read_statistics(client, prefix_, deadline, interrupt);
-  if (!groups) return tl::unexpected(plain_error(std::move(groups).error()));
-  return *std::move(groups);
+  auto counted = read_statistics(client, prefix_, deadline, interrupt);
+  if (!counted) return tl::unexpected(plain_error(std::move(counted).error()));
+  LockReader reader(site_, prefix_, standing_);
+  add_to_groups(counted->groups,
+                confirm_expired(std::move(counted->overdue), reader, client, prefix_, deadline, interrupt));
+  return std::move(counted->groups);
 }
 
 Result<Eviction> Store::evict(const Script& script, const LockName& lock, const Holder& shown,
                               const StopRequest& request, Instant deadline) {
-  const LockKeys keys(lock.key, prefix_, group_of(lock.name, {}));
+  const LockKeys keys(lock.key, prefix_, group_of(lock.name, shown.who.group));
   const std::string json = request_json(request, shown.id);
   Client client(site_, keys.key, {}, StandingCheck{});
   // Check the server first: a wrong one would run a script that is sent together with the check.

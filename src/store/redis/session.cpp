@@ -272,7 +272,8 @@ ScriptCall Session::renew_call(std::string_view ttl) {
           keys_.own(),
           keys_.common(),
           {token_, ttl, fence_, reclaim(), hold_mode_, details_,
-           has_joined() ? claim_.token.value : std::string_view(), entry_state(claim_), whose()},
+           has_joined() ? claim_.token.value : std::string_view(), entry_state(claim_), whose(),
+           result_name(result_)},
           client_.subscribed(),
           false,
           true};
@@ -328,7 +329,7 @@ Io<Released> Session::release_once(Instant deadline, Interrupt interrupt) {
       keys_.common(),
       {claim_.token.value, silent_ ? "0" : reclaim(), marker_, keep_, has_joined() ? "joined" : whose(),
        min_hold_, silent_ ? std::string_view() : event_name(end_kind_), end_reason_, fence_, hold_mode_,
-       details_, entry_state(claim_)},
+       details_, entry_state(claim_), result_name(result_)},
       false};
   KLOCK_TRY(answer, client_.call_in_order(call, deadline, interrupt));
   if (answer.text_at(0) == "asked") {

@@ -29,6 +29,7 @@ class Session final : public LockSession {
   Result<Released> complete(Instant deadline, Interrupt interrupt) override;
   Status count_min_hold(bool counts) override;
   void explain_end(EventKind kind, std::string reason) override;
+  void set_result(RunResult result) override { result_ = claim_.who.has_result ? result : RunResult::none; }
   void note_lost(const std::string& reason) override;
   std::optional<StopRequest> order_at_release() const override { return order_at_release_; }
 
@@ -93,6 +94,7 @@ class Session final : public LockSession {
   std::string min_hold_ = "0";               // as far as it counts
   EventKind end_kind_ = EventKind::gave_up;  // for the log
   std::string end_reason_;
+  RunResult result_ = RunResult::none;
   std::optional<StopRequest> order_at_release_;
   bool loss_told_ = false;       // a renewal has logged the loss
   bool one_of_several_ = false;  // part of a Redlock; see vote()

@@ -2,6 +2,7 @@
 #include "store/redis/statistics.hpp"
 
 #include "store/redis/keys.hpp"
+#include "store/redis/record.hpp"
 #include "util/number.hpp"
 
 #include <algorithm>
@@ -20,6 +21,10 @@ void take_time(std::string_view field, std::uint64_t value, Histogram& times) {
 void take_field(std::string_view field, std::uint64_t value, GroupStatistics& group) {
   if (const auto kind = parse_event_name(field)) group.counts.at(static_cast<std::size_t>(*kind)) = value;
   if (field == "since") group.since_wall_ms = static_cast<std::int64_t>(value);
+  if (field == "succeeded") group.succeeded = value;
+  if (field == "failed") group.failed = value;
+  if (field == "last_success") group.last_success_wall_ms = static_cast<std::int64_t>(value);
+  if (field == "last_failure") group.last_failure_wall_ms = static_cast<std::int64_t>(value);
   if (field == "refused") group.refused = value;
   if (field == "ttl") group.ttl_ms = value;
   if (field == "uttl") group.unrenewed_ttl_ms = value;
@@ -31,7 +36,50 @@ void take_field(std::string_view field, std::uint64_t value, GroupStatistics& gr
   if (field[0] == 'l') take_time(rest, value, group.late);
 }
 
+constexpr std::string_view k_open = "open ";
+
+// nullopt: the field is not that of an open hold, or the lease lasts beyond `now_ms`.
+std::optional<Event> overdue_hold(std::string_view field, std::string_view value, std::int64_t now_ms) {
+  if (!field.starts_with(k_open)) return std::nullopt;
+  field.remove_prefix(k_open.size());
+  const auto ended_ms = leading_number<std::int64_t>(value);
+  if (ended_ms <= 0 || ended_ms >= now_ms) return std::nullopt;
+  const auto entry = parse_hold_entry(value.substr(value.find(' ') + 1));
+  const std::size_t id_end = field.find(' ');
+  if (!entry || entry->since_ms < 0 || id_end == field.npos) return std::nullopt;
+  Details details = parse_details(entry->details);
+  const ModeText mode = parse_mode(entry->mode);
+  Event event;
+  event.wall_us = ended_ms * 1000;
+  event.kind = EventKind::expired;
+  event.lock = {std::move(details.name), std::string(field.substr(id_end + 1))};
+  event.mode = mode.mode;
+  event.slots = mode.slots;
+  event.id = field.substr(0, id_end);
+  event.fence = leading_number<std::uint64_t>(entry->fence);
+  event.who = std::move(details.who);
+  event.held = Milliseconds(std::max<std::int64_t>(ended_ms - entry->since_ms, 0));
+  event.unrenewed = entry->state == k_detached;
+  if (entry->state == k_run && event.who.has_result) event.result = RunResult::failed;
+  return event;
+}
+
+void take_group(const Reply& hash, std::string name, std::int64_t now_ms, Counted& counted) {
+  for (std::size_t i = 0; i + 1 < hash.items.size(); i += 2)
+    if (auto event = overdue_hold(hash.text_at(i), hash.text_at(i + 1), now_ms)) {
+      event->group = name;
+      counted.overdue.push_back(*std::move(event));
+    }
+  GroupStatistics& group = counted.groups.emplace_back(parse_statistics(hash));
+  group.group = std::move(name);
+  group.read_wall_ms = now_ms;
+}
+
 }  // namespace
+
+std::string open_field(const Event& event) {
+  return std::string(k_open) + hold_key(event);
+}
 
 GroupStatistics parse_statistics(const Reply& hash) {
   GroupStatistics group;
@@ -41,8 +89,8 @@ GroupStatistics parse_statistics(const Reply& hash) {
   return group;
 }
 
-Io<std::vector<GroupStatistics>> read_statistics(Client& client, const std::string& prefix, Instant deadline,
-                                                 Interrupt interrupt) {
+Io<Counted> read_statistics(Client& client, const std::string& prefix, Instant deadline,
+                            Interrupt interrupt) {
   KLOCK_TRY(members, client.command({"ZRANGE", groups_key(prefix), "0", "-1"}, deadline, interrupt));
   std::vector<std::string> keys;
   for (std::size_t i = 0; i < members.items.size(); ++i) keys.emplace_back(members.text_at(i));
@@ -51,9 +99,11 @@ Io<std::vector<GroupStatistics>> read_statistics(Client& client, const std::stri
     keys.push_back(other);
   Pipeline out;
   for (const std::string& key : keys) out.add({"HGETALL", key});
+  out.add({"TIME"});
   KLOCK_TRY(hashes, client.commands(out, deadline, interrupt));
+  const std::int64_t now_ms = milliseconds_of(hashes.back());
   const std::string before = stats_key(prefix, {});
-  std::vector<GroupStatistics> groups;
+  Counted counted;
   for (std::size_t i = 0; i < keys.size(); ++i) {
     if (hashes[i].is_error() && fault_of(hashes[i].text).cause == Cause::ask) {
       KLOCK_TRY(moved, client.command({"HGETALL", keys[i]}, deadline, interrupt));
@@ -63,11 +113,11 @@ Io<std::vector<GroupStatistics>> read_statistics(Client& client, const std::stri
     if (hashes[i].is_error() && forbids(hashes[i].text))
       return tl::unexpected<Fault>(fault_of(hashes[i].text));
     if (hashes[i].items.empty() || !keys[i].starts_with(before)) continue;
-    groups.push_back(parse_statistics(hashes[i]));
-    groups.back().group = keys[i].substr(before.size());
+    take_group(hashes[i], keys[i].substr(before.size()), now_ms, counted);
   }
-  std::sort(groups.begin(), groups.end(), [](const auto& a, const auto& b) { return a.group < b.group; });
-  return groups;
+  std::sort(counted.groups.begin(), counted.groups.end(),
+            [](const auto& a, const auto& b) { return a.group < b.group; });
+  return counted;
 }
 
 }  // namespace klock::redis

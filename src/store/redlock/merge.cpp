@@ -48,8 +48,14 @@ std::string event_key(const Event& event) {
   return std::string(event_name(event.kind)) + ' ' + event.id + ' ' + event.lock.key;
 }
 
-std::uint64_t total(const GroupStatistics& group) {
-  return std::accumulate(group.counts.begin(), group.counts.end(), std::uint64_t{0});
+// A server that has missed a release or some renewals counts an expiry that did not happen.
+bool has_counted_more(const GroupStatistics& one, const GroupStatistics& other) {
+  const auto sure = [](const GroupStatistics& group) {
+    return std::accumulate(group.counts.begin(), group.counts.end(), std::uint64_t{0}) -
+           group.count(EventKind::expired);
+  };
+  if (sure(one) != sure(other)) return sure(one) > sure(other);
+  return one.count(EventKind::expired) < other.count(EventKind::expired);
 }
 
 }  // namespace
@@ -119,6 +125,7 @@ std::vector<Event> EventMerger::merge(const std::vector<std::optional<std::vecto
   if (counts_.size() > k_most_counts) counts_.clear();
   std::map<std::string, std::size_t> at;  // in `merged`: of each event that is told now
   std::vector<Event> merged;
+  const auto silent = static_cast<std::size_t>(std::count(pages.begin(), pages.end(), std::nullopt));
   for (std::size_t server = 0; server < pages.size(); ++server) {
     if (!pages[server]) continue;
     for (const Event& event : *pages[server]) {
@@ -126,6 +133,10 @@ std::vector<Event> EventMerger::merge(const std::vector<std::optional<std::vecto
       Count& count = counts_[key];
       const std::size_t number = ++count.seen[server];
       const std::string numbered = key + ' ' + std::to_string(number);
+      // The hold has not expired while a majority may still have it, or have seen its release.
+      if (event.kind == EventKind::expired &&
+          count.seen.size() + silent + quorum_of(pages.size()) <= pages.size())
+        continue;
       if (number > count.told) {
         count.told = number;
         at[numbered] = merged.size();
@@ -162,16 +173,18 @@ std::vector<std::string> split_positions(const std::string& joined, std::size_t 
 
 std::vector<GroupStatistics> merge_statistics(
     const std::vector<std::optional<std::vector<GroupStatistics>>>& answers) {
-  std::map<std::string, const GroupStatistics*> best;
+  std::map<std::string, GroupStatistics> best;
   for (const auto& answer : answers) {
     if (!answer) continue;
     for (const GroupStatistics& group : *answer) {
-      const GroupStatistics*& known = best[group.group];
-      if (known == nullptr || total(group) > total(*known)) known = &group;
+      GroupStatistics& known = best.try_emplace(group.group, group).first->second;
+      const std::int64_t last_success = std::max(known.last_success_wall_ms, group.last_success_wall_ms);
+      if (has_counted_more(group, known)) known = group;
+      known.last_success_wall_ms = last_success;
     }
   }
   std::vector<GroupStatistics> merged;
-  for (const auto& [name, group] : best) merged.push_back(*group);
+  for (const auto& [name, group] : best) merged.push_back(group);
   return merged;
 }
 

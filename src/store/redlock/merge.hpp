@@ -43,7 +43,8 @@ class EventMerger {
 std::string join_positions(const std::vector<std::string>& positions);
 std::vector<std::string> split_positions(const std::string& joined, std::size_t servers);
 
-// For each group, the figures of the server that has counted most. Sorted.
+// For each group, the figures of the server that has counted most, and the last success that any server has
+// seen. Sorted.
 std::vector<GroupStatistics> merge_statistics(
     const std::vector<std::optional<std::vector<GroupStatistics>>>& answers);
 

@@ -328,11 +328,12 @@ Result<Released> RedlockSession::release(Instant deadline, Interrupt interrupt) 
   const auto orders = std::make_shared<std::vector<std::optional<StopRequest>>>(servers_.size());
   const auto answers = servers_.ask<Released>(
       [deadline, orders, settled = settled_fence(), kind = end_kind_, reason = end_reason_,
-       counts = min_hold_counts_, reclaim = claim_.reclaim](redis::Session& session, std::size_t index,
-                                                            Interrupt over) -> Result<Released> {
+       counts = min_hold_counts_, result = result_, reclaim = claim_.reclaim](
+          redis::Session& session, std::size_t index, Interrupt over) -> Result<Released> {
         if (settled) session.hold_as(*settled, reclaim);
         KLOCK_CHECK(session.count_min_hold(counts));
         if (kind) session.explain_end(*kind, reason);
+        session.set_result(result);
         auto answer = session.release(deadline, over);
         (*orders)[index] = session.order_at_release();
         return answer;
@@ -373,8 +374,10 @@ void RedlockSession::note_lost(const std::string& reason) {
   const Instant until = BootClock::now() + redis::k_note_time;
   bool interrupted = false;
   servers_.ask<bool>(
-      [reason, settled = settled_fence()](redis::Session& session, std::size_t, Interrupt) -> Result<bool> {
+      [reason, settled = settled_fence(), result = result_](redis::Session& session, std::size_t,
+                                                            Interrupt) -> Result<bool> {
         if (settled) session.hold_as(*settled, false);
+        session.set_result(result);
         session.note_lost(reason);
         return true;
       },

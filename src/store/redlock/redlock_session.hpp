@@ -35,6 +35,7 @@ class RedlockSession final : public LockSession {
   Status count_min_hold(bool counts) override;
   void prepare_fork() override { servers_.stop(); }
   void explain_end(EventKind kind, std::string reason) override;
+  void set_result(RunResult result) override { result_ = result; }
   void note_lost(const std::string& reason) override;
   std::optional<StopRequest> order_at_release() const override { return order_at_release_; }
 
@@ -75,6 +76,7 @@ class RedlockSession final : public LockSession {
   Backoff pauses_;
   std::optional<EventKind> end_kind_;
   std::string end_reason_;
+  RunResult result_ = RunResult::none;
   std::optional<StopRequest> order_at_release_;
   bool min_hold_counts_ = false;
 };

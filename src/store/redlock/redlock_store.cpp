@@ -30,7 +30,7 @@ class Store final : public LockStore {
   bool has_leases() const override { return true; }
   Status accepts(const Claim& claim) const override;
   std::unique_ptr<LockSession> session(Claim claim) override {
-    return std::make_unique<RedlockSession>(url_, prefix_, std::move(claim));
+    return std::make_unique<RedlockSession>(url_, prefix_, with_group(std::move(claim)));
   }
   Result<LockState> inspect(const LockName& lock, Instant deadline, Interrupt interrupt) override;
   Result<std::vector<LockState>> list(const std::string& pattern, Instant deadline,
@@ -178,9 +178,10 @@ Status Store::note(const Event& event, Instant deadline, Interrupt interrupt) {
 Result<EventPage> Store::events(const EventQuery& query, Instant deadline, Interrupt interrupt) {
   std::vector<std::string> positions = split_positions(query.position, names_.size());
   KLOCK_TRY(answers, ask<EventPage>(
-                         [=, since = query.since_wall_ms](LockStore& store, std::size_t i, Instant until,
-                                                          Interrupt over) {
-                           return store.events({since, positions[i]}, until, over);
+                         [=](LockStore& store, std::size_t i, Instant until, Interrupt over) {
+                           EventQuery own = query;
+                           own.position = positions[i];
+                           return store.events(own, until, over);
                          },
                          deadline, interrupt));
   if (query.position.empty()) events_ = {};

@@ -7,6 +7,7 @@
 -- settle.lua. unprobed: once, with no plain write sent before it. {'probe'}: this server needs one; nothing was done.
 local token, ttl, how, number = ARGV[1], tonumber(ARGV[2]), ARGV[3], tonumber(ARGV[4])
 local mode, life, details = ARGV[6], tonumber(ARGV[7]), ARGV[8]
+results[token] = ''
 local refusal, needs_probe = not_in_charge()
 if refusal then return refusal end
 if how == 'unprobed' then

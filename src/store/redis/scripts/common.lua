@@ -165,9 +165,21 @@ local function waiter_of(token)
           mode = mode, details = due and '{' .. rest or details, due = tonumber(due)}
 end
 
+-- By token: the result that the calling run has told (succeeded, failed; '': its command was not started).
+local results = {}
+
+-- A run's result is counted when the run ends, so a hold that stays for others or cools down has none left.
+local function result_of(what, token, entry)
+  if (what ~= '' and not ends[what]) or (entry.state or '0') ~= '0' then return '' end
+  local told = results[token]
+  if not told then return what == 'released' and '' or result_without_run(entry.state, entry.details) end
+  return told == 'succeeded' and what ~= 'released' and what ~= '' and 'failed' or told
+end
+
 -- `entry`: that of HOLDERS or WAITERS; for the rest see write_event().
 local function log(what, token, entry, facts, likely)
-  local event = {what, K, id_of(token), entry.mode, entry.details, entry.fence or '', entry.state or '', facts or {}, likely}
+  local event = {what, K, id_of(token), entry.mode, entry.details, entry.fence or '', entry.state or '', facts or {},
+                 result_of(what, token, entry), likely}
   if notes then notes[#notes + 1] = {now, event} else write_event(unpack(event)) end
 end
 

@@ -2,16 +2,45 @@
 -- provide information: a lock must not fail because of them.
 local INDEX, EVENTS, GROUPS, STATS, OTHER_STATS
 
+local function number_at(key, field) return tonumber(redis.pcall('HGET', key, field)) or 0 end
+
+-- The score in GROUPS is the time of the last use. It ends in .5 once the group has been acquired twice.
+local function is_regular(score) return type(score) == 'string' and string.find(score, '.', 1, true) end
+
+-- Whether our group, which has no place, was acquired before. OTHER_STATS remembers 4096 such groups by their digests.
+local function comes_again()
+  local digest = redis.sha1hex(STATS)
+  local field, mark = 's' .. string.sub(digest, 1, 3), string.sub(digest, 4, 11)
+  local seen = redis.pcall('HGET', OTHER_STATS, field)
+  if seen == mark or number_at(STATS, 'acquired') > 0 then return true end
+  if type(redis.pcall('HINCRBY', OTHER_STATS, 'acquired', '0')) == 'number' then redis.pcall('HSET', OTHER_STATS, field, mark) end
+  return false
+end
+
+-- Forgets the oldest group that was acquired only once. Its hash is not among our keys, and is left to expire.
+local function drop_one_off()
+  local groups = redis.pcall('ZRANGE', GROUPS, '0', '-1', 'WITHSCORES')
+  for i = 1, #groups, 2 do
+    if not is_regular(groups[i + 1]) then return redis.pcall('ZREM', GROUPS, groups[i]) == 1 end
+  end
+  return false
+end
+
 -- The statistics key of our group, or OTHER_STATS if there are too many groups.
-local function stats_key()
+local function stats_key(what)
   local known = redis.pcall('ZSCORE', GROUPS, STATS)
   if type(known) == 'table' then return nil end
+  local regular = is_regular(known) or number_at(STATS, 'acquired') > 1
   if not known then
     redis.pcall('ZREMRANGEBYSCORE', GROUPS, '-inf', text(now - month))
     local count = redis.pcall('ZCARD', GROUPS)
-    if type(count) ~= 'number' or count >= 500 then return OTHER_STATS end
+    if type(count) ~= 'number' then return OTHER_STATS end
+    if count >= 500 then
+      if what ~= 'acquired' or not comes_again() or not drop_one_off() then return OTHER_STATS end
+      regular = true
+    end
   end
-  redis.pcall('ZADD', GROUPS, text(now), STATS)
+  redis.pcall('ZADD', GROUPS, text(now) .. (regular and '.5' or ''), STATS)
   redis.pcall('PEXPIRE', GROUPS, month)
   return STATS
 end
@@ -19,11 +48,9 @@ end
 local letters = {waited = 'w', held = 'h', late = 'l'}
 
 -- `state`: of the holder's entry.
-local function count(what, state, facts, kept_up)
-  local key = STATS and (kept_up and STATS or stats_key())
-  if not key then return end
-  -- Another program's key must not get our expiry.
-  if type(redis.pcall('HINCRBY', key, what, '1')) == 'table' then return end
+local function count(key, what, state, facts)
+  local number = redis.pcall('HINCRBY', key, what, '1')
+  if what == 'acquired' and number == 2 and key == STATS then redis.pcall('ZADD', GROUPS, text(now) .. '.5', STATS) end
   for i = 1, #facts, 2 do
     local name, ms = facts[i], tonumber(facts[i + 1])
     if name == 'waited' and what == 'timed_out' and ms == 0 then redis.pcall('HINCRBY', key, 'refused', '1') end
@@ -32,38 +59,142 @@ local function count(what, state, facts, kept_up)
     if letter == 'h' and state == '4' then letter = 'u' end
     if letter and (letter ~= 'w' or what == 'acquired') then count_time(key, letter, ms) end
   end
-  if kept_up then return end
-  redis.pcall('HSETNX', key, 'since', text(now))
-  redis.pcall('PEXPIRE', key, month)
 end
 
-local ends = {expired = true, forced = true, lost = true}
+-- `result`: succeeded, failed or ''. `at`: its time (ms), which for a failure may be long past.
+local function count_result(key, result, at)
+  if result == '' then return end
+  redis.pcall('HINCRBY', key, result, '1')
+  if result == 'succeeded' then return redis.pcall('HSET', key, 'last_success', text(at)) end
+  if number_at(key, 'last_failure') < at then redis.pcall('HSET', key, 'last_failure', text(at)) end
+end
 
--- The last logged event of the hold `id` (a run has the same id for all its locks); '': none of late. nil: the log cannot be
--- read.
-local function last_event(key, id)
-  local entries = EVENTS and redis.pcall('XREVRANGE', EVENTS, '+', '-', 'COUNT', '500')
+-- The result of a hold that ends without a word from its run.
+local function result_without_run(state, details)
+  return state == '0' and string.find(details, '"has_result":true', 1, true) and 'failed' or ''
+end
+
+local function append(what, key, id, mode, details, fence, facts)
+  if fence ~= '' then facts = {'fence', fence, unpack(facts)} end
+  return redis.pcall('XADD', EVENTS, 'MAXLEN', '~', '10000', '*', 'event', what, 'key', key, 'id', id, 'mode', mode,
+                     'details', details, unpack(facts))
+end
+
+local ends = {expired = true, forced = true, lost = true, released = true}
+
+-- The last event of each hold in a part of the log, by 'ID KEY' (a run has the same id for all its locks). nil: the log
+-- cannot be read.
+local function last_events(...)
+  local entries = EVENTS and redis.pcall('XREVRANGE', EVENTS, ...)
   if not entries or entries.err then return nil end
+  local found = {}
   for _, entry in ipairs(entries) do
     local fields = {}
     for i = 1, #entry[2], 2 do fields[entry[2][i]] = entry[2][i + 1] end
-    if fields.id == id and fields.key == key and fields.event ~= 'stop_requested' then return fields.event end
+    local hold = (fields.id or '') .. ' ' .. (fields.key or '')
+    if fields.event ~= 'stop_requested' then found[hold] = found[hold] or fields.event end
   end
-  return ''
+  return found
 end
 
--- `facts`: further names and values. `likely` is for an end that may be logged already: what to assume if the log cannot be
--- read. nil: it is not logged yet.
-local function write_event(what, key, id, mode, details, fence, state, facts, likely)
+-- '': the hold has no event of late. nil as above.
+local function last_event(key, id)
+  local found = last_events('+', '-', 'COUNT', '500')
+  return found and (found[id .. ' ' .. key] or '')
+end
+
+-- Logs and counts the open holds (base.lua) of the statistics at `key` that expired so long ago that their entries in HOLDERS
+-- are gone. Until then readers do the same for themselves: see expired_holds.hpp. An older klock, or one that uses another
+-- group, may have logged the end and left the field.
+local function close_expired(key)
+  local fields, over, from, to = redis.pcall('HGETALL', key), {}, now, 0
+  for i = 1, #fields, 2 do
+    local ended, since = string.match(string.sub(fields[i], 1, 5) == 'open ' and fields[i + 1] or '', '^(%d+) (%d+) ')
+    if ended and ended + 2 * after < now then
+      over[#over + 1] = i
+      from, to = math.min(from, tonumber(since)), math.max(to, ended + 2 * after)
+    end
+  end
+  local told = #over > 0 and last_events(text(to), text(from)) or {}
+  for _, i in ipairs(over) do
+    local id, lock = string.match(fields[i], '^open (%S+) (.*)$')
+    local ended, since, fence, mode, state, details = string.match(fields[i + 1], '^(%d+) (%d+) (%d+) (%w+) %d+ (%d) (.*)$')
+    if redis.pcall('HDEL', key, fields[i]) == 1 and id and ended then
+      local last, facts = told[id .. ' ' .. lock], {'held', text(math.max(ended - since, 0)), 'at', ended}
+      if last ~= 'released' then count_result(key, result_without_run(state, details), tonumber(ended)) end
+      if not ends[last or ''] then
+        count(key, 'expired', state, facts)
+        append('expired', lock, id, mode, details, fence, facts)
+      end
+    end
+  end
+end
+
+-- Makes the statistics at `key`, or does what is due once a minute. False: we cannot count there.
+local function keep_up(key)
+  -- Another program's key must not get our expiry.
+  if type(redis.pcall('HINCRBY', key, 'acquired', '0')) == 'table' then return false end
+  local left = redis.pcall('PTTL', key)
+  if type(left) == 'number' and left > fresh then return true end
+  redis.pcall('HSETNX', key, 'since', text(now))
+  redis.pcall('PEXPIRE', key, month)
+  close_expired(key)
+  return true
+end
+
+local function open_hold(key, field, entry) redis.pcall('HSET', key, field, entry) end
+
+-- Removes the field of an open hold. Returns the key that had it, and the end of the lease (ms).
+local function close_open(field)
+  for _, key in ipairs(STATS and {STATS, OTHER_STATS} or {}) do
+    local entry = redis.pcall('HGET', key, field)
+    if type(entry) == 'string' and redis.pcall('HDEL', key, field) == 1 then return key, tonumber(string.match(entry, '^%d+') or '') end
+  end
+  return nil
+end
+
+local function is_of_other_group(details)
+  local known, group = pcall(function() return cjson.decode(details).group end)
+  return STATS and known and type(group) == 'string' and string.sub(OTHER_STATS, 1, -#'(other)' - 1) .. group ~= STATS
+end
+
+local function fact_of(facts, name)
+  for i = 1, #facts, 2 do
+    if facts[i] == name then return facts[i + 1] end
+  end
+  return nil
+end
+
+-- `what`: '' counts only the result. `facts`: further names and values. `likely` is for an end that may be logged already: what
+-- to assume if the log cannot be read. nil: it is not logged yet.
+local function write_event(what, key, id, mode, details, fence, state, facts, result, likely)
   if likely ~= nil then
     local told = last_event(key, id)
     if ends[told or ''] or (not told and likely) then return end
   end
+  local field, at = 'open ' .. id .. ' ' .. key, now
+  local stats, ended
+  if ends[what] then stats, ended = close_open(field) end
+  if what == 'expired' then
+    -- The statistics of that group are not among our keys. The hold stays open there until close_expired() finds it.
+    if not stats and is_of_other_group(details) then return end
+    at = math.min(ended or now, now)
+    if at < now then facts = {'at', text(at), unpack(facts)} end
+  end
   local kept_up = is_kept_up(EVENTS, GROUPS, STATS)
-  if what ~= 'stop_requested' then count(what, state, facts, kept_up) end
-  if not EVENTS then return end
-  if fence ~= '' then facts = {'fence', fence, unpack(facts)} end
-  local added = redis.pcall('XADD', EVENTS, 'MAXLEN', '~', '10000', '*', 'event', what, 'key', key, 'id', id, 'mode', mode,
-                            'details', details, unpack(facts))
+  if STATS and stats ~= OTHER_STATS and what ~= 'stop_requested' then stats = kept_up and STATS or stats_key(what) end
+  if stats and ((stats == STATS and kept_up) or keep_up(stats)) then
+    if what ~= '' then count(stats, what, state, facts) end
+    count_result(stats, result, at)
+    local ttl = tonumber(fact_of(facts, 'ttl') or '')
+    if ttl then open_hold(stats, field, open_entry(ttl, text(now), fence, mode, state, details)) end
+  end
+  if not EVENTS or what == '' then return end
+  local added = append(what, key, id, mode, details, fence, facts)
   if type(added) == 'string' and not kept_up then redis.pcall('PEXPIRE', EVENTS, month) end
+end
+
+local function write_lease(key, id, life, state)
+  local field = 'open ' .. id .. ' ' .. key
+  return extend_open(STATS, field, life, state) or extend_open(OTHER_STATS, field, life, state)
 end

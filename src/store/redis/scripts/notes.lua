@@ -5,7 +5,7 @@ INDEX, EVENTS, GROUPS, STATS, OTHER_STATS = unpack(KEYS)
 local late = 1000
 for _, packed in ipairs(ARGV) do
   for _, note in ipairs(cmsgpack.unpack(packed)) do
-    local at, what, key = unpack(note)
+    local at, what, key, id, state = unpack(note)
     if type(what) == 'table' then
       local facts = what[8]
       if now - at > late then
@@ -13,6 +13,8 @@ for _, packed in ipairs(ARGV) do
         facts[#facts + 1] = text(at)
       end
       write_event(unpack(what))
+    elseif id then
+      write_lease(key, id, at + what - now, state)
     else
       write_index(INDEX, key, at + what - now)
     end

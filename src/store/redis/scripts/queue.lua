@@ -16,6 +16,12 @@ local function note_in_index(life)
   if notes then notes[#notes + 1] = {now, life, K} else write_index(INDEX, K, life) end
 end
 
+-- After the lease of a hold has changed, or the state of its entry.
+local function note_lease(token, life, state)
+  note_in_index(life)
+  if notes then notes[#notes + 1] = {now, life, K, id_of(token), state} else write_lease(K, id_of(token), life, state) end
+end
+
 -- Not on a Cluster: the removal could arrive after the next holder's note. There an entry expires by its score.
 local function forget_in_index()
   if INDEX and not notes and redis.pcall('EXISTS', K, QUEUE) == 0 then redis.pcall('ZREM', INDEX, K) end

@@ -1,9 +1,11 @@
 -- Ends a hold, a grant, a place in the queue, or our part in the hold that we joined. ARGV: token, reclaim(0|1; 2 and 3: one
 -- of several servers), marker ('': none), its life(ms), own|joined|other (other: of a process that does not know yet),
 -- min_hold(ms), what to log (for a waiter its outcome; lost for a hold that we believe is no longer ours; '': nothing, as for
--- a vote that won no majority), why, our fence, mode, details and the state of our entry. {'done'|'gone'|'not_mine'|'asked',
--- the order to stop if there is one}. The first write is always one that a full server accepts: then it accepts the others.
+-- a vote that won no majority), why, our fence, mode, details, the state of our entry, the run's result.
+-- {'done'|'gone'|'not_mine'|'asked', the order to stop if there is one}. The first write is always one that a full server
+-- accepts: then it accepts the others.
 local token, marker, whose = ARGV[1], ARGV[3], ARGV[5]
+results[token] = ARGV[13]
 
 local ancestor, member = joined_by(token)
 if ancestor then
@@ -44,13 +46,15 @@ if whose == 'other' and place and holder and holder.state == '0' then
   return {'asked'}
 end
 
+local is_forced = request and not string.find(request, '"released":true', 1, true)
+
 -- A waiter that gives up, or a hold that ends.
 local function log_it(waiter)
   if not holder then
     if waiter then log(ARGV[7], token, waiter, {'waited', text(now - waiter.since), 'reason', ARGV[8]}) end
   elseif ARGV[7] == 'lost' then
     log_end('lost', token, holder, {'reason', ARGV[8]})
-  elseif request and not string.find(request, '"released":true', 1, true) then
+  elseif is_forced then
     log_end('forced', token, holder, {'request', request})
   else
     log_end('released', token, holder, {'reason', ancestor and 'the last run that had joined it ended' or ARGV[8]})
@@ -65,9 +69,12 @@ end
 if place and holder and #joiners > 0 then
   -- The hold stays for those who have joined it; they renew it from now on, and the last one ends it.
   begin_writing()
+  if results[token] == 'succeeded' and (is_forced or ARGV[7] == 'lost') then results[token] = 'failed' end
+  if holder.state == '0' then log('', token, holder) end
   holder.state = '2'
   lease(token, place, last - now)
   write_holder(token, holder, last - now)
+  note_lease(token, last - now, '2')
   mark()
   if whose == 'other' then tell_released() end
   return {'done', request}

@@ -1,9 +1,11 @@
 -- ARGV: token, ttl(ms; 0: confirm only), fence, reclaim(0|1; 2: one of several servers; 3: likewise, and add it), mode,
 -- details, the token of a run that has joined this hold ('': it is our own), state of the holder's entry, own|other (other:
--- of a process that does not know yet). {'renewed'|'reclaimed'|'gone', request, left(ms), 'joined'|''} or {'not_mine',
+-- of a process that does not know yet), the run's result if the hold is lost.
+-- {'renewed'|'reclaimed'|'gone', request, left(ms), 'joined'|''} or {'not_mine',
 -- request, pttl, holder}; request is '' if there is none; joined: the hold was confirmed by the token of a run that has
 -- joined it.
 local token, ttl, fence, mode, joiner = ARGV[1], tonumber(ARGV[2]), ARGV[3], ARGV[5], ARGV[7]
+results[token] = ARGV[10]
 local refusal = not_in_charge()
 if refusal then return refusal end
 -- The script of a joined run asks with that run's own token only.
@@ -56,7 +58,7 @@ if place then
     write_holder(token, {since = now, fence = fence, mode = mode, min_hold = 0, state = state_of_entry, details = ARGV[6]}, life)
   elseif place == K then redis.call('PEXPIRE', HOLDERS, text(life + after))
   else extend(HOLDERS, life + after) end
-  note_in_index(life)
+  note_lease(token, life, holder and holder.state or state_of_entry)
   if request ~= '' then extend(REQUESTS, life) end  -- however long the holder takes to stop
   if joiner == '' and ARGV[9] == 'own' and gap > ttl / 2 then
     log('renewed_late', token, mine, {'late', text(gap)})
@@ -79,7 +81,7 @@ if ttl > 0 and request == '' and ((ARGV[4] == '1' and may_restore(token, fence, 
   mine.state = state_of_entry
   restore(token, mine, ttl)
   if joiner ~= '' then note_join(token, place_for(mode), joiner, ttl) end
-  if ARGV[4] == '1' then log('reclaimed', token, mine) end
+  if ARGV[4] == '1' then log('reclaimed', token, mine, {'ttl', ARGV[2]}) end
   return {'reclaimed', request, text(ttl)}
 end
 -- The record of a hold from before ours has come back with a snapshot: its job holds nothing.

@@ -75,5 +75,5 @@ local function restore(token, entry, life)
   -- The fence tells when the hold began. Readers and slots need the present time: see has_witness().
   entry.since, entry.min_hold = entry.mode == 'exclusive' and math.min((fence - fence % 1000) / 1000, now) or now, 0
   write_holder(token, entry, life)
-  note_in_index(life)
+  note_lease(token, life, entry.state)
 end

@@ -29,7 +29,8 @@ if not asked or not fit or (last and not ((tonumber(last) or now_us) < now_us)) 
 if redis.pcall('SET', FENCE, fence, 'PX', '86400000').err then break end
 
 redis.call('SET', K, token, 'PX', ttl)
-redis.call('HSET', HOLDERS, token, string.sub(fence, 1, -4) .. ' ' .. fence .. ' exclusive 0 ' .. state .. ' ' .. details)
+local began = string.sub(fence, 1, -4)
+redis.call('HSET', HOLDERS, token, began .. ' ' .. fence .. ' exclusive 0 ' .. state .. ' ' .. details)
 redis.call('PEXPIRE', HOLDERS, text(ttl + after))
 if since then
   redis.call('ZREM', QUEUE, token)
@@ -39,7 +40,8 @@ local waited = since and now - since or 0
 write_index(INDEX, K, tonumber(ttl))
 redis.pcall('XADD', EVENTS, 'MAXLEN', '~', '10000', '*', 'event', 'acquired', 'key', K, 'id', id, 'mode', 'exclusive',
             'details', details, 'fence', fence, 'waited', text(waited), 'ttl', ttl)
-redis.pcall('HINCRBY', STATS, 'acquired', '1')
-redis.pcall('HSET', STATS, state == '4' and 'uttl' or 'ttl', ttl)
+if redis.pcall('HINCRBY', STATS, 'acquired', '1') == 2 then redis.pcall('ZADD', GROUPS, began .. '.5', STATS) end
+redis.pcall('HSET', STATS, state == '4' and 'uttl' or 'ttl', ttl,
+            'open ' .. id .. ' ' .. K, open_entry(ttl, began, fence, 'exclusive', state, details))
 count_time(STATS, 'w', waited)
 return {'held', fence}

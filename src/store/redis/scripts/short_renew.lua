@@ -1,10 +1,11 @@
 -- The usual case of renew.lua, with the same arguments and effect: our own exclusive hold is extended in good time, and nobody
 -- has joined it or has asked it to stop. `break` leaves all others to renew.lua, before anything is written.
-local K, HOLDERS, WAITERS, QUEUE, FENCE, REQUESTS, READERS, SLOTS, JOINED, ONCE, INDEX, EVENTS, GROUPS, STATS = unpack(KEYS)
+local K, HOLDERS, WAITERS, QUEUE, FENCE, REQUESTS, READERS, SLOTS, JOINED, ONCE, INDEX, EVENTS, GROUPS, STATS, OTHER_STATS = unpack(KEYS)
 local token, ttl, may = ARGV[1], tonumber(ARGV[2]), redis.acl_check_cmd
 if not may or INDEX == K or ttl == 0 or ARGV[7] ~= '' or ARGV[9] ~= 'own' then break end
 if redis.call('EXISTS', REQUESTS, READERS, SLOTS, JOINED) > 0 or redis.pcall('GET', K) ~= token then break end
-if not string.find(redis.call('HGET', HOLDERS, token) or '', '^%d+ %d+ exclusive 0 [03] ') then break end
+local state = string.match(redis.call('HGET', HOLDERS, token) or '', '^%d+ %d+ exclusive 0 ([03]) ')
+if not state then break end
 local left = redis.call('PTTL', K)
 local asked, is_master = pcall(function()
   return not may('INFO') or string.find(redis.pcall('INFO', 'replication'), 'role:master', 1, true)
@@ -13,4 +14,6 @@ if not asked or not is_master or left > ttl or left < ttl / 2 or redis.pcall('PE
 
 redis.call('PEXPIRE', HOLDERS, text(ttl + after))
 write_index(INDEX, K, ttl)
+local field = 'open ' .. string.sub(token, 1, 12) .. ' ' .. K
+if not extend_open(STATS, field, ttl, state) then extend_open(OTHER_STATS, field, ttl, state) end
 return {'renewed', '', ARGV[2]}

@@ -63,9 +63,9 @@ def redis_kitchen(on_redis, tmp_path):
 
 
 def test_every_recipe_is_tested():
-    source = pathlib.Path(__file__).read_text()
+    source = "".join(path.read_text() for path in pathlib.Path(__file__).parent.glob("test_cookbook*.py"))
     untested = [heading for heading in recipes() if f'recipes()["{heading}"]' not in source]
-    assert not untested and len(recipes()) == 9
+    assert not untested and len(recipes()) == 10
 
 
 def test_cache(kitchen, tmp_path):

@@ -1,0 +1,65 @@
+# SPDX-License-Identifier: MIT
+"""The section MONITORING of klock-cookbook(7): its cron lines are run, and promtool judges its alert rules."""
+import json
+import subprocess
+import time
+
+from test_cookbook import Kitchen, recipes
+
+PROBE, EXPORT, RULES = recipes()["MONITORING"]
+
+
+def cron(kitchen, line):
+    return kitchen.run("sh", "-c", line.split(None, 5)[5])
+
+
+def promtool(*words, **more):
+    done = subprocess.run(["promtool", *words], capture_output=True, text=True, check=False, **more)
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+def test_the_probe(store, tmp_path):
+    kitchen = Kitchen(store, tmp_path / "kitchen")
+    store.run("run", "report", "false")
+    done = cron(kitchen, PROBE)
+    assert done.status == 1 and done.out.startswith("report: ")
+    store.run("run", "report", "true")
+    done = cron(kitchen, PROBE)
+    assert (done.status, done.out, done.err) == (0, "", "")
+
+
+def test_the_rules_fire_on_the_exported_metrics(on_redis, tmp_path):
+    on_redis.run("run", "report", "true")
+    on_redis.run("run", "broken", "false")
+    on_redis.hold("busy")
+    on_redis.queue("busy", 4)
+    done = cron(Kitchen(on_redis, tmp_path / "kitchen"), EXPORT.replace("/var/lib/prometheus/node-exporter", str(tmp_path)))
+    assert (done.status, done.out, done.err) == (0, "", "")
+    metrics = (tmp_path / "klock.prom").read_text()
+    promtool("check", "metrics", input=metrics)
+    (tmp_path / "rules.yml").write_text(RULES)
+    promtool("check", "rules", "rules.yml", cwd=tmp_path)
+
+    # The time of promtool begins at 0 and goes on in steps of 5 minutes. So does the age of the hold.
+    series = [{"series": 'node_textfile_mtime_seconds{file="/x/klock.prom"}', "values": "0+300x12"}]
+    for name, value in (line.rsplit(" ", 1) for line in metrics.splitlines() if line.startswith("klock_")):
+        if "timestamp" in name and float(value) > 0:
+            assert abs(float(value) - time.time()) < 600
+            value = "1"
+        step = 300 if name.startswith("klock_oldest_hold") and float(value) > 0 else 0
+        if "_bucket" not in name:
+            series.append({"series": name, "values": f"{value}+{step}x340"})
+    series[0]["values"] += " 3600+0x328"
+
+    def firing(at, *alerts):
+        samples = [{"labels": "{" + labels + "}", "value": 1} for labels in alerts]
+        return {"expr": 'count by (alertname, group) (ALERTS{alertstate="firing"})', "eval_time": at, "exp_samples": samples}
+
+    early = ('alertname="KlockLastRunFailed",group="broken"', 'alertname="KlockWaitersPileUp",group="busy"')
+    late = (*early, 'alertname="KlockHoldTooLong",group="busy"', 'alertname="KlockMetricsStale"')
+    missed = 'alertname="KlockNoSuccess",group="report"'
+    tests = [{"interval": "5m", "input_series": series,
+              "promql_expr_test": [firing("5m"), firing("30m", *early), firing("25h", *late), firing("27h", *late, missed)]},
+             {"interval": "5m", "input_series": [], "promql_expr_test": [firing("30m", missed)]}]
+    (tmp_path / "tests.yml").write_text(json.dumps({"rule_files": ["rules.yml"], "evaluation_interval": "5m", "tests": tests}))
+    promtool("test", "rules", "tests.yml", cwd=tmp_path)

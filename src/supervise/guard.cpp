@@ -8,6 +8,7 @@
 #include "util/descriptors.hpp"
 #include "util/procfs.hpp"
 #include "util/signal_set.hpp"
+#include "util/system_calls.hpp"
 
 #include <fcntl.h>
 #include <poll.h>
@@ -32,6 +33,9 @@ namespace {
 using std::chrono::milliseconds;
 
 constexpr int k_settled_ms = k_short_wait / milliseconds(1);
+
+// A signal that comes to the guard and to main within this time was sent once.
+constexpr Duration k_twin_time = milliseconds(1000);
 
 int wait_status(const siginfo_t& info) {
   if (info.si_code == CLD_EXITED) return (info.si_status & 0xff) << 8;
@@ -74,6 +78,8 @@ class Guard : private CommandState {
   void hear(short events);
   void start(const Order& order);
   [[noreturn]] void not_started(int error);
+  void take_signal();
+  void forward_once(int signal, bool direct);
   void forward(int signal);
   void lose_main();
   [[noreturn]] void leave();
@@ -105,6 +111,11 @@ class Guard : private CommandState {
   const JobOptions& options_;
   std::optional<Instant> armed_for_ = k_never;  // nullopt: it has fired
   Instant max_hold_at_ = k_never;
+  struct {
+    int signal = 0;
+    bool direct = false;
+    Instant time{};
+  } last_;                                      // the signal that was forwarded last
   bool check_comes_ = !options_.check.empty();  // before the command
 };
 
@@ -118,14 +129,11 @@ void Guard::run() {
     std::array<pollfd, 3> fds{pollfd{line_.get(), POLLIN, 0}, pollfd{signals_.get(), POLLIN, 0},
                               pollfd{timer_.get(), POLLIN, 0}};
     // Main's descriptors are closed when there is time: usually the start comes first, and closes all.
-    const int ready = poll(fds.data(), fds.size(), closed_ ? -1 : k_settled_ms);
+    const int ready = poll_or_exit(fds, closed_ ? -1 : k_settled_ms);
     if (ready == 0) close_mains();
     if (ready > 0) {
       if (fds[2].revents != 0) armed_for_.reset();  // arming it anew makes it unreadable
-      if (fds[1].revents != 0) {
-        signalfd_siginfo info;
-        [[maybe_unused]] const ssize_t drained = read(signals_.get(), &info, sizeof info);
-      }
+      if (fds[1].revents != 0) take_signal();
       if (fds[0].revents != 0) hear(fds[0].revents);
     }
     if (command_ != 0) tend();
@@ -143,8 +151,9 @@ void Guard::settle() {
   line_ = off_standard(std::move(line_));
   for (int round = 0; round < 2 && (!signals_ || !timer_); ++round) {
     if (round > 0) close_mains();  // out of descriptors
-    const sigset_t child = only(SIGCHLD);
-    signals_ = off_standard(Fd(signalfd(-1, &child, SFD_CLOEXEC | SFD_NONBLOCK)));
+    sigset_t heard = only(SIGCHLD);
+    for (const int signal : {SIGHUP, SIGINT, SIGQUIT, SIGTERM}) sigaddset(&heard, signal);
+    signals_ = off_standard(Fd(signalfd(-1, &heard, SFD_CLOEXEC | SFD_NONBLOCK)));
     timer_ = off_standard(Fd(timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK)));
   }
   if (!line_ || !signals_ || !timer_) _exit(1);  // main notices
@@ -202,7 +211,7 @@ void Guard::hear(short events) {
     const bool taken = take_holds(message, static_cast<std::size_t>(order.holds));
     if (!taken && order.kind == OrderKind::start) return not_started(EMFILE);
     if (order.kind == OrderKind::start && main_is_there) start(order);
-    if (order.kind == OrderKind::forward) forward(order.value);
+    if (order.kind == OrderKind::forward) forward_once(order.value, false);
     if (order.kind == OrderKind::spread && command_ != 0) all_.signal_other_groups(order.value);
   }
 }
@@ -239,6 +248,21 @@ void Guard::not_started(int error) {
   holds_.clear();
   report(ReportKind::not_started, error);
   _exit(0);
+}
+
+// People end a stuck job by a signal to the child of its wrapper, and we are that child.
+void Guard::take_signal() {
+  signalfd_siginfo info{};
+  if (read(signals_.get(), &info, sizeof info) != sizeof info || info.ssi_code == SI_KERNEL) return;
+  if (const int signal = static_cast<int>(info.ssi_signo); asks_to_end(signal)) forward_once(signal, true);
+}
+
+// `direct`: the signal came to us, not by way of main. Whoever signals a whole tree or cgroup reaches both.
+void Guard::forward_once(int signal, bool direct) {
+  const Instant now = BootClock::now();
+  const bool is_twin = signal == last_.signal && direct != last_.direct && now < last_.time + k_twin_time;
+  last_ = {is_twin ? 0 : signal, direct, now};
+  if (!is_twin) forward(signal);
 }
 
 void Guard::forward(int signal) {

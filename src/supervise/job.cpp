@@ -6,6 +6,7 @@
 #include "supervise/process_group.hpp"
 #include "supervise/terminal.hpp"
 #include "util/fd.hpp"
+#include "util/system_calls.hpp"
 
 #include <poll.h>
 #include <sys/mman.h>
@@ -99,6 +100,7 @@ struct Job::Impl {
 Job::Job(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
 
 Result<std::unique_ptr<Job>> Job::prepare(JobOptions options) {
+  KLOCK_CHECK(check_calls_for_waiting());
   std::array<int, 2> ends{};
   if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, ends.data()) != 0)
     return system_failure("cannot create a socket to the guard", errno);

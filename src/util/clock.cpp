@@ -4,6 +4,7 @@
 #include "util/number.hpp"
 #include "util/procfs.hpp"
 #include "util/split.hpp"
+#include "util/system_calls.hpp"
 
 #include <sys/timerfd.h>
 #include <time.h>
@@ -68,7 +69,7 @@ int poll_timeout(Instant when) {
 void arm_timer(int fd, Instant when) {
   itimerspec spec{};
   if (when != k_never) spec.it_value = for_kernel(when);
-  timerfd_settime(fd, TFD_TIMER_ABSTIME, &spec, nullptr);
+  if (timerfd_settime(fd, TFD_TIMER_ABSTIME, &spec, nullptr) != 0) exit_for_call("timerfd_settime");
 }
 
 }  // namespace klock

@@ -40,7 +40,8 @@ std::int64_t wall_us();  // microseconds
 // What is left until `when` for poll(2): rounded up to whole milliseconds, 0 when past, -1 for k_never.
 int poll_timeout(Instant when);
 
-// Arms timerfd `fd` (made with CLOCK_BOOTTIME) for the absolute time `when`; k_never disarms it.
+// Arms timerfd `fd` (made with CLOCK_BOOTTIME) for the absolute time `when`; k_never disarms it. A failure
+// ends in exit_for_call().
 void arm_timer(int fd, Instant when);
 
 }  // namespace klock

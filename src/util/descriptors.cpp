@@ -32,9 +32,8 @@ bool close_each(Predicate unwanted) {
   if (listing < 0) return false;
   // Closing while reading skips nothing: the entries are in order of their numbers.
   alignas(dirent64) std::array<char, 1024> buffer;
-  for (;;) {
-    const ssize_t size = getdents64(listing, buffer.data(), buffer.size());
-    if (size <= 0) break;
+  ssize_t size = 0;
+  while ((size = getdents64(listing, buffer.data(), buffer.size())) > 0) {
     for (std::size_t at = 0; at < static_cast<std::size_t>(size);) {
       unsigned short length = 0;
       std::memcpy(&length, buffer.data() + at + offsetof(dirent64, d_reclen), sizeof length);
@@ -46,7 +45,7 @@ bool close_each(Predicate unwanted) {
     }
   }
   close(listing);
-  return true;
+  return size == 0;
 }
 
 // The same for descriptors above 2. Without /proc it tries every possible number.
@@ -96,7 +95,7 @@ void release_standard(int harmless) {
   Fd null(open("/dev/null", O_RDWR | O_CLOEXEC));
   const int source = null ? null.get() : harmless;
   for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; ++fd)
-    if (fd != source) dup2(source, fd);
+    if (fd != source && dup2(source, fd) < 0) close(fd);
   if (null.get() <= STDERR_FILENO) null.release();
 }
 

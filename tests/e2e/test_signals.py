@@ -5,7 +5,7 @@ import signal
 import time
 
 import pytest
-from support.proc import SLOW, alive, descendants, group, holds_for, process, status_field, wait_until
+from support.proc import SLOW, alive, descendants, group, guard_of, holds_for, process, status_field, wait_until
 
 ENDING = ["HUP", "INT", "QUIT", "TERM"]
 STUBBORN_CHILD = "(trap '' TERM HUP INT QUIT; echo $(exec sh -c 'echo $PPID'); sleep 1000) & "
@@ -13,6 +13,21 @@ STUBBORN_CHILD = "(trap '' TERM HUP INT QUIT; echo $(exec sh -c 'echo $PPID'); s
 
 def number_of(name):
     return getattr(signal, name if name.startswith("SIG") else f"SIG{name}")
+
+
+@pytest.mark.parametrize("words", [("run", "n"), ("flock", "f")])
+@pytest.mark.parametrize("to_klock_too", [False, True])
+def test_term_to_the_child_of_klock_reaches_the_command_once(store, signal_log, words, to_klock_too):
+    run = store.start(*words, *signal_log.command)
+    signal_log.wait_ready()
+    os.kill(guard_of(run.pid), signal.SIGTERM)
+    if to_klock_too:
+        run.send(signal.SIGTERM)
+    run.send(signal.SIGWINCH)  # it comes behind a second TERM
+    signal_log.wait_for(signal.SIGTERM)
+    signal_log.wait_for(signal.SIGWINCH)
+    signal_log.end()
+    assert run.wait() == 0 and signal_log.count(signal.SIGTERM) == 1
 
 
 def test_term_reaches_the_command_and_the_lock_is_free_after_it(every_store):  # C2, C7

@@ -2,6 +2,7 @@
 // The part of a session that sleeps: LocalSession::await_news.
 #include "store/local/local_session.hpp"
 #include "store/local/turns.hpp"
+#include "util/system_calls.hpp"
 
 #include <poll.h>
 #include <sys/inotify.h>
@@ -207,7 +208,7 @@ Result<Wake> LocalSession::sleep_for_news(Instant until, Interrupt interrupt) {
                               pollfd{place_.watch ? place_.watch->event_fd() : -1, POLLIN, 0},
                               pollfd{listens ? place_.changes.get() : -1, POLLIN, 0},
                               pollfd{place_.lookout ? place_.lookout->event_fd() : -1, POLLIN, 0}};
-    const int ready = poll(fds.data(), fds.size(), poll_timeout(slice));
+    const int ready = poll_or_exit(fds, poll_timeout(slice));
     if (ready > 0) {
       if (fds[0].revents != 0) return Wake::interrupted;
       if (fds[1].revents != 0) return Wake::news;

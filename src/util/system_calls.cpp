@@ -1,0 +1,50 @@
+// SPDX-License-Identifier: MIT
+#include "util/system_calls.hpp"
+
+#include "util/exit_status.hpp"
+
+#include <signal.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <cerrno>
+
+namespace klock {
+namespace {
+
+Error denied_call(const char* call, int code) {
+  Error error = system_failure(std::string("cannot use ") + call + "(2)", code).value();
+  error.hint = "allow that call in the seccomp profile";
+  return error;
+}
+
+}  // namespace
+
+void exit_for_call(const char* call) {
+  const Error error = denied_call(call, errno);
+  const std::string line = "klock: " + error.what + "; " + error.hint + "\n";
+  [[maybe_unused]] const ssize_t written = write(STDERR_FILENO, line.data(), line.size());
+  _exit(k_exit_system);
+}
+
+int poll_or_exit(std::span<pollfd> fds, int timeout_ms) {
+  const int ready = poll(fds.data(), fds.size(), timeout_ms);
+  if (ready >= 0) return ready;
+  if (errno == EINTR || errno == ENOMEM || errno == EAGAIN) return 0;
+  exit_for_call("poll");
+}
+
+Status check_calls_for_waiting() {
+  const auto denied = [](const char* call) { return tl::unexpected(denied_call(call, errno)); };
+  siginfo_t child{};
+  if (poll(nullptr, 0, 0) < 0 && errno != EINTR) return denied("poll");
+  if (waitid(P_ALL, 0, &child, WEXITED | WNOHANG | WNOWAIT) != 0 && errno != ECHILD) return denied("waitid");
+  // The C library takes these two for calls that cannot fail, and returns their errors as they are.
+  const pid_t self = getpid();
+  if (self < 0) return tl::unexpected(denied_call("getpid", -self));
+  if (const pid_t parent = getppid(); parent < 0) return tl::unexpected(denied_call("getppid", -parent));
+  if (kill(self, 0) != 0) return denied("kill");
+  return {};
+}
+
+}  // namespace klock

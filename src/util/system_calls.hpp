@@ -1,0 +1,23 @@
+// SPDX-License-Identifier: MIT
+// System calls whose failure no loop can get past. They fail only where a seccomp profile denies them.
+#pragma once
+
+#include "util/result.hpp"
+
+#include <poll.h>
+
+#include <span>
+
+namespace klock {
+
+// Says that `call` has failed with errno, and exits with status 71. A guard stops the command then.
+[[noreturn]] void exit_for_call(const char* call);
+
+// As poll(2), but 0 after EINTR or a lack of memory. Any other error ends in exit_for_call().
+int poll_or_exit(std::span<pollfd> fds, int timeout_ms);
+
+// Tries the calls with which processes are watched and stopped, before any work relies on them. Errors:
+// system.
+Status check_calls_for_waiting();
+
+}  // namespace klock

@@ -92,7 +92,9 @@ int parse_and_run(const CommandLine line) {
 
 int run_cli(int argc, char** argv) {
   reserve_standard_descriptors();
-  const std::vector<std::string> words(argv + std::min(argc, 1), argv + argc);
+  std::vector<std::string> words(argv + std::min(argc, 1), argv + argc);
+  // Scripts that cannot be edited call flock(1) by its name.
+  if (argc > 0 && ("/" + std::string(argv[0])).ends_with("/flock")) words.insert(words.begin(), "flock");
   return parse_and_run(words);
 }
 

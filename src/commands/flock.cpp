@@ -11,6 +11,7 @@
 #include "supervise/process_kind.hpp"
 #include "util/exit_status.hpp"
 #include "util/signal_set.hpp"
+#include "util/system_calls.hpp"
 
 #include <poll.h>
 #include <sys/prctl.h>
@@ -41,7 +42,7 @@ int become_command(const FlockRequest& request) {
 int unlock_file(const FlockRequest& request, const FlockFile& file) {
   const auto lock = lock_of_descriptor(0, file.fd());
   file.unlock();
-  if (lock) ask_keeper_of(*lock);
+  if (lock) await_keeper_of(*lock);
   if (request.close) file.hide_from_command();
   return become_command(request);
 }
@@ -62,6 +63,7 @@ class Flock {
   // The keeper does all the locking itself: in a container /proc/locks shows a lock only while the process
   // that took it lives.
   Result<Interruption> lock_in_keeper() {
+    KLOCK_CHECK(check_calls_for_waiting());
     const pid_t front = getpid();
     shell_ = facts_of(getppid()).value_or(ProcessFacts{});
     while (is_wrapper(shell_)) shell_ = facts_of(shell_.parent).value_or(ProcessFacts{});
@@ -149,7 +151,7 @@ class Flock {
     outage.note_fallback();
     line.on_acquired();
     if (!outage.is_locked()) return Interruption{k_exit_ok};
-    Error error = line.become_keeper_of(outage.context(), hold, claim.token.id(), shell_.pid, ready_);
+    Error error = line.become_keeper_of(outage.context(), hold, claim.token, shell_.pid, ready_);
     static_cast<void>(hold.session->release(store_deadline(context_.settings), {}));
     return tl::unexpected(std::move(error));
   }
@@ -164,6 +166,7 @@ class Flock {
 }  // namespace
 
 int flock_command(const FlockRequest& request) {
+  signal(SIGCHLD, SIG_DFL);  // as flock(1) does, for the command too
   auto file = request.fd ? FlockFile::inherit(*request.fd) : FlockFile::open(request.name);
   if (!file) return report_failure(request.flags, request.name, file.error());
   if (request.unlock) return unlock_file(request, *file);

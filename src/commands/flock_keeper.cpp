@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "commands/flock_keeper.hpp"
 
-#include "supervise/others_stderr.hpp"
+#include <cerrno>
 
 namespace klock {
 
@@ -16,19 +16,44 @@ StopPlan stop_plan_for_file(const FileLock& lock, int signal, Duration grace) {
   return {.find = find, .spares_daemons = true, .signal = signal, .grace = grace};
 }
 
+LockedFile::LockedFile(const Options& options)
+    : watch_(options.watch),
+      socket_(options.socket),
+      path_(options.path),
+      signal_(options.signal),
+      grace_(options.grace) {
+  if (!options.taker || stat(options.link.c_str(), &file_) != 0) return;
+  knows_taker_ = true;
+  if (*options.taker == 0) return;
+  if (auto taker = OtherProcess::open(*options.taker))
+    taker_.emplace(*std::move(taker));
+  else
+    knows_taker_ = taker.error().kind == ErrorKind::usage;  // there is no such process
+}
+
+// A script may remove its lock file at its end, so that a service which has inherited the descriptor does not
+// keep the next run out.
+bool LockedFile::is_abandoned() const {
+  if (!knows_taker_ || (taker_ && !taker_->has_ended())) return false;
+  struct stat named {};
+  if (stat(path_.c_str(), &named) != 0) return errno == ENOENT;
+  return named.st_dev != file_.st_dev || named.st_ino != file_.st_ino;
+}
+
 const char* LockedFile::end(bool is_stopping) {
   question_ = socket_.take_question();
-  if (question_ ? !watch_.is_held() : watch_.has_ended()) return "the file was closed or unlocked";
-  if (question_ && !is_stopping) KeeperSocket::answer_held(question_);
+  const LockWatch::Seen seen = question_ ? watch_.look() : watch_.look_if_due();
+  if (seen == LockWatch::Seen::ended) return "the file was closed or unlocked";
+  if (is_abandoned()) return "the file was removed, and the process that locked it has ended";
+  if (question_ && !is_stopping) KeeperSocket::answer_held(question_, seen == LockWatch::Seen::held);
   question_.reset();
   return nullptr;
 }
 
-Fd LockedFile::open_stderr() const {
-  for (const FileLockUser& user : users_of(watch_.lock()))
-    if (const auto process = OtherProcess::open(user.pid))
-      if (Fd its = OthersStderr(*process).open()) return its;
-  return {};
+std::vector<pid_t> LockedFile::listeners() const {
+  std::vector<pid_t> processes;
+  for (const FileLockUser& user : users_of(watch_.lock())) processes.push_back(user.pid);
+  return processes;
 }
 
 // The end of a process that has used inotify takes milliseconds, and nobody should wait for that.

@@ -6,6 +6,8 @@
 #include "flock/keeper_socket.hpp"
 #include "flock/lock_watch.hpp"
 
+#include <sys/stat.h>
+
 namespace klock {
 
 // How to stop the processes that work under `lock`: those that have its descriptor, and their descendants in
@@ -16,9 +18,18 @@ StopPlan stop_plan_for_file(const FileLock& lock, int signal, Duration grace);
 // SIGTERM too.
 class LockedFile final : public KeptWork {
  public:
-  // The references must outlive this. `signal` and `grace` are for a stop.
-  LockedFile(LockWatch& watch, KeeperSocket& socket, int signal, Duration grace)
-      : watch_(watch), socket_(socket), signal_(signal), grace_(grace) {}
+  struct Options {
+    LockWatch& watch;
+    KeeperSocket& socket;
+    std::string link;  // leads to the file
+    std::string path;  // that the store's lock is named after
+    // The process that has had the file locked. 0: it has ended; nullopt: it is unknown.
+    std::optional<pid_t> taker;
+    int signal;  // for a stop
+    Duration grace;
+  };
+
+  explicit LockedFile(const Options& options);
 
   std::array<int, 2> fds() const override { return {socket_.fd(), watch_.fd()}; }
   Instant next_look() const override { return watch_.next_look(); }
@@ -27,12 +38,19 @@ class LockedFile final : public KeptWork {
   StopPlan stop_plan() const override { return stop_plan_for_file(watch_.lock(), signal_, grace_); }
   std::string describe_stop() const override { return "stopping the processes that hold the file"; }
   bool is_visible() const override { return true; }  // what we do not see keeps the file locked
-  Fd open_stderr() const override;
+  std::vector<pid_t> listeners() const override;
+  pid_t main_process() const override { return watch_.user(); }
   void close() override;
 
  private:
+  bool is_abandoned() const;
+
   LockWatch& watch_;
   KeeperSocket& socket_;
+  const std::string path_;
+  struct stat file_ {};
+  std::optional<OtherProcess> taker_;
+  bool knows_taker_ = false;  // then no `taker_` means that it has ended
   const int signal_;
   const Duration grace_;
   Fd question_;  // its answer is the release

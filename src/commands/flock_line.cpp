@@ -1,29 +1,42 @@
 // SPDX-License-Identifier: MIT
 #include "commands/flock_line.hpp"
 
+#include "commands/ancestors.hpp"
 #include "commands/flock_keeper.hpp"
 #include "commands/flock_state.hpp"
 #include "commands/plan.hpp"
 #include "commands/waiting.hpp"
 #include "flock/file_name.hpp"
 #include "flock/own_lock.hpp"
+#include "lease/hold_mark.hpp"
 #include "output/stdout.hpp"
+#include "supervise/process_kind.hpp"
 #include "util/exit_status.hpp"
+#include "util/number.hpp"
 
 #include <fcntl.h>
 #include <sys/wait.h>
 
 #include <algorithm>
 #include <cerrno>
+#include <cstdio>
+#include <thread>
 
 namespace klock {
 namespace {
 
+// A LockProbe holds a free file for less than this.
+constexpr Duration k_probe_time = std::chrono::microseconds(300);
+// How long a file is left free for a keeper that cannot see who has locked it.
+constexpr Duration k_longest_step_back = std::chrono::seconds(2);
+
+// Among the variables that a keeper shows: the process that has had the file locked.
+constexpr char k_taker_variable[] = "KLOCK_TAKER";
+
 // Whether a klock beside us has locked this very descriptor, and has no keeper for it yet.
 bool is_being_taken(const FileLock& lock) {
   const auto locker = facts_of(lock.locker);
-  if (!locker || locker->state == 'Z' || locker->name != facts_of(getpid()).value_or(ProcessFacts{}).name)
-    return false;
+  if (!locker || locker->state == 'Z' || !is_klock(*locker)) return false;
   const std::vector<ProcessFacts> callers = ancestor_processes();
   return std::none_of(callers.begin(), callers.end(),
                       [&](auto& caller) { return caller.pid == lock.locker; });
@@ -54,31 +67,49 @@ bool FlockLine::has_overdue_holder() {
   return overdue_.check(context_, state, request_.mode);
 }
 
-Result<std::optional<int>> FlockLine::await_file() {
-  const auto before = file_.is_inherited() ? lock_of_descriptor(0, fd()) : std::nullopt;
-  auto locked = file_.lock(is_shared(), begun_);
-  // A change of mode ends the old lock, even if the new one is not granted.
-  if (before && before->shared != is_shared()) ask_keeper_of(*before);
-  if (locked && !*locked) {
-    if (limit_ == k_never && is_held_by_caller(file_identity(file_.proc_path()), is_shared())) {
+Result<std::optional<int>> FlockLine::await_busy_file() {
+  std::vector<FileLock> own;
+  if (limit_ == k_never) {
+    const FileLock wanted{.file = file_identity(file_.proc_path()), .device = device_of(file_.proc_path())};
+    own = locks_of_callers();
+    std::erase_if(own,
+                  [&](auto& lock) { return !lock.is_on_file_of(wanted) || (lock.shared && is_shared()); });
+  } else {
+    std::this_thread::sleep_for(k_probe_time);
+  }
+  for (Backoff looks(std::chrono::milliseconds(5), std::chrono::seconds(1));;) {
+    const bool is_over = BootClock::now() >= limit_;
+    KLOCK_TRY(is_free, file_.lock(is_shared(), {}));
+    if (is_free) return std::nullopt;
+    if (has_overdue_holder()) return overdue_.report(context_, request_);
+    if (is_over) return report_busy_file();
+    if (std::any_of(own.begin(), own.end(), outlasts_us)) {
       context_.say.tell(about(request_.name, "busy: this shell or its caller holds it already", {},
                               "lock the file only once"));
       return request_.busy_status != k_exit_ok ? request_.busy_status : k_exit_no;
     }
-    for (bool is_over = limit_ == begun_; locked && !*locked;) {
-      if (has_overdue_holder()) return overdue_.report(context_, request_);
-      if (is_over) break;
-      locked = file_.lock(is_shared(), std::min(limit_, overdue_.next_check()));
-      is_over = BootClock::now() >= limit_;
-    }
+    const Instant look = own.empty() ? k_never : BootClock::now() + looks.next();
+    KLOCK_TRY(locked, file_.lock(is_shared(), std::min({limit_, overdue_.next_check(), look})));
+    if (locked) return std::nullopt;
   }
+}
+
+Result<std::optional<int>> FlockLine::await_file() {
+  const auto before = file_.is_inherited() ? lock_of_descriptor(0, fd()) : std::nullopt;
+  const auto locked = file_.lock(is_shared(), begun_);
+  // A change of mode ends the old lock, even if the new one is not granted.
+  if (before && before->shared != is_shared()) await_keeper_of(*before);
   KLOCK_CHECK(locked);
-  if (!*locked) return report_busy_file();
+  if (!*locked) {
+    KLOCK_TRY(busy, await_busy_file());
+    if (busy) return busy;
+  }
   lock_ = lock_of_descriptor(0, fd());
   return std::nullopt;
 }
 
-Result<std::optional<int>> FlockLine::lock_file() {
+// Also waits for a klock beside us that has locked the same descriptor.
+Result<std::optional<int>> FlockLine::await_descriptor() {
   for (Backoff looks(std::chrono::milliseconds(1), std::chrono::milliseconds(100));;) {
     KLOCK_TRY(busy, await_file());
     if (busy) return busy;
@@ -89,9 +120,42 @@ Result<std::optional<int>> FlockLine::lock_file() {
       return report_busy_file();
     sleep_until(BootClock::now() + looks.next(), {});
   }
-  if (request_.close) file_.hide_from_command();
   give_back_ = !lock_ || lock_->locker == getpid();
-  if (lock_ && !give_back_ && ask_keeper_of(*lock_, place())) return std::nullopt;
+  return std::nullopt;
+}
+
+// A keeper that cannot see us would take our lock for the one that it watches, and we would wait for each
+// other.
+Result<std::optional<int>> FlockLine::settle(const Keepers& keepers) {
+  if (keepers.settle(is_shared()) || !give_back_) return std::nullopt;
+  file_.unlock();
+  const Instant limit = BootClock::now() + k_longest_step_back;
+  for (Backoff looks(std::chrono::milliseconds(1), std::chrono::milliseconds(100));
+       !keepers.settle(is_shared()) && BootClock::now() < limit;)
+    sleep_until(BootClock::now() + looks.next(), {});
+  return await_descriptor();
+}
+
+// flock(2) has let us in although a caller of ours has a lock of this name: both are readers, or the caller's
+// file was removed. So the store must let us in too, as it does a run within a run.
+void FlockLine::adopt_holds_of_callers(const Keepers& keepers) const {
+  if (keepers.is_empty() || !lock_) return;
+  const auto adopt = [](pid_t keeper) { adopt_tokens(parse_tokens(shown_values(keeper, "KLOCK_HELD"))); };
+  for (const FileLock& lock : is_shared() ? locks_of_callers() : std::vector<FileLock>())
+    if (lock.is_on_file_of(*lock_) && lock != *lock_)
+      if (const auto keeper = keepers.ask_about(lock, place())) adopt(*keeper);
+  for (const pid_t keeper : keepers.of_removed_files(*lock_)) {
+    const auto taker = leading_number<pid_t>(shown_values(keeper, k_taker_variable));
+    const std::vector<ProcessFacts> callers = ancestor_processes();
+    if (std::any_of(callers.begin(), callers.end(), [&](auto& caller) { return caller.pid == taker; }))
+      adopt(keeper);
+  }
+}
+
+Result<std::optional<int>> FlockLine::lock_file() {
+  KLOCK_TRY(busy, await_descriptor());
+  if (busy) return busy;
+  if (request_.close) file_.hide_from_command();
   if (!lock_ && file_.is_inherited()) {
     if (!context_.store->has_leases()) return std::nullopt;
     return failure(ErrorKind::system, "/proc does not show the file's lock, so its end would go unnoticed",
@@ -99,8 +163,14 @@ Result<std::optional<int>> FlockLine::lock_file() {
   }
   KLOCK_TRY(path, file_.path());
   if (path.empty()) return std::nullopt;
+  const Keepers keepers(flock_name(path));
+  if (!give_back_ && keepers.ask_about(*lock_, place())) return std::nullopt;
+  KLOCK_TRY(lost, settle(keepers));
+  if (lost) return lost;
+  if (request_.close) file_.hide_from_command();  // it may have been opened anew
+  adopt_holds_of_callers(keepers);
   name_ = flock_name(path);
-  settle_keepers(name_, is_shared());
+  path_ = std::move(path);
   return std::nullopt;
 }
 
@@ -126,6 +196,9 @@ void FlockLine::fit(WaitPolicy& policy) const {
 void FlockLine::on_busy(const Busy& busy) const {
   if (!request_.verbose && !context_.say.verbose()) return;
   std::string what = limit_ == begun_ ? "failed to get lock" : "timeout while waiting to get lock";
+  // Scripts may look for this line of flock(1).
+  if (request_.verbose) std::fputs(("flock: " + what + "\n").c_str(), stderr);
+  if (request_.verbose && !busy.holder) return;
   if (busy.holder) what += ": held by " + describe_holder(*busy.holder);
   context_.say.tell(about(request_.name, what, context_.store->describe(), {}));
 }
@@ -139,20 +212,25 @@ void FlockLine::on_acquired() {
   static_cast<void>(write_stdout(text));
 }
 
-Error FlockLine::become_keeper_of(const Context& context, HeldLock& hold, const std::string& id, pid_t shell,
+Error FlockLine::become_keeper_of(const Context& context, HeldLock& hold, const Token& token, pid_t shell,
                                   const Fd& ready) {
   LockWatch watch(file_.proc_path(), {shell, fd(), lock_.value_or(FileLock{})});
-  KeeperSocket socket(name_, watch.lock(), place(), id);
+  KeeperSocket socket(name_, watch.lock(), place(), token.id());
   if (shell != 0 && context.store->has_leases() && kill(shell, 0) != 0 && errno == EPERM)
     context.say.tell(about(
         request_.name,
         "klock cannot stop pid " + std::to_string(shell) + " if the lease is lost: it runs as another user",
         context.store->describe(), "run klock as that user"));
+  const bool is_unknown = shell == 0 && file_.is_inherited();
+  LockedFile work({watch, socket, file_.proc_path(), path_, is_unknown ? std::nullopt : std::optional(shell),
+                   stop_signal_, kill_after_within_lease(context.settings)});
+  // For adopt_holds_of_callers().
+  const Fd shown = show_variables(
+      {"KLOCK_HELD=" + held_tokens({token}), k_taker_variable + ("=" + std::to_string(shell))});
   file_.close();
   if (file_.is_inherited()) fcntl(fd(), F_SETFD, 0);  // so that it is closed with the caller's others
   give_back_ = true;                                  // should we get past the next line
-  LockedFile work(watch, socket, stop_signal_, kill_after_within_lease(context.settings));
-  return keep_hold({context, hold.name, *hold.session, hold.lease, id}, work, ready);
+  return keep_hold({context, hold.name, *hold.session, hold.lease, token.id()}, work, ready);
 }
 
 bool FlockLine::is_left_to_others() const {
@@ -163,7 +241,7 @@ bool FlockLine::is_left_to_others() const {
   return !request_.close && waitid(P_ALL, 0, &child, WEXITED | WNOHANG | WNOWAIT) == 0;
 }
 
-bool FlockLine::hand_over(const Context& context, HeldLock& hold, const std::string& id, const HoldEnd& end) {
+bool FlockLine::hand_over(const Context& context, HeldLock& hold, const Token& token, const HoldEnd& end) {
   if (!is_left_to_others()) return false;
   if (end.stopped != StopCause::none || end.order) {
     stop_left_behind(hold.lease.deadline);
@@ -176,7 +254,7 @@ bool FlockLine::hand_over(const Context& context, HeldLock& hold, const std::str
   hold.session->prepare_fork();
   auto keeper = KeeperFork::make();
   if (keeper && keeper->pid == 0) {
-    become_keeper_of(context, hold, id, caller, keeper->line);
+    become_keeper_of(context, hold, token, caller, keeper->line);
     _exit(k_exit_system);
   }
   if (!keeper || keeper->await()) {
@@ -186,7 +264,7 @@ bool FlockLine::hand_over(const Context& context, HeldLock& hold, const std::str
   }
   // If those processes do not have the file after all, the store is free before we end.
   file_.close();
-  if (!file_.is_inherited()) ask_keeper_of(*lock_);
+  if (!file_.is_inherited()) await_keeper_of(*lock_);
   return true;
 }
 

@@ -6,6 +6,7 @@
 #include "commands/hold.hpp"
 #include "commands/overdue.hpp"
 #include "flock/flock_file.hpp"
+#include "flock/keeper_socket.hpp"
 #include "util/file_locks.hpp"
 
 namespace klock {
@@ -35,13 +36,13 @@ class FlockLine {
   void on_acquired();
 
   // Instead of a command: see keep_hold(). `shell` has the descriptor too.
-  Error become_keeper_of(const Context& context, HeldLock& hold, const std::string& id, pid_t shell,
+  Error become_keeper_of(const Context& context, HeldLock& hold, const Token& token, pid_t shell,
                          const Fd& ready);
 
   // After the command. True: other processes still have the file's lock, and a keeper has taken `hold` over.
   // If klock has stopped the command, they are stopped too; that blocks for kill-after. Precondition: the
   // guard has been reaped.
-  bool hand_over(const Context& context, HeldLock& hold, const std::string& id, const HoldEnd& end);
+  bool hand_over(const Context& context, HeldLock& hold, const Token& token, const HoldEnd& end);
 
   // Stops what the command has left behind with the file's lock, by `deadline`. Also for the guard.
   void stop_left_behind(Instant deadline) const;
@@ -50,6 +51,10 @@ class FlockLine {
   bool is_shared() const { return request_.mode == Mode::shared; }
   std::string place() const { return context_.store->describe() + " " + context_.settings.prefix.value; }
   Result<std::optional<int>> await_file();
+  Result<std::optional<int>> await_busy_file();
+  Result<std::optional<int>> await_descriptor();
+  Result<std::optional<int>> settle(const Keepers& keepers);
+  void adopt_holds_of_callers(const Keepers& keepers) const;
   bool has_overdue_holder();
   bool is_left_to_others() const;
   int report_busy_file() const;
@@ -60,6 +65,7 @@ class FlockLine {
   const int stop_signal_;
   const Instant begun_ = BootClock::now();
   const Instant limit_;
+  std::string path_;              // the real one
   std::string name_;              // in the store
   std::optional<FileLock> lock_;  // nullopt: /proc does not show it
   Overdue overdue_;

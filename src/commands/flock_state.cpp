@@ -3,6 +3,7 @@
 
 #include "flock/file_name.hpp"
 #include "flock/keeper_socket.hpp"
+#include "flock/lock_probe.hpp"
 #include "util/file_locks.hpp"
 #include "util/process_facts.hpp"
 #include "util/procfs.hpp"
@@ -32,7 +33,8 @@ Person describe_process(pid_t pid) {
 
 // Each lock once, with the process to show for it: the locker, unless that has left the lock to others, as
 // `flock 9` does.
-std::vector<FileLockUser> locks_with_users(const std::string& file) {
+std::vector<FileLockUser> locks_with_users(const std::string& path) {
+  const FileLock ours{.file = file_identity(path), .device = device_of(path)};
   std::vector<FileLockUser> found;
   const auto add = [&](const FileLockUser& user) {
     const auto known =
@@ -42,8 +44,14 @@ std::vector<FileLockUser> locks_with_users(const std::string& file) {
     else if (user.fd >= 0 && user.pid == user.lock.locker)
       *known = user;
   };
-  for (const FileLockUser& user : users_of(file)) add(user);
-  for (const FileLock& lock : locks_on(file)) add({lock.locker, -1, lock});
+  for (const FileLockUser& user : users_of(ours.file)) add(user);
+  for (const FileLock& lock : locks_on(ours.file)) add({lock.locker, -1, lock});
+  // /proc/locks does not tell the files of btrfs subvolumes, or of the layers of an overlay, apart.
+  std::erase_if(found, [&](const FileLockUser& user) { return !user.lock.is_on_file_of(ours); });
+  const auto is_seen = [](const FileLockUser& user) { return user.fd >= 0; };
+  if (!found.empty() && std::none_of(found.begin(), found.end(), is_seen) &&
+      LockProbe(path).is_locked(true) == false)
+    found.clear();
   return found;
 }
 
@@ -75,7 +83,7 @@ void add_file_holder(LockState& state, const FileLockUser& user) {
 }
 
 void add_file_locks(LockState& state, const std::string& path) {
-  const std::vector<FileLockUser> users = locks_with_users(file_identity(path));
+  const std::vector<FileLockUser> users = locks_with_users(path);
   for (const FileLockUser& user : users)
     if (!user.lock.waits) add_file_holder(state, user);
   for (const FileLockUser& user : users)
@@ -110,7 +118,7 @@ Result<LockName> lock_to_look_at(const std::string& prefix, const std::string& n
 Result<LockState> inspect_file(LockStore& store, const LockName& lock, Instant deadline,
                                Interrupt interrupt) {
   const Instant begun = BootClock::now();
-  settle_keepers(lock.name, false);
+  Keepers(lock.name).settle(false);
   KLOCK_TRY(state, store.inspect(lock, deadline + (BootClock::now() - begun), interrupt));
   state.lock = lock;
   add_file_locks(state, lock.file);

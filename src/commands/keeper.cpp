@@ -6,7 +6,10 @@
 #include "lease/hold_mark.hpp"
 #include "lease/renewer.hpp"
 #include "supervise/keeper_process.hpp"
+#include "supervise/others_stderr.hpp"
 #include "util/descriptors.hpp"
+#include "util/exit_status.hpp"
+#include "util/system_calls.hpp"
 
 #include <poll.h>
 #include <sys/socket.h>
@@ -23,6 +26,7 @@ namespace {
 // SIGKILL comes a twentieth of the lease before its end, but no earlier than this: finding the processes
 // takes time too.
 constexpr Duration k_longest_kill_margin = std::chrono::milliseconds(500);
+constexpr Duration k_longest_message_time = std::chrono::milliseconds(250);
 constexpr Duration k_release_time = std::chrono::seconds(10);
 
 class Keeper {
@@ -37,22 +41,30 @@ class Keeper {
             [this](Instant deadline) { deadline_.store(deadline); }, Renewer::WhenAsked::go_on) {}
 
   Status prepare() {
+    KLOCK_CHECK(check_calls_for_waiting());
     timer_ = off_standard(Fd(timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK)));
     if (timer_) terminate_ = off_standard(open_terminate());
     if (!timer_ || !terminate_) return system_failure("the keeper could not start", errno);
+    arm_timer(timer_.get(), k_never);  // if that call is denied, we end before anybody relies on us
     mark_ = off_standard(mark_hold(options_.id));
     if (!mark_) return system_failure("the keeper could not start: memfd_create", errno);
     return renewer_.reserve();
   }
 
   [[noreturn]] void run(const Fd& ready) {
+    // A shell is checked only now, as it may redirect its errors for a while later.
+    const pid_t first_process = work_.main_process();
+    if (first_process != 0) stderr_.forget_unless_used_by(first_process);
     become_keeper(timer_.get());
-    send(ready.get(), "\n", 1, MSG_NOSIGNAL);
+    // A caller that has died is noticed as the end of the work.
+    if (send(ready.get(), "\n", 1, MSG_NOSIGNAL) != 1 && errno != EPIPE) _exit(k_exit_system);
     if (options_.begin) options_.begin();
     for (;;) {
       const bool is_terminated = sleep();
       if (ended_ == nullptr) ended_ = work_.end(stop_.has_value());
       if (ended_ != nullptr && !stop_) release_and_exit(ended_);
+      if (const pid_t process = work_.main_process(); !stop_ && (process == 0 || process != first_process))
+        stderr_.forget_unless_used_by(process);
       if (is_terminated) on_terminate();
       for (const RenewalEvent& event : renewer_.take_events())
         std::visit([this](const auto& one) { on(one); }, event);
@@ -73,7 +85,7 @@ class Keeper {
     std::array<pollfd, 5> fds{pollfd{terminate_.get(), POLLIN, 0}, pollfd{renewer_.event_fd(), POLLIN, 0},
                               pollfd{timer_.get(), POLLIN, 0}, pollfd{work[0], POLLIN, 0},
                               pollfd{work[1], POLLIN, 0}};
-    return poll(fds.data(), fds.size(), -1) > 0 && fds[0].revents != 0;
+    return poll_or_exit(fds, -1) > 0 && fds[0].revents != 0;
   }
 
   bool stops_when_lost() const { return settings_.on_lost.value == OnLost::stop; }
@@ -132,7 +144,6 @@ class Keeper {
   void stop(const std::string& why, const std::string& advice = {}) {
     if (stop_) return;
     why_ = why;
-    last_stderr_ = work_.open_stderr();
     is_blind_ = !work_.is_visible();
     std::string hint = work_.describe_stop();
     if (is_blind_) hint += "; /proc does not show what it has started, so that may still run";
@@ -154,11 +165,14 @@ class Keeper {
     if (stop_->is_stuck() && lost_) release_and_exit(why_);
   }
 
-  void tell(const std::string& what, const std::string& hint) const {
-    const Fd current = work_.open_stderr();
-    if (dup2((current ? current : last_stderr_).get(), STDERR_FILENO) < 0) return;
-    options_.context.say.tell(about(options_.name, what, options_.context.store->describe(), hint));
-    release_standard(timer_.get());
+  // A message must never hold up a stop. During a stop the work may have no standard error any more.
+  void tell(const std::string& what, const std::string& hint) {
+    const auto write = [say = options_.context.say,
+                        text = about(options_.name, what, options_.context.store->describe(), hint)] {
+      say.tell(text);
+    };
+    const Duration time = std::min(k_longest_message_time, settings_.ttl.value / 10);
+    stderr_.write(work_.listeners(), write, !why_.empty(), timer_.get(), BootClock::now() + time);
   }
 
   [[noreturn]] void release_and_exit(const std::string& why) {
@@ -179,6 +193,7 @@ class Keeper {
   const KeeperOptions& options_;
   const Settings& settings_;
   KeptWork& work_;
+  OthersStderr stderr_;
   Fd terminate_;
   Fd mark_;   // for --stale: the hold is not dead while we live
   Fd timer_;  // counts time in suspend, which poll(2) does not
@@ -188,7 +203,6 @@ class Keeper {
   const char* ended_ = nullptr;  // why the work has ended
   std::optional<ProcessStop> stop_;
   Instant tend_at_ = k_never;
-  Fd last_stderr_;         // for messages during the stop, when the work has none any more
   std::string why_;        // of the stop
   bool lost_ = false;      // the store has said so, or the deadline has passed
   bool expired_ = false;   // the stop was for a lease that could not be renewed

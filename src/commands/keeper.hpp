@@ -13,6 +13,7 @@
 #include <functional>
 #include <optional>
 #include <string>
+#include <vector>
 
 namespace klock {
 
@@ -35,9 +36,11 @@ class KeptWork {
   // Whether that stop finds all processes of the work.
   virtual bool is_visible() const = 0;
 
-  // Where the work writes its errors now. The keeper has no standard error of its own, as a pipe that it kept
-  // open would keep its reader waiting. Invalid: there is none to be had.
-  virtual Fd open_stderr() const = 0;
+  // The processes whose standard error gets the keeper's messages, the best first. The keeper has none of its
+  // own, as a pipe that it kept open would keep its reader waiting.
+  virtual std::vector<pid_t> listeners() const = 0;
+  // The process that may still use the standard error that the keeper has inherited; 0: none is known.
+  virtual pid_t main_process() const = 0;
   // Called after the release, as the last thing that the keeper does.
   virtual void close() {}
 };

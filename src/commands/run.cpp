@@ -257,7 +257,9 @@ class Run {
       if (answer != Answer::not_done) return Work{std::move(check), answer};
       explain("the check of --unless says that the work is not done");
     }
-    const bool warned = warn(warn_of_program(plan_.job.program, request_.shell_command));
+    // Without a lease a line for flock(1) cannot lose its lock.
+    const bool warned = (flock_ && !context().store->has_leases()) ||
+                        warn(warn_of_program(plan_.job.program, request_.shell_command));
     // Before the start: on the local store the guard cannot add the cooldown if we are killed.
     const Status counted = locks_->count_min_hold(true);
     auto started = start(job);
@@ -301,7 +303,7 @@ class Run {
   bool hand_over(std::unique_ptr<Job>& job, const HoldEnd& end) {
     if (!flock_ || !outage_.is_locked()) return false;
     job.reset();
-    return flock_->hand_over(context(), locks_->first(), plan_.claims.front().token.id(), end);
+    return flock_->hand_over(context(), locks_->first(), plan_.claims.front().token, end);
   }
 
   void release(Work& work) {

@@ -2,11 +2,11 @@
 #include "commands/script_keeper.hpp"
 
 #include "lease/hold_mark.hpp"
-#include "supervise/others_stderr.hpp"
 #include "supervise/process_kind.hpp"
 #include "supervise/signals.hpp"
 #include "util/procfs.hpp"
 
+#include <poll.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -35,10 +35,9 @@ class Script final : public KeptWork {
 
   const char* end(bool /*is_stopping*/) override {
     if (shell_.has_ended()) return "the shell has ended";
-    if (!line_) return nullptr;
+    if (!line_ || wait_ready(line_.get(), POLLIN, {}, {}) != Ready::descriptor) return nullptr;
     char word = 0;
-    const ssize_t got = recv(line_.get(), &word, 1, MSG_DONTWAIT);
-    if (got < 0 && (errno == EAGAIN || errno == EINTR)) return nullptr;
+    const ssize_t got = read(line_.get(), &word, 1);
     line_.reset();
     return got == 1 ? nullptr : "klock died before the shell had its lock";
   }
@@ -66,7 +65,10 @@ class Script final : public KeptWork {
     return "this shell is sent SIG" + signal_name(shell_signal()) + ", and its steps are stopped";
   }
   bool is_visible() const override { return is_our_proc() && (facts_of(shell_.pid()) || shell_.has_ended()); }
-  Fd open_stderr() const override { return stderr_.open(); }
+  std::vector<pid_t> listeners() const override {
+    return shell_.has_ended() ? std::vector<pid_t>() : std::vector{shell_.pid()};
+  }
+  pid_t main_process() const override { return shell_.pid(); }
 
  private:
   int shell_signal() const { return signal_for(facts_of(shell_.pid()).value_or(ProcessFacts{}), signal_); }
@@ -90,7 +92,6 @@ class Script final : public KeptWork {
   const OtherProcess& shell_;
   const int signal_;
   Fd& line_;
-  const OthersStderr stderr_{shell_};
   const std::vector<ProcessFacts> earlier_;  // the shell's children from before the hold
 };
 

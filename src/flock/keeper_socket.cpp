@@ -10,12 +10,14 @@
 #include <sys/un.h>
 
 #include <cstddef>
-#include <set>
 
 namespace klock {
 namespace {
 
 constexpr Duration k_answer_time = std::chrono::seconds(2);
+// An older klock takes any byte for the first.
+constexpr char k_held = 'h';
+constexpr char k_unsure = '?';
 
 // An address is "klock-flock/NAME/MODE/FILE/PLACE/ID". MODE is "x", or "s" and the locker's pid.
 constexpr std::string_view k_family = "klock-flock/";
@@ -42,31 +44,25 @@ Fd socket_at(const std::string& name, int (*call)(int, const sockaddr*, socklen_
   return made;
 }
 
-std::set<std::string> addresses_with(const std::string& part) {
-  const std::string listing = read_small_file("/proc/net/unix", std::size_t{64} << 20);
-  std::set<std::string> addresses;
-  for (auto at = listing.find(k_family); at != listing.npos; at = listing.find(k_family, at + 1)) {
-    std::string address = listing.substr(at, listing.find('\n', at) - at);
-    if (address.find(part) != address.npos) addresses.insert(std::move(address));
-  }
-  return addresses;
+struct KeeperAnswer {
+  char byte = 0;
+  ucred keeper{};
+};
+
+// nullopt: the keeper has released, or is silent.
+std::optional<KeeperAnswer> ask_keeper(const std::string& address, Instant deadline) {
+  const Fd line = socket_at(address, connect);
+  if (!line || wait_ready(line.get(), POLLIN, deadline, {}) != Ready::descriptor) return std::nullopt;
+  KeeperAnswer answer;
+  socklen_t size = sizeof answer.keeper;
+  if (read(line.get(), &answer.byte, 1) != 1 ||
+      getsockopt(line.get(), SOL_SOCKET, SO_PEERCRED, &answer.keeper, &size) != 0)
+    return std::nullopt;
+  return answer;
 }
 
-// Returns the keepers that still hold their locks.
-std::vector<ucred> ask_keepers(const std::string& part) {
-  const Instant deadline = BootClock::now() + k_answer_time;
-  std::vector<ucred> holding;
-  for (const std::string& address : addresses_with(part)) {
-    const Fd line = socket_at(address, connect);
-    if (!line || wait_ready(line.get(), POLLIN, deadline, {}) != Ready::descriptor) continue;
-    char answer = 0;
-    ucred keeper{};
-    socklen_t size = sizeof keeper;
-    if (read(line.get(), &answer, 1) == 1 &&
-        getsockopt(line.get(), SOL_SOCKET, SO_PEERCRED, &keeper, &size) == 0)
-      holding.push_back(keeper);
-  }
-  return holding;
+bool contains(const std::string& address, const std::string& part) {
+  return address.find(part) != std::string::npos;
 }
 
 }  // namespace
@@ -81,20 +77,57 @@ Fd KeeperSocket::take_question() const {
   return Fd(accept4(socket_.get(), nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK));
 }
 
-void KeeperSocket::answer_held(const Fd& question) {
-  send(question.get(), "h", 1, MSG_NOSIGNAL);
+void KeeperSocket::answer_held(const Fd& question, bool is_sure) {
+  send(question.get(), is_sure ? &k_held : &k_unsure, 1, MSG_NOSIGNAL);
 }
 
-void settle_keepers(const std::string& name, bool shared) {
-  ask_keepers(name_part(name) + (shared ? "/x" : "/"));
+// Not /proc/net, which is missing under ProcSubset=pid.
+Keepers::Keepers(const std::string& name) {
+  const std::string listing = read_small_file("/proc/self/net/unix", std::size_t{64} << 20);
+  const std::string start = name.empty() ? std::string(k_family) : name_part(name);
+  for (auto at = listing.find(start); at != listing.npos; at = listing.find(start, at + 1))
+    addresses_.insert(listing.substr(at, listing.find('\n', at) - at));
 }
 
-bool ask_keeper_of(const FileLock& lock, const std::string& place) {
-  // Anybody can listen at such an address.
-  for (const ucred& keeper : ask_keepers(lock_part(lock, place)))
+bool Keepers::settle(bool shared) const {
+  const Instant deadline = BootClock::now() + k_answer_time;
+  bool are_sure = true;
+  for (const std::string& address : addresses_)
+    if (!shared || contains(address, "/x/"))
+      if (const auto answer = ask_keeper(address, deadline)) are_sure &= answer->byte != k_unsure;
+  return are_sure;
+}
+
+std::optional<pid_t> Keepers::ask_about(const FileLock& lock, const std::string& place) const {
+  const Instant deadline = BootClock::now() + k_answer_time;
+  const std::string part = lock_part(lock, place);
+  std::optional<pid_t> found;
+  for (const std::string& address : addresses_) {
+    const auto answer = contains(address, part) ? ask_keeper(address, deadline) : std::nullopt;
+    if (!answer) continue;
+    // Anybody can listen at such an address.
+    const ucred& keeper = answer->keeper;
     if (keeper.uid == geteuid() || keeper.uid == 0 || (keeper.pid != 0 && keeper.pid == lock.locker))
-      return true;
-  return false;
+      found = keeper.pid;
+  }
+  return found;
+}
+
+std::vector<pid_t> Keepers::of_removed_files(const FileLock& lock) const {
+  const Instant deadline = BootClock::now() + k_answer_time;
+  std::vector<pid_t> keepers;
+  for (const std::string& address : addresses_)
+    if (!contains(address, "/" + lock.file + "/") && (lock.shared || contains(address, "/x/")))
+      if (const auto answer = ask_keeper(address, deadline)) keepers.push_back(answer->keeper.pid);
+  return keepers;
+}
+
+void await_keeper_of(const FileLock& lock) {
+  // A container does not show a locker that has ended, so we cannot tell which reader's keeper is ours.
+  if (lock.shared && lock.locker == 0)
+    Keepers().settle(false);
+  else
+    Keepers().ask_about(lock);
 }
 
 }  // namespace klock

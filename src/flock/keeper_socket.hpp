@@ -1,13 +1,4 @@
 // SPDX-License-Identifier: MIT
-#pragma once
-
-#include "util/fd.hpp"
-#include "util/file_locks.hpp"
-
-#include <string>
-
-namespace klock {
-
 // A keeper releases its hold in the store some milliseconds after the file's lock has ended. The next line of
 // the same script must not find the store busy meanwhile, so it asks the keepers of this host to look at
 // once.
@@ -15,6 +6,19 @@ namespace klock {
 // Each keeper listens on an abstract Unix socket, which every user can reach and which ends with the process.
 // A connection is the question. The answer is one byte if the lock is still held; otherwise the socket closes
 // after the release. A keeper reads nothing from it.
+#pragma once
+
+#include "util/fd.hpp"
+#include "util/file_locks.hpp"
+
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+namespace klock {
+
+// The keeper's side.
 class KeeperSocket {
  public:
   // `name`: flock_name(). `place`: store and prefix. `id`: of the hold. Best effort: without a socket fd() is
@@ -27,18 +31,39 @@ class KeeperSocket {
 
   // Does not block. Take the question before looking, so that the answer is not older than the question.
   Fd take_question() const;
-  static void answer_held(const Fd& question);
+  // `is_sure`: else the file is locked, but the keeper cannot see by whom.
+  static void answer_held(const Fd& question, bool is_sure);
 
  private:
   Fd socket_;
 };
 
-// Returns when the keepers of `name` whose file locks have ended have released, or after two seconds. A
-// caller that wants a `shared` lock does not ask those of shared ones.
-void settle_keepers(const std::string& name, bool shared);
+// The keepers that this host had when this was made. Each call blocks for two seconds at most.
+class Keepers {
+ public:
+  // Those of the lock `name` (flock_name()); empty: of all locks.
+  explicit Keepers(const std::string& name = {});
 
-// The same for the keeper of one lock, in `place` or anywhere. True: there is one, and the lock is still
-// held.
-bool ask_keeper_of(const FileLock& lock, const std::string& place = {});
+  bool is_empty() const { return addresses_.empty(); }
+
+  // Returns when those whose file locks have ended have released. A caller that wants a `shared` lock does
+  // not ask those of shared ones. False: a keeper cannot see who has locked the file, and will release only
+  // when it finds the file free.
+  bool settle(bool shared) const;
+
+  // The same for the keeper of one lock, in `place` or anywhere. Returns its pid (0: in another container) if
+  // the lock is still held.
+  std::optional<pid_t> ask_about(const FileLock& lock, const std::string& place = {}) const;
+
+  // Likewise those of other files than that of `lock`: files that have had this name, and were removed. For
+  // an exclusive `lock` only those of exclusive ones.
+  std::vector<pid_t> of_removed_files(const FileLock& lock) const;
+
+ private:
+  std::set<std::string> addresses_;
+};
+
+// For a `lock` that has just been given up: returns when its keeper has released.
+void await_keeper_of(const FileLock& lock);
 
 }  // namespace klock

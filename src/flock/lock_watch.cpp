@@ -1,8 +1,12 @@
 // SPDX-License-Identifier: MIT
 #include "flock/lock_watch.hpp"
 
+#include "util/process_facts.hpp"
+#include "util/procfs.hpp"
+
 #include <sys/inotify.h>
 
+#include <algorithm>
 #include <array>
 #include <cstring>
 
@@ -10,7 +14,7 @@ namespace klock {
 namespace {
 
 bool is_same_lock(const FileLock& ours, const std::optional<FileLock>& seen) {
-  if (!seen || seen->file != ours.file || seen->shared != ours.shared || seen->waits) return false;
+  if (!seen || !seen->is_on_file_of(ours) || seen->shared != ours.shared || seen->waits) return false;
   return seen->locker == ours.locker || (seen->locker == 0 && ours.locker != getpid());
 }
 
@@ -20,17 +24,33 @@ bool still_uses(const FileLockUser& user, const FileLock& lock) {
 
 // The kernel hands the list out page by page. If another lock ends between two pages, a line is skipped: so
 // one reading without our lock proves nothing.
-bool is_listed(const FileLock& lock) {
-  for (int reading = 0; reading < 3; ++reading)
-    for (const FileLock& seen : locks_on(lock.file))
-      if (seen == lock) return true;
-  return false;
+std::vector<FileLock> listed_holders(const FileLock& lock) {
+  std::vector<FileLock> holders;
+  for (int reading = 0; reading < 3 && std::find(holders.begin(), holders.end(), lock) == holders.end();
+       ++reading)
+    for (FileLock& seen : locks_on(lock.file))
+      if (!seen.waits) holders.push_back(std::move(seen));
+  return holders;
+}
+
+// Whether some process may have a descriptor that we cannot see.
+bool hides_descriptors() {
+  const std::vector<pid_t> processes = all_processes();
+  if (std::find(processes.begin(), processes.end(), 1) == processes.end()) return true;  // hidepid
+  return std::any_of(processes.begin(), processes.end(), [](pid_t pid) {
+    ProcessFacts process;
+    process.pid = pid;
+    return process.is_hidden();
+  });
 }
 
 }  // namespace
 
 LockWatch::LockWatch(const std::string& link, const FileLockUser& likely_user)
-    : lock_(likely_user.lock), user_(likely_user), closes_(inotify_init1(IN_CLOEXEC | IN_NONBLOCK)) {
+    : lock_(likely_user.lock),
+      user_(likely_user),
+      probe_(link),
+      closes_(inotify_init1(IN_CLOEXEC | IN_NONBLOCK)) {
   // Without it the regular looks have to do.
   if (inotify_add_watch(closes_.get(), link.c_str(), IN_CLOSE) < 0) closes_.reset();
 }
@@ -46,30 +66,52 @@ bool LockWatch::was_closed() {
   return false;
 }
 
-bool LockWatch::has_ended() {
+LockWatch::Seen LockWatch::look_if_due() {
   // The event comes just before the lock ends, so the next looks follow quickly. An unlock has no event.
   if (was_closed())
     looks_.restart();
   else if (BootClock::now() < next_look_)
-    return false;
-  const bool held = is_held();
+    return Seen::held;
+  const Seen seen = look();
   next_look_ = BootClock::now() + looks_.next();
-  return !held;
+  return seen;
 }
 
-bool LockWatch::is_held() {
-  if (still_uses(user_, lock_)) return true;
+LockWatch::Seen LockWatch::look() {
+  if (still_uses(user_, lock_)) return Seen::held;
+  const std::optional<bool> is_locked = probe_.is_locked(lock_.shared);
+  if (is_locked == false) return Seen::ended;
+  const Seen seen = look_in_proc();
+  // Where the kernel cannot be asked, nothing would ever end the doubt.
+  return seen == Seen::locked_unseen && !is_locked ? Seen::ended : seen;
+}
+
+// The file is locked: still by the watched lock, or already by the next?
+LockWatch::Seen LockWatch::look_in_proc() {
+  std::vector<FileLock> holders = listed_holders(lock_);
+  const bool is_listed = std::find(holders.begin(), holders.end(), lock_) != holders.end();
+  if (is_listed && !may_find_user_) return Seen::held;
   // In a container the list leaves out a lock whose locker has ended.
-  if (!is_listed(lock_)) return lock_.locker != getpid() && find_user();
-  if (may_find_user_) may_find_user_ = find_user();
-  return true;
+  if (!is_listed && !holders.empty() && (lock_.locker == getpid() || is_initial_pid_namespace()))
+    return Seen::ended;
+  for (int search = 0; search < 2; ++search)  // a daemon may have forked and ended during the first
+    for (FileLockUser& user : users_of(lock_.file)) {
+      if (is_same_lock(lock_, user.lock)) {
+        user_ = std::move(user);
+        return Seen::held;
+      }
+      holders.push_back(std::move(user.lock));
+    }
+  may_find_user_ = false;
+  if (is_listed) return Seen::held;
+  const bool is_replaced =
+      std::any_of(holders.begin(), holders.end(), [this](auto& other) { return is_ended_by(other); });
+  return is_replaced || !hides_descriptors() ? Seen::ended : Seen::locked_unseen;
 }
 
-bool LockWatch::find_user() {
-  std::vector<FileLockUser> users = users_of(lock_);
-  if (users.empty()) users = users_of(lock_);  // a daemon may have forked and ended during the search
-  if (!users.empty()) user_ = users.front();
-  return !users.empty();
+// Whether `other` could not have been granted while the watched lock lasted.
+bool LockWatch::is_ended_by(const FileLock& other) const {
+  return other.is_on_file_of(lock_) && !is_same_lock(lock_, other) && !(other.shared && lock_.shared);
 }
 
 std::vector<FileLockUser> users_of(const FileLock& lock) {

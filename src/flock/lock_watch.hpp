@@ -1,38 +1,48 @@
 // SPDX-License-Identifier: MIT
+// Tells when a flock(2) lock has ended, without having its descriptor: a copy would keep the lock alive.
 #pragma once
 
+#include "flock/lock_probe.hpp"
 #include "util/backoff.hpp"
 #include "util/fd.hpp"
 #include "util/file_locks.hpp"
 
 namespace klock {
 
-// Tells when a flock(2) lock has ended, without having its descriptor: a copy would keep the lock alive.
-// It never tries to lock the file either, as that could make somebody's `flock -n` fail. For one thread.
+// For one thread.
 class LockWatch {
  public:
+  enum class Seen {
+    held,
+    ended,
+    locked_unseen  // the file is locked, but /proc does not show by whom
+  };
+
   // `link` leads to the file. `likely_user` has the lock and probably keeps it; without its pid, such a
   // process is searched for.
   LockWatch(const std::string& link, const FileLockUser& likely_user);
 
-  // To sleep on: when either is due, call has_ended().
+  // To sleep on: when either is due, call look_if_due().
   int fd() const { return closes_.get(); }
   Instant next_look() const { return next_look_; }
 
-  // Looks if the file was closed or the time has come.
-  bool has_ended();
-  // Looks now. Blocks like locks_on() when the process that was known to have the lock no longer has it.
-  bool is_held();
+  // Looks if the file was closed or the time has come; else the answer is `held`.
+  Seen look_if_due();
+  // Blocks like locks_on() when the process that was known to have the lock no longer has it.
+  Seen look();
 
   const FileLock& lock() const { return lock_; }
+  pid_t user() const { return user_.pid; }  // the process that was last seen to have the lock; 0: none
 
  private:
   bool was_closed();
-  bool find_user();
+  Seen look_in_proc();
+  bool is_ended_by(const FileLock& other) const;
 
   const FileLock lock_;
   FileLockUser user_;
   bool may_find_user_ = true;
+  const LockProbe probe_;
   Fd closes_;  // inotify
   Backoff looks_{std::chrono::milliseconds(4), std::chrono::milliseconds(500)};
   Instant next_look_{};

@@ -1,34 +1,66 @@
 // SPDX-License-Identifier: MIT
 #include "flock/own_lock.hpp"
 
+#include "flock/lock_watch.hpp"
 #include "supervise/process_kind.hpp"
-#include "supervise/terminal.hpp"
-#include "util/file_locks.hpp"
+#include "util/procfs.hpp"
 
 #include <unistd.h>
 
-namespace klock {
+#include <algorithm>
 
-bool is_held_by_caller(const std::string& file, bool want_shared) {
-  const auto conflicting_lock = [&](pid_t pid) -> std::optional<FileLock> {
-    for (const FileLockUser& user : users_of(file, pid))
-      if (!want_shared || !user.lock.shared) return user.lock;
-    return std::nullopt;
+namespace klock {
+namespace {
+
+// The counts of its context switches. They stay the same as long as the process sleeps.
+std::string activity_of(const ProcessFacts& process) {
+  const std::string status = read_small_file(process.path("status"), 16384);
+  const std::size_t counts = status.find("\nvoluntary_ctxt_switches");
+  if (counts == std::string::npos || status.find("\nState:\tS") == std::string::npos) return {};
+  return status.substr(counts);
+}
+
+bool sleeps_until_a_child_ends(const ProcessFacts& process) {
+  if (is_klock(process) || process.name == k_guard_name || changes_user(process)) return true;
+  const std::string place = read_small_file(process.path("wchan"), 64);
+  return process.threads == 1 &&
+         (place.starts_with("do_wait") || (place.starts_with("sigsuspend") && is_shell(process)));
+}
+
+bool only_waits_for(const ProcessFacts& parent, pid_t child) {
+  const std::string before = activity_of(parent);
+  return !before.empty() && sleeps_until_a_child_ends(parent) &&
+         Family().children_of(parent.pid) == std::vector{child} && activity_of(parent) == before;
+}
+
+}  // namespace
+
+std::vector<FileLock> locks_of_callers() {
+  std::vector<FileLock> locks = locks_of_process(getpid());
+  for (const ProcessFacts& ancestor : ancestor_processes())
+    for (FileLock& lock : locks_of_process(ancestor.pid))
+      if (std::find(locks.begin(), locks.end(), lock) == locks.end()) locks.push_back(std::move(lock));
+  return locks;
+}
+
+bool outlasts_us(const FileLock& lock) {
+  const auto has_lock = [&](pid_t pid) {
+    const std::vector<FileLock> locks = locks_of_process(pid);
+    return std::find(locks.begin(), locks.end(), lock) != locks.end();
   };
-  const auto inherited = conflicting_lock(getpid());
-  bool in_background = looks_like_background(facts_of(getpid()).value_or(ProcessFacts{}));
-  bool blocked = false;
-  for (const ProcessFacts& ancestor : ancestor_processes()) {
-    const bool wraps = ancestor.name == "flock" || ancestor.name == "klock";
-    // The outermost holder decides: those within it may be its background jobs.
-    if (const auto lock = inherited || wraps ? conflicting_lock(ancestor.pid) : std::nullopt) {
-      if (wraps && lock->locker == ancestor.pid) return inherited || !in_background;
-      blocked =
-          is_shell(ancestor) && !in_background && (getpgid(ancestor.pid) == getpgrp() || in_foreground());
-    }
-    in_background |= looks_like_background(ancestor);
-  }
-  return blocked;
+  std::vector<ProcessFacts> callers = ancestor_processes();
+  while (!callers.empty() && !has_lock(callers.back().pid)) callers.pop_back();
+  const pid_t outermost = callers.empty() ? getpid() : callers.back().pid;
+  pid_t child = getpid();
+  for (const ProcessFacts& caller : callers)
+    if (!only_waits_for(caller, std::exchange(child, caller.pid))) return false;
+  // Any other process that has the descriptor may unlock it.
+  const std::vector<FileLockUser> users = users_of(lock);
+  const auto is_caller = [&](const FileLockUser& user) {
+    return std::any_of(callers.begin(), callers.end(), [&](auto& caller) { return caller.pid == user.pid; });
+  };
+  // This look comes last, as such a process may have unlocked and ended meanwhile.
+  return std::all_of(users.begin(), users.end(), is_caller) && has_lock(outermost);
 }
 
 }  // namespace klock

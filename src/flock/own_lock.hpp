@@ -1,12 +1,19 @@
 // SPDX-License-Identifier: MIT
+// Finds the file locks of our own callers, and tells whether a wait for one of them could never end. Reads
+// /proc.
 #pragma once
 
-#include <string>
+#include "util/file_locks.hpp"
+
+#include <vector>
 
 namespace klock {
 
-// Whether a wait for the lock on `file` (FileLock::file) could never end, because our own caller holds it and
-// waits for us. False in case of doubt. Reads /proc.
-bool is_held_by_caller(const std::string& file, bool want_shared);
+// The flock(2) locks that this process and its ancestors have, as far as we may see them.
+std::vector<FileLock> locks_of_callers();
+
+// Whether `lock` cannot end before this process does: only we and our ancestors have its descriptor, and each
+// of those ancestors does nothing but wait for us. False in case of doubt. The answer may change with time.
+bool outlasts_us(const FileLock& lock);
 
 }  // namespace klock

@@ -37,6 +37,15 @@ std::string find_memory_file(pid_t pid, const std::string& name) {
   return found;
 }
 
+// Each with a space behind it, the last first.
+std::string values_in(const std::string& environment_path, std::string_view variable) {
+  const std::string start = std::string(variable) + "=";
+  std::string values;
+  for (const std::string& entry : split_at(read_small_file(environment_path, k_largest_environment), '\0'))
+    if (entry.starts_with(start)) values.insert(0, entry.substr(start.size()) + " ");
+  return values;
+}
+
 }  // namespace
 
 Fd mark_hold(std::string_view id) {
@@ -68,17 +77,16 @@ Fd show_variables(const std::vector<std::string>& variables) {
   return file;
 }
 
+std::string shown_values(pid_t pid, std::string_view variable) {
+  return values_in(find_memory_file(pid, k_shown_variables), variable);
+}
+
 std::string values_among_ancestors(std::string_view variable) {
-  const std::string start = std::string(variable) + "=";
   std::string values;
-  for (const ProcessFacts& ancestor : ancestor_processes()) {
-    // A guard has the environment of its run, which comes next.
-    const std::string path = ancestor.name == k_guard_name
-                                 ? find_memory_file(ancestor.parent, k_shown_variables)
-                                 : ancestor.path("environ");
-    for (const std::string& entry : split_at(read_small_file(path, k_largest_environment), '\0'))
-      if (entry.starts_with(start)) values.insert(0, entry.substr(start.size()) + " ");
-  }
+  // A guard has the environment of its run, which comes next.
+  for (const ProcessFacts& ancestor : ancestor_processes())
+    values.insert(0, ancestor.name == k_guard_name ? shown_values(ancestor.parent, variable)
+                                                   : values_in(ancestor.path("environ"), variable));
   return values;
 }
 

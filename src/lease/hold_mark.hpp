@@ -29,6 +29,9 @@ bool runs_under_hold(pid_t pid, std::string_view id);
 // closed. Best effort.
 Fd show_variables(const std::vector<std::string>& variables);
 
+// The values of a variable that the process `pid` has published so, if we may read them.
+std::string shown_values(pid_t pid, std::string_view variable);
+
 // The values of a variable in our ancestors' environments and show_variables(), as far as we may read them.
 // Separated by spaces, the outermost first.
 std::string values_among_ancestors(std::string_view variable);

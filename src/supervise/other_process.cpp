@@ -65,10 +65,6 @@ std::string OtherProcess::program() const {
   return name;
 }
 
-Fd OtherProcess::copy_descriptor(int fd) const {
-  return Fd(pidfd_getfd(fd_.get(), fd, 0));
-}
-
 bool OtherProcess::send(int signal) const {
   return pidfd_send_signal(fd_.get(), signal, nullptr, 0) == 0 || (!has_ended() && kill(pid_, signal) == 0);
 }

@@ -27,8 +27,6 @@ class OtherProcess {
   Instant look() const;
   bool has_ended() const;
   std::string program() const;  // its name, without its arguments; "" if unknown
-  // As dup(2) of its `fd`. Invalid: it has none, or the system does not allow it (Yama, seccomp, its age).
-  Fd copy_descriptor(int fd) const;
   bool send(int signal) const;  // false: it is gone, or another user's
 
  private:

@@ -1,31 +1,40 @@
 // SPDX-License-Identifier: MIT
+// Lets a keeper write to the standard error of another process, long after its own was closed. No pipe is
+// kept open meanwhile, as its reader waits for the end.
 #pragma once
 
-#include "supervise/other_process.hpp"
+#include "util/clock.hpp"
+#include "util/fd.hpp"
+
+#include <sys/types.h>
+
+#include <functional>
+#include <memory>
+#include <vector>
 
 namespace klock {
 
-// The standard error of the process that has called us, for a message long after. We keep no pipe open
-// meanwhile, as its reader waits for the end.
 class OthersStderr {
  public:
-  // Call it while our own standard error is still the inherited one. If that is a file, and the system does
-  // not let us share the descriptors of `process`, it appends from now on, for `process` too. `process` must
-  // outlive this.
-  explicit OthersStderr(const OtherProcess& process);
+  // Call it while our own standard error is still the inherited one. If that is a file, it appends from now
+  // on, for all who share it, so that nobody overwrites a message.
+  OthersStderr();
 
-  // Where the process writes now; a line does not block, and overwrites nothing. Invalid: the process itself
-  // could not write there, or we cannot open it.
-  Fd open() const;
+  // Calls `write` with descriptor 2 pointing where the first of `processes` that can be reached writes now;
+  // if there is none, where the last message went with `keep`. Afterwards 2 is as release_standard(harmless)
+  // leaves it. Returns by `deadline`, even if a file system hangs; `write` may then still be called, in
+  // another thread.
+  void write(std::vector<pid_t> processes, std::function<void()> write, bool keep, int harmless,
+             Instant deadline);
+
+  // Closes our copy of the inherited standard error unless `process` has it too.
+  void forget_unless_used_by(pid_t process);
 
  private:
-  bool is_its(const Fd& file) const;
-  bool is_open_to_write(const Fd& file) const;
-  Fd open_anew() const;
+  using Shared = std::shared_ptr<const Fd>;
 
-  const OtherProcess& process_;
-  const std::string proc_;
-  Fd socket_;  // as inherited: a socket cannot be opened anew
+  Shared inherited_;  // only what cannot be opened anew: a socket, or a file that we have no right to
+  Shared kept_;
 };
 
 }  // namespace klock

@@ -2,6 +2,7 @@
 #include "supervise/process_kind.hpp"
 
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <csignal>
@@ -60,6 +61,11 @@ bool is_interactive_shell(const ProcessFacts& process) {
 
 bool looks_like_background(const ProcessFacts& process) {
   return process.ignores(SIGINT) && process.ignores(SIGQUIT);
+}
+
+bool is_klock(const ProcessFacts& process) {
+  const auto self = facts_of(getpid());
+  return is_any_of(process.name, {"klock", "flock"}) || (self && self->name == process.name);
 }
 
 bool changes_user(const ProcessFacts& process) {

@@ -15,6 +15,9 @@ bool is_interactive_shell(const ProcessFacts& process);
 // A script starts `command &` with INT and QUIT ignored. With job control this tells nothing.
 bool looks_like_background(const ProcessFacts& process);
 
+// klock under its own name, under that of this process, or as a link named flock. The last may be flock(1).
+bool is_klock(const ProcessFacts& process);
+
 // sudo, su and their like.
 bool changes_user(const ProcessFacts& process);
 

@@ -19,11 +19,6 @@ namespace {
 
 constexpr std::size_t k_largest_listing = std::size_t{64} << 20;
 
-std::string descriptor_info(pid_t pid, int fd) {
-  const std::string process = pid == 0 ? "self" : std::to_string(pid);
-  return read_small_file("/proc/" + process + "/fdinfo/" + std::to_string(fd), k_largest_listing);
-}
-
 }  // namespace
 
 // A line is "1: FLOCK ADVISORY WRITE 4711 00:1a:5 0 EOF"; a waiter's has "->" after the number.
@@ -48,6 +43,12 @@ std::string file_identity(const std::string& path) {
   return text.data() + std::to_string(info.st_ino);
 }
 
+dev_t device_of(const std::string& path) {
+  struct statx info {};
+  if (statx(AT_FDCWD, path.c_str(), AT_STATX_DONT_SYNC, 0, &info) != 0) return 0;
+  return makedev(info.stx_dev_major, info.stx_dev_minor);
+}
+
 std::vector<FileLock> locks_on(const std::string& file) {
   if (file.empty()) return {};
   std::vector<FileLock> locks = parse_file_locks(read_small_file("/proc/locks", k_largest_listing));
@@ -56,9 +57,23 @@ std::vector<FileLock> locks_on(const std::string& file) {
 }
 
 std::optional<FileLock> lock_of_descriptor(pid_t pid, int fd) {
-  std::vector<FileLock> locks = parse_file_locks(descriptor_info(pid, fd));
+  const std::string process = "/proc/" + (pid == 0 ? "self" : std::to_string(pid));
+  const std::string number = std::to_string(fd);
+  std::vector<FileLock> locks =
+      parse_file_locks(read_small_file(process + "/fdinfo/" + number, k_largest_listing));
   if (locks.empty()) return std::nullopt;
+  locks.front().device = device_of(process + "/fd/" + number);
   return std::move(locks.front());
+}
+
+std::vector<FileLock> locks_of_process(pid_t pid) {
+  std::vector<FileLock> locks;
+  any_descriptor(pid, [&](const std::string& link) {
+    if (link.ends_with('.')) return false;
+    if (auto lock = lock_of_descriptor(pid, number_after<int>(link, "/"))) locks.push_back(*std::move(lock));
+    return false;
+  });
+  return locks;
 }
 
 std::vector<FileLockUser> users_of(const std::string& file, pid_t pid) {

@@ -7,6 +7,7 @@
 #include "util/split.hpp"
 
 #include <fcntl.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -45,6 +46,12 @@ bool is_our_proc() {
   std::array<char, 16> self{};
   return readlink("/proc/self", self.data(), self.size() - 1) > 0 &&
          to_number<pid_t>(self.data()) == getpid();
+}
+
+bool is_initial_pid_namespace() {
+  constexpr ino_t k_initial = 0xEFFFFFFC;  // PROC_PID_INIT_INO
+  struct stat info {};
+  return stat("/proc/self/ns/pid", &info) == 0 && info.st_ino == k_initial;
 }
 
 pid_t parent_of(pid_t pid) {

@@ -27,6 +27,9 @@ const std::string& boot_id();
 // Whether /proc is that of our pid namespace. In another one our numbers mean other processes.
 bool is_our_proc();
 
+// Whether this is the pid namespace of the host, and not that of a container. False if /proc does not tell.
+bool is_initial_pid_namespace();
+
 // 0: there is no such process, or it cannot be known.
 pid_t parent_of(pid_t pid);
 

@@ -5,6 +5,7 @@ import re
 
 import pytest
 from support import shells
+from support.flock import name_of
 
 LINES = r"""
 flock f echo 'a b' -n -- -c
@@ -59,6 +60,8 @@ exec 9<f; flock -s 9 && flock -xn 9 && flock -sn 9 && flock -sn f echo changed t
 exec {fd}<.; flock -n $fd && ! /usr/bin/flock -n . true
 exec 9>f; flock 9; flock f echo second 9>&- & echo first; flock -u 9; wait
 exec 9>f; flock 9; ( flock f echo second; true ) & echo first; flock -u 9; wait
+exec 8>f; /usr/bin/flock 8; flock --verbose -w .01 f true 2>&1 | grep -v ^klock:
+trap '' CHLD; flock f grep SigIgn /proc/self/status
 flock --verbose f true | sed -E 's/[0-9]+\.[0-9]{6}/N/'
 """.strip().splitlines()
 
@@ -89,8 +92,15 @@ def test_a_command_on_a_descriptor(store):
     assert done.out.split() == ["65", "0", "nested", "1"] and done.err.count("\n") == 1
 
 
+def test_a_link_named_flock(store):
+    done = shells.run(store, """ln -s "$(command -v klock)" flock; ./flock -n f klock list --names
+        exec 9>f; ./flock 9 && ./flock -n 9 && klock list --names; ./flock -n -E 7 f true; exit""")
+    assert (done.status, done.out.split(), done.err) == (7, [name_of(store)] * 2, "")
+
+
 def test_verbose_names_the_holder(store):
     done = shells.run(store, "exec 8>f; flock 8; klock flock --verbose -n f true; exit")
+    assert done.err.startswith("flock: failed to get lock\n")
     assert done.status == 1 and "failed to get lock: held by" in done.err and f"pid {done.pid} (bash)" in done.err
 
 

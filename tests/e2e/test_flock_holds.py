@@ -127,6 +127,40 @@ def test_nobody_waits_for_himself(store, line):
     assert done.status == 1 and "holds it already" in done.err
 
 
+@pytest.mark.parametrize("line", [
+    "klock flock -o f sh -c 'setsid -f klock flock f echo ran; sleep 0.3'",
+    "klock flock f python3 -c \"import subprocess as s, time; s.Popen('klock flock f echo ran'.split()); time.sleep(0.3)\"",
+    "exec 9>f; klock flock 9; (sleep 0.3; flock -u 9) & klock flock f echo ran; exit",
+    "exec 9>f; klock flock 9; ( (sleep 0.3; flock -u 9) & ); klock flock f echo ran; exit"])
+def test_a_wait_that_can_end_is_not_refused(store, line):
+    done = shells.run(store, line)
+    wait_until(lambda: done.out == "ran\n" or done.err, what="the line has its turn")
+    assert (done.status, done.out, done.err) == (0, "ran\n", "")
+
+
+@pytest.mark.parametrize("shell", ["bash", "dash", "zsh", "mksh"])
+def test_a_wait_is_refused_once_it_cannot_end_any_more(on_local, shell):
+    done = shells.run(on_local, "exec 9>f; klock flock 9 9>&9; sleep 0.2 & klock flock f true & wait $!; exit", shell)
+    assert done.status == 1 and "holds it already" in done.err
+
+
+@pytest.mark.parametrize("call", ["bash -c \"$HELPER\"", "bash -c \"$HELPER\" & wait $!", "klock flock -s f echo in"])
+def test_a_reader_within_a_reader_passes_a_writer_of_another_host(on_redis, call):
+    script = script_up(on_redis, f"exec 9>f; klock flock -s 9; echo up; read -r line; {call}; exit",
+                       env={"HELPER": "exec 9>f; klock flock -s 9 && echo in"})
+    (writer,) = on_redis.queue(name_of(on_redis), 1)
+    assert (shells.finish(script), script.out, script.err) == (0, "up\nin\n", "") and writer.wait() == 0
+
+
+@pytest.mark.parametrize("end", ["rm f", "mv f g", "rm f; : >f"])
+def test_the_hold_of_a_removed_file_ends_with_its_taker(on_redis, end):
+    script = script_up(on_redis, f"exec 9>f; klock flock 9; sleep 1000 & {end}; echo up $!; read -r line")
+    assert holds_for(lambda: in_store(on_redis), 0.6)
+    shells.finish(script)
+    assert on_redis.run("flock", "-n", "f", "true").status == 0 and not in_store(on_redis)
+    os.kill(int(script.out.split()[1]), signal.SIGTERM)
+
+
 def test_a_name_and_a_file_are_two_locks(store):
     done = shells.run(store, "klock run $PWD/f -- klock flock -n $PWD/f klock status $PWD/f")
     assert done.status == 0 and done.out.count("held by") == 2

@@ -1,10 +1,12 @@
 # SPDX-License-Identifier: MIT
 """The local store on FUSE. Needs root."""
 import os
+import signal
 import subprocess
 
 import pytest
-from support.proc import wait_until
+from support import shells
+from support.proc import alive, wait_until
 
 
 @pytest.fixture
@@ -31,6 +33,21 @@ def mount(tmp_path):
     for server in servers:
         server.kill()
         server.wait()
+
+
+def test_a_message_into_a_file_system_that_hangs_does_not_hold_up_a_stop(mount, on_local):
+    view, on_local.through = mount("bindfs", "lower")
+    server = int(on_local.through[1].removeprefix("--target="))
+    script = shells.start(on_local, f'eval "$(klock acquire n)"; sleep 1000 & echo $!; exec 2>{view}/log; echo up; wait')
+    wait_until(lambda: "up" in script.out, what="held")
+    os.kill(server, signal.SIGSTOP)
+    try:
+        on_local.through = []
+        assert on_local.run("force-release", "--yes", "-w", "0", "n").status in (0, 75)
+        wait_until(lambda: not alive(int(script.out.split()[0])), what="the step is stopped")
+    finally:
+        os.kill(server, signal.SIGCONT)
+    assert script.wait() == 143
 
 
 def test_a_second_view_of_files_is_refused(mount, make_klock, tmp_path):

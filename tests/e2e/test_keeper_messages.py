@@ -7,16 +7,15 @@ from support import shells
 from support.proc import SLOW, wait_until
 
 
-@pytest.fixture(params=["pidfd_getfd works", "pidfd_getfd is refused"])
-def force(request, on_local, deny):
+@pytest.fixture(params=['eval "$(klock acquire n)"', "exec 9>n; klock flock 9"], ids=["acquire", "flock"])
+def force(request, on_local):
     """force(redirection, stderr): a shell takes a lock, and loses it by force."""
-    through = [deny("pidfd_getfd")] if "refused" in request.param else []
 
     def run(redirection, **options):
-        script = f'exec {redirection}; eval "$(klock acquire n)"; echo up; while :; do sleep 0.05; done'
-        shell = on_local.start_program(*through, "sh", "-c", script, env=shells.environment(on_local), **options)
+        script = f'exec {redirection}; {request.param}; echo up; while :; do sleep 0.05; done'
+        shell = on_local.start_program("sh", "-c", script, env=shells.environment(on_local), **options)
         wait_until(lambda: "up" in shell.out, what="held")
-        assert on_local.run("force-release", "--yes", "n").status == 0
+        assert on_local.run("force-release", "--yes", "n" if "acquire" in request.param else "./n").status == 0
         assert shell.wait() == 143
         wait_until(lambda: not on_local.leftovers(), what="the keeper has ended")
 

@@ -2,6 +2,7 @@
 """Kernels that lack a system call (ENOSYS), and containers that deny it (EPERM). For threads see test_no_threads.py."""
 import json
 import os
+import platform
 import subprocess
 
 import pytest
@@ -90,6 +91,17 @@ def test_a_token_needs_getrandom(on_local, deny, error):
     assert on_local.run("run", "n", "true").status == 71
     doctor = on_local.run("doctor")
     assert doctor.status == 2 and "getrandom" in doctor.out
+
+
+@pytest.mark.parametrize("call", ["poll", "waitid", "getpid", "getppid", "kill", "timerfd_settime"])
+@pytest.mark.parametrize("line", ["{} run n sleep 1000", 'lock=$({} acquire --pid $$ n) && eval "$lock" && sleep 1000',
+                                  "exec 9>f; {} flock 9 && sleep 1000"], ids=["run", "acquire", "flock"])
+def test_a_call_that_is_needed_for_waiting_ends_in_a_message(on_redis, deny, call, line):
+    if call == "poll" and platform.machine() != "x86_64":
+        call = "ppoll"
+    done = shells.run(on_redis, line.format(deny(call) + " klock") + "; exit")
+    assert done.status == 71 and "klock: " in done.err, done.err
+    wait_until(lambda: not on_redis.leftovers(), what="nothing spins")
 
 
 def test_a_keeper_says_that_it_needs_memfd_create(store, deny):

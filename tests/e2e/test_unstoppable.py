@@ -80,6 +80,14 @@ def test_a_set_user_id_program_is_told_before_it_runs(on_local, start, become, s
     assert finish(on_local, run) == 0 and len(run.err.splitlines()) == 1
 
 
+def test_a_line_for_flock_without_a_lease_gets_no_warning(on_local, as_nobody, local_directory, become):
+    give_away(local_directory)
+    on_local.let("go")
+    os.chmod(on_local.directory, 0o755)
+    line = as_nobody(on_local, "flock", "f", become, "itself")
+    assert (line.wait(), line.err) == (0, "")
+
+
 @pytest.mark.parametrize("script", ["env {} itself", "sleep 0.2; {} relay; true"])
 def test_a_child_of_another_user_is_told_when_it_is_seen(on_local, start, become, script):
     run = start(on_local, "n", "-c", script.format(become))

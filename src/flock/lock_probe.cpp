@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: MIT
+#include "flock/lock_probe.hpp"
+
+#include <fcntl.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+
+#include <cerrno>
+
+namespace klock {
+
+// Opening a device or a FIFO has effects of its own.
+LockProbe::LockProbe(const std::string& path) {
+  struct stat info {};
+  if (stat(path.c_str(), &info) != 0 || !(S_ISREG(info.st_mode) || S_ISDIR(info.st_mode))) return;
+  for (const int access : {O_RDONLY, O_WRONLY})
+    if (!file_) file_.reset(open(path.c_str(), access | O_CLOEXEC | O_NONBLOCK));
+}
+
+std::optional<bool> LockProbe::is_locked(bool shared_too) const {
+  if (::flock(file_.get(), (shared_too ? LOCK_EX : LOCK_SH) | LOCK_NB) != 0)
+    return errno == EWOULDBLOCK ? std::optional(true) : std::nullopt;
+  ::flock(file_.get(), LOCK_UN);
+  return false;
+}
+
+}  // namespace klock

@@ -1,0 +1,26 @@
+// SPDX-License-Identifier: MIT
+// Asks the kernel whether a file has a flock(2) lock, for when /proc leaves that in doubt.
+#pragma once
+
+#include "util/fd.hpp"
+
+#include <optional>
+#include <string>
+
+namespace klock {
+
+class LockProbe {
+ public:
+  // Opens the file anew, if it is a regular file or a directory.
+  explicit LockProbe(const std::string& path);
+
+  // Whether the file has an exclusive lock, or with `shared_too` any lock. nullopt: the kernel cannot be
+  // asked. Does not block. A free file is locked for a microsecond, in which somebody's `flock -n` would
+  // fail.
+  std::optional<bool> is_locked(bool shared_too) const;
+
+ private:
+  Fd file_;
+};
+
+}  // namespace klock

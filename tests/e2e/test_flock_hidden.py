@@ -1,0 +1,78 @@
+# SPDX-License-Identifier: MIT
+"""`klock flock` where /proc does not show a file's lock, or shows another file's. Needs root."""
+import os
+import signal
+
+import pytest
+from support import shells
+from support.flock import await_free, file_is_free, in_store, script_up
+from support.mounts import after_mounts, need_mount_namespace
+from support.proc import holds_for, wait_until
+
+OTHER_USER = "setpriv --reuid=65534 --regid=65534 --clear-groups"
+NO_PTRACE = ["setpriv", "--bounding-set=-sys_ptrace", "--inh-caps=-sys_ptrace"]
+CONTAINER = ["unshare", "--mount", "--pid", "--fork", "--mount-proc", "--kill-child"]
+
+# Each leaves the file to a process of another user, which ends with the standard input.
+LEFT = {"command": f"klock flock f sh -c '{OTHER_USER} cat <&7 &' 7<&0",
+        "descriptor": f"( klock flock 9; {OTHER_USER} cat <&7 & ) 9>f 7<&0"}
+
+
+def hardened(make_klock, redis, place):
+    need_mount_namespace()
+    klock = make_klock(redis.url)
+    sandbox = {"container": CONTAINER, "subset": after_mounts("mount -t proc -o subset=pid none /proc"),
+               "masked": after_mounts("mount --bind /dev/null /proc/locks")}[place]
+    klock.through = [*sandbox, *NO_PTRACE]
+    return klock
+
+
+@pytest.fixture(params=["container", "subset", "masked"])
+def service(request, make_klock, redis, on_redis):
+    """A klock that cannot see the descriptors of other users, in the directory of `on_redis`."""
+    klock = hardened(make_klock, redis, request.param)
+    klock.directory, klock.started = on_redis.directory, on_redis.started
+    return klock
+
+
+@pytest.mark.parametrize("form", LEFT)
+def test_the_store_stays_held_while_an_unseen_process_has_the_file(service, on_redis, form):
+    script = script_up(service, LEFT[form] + "; trap exit TERM; echo up; sleep 1000")
+    assert holds_for(lambda: in_store(on_redis), 1) and not file_is_free(on_redis)
+    script.popen.stdin.close()
+    await_free(on_redis)
+    script.send(signal.SIGKILL)
+    for process in on_redis.leftovers():
+        os.kill(process.pid, signal.SIGKILL)
+
+
+def test_the_next_holders_of_the_file_get_past_a_keeper_that_cannot_see_them(make_klock, redis, on_redis):
+    service = hardened(make_klock, redis, "subset")
+    service.directory, service.started = on_redis.directory, on_redis.started
+    script = script_up(service, LEFT["descriptor"] + "; echo up")
+    # A process with more capabilities is as hidden as another user's.
+    waiters = [on_redis.start("flock", "f", "echo", "ran") for _ in range(3)]
+    wait_until(lambda: on_redis.waiters("./f") == 3, what="they wait for the file")
+    script.popen.stdin.close()
+    assert [(waiter.wait(), waiter.out) for waiter in waiters] == [(0, "ran\n")] * 3
+
+
+@pytest.mark.parametrize("mode", ["-x", "-s"])
+def test_a_descriptor_finds_its_keeper(service, mode):
+    done = shells.run(service, f"""exec 9>f; klock flock {mode} --fd 9 true; klock flock -n {mode} 9 && klock list --names | wc -l
+        klock flock -u 9; klock list --names | wc -l""")
+    assert (done.out.split(), done.err) == (["1", "0"], "")
+
+
+def test_a_file_is_not_taken_for_another_with_its_inode_number(on_redis):
+    """The two layers of this overlay count their inodes alike, and /proc/locks shows one device for both."""
+    need_mount_namespace()
+    done = shells.run(on_redis, """mkdir one two all; unshare --mount bash -c '
+        mount -t tmpfs none one; mount -t tmpfs none two; : >one/a; : >two/b
+        mount -t overlay -o lowerdir=one:two,xino=off none all; cd all
+        stat -c %i a b | uniq | wc -l
+        exec 9<a; klock flock 9
+        klock status ./b >/dev/null; echo $?
+        timeout 5 klock flock b echo nested
+        flock b sleep 0.3 9<&- & until klock status ./b >/dev/null; do :; done; klock flock b echo waited'""")
+    assert (done.out.split(), done.err) == (["1", "1", "nested", "waited"], "")

@@ -21,6 +21,10 @@ foreach(store local direct sentinel cluster redlock)
   klock_fault_test(${store} klock --store ${store} --holds 300 --limit 400)
 endforeach()
 klock_fault_test(users klock --store users --holds 150 --limit 400)
+klock_fault_test(latency klock --store distant --contenders hurried --holds 300 --limit 400)
+foreach(store local direct)
+  klock_fault_test(${store}_scripts klock --store ${store} --contenders scripts --holds 200 --limit 400)
+endforeach()
 
 # klock_fault_bug(NAME SOURCE STORE): klock with bugs/NAME.patch in SOURCE, which breaks exclusion. Only that file is compiled:
 # of what it defines the linker takes the first, which is here, and the rest from the rooms.

@@ -5,11 +5,12 @@ from collections import Counter
 from typing import NamedTuple
 
 import excuses
-from excuses import MSEC, PROMPT, QUEUED, stalled
+from excuses import MSEC, PROMPT, stalled
 from idle import waits_in_vain
 from plan import SLOT_COUNT
 
 COMMAND_STATUS = 42  # of job.c
+UNAVAILABLE = 69
 
 
 class Violation(NamedTuple):
@@ -28,6 +29,9 @@ def check(journal, in_order=True):
     """`in_order`: whether waiters queue, and are served in the order of their arrival."""
     verdict = Verdict([], Counter())
     ran = sorted((hold for hold in journal.holds.values() if hold.begin is not None), key=lambda hold: hold.begin)
+    if journal.latency:
+        check_outages(journal, verdict)
+        ran = [hold for hold in ran if hold.fence]  # the others had no lock
     for name in sorted({hold.name for hold in ran}):
         holds = [hold for hold in ran if hold.name == name]
         check_exclusion(journal, holds, verdict)
@@ -94,10 +98,11 @@ def check_fences(journal, holds, verdict):
 def check_order(journal, holds, verdict):
     """Who waited before the other one was started is served before it, where they exclude each other."""
     begins = [hold.begin for hold in holds]
+    queued = excuses.queued(journal)
     for a in holds:
-        first = bisect.bisect_left(begins, a.start + QUEUED)
+        first = bisect.bisect_left(begins, a.start + queued)
         for b in holds[first:bisect.bisect_left(begins, a.begin)]:
-            if b.start < a.start + QUEUED or compatible(a, b):
+            if b.start < a.start + queued or compatible(a, b):
                 continue
             if excuses.overtaking(journal, a, b):
                 verdict.excused["overtaken"] += 1
@@ -112,6 +117,20 @@ def check_idle(journal, name, verdict):
                                             f"free, with {frozen} frozen waiters", (hold.who,)))
 
 
+def check_outages(journal, verdict):
+    """Law 10: a wait that runs out while the server is healthy is "busy"."""
+    for hold in journal.holds.values():
+        unlocked = hold.begin is not None and not hold.fence
+        if not unlocked and hold.status != UNAVAILABLE:
+            continue
+        if excuses.outage(journal, hold):
+            verdict.excused["outage"] += 1
+            continue
+        text = "ran without the lock" if unlocked else f"ended with {UNAVAILABLE}"
+        verdict.violations.append(Violation("outage", hold.begin or hold.exit, f"{hold} {text}, although the server was healthy",
+                                            (hold.who,)))
+
+
 def check_end(journal, hold, verdict):
     """Law 3: nobody outlives klock, or its guard when klock is killed. Law 6: a status that is the command's."""
     def report(law, text):
@@ -119,7 +138,8 @@ def check_end(journal, hold, verdict):
 
     killed = [fault for fault in journal.faults.values()
               if fault.target == hold.who and fault.kind in ("kill_klock", "kill_waiter", "kill_host")]
-    if not killed and hold.last > hold.exit:
+    # The step of a script may outlive the shell: the keeper holds the lock meanwhile.
+    if not killed and not hold.script and hold.last > hold.exit:
         report("orphan", f"lived {(hold.last - hold.exit) / MSEC:.2f} ms longer than its klock")
     for fault in killed:
         # A guard that is frozen meanwhile goes on when it is thawed.

@@ -1,19 +1,20 @@
 # SPDX-License-Identifier: MIT
-"""The contenders: threads that call `klock run` again and again, and what of it runs right now."""
+"""The contenders: threads that call `klock run`, or a script, again and again, and what of it runs right now."""
 import os
 import subprocess
 import threading
 import time
 
-from plan import CONTENDERS, HOSTS, NAMES, steps
+import scripts
+from plan import CONTENDERS, HOSTS, NAMES
 from support.proc import descendants, memory_of, processes, status_field
 
 
 class Run:
-    """One `klock run`. `hit`: the kinds of faults that it has had."""
+    """One `klock run`, or one script. `hit`: the kinds of faults that it has had. `mark`: unique on this machine."""
 
-    def __init__(self, who, step, popen):
-        self.who, self.step, self.popen = who, step, popen
+    def __init__(self, who, step, popen, mark):
+        self.who, self.step, self.popen, self.mark = who, step, popen, mark
         self.started, self.hit = time.monotonic(), set()
 
     @property
@@ -29,9 +30,15 @@ class Snapshot:
     """The processes of a moment."""
 
     def __init__(self):
-        self._children = {}
-        for process in processes():
+        self._all, self._children = processes(), {}
+        for process in self._all:
             self._children.setdefault(process.ppid, []).append(process)
+
+    def session(self, leader):
+        return [p for p in self._all if p.session == leader]
+
+    def named(self, comm):
+        return [p for p in self._all if p.comm == comm]
 
     def guard(self, run):
         return next((p.pid for p in self._children.get(run.pid, []) if p.comm == "lock-guard"), None)
@@ -44,9 +51,9 @@ class Snapshot:
 
 
 class Contenders:
-    def __init__(self, seed, klock, job, journal, writer, environment, environment_of, directory, store):
-        """`environment_of`: what the host of that number has besides."""
-        self._seed, self._klock, self._job, self._journal, self._writer = seed, klock, job, journal, writer
+    def __init__(self, steps, klock, job, journal, writer, environment, environment_of, directory, store):
+        """`steps`: those of the contender of that number. `environment_of`: what the host of that number has besides."""
+        self._steps, self._klock, self._job, self._journal, self._writer = steps, klock, job, journal, writer
         self._store = store
         self._environment, self._environment_of, self._directory = environment, environment_of, directory
         self._lock, self._runs, self._stop = threading.Lock(), {}, threading.Event()
@@ -66,20 +73,32 @@ class Contenders:
             return self._runs.get(number)
 
     def _contend(self, number):
-        for count, step in enumerate(steps(self._seed, number, self._store.modes)):
+        for count, step in enumerate(self._steps(number)):
             if self._stop.wait(step.pause_ms / 1000):
                 return
             self.run(number, count, step)
 
+    def _argv(self, who, step):
+        klock, of_hold = [self._klock, *step.words()], [self._journal, who, step.name, step.mode]
+        job = [self._job, "hold", *of_hold, str(step.hold_ms), step.kind]
+        if step.script:
+            return scripts.argv(step.script, klock, job, [self._job, "linger", *of_hold, str(scripts.TRAP_MS)])
+        return [*klock, "--", *job]
+
     def run(self, number, count, step):
-        """One `klock run` of that contender, to its end."""
+        """One step of that contender, to its end."""
         who, host = f"c{number}.{count}", number % HOSTS
-        env = {**self._environment, **self._environment_of(host)}
-        argv = [self._klock, *step.words(self._store.has_leases), "--", self._job, "hold", self._journal, who, step.name,
-                step.mode, str(step.hold_ms), step.kind]
+        mark = f"{os.getpid()}.{who}"
+        env = {**self._environment, **self._environment_of(host), scripts.MARK: mark}
+        # Without a lease the default is longer than any command here lives, and a SIGKILL that never came would not show.
+        if not self._store.has_leases:
+            env["KLOCK_KILL_AFTER"] = f"{step.kill_after_ms}ms"
+        argv = self._argv(who, step)
         if step.limit:
             argv = ["prlimit", step.limit, *argv]
         self._writer.note("start", who, step.name, step.mode, step.ttl_ms, step.kill_after_ms)
+        if step.script:
+            self._writer.note("script", who, *step.script)
         if self._store.user(host):
             self._writer.note("user", who, self._store.user(host))
             argv = [*self._store.as_user(host), *argv]
@@ -88,7 +107,7 @@ class Contenders:
             popen = subprocess.Popen(argv, env=env, stdin=subprocess.DEVNULL, stdout=errors, stderr=errors,
                                      start_new_session=True)
         with self._lock:
-            self._runs[number] = Run(who, step, popen)
+            self._runs[number] = Run(who, step, popen, mark)
         popen.wait()
         with self._lock:
             del self._runs[number]

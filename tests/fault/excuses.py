@@ -22,6 +22,11 @@ PROCESS_FAULTS = {"kill_klock", "freeze_klock", "freeze_waiter", "kill_waiter", 
                   "freeze_command", "term_klock", "freeze_host", "kill_host", "force", "freeze_waiters"}
 
 
+def queued(journal):
+    """QUEUED, and the round trips from a start to a place in the queue."""
+    return QUEUED + 5 * journal.latency
+
+
 def host_of(who):
     return f"host{int(who[1:].split('.')[0]) % HOSTS}"
 
@@ -110,8 +115,16 @@ def overtaking(journal, a, b):
     if is_starved(journal, a.start, a.begin, 100 * MSEC):
         return True
     # A klock that hardly runs is not queued soon.
-    if b.start - a.start < QUEUED + 5 * stalled(journal, a.start, b.start):
+    if b.start - a.start < queued(journal) + 5 * stalled(journal, a.start, b.start):
         return True
     return any((fault.target in (a.who, b.who) and fault.kind in PROCESS_FAULTS) or
                (fault.meets(a.start, a.begin) and (disturbs_store(fault, a.who) or disturbs_store(fault, b.who)))
                for fault in journal.faults.values())
+
+
+def outage(journal, hold):
+    """Whether klock may take a healthy server for unreachable: only if klock itself did not run for a good part of the time
+    that it gives the server."""
+    end = hold.begin or hold.exit
+    return stalled(journal, hold.start, end) >= PROMPT // 2 or any(
+        fault.target == hold.who and "freeze" in fault.kind and fault.begin <= end for fault in journal.faults.values())

@@ -2,12 +2,15 @@
 """The fault test: contenders on real servers, a fault every few hundred milliseconds, and a checker that believes nothing
 but the commands' own journal.
 
-    fault.py --store local|users|direct|sentinel|cluster|redlock [--seed N] [--holds N] [--limit SECONDS] [--klock PATH]
-             [--finds LAW] [--without FAULT...] [--keep]
+    fault.py --store local|users|direct|sentinel|cluster|redlock|distant [--contenders runs|scripts|hurried] [--seed N]
+             [--holds N] [--limit SECONDS] [--klock PATH] [--finds LAW] [--without FAULT...] [--keep]
 
 One line and status 0: that many commands came to their end and no law was violated. Else the violations, the seed and a
 timeline, and status 1. --finds: the other way round, for a klock with a fault of its own. --keep leaves the journal. The
-programs are those of build/dev if not named; a static klock gets no steps of the wall clock."""
+programs are those of build/dev if not named; a static klock gets no steps of the wall clock.
+
+The contenders call `klock run`, or are scripts with `klock acquire` and a step, or are hurried: they wait briefly, and half of
+them would run without the lock. That is for the store `distant`, whose server has latency and no faults."""
 import argparse
 import os
 import shutil
@@ -25,6 +28,7 @@ sys.path.insert(0, os.path.join(HERE, "../e2e"))
 # pylint: disable=wrong-import-position
 import faults  # noqa: E402
 import plan  # noqa: E402
+import scripts  # noqa: E402
 from checker import Violation, check  # noqa: E402
 from clocks import Clocks, can_step  # noqa: E402
 from contenders import Contenders  # noqa: E402
@@ -33,12 +37,16 @@ from majority import Redlock  # noqa: E402
 from replicated import Cluster, Sentinel  # noqa: E402
 from row import freeze_a_row  # noqa: E402
 from storm import Storm  # noqa: E402
-from stores import Direct, Local  # noqa: E402
+from stores import Direct, Distant, Local  # noqa: E402
 from support.proc import marked, wait_until  # noqa: E402
 from support.runner import Klock  # noqa: E402
 from users import Users  # noqa: E402
 
-STORES = {"local": Local, "users": Users, "direct": Direct, "sentinel": Sentinel, "cluster": Cluster, "redlock": Redlock}
+STORES = {"local": Local, "users": Users, "direct": Direct, "sentinel": Sentinel, "cluster": Cluster, "redlock": Redlock,
+          "distant": Distant}
+# Their steps, and the weights of the faults that befall their processes.
+CONTENDERS = {"runs": (plan.steps, faults.WEIGHTS), "scripts": (plan.script_steps, scripts.WEIGHTS),
+              "hurried": (plan.hurried_steps, faults.WEIGHTS)}
 PATIENCE = 20  # seconds, for klocks to end by themselves
 
 
@@ -50,10 +58,12 @@ class Test:
         self._writer.note("clock", time.time_ns() - now())
         self._reader = Reader(self.path)
         self._store = STORES[options.store](directory)
+        self._writer.note("latency", self._store.latency_ms)
         os.mkdir(os.path.join(directory, "klock"))
         # Copies, where a second user can get at them.
         os.mkdir(programs := os.path.join(directory, "bin"))
-        klock, job, clock = (shutil.copy(path, programs) for path in (options.klock, options.job, options.clock))
+        klock, job, clock = (shutil.copy(path, os.path.join(programs, name)) for path, name in
+                             ((options.klock, "klock"), (options.job, scripts.JOB), (options.clock, "clock.so")))
         for path in klock, job, clock:
             os.chmod(path, 0o755)
         self._klock = Klock(klock, os.path.join(directory, "klock"), uuid.uuid4().hex)
@@ -63,10 +73,11 @@ class Test:
 
         def environment_of(host):
             return {**self._store.environment(host), **(clocks.environment(host) if clocks else {})}
-        self._contenders = Contenders(options.seed, klock, job, self.path, self._writer, self._klock.env, environment_of,
-                                      directory, self._store)
+        steps, weights = CONTENDERS[options.contenders]
+        self._contenders = Contenders(lambda number: steps(options.seed, number, self._store.modes), klock, job, self.path,
+                                      self._writer, self._klock.env, environment_of, directory, self._store)
         self.storm = Storm(options.seed, self._store, clocks, self._contenders, self._writer,
-                           lambda host: [*self._klock_of(host), "force-release", "--yes"], options.without)
+                           lambda host: [*self._klock_of(host), "force-release", "--yes"], weights, options.without)
         self.begun = time.monotonic()
         self.seconds = 0.0
 
@@ -77,7 +88,7 @@ class Test:
 
     def run(self):
         """The journal, and the violations."""
-        if self._store.in_order and "freeze_waiters" not in self._options.without:
+        if self._options.contenders == "runs" and self._store.in_order and "freeze_waiters" not in self._options.without:
             freeze_a_row(self._contenders, self._klock, self._writer, self._reader)
         self._contenders.start()
         self.storm.start()
@@ -147,7 +158,7 @@ class Test:
 def summary(options, test, journal, verdict):
     kinds = ", ".join(f"{kind} {count}" for kind, count in sorted(test.storm.kinds.items()))
     excused = ", ".join(f"{reason} {count}" for reason, count in sorted(verdict.excused.items())) or "none"
-    return (f"fault.{options.store} seed {options.seed}: {journal.begun} holds, {journal.ended} to their end, in "
+    return (f"fault.{options.store}, {options.contenders}, seed {options.seed}: {journal.begun} holds, {journal.ended} to their end, in "
             f"{test.seconds:.0f} s; {sum(test.storm.kinds.values())} faults ({kinds}); excused: {excused}; "
             f"{len(verdict.violations)} violations")
 
@@ -162,13 +173,14 @@ def explain(journal, violation):
 def main():
     parser = argparse.ArgumentParser()
     parser.add_argument("--store", choices=STORES, required=True)
+    parser.add_argument("--contenders", choices=CONTENDERS, default="runs")
     parser.add_argument("--klock", default=f"{BUILD}/klock")
     parser.add_argument("--job", default=f"{BUILD}/tests/fault/klock_fault_job")
     parser.add_argument("--clock", default=f"{BUILD}/tests/fault/klock_fault_clock.so")
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--holds", type=int, default=300)
     parser.add_argument("--limit", type=float, default=3600)
-    parser.add_argument("--finds", choices=["exclusion", "fence", "order", "idle", "orphan", "truth"])
+    parser.add_argument("--finds", choices=["exclusion", "fence", "order", "idle", "orphan", "truth", "outage"])
     parser.add_argument("--without", nargs="+", default=[])
     parser.add_argument("--keep", action="store_true")
     options = parser.parse_args()
@@ -195,7 +207,8 @@ def main():
     for violation in verdict.violations[:5]:
         print(explain(journal, violation))
     if verdict.violations:
-        print(f"again: fault.py --store {options.store} --seed {options.seed} --holds {options.holds}")
+        print(f"again: fault.py --store {options.store} --contenders {options.contenders} --seed {options.seed} "
+              f"--holds {options.holds}")
     return 1 if verdict.violations else 0
 
 

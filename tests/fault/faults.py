@@ -33,23 +33,24 @@ class Prey:
         self.run, self.klock = run, run.pid
         self.guard, command = snapshot.guard(run), snapshot.command(run)
         self.command, self.group = (command.pid, command.pgrp) if command else (None, None)
+        self.waits, self.holds = bool(self.guard and not command), bool(command)
 
+    def suits(self, kind):
+        hit = self.run.hit
+        # Another fault would end what is to be seen of a lease that fades away.
+        if not self.guard or self.run.popen.poll() is not None or "fade" in hit:
+            return False
+        if kind in ("freeze_waiter", "freeze_waiters", "kill_waiter"):
+            return self.waits and not hit
+        if kind == "force":
+            return self.holds
+        # Both klock and its guard can't be away: that is the whole host.
+        if kind in ("kill_guard", "freeze_guard", "freeze_host"):
+            return self.holds and not hit - {"freeze_command"}
+        return self.holds and not hit & {"freeze_guard", "freeze_host", "kill_guard"}
 
-def is_prey(kind, prey):
-    hit = prey.run.hit
-    # Another fault would end what is to be seen of a lease that fades away.
-    if not prey.guard or prey.run.popen.poll() is not None or "fade" in hit:
-        return False
-    if kind in ("freeze_waiter", "freeze_waiters", "kill_waiter"):
-        return prey.command is None and not hit
-    if kind == "force":
-        return prey.command is not None
-    # Both klock and its guard can't be away: that is the whole host.
-    if kind in ("kill_guard", "freeze_guard", "freeze_host"):
-        return prey.command is not None and not hit - {"freeze_command"}
-    if "freeze_guard" in hit or "freeze_host" in hit or "kill_guard" in hit:
-        return False
-    return prey.command is not None
+    def strike(self, kind):
+        return globals()["_" + kind](self)
 
 
 def with_others(kind, chosen, prey):
@@ -62,21 +63,21 @@ def with_others(kind, chosen, prey):
 
 def strike(kind, prey, force):
     """Returns what undoes it, or None. `force(host)`: the words that release a name by force there."""
-    return globals()["_" + kind](prey, force)
+    return _force(prey, force) if kind == "force" else prey.strike(kind)
 
 
-def _kill_klock(prey, _force):
+def _kill_klock(prey):
     send(signal.SIGKILL, prey.klock)
 
 
 _kill_waiter = _kill_klock
 
 
-def _term_klock(prey, _force):
+def _term_klock(prey):
     send(signal.SIGTERM, prey.klock)
 
 
-def _freeze_klock(prey, _force):
+def _freeze_klock(prey):
     send(signal.SIGSTOP, prey.klock)
     return lambda: send(signal.SIGCONT, prey.klock)
 
@@ -84,26 +85,26 @@ def _freeze_klock(prey, _force):
 _freeze_waiter = _freeze_waiters = _freeze_klock
 
 
-def _kill_guard(prey, _force):
+def _kill_guard(prey):
     send(signal.SIGKILL, prey.guard)
 
 
-def _freeze_guard(prey, _force):
+def _freeze_guard(prey):
     send(signal.SIGSTOP, prey.guard)
     return lambda: send(signal.SIGCONT, prey.guard)
 
 
-def _kill_command(prey, _force):
+def _kill_command(prey):
     """What it has left in the background is no business of klock's without --tree; so it goes along."""
     send(signal.SIGKILL, prey.command) if prey.run.step.tree else send_group(signal.SIGKILL, prey.group)
 
 
-def _freeze_command(prey, _force):
+def _freeze_command(prey):
     send_group(signal.SIGSTOP, prey.group)
     return lambda: send_group(signal.SIGCONT, prey.group)
 
 
-def _freeze_host(prey, _force):
+def _freeze_host(prey):
     """As a machine is suspended, but with a clock that goes on."""
     send(signal.SIGSTOP, prey.klock, prey.guard)
     send_group(signal.SIGSTOP, prey.group)
@@ -114,7 +115,7 @@ def _freeze_host(prey, _force):
     return thaw
 
 
-def _kill_host(prey, _force):
+def _kill_host(prey):
     """As a machine loses power: neither klock nor its guard says goodbye."""
     send(signal.SIGSTOP, prey.klock)  # not the guard: the kernel lets it go on when klock has died
     send(signal.SIGKILL, prey.guard)

@@ -7,7 +7,7 @@ TURN = 1000 * MSEC
 # After a fault of the store or the network: until requests have timed out and all have found the server again.
 RECOVERY = 5000 * MSEC
 FREEZES = ("freeze_waiter", "freeze_waiters")
-ORDERLY = (42, 75)  # statuses of a klock that has left nothing behind
+ORDERLY = (0, 42, 75)  # statuses of a klock or a script that has left nothing behind
 
 
 def only_waited(fault, victim, holds):

@@ -6,6 +6,8 @@
 //     the record is written. It believes nothing that klock says but the fence. Ends with 42.
 //     plain: dies of SIGTERM; polite: ends by itself on it; stubborn: ignores it; family: the same, with a child that
 //     ignores it (the leader takes it along, unless it is killed itself).
+//   job linger JOURNAL WHO NAME MODE MSEC
+//     signs of life alone: what the trap of a script does under the same hold.
 //   job pulse JOURNAL CPU
 //     "stall NS LENGTH" whenever this processor has not let it run for 20 ms. It ends with its parent.
 #define _GNU_SOURCE
@@ -69,10 +71,20 @@ static void live(int64_t until) {
   }
 }
 
-static int hold(char **words) {
+static void name_hold(char **words) {
   who = words[0], name = words[1], mode = words[2];
   fence = getenv("KLOCK_FENCE");
   if (fence == NULL || *fence == '\0') fence = "0";
+}
+
+static int linger(char **words) {
+  name_hold(words);
+  live(now() + atol(words[3]) * k_msec);
+  return 0;
+}
+
+static int hold(char **words) {
+  name_hold(words);
   note("begin");
   const int64_t until = now() + atol(words[3]) * k_msec;
   const char *kind = words[4];
@@ -114,5 +126,6 @@ int main(int argc, char **argv) {
   journal = open(argv[2], O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
   if (journal < 0) return 99;
   if (strcmp(argv[1], "pulse") == 0) return pulse(argv[3]);
+  if (strcmp(argv[1], "linger") == 0) return argc == 7 ? linger(argv + 3) : 64;
   return argc == 8 ? hold(argv + 3) : 64;
 }

@@ -4,12 +4,14 @@
     begin|alive|end NS WHO NAME MODE FENCE PID      the command
     start NS WHO NAME MODE TTL_MS KILL_AFTER_MS     klock is about to be started
     user NS WHO UID                                 ... as another user than the test's
+    script NS WHO SHELL FORM TRAP                   ... by a script, whose shell stands for klock in `exit`
     exit NS WHO STATUS                              it has ended
     fault NS NUMBER KIND TARGET                     TARGET: WHO, HOST or the server
     struck NS NUMBER                                what was to be killed is dead (of servers), or frozen (of waiters)
     over NS NUMBER                                  it is undone, and what it hit is as it was
     stall NS LENGTH                                 a processor was busy with others until NS
     clock NS OFFSET                                 the servers' wall clock is so far ahead of NS (ns)
+    latency NS MSEC                                 the server is healthy throughout, and answers up to that much later
 """
 import os
 import time
@@ -28,12 +30,13 @@ class Hold:
     def __init__(self, who):
         self.who, self.name, self.mode = who, "", ""
         self.ttl = self.kill_after = 0  # ns
-        self.user = None
+        self.user = self.script = None
         self.start, self.exit, self.status = 0, OPEN, None
         self.begin, self.last, self.end, self.fence = None, None, None, 0
 
     def __str__(self):
-        return f"{self.who} ({self.name}, {self.mode}, fence {self.fence})"
+        script = f", {self.script}" if self.script else ""
+        return f"{self.who} ({self.name}, {self.mode}, fence {self.fence}{script})"
 
 
 class Fault:
@@ -54,6 +57,7 @@ class Journal:
     def __init__(self):
         self.holds, self.faults, self.stalls, self.records = {}, {}, [], []
         self.begun = self.ended = self._wall_ahead = 0
+        self.latency = 0  # ns
 
     def feed(self, lines):
         for line in lines:
@@ -72,6 +76,12 @@ class Journal:
 
     def _user(self, _ns, who, words):
         self._hold(who).user = int(words[0])
+
+    def _script(self, _ns, who, words):
+        self._hold(who).script = " ".join(words[:2]) + (" with a trap" if words[2] == "True" else "")
+
+    def _latency(self, _ns, msec, _words):
+        self.latency = int(msec) * 1_000_000
 
     def _exit(self, ns, who, words):
         hold = self._hold(who)

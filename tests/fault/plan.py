@@ -14,9 +14,19 @@ NAMES = {"hot": ["exclusive"], "mix": ["exclusive", "shared", "shared", "slots"]
 WEIGHTS = [5, 4, 2, 2, 2]
 MODES = frozenset(mode for modes in NAMES.values() for mode in modes)
 
+SHELLS = ("bash", "dash", "zsh", "ksh93", "mksh", "fish")
+FORMS = ("foreground", "pipeline", "subshell", "background", "timeout")
+
+
+class Script(NamedTuple):
+    """How a shell runs the command: see scripts.py."""
+    shell: str
+    form: str
+    trap: bool
+
 
 class Step(NamedTuple):
-    """One `klock run`."""
+    """One `klock run`, or one script."""
     name: str
     mode: str
     ttl_ms: int
@@ -26,19 +36,20 @@ class Step(NamedTuple):
     wait: Optional[float]  # seconds; None: for ever
     limit: Optional[str]   # of prlimit(1), for klock
     pause_ms: int          # before it
+    script: Optional[Script] = None
+    if_unavailable: Optional[str] = None
 
     @property
     def kill_after_ms(self):
         """klock's own default, where the store has leases."""
         return min(5000, self.ttl_ms // 3)
 
-    def words(self, has_leases):
+    def words(self):
         options = {"exclusive": [], "shared": ["--shared"], "slots": ["--slots", str(SLOT_COUNT)]}[self.mode]
         wait = [] if self.wait is None else ["--wait", str(self.wait)]
-        # Without a lease the default is longer than any command here lives, and a SIGKILL that never came would not show.
-        grace = [] if has_leases else ["--kill-after", f"{self.kill_after_ms}ms"]
         tree = ["--tree"] if self.tree else []
-        return ["run", "-q", "--ttl", f"{self.ttl_ms}ms", *options, *wait, *grace, *tree, self.name]
+        away = ["--if-unavailable", self.if_unavailable] if self.if_unavailable else []
+        return ["acquire" if self.script else "run", "-q", "--ttl", f"{self.ttl_ms}ms", *options, *wait, *tree, *away, self.name]
 
 
 def steps(seed, contender, modes=MODES):
@@ -54,6 +65,23 @@ def steps(seed, contender, modes=MODES):
                    chance.choices([None, 0, round(chance.uniform(0.1, 2), 2)], [85, 5, 10])[0],
                    chance.choices([None, f"--nofile={chance.randrange(3, 16)}:", "--fsize=0:"], [95, 3, 2])[0],
                    round(chance.choice([0, chance.uniform(0, 30)])))
+
+
+def script_steps(seed, contender, modes=MODES):
+    """As steps(), by scripts. More of them are long, so that a fault finds them in their step."""
+    chance = random.Random(f"{seed} script {contender}")
+    for step in steps(seed, contender, modes):
+        script = Script(chance.choice(SHELLS), chance.choice(FORMS), chance.random() < 0.5)
+        hold_ms = chance.choices([step.hold_ms, round(chance.uniform(600, 3000))], [85, 15])[0]
+        yield step._replace(script=script, hold_ms=hold_ms, tree=False, limit=None)
+
+
+def hurried_steps(seed, contender, modes=MODES):
+    """As steps(), with waits so short that many run out, some of them before the server's first answer."""
+    chance = random.Random(f"{seed} hurried {contender}")
+    for step in steps(seed, contender, modes):
+        wait = chance.choice([chance.uniform(0.02, 0.3), chance.uniform(0.3, 1.5)])
+        yield step._replace(wait=round(wait, 3), limit=None, if_unavailable=chance.choice(["fail", "run"]))
 
 
 class Fault(NamedTuple):

@@ -30,6 +30,7 @@ class Store:
     modes = plan.MODES
     in_order = True  # who came first is served first
     has_leases = True
+    latency_ms = 0  # the most that a healthy server's answer is delayed
 
     def url(self, host):
         raise NotImplementedError
@@ -162,3 +163,15 @@ class Direct(Servers):
         self._ways.end()
         self._server.thaw()
         self._server.kill()
+
+
+class Distant(Direct):
+    """A server that never fails, at another distance from each host."""
+    weights, lengths, on_hosts = {}, {}, ()
+    LATENCIES_MS = (20, 40, 60, 80)
+    latency_ms = max(LATENCIES_MS)
+
+    def __init__(self, directory):
+        super().__init__(directory)
+        for host, msec in enumerate(self.LATENCIES_MS):
+            self.begin_delay(host, msec)

@@ -8,17 +8,23 @@ from collections import Counter
 
 import faults
 import plan
+import scripts
 from clocks import STEPS
 from contenders import Snapshot
 from support.proc import wait_until
 
 
+def as_prey(runs):
+    snapshot = Snapshot()
+    return [(scripts.Prey if run.step.script else faults.Prey)(run, snapshot) for run in runs]
+
+
 class Storm(threading.Thread):
-    def __init__(self, seed, store, clocks, contenders, writer, force, without):
-        """`without`: kinds of faults that are left out."""
+    def __init__(self, seed, store, clocks, contenders, writer, force, weights, without):
+        """`weights`: of the faults that befall the contenders' processes. `without`: kinds of faults that are left out."""
         super().__init__(daemon=True)
         self._clocks = clocks
-        weights = {**({"step_clock": 4} if clocks else {}), **faults.WEIGHTS, **store.weights}
+        weights = {**({"step_clock": 4} if clocks else {}), **weights, **store.weights}
         self._plan = plan.faults(seed, {kind: weight for kind, weight in weights.items() if kind not in without},
                                  {**faults.LENGTHS, **store.lengths})
         self._store, self._contenders, self._writer, self._force = store, contenders, writer, force
@@ -76,9 +82,7 @@ class Storm(threading.Thread):
         return self._count
 
     def _strike(self, fault):
-        snapshot = Snapshot()
-        prey = [one for one in (faults.Prey(run, snapshot) for run in self._contenders.runs())
-                if faults.is_prey(fault.kind, one)]
+        prey = [one for one in as_prey(self._contenders.runs()) if one.suits(fault.kind)]
         if not prey:
             return
         chosen = prey[int(fault.target ** 2 * len(prey))]  # rather the first: whose turn it is, for instance
@@ -120,9 +124,8 @@ class Storm(threading.Thread):
     def _fade(self):
         """The host of a waiter that will hold for long becomes slow, and falls silent for longer than the lease as soon as
         the command runs: the last that was confirmed was confirmed late."""
-        snapshot = Snapshot()
-        run = next((run for run in self._contenders.runs() if run.step.hold_ms > 1.5 * run.step.ttl_ms and
-                    run.host not in self._cut and snapshot.guard(run) and not snapshot.command(run)), None)
+        run = next((one.run for one in as_prey(self._contenders.runs()) if one.waits and
+                    one.run.step.hold_ms > 1.5 * one.run.step.ttl_ms and one.run.host not in self._cut), None)
         if not run:
             return
         self._cut.add(run.host)
@@ -134,7 +137,7 @@ class Storm(threading.Thread):
         def look():
             if run.popen.poll() is not None or time.monotonic() > limit:
                 return 0, lambda: self._join(run.host, slow)
-            if not Snapshot().command(run):
+            if not as_prey([run])[0].holds:
                 return 50, look
             dark = self._store.begin_blackhole(run.host)
             return 1.5 * run.step.ttl_ms, lambda: self._join(run.host, dark)

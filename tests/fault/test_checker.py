@@ -144,3 +144,21 @@ def test_users_share_the_lock_but_neither_fences_nor_queue():
     assert found(hold("c0.0", "x", 0, 10, 30, 5), hold("c1.0", "x", 0, 20, 40, 6), other) == ["exclusion"]
     overtaken = hold("c0.0", "x", 0, 600, 610, 5), hold("c1.0", "x", 400, 500, 510, 6)
     assert found(*overtaken) == ["order", "fence"] and found(*overtaken, other) == []
+
+
+def test_a_healthy_server_is_never_unreachable():
+    distant = ["latency 0 80"]
+    gave_up = ["start 0 c0.0 n exclusive 1000 333", "exit 900000000 c0.0 69"]
+    holder, unlocked = hold("c1.0", "x", 0, 10, 1000, 5), hold("c0.0", "x", 0, 900, 950, 0)
+    for hurried in gave_up, unlocked:
+        assert found(distant, holder, hurried) == ["outage"]
+        assert found(distant, holder, hurried, fault(1, "freeze_waiter", "c0.0", 20, 800)) == []
+        assert found(distant, holder, hurried, fault(1, "freeze_waiter", "c2.0", 20, 800)) == ["outage"]
+        assert found(distant, holder, hurried, ["stall 800000000 600000000"]) == []
+        assert found(distant, holder, hurried, ["stall 800000000 100000000"]) == ["outage"]
+
+
+def test_a_step_may_outlive_its_shell_but_not_its_hold():
+    forced = hold("c0.0", "x", 0, 10, 300, 5, end=False, status=143, left=20) + ["script 0 c0.0 bash pipeline False"]
+    assert found(forced, hold("c1.0", "x", 0, 310, 320, 6)) == []
+    assert found(forced, hold("c1.0", "x", 0, 30, 40, 6), fault(1, "force", "c0.0", 15, 25)) == ["exclusion"]

@@ -6,7 +6,7 @@ import excuses
 import faults
 import plan
 import pytest
-from fault import STORES
+from fault import STORES, scripts  # fault.py knows where their imports are
 
 KNOWN = excuses.STORE_FAULTS | excuses.NETWORK_FAULTS | excuses.PROCESS_FAULTS
 
@@ -30,3 +30,10 @@ def test_each_fault_can_be_brought_about_and_stands_in_the_table(store):
     assert set(faults.WEIGHTS) == excuses.PROCESS_FAULTS and all(f"_{kind}" in dir(faults) for kind in faults.WEIGHTS)
     assert set(store.weights) <= KNOWN and set(store.on_hosts) <= set(store.weights)
     assert all(hasattr(store, f"begin_{kind}") for kind in store.weights if kind != "fade")
+
+
+def test_scripts_come_in_every_shell_and_form():
+    planned = {step.script for contender in range(plan.CONTENDERS) for step in first(plan.script_steps(1, contender))}
+    assert planned == set(itertools.product(plan.SHELLS, scripts.STEPS, (False, True)))
+    assert set(scripts.WEIGHTS) <= excuses.PROCESS_FAULTS
+    assert all(hasattr(scripts.Prey, f"_{kind}") for kind in scripts.WEIGHTS if kind != "force")

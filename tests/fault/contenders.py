@@ -56,6 +56,10 @@ class Contenders:
         self._steps, self._klock, self._job, self._journal, self._writer = steps, klock, job, journal, writer
         self._store = store
         self._environment, self._environment_of, self._directory = environment, environment_of, directory
+        # As the --kill-after of Step.words(), which `acquire` takes from the configuration alone.
+        self._short_grace = os.path.join(directory, "short-grace.toml")
+        with open(self._short_grace, "w", encoding="ascii") as file:
+            file.write('kill-after = "333ms"\n')
         self._lock, self._runs, self._stop = threading.Lock(), {}, threading.Event()
         self._threads = [threading.Thread(target=self._contend, args=(number,), daemon=True) for number in range(CONTENDERS)]
 
@@ -79,7 +83,7 @@ class Contenders:
             self.run(number, count, step)
 
     def _argv(self, who, step):
-        klock, of_hold = [self._klock, *step.words()], [self._journal, who, step.name, step.mode]
+        klock, of_hold = [self._klock, *step.words(self._store.has_leases)], [self._journal, who, step.name, step.mode]
         job = [self._job, "hold", *of_hold, str(step.hold_ms), step.kind]
         if step.script:
             return scripts.argv(step.script, klock, job, [self._job, "linger", *of_hold, str(scripts.TRAP_MS)])
@@ -90,9 +94,8 @@ class Contenders:
         who, host = f"c{number}.{count}", number % HOSTS
         mark = f"{os.getpid()}.{who}"
         env = {**self._environment, **self._environment_of(host), scripts.MARK: mark}
-        # Without a lease the default is longer than any command here lives, and a SIGKILL that never came would not show.
-        if not self._store.has_leases:
-            env["KLOCK_KILL_AFTER"] = f"{step.kill_after_ms}ms"
+        if step.script and not self._store.has_leases:
+            env["KLOCK_CONFIG"] = self._short_grace
         argv = self._argv(who, step)
         if step.limit:
             argv = ["prlimit", step.limit, *argv]

@@ -44,12 +44,15 @@ class Step(NamedTuple):
         """klock's own default, where the store has leases."""
         return min(5000, self.ttl_ms // 3)
 
-    def words(self):
+    def words(self, has_leases):
         options = {"exclusive": [], "shared": ["--shared"], "slots": ["--slots", str(SLOT_COUNT)]}[self.mode]
         wait = [] if self.wait is None else ["--wait", str(self.wait)]
+        # Without a lease the default is longer than any command here lives, and a SIGKILL that never came would not show.
+        grace = [] if has_leases or self.script else ["--kill-after", f"{self.kill_after_ms}ms"]
         tree = ["--tree"] if self.tree else []
         away = ["--if-unavailable", self.if_unavailable] if self.if_unavailable else []
-        return ["acquire" if self.script else "run", "-q", "--ttl", f"{self.ttl_ms}ms", *options, *wait, *tree, *away, self.name]
+        return ["acquire" if self.script else "run", "-q", "--ttl", f"{self.ttl_ms}ms", *options, *wait, *grace, *tree, *away,
+                self.name]
 
 
 def steps(seed, contender, modes=MODES):

@@ -3,9 +3,9 @@
 # those that begin with "-- On its own" or "-- With log.lua alone". What follows them is a function whose answer is returned
 # with the notes that were taken. The SHA-1 that EVALSHA wants is computed here, so that no start of the program has to.
 # short_NAME.lua comes right after base.lua: it answers for NAME.lua, or leaves its block with `break`. The line
-# "--include wake" in it stands for wake.lua.
+# "--include wake" in it stands for wake.lua, and "--include open" for open.lua.
 function(klock_embed_scripts directory output)
-  set(library base log common wake queue holds restore)
+  set(library base open log common wake queue holds restore)
   foreach(name IN LISTS library)
     file(READ ${directory}/${name}.lua ${name})
   endforeach()
@@ -21,14 +21,15 @@ function(klock_embed_scripts directory output)
     if(body MATCHES "^-- On its own")
       set(whole "${body}")
     elseif(body MATCHES "^-- With log.lua alone")
-      set(whole "${base}${log}${body}")
+      set(whole "${base}${open}${log}${body}")
     else()
       set(short "")
       if(EXISTS ${directory}/short_${name}.lua)
         file(READ ${directory}/short_${name}.lua short)
         string(REPLACE "--include wake" "${wake}" short "${short}")
+        string(REPLACE "--include open" "${open}" short "${short}")
       endif()
-      set(whole "${base}repeat\n${short}until true\n${log}${common}${wake}${queue}${holds}${restore}local function main()\n${body}end\nreturn with_notes(main())\n")
+      set(whole "${base}repeat\n${short}until true\n${open}${log}${common}${wake}${queue}${holds}${restore}local function main()\n${body}end\nreturn with_notes(main())\n")
     endif()
     string(REGEX REPLACE "--[^\n]*" "" whole "${whole}")
     string(REGEX REPLACE "\n[ \t]+" "\n" whole "${whole}")

@@ -148,13 +148,6 @@ def test_expect_refuses(on_redis, redis):
     assert on_redis.run("stats", "--expect", "1h").status == 69
 
 
-def test_a_user_without_the_right_to_hmget_is_counted(on_redis, client):
-    client.execute_command("ACL", "SETUSER", "default", "-hmget")
-    for _ in range(3):
-        on_redis.run("run", "n", "true")
-    assert results(on_redis) == {"n": (3, 0)} and client.acl_log() == []
-
-
 def run_one_offs(klock, first, count):
     loop = f'i={first}; while [ $i -lt {first + count} ]; do "$0" run job-$i true || exit; i=$((i+1)); done'
     assert klock.start_program("sh", "-c", loop, klock.path).wait(120) == 0

@@ -48,7 +48,8 @@ std::vector<Event> confirm_expired(std::vector<Event> overdue, LockReader& reade
   const auto page = read_events(client, prefix, {since_ms}, deadline, interrupt);
   if (!page) return {};
   std::map<std::string, const Event*> last;
-  for (const Event& event : page->events) last[hold_key(event)] = &event;
+  for (const Event& event : page->events)
+    if (event.kind != EventKind::stop_requested) last[hold_key(event)] = &event;
   std::vector<Event> expired;
   for (Event& hold : overdue) {
     if (const auto told = last.find(hold_key(hold)); told != last.end()) {

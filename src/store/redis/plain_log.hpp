@@ -21,7 +21,7 @@ class PlainLog {
   PlainLog(const Site& site, const LockKeys& keys, Client& client, Duration time)
       : site_(site), keys_(keys), client_(client), time_(time) {}
 
-  // An event with a ttl opens its hold (scripts/base.lua), unless nobody renews the hold: only scripts clear
+  // An event with a ttl opens its hold (scripts/open.lua), unless nobody renews the hold: only scripts clear
   // such fields away. `if_open`: the event is an end that somebody else may have logged already.
   void write(const Event& event, Interrupt interrupt, bool if_open = false);
   // The lease of the open hold of `event` now lasts for `life`; `state` is that of its entry.

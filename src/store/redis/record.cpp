@@ -102,7 +102,7 @@ std::string details_json(const LockName& lock, const Person& who, bool mute, Dur
   if (!who.program.empty()) json.add("program", who.program);
   if (!who.group.empty()) json.add("group", who.group);
   if (who.has_result) json.add_flag("has_result", true);
-  // An open hold in the statistics may lack what follows (scripts/base.lua).
+  // An open hold in the statistics may lack what follows (scripts/open.lua).
   if (!who.message.empty()) json.add("message", first_bytes(who.message, k_max_text));
   if (!who.origin.empty()) json.add("origin", who.origin);
   if (!who.command.empty()) json.add("command", first_bytes(who.command, k_max_text));

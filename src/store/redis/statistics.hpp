@@ -11,7 +11,7 @@ namespace klock::redis {
 
 struct Counted {
   std::vector<GroupStatistics> groups;  // sorted
-  // The open holds (scripts/base.lua) whose leases seem to have ended, each as its `expired` event.
+  // The open holds (scripts/open.lua) whose leases seem to have ended, each as its `expired` event.
   std::vector<Event> overdue;
 };
 

@@ -21,35 +21,12 @@ end
 
 -- Times of `letter` are counted by buckets that grow by the fourth root of 2, with their sum and the longest (see
 -- lease/statistics.hpp).
-local function bucket_of(ms)
-  return ms < 1 and '0' or text(math.min(math.floor(math.log(ms) / math.log(2) * 4) + 1, 127))
-end
-
-local function count_time(key, letter, ms)
-  redis.pcall('HINCRBY', key, letter .. bucket_of(ms), '1')
-  if ms < 1 then return end
-  redis.pcall('HINCRBY', key, letter .. 'sum', text(ms))
-  if (tonumber(redis.pcall('HGET', key, letter .. 'max')) or 0) < ms then redis.pcall('HSET', key, letter .. 'max', text(ms)) end
-end
-
--- The statistics have a field 'open ID KEY' for each hold whose end is not logged yet, so that readers find the holds that
--- have expired. Its value is the end of the lease (ms), a space, and the hold's entry (common.lua) without long texts.
-local function open_entry(life, since, fence, mode, state, details)
-  local start = #details > 400 and (string.match(details, '^(.-),"message":') or string.match(details, '^(.-),"command":'))
-  return text(now + life) .. ' ' .. since .. ' ' .. fence .. ' ' .. mode .. ' 0 ' .. state .. ' ' .. (start and start .. '}' or details)
-end
-
--- False: `key` has no such field.
-local function extend_open(key, field, life, state)
-  local entry = key and redis.pcall('HGET', key, field)
-  if type(entry) ~= 'string' then return false end
-  return redis.pcall('HSET', key, field, (string.gsub(entry, '^%d+( %d+ %d+ %w+ %d+ )%d', text(now + life) .. '%1' .. state)))
-end
-
--- Whether an event can simply be added: log and statistics are there, and their expiry is fresh.
-local function is_kept_up(EVENTS, GROUPS, STATS)
-  local left = STATS and redis.pcall('PTTL', STATS)
-  return type(left) == 'number' and left > fresh and redis.pcall('EXISTS', EVENTS, GROUPS) == 2
+local function count_time(key, letter, ms, ms_text)
+  if ms < 1 then return redis.pcall('HINCRBY', key, letter .. '0', '1') end
+  local bucket = math.floor(math.log(ms) / math.log(2) * 4) + 1
+  redis.pcall('HINCRBY', key, letter .. text(bucket < 127 and bucket or 127), '1')
+  redis.pcall('HINCRBY', key, letter .. 'sum', ms_text)
+  if (tonumber(redis.pcall('HGET', key, letter .. 'max')) or 0) < ms then redis.pcall('HSET', key, letter .. 'max', ms_text) end
 end
 
 local function write_index(INDEX, key, life)

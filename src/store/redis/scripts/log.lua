@@ -2,6 +2,12 @@
 -- provide information: a lock must not fail because of them.
 local INDEX, EVENTS, GROUPS, STATS, OTHER_STATS
 
+-- Whether an event can simply be added: log and statistics are there, and their expiry is fresh.
+local function is_kept_up()
+  local left = STATS and redis.pcall('PTTL', STATS)
+  return type(left) == 'number' and left > fresh and redis.pcall('EXISTS', EVENTS, GROUPS) == 2
+end
+
 local function number_at(key, field) return tonumber(redis.pcall('HGET', key, field)) or 0 end
 
 -- The score in GROUPS is the time of the last use. It ends in .5 once the group has been acquired twice.
@@ -57,7 +63,7 @@ local function count(key, what, state, facts)
     if name == 'ttl' then redis.pcall('HSET', key, state == '4' and 'uttl' or 'ttl', text(ms)) end
     local letter = letters[name]
     if letter == 'h' and state == '4' then letter = 'u' end
-    if letter and (letter ~= 'w' or what == 'acquired') then count_time(key, letter, ms) end
+    if letter and (letter ~= 'w' or what == 'acquired') then count_time(key, letter, ms, text(ms)) end
   end
 end
 
@@ -103,7 +109,7 @@ local function last_event(key, id)
   return found and (found[id .. ' ' .. key] or '')
 end
 
--- Logs and counts the open holds (base.lua) of the statistics at `key` that expired so long ago that their entries in HOLDERS
+-- Logs and counts the open holds (open.lua) of the statistics at `key` that expired so long ago that their entries in HOLDERS
 -- are gone. Until then readers do the same for themselves: see expired_holds.hpp. An older klock, or one that uses another
 -- group, may have logged the end and left the field.
 local function close_expired(key)
@@ -181,7 +187,7 @@ local function write_event(what, key, id, mode, details, fence, state, facts, re
     at = math.min(ended or now, now)
     if at < now then facts = {'at', text(at), unpack(facts)} end
   end
-  local kept_up = is_kept_up(EVENTS, GROUPS, STATS)
+  local kept_up = is_kept_up()
   if STATS and stats ~= OTHER_STATS and what ~= 'stop_requested' then stats = kept_up and STATS or stats_key(what) end
   if stats and ((stats == STATS and kept_up) or keep_up(stats)) then
     if what ~= '' then count(stats, what, state, facts) end

@@ -13,24 +13,31 @@ if how == 'claim' then
 elseif redis.call('EXISTS', K, HOLDERS, WAITERS, QUEUE, READERS, SLOTS, JOINED) > 0 then
   break
 end
-if not is_kept_up(EVENTS, GROUPS, STATS) then break end
+-- Long details have to be shortened (open.lua). Of is_kept_up() this is one half; the release sees to the other.
+if #details > 400 or (tonumber(redis.pcall('PTTL', STATS)) or 0) <= fresh then break end
 
 -- A right that the hold or its release lacks has to show before the job runs; and a writable replica gives no locks.
 local id = string.sub(token, 1, 12)
 local asked, fit = pcall(function()
-  return may('HSET', K, '', '') and may('PEXPIRE', K, '') and may('DEL', K) and may('TYPE', K) and may('HGET', K, '') and
+  return may('GET', K) and may('HSET', K, '', '') and may('PEXPIRE', K, '') and may('DEL', K) and may('TYPE', K) and may('HGET', K, '') and
          may('HDEL', K, '') and may('ZREM', K, '') and may('ZRANGE', K, '', '') and
          may('PUBLISH', string.sub(QUEUE, 1, -6) .. 'wake:' .. id, '') and
          (not may('INFO') or string.find(redis.pcall('INFO', 'replication'), 'role:master', 1, true))
 end)
-local last, fence = redis.pcall('GET', FENCE), text(now_us)
-if not asked or not fit or (last and not ((tonumber(last) or now_us) < now_us)) then break end
--- The first write: a server that is full or not in charge refuses it.
-if redis.pcall('SET', FENCE, fence, 'PX', '86400000').err then break end
+if not asked or not fit then break end
+-- The first write: a server that is full or not in charge refuses it. It is undone if the last fence is ahead of the clock.
+local fence = text(now_us)
+local last = redis.pcall('SET', FENCE, fence, 'PX', '86400000', 'GET')
+if type(last) == 'table' then break end
+if last and (tonumber(last) or now_us) >= now_us then
+  redis.call('SET', FENCE, last, 'KEEPTTL')
+  break
+end
 
 redis.call('SET', K, token, 'PX', ttl)
 local began = string.sub(fence, 1, -4)
-redis.call('HSET', HOLDERS, token, began .. ' ' .. fence .. ' exclusive 0 ' .. state .. ' ' .. details)
+local entry = began .. ' ' .. fence .. ' exclusive 0 ' .. state .. ' ' .. details
+redis.call('HSET', HOLDERS, token, entry)
 redis.call('PEXPIRE', HOLDERS, text(ttl + after))
 if since then
   redis.call('ZREM', QUEUE, token)
@@ -38,10 +45,15 @@ if since then
 end
 local waited = since and now - since or 0
 write_index(INDEX, K, tonumber(ttl))
-redis.pcall('XADD', EVENTS, 'MAXLEN', '~', '10000', '*', 'event', 'acquired', 'key', K, 'id', id, 'mode', 'exclusive',
-            'details', details, 'fence', fence, 'waited', text(waited), 'ttl', ttl)
+local waited_text = since and text(waited) or '0'
+if not redis.pcall('XADD', EVENTS, 'NOMKSTREAM', 'MAXLEN', '~', '10000', '*', 'event', 'acquired', 'key', K, 'id', id,
+                   'mode', 'exclusive', 'details', details, 'fence', fence, 'waited', waited_text, 'ttl', ttl) then
+  redis.pcall('XADD', EVENTS, '*', 'event', 'acquired', 'key', K, 'id', id,
+              'mode', 'exclusive', 'details', details, 'fence', fence, 'waited', waited_text, 'ttl', ttl)
+  redis.pcall('PEXPIRE', EVENTS, month)
+end
 if redis.pcall('HINCRBY', STATS, 'acquired', '1') == 2 then redis.pcall('ZADD', GROUPS, began .. '.5', STATS) end
 redis.pcall('HSET', STATS, state == '4' and 'uttl' or 'ttl', ttl,
-            'open ' .. id .. ' ' .. K, open_entry(ttl, began, fence, 'exclusive', state, details))
-count_time(STATS, 'w', waited)
+            'open ' .. id .. ' ' .. K, text(now + ttl) .. ' ' .. entry)
+count_time(STATS, 'w', waited, waited_text)
 return {'held', fence}

@@ -7,14 +7,8 @@ if not STATS or ARGV[2] > '1' or ARGV[3] ~= '' or ARGV[5] ~= 'own' or ARGV[6] ~=
 local others = redis.call('EXISTS', QUEUE, REQUESTS, READERS, SLOTS, JOINED)
 if others > 1 or redis.pcall('GET', K) ~= token then break end
 local since, fence, details = string.match(redis.call('HGET', HOLDERS, token) or '', '^(%d+) (%d+) exclusive 0 [03] (.*)')
-if not since or fence == '0' or not is_kept_up(EVENTS, GROUPS, STATS) then break end
--- One read and one write count what takes six commands in log.lua. A user may lack the right to HMGET.
-local asked, may = pcall(redis.acl_check_cmd, 'HMGET', STATS, '')
-if asked and not may then break end
-local held, result = math.max(now - since, 0), ARGV[13]
-local bucket = 'h' .. bucket_of(held)
-local old = redis.pcall('HMGET', STATS, 'released', bucket, 'hsum', 'hmax', result)
-if old.err then break end
+-- The next acquisition renews the expiry of these keys.
+if not since or fence == '0' or redis.pcall('EXISTS', EVENTS, GROUPS, STATS) ~= 3 then break end
 
 if others == 0 then
   redis.call('DEL', K, HOLDERS)
@@ -35,18 +29,16 @@ else
   end
 end
 if ARGV[2] == '1' then redis.call('SET', FENCE, text(fence + 1), 'PX', '86400000') end
-local id = string.sub(token, 1, 12)
+local id, held, result = string.sub(token, 1, 12), math.max(now - since, 0), ARGV[13]
+local held_text = text(held)
 redis.pcall('XADD', EVENTS, 'MAXLEN', '~', '10000', '*', 'event', 'released', 'key', K, 'id', id,
-            'mode', 'exclusive', 'details', details, 'fence', fence, 'reason', ARGV[8], 'held', text(held))
--- text() fails on what is no count, and the lock is released by now.
-for i = 1, 5 do old[i] = old[i] and string.match(old[i], '^%d+$') or 0 end
-local new = {'released', text(old[1] + 1), bucket, text(old[2] + 1),
-             'hsum', text(old[3] + held), 'hmax', text(math.max(tonumber(old[4]), held))}
+            'mode', 'exclusive', 'details', details, 'fence', fence, 'reason', ARGV[8], 'held', held_text)
+redis.pcall('HINCRBY', STATS, 'released', '1')
+count_time(STATS, 'h', held, held_text)
 if result ~= '' then
-  new[9], new[10] = result, text(old[5] + 1)
-  new[11], new[12] = result == 'failed' and 'last_failure' or 'last_success', text(now)
+  redis.pcall('HINCRBY', STATS, result, '1')
+  redis.pcall('HSET', STATS, result == 'failed' and 'last_failure' or 'last_success', text(now))
 end
-redis.pcall('HSET', STATS, unpack(new))
 local field = 'open ' .. id .. ' ' .. K
 if redis.pcall('HDEL', STATS, field) == 0 then redis.pcall('HDEL', OTHER_STATS, field) end
 return {'done'}

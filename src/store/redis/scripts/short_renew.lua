@@ -14,6 +14,7 @@ if not asked or not is_master or left > ttl or left < ttl / 2 or redis.pcall('PE
 
 redis.call('PEXPIRE', HOLDERS, text(ttl + after))
 write_index(INDEX, K, ttl)
+--include open
 local field = 'open ' .. string.sub(token, 1, 12) .. ' ' .. K
 if not extend_open(STATS, field, ttl, state) then extend_open(OTHER_STATS, field, ttl, state) end
 return {'renewed', '', ARGV[2]}

@@ -52,7 +52,9 @@ if not redis.pcall('XADD', EVENTS, 'NOMKSTREAM', 'MAXLEN', '~', '10000', '*', 'e
               'mode', 'exclusive', 'details', details, 'fence', fence, 'waited', waited_text, 'ttl', ttl)
   redis.pcall('PEXPIRE', EVENTS, month)
 end
-if redis.pcall('HINCRBY', STATS, 'acquired', '1') == 2 then redis.pcall('ZADD', GROUPS, began .. '.5', STATS) end
+if redis.pcall('HINCRBY', STATS, 'acquired', '1') == 2 and redis.pcall('EXISTS', GROUPS) == 1 then
+  redis.pcall('ZADD', GROUPS, began .. '.5', STATS)
+end
 redis.pcall('HSET', STATS, state == '4' and 'uttl' or 'ttl', ttl,
             'open ' .. id .. ' ' .. K, text(now + ttl) .. ' ' .. entry)
 count_time(STATS, 'w', waited, waited_text)

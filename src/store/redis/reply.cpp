@@ -5,20 +5,23 @@
 
 #include <hiredis/read.h>
 
+#include <algorithm>
 #include <new>
 
 namespace klock::redis {
 namespace {
 
 constexpr std::size_t k_max_reply_bytes = 8u << 20;
-constexpr long long k_max_elements = 1 << 20;
+constexpr long long k_max_elements = 1 << 20;  // in all arrays of one reply
+constexpr std::size_t k_reserved = 32;
 constexpr int k_max_depth = 16;  // hiredis 1.x has no limit, and freeing a Reply is recursive
 
 // Where the reader's next object goes: into its parent's slot, or a new root.
 Reply* place(const redisReadTask* task) {
   if (task->parent == nullptr) return new (std::nothrow) Reply;
   auto* parent = static_cast<Reply*>(task->parent->obj);
-  return &parent->items[static_cast<std::size_t>(task->idx)];
+  // Only now, so that a count alone takes no memory. Earlier elements are complete, and may move.
+  return &parent->items.emplace_back();
 }
 
 void* create_string(const redisReadTask* task, char* text, std::size_t size) {
@@ -40,11 +43,13 @@ int depth_of(const redisReadTask* task) {
 // A template, as the count is an int in hiredis 0.14 and a size_t since 1.0.
 template <class Count>
 void* create_array(const redisReadTask* task, Count count) {
-  if (static_cast<long long>(count) > k_max_elements || depth_of(task) > k_max_depth) return nullptr;
+  auto& elements = *static_cast<long long*>(task->privdata);
+  elements += std::min(static_cast<long long>(count), k_max_elements + 1);
+  if (elements > k_max_elements || depth_of(task) > k_max_depth) return nullptr;
   Reply* reply = place(task);
   if (reply == nullptr) return nullptr;
   reply->type = Reply::Type::array;
-  reply->items.resize(static_cast<std::size_t>(count));
+  reply->items.reserve(std::min(static_cast<std::size_t>(count), k_reserved));
   return reply;
 }
 
@@ -110,6 +115,7 @@ std::int64_t Reply::number_at(std::size_t index) const {
 
 ReplyReader::ReplyReader() : reader_(redisReaderCreateWithFunctions(reply_functions())) {
   if (reader_ == nullptr) throw std::bad_alloc();
+  reader_->privdata = &elements_;
 }
 
 ReplyReader::~ReplyReader() {
@@ -132,6 +138,7 @@ Result<std::optional<Reply>> ReplyReader::next() {
   }
   const std::unique_ptr<Reply> reply(static_cast<Reply*>(object));
   pending_ = 0;
+  elements_ = 0;
   return std::optional<Reply>(std::move(*reply));
 }
 

@@ -47,6 +47,7 @@ class ReplyReader {
  private:
   redisReader* reader_;
   std::size_t pending_ = 0;  // bytes fed since the last complete reply
+  long long elements_ = 0;   // that the arrays of the current reply have announced
 };
 
 }  // namespace klock::redis

@@ -9,6 +9,7 @@ namespace klock {
 namespace {
 
 constexpr std::size_t k_longest_member = 2000;
+constexpr std::size_t k_longest_line = 100'000;  // more than all members together, in ASCII
 
 class Line {
  public:
@@ -76,6 +77,7 @@ std::string stored_event_json(const Event& event) {
 }
 
 std::optional<Event> parse_event(std::string_view line) {
+  if (line.size() > k_longest_line) return std::nullopt;
   const StoredJson json(line);
   const auto kind = parse_event_name(json.text("event"));
   const auto time = parse_utc_time_us(json.text("time"));

@@ -17,7 +17,8 @@ std::string event_json(const Event& event, std::string_view store = {});
 // For the log of the local store: `acquired` also has group and has_result.
 std::string stored_event_json(const Event& event);
 
-// nullopt: not a JSON object, or an unknown event. Fields of the wrong type are ignored.
+// nullopt: not a JSON object, an unknown event, or longer than any event. Fields of the wrong type are
+// ignored.
 std::optional<Event> parse_event(std::string_view line);
 
 }  // namespace klock

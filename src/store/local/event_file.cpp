@@ -23,6 +23,8 @@ namespace klock {
 namespace {
 
 constexpr off_t k_largest_log = off_t{2} << 20;
+// klock never lets a file grow like this; another program may have.
+constexpr off_t k_most_read = 5 * k_largest_log;
 constexpr off_t k_sample = 2048;
 constexpr int k_append_rounds = 10;
 constexpr std::size_t k_most_carried = 1000;
@@ -43,12 +45,13 @@ off_t size_of(const Fd& file) {
   return file && fstat(file.get(), &facts) == 0 ? facts.st_size : 0;
 }
 
-// Reads whole lines from `offset` on, and advances `offset`.
+// Reads whole lines from `offset` on, but only the last k_most_read bytes, and advances `offset`.
 Result<std::string> read_lines(const Fd& file, off_t& offset, const std::string& path) {
   std::string text;
   if (!file) return text;
+  offset = std::max(offset, size_of(file) - k_most_read);
   std::array<char, 65536> block{};
-  for (;;) {
+  while (std::ssize(text) < k_most_read) {
     const ssize_t got =
         pread(file.get(), block.data(), block.size(), offset + static_cast<off_t>(text.size()));
     if (got < 0) return path_failure("cannot read the log", path, errno);

@@ -12,7 +12,6 @@ namespace {
 
 constexpr std::size_t k_events_at_once = 1000;
 constexpr std::int64_t k_latest_ms = 253'402'300'799'999;  // the year 9999
-constexpr std::string_view k_batch_text = "1000";
 
 // The smallest id above `id`: servers before 6.2 know no exclusive ranges.
 std::string id_after(const std::string& id) {
@@ -78,14 +77,20 @@ Io<EventPage> read_events(Client& client, const std::string& prefix, const Event
   EventPage page;
   page.position = query.position;
   std::string start = start_of(query);
-  for (;;) {
-    KLOCK_TRY(entries,
-              client.command({"XRANGE", key, start, "+", "COUNT", k_batch_text}, deadline, interrupt));
+  for (std::size_t batch = k_events_at_once;;) {
+    auto answer =
+        client.command({"XRANGE", key, start, "+", "COUNT", std::to_string(batch)}, deadline, interrupt);
+    // So many large events are more than one reply may have.
+    if (!answer && answer.error().error.kind == ErrorKind::protocol && batch > 1) {
+      batch /= 10;
+      continue;
+    }
+    KLOCK_TRY(entries, std::move(answer));
     for (const Reply& entry : entries.items)
       if (auto event = parse_event_entry(entry, prefix)) page.events.push_back(*std::move(event));
     if (entries.items.empty()) return page;
     page.position = entries.items.back().text_at(0);
-    if (entries.items.size() < k_events_at_once) return page;
+    if (entries.items.size() < batch) return page;
     start = id_after(page.position);
   }
 }

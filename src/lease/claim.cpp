@@ -90,7 +90,7 @@ std::string_view result_name(RunResult result) {
 }
 
 Person describe_self(std::string program, std::string message) {
-  message.resize(first_bytes(message, k_longest_message).size());
+  message = shortened(message, k_longest_message);
   return Person{user_name(geteuid()), host_name(),        getpid(),
                 std::move(program),   std::move(message), origin()};
 }

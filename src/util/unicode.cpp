@@ -133,6 +133,12 @@ std::size_t columns_of(char32_t code) {
   }
 }
 
+std::string shortened(std::string_view text, std::size_t limit) {
+  constexpr std::string_view k_cut = "...";
+  if (text.size() <= limit) return std::string(text);
+  return std::string(first_bytes(text, limit - k_cut.size())).append(k_cut);
+}
+
 std::string_view first_bytes(std::string_view text, std::size_t limit) {
   if (text.size() <= limit) return text;
   std::size_t end = limit;

@@ -42,5 +42,7 @@ std::size_t columns_of(char32_t code);
 
 // At most `limit` bytes from the start of `text`, cut between characters.
 std::string_view first_bytes(std::string_view text, std::size_t limit);
+// Likewise, but a text that is cut ends in "...", within `limit` (at least 3).
+std::string shortened(std::string_view text, std::size_t limit);
 
 }  // namespace klock

@@ -105,7 +105,7 @@ std::string details_json(const LockName& lock, const Person& who, bool mute, Dur
   // An open hold in the statistics may lack what follows (scripts/open.lua).
   if (!who.message.empty()) json.add("message", first_bytes(who.message, k_max_text));
   if (!who.origin.empty()) json.add("origin", who.origin);
-  if (!who.command.empty()) json.add("command", first_bytes(who.command, k_max_text));
+  if (!who.command.empty()) json.add("command", shortened(who.command, k_max_text));
   if (ttl > Duration::zero()) json.add("ttl", std::chrono::ceil<Milliseconds>(ttl).count());
   if (mute) json.add_flag("mute", true);
   return json.take();
@@ -158,7 +158,7 @@ std::string request_json(const StopRequest& request, std::string_view id) {
   JsonText json;
   json.add("by", first_bytes(request.by, k_max_text));
   json.add("id", id);
-  json.add("reason", first_bytes(request.reason, k_max_text));
+  json.add("reason", shortened(request.reason, k_max_text));
   return json.take();
 }
 

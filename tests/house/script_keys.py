@@ -34,7 +34,7 @@ def faults_in(name, text, known):
         command = words[0].strip("'")
         if command in KEYLESS:
             continue
-        keys = words[1:] if command in ("EXISTS", "DEL") else words[1:2]
+        keys = words[1:] if command in ("EXISTS", "DEL") else words[2:3] if command == "MEMORY" else words[1:2]
         for key in keys:
             if not re.fullmatch(r"KEYS\[\d+\]", key) and key not in known | STANDING_FOR_KEYS:
                 faults.append(f"{name}: the key {key!r} of {command} is none of KEYS")

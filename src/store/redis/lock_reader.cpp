@@ -83,7 +83,10 @@ enum {
 };
 // For the closer look at a key that is not a string. Only the size command for its type succeeds.
 constexpr std::string_view k_sizes[] = {"HLEN", "LLEN", "SCARD", "ZCARD", "XLEN"};
-enum { b_type, b_dump, b_fields, b_members, b_sizes };
+enum { b_type, b_sizes };
+// The value itself is read only if it is small, as in holds.lua.
+constexpr std::int64_t k_most_items = 1000;
+constexpr std::int64_t k_most_bytes = 262'144;
 
 }  // namespace
 
@@ -95,12 +98,15 @@ struct LockReader::Look {
   void hear(const Reply* answers, std::int64_t now_ms);
   void ask_closer(Pipeline& out) const;
   const Reply* hear_closer(const Reply* answers);
+  Io<void> read_other_type(Client& client, Instant deadline, Interrupt interrupt);
 
   const LockKeys keys;
   LockState state;
   std::optional<Fault> fault;
   bool settled = false;
   bool other_type = false;  // the key is not a string
+  std::string type;         // of such a key
+  std::int64_t size = -1;   // its items; -1: unknown
   std::int64_t pttl = 0;
   struct Listener {
     std::size_t waiter;  // in state.waiters
@@ -120,10 +126,10 @@ std::vector<LockReader::Look::Question> LockReader::Look::questions() const {
           {"STRLEN", keys.key},
           {"PTTL", keys.key},
           {"HGETALL", keys.holders},
-          {"ZRANGE", keys.queue, "0", "999"},
+          {"ZRANGE", keys.queue, "0", "-1"},
           {"HGETALL", keys.waiters},
-          {"ZRANGE", keys.readers, "0", "999", "WITHSCORES"},
-          {"ZRANGE", keys.slots, "0", "999", "WITHSCORES"},
+          {"ZRANGE", keys.readers, "0", "-1", "WITHSCORES"},
+          {"ZRANGE", keys.slots, "0", "-1", "WITHSCORES"},
           {"HGETALL", keys.requests},
           {"GETRANGE", keys.key, "0", k_longest_value}};
 }
@@ -134,6 +140,7 @@ void LockReader::Look::hear(const Reply* answers, std::int64_t now_ms) {
   state = LockState{};
   state.lock = lock;
   listeners.clear();
+  size = -1;
   other_type = answers[a_value].text.starts_with("WRONGTYPE");
   for (const Reply* answer = answers; answer != answers + k_answers; ++answer) {
     // A key of another type is nobody's entry.
@@ -185,10 +192,7 @@ void LockReader::Look::hear_queue(const Reply& queue, const Entries& waiters, st
 void LockReader::Look::ask_closer(Pipeline& out) const {
   if (other_type) {
     out.add({"TYPE", keys.key});
-    out.add({"DUMP", keys.key});
-    out.add({"HSCAN", keys.key, "0", "COUNT", "10"});
-    out.add({"ZRANGE", keys.key, "0", "9"});
-    for (const std::string_view size : k_sizes) out.add({size, keys.key});
+    for (const std::string_view command : k_sizes) out.add({command, keys.key});
   }
   if (listeners.empty()) return;
   std::vector<std::string_view> words{"PUBSUB", "NUMSUB"};
@@ -199,19 +203,10 @@ void LockReader::Look::ask_closer(Pipeline& out) const {
 // Returns where the next lock's answers begin.
 const Reply* LockReader::Look::hear_closer(const Reply* answers) {
   if (other_type) {
-    const std::string& type = answers[b_type].text;
-    std::int64_t size = -1;
+    type = answers[b_type].text;
     for (std::size_t i = 0; i < std::size(k_sizes); ++i)
       if (!answers[b_sizes + i].is_error() && answers[b_sizes + i].integer > 0)
         size = answers[b_sizes + i].integer;
-    const Reply& dump = answers[b_dump];
-    const std::string digest =
-        sha1_hex(std::string(type) + (dump.type == Reply::Type::string ? dump.text : std::to_string(size)));
-    // "none": it has gone by now.
-    if (type != "none") {
-      const auto members = members_of(answers[b_fields], answers[b_members]);
-      take_occupant(state, occupant({keys.key, type, {}, size, digest, members, pttl}));
-    }
     answers += b_sizes + std::size(k_sizes);
   }
   if (listeners.empty()) return answers;
@@ -222,6 +217,28 @@ const Reply* LockReader::Look::hear_closer(const Reply* answers) {
     if (counts.number_at(2 * i + 1) == 0)
       state.waiters.erase(state.waiters.begin() + static_cast<std::ptrdiff_t>(listeners[i].waiter));
   return answers;
+}
+
+Io<void> LockReader::Look::read_other_type(Client& client, Instant deadline, Interrupt interrupt) {
+  if (!other_type || type == "none") return {};  // "none": it has gone by now
+  bool is_small = size >= 0 && size <= k_most_items;
+  if (is_small) {
+    Pipeline out;
+    out.add({"MEMORY", "USAGE", keys.key, "SAMPLES", "0"});
+    KLOCK_TRY(bytes, client.commands(out, deadline, interrupt));
+    is_small = bytes[0].integer <= k_most_bytes;
+  }
+  enum { dump, fields, members, count };
+  Pipeline out;
+  out.add({"DUMP", keys.key});
+  out.add({"HSCAN", keys.key, "0", "COUNT", "10"});
+  out.add({"ZRANGE", keys.key, "0", "9"});
+  KLOCK_TRY(value, is_small ? client.commands(out, deadline, interrupt) : std::vector<Reply>(count));
+  const std::string digest =
+      sha1_hex(type + (value[dump].type == Reply::Type::string ? value[dump].text : std::to_string(size)));
+  take_occupant(
+      state, occupant({keys.key, type, {}, size, digest, members_of(value[fields], value[members]), pttl}));
+  return {};
 }
 
 // While its slot is being moved some of its keys may be on another server already.
@@ -267,6 +284,7 @@ Io<void> LockReader::look_closer(Client& client, const std::vector<Look*>& looks
   KLOCK_TRY(answers, client.commands(out, deadline, interrupt));
   const Reply* next = answers.data();
   for (Look* look : looks) next = look->hear_closer(next);
+  for (Look* look : looks) KLOCK_CHECK(look->read_other_type(client, deadline, interrupt));
   return {};
 }
 

@@ -16,6 +16,7 @@ constexpr auto k_after = Milliseconds(3'600'000);  // as in scripts/common.lua
 constexpr const char* k_fence_life = "86400000";
 constexpr auto k_shortest_request = Milliseconds(60'000);
 constexpr auto k_longest_log = Milliseconds(1000);
+constexpr const char* k_last_byte = "4095";  // that is read of a value, which may be another program's
 constexpr const char* k_index_life = "2592000000";
 
 bool is_refused_type(const Reply& reply) {
@@ -84,7 +85,10 @@ Io<PlainSession::Done> PlainSession::look_and_write(const Decide& decide, bool i
   Pipeline look;
   look.add({"TIME"});
   look.add({"TYPE", keys_.key});
-  look.add({"GET", keys_.key});
+  if (may_read_part_)
+    look.add({"GETRANGE", keys_.key, "0", k_last_byte});
+  else
+    look.add({"GET", keys_.key});
   look.add({"PTTL", keys_.key});
   look.add({"ZRANGE", keys_.readers, "-1", "-1", "WITHSCORES"});
   look.add({"ZRANGE", keys_.slots, "-1", "-1", "WITHSCORES"});
@@ -115,6 +119,9 @@ Io<PlainSession::Done> PlainSession::look_and_write(const Decide& decide, bool i
       },
       in_order, deadline, interrupt);
   if (!answers) return tl::unexpected<Fault>(std::move(answers).error());
+  // A lock does not need the right to GETRANGE.
+  if (fault && std::exchange(may_read_part_, false))
+    return look_and_write(decide, in_order, deadline, interrupt);
   if (fault) return tl::unexpected<Fault>(*std::move(fault));
   done.answers = *std::move(answers);
   return done;

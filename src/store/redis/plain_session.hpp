@@ -108,7 +108,8 @@ class PlainSession final : public LockSession {
   const std::string once_key_;
   std::string marker_;  // to be left at the release; empty: none
   bool min_hold_counts_ = false;
-  bool tried_ = false;  // false: any hold with our token is kept by another process
+  bool may_read_part_ = true;  // of the lock's value
+  bool tried_ = false;         // false: any hold with our token is kept by another process
   std::optional<StopRequest> order_at_release_;
   bool lost_ = false;          // so a release must not restore the hold
   bool release_sent_ = false;  // and the answer was lost

@@ -1,11 +1,25 @@
 -- Comes after queue.lua: who holds a lock, and the end of a hold by force or by expiry.
 local sizes = {hash = 'HLEN', list = 'LLEN', set = 'SCARD', zset = 'ZCARD', stream = 'XLEN'}
 
+-- Another program's value may be of any size, and no look may cost more for that. As in lock_reader.cpp, a string is read up
+-- to LONGEST bytes, and any other value only if it has at most MOST_ITEMS items and MOST_BYTES bytes.
+local LONGEST, MOST_ITEMS, MOST_BYTES = 4096, 1000, 262144
+
+-- For commands that locks do not need: a refusal would fill the server's ACL LOG. True also if that cannot be asked.
+local function may_try(...)
+  local asked, may = pcall(redis.acl_check_cmd, ...)
+  return may or not asked
+end
+
+local function unless_error(answer) return type(answer) ~= 'table' and answer end
+
+local function digest_of(start, size) return redis.sha1hex('string' .. size .. ':' .. string.sub(start, 1, LONGEST)) end
+
 -- {source, type, id or value, digest, size, now(ms), entry}: the entry is that of HOLDERS ('held', 'cooldown') or of
 -- WAITERS ('granted'). Never a whole token of klock's.
 local function describe_string(text_at_k)
-  local digest = redis.sha1hex('string' .. #text_at_k .. ':' .. string.sub(text_at_k, 1, 4096))
-  local id, size = id_of(text_at_k), #text_at_k
+  local id, size = id_of(text_at_k), #text_at_k == LONGEST and unless_error(redis.pcall('STRLEN', K)) or #text_at_k
+  local digest = digest_of(text_at_k, size)
   local holder = holder_of(text_at_k)
   if holder then return {holder.state == '1' and 'cooldown' or 'held', 'string', id, digest, size, text(now), holder.entry} end
   local waiter = waiter_of(text_at_k)
@@ -34,9 +48,9 @@ local function describe()
   if kind == 'string' then return describe_string(value) end
   local size = sizes[kind] and redis.pcall(sizes[kind], K)
   if type(size) ~= 'number' then size = -1 end
-  local dump = redis.pcall('DUMP', K)
-  if type(dump) ~= 'string' then dump = tostring(size) end
-  return {'foreign', kind, '', redis.sha1hex(kind .. dump), size}
+  local is_small = size >= 0 and size <= MOST_ITEMS and
+                   (unless_error(redis.pcall('MEMORY', 'USAGE', K, 'SAMPLES', '0')) or 0) <= MOST_BYTES
+  return {'foreign', kind, '', redis.sha1hex(kind .. (is_small and unless_error(redis.pcall('DUMP', K)) or tostring(size))), size}
 end
 
 -- The description that has this digest, and its token; nil: whoever was shown has gone.
@@ -48,8 +62,7 @@ local function find_shown(digest)
   end
   local tokens = members()
   for _, token in ipairs(tokens) do
-    local shown = describe_string(token)
-    if shown[4] == digest then return shown, token end
+    if digest_of(token, #token) == digest then return describe_string(token), token end
   end
   -- A mark without holders, whose entries somebody has deleted.
   local shown = #tokens == 0 and describe()
@@ -62,6 +75,7 @@ local function evict(token)
   if place then
     take_out(token, place)
   elseif held ~= 'several' or #members() == 0 then
+    if not value and kind ~= 'none' then redis.pcall('UNLINK', K) end  -- frees a large value in the background
     redis.call('DEL', K)
     kind, value, held = 'none', nil, 'none'
   end
@@ -106,7 +120,10 @@ end
 
 local function look()
   kind, value = redis.call('TYPE', K)['ok'], nil
-  if kind == 'string' then value = redis.call('GET', K) end
+  if kind == 'string' then
+    value = may_try('GETRANGE', K, '0', '0') and unless_error(redis.pcall('GETRANGE', K, '0', text(LONGEST - 1))) or
+            redis.call('GET', K)
+  end
   held = kind == 'none' and 'none' or 'one'
   if redis.call('EXISTS', READERS, SLOTS, JOINED) > 0 then
     drop_expired(READERS)

@@ -7,6 +7,7 @@ import time
 
 import pytest
 from support import every_kind
+from support.clusters import Cluster
 from support.counted import ends, groups, metric, results
 from support.every_kind import on
 from support.plain_user import WITHOUT_SCRIPTS, without_scripts
@@ -146,6 +147,24 @@ def test_expect_refuses(on_redis, redis):
         assert on_redis.run("stats", "--expect", *words).status == 64
     redis.kill()
     assert on_redis.run("stats", "--expect", "1h").status == 69
+
+
+def test_a_flock_line_counts_when_its_file_is_unlocked(on_redis):
+    assert on_redis.run("flock", "f", "-c", "until test -e go; do sleep 0.02; done &").status == 0
+    assert results(on_redis) == {"flock": (0, 0)}
+    on_redis.let("go")
+    wait_until(lambda: results(on_redis) == {"flock": (1, 0)}, what="the keeper has released")
+
+
+def test_a_cluster_without_scripts(make_klock, tmp_path):
+    site = Cluster(tmp_path, replicas=False, options=WITHOUT_SCRIPTS)
+    try:
+        klock = make_klock(site.url.replace("//", "//plain:pw@"))
+        for number in range(6):
+            klock.run("run", f"n:{number}", "-c", f"exit {number % 2}")
+        assert results(klock) == {"n": (3, 3)} and ends(klock, "*") == ["released"] * 6
+    finally:
+        site.end()
 
 
 def run_one_offs(klock, first, count):

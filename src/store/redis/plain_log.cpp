@@ -103,7 +103,7 @@ std::optional<PlainLog::Seen> PlainLog::look(const Event& event, Instant deadlin
   if (!replies) return std::nullopt;
   Reply all;
   all.items = *std::move(replies);
-  refused_ = all.at(log_type).is_error();
+  refused_ = all.at(log_type).is_error() || (all.at(score).is_error() && forbids(all.text_at(score)));
   const auto hash = [&](const std::string& key, std::size_t at) {
     const bool is_usable = !all.at(at).is_error() && !all.at(score).is_error() && !all.at(groups).is_error();
     return Hash{key, is_usable, all.number_at(at), all.number_at(at + 1),

@@ -42,7 +42,7 @@ TEST(Claims, DescribesThisProcess) {
   EXPECT_FALSE(self.user.empty());
   EXPECT_FALSE(self.origin.empty());
   EXPECT_EQ(self.message.size(), 1000u);
-  EXPECT_EQ(describe_self("import", std::string(999, 'm') + "é").message, std::string(999, 'm'));
+  EXPECT_EQ(describe_self("import", std::string(996, 'm') + "ééé").message, std::string(996, 'm') + "...");
   if (geteuid() == 0) {
     EXPECT_EQ(self.user, "root");
   }

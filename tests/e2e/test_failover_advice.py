@@ -130,13 +130,13 @@ def run_through(klock, replicate, fail, find_successor):
     klock.let("end")
     successor = wait_until(find_successor, timeout=60, what="a new master").client()
     assert brief.wait(30) == 0, brief.err
-    wait_until(lambda: "renewed again" in job.err or job.status is not None, timeout=30, what="the job has found it")
+    expiry = successor.execute_command("PEXPIRETIME", "klock:{n}a")
+    wait_until(lambda: successor.execute_command("PEXPIRETIME", "klock:{n}a") > expiry or job.status is not None, timeout=30, what="the job renews there")
     assert brief_waiter.wait(30) == 0, brief_waiter.err
     assert job.status is None and waiter.status is None, (job.err, waiter.err)
     assert successor.exists("klock:{n}a")
     klock.let("go")
     assert (job.wait(), waiter.wait(30)) == (0, 0), (job.err, waiter.err)
-    print(job.err, waiter.err, brief.err, brief_waiter.err, brief.seconds, brief_waiter.seconds, waiter.seconds)
 
 
 def set_up(klock, lease):
@@ -180,3 +180,16 @@ def test_jobs_survive_a_restart_of_the_master(kind, request):
         master.start()
 
     run_through(klock, master.client().save, restart, lambda: master)
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize("kind", [Sentinels, Cluster])
+def test_a_very_long_lease_does_not_tie_a_release_or_a_waiter_to_a_frozen_master(kind, tmp_path, make_klock):
+    site = kind(tmp_path)
+    try:
+        klock, old = make_klock(site.url), site.master() if kind is Sentinels else site.master_of("{n}")
+        configure(klock, 'ttl = "1h"')
+        run_through(klock, lambda: (site.await_replicas if kind is Sentinels else site.await_replica)(old), old.freeze,
+                    lambda: site.await_failover(old) if kind is Sentinels else site.find_master_of("{n}", old))
+    finally:
+        site.end()

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "store/redis/session.hpp"
 
+#include "lease/lease_times.hpp"
 #include "store/redis/outcome.hpp"
 #include "store/redis/scripts.hpp"
 #include "util/number.hpp"
@@ -22,6 +23,7 @@ constexpr auto k_longest_sleep = Milliseconds(15000);
 constexpr auto k_shortest_life = Milliseconds(30000);  // a waiter's entry must outlive a reconnection
 constexpr std::string_view k_confirm_only = "0";
 constexpr auto k_shortest_watch = Milliseconds(500);
+constexpr auto k_release_try = Milliseconds(10000);
 constexpr auto k_undo_time = Milliseconds(500);
 constexpr auto k_replica_time = Milliseconds(1000);  // Claim::wait_replicas
 
@@ -189,7 +191,8 @@ Instant Session::when_to_look(const Busy& busy, bool is_mute, std::int64_t pttl)
                                       k_longest_step);
     wait = std::min(wait, Milliseconds(std::min<std::int64_t>(pttl, 86'400'000)) + step);
   }
-  if (client_.may_change()) wait = std::min(wait, std::max(whole(claim_.ttl) / 3, k_shortest_watch));
+  if (client_.may_change())
+    wait = std::min(wait, std::max(whole(renewal_interval(claim_.ttl)), k_shortest_watch));
   if (busy.holder->foreign || busy.ahead > k_called) {
     const int ahead = static_cast<int>(std::min<std::size_t>(busy.ahead, 86'400));
     wait = std::min<Milliseconds>(wait, head ? k_foreign_poll : k_frozen_step * ahead);
@@ -331,7 +334,10 @@ Io<Released> Session::release_once(Instant deadline, Interrupt interrupt) {
        min_hold_, silent_ ? std::string_view() : event_name(end_kind_), end_reason_, fence_, hold_mode_,
        details_, entry_state(claim_), result_name(result_)},
       false};
-  KLOCK_TRY(answer, client_.call_in_order(call, deadline, interrupt));
+  // A frozen master never answers, and a long lease must not delay the search for its successor.
+  const Instant until =
+      client_.may_change() ? std::min(deadline, BootClock::now() + k_release_try) : deadline;
+  KLOCK_TRY(answer, client_.call_in_order(call, until, interrupt));
   if (answer.text_at(0) == "asked") {
     const auto stands = [&]() -> Io<bool> {
       KLOCK_TRY(state, client_.call(renew_call(k_confirm_only), deadline, interrupt));

@@ -4,24 +4,13 @@
 namespace klock {
 
 std::string shell_quoted(std::string_view text, Shell shell) {
+  if (shell == Shell::posix) return single_quoted(text);
   std::string quoted = "'";
   for (const char c : text) {
-    // Between single quotes fish knows two escapes; the others know none, so the quotes have to be left.
-    if (shell == Shell::fish && (c == '\'' || c == '\\'))
-      quoted.append(1, '\\').append(1, c);
-    else if (c == '\'')
-      quoted += "'\\''";
-    else
-      quoted += c;
+    if (c == '\'' || c == '\\') quoted += '\\';  // between single quotes fish knows these two escapes
+    quoted += c;
   }
   return quoted + "'";
-}
-
-std::string shell_word(std::string_view text) {
-  constexpr std::string_view k_plain =
-      "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-+=.,:/@";
-  const bool plain = !text.empty() && text.find_first_not_of(k_plain) == std::string_view::npos;
-  return plain ? std::string(text) : shell_quoted(text);
 }
 
 std::string shell_export(std::string_view variable, std::string_view value, Shell shell) {

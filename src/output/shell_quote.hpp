@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: MIT
 #pragma once
 
+#include "util/shell_word.hpp"
+
 #include <string>
 #include <string_view>
 
@@ -13,9 +15,6 @@ enum class Shell {
 
 // One word of `shell` that means exactly `text`, whatever bytes it has (but NUL, which no shell can hold).
 std::string shell_quoted(std::string_view text, Shell shell = Shell::posix);
-
-// For commands that messages suggest: quoted only if it has to be.
-std::string shell_word(std::string_view text);
 
 // A command that sets and exports `variable`, on a line of its own. It ends in a semicolon, so that it
 // survives an `eval` that forgot the quotes, which joins the lines.

@@ -1,0 +1,25 @@
+// SPDX-License-Identifier: MIT
+// Quoting for POSIX shells. Pure.
+#pragma once
+
+#include <string>
+#include <string_view>
+
+namespace klock {
+
+// One word that means exactly `text`, whatever bytes it has but NUL.
+inline std::string single_quoted(std::string_view text) {
+  std::string quoted = "'";
+  for (const char c : text) quoted += c == '\'' ? std::string("'\\''") : std::string(1, c);
+  return quoted + "'";
+}
+
+// For commands that messages suggest: quoted only if it has to be.
+inline std::string shell_word(std::string_view text) {
+  constexpr std::string_view k_plain =
+      "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-+=.,:/@";
+  const bool plain = !text.empty() && text.find_first_not_of(k_plain) == std::string_view::npos;
+  return plain ? std::string(text) : single_quoted(text);
+}
+
+}  // namespace klock

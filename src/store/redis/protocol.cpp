@@ -55,7 +55,7 @@ constexpr Meaning k_meanings[] = {
      "use redis-cluster://; in a key, '}' may only end a hash tag", true},
     {"DENIED", Cause::final, ErrorKind::refused,
      "the server is in protected mode and accepts only local clients",
-     "set a password there, or connect from its own host", false},
+     "connect from its own host, or set a password there, which all its other clients then need too", false},
     {"MOVED", Cause::moved, ErrorKind::config, "the server is part of a Redis Cluster",
      "use redis-cluster:// with some of its hosts", false},
     {"ASK", Cause::ask, ErrorKind::config, "the server is part of a Redis Cluster",
@@ -168,7 +168,8 @@ Fault fault_of(std::string_view error_reply) {
       fault.cause = Cause::no_scripting;
       fault.error.what = by_rights ? "this user may not run scripts"
                                    : "the server has no scripts (EVAL is renamed or disabled)";
-      fault.error.hint = by_rights ? "ACL SETUSER USER +eval +evalsha" : k_missing_command_hint;
+      fault.error.hint = by_rights ? "it needs +eval +evalsha; klock doctor shows how to grant them"
+                                   : k_missing_command_hint;
     }
     if (fault.cause == Cause::moved || fault.cause == Cause::ask)
       fault.server = error.substr(error.rfind(' ') + 1);

@@ -88,7 +88,8 @@ Io<std::vector<LockName>> Store::known_locks(Client& client, Instant deadline, I
   Reply& members = replies[0];
   if (members.is_error() && members.text.starts_with("WRONGTYPE"))
     return fault(Cause::final, ErrorKind::refused, "the key " + index + " is in use for something else",
-                 "klock keeps the list of locks there: rename that key, or choose another --prefix");
+                 "klock keeps the list of locks there: have the program that owns the key rename it, or "
+                 "choose another --prefix on all hosts at once");
   if (members.is_error()) return tl::unexpected<Fault>(fault_of(members.text));
   std::vector<LockName> locks;
   for (Reply& member : members.items) locks.push_back({"", std::move(member.text)});

@@ -149,10 +149,11 @@ Finding examine_common_directory(const std::string& path) {
     fault = "is not accessible to them";
   }
   if (fault.empty()) return {Severity::ok, "other users", "excluded through " + path};
-  return {Severity::warning, "other users", "other users are not excluded, as " + path + " " + fault,
-          is_read_only(exists ? path : parent)
-              ? k_make_writable
-              : "as root, run any job with klock once, or: install -d -o root -m 1777 " + path};
+  std::string remedy = "as root, run any job with klock once";
+  // install(1) would follow a symbolic link, and open its target to everybody.
+  if (!exists || S_ISDIR(info.st_mode)) remedy += ", or: install -d -o root -m 1777 " + path;
+  if (is_read_only(exists ? path : parent)) remedy = k_make_writable;
+  return {Severity::warning, "other users", "other users are not excluded, as " + path + " " + fault, remedy};
 }
 
 }  // namespace klock

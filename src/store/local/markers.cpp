@@ -9,6 +9,7 @@
 #include "util/fd.hpp"
 #include "util/file_limit.hpp"
 #include "util/json_text.hpp"
+#include "util/shell_word.hpp"
 
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -22,6 +23,9 @@
 
 namespace klock {
 namespace {
+
+// Usually sudo has kept the caller's HOME. Removing the directory would destroy that user's marks.
+constexpr char k_not_our_home[] = "set HOME to your own (sudo -H); if it is your own, rename that directory";
 
 constexpr std::string_view k_mark_suffix = ".once";
 constexpr std::size_t k_largest_mark = 8192;
@@ -159,7 +163,7 @@ Status Markers::prepare() const {
       lstat(directory_.c_str(), &info) != 0)
     return path_failure("cannot create the directory of markers", directory_, errno);
   if (!is_trusted(info))
-    return failure(ErrorKind::refused, directory_ + " belongs to another user", "remove it");
+    return failure(ErrorKind::refused, directory_ + " belongs to another user", k_not_our_home);
   return {};
 }
 
@@ -193,11 +197,11 @@ std::optional<Finding> Markers::examine() const {
     struct stat info {};
     if (stat(path.c_str(), &info) != 0) break;
     if (!is_trusted(info))
-      return Finding{Severity::warning, "marks", path + " belongs to another user",
-                     "remove it, or set HOME to your own"};
+      return Finding{Severity::warning, "marks", path + " belongs to another user", k_not_our_home};
     if ((info.st_mode & (S_IWGRP | S_IWOTH)) != 0)
       return Finding{Severity::warning, "marks",
-                     "others can write to " + path + ", and so remove marks of --once", "chmod 700 " + path};
+                     "others can write to " + path + ", and so remove marks of --once",
+                     "chmod 700 " + shell_word(path)};
   }
   return std::nullopt;
 }

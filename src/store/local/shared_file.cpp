@@ -3,6 +3,7 @@
 
 #include "store/local/lock_directory.hpp"
 #include "store/local/state_directory.hpp"
+#include "util/shell_word.hpp"
 #include "util/umask.hpp"
 
 #include <fcntl.h>
@@ -79,7 +80,7 @@ std::optional<Finding> SharedFile::examine() const {
     return std::nullopt;
   const auto closed = [&](const std::string& whom, const std::string& remedy) {
     return Finding{Severity::warning, subject_, whom + " can take locks here, but cannot write to " + path_,
-                   remedy + " " + path_};
+                   remedy + " " + shell_word(path_)};
   };
   if ((directory.st_mode & S_IWOTH) != 0) return closed("other users", "chmod a+rw");
   const bool of_group = (directory.st_mode & S_IWGRP) != 0;

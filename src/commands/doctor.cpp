@@ -11,6 +11,7 @@
 #include "util/parked_thread.hpp"
 #include "util/procfs.hpp"
 #include "util/random.hpp"
+#include "util/shell_word.hpp"
 
 #include <algorithm>
 #include <cstring>
@@ -62,12 +63,14 @@ void judge_outages(const Settings& settings, std::vector<Finding>& findings) {
 
 void add_password_warnings(const RawValues& flags, std::vector<Finding>& findings) {
   const auto warn = [&](const std::string& path, const char* other_remedy) {
-    findings.push_back(
-        {Severity::warning, "password", "others can read the password in " + path,
-         "chmod 600 " + path + " if only its owner runs klock, else chgrp it and chmod 640" + other_remedy});
+    const std::string file = shell_word(path);
+    findings.push_back({Severity::warning, "password", "others can read the password in " + path,
+                        "if only its owner runs klock: chmod 600 " + file +
+                            "; else, with a group of all who do: chgrp GROUP " + file + " && chmod 640 " +
+                            file + other_remedy});
   };
   const ExposedPasswords exposed = exposed_passwords(flags);
-  for (const std::string& path : exposed.config_files) warn(path, ", or use the key password-file");
+  for (const std::string& path : exposed.config_files) warn(path, "; or use the key password-file");
   for (const std::string& path : exposed.password_files) warn(path, "");
 }
 

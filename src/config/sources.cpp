@@ -86,9 +86,9 @@ void remark_on_url_password(Settings& settings) {
   const std::string path = config_file_of(settings.url_text);
   settings.url_file = path;
   struct stat status {};
-  if (::stat(path.c_str(), &status) == 0 && (status.st_mode & (S_IRGRP | S_IROTH)) != 0)
+  if (::stat(path.c_str(), &status) == 0 && (status.st_mode & S_IROTH) != 0)
     settings.remarks.push_back("warning: others can read the password in " + path +
-                               "; chmod 600 would hide it");
+                               "; klock doctor tells how to hide it");
 }
 
 Status take_sentinel_password(Settings& settings, SentinelUrl& url, bool by_variable) {

@@ -80,7 +80,7 @@ def test_text_has_a_line_for_each_in_columns(on_redis):
     (eviction,) = (line for line in lines if " eviction " in line)
     assert eviction.split() == ["OK", "eviction", "noeviction"]
     (persistence,) = (line for line in lines if " persistence " in line)
-    assert persistence.startswith("WARNING  ") and "; remedy: appendonly yes" in persistence
+    assert persistence.startswith("WARNING  ") and "; remedy: on the running server: CONFIG SET appendonly yes; " in persistence
 
 
 @pytest.mark.parametrize("options, subject, severity, text", [

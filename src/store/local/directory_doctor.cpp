@@ -5,6 +5,7 @@
 #include "store/local/file_system.hpp"
 #include "util/fd.hpp"
 #include "util/may_access.hpp"
+#include "util/shell_word.hpp"
 
 #include <fcntl.h>
 #include <linux/magic.h>
@@ -94,18 +95,18 @@ Finding judge_missing(const LockDirectory& directory) {
 
 }  // namespace
 
-Finding judge_rights(const struct stat& directory, gid_t group) {
+Finding judge_rights(const struct stat& directory, gid_t group, const std::string& path) {
   const std::string what = "owner " + std::to_string(directory.st_uid) + ", group " +
                            std::to_string(directory.st_gid) + ", mode " + octal(directory.st_mode);
   const bool for_group = (directory.st_mode & S_IWGRP) != 0;
   const bool for_others = (directory.st_mode & S_IWOTH) != 0;
   if (for_others && (directory.st_mode & S_ISVTX) == 0)
     return {Severity::warning, "rights", what + ": everybody can delete the files of locks that are held",
-            "chmod o-w, and use a group for the users who share the locks (chmod 2775)"};
+            "chmod +t " + shell_word(path)};
   if (for_group && !for_others && (directory.st_mode & S_ISGID) == 0 && directory.st_gid != group)
     return {Severity::warning, "rights",
             what + ": our new files there do not get its group, so its members cannot take our locks",
-            "chmod g+s"};
+            "chmod g+s " + shell_word(path)};
   return {Severity::ok, "rights", what};
 }
 
@@ -146,7 +147,7 @@ std::vector<Finding> examine_directory(const LockDirectory& directory) {
     findings.push_back({Severity::danger, "directory",
                         "we may not write to " + path + ": " + std::strerror(errno),
                         "ask its owner, or " + std::string(k_choose_another)});
-  findings.push_back(judge_rights(info, getegid()));
+  findings.push_back(judge_rights(info, getegid(), path));
   findings.push_back(judge_file_system(system));
   if (auto missing = judge_kernel_locks(path)) findings.push_back(*std::move(missing));
   findings.push_back(judge_space(room, geteuid() == 0));

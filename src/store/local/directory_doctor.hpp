@@ -16,7 +16,7 @@ namespace klock {
 std::vector<Finding> examine_directory(const LockDirectory& directory);
 
 // The checks that need only numbers. Pure. `group`: the group of the files that we create.
-Finding judge_rights(const struct stat& directory, gid_t group);
+Finding judge_rights(const struct stat& directory, gid_t group, const std::string& path = "DIR");
 Finding judge_space(const struct statvfs& system, bool root);
 
 }  // namespace klock

@@ -227,12 +227,15 @@ Finding judge_slots(const SlotMap& slots) {
   if (unserved > 0)
     return {Severity::danger, k_subject,
             masters + ", and no master serves " + std::to_string(unserved) + " of the slots",
-            "redis-cli --cluster fix"};
+            "bring back the servers that are missing, then redis-cli --cluster fix " +
+                describe_endpoint(slots.told_by())};
   if (!alone.empty()) {
     std::string names;
     for (const RedisUrl& server : alone) names += (names.empty() ? "" : ", ") + describe_endpoint(server);
     return {Severity::warning, k_subject, masters + ", without a replica: " + names,
-            "redis-cli --cluster add-node"};
+            "bring back its replica, or start an empty server with cluster-enabled yes and add it: redis-cli "
+            "--cluster add-node NEW_HOST:PORT " +
+                describe_endpoint(alone.front()) + " --cluster-slave"};
   }
   return {Severity::ok, k_subject, masters + ", each with a replica, have all slots"};
 }

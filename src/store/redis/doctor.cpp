@@ -7,6 +7,7 @@
 #include "store/redis/failover.hpp"
 #include "store/redis/keys.hpp"
 #include "store/redis/permissions.hpp"
+#include "store/redis/remedy.hpp"
 #include "store/redis/sentinel.hpp"
 #include "store/redis/server_facts.hpp"
 #include "util/random.hpp"
@@ -146,13 +147,19 @@ Io<std::vector<Finding>> examine_cluster(const ClusterUrl& url, Duration ttl, In
   std::vector<Finding> findings = merge_findings(servers);
   findings.push_back(slots ? judge_slots(*slots)
                            : Finding{Severity::unknown, "cluster", "this user may not run CLUSTER SLOTS",
-                                     "ACL SETUSER USER +cluster|slots"});
+                                     grant("+cluster|slots")});
   if (!slots) return findings;
   // Silent hosts must leave time for what is looked at next.
   const Instant now = BootClock::now();
   if (auto strangers = find_strangers(url.nodes, *slots, now + (deadline - now) / 2, interrupt))
     findings.push_back(*std::move(strangers));
   return findings;
+}
+
+const std::string& user_of(const Site& site) {
+  if (const auto* const sentinel = std::get_if<SentinelUrl>(&site)) return sentinel->server.user;
+  if (const auto* const cluster = std::get_if<ClusterUrl>(&site)) return cluster->nodes.front().user;
+  return std::get<RedisUrl>(site).user;
 }
 
 }  // namespace
@@ -174,7 +181,7 @@ Finding judge_round_trips(std::vector<Duration> samples, Duration ttl) {
 }
 
 Finding judge_clock(const std::optional<Contact::Clock>& clock) {
-  if (!clock) return {Severity::unknown, "clock", "this user may not read it", "ACL SETUSER USER +time"};
+  if (!clock) return {Severity::unknown, "clock", "this user may not read it", grant("+time")};
   const Duration apart = clock->ahead < Duration::zero() ? -clock->ahead : clock->ahead;
   const bool ahead = clock->ahead > Duration::zero();
   if (apart - clock->doubt <= k_clock_tolerance)
@@ -185,7 +192,7 @@ Finding judge_clock(const std::optional<Contact::Clock>& clock) {
       fraction(apart, seconds(1), "s") + (ahead ? " ahead of" : " behind") +
           " this host's: leases do not depend on it, but times shown and --min-hold do, and a jump of the "
           "server's clock ends leases",
-      "synchronise both clocks (NTP)"};
+      "synchronise both clocks (NTP); set the server's clock forward only while no job runs"};
 }
 
 std::vector<Finding> merge_findings(const std::vector<ServerFindings>& servers) {
@@ -223,6 +230,7 @@ Io<std::vector<Finding>> examine(const Site& site, const std::string& prefix, Du
   if (cluster == nullptr && findings->size() == 1) return findings;  // a Sentinel: rights do not matter
   KLOCK_TRY(permissions, try_permissions(site, prefix, deadline, interrupt));
   std::move(permissions.begin(), permissions.end(), std::back_inserter(*findings));
+  complete_grants(*findings, user_of(site));
   if (sentinels) {
     findings->push_back(*std::move(sentinels));
     findings->push_back(ask_failover(*sentinel, deadline, interrupt));

@@ -3,6 +3,7 @@
 
 #include "store/redis/keys.hpp"
 #include "store/redis/protocol.hpp"
+#include "store/redis/remedy.hpp"
 #include "util/join.hpp"
 
 #include <algorithm>
@@ -35,6 +36,7 @@ struct Refusals {
   std::vector<std::string> commands;
   std::vector<std::string> keys;
   std::vector<std::string> channels;
+  std::vector<std::string> patterns;  // that cover these keys and channels
   bool any() const { return !unknown.empty() || by_acl(); }
   bool by_acl() const { return !commands.empty() || !keys.empty() || !channels.empty(); }
   void add(const Refusals& others) {
@@ -42,6 +44,7 @@ struct Refusals {
     for (const std::string& command : others.commands) note(commands, command);
     for (const std::string& key : others.keys) note(keys, key);
     for (const std::string& channel : others.channels) note(channels, channel);
+    for (const std::string& pattern : others.patterns) note(patterns, pattern);
   }
 };
 
@@ -55,13 +58,21 @@ Refused refused_in(const std::string& answer) {
   return says("channel") ? Refused::channel : says("key") ? Refused::key : Refused::command;
 }
 
+std::string lower(std::string text) {
+  for (char& c : text)
+    if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
+  return text;
+}
+
 void note_refusal(Refusals& refusals, const Trial& trial, Refused what) {
-  if (what == Refused::unknown)
+  if (what == Refused::unknown) {
     note(refusals.unknown, trial.words[0]);
-  else if (what == Refused::command)
+  } else if (what == Refused::command) {
     note(refusals.commands, trial.words[0]);
-  else
+  } else {
     note(what == Refused::key ? refusals.keys : refusals.channels, trial.touches);
+    note(refusals.patterns, (what == Refused::key ? "~" : "&") + trial.pattern);
+  }
 }
 
 std::string describe(const Refusals& refusals) {
@@ -82,28 +93,32 @@ std::string describe(const Refusals& refusals) {
   return text;
 }
 
-std::string lower(std::string text) {
-  for (char& c : text)
-    if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
-  return text;
-}
-
-// "{klock:NAME}:holders" -> "{klock:*": the same for every name.
-std::string pattern_of(const std::string& shown) {
-  const auto at = shown.find(k_name);
-  return at == std::string::npos ? shown : shown.substr(0, at) + "*";
-}
-
-std::string remedy_for(const Refusals& refusals) {
+// `incomplete`: see hides_patterns().
+std::string remedy_for(const Refusals& refusals, bool incomplete) {
   if (!refusals.by_acl()) return k_missing_command_hint;
   std::vector<std::string> rights;
-  for (const std::string& command : refusals.commands) note(rights, " +" + lower(command));
-  for (const std::string& key : refusals.keys) note(rights, " ~" + pattern_of(key));
-  for (const std::string& channel : refusals.channels) note(rights, " &" + pattern_of(channel));
-  std::string text = "ACL SETUSER USER";
-  for (const std::string& right : rights) text += right;
-  if (!refusals.unknown.empty()) text += std::string("; ") + k_missing_command_hint;
-  return text;
+  for (const std::string& command : refusals.commands) {
+    rights.push_back(command == "PUBSUB" ? "+pubsub|numsub" : "+" + lower(command));
+    if (command == "HINCRBY") rights.emplace_back("+hsetnx");  // it has no form without an effect to try
+  }
+  rights.insert(rights.end(), refusals.patterns.begin(), refusals.patterns.end());
+  std::string text = refusals.unknown.empty() ? "" : std::string(k_missing_command_hint) + "; ";
+  // The patterns cannot be added just in case: the server rejects them for a user who has all keys.
+  if (incomplete) text += "do this, and run klock doctor again to check the keys and channels: ";
+  return text + grant(join(rights, " "));
+}
+
+// Whether the rights to one of the keys or channels of `need` are unknown, as all commands on it are refused.
+bool hides_patterns(Need need, const std::vector<Trial>& trials, const std::vector<Reply>& replies) {
+  std::vector<std::string> tested;
+  for (std::size_t i = 0; i < trials.size() && i < replies.size(); ++i) {
+    const bool reached =
+        !replies[i].is_error() || !forbids(replies[i].text) || refused_in(replies[i].text) >= Refused::key;
+    if (reached) note(tested, trials[i].touches);
+  }
+  return std::any_of(trials.begin(), trials.end(), [&](const Trial& trial) {
+    return trial.need == need && !trial.touches.empty() && !has(tested, trial.touches);
+  });
 }
 
 constexpr const char* k_not_woken = "waiters are not woken but look again four times a second";
@@ -144,7 +159,9 @@ class Trials {
   void add(Need need, const std::string& touches, std::vector<std::string> words) {
     const std::vector<std::string_view> common = shown_.common();
     const bool on_common = std::find(common.begin(), common.end(), touches) != common.end();
-    all_.push_back({need, std::move(words), touches, on_common});
+    // "{klock:NAME}:holders" needs "{klock:*", and the keys of the prefix, which come and go, "{klock:}:*".
+    const std::size_t end = on_common ? touches.rfind("}:") + 2 : touches.rfind(k_name);
+    all_.push_back({need, std::move(words), touches, on_common, acl_pattern(touches.substr(0, end))});
   }
   void try_keys();
   void try_locks();
@@ -195,6 +212,7 @@ void Trials::try_what_tells() {
 
   add(Need::log, shown_.events, {"EVALSHA", k_no_script, "1", keys_.events});
   add(Need::log, shown_.events, {"XADD", keys_.events, "MAXLEN", "doctor", "*", "a", "b"});  // no number
+  add(Need::log, shown_.events, {"XREVRANGE", keys_.events, "0", "0"});
   add(Need::log, shown_.groups, {"EVALSHA", k_no_script, "1", keys_.groups});
   add(Need::log, shown_.other_stats, {"EVALSHA", k_no_script, "1", keys_.other_stats});
   add(Need::log, shown_.other_stats, {"HINCRBY", keys_.other_stats, "doctor", "x"});  // likewise
@@ -270,7 +288,8 @@ std::vector<Finding> judge_permissions(const std::vector<Trial>& trials, const s
       findings.push_back({Severity::warning, index ? "index" : "log",
                           "the key " + trial.touches + " is in use for something else: klock " +
                               (index ? "list" : "log") + " does not work",
-                          "rename that key, or choose another --prefix"});
+                          "have the program that owns the key rename it, or choose another --prefix on all "
+                          "hosts at once, which leaves the marks of --once behind"});
     }
   }
   // Either the scripts with all that they use, or transactions.
@@ -285,7 +304,8 @@ std::vector<Finding> judge_permissions(const std::vector<Trial>& trials, const s
     findings.push_back({Severity::ok, "permissions", "all that locks need"});
   for (const auto& [need, severity, subject, consequence] : k_consequences)
     if (of(need).any())
-      findings.push_back({severity, subject, describe(of(need)) + ": " + consequence, remedy_for(of(need))});
+      findings.push_back({severity, subject, describe(of(need)) + ": " + consequence,
+                          remedy_for(of(need), hides_patterns(need, trials, replies))});
   return findings;
 }
 

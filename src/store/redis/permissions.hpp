@@ -31,6 +31,7 @@ struct Trial {
   std::vector<std::string> words;
   std::string touches;         // the key or channel, as people know it: "{klock:NAME}:holders"; empty: none
   bool on_common_key = false;  // one of the prefix, which lies in another slot of a Cluster than the lock's
+  std::string pattern = {};    // for ACL SETUSER: it covers `touches` for every name
 };
 
 // `name` is a lock name that nobody uses. To be sent in this order, as the last commands of a connection:

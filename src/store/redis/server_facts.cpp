@@ -3,6 +3,7 @@
 
 #include "config/duration.hpp"
 #include "store/redis/protocol.hpp"
+#include "store/redis/remedy.hpp"
 #include "util/number.hpp"
 
 #include <algorithm>
@@ -18,7 +19,8 @@ constexpr std::int64_t k_least_major = 5;
 constexpr int k_full_percent = 90;
 // Replicas report once a second, in whole seconds: less says nothing.
 constexpr Duration k_least_lag = std::chrono::seconds(2);
-constexpr int k_most_replicas = 100;  // that are looked at
+constexpr std::int64_t k_default_max_lag = 10;  // seconds
+constexpr int k_most_replicas = 100;            // that are looked at
 
 using Number = std::optional<std::int64_t>;
 using Text = std::optional<std::string>;
@@ -66,12 +68,19 @@ bool syncs_always(const ServerFacts& facts) {
 Finding judge_append_only_file(const ServerFacts& facts) {
   const std::string sync = facts.setting("appendfsync").value_or("");
   std::string what = "append-only file";
+  const bool is_unwritten = facts.info("aof_rewrite_in_progress") == "1" ||
+                            facts.info("aof_rewrite_scheduled") == "1" ||
+                            facts.info("aof_last_bgrewrite_status") == "err";
+  if (is_unwritten && facts.info_number("aof_base_size") == 0)
+    return {Severity::warning, "persistence",
+            "the first " + what + " is not complete: a restart with appendonly yes would empty the server",
+            std::string(k_await_rewrite) + "; the server's log tells of a failure"};
   if (sync == "no")
     return {Severity::warning, "persistence",
             what +
                 ", synced only when the kernel decides to: a crash of its host may lose the last half minute "
                 "of locks",
-            "appendfsync everysec, or always"};
+            change_config(facts, {{"appendfsync", "everysec"}})};
   if (sync == "always") what += ", synced with every write";
   if (sync == "everysec")
     what += ", synced every second: a crash of its host may lose the last second of locks";
@@ -96,7 +105,9 @@ Finding judge_persistence(const ServerFacts& facts) {
   if (auto failed = judge_failed_writes(facts)) return *std::move(failed);
   if (has_append_only_file(facts)) return judge_append_only_file(facts);
   if (!facts.info("aof_enabled") && !facts.setting("appendonly")) return facts.unknown("persistence");
-  const char* remedy = "appendonly yes";
+  std::vector<ConfigChange> changes{{"appendonly", "yes"}};
+  if (facts.setting("appendfsync") == "no") changes.push_back({"appendfsync", "everysec"});
+  const std::string remedy = change_config(facts, changes);
   const Text save = facts.setting("save");
   if (save && !save->empty())
     return {Severity::warning, "persistence",
@@ -110,12 +121,28 @@ Number most_memory(const ServerFacts& facts) {
   return told ? told : facts.setting_number("maxmemory");
 }
 
+// Divides first: the server's numbers are untrusted, and a product could overflow.
+bool is_full(std::int64_t used, std::int64_t limit) {
+  return limit > 0 && used > limit / 100 * k_full_percent;
+}
+
+// Without eviction a full server refuses the writes of all its clients, and a cache is meant to be full.
+std::string stop_eviction(const ServerFacts& facts) {
+  std::string change = change_config(facts, {{"maxmemory-policy", "noeviction"}});
+  if (most_memory(facts) == 0) return change;
+  const std::string move = "move the locks to a server of their own, see klock-doctor(1)";
+  const bool is_cache = facts.info_number("evicted_keys").value_or(0) > 0 ||
+                        is_full(facts.info_number("used_memory").value_or(0), most_memory(facts).value_or(0));
+  if (is_cache) return move + "; with noeviction this server would refuse the writes of all its clients";
+  return move + "; or, if no client relies on eviction (a full server then refuses writes), " + change;
+}
+
 Finding judge_eviction(const ServerFacts& facts) {
   const Text told = facts.info("maxmemory_policy");
   const Text policy = told ? told : facts.setting("maxmemory-policy");
   if (!policy) return facts.unknown("eviction");
   if (*policy == "noeviction") return {Severity::ok, "eviction", *policy};
-  const char* remedy = "maxmemory-policy noeviction, or a separate server for the locks";
+  const std::string remedy = stop_eviction(facts);
   if (most_memory(facts) == 0)
     return {Severity::warning, "eviction",
             *policy +
@@ -137,10 +164,14 @@ Finding judge_memory(const ServerFacts& facts) {
   std::string what = human_bytes(*used);
   if (limit > 0) what += " of " + human_bytes(limit);
   what += *most > 0 ? " (maxmemory)" : ", maxmemory not set";
-  // Divide first: the server's numbers are untrusted, and a product could overflow.
-  if (limit <= 0 || *used <= limit / 100 * k_full_percent) return {Severity::ok, "memory", what};
+  if (!is_full(*used, limit)) return {Severity::ok, "memory", what};
+  // A snapshot may need as much memory again as the data.
+  const std::int64_t wanted_mib = (*used >> 20) * 3 / 2 + 2;
+  const bool fits = *most > 0 && wanted_mib <= (system.value_or(0) >> 20) / 2;
   return {Severity::warning, "memory", what + ": a full server refuses new locks",
-          "raise maxmemory, or make room there"};
+          fits ? "if its host or container has the memory, " +
+                     change_config(facts, {{"maxmemory", std::to_string(wanted_mib) + "mb"}})
+               : "give its host more memory, or have its clients store less"};
 }
 
 Finding judge_role(const ServerFacts& facts) {
@@ -205,6 +236,31 @@ bool scripts_ignore_min_replicas(const ServerFacts& facts) {
   return version[0] > 0 && version < std::array{6, 2, 7};
 }
 
+// The replicas that would count for min-replicas-to-write now.
+std::int64_t good_replicas(const ServerFacts& facts) {
+  std::int64_t good = 0;
+  for (int i = 0; i < k_most_replicas; ++i) {
+    const std::string replica = facts.info("slave" + std::to_string(i)).value_or("");
+    const Number lag = ServerFacts::number(field(replica, "lag"));
+    if (field(replica, "state") == "online" && lag && *lag <= k_default_max_lag) ++good;
+  }
+  return good;
+}
+
+// After a failover one replica is the master, so the setting needs a spare one.
+std::string require_replicas(const ServerFacts& facts, std::int64_t least) {
+  const std::int64_t wanted = std::clamp<std::int64_t>(least, 1, k_most_replicas);
+  if (good_replicas(facts) <= wanted)
+    return "add replicas until " + std::to_string(wanted + 1) +
+           " are in sync, and run klock doctor again; with fewer, the setting would stop all writes when one "
+           "server fails";
+  std::vector<ConfigChange> changes;
+  if (facts.setting_number("min-replicas-max-lag") == 0)
+    changes.push_back({"min-replicas-max-lag", std::to_string(k_default_max_lag)});
+  if (least == 0) changes.push_back({"min-replicas-to-write", "1"});
+  return "if a replica may become the master, " + change_config(facts, changes);
+}
+
 Finding judge_min_replicas(const ServerFacts& facts) {
   const Number count = facts.info_number("connected_slaves");
   const Number least = facts.setting_number("min-replicas-to-write");
@@ -212,7 +268,10 @@ Finding judge_min_replicas(const ServerFacts& facts) {
   const std::string what = "min-replicas-to-write " + std::to_string(*least);
   if (*least > 0 && facts.setting_number("min-replicas-max-lag") == 0)
     return {Severity::warning, "min-replicas", what + ", which min-replicas-max-lag 0 turns off",
-            "min-replicas-max-lag 10"};
+            require_replicas(facts, *least)};
+  if (*least == 0 && facts.mode() == "cluster")
+    return {Severity::ok, "min-replicas",
+            what + ": a master that is cut off stops after cluster-node-timeout"};
   // One that lags does not count.
   const bool too_few = *least > facts.info_number("min_slaves_good_slaves").value_or(*count);
   if ((*least > 0 || *count > 0) && scripts_ignore_min_replicas(facts))
@@ -220,8 +279,7 @@ Finding judge_min_replicas(const ServerFacts& facts) {
             what + (too_few ? ", and there are fewer" : "") +
                 ": before Redis 6.2.7 it does not apply to scripts, so a master that is cut off may go on "
                 "giving locks to other programs and to an older klock; this klock takes none there",
-            std::string("upgrade the server to 6.2.7 or later") +
-                (*least == 0 ? ", and min-replicas-to-write 1" : "")};
+            "upgrade the server to 6.2.7 or later, and run klock doctor again"};
   if (too_few)
     return {Severity::danger, "min-replicas", what + ", and there are fewer: the server refuses to write",
             "bring the replicas back"};
@@ -231,7 +289,7 @@ Finding judge_min_replicas(const ServerFacts& facts) {
               ": a master that is cut off from its replicas keeps granting locks, and the next master grants "
               "them "
               "again",
-          "min-replicas-to-write 1, min-replicas-max-lag 10, if a replica may become the master"};
+          require_replicas(facts, *least)};
 }
 
 Finding judge_restart(const ServerFacts& facts, Duration ttl) {
@@ -270,7 +328,11 @@ Finding ServerFacts::unknown(std::string subject, const std::string& command) co
   const auto allowed = allowed_.find(command);
   if (allowed == allowed_.end())
     return {Severity::unknown, std::move(subject), "this user may not read it",
-            command == "INFO" ? "ACL SETUSER USER +info" : "ACL SETUSER USER +info +config|get"};
+            command == "INFO"
+                ? grant("+info")
+                : "run klock doctor as an administrator; or, if this user may know the server's "
+                  "passwords, " +
+                      grant("+info +config|get")};
   if (!allowed->second) return without_command(std::move(subject), command);
   return {Severity::unknown, std::move(subject),
           "the server's answer to " + command + " does not include it"};

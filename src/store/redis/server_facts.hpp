@@ -23,6 +23,8 @@ class ServerFacts {
   // Records that no ACL forbids `command` ("INFO" or "CONFIG"), so that more rights would not help. `works`:
   // the server has the command.
   void note_allowed(const std::string& command, bool works) { allowed_[command] = works; }
+  // Whether `command` has turned out to be renamed or disabled.
+  bool lacks(const std::string& command) const { return allowed_.contains(command) && !allowed_.at(command); }
   // The finding for a subject whose facts `command` did not bring.
   Finding unknown(std::string subject, const std::string& command = "INFO") const;
   // "standalone", "cluster" or "sentinel".

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "store/redlock/doctor.hpp"
 
+#include "store/redis/remedy.hpp"
 #include "store/redlock/ballot.hpp"
 
 #include <algorithm>
@@ -22,7 +23,9 @@ std::vector<Finding> explain_restart(std::vector<Finding> findings) {
       finding.severity = Severity::danger;
       finding.what += ", and it votes for others meanwhile, so two clients may each get a majority";
       finding.remedy =
-          "after a restart keep it stopped for one lease, or make it save every write (appendfsync always)";
+          "after a restart keep it stopped for one lease, or make it save every write, which slows all its "
+          "clients; " +
+          redis::change_config({}, {{"appendonly", "yes"}, {"appendfsync", "always"}});
     } else if (finding.subject == "persistence") {
       finding.what += "; start it again only after one lease";
     }

@@ -19,13 +19,13 @@ jobs:
     runs-on: ${{ matrix.runner }}
     container: debian:12
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: packaging/install-packages build
       - run: apt-get -q -y install --no-install-recommends file rpm
       - run: packaging/make-packages build/packages
       - name: The tag names this version
         run: test "$(build/release/klock --version)" = "klock ${GITHUB_REF_NAME#v}"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: packages-${{ matrix.runner }}
           path: build/packages/klock*
@@ -39,8 +39,8 @@ jobs:
         image: ["debian:12", "fedora:latest", "alpine:latest"]
     runs-on: ${{ matrix.runner }}
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/download-artifact@v4
+      - uses: actions/checkout@v7
+      - uses: actions/download-artifact@v8
         with:
           name: packages-${{ matrix.runner }}
           path: build/packages
@@ -53,7 +53,7 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           merge-multiple: true
       - run: sha256sum klock* >SHA256SUMS

@@ -80,13 +80,12 @@ _klock_names() {
   done < <("$klock_command" "${klock_globals[@]}" list --names --store-timeout 1s 2>/dev/null)
 }
 
-# readline splits words at ':' and '=' and replaces only the last piece: leave out the text before it.
+# readline splits words at ':', '=' and '@' and replaces only the last piece: leave out the text before it.
 _klock_trim() {
-  local current=$1 breaks="" i head
-  [[ $COMP_WORDBREAKS == *:* ]] && breaks+=":"
-  [[ $COMP_WORDBREAKS == *=* ]] && breaks+="="
+  local current=$1 breaks=${COMP_WORDBREAKS//[^:=@]/} i head
   [[ -n $breaks ]] || return 0
   head=${current%"${current##*["$breaks"]}"}
+  head=${head%@} # this one belongs to the last piece
   for i in "${!COMPREPLY[@]}"; do
     COMPREPLY[i]=${COMPREPLY[i]#"$head"}
   done
@@ -123,12 +122,12 @@ _klock_command() {
   fi
 }
 
-# Joins what readline split at ':' and '=' again. Sets words, and starts: the index in COMP_WORDS of each.
+# Joins what readline split at ':', '=' and '@' again. Sets words, and starts: the index in COMP_WORDS of each.
 _klock_words() {
   local i joined=0 word
   for ((i = 0; i <= COMP_CWORD; i++)); do
     word=${COMP_WORDS[i]}
-    if ((joined > 0 && i > 1)) && [[ $word == [:=]* || ${COMP_WORDS[i - 1]} == *[:=] ]] &&
+    if ((joined > 0 && i > 1)) && [[ $word == [:=@]* || ${COMP_WORDS[i - 1]} == *[:=@] ]] &&
       _klock_adjacent "$i"; then
       words[joined - 1]+=$word
     else

@@ -144,6 +144,21 @@ def check_quotes_and_expansions(found, env):
         expect(found, "bash", line, ask_bash(line, env), {"nightly", "night:a"})
 
 
+def check_in_readline(found, env):
+    """A real Tab, as only readline knows which part of a word it replaces."""
+    shell = pexpect.spawn("bash", ["--norc", "-i"], env={**env, "PS1": "READY> "}, encoding="utf-8", timeout=30)
+    try:
+        shell.sendline(f"source {COMPLETIONS}/klock.bash")
+        for hosts in ("-s", "-u"):  # whether '@' splits words
+            shell.sendline(f"shopt {hosts} hostcomplete")
+            for typed in ("back", "backup@", "backup@d", "backup@db1:", "backup@db1:f"):
+                shell.sendline(f"klock status {typed}\t\x01printf '<%s>' \x05; echo END$?")
+                shell.expect(r"<status><(.*)>END0")
+                expect(found, "bash", f"klock status {typed}", {shell.match[1]}, {"backup@db1:full"})
+    finally:
+        shell.close(force=True)
+
+
 def check_printed(found):
     for shell, file in FILES.items():
         printed = subprocess.run([KLOCK, "completion", shell], capture_output=True, timeout=30).stdout
@@ -160,7 +175,7 @@ def main():
         env = environment(f"local:{scratch}/locks", scratch)
         holders = []
         try:
-            for name in ("nightly", "night:a"):
+            for name in ("nightly", "night:a", "backup@db1:full"):
                 holder = subprocess.Popen(
                     [KLOCK, "run", name, "--", "sh", "-c", "echo held; exec sleep 300"],
                     env=env, stdout=subprocess.PIPE, text=True,
@@ -170,6 +185,7 @@ def main():
             check_options(found, env)
             check_words(found, env)
             check_quotes_and_expansions(found, env)
+            check_in_readline(found, env)
             check_what_the_line_says(found, env)
         finally:
             for holder in holders:

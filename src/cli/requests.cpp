@@ -7,10 +7,12 @@
 #include "config/duration.hpp"
 #include "config/moment.hpp"
 #include "config/value_forms.hpp"
+#include "output/message.hpp"
 #include "output/shell_quote.hpp"
 #include "util/wall_time.hpp"
 
 #include <algorithm>
+#include <cctype>
 
 namespace klock {
 namespace {
@@ -75,8 +77,14 @@ Status add_period(const ParsedWords& words, LogRequest& request) {
     const auto moment = parse_moment(*text, now, request.since_ms);
     if (!moment) return usage_error("--" + name + ": " + a_time().refusal(*text));
     // Without quotes the time of day would become the NAME, and the log would seem to be empty.
-    if (const std::string both = *text + " " + request.pattern; parse_moment(both, now))
-      return usage_error("put date and time in quotes: --" + name + " '" + both + "'");
+    if (const std::string both = *text + " " + request.pattern; parse_moment(both, now)) {
+      const std::string advice = "put date and time in quotes: --" + name + " '" + both + "'";
+      // In `--since 2 hours` the last word may really be the name of a lock.
+      const bool is_word = std::isalpha(static_cast<unsigned char>(request.pattern[0])) != 0;
+      if (!is_word || request.pattern == "UTC") return usage_error(advice);
+      if (request.pattern.size() > 1)
+        Messenger(0).usage("'" + request.pattern + "' is taken as the NAME; if it is not, " + advice);
+    }
     if (name == "since")
       request.since_ms = std::max<std::int64_t>(moment->first_ms, 0);
     else

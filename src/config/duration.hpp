@@ -9,9 +9,11 @@
 
 namespace klock {
 
-// "500ms", "15s", "2m", "1h", "1d"; a bare number is seconds; fractions allowed ("1.5h"); 0 to 365 d.
-// Several units go from large to small ("1h30m"). No sign, no spaces, no exponent. nullopt: not a duration.
-std::optional<Duration> parse_duration(std::string_view text);
+inline constexpr Duration k_longest_duration = std::chrono::hours(365 * 24);
+
+// A duration as klock(1), "Durations", describes it: "15", "1.5h", "1h 30min", "PT5M", "00:05:00". No sign,
+// no exponent. nullopt: not a duration, or longer than `limit`, which may be up to 100 years.
+std::optional<Duration> parse_duration(std::string_view text, Duration limit = k_longest_duration);
 
 // The shortest exact form ("15s", "1.5s", "200ms"), for messages.
 std::string format_duration(Duration value);

@@ -2,6 +2,7 @@
 #include "config/moment.hpp"
 
 #include "config/duration.hpp"
+#include "config/nearest.hpp"
 #include "util/number.hpp"
 
 #include <time.h>
@@ -13,7 +14,9 @@
 namespace klock {
 namespace {
 
-// The functions below advance `text` past what they have read.
+constexpr Duration k_farthest = std::chrono::hours(100 * 365 * 24);
+
+// The functions below advance `text`, which is in lower case, past what they have read.
 bool skip_over(std::string_view& text, std::string_view start) {
   if (!text.starts_with(start)) return false;
   text.remove_prefix(start.size());
@@ -42,8 +45,9 @@ bool take_date(std::string_view& text, tm& day) {
   int year = 0;
   int month = 0;
   int number = 0;
-  if (!take_field(rest, 4, 9999, year) || !skip_over(rest, "-") || !take_field(rest, 2, 12, month) ||
-      !skip_over(rest, "-") || !take_field(rest, 2, 31, number) ||
+  const char* const between = text.substr(std::min<std::size_t>(text.size(), 4)).starts_with('/') ? "/" : "-";
+  if (!take_field(rest, 4, 9999, year) || !skip_over(rest, between) || !take_field(rest, 2, 12, month) ||
+      !skip_over(rest, between) || !take_field(rest, 2, 31, number) ||
       !(std::chrono::year(year) / month / number).ok())
     return false;
   day.tm_year = year - 1900;
@@ -66,7 +70,7 @@ struct TimeOfDay {
 bool take_zone(std::string_view& text, TimeOfDay& time) {
   time.is_local = false;
   skip_over(text, " ");
-  if (skip_over(text, "Z") || skip_over(text, "UTC")) return true;
+  if (skip_over(text, "z") || skip_over(text, "utc")) return true;
   const bool west = skip_over(text, "-");
   int hours = 0;
   int minutes = 0;
@@ -113,20 +117,80 @@ Moment moment_at(tm day, const TimeOfDay& time) {
           std::max(one, other) * 1000 + time.within_second.last_ms};
 }
 
+// A time or a date without separators gets them: "0300" -> "03:00", "20261227t030000z" ->
+// "2026-12-27 03:00:00z". Other text stays as it is, and so does a number that may be meant as seconds.
+std::string with_separators(std::string_view text) {
+  std::string result;
+  const std::size_t digits = count_digits(text);
+  // No day has the number 00, and whole hours in seconds end in it.
+  if ((digits == 8 || digits == 12 || digits == 14) && text.starts_with("20") && text.substr(6, 2) != "00") {
+    result.append(text.substr(0, 4))
+        .append("-")
+        .append(text.substr(4, 2))
+        .append("-")
+        .append(text.substr(6, 2));
+    text.remove_prefix(8);
+    if (text.empty()) return result;
+    result += ' ';
+    if (!skip_over(text, "t")) skip_over(text, " ");
+  } else if (!text.starts_with('0') || digits != text.size()) {
+    return std::string(text);
+  }
+  const std::size_t clock = count_digits(text);
+  if (clock != 4 && clock != 6) return result.append(text);
+  result.append(text.substr(0, 2));
+  for (std::size_t at = 2; at < clock; at += 2) result.append(":").append(text.substr(at, 2));
+  return result.append(text.substr(clock));
+}
+
+// "@SECONDS[.FRACTION]" since 1970; also ten digits alone, or thirteen for milliseconds.
+std::optional<Moment> since_1970(std::string_view text) {
+  const bool marked = skip_over(text, "@");
+  const std::size_t digits = count_digits(text);
+  const auto number = to_number<std::int64_t>(text.substr(0, digits));
+  if (number && digits == 13 && digits == text.size()) return Moment{*number, *number};
+  if (!number || digits > 11 || (!marked && digits != 10)) return std::nullopt;
+  text.remove_prefix(digits);
+  if (text.empty()) return Moment{*number * 1000, *number * 1000 + 999};
+  if (!skip_over(text, ".") || text.empty() || count_digits(text) != text.size()) return std::nullopt;
+  const std::int64_t ms = *number * 1000 + leading_number<int>((std::string(text) + "00").substr(0, 3));
+  return Moment{ms, ms};
+}
+
+// How long ago: "1h", "1 hour ago", "-1h", "now-1h"; negative for "+1h".
+std::optional<Duration> time_ago(std::string_view text) {
+  const std::string lower = usual_spelling(text);
+  if (lower == "now") return Duration::zero();
+  if (lower.starts_with("now-") || lower.starts_with("now+")) text.remove_prefix(3);
+  const bool ahead = skip_over(text, "+");
+  if (!ahead && !skip_over(text, "-") && lower.ends_with(" ago")) text.remove_suffix(4);
+  // "22:00:05" is a time of day, and "22.30" is meant as one, or as a date.
+  const bool is_number = text.find_first_not_of("0123456789.") == std::string_view::npos;
+  if ((text.size() == lower.size() && text.find(':') != std::string_view::npos) ||
+      (is_number && text.size() == 5 && text[2] == '.'))
+    return std::nullopt;
+  const auto length = parse_duration(text, is_number ? k_longest_duration : k_farthest);
+  return length && ahead ? std::optional(-*length) : length;
+}
+
 }  // namespace
 
-std::optional<Moment> parse_moment(std::string_view text, std::int64_t now_ms, std::int64_t after_ms) {
-  if (const auto ago = parse_duration(text == "now" ? "0" : text)) {
+std::optional<Moment> parse_moment(std::string_view typed, std::int64_t now_ms, std::int64_t after_ms) {
+  const std::string lower = usual_spelling(typed);
+  const std::string separated = with_separators(lower);
+  if (const auto moment = since_1970(typed)) return moment;
+  if (const auto ago = separated == lower ? time_ago(typed) : std::nullopt) {
     const std::int64_t then = now_ms - std::chrono::ceil<std::chrono::milliseconds>(*ago).count();
     return Moment{then, then};
   }
+  std::string_view text = separated;
   const auto now = static_cast<time_t>(now_ms / 1000);
   tm day{};
   if (!::localtime_r(&now, &day)) return std::nullopt;
   TimeOfDay time;
   const bool has_date = take_date(text, day);
   if (has_date && text.empty()) return moment_at(day, time);
-  if (has_date && !skip_over(text, " ") && !skip_over(text, "T")) return std::nullopt;
+  if (has_date && !skip_over(text, " ") && !skip_over(text, "t")) return std::nullopt;
   if (!take_time(text, time) || !text.empty()) return std::nullopt;
   if (has_date) return moment_at(day, time);
 

@@ -17,6 +17,6 @@ struct Moment {
 // Parses a time as klock-log(1), "Times", describes it. A time of day without a date is the latest one up to
 // `now_ms`; but it is today's if yesterday's would not be after `after_ms`. nullopt: not a time.
 // Blocking: reads the time zone's file.
-std::optional<Moment> parse_moment(std::string_view text, std::int64_t now_ms, std::int64_t after_ms = 0);
+std::optional<Moment> parse_moment(std::string_view typed, std::int64_t now_ms, std::int64_t after_ms = 0);
 
 }  // namespace klock

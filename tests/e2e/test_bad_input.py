@@ -25,7 +25,7 @@ BAD_COMMAND_LINES = {
     "wait that is empty": ["run", "-w", "", "n", "true"],
     "wait with an exponent": ["run", "-w", "1e3", "n", "true"],
     "wait that is not a number": ["run", "-w", "nan", "n", "true"],
-    "wait with a space": ["run", "-w", "5 s", "n", "true"],
+    "wait with a space": ["run", "-w", "1 5", "n", "true"],
     "wait over a year": ["run", "-w", "366d", "n", "true"],
     "wait beyond all numbers": ["run", "-w", "99999999999999999999s", "n", "true"],
     "both -n and -w": ["run", "-n", "-w", "5", "n", "true"],

@@ -39,8 +39,18 @@ TEST(ParseDuration, CombinesUnitsFromLargeToSmall) {
   EXPECT_EQ(parse_duration("12m04s"), 724s);
   EXPECT_EQ(parse_duration("2d00h"), 48h);
   EXPECT_EQ(parse_duration("1d1h1m1.5s1ms"), 25h + 61'501ms);
-  for (const char* text : {"1h30", "1h1h", "1h 30m", "1hm", "h30m", "1h-5m", "365d1ms"})
+  for (const char* text : {"1h30", "1h1h", "1h 30", "1hm", "h30m", "1h-5m", "365d1ms"})
     EXPECT_EQ(parse_duration(text), std::nullopt) << text;
+}
+
+TEST(ParseDuration, ReadsTheFormsOfOtherPrograms) {
+  for (const char* text : {"90min", "1h 30m", "1 hour 30 minutes", "1H30m", "5400 sec", "PT1H30M", "pt1,5h",
+                           "P0DT90M", "1:30:00", "01:30:00.0"})
+    EXPECT_EQ(parse_duration(text), 90min) << text;
+  for (const char* text : {"1w", "P1W", "7 Days", "168:00:00"})
+    EXPECT_EQ(parse_duration(text), 7 * k_day) << text;
+  EXPECT_EQ(parse_duration("P1M"), 2'629'800s);
+  EXPECT_EQ(parse_duration("1min 500us"), 60s + 500us);
 }
 
 TEST(ParseDuration, StopsAt365Days) {
@@ -56,9 +66,11 @@ TEST(ParseDuration, StopsAt365Days) {
 
 TEST(ParseDuration, RefusesNonsense) {
   for (const char* text :
-       {"",     " ",   "-1",   "-0",   "+1",    "5 s",  " 5",   "5 ",    "1e3",  "nan", "inf",
-        "5x",   "s",   "ms",   ".",    ".s",    "5.",   "5.s",  "1.2.3", "5ss",  "5S",  "5M",
-        "5min", "5us", "0x10", "1,5s", "30s5m", "five", "5s\n", "٥",     "1_000"})
+       {"",      " ",     "-1",      "-0",     "+1",       " 5",       "5 ",     "5s ",   " 5s",
+        "1e3",   "nan",   "inf",     "5x",     "s",        "ms",       ".",      ".s",    "5.",
+        "5.s",   "1.2.3", "5ss",     "5M",     "1 5s",     "0x10",     "1,5s",   "30s5m", "five",
+        "5s\n",  "٥",     "1_000",   "P",      "PT",       "PT5",      "P5H",    "PT1D",  "P1TS",
+        "PT5MS", "05:00", "0:60:00", "0:05:0", "0:05:001", "0:05:00m", ":05:00", "1y"})
     EXPECT_EQ(parse_duration(text), std::nullopt) << "'" << text << "'";
   EXPECT_EQ(parse_duration(std::string_view("5\0s", 3)), std::nullopt);
   EXPECT_EQ(parse_duration(std::string_view("5s\0", 3)), std::nullopt);
@@ -66,7 +78,7 @@ TEST(ParseDuration, RefusesNonsense) {
 
 TEST(ParseDuration, StaysInRangeWhateverIsGiven) {
   std::mt19937 random(1);
-  constexpr std::string_view k_letters = "0123456789..dhmsx-+ e";
+  constexpr std::string_view k_letters = "0123456789..dhmsx-+ ePTwy:";
   for (int i = 0; i < 200'000; ++i) {
     std::string text(random() % 12, ' ');
     for (char& c : text) c = k_letters[random() % k_letters.size()];

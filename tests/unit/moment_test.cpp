@@ -52,6 +52,25 @@ TEST_F(MomentTest, DaysAndDurations) {
   EXPECT_EQ(first("2026-12-23T10:00+05:30"), "2026-12-23 05:30:00");
 }
 
+TEST_F(MomentTest, ReadsTheFormsOfOtherPrograms) {
+  for (const char* text :
+       {"1 hour ago", "-1h", "now-1h", "PT1H", "-01:00:00", "@1798765200", "@1798765200.5", "1798765200",
+        "1798765200000", "Today 02:00", "2027/01/01 02:00", "2027-01-01t01:00z"})
+    EXPECT_EQ(first(text), "2027-01-01 02:00:00") << text;
+  EXPECT_EQ(first("+1h"), "2027-01-01 04:00:00");
+  EXPECT_EQ(first("400d"), "2025-11-27 03:00:00");
+}
+
+TEST_F(MomentTest, ANumberIsSecondsUnlessItCanOnlyBeATimeOrADate) {
+  for (const char* text : {"3600", "0200", "020000", "202701010200", "20270101020000", "20270101T010000Z"})
+    EXPECT_EQ(first(text), "2027-01-01 02:00:00") << text;
+  EXPECT_EQ(first("20261227"), "2026-12-27 00:00:00");
+  EXPECT_EQ(first("1200"), "2027-01-01 02:40:00");
+  EXPECT_EQ(first("20736000"), first("240d"));
+  for (const char* text : {"0975", "20261327", "22.30", "99999999"})
+    EXPECT_FALSE(parse_moment(text, now_)) << text;
+}
+
 TEST_F(MomentTest, SomeTimesLast) {
   EXPECT_EQ(length("2026-12-23 22:00"), 0);
   EXPECT_EQ(length("2026-12-23 22:00:05"), 999);

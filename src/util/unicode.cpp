@@ -45,6 +45,12 @@ std::size_t length_after(unsigned char lead) {
   return lead >= 0xf0 ? 4 : lead >= 0xe0 ? 3 : 2;
 }
 
+bool is_mark(char32_t code) {
+  const auto category = properties_of(code).category;
+  return category == UTF8PROC_CATEGORY_MN || category == UTF8PROC_CATEGORY_MC ||
+         category == UTF8PROC_CATEGORY_ME;
+}
+
 // NFC of valid UTF-8.
 std::string composed(const std::string& text) {
   utf8proc_uint8_t* bytes = nullptr;
@@ -100,12 +106,19 @@ std::string normal_spelling(std::string_view text) {
   if (std::all_of(text.begin(), text.end(), is_ascii)) return std::string(text);
   // This Korean vowel composes with nothing, but libutf8proc 2.8 swallows it after a syllable.
   constexpr char32_t k_swallowed = 0x11a7;
+  // The time to sort the marks of a letter grows with the square of their number. No name has room for as
+  // many.
+  constexpr std::size_t k_most_marks = 256;
+  const std::string_view whole = text;
+  std::size_t marks = 0;
   std::string done;
   std::string to_compose;
   bool after_stray_byte = false;  // nothing is dropped there, or two such bytes might become a character
   while (!text.empty()) {
     const CodePoint point = decode_utf8(text);
     const std::string_view bytes = text.substr(0, std::max<std::size_t>(point.length, 1));
+    if (!is_invisible(point.value)) marks = is_mark(point.value) ? marks + 1 : 0;
+    if (marks > k_most_marks) return std::string(whole);
     if (point.length == 0 || point.value == k_swallowed)
       done.append(composed(std::exchange(to_compose, {}))).append(bytes);
     else if (after_stray_byte || !is_invisible(point.value))

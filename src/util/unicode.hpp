@@ -33,7 +33,8 @@ bool is_separator(char32_t code);
 bool is_invisible(char32_t code);
 
 // The common spelling of all texts that look like `text`: invisible characters are removed and the rest is
-// composed (NFC). Up to three times as long. Bytes that are not UTF-8 stay as they are.
+// composed (NFC). Up to three times as long. Bytes that are not UTF-8 stay as they are, and so does a
+// text with more than 256 combining marks in a row.
 std::string normal_spelling(std::string_view text);
 
 // The columns that a character that can be seen takes on a terminal: 2 for a wide East Asian one or an emoji,

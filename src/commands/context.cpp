@@ -40,6 +40,7 @@ Result<Context> open_context(const RawValues& flags, std::string_view subcommand
   KLOCK_TRY(settings, load_settings(flags, subcommand));
   Context context;
   context.say = Messenger(settings.verbosity.value);
+  for (const std::string& warning : settings.warnings) context.say.tell(about({}, warning, {}, {}));
   if (context.say.verbose()) context.settings_list = SettingsList(describe_settings(settings, subcommand));
   context.store = open_recorded_store(settings.url, settings, context.say);
   context.settings = std::move(settings);

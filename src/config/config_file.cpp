@@ -3,6 +3,7 @@
 
 #include "config/file_advice.hpp"
 #include "config/setting_table.hpp"
+#include "config/toml_text.hpp"
 
 // Some assertions in toml++ fail on invalid input such as "[^". Without them it still rejects that input.
 #define TOML_ASSERT(expr) static_assert(true)
@@ -51,16 +52,19 @@ std::string expected_type(TomlType type) {
 }
 
 tl::unexpected<Error> unknown_key(const std::string& where, std::string_view name, const toml::node& node) {
-  const std::string advice = node.is_table() ? "the file has no [sections]" : key_advice(name);
-  return failure(ErrorKind::config, where + ": unknown key '" + std::string(name) + "'",
+  const std::string advice = node.is_table() ? "the file has no [sections]" : key_advice(excerpt(name));
+  return failure(ErrorKind::config, where + ": unknown key '" + excerpt(name) + "'",
                  advice.empty() ? "the keys are the long option names of 'klock run'" : advice);
 }
 
 std::string syntax_mistake(std::string_view text, const toml::parse_error& error) {
+  if (std::string cause = hidden_cause(text, error.source().begin.line); !cause.empty()) return cause;
   for (auto number = error.source().begin.line; number > 1; --number) text.remove_prefix(text.find('\n') + 1);
   const std::string_view line = text.substr(0, text.find('\n'));
   // A line that is valid by itself has another fault, such as a repeated key.
-  if (std::string advice = line_advice(line); !advice.empty() && !toml::parse(line)) return advice;
+  if (std::string advice = line_advice(line);
+      !advice.empty() && (line_of_too_many_dots(line) != 0 || !toml::parse(line)))
+    return advice;
   // The parser quotes what it has read, which may be part of a password.
   const std::string_view why = error.description();
   return std::string(why.substr(0, std::min(why.find(", saw"), why.find(" '\\"))));
@@ -102,6 +106,11 @@ void bind_password_file(const std::string& config_path, Origin origin, RawValues
 }  // namespace
 
 Status add_config_file(std::string_view text, const std::string& path, Origin origin, RawValues& values) {
+  if (const std::size_t line = line_of_too_many_dots(text); line != 0)
+    return failure(ErrorKind::config,
+                   path + ":" + std::to_string(line) + ": more than " + std::to_string(k_most_dots) +
+                       " dots outside strings",
+                   "is this the right file? No key has a dot");
   const toml::parse_result parsed = toml::parse(text);
   if (!parsed) {
     const auto line = std::to_string(parsed.error().source().begin.line);

@@ -57,7 +57,7 @@ std::string line_advice(std::string_view line) {
   if (without_blanks(line).find_first_of("#[") == 0) return {};
   const std::size_t equals = line.find('=');
   if (equals == std::string_view::npos) return k_form;
-  const std::string name(without_blanks(line.substr(0, equals)));
+  const std::string name = excerpt(without_blanks(line.substr(0, equals)));
   const std::string_view value = without_blanks(line.substr(equals + 1));
   const Option* const key = find_setting(name);
   if (!key) {

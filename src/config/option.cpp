@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: MIT
 #include "config/option.hpp"
 
+#include "config/stray_character.hpp"
 #include "util/join.hpp"
+#include "util/unicode.hpp"
 
 #include <algorithm>
 
@@ -26,17 +28,24 @@ std::string filled(std::string_view text, std::string_view part) {
   return whole;
 }
 
+std::string excerpt(std::string_view text) {
+  constexpr std::size_t k_longest_shown = 200;
+  return std::string(first_bytes(text, k_longest_shown)) + (text.size() > k_longest_shown ? "..." : "");
+}
+
 std::string ValueForm::placeholder() const {
   return name.empty() ? join(items_of(choices), "|") : std::string(name);
 }
 
 std::string ValueForm::refusal(std::string_view text) const {
-  const std::string start = "'" + std::string(text) + "' is not ";
-  if (!expected.empty() || choices.empty()) return start + std::string(expected);
+  const std::string start = "'" + excerpt(text) + "' is not ";
+  const std::string stray = stray_character(text);
+  const std::string end = stray.empty() ? "" : ": it " + stray;
+  if (!expected.empty() || choices.empty()) return start + std::string(expected) + end;
   std::vector<std::string_view> others = items_of(choices);
   const std::string last(others.back());
   others.pop_back();
-  return start + "'" + join(others, "', '") + "' or '" + last + "'";
+  return start + "'" + join(others, "', '") + "' or '" + last + "'" + end;
 }
 
 std::string Option::written() const {

@@ -120,4 +120,7 @@ struct Option {
 // `text` with `part` for its {}, if it has one.
 std::string filled(std::string_view text, std::string_view part);
 
+// `text` for a message: its first 200 bytes, and "..." if there are more.
+std::string excerpt(std::string_view text);
+
 }  // namespace klock

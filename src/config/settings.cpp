@@ -4,6 +4,7 @@
 #include "config/duration.hpp"
 #include "config/setting_table.hpp"
 #include "config/sources.hpp"
+#include "config/stray_character.hpp"
 #include "util/exit_status.hpp"
 
 #include <algorithm>
@@ -62,6 +63,24 @@ bool has_lease(const Settings& settings) {
   return !std::holds_alternative<LocalUrl>(settings.url);
 }
 
+// What a shell would have removed or replaced, while cron and `docker --env-file` pass it on.
+std::string accident_in(std::string_view text) {
+  if (std::string stray = stray_character(text); !stray.empty()) return stray;
+  if (text.find(" #") != std::string_view::npos) return "contains a comment";
+  const std::size_t dollar = text.find('$');
+  const char next = dollar != std::string_view::npos && dollar + 1 < text.size() ? text[dollar + 1] : ' ';
+  return next == '{' || (next >= 'A' && next <= 'Z') ? "contains a variable that was not expanded" : "";
+}
+
+// The value stays as it is: other hosts may have the same one, and must go on excluding us.
+void warn_of_accident(const Setting<std::string>& setting, const std::string& name, Settings& settings) {
+  if (!setting.given() || setting.origin == Origin::hold) return;
+  if (const std::string accident = accident_in(setting.value); !accident.empty())
+    settings.warnings.push_back("warning: " + setting.source() + ": the " + name + " " + accident +
+                                ", which counts as part of it, so the locks differ from those without it; "
+                                "correct it on all hosts at once");
+}
+
 Duration default_kill_after() {
   return parse_duration(find_setting("kill-after")->preset).value_or(Duration::zero());
 }
@@ -91,6 +110,8 @@ Result<Settings> load_settings(const RawValues& flags, std::string_view subcomma
   if (subcommand == "flock") drop_others_settings(values, subcommand);
   KLOCK_CHECK(read_settings(values, settings));
   KLOCK_CHECK(take_url(settings, values));
+  warn_of_accident(settings.url_text, "URL", settings);
+  warn_of_accident(settings.prefix, "prefix", settings);
   fit_waiting(settings, subcommand);
   fit_kill_after(settings);
   return settings;

@@ -54,6 +54,7 @@ struct Settings {
   std::string password_config;  // the absolute path of the file whose password-file was used, or empty
   bool password_by_variable = false;  // one was taken from REDISCLI_AUTH or a file that a variable names
   std::vector<std::string> remarks;   // for -v: where the password comes from, who can read it
+  std::vector<std::string> warnings;  // of values that are valid, but almost surely not meant
 };
 
 // Priority, highest first: flags, the environment, the user's file, the system's file, the defaults.

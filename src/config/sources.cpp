@@ -4,6 +4,7 @@
 #include "config/config_file.hpp"
 #include "config/read_file.hpp"
 #include "config/setting_table.hpp"
+#include "config/stray_character.hpp"
 
 #include <sys/stat.h>
 
@@ -76,9 +77,25 @@ Result<Secret> read_password(const std::string& source, const std::string& path)
     return failure(kind_of(text.error(), ErrorKind::config),
                    source + ": cannot read " + path + ": " + std::strerror(text.error()));
   std::string_view line = std::string_view(*text).substr(0, text->find('\n'));
+  if (constexpr std::string_view k_byte_order_mark = "\xef\xbb\xbf"; line.starts_with(k_byte_order_mark))
+    line.remove_prefix(k_byte_order_mark.size());
   if (line.ends_with('\r')) line.remove_suffix(1);
   if (line.empty()) return failure(ErrorKind::config, source + ": the first line of " + path + " is empty");
   return Secret(std::string(line));
+}
+
+// Any bytes may be the right password, so these are mistakes only once the server has refused them.
+std::string login_advice(const RedisUrl& server) {
+  const std::string& password = server.password.reveal();
+  if (password.empty() && !server.user.empty())
+    return "klock was given a user but no password; a password alone follows a colon, as in "
+           "redis://:PASSWORD@HOST; or use KLOCK_PASSWORD_FILE, password-file or REDISCLI_AUTH";
+  if (is_utf16(password)) return "the password's file is encoded as UTF-16; save it as UTF-8";
+  const std::string stray = stray_character(password);
+  if (!stray.empty()) return "the password " + stray + ", which counts as part of it";
+  if (password.find('\r') != std::string::npos)
+    return "the password contains a carriage return (CR); save its file with Unix line ends";
+  return {};
 }
 
 void remark_on_url_password(Settings& settings) {
@@ -103,6 +120,7 @@ Status take_sentinel_password(Settings& settings, SentinelUrl& url, bool by_vari
   for (RedisUrl& sentinel : url.sentinels) {
     sentinel.user = settings.sentinel_user.value;
     sentinel.password = password;
+    if (!password.empty()) sentinel.login_advice = login_advice(sentinel);
   }
   return {};
 }
@@ -144,39 +162,7 @@ Status take_password_file(Settings& settings, const std::string& meant_url) {
   return {};
 }
 
-}  // namespace
-
-Result<RawValues> collect_values(const RawValues& flags) {
-  // The strongest first: neither insert() nor merge() replaces what is there.
-  RawValues values = flags;
-  for (const Option* setting : setting_options())
-    if (const char* const value = setting->variable ? environment(setting->variable) : nullptr)
-      values.insert({std::string(setting->name), {value, Origin::environment, setting->variable}});
-  RawValues of_files;
-  const auto named = values.find("config");
-  KLOCK_CHECK(named == values.end() ? add_usual_files(of_files) : add_named_file(named->second, of_files));
-  values.merge(of_files);
-  // A setting that was unset when the hold was taken stays unset. Only a prefix can be empty.
-  std::erase_if(values, [](const auto& entry) {
-    return entry.second.origin == Origin::hold && entry.second.value.empty() && entry.first != "prefix";
-  });
-  return values;
-}
-
-std::vector<std::string> config_paths(const RawValues& flags) {
-  if (flags.contains("config")) return {flags.at("config").value};
-  if (const char* const named = environment("KLOCK_CONFIG")) return {named};
-  return {k_system_file, user_file()};
-}
-
-tl::unexpected<Error> password_in_flag() {
-  return failure(ErrorKind::usage,
-                 "--url: a password on the command line can be read by everyone on this host",
-                 "put the URL into KLOCK_URL or klock.toml, or the password into KLOCK_PASSWORD_FILE or "
-                 "REDISCLI_AUTH");
-}
-
-Status take_password(Settings& settings, const RawValues& values) {
+Status choose_password(Settings& settings, const RawValues& values) {
   const bool by_variable = !values.contains(k_no_password);
   if (auto* const sentinel = std::get_if<SentinelUrl>(&settings.url))
     KLOCK_CHECK(take_sentinel_password(settings, *sentinel, by_variable));
@@ -201,6 +187,46 @@ Status take_password(Settings& settings, const RawValues& values) {
   } else if (settings.password_file.given()) {
     return take_password_file(settings, values.at(k_password_url).value);
   }
+  return {};
+}
+
+}  // namespace
+
+Result<RawValues> collect_values(const RawValues& flags) {
+  // The strongest first: neither insert() nor merge() replaces what is there.
+  RawValues values = flags;
+  for (const Option* setting : setting_options())
+    if (const char* const value = setting->variable ? environment(setting->variable) : nullptr)
+      values.insert({std::string(setting->name), {value, Origin::environment, setting->variable}});
+  RawValues of_files;
+  const auto named = values.find("config");
+  KLOCK_CHECK(named == values.end() ? add_usual_files(of_files) : add_named_file(named->second, of_files));
+  values.merge(of_files);
+  if (const auto url = values.find("url"); url != values.end())
+    url->second.value = with_usual_scheme(std::move(url->second.value));
+  // A setting that was unset when the hold was taken stays unset. Only a prefix can be empty.
+  std::erase_if(values, [](const auto& entry) {
+    return entry.second.origin == Origin::hold && entry.second.value.empty() && entry.first != "prefix";
+  });
+  return values;
+}
+
+std::vector<std::string> config_paths(const RawValues& flags) {
+  if (flags.contains("config")) return {flags.at("config").value};
+  if (const char* const named = environment("KLOCK_CONFIG")) return {named};
+  return {k_system_file, user_file()};
+}
+
+tl::unexpected<Error> password_in_flag() {
+  return failure(ErrorKind::usage,
+                 "--url: a password on the command line can be read by everyone on this host",
+                 "put the URL into KLOCK_URL or klock.toml, or the password into KLOCK_PASSWORD_FILE or "
+                 "REDISCLI_AUTH");
+}
+
+Status take_password(Settings& settings, const RawValues& values) {
+  KLOCK_CHECK(choose_password(settings, values));
+  for (RedisUrl* const server : lock_servers(settings.url)) server->login_advice = login_advice(*server);
   return {};
 }
 

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "config/store_url.hpp"
 
+#include "config/nearest.hpp"
+#include "config/option.hpp"
 #include "config/url_advice.hpp"
 #include "util/number.hpp"
 #include "util/percent.hpp"
@@ -71,23 +73,6 @@ Parsed parse_local(std::string_view rest) {
   return LocalUrl{std::string(rest.substr(rest.find_last_of('/', rest.find_first_not_of('/'))))};
 }
 
-Parsed parse_socket(std::string_view rest) {
-  RedisUrl url;
-  if (const std::size_t question = rest.find('?'); question != std::string_view::npos) {
-    const auto database = after(rest.substr(question), "?db=");
-    const std::optional<int> number = database ? parse_database(*database) : std::nullopt;
-    if (!number) return malformed("after '?' only db=N is allowed");
-    url.database = *number;
-    rest = rest.substr(0, question);
-  }
-  if (!rest.starts_with('/') || rest == "/")
-    return malformed("the path must be absolute", "for example unix:///run/redis/redis.sock");
-  if (std::any_of(rest.begin(), rest.end(), is_control)) return malformed("control character in the path");
-  if (rest.size() >= sizeof(sockaddr_un::sun_path)) return malformed("the path is too long for a socket");
-  url.socket_path = rest;
-  return url;
-}
-
 // "user:password" into `url`. False: bad percent-encoding.
 bool take_login(std::string_view login, RedisUrl& url) {
   const std::size_t colon = std::min(login.find(':'), login.size());
@@ -140,6 +125,28 @@ tl::expected<Place, Wrong> take_place(std::string_view rest, RedisUrl& url) {
     authority.remove_prefix(at + 1);
   }
   return Place{authority, path};
+}
+
+Parsed parse_socket(std::string_view rest) {
+  RedisUrl url;
+  if (!rest.starts_with('/')) {
+    const auto place = take_place(rest, url);
+    if (!place) return tl::unexpected<Wrong>(place.error());
+    if (place->hosts.empty() && rest.find('/') != std::string_view::npos) rest.remove_prefix(rest.find('/'));
+  }
+  if (const std::size_t question = rest.find('?'); question != std::string_view::npos) {
+    const auto database = after(rest.substr(question), "?db=");
+    const std::optional<int> number = database ? parse_database(*database) : std::nullopt;
+    if (!number) return malformed("after '?' only db=N is allowed");
+    url.database = *number;
+    rest = rest.substr(0, question);
+  }
+  if (!rest.starts_with('/') || rest == "/")
+    return malformed("the path must be absolute", "for example unix:///run/redis/redis.sock");
+  if (std::any_of(rest.begin(), rest.end(), is_control)) return malformed("control character in the path");
+  if (rest.size() >= sizeof(sockaddr_un::sun_path)) return malformed("the path is too long for a socket");
+  url.socket_path = rest;
+  return url;
 }
 
 // Checks the login in a URL with several hosts. A host before the login would be read as part of the user
@@ -274,7 +281,8 @@ Parsed with_tls(Parsed parsed) {
 
 Parsed parse(const std::string& text) {
   if (text.empty()) return malformed("it is empty", "local: is this host's store");
-  const std::string_view whole = text;
+  const std::string usual = with_usual_scheme(text);
+  const std::string_view whole = usual;
   if (const auto rest = after(whole, "local:")) return parse_local(*rest);
   if (const auto rest = after(whole, "redis://")) return parse_tcp(*rest);
   if (const auto rest = after(whole, "rediss://")) return with_tls(parse_tcp(*rest));
@@ -288,11 +296,16 @@ Parsed parse(const std::string& text) {
   return tl::unexpected<Wrong>(scheme_mistake(whole));
 }
 
+// In a well-formed URL with its usual scheme, an '@' ends the login unless it is part of a path.
+bool may_have_login(std::string_view text) {
+  return !text.starts_with("local:") && !text.starts_with("unix:///");
+}
+
 // A part before '@' without a colon is hidden too: it may be a password whose colon was forgotten.
 std::string redact_well_formed(std::string_view text) {
   const std::size_t start = text.find("://");
   const std::size_t at = text.rfind('@');
-  if (!text.starts_with("red") || at == std::string_view::npos) return std::string(text);
+  if (!may_have_login(text) || at == std::string_view::npos) return std::string(text);
   const std::string_view login = text.substr(start + 3, at - start - 3);
   const std::size_t colon = login.find(':');
   std::string shown(text.substr(0, start + 3));
@@ -321,12 +334,27 @@ std::string redact_malformed(std::string_view text) {
 
 }  // namespace
 
+std::string with_usual_scheme(std::string text) {
+  const std::size_t colon = text.find(':');
+  if (colon == std::string::npos) return text;
+  std::string scheme = usual_spelling(std::string_view(text).substr(0, colon));
+  if (scheme.starts_with("valkey")) scheme.replace(0, 6, "redis");
+  if (text.compare(0, colon, scheme) == 0) return text;
+  const bool is_ours = has_item(
+      "local, unix, redis, rediss, redis-sentinel, rediss-sentinel, redis-cluster, rediss-cluster, redlock, "
+      "redlocks",
+      scheme);
+  // In "valkey:6379" it is a host.
+  return is_ours && (scheme == "local" || text.compare(colon, 3, "://") == 0) ? text.replace(0, colon, scheme)
+                                                                              : text;
+}
+
 Result<StoreUrl> parse_store_url(const std::string& text) {
   Parsed parsed = parse(text);
   if (parsed) return *std::move(parsed);
-  const Wrong wrong = usual_mistake(text).value_or(parsed.error());
-  return failure(ErrorKind::usage, "the store URL '" + redact_url(text) + "' is wrong: " + wrong.reason,
-                 wrong.hint);
+  const Wrong wrong = usual_mistake(with_usual_scheme(text)).value_or(parsed.error());
+  return failure(ErrorKind::usage,
+                 "the store URL '" + excerpt(redact_url(text)) + "' is wrong: " + wrong.reason, wrong.hint);
 }
 
 std::vector<RedisUrl*> servers_of(StoreUrl& url) {
@@ -344,9 +372,11 @@ std::vector<RedisUrl*> servers_of(StoreUrl& url) {
 }
 
 std::string without_login(std::string text, Keep keep) {
+  text = with_usual_scheme(std::move(text));
   const std::size_t at = text.rfind('@');
   const std::size_t start = text.find("://") + 3;
-  if (!text.starts_with("red") || at == std::string::npos || at < start) return text;
+  if (!may_have_login(text) || text.find("://") == std::string::npos || at == std::string::npos || at < start)
+    return text;
   const std::size_t from = keep == Keep::user ? std::min(text.find(':', start), at) : start;
   return text.erase(from, at - from + (from == start ? 1 : 0));
 }
@@ -360,7 +390,8 @@ bool shows_password(const std::string& text) {
 }
 
 std::string redact_url(const std::string& text) {
-  return parse(text) ? redact_well_formed(text) : redact_malformed(text);
+  const std::string usual = with_usual_scheme(text);
+  return parse(usual) ? redact_well_formed(usual) : redact_malformed(usual);
 }
 
 }  // namespace klock

@@ -45,6 +45,7 @@ struct RedisUrl {
   std::string socket_path;  // unix://
   int database = 0;
   std::optional<TlsSettings> tls = {};  // nullopt: no TLS
+  std::string login_advice = {};        // the likely cause if the server refuses the login; shows no secret
 };
 
 // The master that Sentinels name.
@@ -67,7 +68,8 @@ inline constexpr std::size_t k_fewest_redlock_servers = 3;
 
 using StoreUrl = std::variant<LocalUrl, RedisUrl, SentinelUrl, ClusterUrl, RedlockUrl>;
 
-// Parses `local:[/dir]`, `redis://[user[:password]@]host[:port][/db]`, `unix:///path.sock[?db=N]`,
+// Parses `local:[/dir]`, `redis://[user[:password]@]host[:port][/db]`,
+// `unix://[user[:password]@]/path.sock[?db=N]`,
 // `redis-sentinel://[user[:password]@]host[:port],.../master[/db]`,
 // `redis-cluster://[user[:password]@]host[:port],...[/db]`,
 // `redlock://[user[:password]@]host[:port],...[/db]`; `rediss` instead of `redis`, and `redlocks`, use TLS,
@@ -75,6 +77,10 @@ using StoreUrl = std::variant<LocalUrl, RedisUrl, SentinelUrl, ClusterUrl, Redlo
 // Errors (usage): a malformed URL, an unknown scheme, port 0, too few or equal servers of a Redlock, with the
 // redacted URL and the reason.
 Result<StoreUrl> parse_store_url(const std::string& text);
+
+// `text` with its scheme as every release of klock reads it: in lower case, and "redis" for "valkey". The
+// functions of this file do that themselves.
+std::string with_usual_scheme(std::string text);
 
 // Every server in the URL, including the Sentinels' master, whose host is not known yet.
 std::vector<RedisUrl*> servers_of(StoreUrl& url);

@@ -3,6 +3,7 @@
 
 #include "config/nearest.hpp"
 #include "config/option.hpp"
+#include "config/stray_character.hpp"
 #include "util/number.hpp"
 
 #include <algorithm>
@@ -27,11 +28,16 @@ constexpr UrlForm k_url_forms[] = {
     {"redlock", "redlock://HOST,HOST,HOST"},
     {"redlocks", "redlocks://HOST,HOST,HOST"}};
 
+constexpr char k_sentinel_form[] =
+    "the master's name goes after the Sentinels: redis-sentinel://HOST,HOST/MASTER[/DB]";
+
 bool has_part(std::string_view text, std::string_view part) {
   return text.find(part) != std::string_view::npos;
 }
 
 std::string query_advice(const std::string& scheme, std::string_view query) {
+  const std::string names = usual_spelling(query);
+  if (has_part(names, "master") || has_part(names, "service")) return k_sentinel_form;
   if (has_part(query, "pass"))
     return "for a password use KLOCK_PASSWORD_FILE, or password-file in klock.toml";
   if (has_part(query, "ssl") || has_part(query, "tls")) return "for TLS use rediss://HOST and --tls-ca";
@@ -63,9 +69,8 @@ UrlMistake scheme_mistake(std::string_view url) {
 }
 
 std::optional<UrlMistake> usual_mistake(std::string_view url) {
-  constexpr std::string_view k_stray = " \t\r\n\"'";
-  if (!url.empty() && (url.find_first_of(k_stray) == 0 || url.find_last_of(k_stray) == url.size() - 1))
-    return UrlMistake{"it begins or ends with a space, a line break or a quote", "remove that character"};
+  if (const std::string stray = stray_character(url); !stray.empty())
+    return UrlMistake{"it " + stray, "remove that character"};
   const std::string scheme(url.substr(0, url.find("://")));
   if (scheme.size() == url.size() || !scheme.starts_with("red") ||
       std::none_of(std::begin(k_url_forms), std::end(k_url_forms),
@@ -75,6 +80,8 @@ std::optional<UrlMistake> usual_mistake(std::string_view url) {
   if (has_part(rest, "?"))
     return UrlMistake{"parameters after '?' are not supported",
                       query_advice(scheme, rest.substr(rest.find('?') + 1))};
+  if (has_part(rest, "#") && scheme.ends_with("sentinel"))
+    return UrlMistake{"'#' is not supported", k_sentinel_form};
   if (has_part(rest, "::") && !has_part(rest, "["))
     return UrlMistake{"an IPv6 address needs brackets", "for example " + scheme + "://[::1]:6379"};
   if (scheme != "redis" && scheme != "rediss") return std::nullopt;

@@ -17,10 +17,13 @@ def check(done, text):
 
 @pytest.mark.parametrize("url, text", [
     ("redis:{h}", "redis://HOST"), ("redis//{h}", "'://'"), ("redis::s3cret@{h}", "redis://HOST"), ("{h}", "redis://HOST"),
-    ("REDIS://{h}", "redis://HOST"), ("valkeys://{h}", "rediss://HOST"), ("redis+sentinel://{h}", "/MASTER"),
+    ("tcp://{h}", "redis://HOST"), ("tls://{h}", "rediss://HOST"), ("redis+sentinel://{h}", "/MASTER"),
     ("unix:{path}", "unix:///PATH"), ("redis://{path}", "unix:///PATH"), ("{path}", "local:/DIR"), ("local{path}", "':'"),
     ("redis://{h}?db=2", "redis://HOST/2"), ("rediss://:s3cret@{h}?db=2", "rediss://HOST/2"),
     ("redis://{h}?password=s3cret", "password-file"), ("redis://{h}?ssl=true", "rediss://"),
+    ("redis-sentinel://{h}?sentinelMasterId=m", "HOST/MASTER"), ("redis-sentinel://{h}/0#m", "HOST/MASTER"),
+    ("\u201credis://{h}\u201d", "typographic quote"), ("redis://{h}\u00a0", "no-break space"),
+    ("VALKEY://:s3cret@{h}/x", "/DB"), ("unix://u:s3cret@host{path}", "absolute"),
     ("redis://{h},{h}", "redis-cluster://"), ('"redis://{h}"', "quote"), ("redis://{h} -a s3cret", "HOST[:PORT]")])
 def test_url(on_local, listener, tmp_path, url, text):
     check(on_local.run("list", env={"KLOCK_URL": url.format(h=f"127.0.0.1:{listener.port}", path=tmp_path)}), text)

@@ -203,7 +203,7 @@ TEST(StoreUrl, RefusesWhatIsMalformed) {
                            "redis://u:%4g@h",
                            "redis://u@",
                            "redis://:p@:1",
-                           "REDIS://h",
+                           "REDISH://h",
                            " redis://h",
                            "unix:",
                            "unix://",
@@ -304,7 +304,7 @@ TEST(RedactUrl, HidesWhatCouldBeAPassword) {
   EXPECT_EQ(redact_url("alice:s3cret"), "alice:***");
   EXPECT_EQ(redact_url("redis://:s3/cret@db1"), "redis://***@db1");
   EXPECT_EQ(redact_url("redis://db1?password=s3cret"), "redis://db1?***");
-  EXPECT_EQ(redact_url("unix://u:s3cret@/run/x"), "unix://***@/***");
+  EXPECT_EQ(redact_url("unix://u:s3cret@/run/x"), "unix://u:***@/run/x");
   EXPECT_EQ(redact_url("localhost:6379"), "localhost:6379");
 }
 

@@ -1,0 +1,22 @@
+// SPDX-License-Identifier: MIT
+// Finds the characters that get into a value by accident: through a word processor, a web page, or a file of
+// variables that is not read by a shell. Pure. No answer shows any other part of the text.
+#pragma once
+
+#include <string>
+#include <string_view>
+
+namespace klock {
+
+// "a no-break space (U+00A0)", "a typographic quote (U+201C)" and the like for a character that is invisible,
+// or easily taken for one of ASCII. Empty for any other, and for all of ASCII.
+std::string describe_look_alike(char32_t code);
+
+// "ends with a space", "begins with a quote", "contains an invisible character (U+200B)". Empty: nothing in
+// `text` is almost surely an accident.
+std::string stray_character(std::string_view text);
+
+// Whether `text`, the start of a file, is UTF-16.
+bool is_utf16(std::string_view text);
+
+}  // namespace klock

@@ -78,6 +78,7 @@ Io<std::unique_ptr<Connection>> Connection::open(const RedisUrl& url, Login logi
   KLOCK_TRY(stream, open_stream(url, deadline, interrupt));
   std::unique_ptr<Connection> connection(new Connection(std::move(stream), login));
   connection->plain_tcp_ = !url.tls && url.socket_path.empty();
+  connection->login_advice_ = url.login_advice;
   Pipeline credentials;
   // A user without a password may not need one. Without AUTH we would act as the default user.
   const bool logs_in = !url.password.empty() || !url.user.empty();
@@ -211,6 +212,8 @@ Io<void> Connection::read_login_step(Instant deadline, Interrupt interrupt) {
     return fault(Cause::login, ErrorKind::config, "it is no Redis Cluster", "use redis:// with it");
   if (!reply.is_error()) return {};
   Fault meaning = step == Asked::auth ? login_fault_of(reply.text) : fault_of(reply.text);
+  const bool is_wrong = reply.text.starts_with("WRONGPASS") || reply.text.starts_with("ERR invalid password");
+  if (is_wrong && !login_advice_.empty()) meaning.error.hint = login_advice_;
   if (step != Asked::set_name && step != Asked::role && meaning.cause == Cause::final)
     meaning.cause = Cause::login;
   if (step == Asked::member && meaning.cause == Cause::no_permission) return {};

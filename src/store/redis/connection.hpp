@@ -141,11 +141,12 @@ class Connection {
   std::function<void(const Error&)> on_doubt_;
   bool redirects_ = false;  // it has turned out to be part of a Cluster
   ReplyReader reader_;
-  bool plain_tcp_ = false;   // neither TLS nor a Unix socket
-  std::string first_bytes_;  // from the server; they show which protocol it speaks
-  std::string credentials_;  // still to be written, and answered, before anything else
-  std::string login_;        // still to be written, with the first request
-  std::deque<Asked> owed_;   // the replies that are to come, oldest first
+  bool plain_tcp_ = false;    // neither TLS nor a Unix socket
+  std::string first_bytes_;   // from the server; they show which protocol it speaks
+  std::string credentials_;   // still to be written, and answered, before anything else
+  std::string login_advice_;  // RedisUrl::login_advice
+  std::string login_;         // still to be written, with the first request
+  std::deque<Asked> owed_;    // the replies that are to come, oldest first
   bool subscribed_ = false;
 };
 

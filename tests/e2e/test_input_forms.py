@@ -1,0 +1,113 @@
+# SPDX-License-Identifier: MIT
+"""Settings, files and times as people and other programs write them: understood, or the real cause is named."""
+import json
+import time
+
+import pytest
+from support import shells
+
+
+@pytest.mark.parametrize("prefix, cause", [
+    ('"app:"', "begins with a quote"), ("app:'", "ends with a quote"), ("\u201capp:\u201d", "typographic quote (U+201C)"),
+    ("app:\u00a0", "no-break space"), ("app\u200b:", "invisible character (U+200B)"), ("${APP}:", "variable")])
+def test_a_prefix_by_accident_gets_a_warning_and_stays(on_redis, client, prefix, cause):
+    holder = on_redis.hold("n", env={"KLOCK_PREFIX": prefix})
+    assert "KLOCK_PREFIX" in holder.err and cause in holder.err and holder.err.count("\n") == 1
+    assert client.exists(prefix + "n")
+    assert on_redis.run("run", "-q", "m", "true", env={"KLOCK_PREFIX": prefix}).err == ""
+
+
+@pytest.mark.parametrize("end, cause", [(" ", "ends with a space"), ('"', "quote"), (" # shared", "comment")])
+def test_a_directory_by_accident_gets_a_warning_and_stays(make_klock, tmp_path, end, cause):
+    done = make_klock(f"local:{tmp_path}/locks{end}").run("run", "n", "true")
+    assert done.status == 0 and "KLOCK_URL" in done.err and cause in done.err and (tmp_path / f"locks{end}").is_dir()
+
+
+@pytest.mark.parametrize("word", ["o'brien:", "app$:", "\u0645\u06cc\u200c\u0631\u0648\u0645:", "caf\u00e9:"])
+def test_unusual_values_get_no_warning(make_klock, tmp_path, word):
+    done = make_klock(f"local:{tmp_path}/our {word}").run("run", "--prefix", word, "n", "true")
+    assert (done.status, done.err) == (0, "")
+
+
+@pytest.mark.parametrize("url", ["valkey://:s3cret@{h}", "REDIS://:s3cret@{h}", "Valkey://default:s3cret@{h}/0",
+                                 "unix://default:s3cret@{path}", "UNIX://:s3cret@{path}?db=0"])
+def test_other_spellings_of_a_url_are_the_same_store(make_klock, make_redis, url):
+    server = make_redis("--requirepass", "s3cret")
+    klock = make_klock(url.format(h=f"127.0.0.1:{server.port}", path=server.socket))
+    script = shells.start(klock, 'lock=$(klock acquire -v m) && eval "$lock" && echo "$lock" && klock check m && klock release m')
+    assert shells.finish(script) == 0 and "s3cret" not in script.out + script.err
+    make_klock(f"redis://:s3cret@127.0.0.1:{server.port}").hold("n")
+    assert klock.run("run", "-n", "n", "true").status == 75
+    refused = klock.run("list", "--url", klock.url)
+    assert refused.status == 64 and "s3cret" not in refused.err
+
+
+@pytest.mark.parametrize("content, cause", [
+    (b"\xef\xbb\xbfs3cret\r\n", None), ("s3cret\r\n".encode("utf-16"), "UTF-16"), ("s3cret".encode("utf-16-le"), "UTF-16"),
+    (b"s3cret \n", "ends with a space"), (b'"s3cret"\n', "quote"), ("\u201cs3cret\u201d".encode(), "typographic"),
+    ("s3cret\u00a0".encode(), "no-break"), (b"s3cret\rmore\r", "carriage return"), (b"wrong", "check the user")])
+def test_password_files(make_klock, make_redis, tmp_path, content, cause):
+    (tmp_path / "password").write_bytes(content)
+    done = make_klock(make_redis("--requirepass", "s3cret").url).run("list", env={"KLOCK_PASSWORD_FILE": f"{tmp_path}/password"})
+    assert done.status == (77 if cause else 0) and (cause or "") in done.err and "s3cret" not in done.err
+
+
+def test_a_password_may_really_end_with_a_space(make_klock, make_redis):
+    done = make_klock(make_redis("--requirepass", "s3cret ").url).run("list", env={"REDISCLI_AUTH": "s3cret "})
+    assert (done.status, done.err) == (0, "")
+
+
+def test_a_password_in_the_place_of_the_user(make_klock, make_redis):
+    done = make_klock(f"redis://s3cret@127.0.0.1:{make_redis('--requirepass', 's3cret').port}").run("list")
+    assert done.status == 77 and "redis://:PASSWORD@HOST" in done.err and "s3cret" not in done.err
+
+
+FILES = {
+    "UTF-16": 'ttl = "30s"\n'.encode("utf-16"),
+    ":2: not valid TOML: the line contains a no-break space": '# \u201cx\u201d\nttl\u00a0= "30s"\n'.encode(),
+    "typographic quote": "ttl = \u201c30s\u201d\n".encode(),
+    "typographic dash": 'kill\u2013after = "3s"\n'.encode(),
+    "carriage return": b"# first\rttl = 30\r",
+    "ends with a no-break space": 'ttl = "30s\u00a0"\n'.encode(),
+    "needs quotes": b"\xef\xbb\xbfprefix = 'x'\r\nttl = 30s # \xc2\xa0\r\n",
+    ":1: more than 256 dots": b"a." * 100_000 + b"a = 1\n",
+    ":3: more than 256 dots": b'message = """\n""""\n[' + b'"a".' * 100_000 + b"a]\n",
+    "xxx...'": b"x" * 200_000 + b" = 1\n",
+    "nest": b"# nested\nttl = [\n" + b"[" * 200_000,
+}
+
+
+@pytest.mark.parametrize("cause", FILES)
+def test_the_cause_in_a_configuration_file_is_named(on_local, tmp_path, cause):
+    (tmp_path / "klock.toml").write_bytes(FILES[cause])
+    done = on_local.run("list", "--config", tmp_path / "klock.toml")
+    assert done.status == 78 and cause in done.err and len(done.err) < 1000, done.err[:1000]
+
+
+def test_dots_in_strings_and_comments_do_not_count(on_local, tmp_path):
+    dots = "." * 1000
+    (tmp_path / "klock.toml").write_text(f'# it\'s {dots}\nmessage = """\n\\"{dots}"""\nttl = 1.5 # {dots}\n')
+    assert on_local.run("list", "--config", tmp_path / "klock.toml").status == 0
+
+
+def test_a_name_of_nothing_but_accents_costs_no_time(on_local):
+    name = "a" + "\u0301" * 30_000 + "\u0316" * 30_000  # in the reverse of their normal order
+    for words, status in ((("run", name, "true"), 64), (("status", name), 64), (("log", name + "*"), 0)):
+        done = on_local.start_program("prlimit", "--cpu=2", on_local.path, *words)
+        assert done.wait() == status, done.err[-200:]
+
+
+def test_times_of_the_log(on_local):
+    assert on_local.run("run", "-w", "1h 30min", "hours", "true").status == 0
+
+    def events(*words):
+        done = on_local.run("log", "--json", *words)
+        assert (done.status, done.err) == (0, "")
+        return [json.loads(line)["event"] for line in done.out.splitlines()]
+
+    tomorrow = time.strftime("%Y%m%d", time.gmtime(time.time() + 86_400))
+    for words in (("--since", "-1h"), ("--since", "1 hour ago"), ("--since", "400d"), ("--until", tomorrow)):
+        assert events(*words) == ["acquired", "released"], words
+    assert events("--since", tomorrow) == []
+    unquoted = on_local.run("log", "--since", "3600", "hours")
+    assert "released" in unquoted.out and "--since '3600 hours'" in unquoted.err

@@ -1,7 +1,10 @@
 # SPDX-License-Identifier: MIT
 """Host names, whatever getent there is. /etc/hosts is the test's own, and nothing else is asked. Needs root."""
 import pytest
+from support.clusters import Cluster
 from support.mounts import after_mounts
+from support.proc import SLOW
+from support.sentinels import Sentinels
 
 # Alpine's takes no options, and ends at the first word that it does not find.
 ALPINES = '[ "$*" = "ahosts only.getent.test" ] && echo "127.0.0.1       STREAM $2" || exit 2'
@@ -62,3 +65,53 @@ def test_where_clone3_is_denied(with_getent, deny):
     klock.through.append(deny("clone3"))
     done = klock.run("status", "n")
     assert "free" in done.out and done.err == ""
+
+
+@pytest.fixture
+def slow_names(make_klock, tmp_path):
+    """slow_names(url) is a klock for which each name takes 0.7 s and is 127.0.0.1; but "hangs.test" gets no answer."""
+    (tmp_path / "getent").write_text('#!/bin/sh\n[ "$2" = hangs.test ] && exec sleep 100\n'
+                                     'sleep 0.7 >/dev/null; echo "127.0.0.1 STREAM"\n')
+    (tmp_path / "getent").chmod(0o755)
+
+    def make(url):
+        klock = make_klock(url)
+        klock.env["PATH"] = f"{tmp_path}:{klock.env['PATH']}"
+        return klock
+
+    return make
+
+
+def named(url, *names):
+    for name in names:
+        url = url.replace("127.0.0.1", name, 1)
+    return url
+
+
+def works(klock):
+    patient = ("--store-timeout", f"{5 * SLOW}")
+    done = klock.run("run", *patient, "--ttl", "3s", "n", "sleep", "2.5", timeout=30)  # with renewals
+    assert (done.status, done.err) == (0, "")
+    assert klock.run("list", *patient, timeout=30).status == 0
+    assert "all that locks need" in klock.run("doctor", *patient, timeout=30).out
+
+
+@pytest.mark.deep
+def test_sentinels_with_slow_names(slow_names, tmp_path):
+    site = Sentinels(tmp_path)
+    try:
+        works(slow_names(named(site.url, "hangs.test", "b.test", "c.test")))
+        done = slow_names(named(site.url, *["hangs.test"] * 3)).run("run", "--store-timeout", "1s", "n", "true")
+        assert done.status == 69 and "looking up hangs.test took too long" in done.err
+    finally:
+        site.end()
+
+
+@pytest.mark.deep
+def test_a_cluster_with_slow_names(slow_names, tmp_path):
+    site = Cluster(tmp_path, replicas=False,
+                   options=("--cluster-announce-hostname", "owner.test", "--cluster-preferred-endpoint-type", "hostname"))
+    try:
+        works(slow_names(named(site.url, "a.test", "b.test", "c.test")))
+    finally:
+        site.end()

@@ -104,6 +104,7 @@ auto Client::patiently(const Ask& ask, bool wait_for_split, Instant deadline, In
     refusal = error.kind == ErrorKind::not_ready ? std::optional(error) : std::nullopt;
     const bool is_silent = cause == Cause::timeout && owes_reply();
     if (BootClock::now() + (is_silent ? Duration::zero() : pauses.pause()) >= deadline) return answer;
+    if (!is_silent && route_->look_up_unreached(deadline, interrupt)) continue;
     if (cause != Cause::later && !(cause == Cause::split && wait_for_split)) {
       if (route_->leads_elsewhere(answer.error(), deadline, interrupt)) {
         drop();

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "store/redis/cluster.hpp"
 
+#include "store/redis/dial.hpp"
 #include "store/redis/keys.hpp"
 #include "util/join.hpp"
 
@@ -124,6 +125,8 @@ Io<SlotMap> ask_slots(const std::vector<RedisUrl>& servers, const RedisUrl* exce
     if (slots || slots.error().cause == Cause::interrupted) break;
     slots.error().error.what = describe_endpoint(server) + ": " + slots.error().error.what;
   }
+  if (!slots && slots.error().cause == Cause::timeout && look_up_servers(servers, deadline, interrupt))
+    return ask_slots(servers, except, deadline, interrupt);
   return slots;
 }
 
@@ -162,6 +165,7 @@ Io<std::unique_ptr<Connection>> ClusterRoute::open_any(Instant deadline, Interru
     connection.error().error.what = describe_endpoint(known_.front()) + ": " + connection.error().error.what;
     std::rotate(known_.begin(), known_.begin() + 1, known_.end());
   }
+  note_unreached(known_);
   return connection;
 }
 
@@ -179,6 +183,7 @@ Io<std::unique_ptr<Connection>> ClusterRoute::open(Instant deadline, Interrupt i
   auto connection = open_owner();
   if (connection || connection.error().cause == Cause::interrupted) return connection;
   Fault fault = std::move(connection).error();
+  note_unreached({*owner_});
   if (find_owner(deadline, interrupt)) return owner_ ? open_owner() : open_any(deadline, interrupt);
   if (fault.cause == Cause::no_contact || fault.cause == Cause::timeout) fault.cause = Cause::later;
   fault.error.what = "the master " + describe_endpoint(*last_) + ": " + fault.error.what;

@@ -123,6 +123,15 @@ Instant share_of(Instant deadline, std::size_t addresses_left) {
 
 }  // namespace
 
+bool look_up_servers(const std::vector<RedisUrl>& servers, Instant deadline, Interrupt interrupt) {
+  std::vector<std::string> hosts;
+  Addresses numeric;
+  for (const RedisUrl& server : servers)
+    if (!server.host.empty() && server.host != "localhost" && !add_numeric(numeric, server.host.c_str(), 0))
+      hosts.push_back(server.host);
+  return look_up_slow_names(hosts, deadline, interrupt);
+}
+
 Io<Fd> dial(const RedisUrl& url, Instant deadline, Interrupt interrupt) {
   KLOCK_TRY(addresses, addresses_of(url, deadline, interrupt));
   Io<Fd> socket = timeout_fault();

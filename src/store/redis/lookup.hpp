@@ -16,4 +16,10 @@ namespace klock::redis {
 // getaddrinfo(3) can't be cancelled. Faults: interrupted, timeout, no_contact (no such name), final.
 Io<std::vector<std::string>> look_up(const std::string& host, Instant deadline, Interrupt interrupt);
 
+// For a caller that gave each of several servers only a moment, and reached none. Looks up `hosts` all at
+// once, until the deadline or shortly after the first answer. From then on look_up() answers at once for each
+// name that was slow, with the addresses that this function found last. True: there are new addresses, so
+// another try is worthwhile.
+bool look_up_slow_names(const std::vector<std::string>& hosts, Instant deadline, Interrupt interrupt);
+
 }  // namespace klock::redis

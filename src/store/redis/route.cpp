@@ -2,9 +2,11 @@
 #include "store/redis/route.hpp"
 
 #include "store/redis/cluster.hpp"
+#include "store/redis/dial.hpp"
 #include "store/redis/sentinel.hpp"
 
 #include <algorithm>
+#include <utility>
 #include <vector>
 
 namespace klock::redis {
@@ -78,6 +80,10 @@ std::string describe(const Site& site) {
 
 std::unique_ptr<Route> make_route(const Site& site, std::string_view key) {
   return std::visit([&](const auto& url) { return route_to(url, key); }, site);
+}
+
+bool Route::look_up_unreached(Instant deadline, Interrupt interrupt) {
+  return look_up_servers(std::exchange(unreached_, {}), deadline, interrupt);
 }
 
 Duration Route::patience(Duration left) const {

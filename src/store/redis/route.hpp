@@ -8,6 +8,7 @@
 #include <string>
 #include <string_view>
 #include <variant>
+#include <vector>
 
 namespace klock::redis {
 
@@ -47,6 +48,17 @@ class Route {
 
   // How much of the time `left` a server may stay silent before leads_elsewhere() is called.
   Duration patience(Duration left) const;
+
+  // After open() has failed: gives the names of the servers that it could not reach until `deadline` for
+  // their lookup. True: open() may succeed now.
+  bool look_up_unreached(Instant deadline, Interrupt interrupt);
+
+ protected:
+  // For open(), with servers that had only a moment each.
+  void note_unreached(std::vector<RedisUrl> servers) { unreached_ = std::move(servers); }
+
+ private:
+  std::vector<RedisUrl> unreached_;
 };
 
 // `key`: what it is for; on a Cluster it decides which server is in charge.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "store/redis/sentinel.hpp"
 
+#include "store/redis/dial.hpp"
 #include "store/redis/failover.hpp"
 
 #include <algorithm>
@@ -20,7 +21,7 @@ Fault fault_of_sentinel(const RedisUrl& sentinel, Fault fault) {
   Error& error = fault.error;
   if (error.kind == ErrorKind::config) return fault;  // not the fault of this Sentinel
   const bool understood = fault.cause != Cause::tls;
-  if (understood && error.kind == ErrorKind::refused)
+  if (understood && error.kind == ErrorKind::refused && sentinel.login_advice.empty())
     error.hint =
         "log in with --sentinel-user and KLOCK_SENTINEL_PASSWORD_FILE; that user needs SENTINEL "
         "GET-MASTER-ADDR-BY-NAME";
@@ -132,7 +133,9 @@ Io<SentinelRoute::Named> SentinelRoute::find_master(Instant deadline, Interrupt 
 }
 
 Io<std::unique_ptr<Connection>> SentinelRoute::open(Instant deadline, Interrupt interrupt) {
-  KLOCK_TRY(named, find_master(deadline, interrupt));
+  auto found = find_master(deadline, interrupt);
+  if (!found && found.error().error.kind == ErrorKind::unreachable) note_unreached(sentinels_);
+  KLOCK_TRY(named, std::move(found));
   // The order of the hosts in the URL must not decide where the lock is.
   if (named.tied)
     return fault(Cause::later, ErrorKind::not_ready, "the Sentinels name different masters",
@@ -143,6 +146,7 @@ Io<std::unique_ptr<Connection>> SentinelRoute::open(Instant deadline, Interrupt 
   auto connection = Connection::open(master, Login::master, until, interrupt);
   if (connection || connection.error().cause == Cause::interrupted) return connection;
   Fault fault = std::move(connection).error();
+  note_unreached({master});
   // A failover may be in progress.
   if (fault.cause == Cause::no_contact || fault.cause == Cause::timeout) fault.cause = Cause::later;
   fault.error.what = "the master " + describe_endpoint(master) + ": " + fault.error.what;
@@ -165,6 +169,8 @@ bool SentinelRoute::is_replaced(Instant deadline, Interrupt interrupt) {
 }
 
 std::vector<Vote> ask_sentinels(const SentinelUrl& url, Instant deadline, Interrupt interrupt) {
+  const Instant now = BootClock::now();
+  look_up_servers(url.sentinels, now + (deadline - now) / 2, interrupt);
   std::vector<Vote> votes;
   for (const RedisUrl& sentinel : url.sentinels) {
     const auto named = ask(url, sentinel, deadline, interrupt);

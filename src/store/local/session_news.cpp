@@ -21,7 +21,8 @@ namespace {
 constexpr std::chrono::seconds k_slice{1};
 // The same when we can be woken: only to keep the file's date fresh.
 constexpr std::chrono::minutes k_freshen{10};
-// An order to one reader wakes all of them. So after a change that was not for us we let further ones gather.
+// An order to one reader wakes all of them. So after a change that was not for us we let further ones gather:
+// at first for this long, and up to k_slice while they keep coming.
 constexpr std::chrono::milliseconds k_gather{50};
 
 // The kinds of all events that have come.
@@ -195,6 +196,7 @@ Result<Wake> LocalSession::sleep_for_news(Instant until, Interrupt interrupt) {
   // After the watch is set, or a change just before it would be missed.
   bool look = place_.file != nullptr;
   Instant listen_from{};
+  Duration gather = k_gather;
   for (;;) {
     if (look) {
       KLOCK_TRY(changed, has_changed());
@@ -214,7 +216,11 @@ Result<Wake> LocalSession::sleep_for_news(Instant until, Interrupt interrupt) {
       if (fds[1].revents != 0) return Wake::news;
       const std::uint32_t changes = drain(place_.changes.get());
       look = changes != 0;
-      if (look && lease_ && !alone()) listen_from = BootClock::now() + k_gather;
+      if (look && lease_ && !alone()) {
+        const Instant woken = BootClock::now();
+        gather = woken < listen_from + gather ? std::min<Duration>(4 * gather, k_slice) : k_gather;
+        listen_from = woken + gather;
+      }
       // The hold may end earlier than announced. But ignore closes: every reader of the common file causes
       // one.
       if (!lease_ && (changes & ~std::uint32_t{IN_CLOSE_NOWRITE}) != 0) return Wake::news;

@@ -51,3 +51,12 @@ def test_a_huge_lock_file(on_local, local_directory):
     assert on_local.run("run", "--slots", "2", "n", "--", "true").status == 0
     assert calls(on_local, "release", "--token", token, "n") < 1000
     assert on_local.run("run", "-n", "n", "--", "true").status == 0
+
+
+def test_a_lock_file_full_of_rubbish(on_local, local_directory):
+    reserve(on_local, "-s", "--for", "10m")
+    with open(local_directory / "klock:n.lock", "ab") as file:
+        file.write(b"[" * (64 << 20))
+    assert len(on_local.state("n")["holders"]) == 1
+    assert on_local.run("force-release", "--yes", "n").status == 0
+    assert not (local_directory / "klock:n.lock").exists()

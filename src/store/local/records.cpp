@@ -136,7 +136,10 @@ Status clear_hold(LockFile& file, Seat seat) {
 }
 
 std::optional<HoldRecord> read_hold(const LockFile& file, Seat seat) {
-  const StoredJson object(read_record(file, base_of(seat) + k_hold_at, k_region));
+  const std::string text = read_record(file, base_of(seat) + k_hold_at, k_region);
+  // A huge damaged file has many seats, and the parser is slow on some texts.
+  if (!text.starts_with("{\"")) return std::nullopt;
+  const StoredJson object(text);
   if (!object.is_object()) return std::nullopt;
   HoldRecord record;
   record.id = object.text("id");

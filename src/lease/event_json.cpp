@@ -36,7 +36,9 @@ std::optional<Milliseconds> ms_of(const StoredJson& json, const char* member) {
   return Milliseconds(json.number(member));
 }
 
-Line line_of(const Event& event, std::string_view store) {
+}  // namespace
+
+std::string event_json(const Event& event, std::string_view store) {
   Line line;
   line.add("time", utc_time_us(event.wall_us));
   line.add("event", event_name(event.kind));
@@ -58,17 +60,6 @@ Line line_of(const Event& event, std::string_view store) {
   line.add("late_ms", event.late);
   line.add("by", event.by);
   line.add("reason", event.reason);
-  return line;
-}
-
-}  // namespace
-
-std::string event_json(const Event& event, std::string_view store) {
-  return line_of(event, store).take();
-}
-
-std::string stored_event_json(const Event& event) {
-  Line line = line_of(event, {});
   if (event.kind == EventKind::acquired) {
     line.add("group", event.who.group);
     line.add_flag("has_result", event.who.has_result);

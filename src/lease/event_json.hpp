@@ -11,11 +11,8 @@ namespace klock {
 
 // One event as one line of JSON, without the line's end: time (UTC, milliseconds), event, name, key, store
 // (if given), mode, slots, id, fence, user, host, pid, program, command, message, waited_ms, held_ms,
-// late_ms, by, reason. Unknown fields are left out.
+// late_ms, by, reason; for `acquired` also group and has_result. Unknown fields are left out.
 std::string event_json(const Event& event, std::string_view store = {});
-
-// For the log of the local store: `acquired` also has group and has_result.
-std::string stored_event_json(const Event& event);
 
 // nullopt: not a JSON object, an unknown event, or longer than any event. Fields of the wrong type are
 // ignored.

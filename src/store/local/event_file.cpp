@@ -139,7 +139,7 @@ Status EventFile::append(const Event& event) const {
   if (!has_room(file))
     return failure(ErrorKind::system, file_.path() + " would take the space that locks need");
   if (const int error =
-          append_line(file, event.result_only ? OpenHolds::line_of(event) : stored_event_json(event));
+          append_line(file, event.result_only ? OpenHolds::line_of(event) : event_json(event));
       error != 0)
     return path_failure("cannot write the log", file_.path(), error);
   return {};

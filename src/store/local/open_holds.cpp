@@ -92,7 +92,7 @@ std::vector<std::string> OpenHolds::lines(std::size_t most) const {
 }
 
 std::string OpenHolds::line_of(const Event& acquired) {
-  return replaced(stored_event_json(acquired), k_acquired_member, k_open_member);
+  return replaced(event_json(acquired), k_acquired_member, k_open_member);
 }
 
 }  // namespace klock

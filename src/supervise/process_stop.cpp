@@ -14,6 +14,7 @@ namespace {
 
 // Between looks at processes that cannot be stopped: they may run for hours.
 constexpr Duration k_stuck_look = std::chrono::milliseconds(500);
+constexpr Duration k_inner_release_time = std::chrono::seconds(1);
 // /proc rounds the start of a process down, and a fork may have been under way when the stop began.
 constexpr Duration k_start_tolerance = std::chrono::milliseconds(20);
 
@@ -63,9 +64,11 @@ void ProcessStop::add_descendants() {
   for (std::size_t i = 0; i < members_.size(); ++i) {  // NOLINT(modernize-loop-convert): the list grows
     const Member parent = members_[i];
     const bool of_inner_run = parent.of_inner_run || parent.facts.name == k_guard_name;
-    for (ProcessFacts& child : all_children(parent.facts.pid))
+    for (ProcessFacts& child : all_children(parent.facts.pid)) {
+      if (child.name == k_guard_name) members_[i].is_inner_run = true;
       if (!plan_.spares_daemons || getsid(child.pid) == getsid(parent.facts.pid))
         add({std::move(child), parent.of_trap, of_inner_run});
+    }
   }
 }
 
@@ -106,8 +109,9 @@ bool ProcessStop::is_shell_overdue(Instant limit) const {
 
 void ProcessStop::send_kills(Instant limit) {
   const Instant now = BootClock::now();
-  const bool steps_are_due = now >= kill_time(limit);
-  const bool all_are_due = now >= shell_kill_time(limit);
+  const Instant steps_due = kill_time(limit);
+  const Instant all_due = shell_kill_time(limit);
+  const bool all_are_due = now >= all_due;
   bool reached = false;
   refused_ = 0;
   const auto note = [&](pid_t pid, bool sent) {
@@ -116,12 +120,15 @@ void ProcessStop::send_kills(Instant limit) {
   };
   if (all_are_due && is_shell_alive()) note(plan_.shell->pid(), plan_.shell->send(SIGKILL));
   for (const Member& member : members_) {
-    // The guard of an inner run releases that run's locks when its command is dead, and then ends.
-    const int signal = member.facts.name == k_guard_name ? SIGCONT : SIGKILL;
-    if (member.of_trap ? all_are_due : steps_are_due) {
-      const bool sent = kill(member.facts.pid, signal) == 0;
-      if (signal == SIGKILL) note(member.facts.pid, sent);
-    }
+    const Instant due = member.of_trap ? all_due : steps_due;
+    if (now < due) continue;
+    // An inner run releases its own locks when its command is dead. After its SIGKILL its guard does that.
+    const bool releases = member.facts.name == k_guard_name ||
+                          (member.is_inner_run && now < std::min(due + k_inner_release_time, limit));
+    if (releases)
+      kill(member.facts.pid, SIGCONT);
+    else
+      note(member.facts.pid, kill(member.facts.pid, SIGKILL) == 0);
   }
   stuck_ = all_are_due && !reached && (refused_ != 0 || members_.empty());
 }
@@ -138,7 +145,7 @@ Instant ProcessStop::tend(Instant limit) {
   send_kills(limit);
   const Instant now = BootClock::now();
   Instant next = now + (stuck_ ? k_stuck_look : looks_.next());
-  for (const Instant due : {kill_time(limit), shell_kill_time(limit)})
+  for (const Instant due : {kill_time(limit), shell_kill_time(limit), limit})
     if (due > now) next = std::min(next, due);
   return next;
 }

@@ -63,6 +63,7 @@ class ProcessStop {
     ProcessFacts facts;
     bool of_trap = false;       // the shell has started it after the signal
     bool of_inner_run = false;  // a klock among the members passes the first signal on to it
+    bool is_inner_run = false;  // it is that klock
     bool signalled = false;
   };
 

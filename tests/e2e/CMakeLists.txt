@@ -22,7 +22,7 @@ elseif(KLOCK_SANITIZE)
 else()
   file(GLOB subjects CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} test_*.py)
   list(TRANSFORM subjects REPLACE "^test_(.*)\\.py$" "\\1")
-  list(REMOVE_ITEM subjects valgrind)  # all of it is deep
+  list(REMOVE_ITEM subjects long_outage valgrind)  # all their tests are deep
   set(marks "not heavy and not deep")
   klock_e2e_test(deep DEEP COST 200 PYTEST -m deep -p xdist.plugin --numprocesses 4)
   klock_e2e_test(upgrade DEEP COST 200 PYTEST upgrade.py)

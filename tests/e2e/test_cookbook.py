@@ -173,7 +173,9 @@ def test_mirror(kitchen, tmp_path):
 
 
 def test_timer(kitchen):
-    (unit,) = recipes()["SYSTEMD TIMER"]
+    unit, sandbox = recipes()["SYSTEMD TIMER"]
+    hardened = (PAGE.parents[1] / "packaging/examples/klock-hardened.service").read_text()
+    assert {line.split("=")[0] for line in sandbox.splitlines()} <= {line.split("=")[0] for line in hardened.splitlines()}
     words = re.search("^ExecStart=(.*)$", unit, re.M)[1]
     assert words.startswith("/usr/bin/klock ") and "/usr/local/bin/nightly-report" in words
     kitchen.logs("nightly-report")

@@ -159,7 +159,7 @@ def test_older_than_counts_what_is_of_unknown_age(on_redis, client):
         assert tty.exitstatus == 0 and ("2 holds of unknown age left out" in tty.before) == (not quiet)
 
 
-@pytest.mark.parametrize("age", ["", "x", "-1", "400d", "1 h"])
+@pytest.mark.parametrize("age", ["", "x", "-1", "400d", "1 2"])
 def test_older_than_what(store, age):
     done = store.run("list", "--older-than", age)
     assert done.status == 64 and done.out == "" and "--older-than" in done.err

@@ -130,7 +130,7 @@ def test_a_long_message_is_cut_between_characters(store):
     held = store.run("run", "--once", "k", "-m", "x" + "\U0001f512" * 400, "n", store.path, "status", "--json", "n")
     for shown in (held, store.run("log", "--json"), store.run("once", "show", "--json", "n", "k")):
         message = json.loads(re.search('"message": ?("[^"]*")', shown.out)[1])
-        assert re.fullmatch("x\U0001f512{1,249}", message)
+        assert re.fullmatch("x\U0001f512{1,249}\\.{3}", message)
 
 
 def test_files_have_the_names_that_the_first_release_gives_them(on_local, local_directory):

@@ -267,12 +267,20 @@ TEST(Guard, AFrozenOneIsWokenToDoItsWork) {
   EXPECT_EQ(job.ended_cause(), cause(StopCause::forced));
 }
 
-TEST(Guard, IsNotImpressedBySignals) {
+TEST(Guard, PassesOnASignalThatAsksToEnd) {
+  for (const int signal : {SIGTERM, SIGINT, SIGHUP, SIGQUIT}) {
+    DrivenJob job({}, shell("trap 'exit 6' 1 2 3 15; : > $1; while :; do sleep 0.02; done", "@/up"));
+    ASSERT_TRUE(eventually([&] { return access(job.out("up").c_str(), F_OK) == 0; }));
+    kill(job.guard(), signal);
+    EXPECT_EQ(job.exit_code(), 6);
+  }
+}
+
+TEST(Guard, IsNotImpressedByOtherSignals) {
   DrivenJob job({}, shell("until test -e $1; do sleep 0.02; done", "@/go"));
   const pid_t guard = job.guard();
   job.command();
-  for (const int signal : {SIGTERM, SIGINT, SIGHUP, SIGQUIT, SIGUSR1, SIGTSTP, SIGTTIN, SIGRTMAX})
-    kill(guard, signal);
+  for (const int signal : {SIGUSR1, SIGTSTP, SIGTTIN, SIGRTMAX}) kill(guard, signal);
   ASSERT_EQ(symlink("/", job.out("go").c_str()), 0);
   EXPECT_EQ(job.exit_code(), 0);
 }

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "commands/make_claim.hpp"
 
+#include "config/stray_character.hpp"
+#include "output/message.hpp"
 #include "util/random.hpp"
 
 #include <variant>
@@ -35,6 +37,12 @@ Result<std::size_t> chosen_replicas(const Setting<std::size_t>& replicas, const 
 
 Result<Claim> make_claim(const LockRequest& request, const Settings& settings) {
   KLOCK_TRY(lock, make_lock_name(settings.prefix.value, request.name, request.key));
+  if (is_in_quotes(request.key.value_or(request.name)))
+    Messenger(settings.verbosity.value)
+        .tell(
+            about(request.name,
+                  "warning: the quotes are part of the lock's name, so it differs from the lock without them",
+                  {}, "remove them on all hosts at once"));
   KLOCK_TRY(token, random_hex128());
   KLOCK_TRY(replicas, chosen_replicas(settings.wait_replicas, settings.url));
   KLOCK_TRY(group, chosen_group(settings.group));

@@ -64,6 +64,16 @@ std::string stray_character(std::string_view text) {
   return is_otherwise_ascii ? within : std::string();
 }
 
+bool is_in_quotes(std::string_view text) {
+  const auto is_quote = [](std::string_view at) {
+    const char32_t code = decode_utf8(at).value;
+    return code == '"' || code == '\'' || is_typographic_quote(code);
+  };
+  if (text.empty()) return false;
+  const std::size_t last = first_bytes(text, text.size() - 1).size();
+  return last > 0 && is_quote(text) && is_quote(text.substr(last));
+}
+
 bool is_utf16(std::string_view text) {
   return text.starts_with("\xff\xfe") || text.starts_with("\xfe\xff") ||
          (text.size() >= 4 && (text[0] == '\0') != (text[1] == '\0') &&

@@ -16,6 +16,9 @@ std::string describe_look_alike(char32_t code);
 // `text` is almost surely an accident.
 std::string stray_character(std::string_view text);
 
+// Whether `text` begins and ends with a quote, straight or typographic.
+bool is_in_quotes(std::string_view text);
+
 // Whether `text`, the start of a file, is UTF-16.
 bool is_utf16(std::string_view text);
 

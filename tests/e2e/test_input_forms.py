@@ -23,6 +23,11 @@ def test_a_directory_by_accident_gets_a_warning_and_stays(make_klock, tmp_path, 
     assert done.status == 0 and "KLOCK_URL" in done.err and cause in done.err and (tmp_path / f"locks{end}").is_dir()
 
 
+@pytest.mark.parametrize("name, warns", [('"job"', True), ("\u201cjob\u201d", True), ("james'", False), ("'", False)])
+def test_a_name_in_quotes_gets_a_warning_and_stays(on_redis, client, name, warns):
+    assert ("quotes" in on_redis.hold(name).err) == warns and client.exists("klock:" + name)
+
+
 @pytest.mark.parametrize("word", ["o'brien:", "app$:", "\u0645\u06cc\u200c\u0631\u0648\u0645:", "caf\u00e9:"])
 def test_unusual_values_get_no_warning(make_klock, tmp_path, word):
     done = make_klock(f"local:{tmp_path}/our {word}").run("run", "--prefix", word, "n", "true")

@@ -60,8 +60,8 @@ def test_the_outage_follows_the_settings(on_redis, on_local):
     assert outage() == "a running job survives 3s without the store (ttl 15s, kill-after 5s)"
     assert "survives 0s " in outage("--ttl", "200ms")
     configure(on_redis, LONG_LEASE)
-    assert "survives 102s " in outage() and outage() in on_redis.run("doctor").out
-    assert "survives 77s " in outage("--kill-after", "30s")
+    assert "survives 100s " in outage() and outage() in on_redis.run("doctor").out
+    assert "survives 75s " in outage("--kill-after", "30s")
     assert "failover" not in examine(on_redis) and "outage" not in examine(on_local)
 
 

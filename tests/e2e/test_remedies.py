@@ -238,7 +238,7 @@ def test_a_redlock_server_that_saves_every_write(configured, make_klock):
     assert [one["severity"] for one in findings(klock, "restart")] == ["ok"]
 
 
-@pytest.mark.parametrize("aclfile, prefix", [(False, "klock:"), (True, "klock:"), (False, "NAME[1]*'")])
+@pytest.mark.parametrize("aclfile, prefix", [(False, "klock:"), (True, "klock:"), (False, "NAME'[1]*")])
 def test_the_rights_of_the_applications_own_user(configured, make_klock, aclfile, prefix):
     server = configured(aclfile=aclfile)
     server.client().set("secret", "x")

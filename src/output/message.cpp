@@ -5,6 +5,7 @@
 #include "output/human_time.hpp"
 #include "util/file_limit.hpp"
 #include "util/signal_set.hpp"
+#include "util/unicode.hpp"
 #include "util/wall_time.hpp"
 
 #include <signal.h>
@@ -55,7 +56,8 @@ void Messenger::explain(const std::string& text) const {
 
 std::string about(const std::string& name, const std::string& what, const std::string& store,
                   const std::string& hint) {
-  std::string text = name;
+  constexpr std::size_t k_longest_name_shown = 512;  // a name that is refused may have any length
+  std::string text = shortened(name, k_longest_name_shown);
   append_part(text, ": ", what, "");
   append_part(text, " (", store, text.empty() ? "" : ")");
   append_part(text, "; ", hint, "");

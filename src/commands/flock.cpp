@@ -10,6 +10,7 @@
 #include "commands/waiting_line.hpp"
 #include "supervise/process_kind.hpp"
 #include "util/exit_status.hpp"
+#include "util/procfs.hpp"
 #include "util/signal_set.hpp"
 #include "util/system_calls.hpp"
 
@@ -65,7 +66,7 @@ class Flock {
   Result<Interruption> lock_in_keeper() {
     KLOCK_CHECK(check_calls_for_waiting());
     const pid_t front = getpid();
-    shell_ = facts_of(getppid()).value_or(ProcessFacts{});
+    if (is_our_proc()) shell_ = facts_of(getppid()).value_or(ProcessFacts{});
     while (is_wrapper(shell_)) shell_ = facts_of(shell_.parent).value_or(ProcessFacts{});
     KLOCK_TRY(signals, SignalReader::open());
     KLOCK_TRY(keeper, KeeperFork::make());

@@ -5,6 +5,7 @@
 #include "commands/keeper.hpp"
 #include "flock/keeper_socket.hpp"
 #include "flock/lock_watch.hpp"
+#include "util/procfs.hpp"
 
 #include <sys/stat.h>
 
@@ -37,7 +38,7 @@ class LockedFile final : public KeptWork {
   bool may_release() const override { return false; }
   StopPlan stop_plan() const override { return stop_plan_for_file(watch_.lock(), signal_, grace_); }
   std::string describe_stop() const override { return "stopping the processes that hold the file"; }
-  bool is_visible() const override { return true; }  // what we do not see keeps the file locked
+  bool is_visible() const override { return is_our_proc(); }
   std::vector<pid_t> listeners() const override;
   pid_t main_process() const override { return watch_.user(); }
   void close() override;

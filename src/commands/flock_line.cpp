@@ -13,6 +13,7 @@
 #include "supervise/process_kind.hpp"
 #include "util/exit_status.hpp"
 #include "util/number.hpp"
+#include "util/procfs.hpp"
 
 #include <fcntl.h>
 #include <sys/wait.h>
@@ -35,7 +36,7 @@ constexpr char k_taker_variable[] = "KLOCK_TAKER";
 
 // Whether a klock beside us has locked this very descriptor, and has no keeper for it yet.
 bool is_being_taken(const FileLock& lock) {
-  const auto locker = facts_of(lock.locker);
+  const auto locker = is_our_proc() ? facts_of(lock.locker) : std::nullopt;
   if (!locker || locker->state == 'Z' || !is_klock(*locker)) return false;
   const std::vector<ProcessFacts> callers = ancestor_processes();
   return std::none_of(callers.begin(), callers.end(),
@@ -113,14 +114,14 @@ Result<std::optional<int>> FlockLine::await_descriptor() {
   for (Backoff looks(std::chrono::milliseconds(1), std::chrono::milliseconds(100));;) {
     KLOCK_TRY(busy, await_file());
     if (busy) return busy;
-    if (!lock_ || lock_->locker == getpid()) break;
+    give_back_ = !lock_ || lock_->locker == pid_in_proc();
+    if (give_back_) break;
     // Look again: a klock that has just failed has unlocked the descriptor.
     if (!is_being_taken(*lock_) && lock_ == lock_of_descriptor(0, fd())) break;
     if (BootClock::now() >= std::max(limit_, begun_ + context_.settings.store_timeout.value))
       return report_busy_file();
     sleep_until(BootClock::now() + looks.next(), {});
   }
-  give_back_ = !lock_ || lock_->locker == getpid();
   return std::nullopt;
 }
 
@@ -129,6 +130,7 @@ Result<std::optional<int>> FlockLine::await_descriptor() {
 Result<std::optional<int>> FlockLine::settle(const Keepers& keepers) {
   if (keepers.settle(is_shared()) || !give_back_) return std::nullopt;
   file_.unlock();
+  give_back_ = false;
   const Instant limit = BootClock::now() + k_longest_step_back;
   for (Backoff looks(std::chrono::milliseconds(1), std::chrono::milliseconds(100));
        !keepers.settle(is_shared()) && BootClock::now() < limit;)
@@ -145,6 +147,8 @@ void FlockLine::adopt_holds_of_callers(const Keepers& keepers) const {
     if (lock.is_on_file_of(*lock_) && lock != *lock_)
       if (const auto keeper = keepers.ask_about(lock, place())) adopt(*keeper);
   for (const pid_t keeper : keepers.of_removed_files(*lock_)) {
+    // Elsewhere the same path may be another file that was never removed, and a pid is another process.
+    if (!shares_namespace(keeper, "mnt") || !shares_namespace(keeper, "pid")) continue;
     const auto taker = leading_number<pid_t>(shown_values(keeper, k_taker_variable));
     const std::vector<ProcessFacts> callers = ancestor_processes();
     if (std::any_of(callers.begin(), callers.end(), [&](auto& caller) { return caller.pid == taker; }))

@@ -15,7 +15,7 @@ namespace {
 
 bool is_same_lock(const FileLock& ours, const std::optional<FileLock>& seen) {
   if (!seen || !seen->is_on_file_of(ours) || seen->shared != ours.shared || seen->waits) return false;
-  return seen->locker == ours.locker || (seen->locker == 0 && ours.locker != getpid());
+  return seen->locker == ours.locker || (seen->locker == 0 && ours.locker != pid_in_proc());
 }
 
 bool still_uses(const FileLockUser& user, const FileLock& lock) {
@@ -92,7 +92,7 @@ LockWatch::Seen LockWatch::look_in_proc() {
   const bool is_listed = std::find(holders.begin(), holders.end(), lock_) != holders.end();
   if (is_listed && !may_find_user_) return Seen::held;
   // In a container the list leaves out a lock whose locker has ended.
-  if (!is_listed && !holders.empty() && (lock_.locker == getpid() || is_initial_pid_namespace()))
+  if (!is_listed && !holders.empty() && (lock_.locker == pid_in_proc() || is_initial_pid_namespace()))
     return Seen::ended;
   for (int search = 0; search < 2; ++search)  // a daemon may have forked and ended during the first
     for (FileLockUser& user : users_of(lock_.file)) {

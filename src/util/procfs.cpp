@@ -42,10 +42,22 @@ std::string read_all(int fd, std::size_t limit) {
   return text;
 }
 
-bool is_our_proc() {
+pid_t pid_in_proc() {
   std::array<char, 16> self{};
-  return readlink("/proc/self", self.data(), self.size() - 1) > 0 &&
-         to_number<pid_t>(self.data()) == getpid();
+  return readlink("/proc/self", self.data(), self.size() - 1) > 0 ? to_number<pid_t>(self.data()).value_or(0)
+                                                                  : 0;
+}
+
+bool is_our_proc() {
+  return pid_in_proc() == getpid();
+}
+
+bool shares_namespace(pid_t pid, const char* kind) {
+  struct stat ours {};
+  struct stat its {};
+  const std::string file = std::string("/ns/") + kind;
+  return stat(("/proc/self" + file).c_str(), &ours) == 0 &&
+         stat(("/proc/" + std::to_string(pid) + file).c_str(), &its) == 0 && ours.st_ino == its.st_ino;
 }
 
 bool is_initial_pid_namespace() {

@@ -27,6 +27,13 @@ const std::string& boot_id();
 // Whether /proc is that of our pid namespace. In another one our numbers mean other processes.
 bool is_our_proc();
 
+// The number of this process in /proc; 0: /proc does not show it. It differs from getpid() unless
+// is_our_proc().
+pid_t pid_in_proc();
+
+// Whether the process is in our namespace of this `kind` ("pid", "mnt"). False if /proc does not tell.
+bool shares_namespace(pid_t pid, const char* kind);
+
 // Whether this is the pid namespace of the host, and not that of a container. False if /proc does not tell.
 bool is_initial_pid_namespace();
 

@@ -64,6 +64,26 @@ def test_a_descriptor_finds_its_keeper(service, mode):
     assert (done.out.split(), done.err) == (["1", "0"], "")
 
 
+@pytest.mark.parametrize("inner", [False, True], ids=["pid 1 of a container", "a child with a file of its own"])
+def test_only_the_caller_of_a_removed_file_is_joined(on_redis, inner):
+    own_file = "unshare --mount sh -c 'mount -t tmpfs none $PWD; cd $PWD; klock flock -n f true'; echo up $?"
+    text = f"exec 9>f; klock flock 9; {own_file if inner else 'echo up 1'}; read -r line"
+    outside = list(on_redis.through)
+    on_redis.through = [] if inner else [*CONTAINER, *after_mounts("mount -t tmpfs none $PWD && cd $PWD")]
+    script = script_up(on_redis, text)
+    on_redis.through = outside
+    assert script.out == "up 1\n" and on_redis.run("flock", "-n", "f", "true").status == 1
+    shells.finish(script)
+
+
+def test_a_pid_namespace_with_the_proc_of_its_parent(store):
+    need_mount_namespace()
+    store.through = ["unshare", "--pid", "--fork", "--kill-child"]
+    done = shells.run(store, """klock flock -n f echo ran; exec 9>f; klock flock -n 9 && klock list --names | wc -l
+        klock flock -u 9; klock list --names | wc -l; klock flock -n f echo again""")
+    assert (done.out.split(), done.err) == (["ran", "1", "0", "again"], "")
+
+
 def test_a_file_is_not_taken_for_another_with_its_inode_number(on_redis):
     """The two layers of this overlay count their inodes alike, and /proc/locks shows one device for both."""
     need_mount_namespace()

@@ -44,7 +44,13 @@ if since then
   redis.call('HDEL', WAITERS, token)
 end
 local waited = since and now - since or 0
-write_index(INDEX, K, tonumber(ttl))
+-- As write_index(), with the options of Redis 7.0. NX succeeds if the index is new.
+local ends_at = text(now + ttl)
+local added = redis.pcall('ZADD', INDEX, 'GT', ends_at, K)
+if type(added) == 'number' and redis.pcall('PEXPIRE', INDEX, ttl, 'NX') == 0 then
+  if added == 1 then redis.pcall('ZREMRANGEBYSCORE', INDEX, '-inf', text(now - 1)) end
+  redis.pcall('PEXPIRE', INDEX, ttl, 'GT')
+end
 local waited_text = since and text(waited) or '0'
 if not redis.pcall('XADD', EVENTS, 'NOMKSTREAM', 'MAXLEN', '~', '10000', '*', 'event', 'acquired', 'key', K, 'id', id,
                    'mode', 'exclusive', 'details', details, 'fence', fence, 'waited', waited_text, 'ttl', ttl) then
@@ -56,6 +62,6 @@ if redis.pcall('HINCRBY', STATS, 'acquired', '1') == 2 and redis.pcall('EXISTS',
   redis.pcall('ZADD', GROUPS, began .. '.5', STATS)
 end
 redis.pcall('HSET', STATS, state == '4' and 'uttl' or 'ttl', ttl,
-            'open ' .. id .. ' ' .. K, text(now + ttl) .. ' ' .. entry)
+            'open ' .. id .. ' ' .. K, ends_at .. ' ' .. entry)
 count_time(STATS, 'w', waited, waited_text)
 return {'held', fence}

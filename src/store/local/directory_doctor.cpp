@@ -54,7 +54,7 @@ Finding judge_file_system(const struct statfs& info) {
   const std::string name = file_system_name(static_cast<std::uint32_t>(info.f_type));
   if ((static_cast<unsigned long>(info.f_flags) & ST_RDONLY) != 0)
     return {Severity::danger, "file system", name + ", mounted read-only: no lock can be taken",
-            k_choose_another};
+            k_make_writable};
   if (name == "overlayfs")
     return {Severity::ok, "file system", name + ": the locks apply only inside this container"};
   return {Severity::ok, "file system", name};

@@ -132,8 +132,7 @@ struct Consequence {
 
 constexpr std::array<Consequence, 7> k_consequences{{
     {Need::lock, Severity::danger, "permissions", "no lock can be taken and kept"},
-    {Need::scripts, Severity::warning, "scripts",
-     "only exclusive locks work, without a queue, and klock log and klock stats do not show them"},
+    {Need::scripts, Severity::warning, "scripts", "only exclusive locks work, without a queue"},
     {Need::plain, Severity::danger, "transactions", "without scripts no lock can be taken and kept"},
     {Need::channels, Severity::warning, "channels", k_not_woken},
     {Need::index, Severity::warning, "index", "klock list and the completions do not show this user's locks"},

@@ -238,8 +238,7 @@ Error FlockLine::become_keeper_of(const Context& context, HeldLock& hold, const 
 }
 
 bool FlockLine::is_left_to_others() const {
-  if (!lock_) return false;
-  if (file_.is_inherited()) return true;
+  if (file_.is_inherited()) return lock_.has_value();
   // Orphans of the command become our children.
   siginfo_t child{};
   return !request_.close && waitid(P_ALL, 0, &child, WEXITED | WNOHANG | WNOWAIT) == 0;
@@ -247,12 +246,22 @@ bool FlockLine::is_left_to_others() const {
 
 bool FlockLine::hand_over(const Context& context, HeldLock& hold, const Token& token, const HoldEnd& end) {
   if (!is_left_to_others()) return false;
+  const auto warn = [&](const char* why) {
+    context.say.tell(about(request_.name, why, context.store->describe(),
+                           "other hosts can take the lock while the file is still locked here"));
+    return false;
+  };
+  if (!lock_) {
+    file_.close();
+    const bool is_locked = context.store->has_leases() && LockProbe(path_).is_locked(true) != false;
+    return is_locked && warn("the command has left a process behind, and a keeper needs /proc");
+  }
   if (end.stopped != StopCause::none || end.order) {
     stop_left_behind(hold.lease.deadline);
     give_back_ = file_.is_inherited();
     return false;
   }
-  if (hold.lost || !lock_ || lock_of_descriptor(0, fd()) != lock_) return false;
+  if (hold.lost || lock_of_descriptor(0, fd()) != lock_) return false;
   const pid_t caller = file_.is_inherited() ? getppid() : 0;
   hold.thread->join();
   hold.session->prepare_fork();
@@ -261,11 +270,7 @@ bool FlockLine::hand_over(const Context& context, HeldLock& hold, const Token& t
     become_keeper_of(context, hold, token, caller, keeper->line);
     _exit(k_exit_system);
   }
-  if (!keeper || keeper->await()) {
-    context.say.tell(about(request_.name, "cannot start the keeper", context.store->describe(),
-                           "other hosts can take the lock while the file is still locked here"));
-    return false;
-  }
+  if (!keeper || keeper->await()) return warn("cannot start the keeper");
   // If those processes do not have the file after all, the store is free before we end.
   file_.close();
   if (!file_.is_inherited()) await_keeper_of(*lock_);

@@ -53,5 +53,15 @@ def test_a_stop_that_cannot_see_the_steps_says_so(with_proc, on_local):
     assert script.wait() == 143 and "may still run" in forced.err and "has ended" not in forced.err
 
 
+def test_a_file_that_stays_locked_without_a_keeper_is_told(with_proc, redis):
+    blind = with_proc(NONE)
+    blind.env["KLOCK_URL"] = redis.url
+    left = blind.run("flock", "f", "sh", "-c", "until test -e go; do sleep 0.05; done &")
+    assert left.status == 0 and "other hosts can take the lock" in left.err
+    closed = blind.run("flock", "g", "sh", "-c", "exec 3<&-; until test -e go; do sleep 0.05; done &")
+    blind.let("go")
+    assert (closed.status, closed.err) == (0, "")
+
+
 def test_the_doctor_warns(with_proc, on_local):
     assert "mount /proc" in with_proc(NONE).run("doctor").out and "/proc" not in on_local.run("doctor").out

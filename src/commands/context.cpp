@@ -74,6 +74,7 @@ void tell_unwritten(const Context& context, const std::string& name, const std::
 
 void tell_flaws(const Context& context, const std::string& name, const Lease& lease) {
   tell_unwritten(context, name, lease.unwritten);
+  if (lease.gap) context.say.tell(about(name, *lease.gap, context.store->describe()));
   if (lease.fence_restarted)
     context.say.tell(
         about(name, "the stored fence was too large; fences continue from " + std::to_string(lease.fence),

@@ -247,7 +247,10 @@ class Run {
       if (outage_.is_locked())
         explain_about(lock.name, lock.lease.joined ? "joins the hold of an ancestor"
                                                    : "acquired, fence " + std::to_string(lock.lease.fence));
-    for (const HeldLock& lock : locks_->held()) tell_flaws(context(), lock.name, lock.lease);
+    for (HeldLock& lock : locks_->held()) {
+      if (flock_) lock.lease.gap.reset();  // the file's lock excludes all users
+      tell_flaws(context(), lock.name, lock.lease);
+    }
     outage_.tell_fallback();
     if (request_.unless) {
       const bool warned = warn(warn_of_program(plan_.job.check_program, request_.unless));

@@ -30,9 +30,10 @@ struct Lease {
   Instant deadline = k_never;
   std::uint64_t fence = 0;
   bool joined = false;  // an ancestor's hold (Claim::ancestors): it renews; the hold lasts until we leave
-  std::string joined_id = {};    // the id of that hold, where it is known
-  std::string unwritten = {};    // why the hold's details could not be stored; the lock still works
-  bool fence_restarted = false;  // the last fence was above k_fence_limit, so this one comes from the clock
+  std::string joined_id = {};     // the id of that hold, where it is known
+  std::string unwritten = {};     // why the hold's details could not be stored; the lock still works
+  bool fence_restarted = false;   // the last fence was above k_fence_limit, so this one comes from the clock
+  std::optional<Error> gap = {};  // whom this hold does not exclude, although they would expect it
 };
 
 // Lua and JavaScript count exactly up to here. The clock reaches it in the year 2255.

@@ -56,6 +56,8 @@ def test_without_a_writable_path_the_advice_works(host, uid, used_before):
 
 def test_a_service_that_cannot_exclude_other_users_is_told_how(host):
     assert gets(host.root)
+    done = service(host, 0, "/run/lock/klock").run("run", "n", "true")
+    assert done.status == 0 and "other users are not excluded" in done.err and f"ReadWritePaths={COMMON}" in done.err
     findings = json.loads(service(host, 0, "/run/lock/klock").run("doctor", "--json").out)
     (finding,) = [one for one in findings if "other users are not excluded" in json.dumps(one)]
     assert f"ReadWritePaths={COMMON}" in finding["remedy"]

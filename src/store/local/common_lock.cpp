@@ -74,6 +74,7 @@ Status CommonLock::open(Want want) {
   directory_ = open_common_directory(AT_FDCWD, directory_path_, want);
   if (!directory_) return is_closed_to_us(errno) ? Status() : common_failure(directory_path_, errno);
   file_ = open_common_file(directory_.get(), name_, want);
+  if (want == Want::make) read_only_ = !file_ && errno == EROFS;
   if (file_ || is_closed_to_us(errno) || (errno == EEXIST && want == Want::existing)) return {};
   return common_failure(path_, errno);
 }

@@ -32,6 +32,8 @@ class CommonLock {
   CommonLock(std::string directory, const std::string& file_name);
 
   const std::string& path() const { return path_; }
+  // Whether the last take() found the directory mounted read-only, so that it excludes nobody.
+  bool is_read_only() const { return read_only_; }
   // Our lock lasts until leave(), or until the last copy of this descriptor is closed. -1: we hold nothing.
   int fd() const { return me_ ? file_.get() : -1; }
 
@@ -103,6 +105,7 @@ class CommonLock {
   Fd directory_;
   Fd file_;  // stays open while we wait: closing it wakes the others who wait
   Fd slot_;
+  bool read_only_ = false;
   std::optional<Occupant> me_;           // set: we are in
   std::optional<Occupant> reservation_;  // the one we have made since we got in
 };

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 // The part of a session that deals with the other users of the host: see common_lock.hpp.
+#include "store/local/file_system.hpp"
 #include "store/local/local_session.hpp"
 #include "store/local/other_users.hpp"
 #include "store/local/survey.hpp"
@@ -40,6 +41,10 @@ bool LocalSession::others_leave_room(Mode mode) {
 Result<LocalSession::Step> LocalSession::exclude_others() {
   KLOCK_TRY(taken, common_.take(as_occupant(record_)));
   if (!taken) return Step::no_room;
+  if (common_.is_read_only())
+    lease_->gap = Error{ErrorKind::refused,
+                        "other users are not excluded, as " + directory_->common() + " is read-only here",
+                        k_make_writable};
   if (!claim_.detached) return Step::held;
   auto reserved = common_.reserve(record_.id, lease_->deadline, false);
   if (reserved) return Step::held;

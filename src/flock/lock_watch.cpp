@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "flock/lock_watch.hpp"
 
-#include "util/process_facts.hpp"
 #include "util/procfs.hpp"
 
 #include <sys/inotify.h>
@@ -82,8 +81,20 @@ LockWatch::Seen LockWatch::look() {
   const std::optional<bool> is_locked = probe_.is_locked(lock_.shared);
   if (is_locked == false) return Seen::ended;
   const Seen seen = look_in_proc();
-  // Where the kernel cannot be asked, nothing would ever end the doubt.
-  return seen == Seen::locked_unseen && !is_locked ? Seen::ended : seen;
+  if (seen != Seen::locked_unseen || is_locked) return seen;
+  // Where the kernel cannot be asked, the doubt lasts only as long as the processes that may have the
+  // descriptor.
+  return has_hidden_heir() ? Seen::held : Seen::ended;
+}
+
+// Whether the last known user is hidden by now, or a process that was started in its session since the lock.
+bool LockWatch::has_hidden_heir() const {
+  const std::vector<pid_t> processes = all_processes();
+  return std::any_of(processes.begin(), processes.end(), [this](pid_t pid) {
+    const auto process = pid == user_.pid || getsid(pid) == session_ ? facts_of(pid) : std::nullopt;
+    return process && process->state != 'Z' && process->is_hidden() &&
+           (pid == user_.pid || process->started >= begun_);
+  });
 }
 
 // The file is locked: still by the watched lock, or already by the next?

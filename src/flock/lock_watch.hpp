@@ -6,6 +6,9 @@
 #include "util/backoff.hpp"
 #include "util/fd.hpp"
 #include "util/file_locks.hpp"
+#include "util/process_facts.hpp"
+
+#include <unistd.h>
 
 namespace klock {
 
@@ -37,11 +40,14 @@ class LockWatch {
  private:
   bool was_closed();
   Seen look_in_proc();
+  bool has_hidden_heir() const;
   bool is_ended_by(const FileLock& other) const;
 
   const FileLock lock_;
   FileLockUser user_;
   bool may_find_user_ = true;
+  const pid_t session_ = getsid(0);  // the caller's, as a keeper leaves it only later
+  const Instant begun_ = facts_of(getpid()).value_or(ProcessFacts{}).started;
   const LockProbe probe_;
   Fd closes_;  // inotify
   Backoff looks_{std::chrono::milliseconds(4), std::chrono::milliseconds(500)};

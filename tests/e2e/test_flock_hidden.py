@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """`klock flock` where /proc does not show a file's lock, or shows another file's. Needs root."""
 import os
+import shutil
 import signal
 
 import pytest
@@ -44,6 +45,19 @@ def test_the_store_stays_held_while_an_unseen_process_has_the_file(service, on_r
     script.send(signal.SIGKILL)
     for process in on_redis.leftovers():
         os.kill(process.pid, signal.SIGKILL)
+
+
+@pytest.mark.parametrize("step", ["exec ./cat", "./cat <&7 &"])
+def test_a_keeper_that_may_not_open_the_file_waits_for_a_hidden_process(on_redis, as_nobody, tmp_path, step):
+    """A program that may be run but not read is hidden even from its own user."""
+    as_nobody(on_redis, "--version").wait()  # makes the copy of klock that nobody may run
+    os.chmod(shutil.copy("/bin/cat", on_redis.directory), 0o711)
+    on_redis.through = after_mounts("mount -t proc -o subset=pid none /proc")
+    script = script_up(on_redis, f"umask 077; exec 9>f 7<&0 {OTHER_USER} sh -c '{tmp_path}/klock-binary flock 9; echo up; {step}'")
+    on_redis.through = []
+    assert holds_for(lambda: in_store(on_redis), 1)
+    shells.finish(script)
+    await_free(on_redis)
 
 
 def test_the_next_holders_of_the_file_get_past_a_keeper_that_cannot_see_them(make_klock, redis, on_redis):

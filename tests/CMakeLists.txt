@@ -115,7 +115,9 @@ foreach(server IN LISTS servers)
   endif()
   # These set their servers up in the words of Redis 7.0.
   if(NOT name MATCHES "^redis-6")
-    klock_test(unit.${name} ${there} COMMAND klock_unit_tests --gtest_brief=1 --gtest_filter=Redis*)
+    klock_test(unit.${name} ${there} COMMAND klock_unit_tests --gtest_brief=1 --gtest_filter=Redis*-${races})
+    klock_test(unit.races_${name} ${there} ALONE COMMAND klock_unit_tests --gtest_brief=1
+               --gtest_filter=Redis*.ContendersTakeTurns)
     klock_e2e_test(doctor_${name} ${there} PYTEST e2e/test_doctor.py e2e/test_replicas.py e2e/test_wrong_servers.py)
   endif()
 endforeach()

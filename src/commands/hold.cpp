@@ -236,8 +236,7 @@ void Hold::on(HeldLock& lock, const Recovered&) {
 }
 
 void Hold::on(HeldLock& lock, const Reclaimed&) {
-  tell_(lock.name, "its record was missing from the store and has been restored; no klock held it in between",
-        {});
+  tell_(lock.name, k_reclaimed_text, {});
 }
 
 // True when the command has ended.

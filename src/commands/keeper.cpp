@@ -62,6 +62,7 @@ class Keeper {
     for (;;) {
       const bool is_terminated = sleep();
       if (ended_ == nullptr) ended_ = work_.end(stop_.has_value());
+      if (ended_ != nullptr && work_.was_cut_short()) stop(ended_);
       if (ended_ != nullptr && !stop_) release_and_exit(ended_);
       if (const pid_t process = work_.main_process(); !stop_ && (process == 0 || process != first_process))
         stderr_.forget_unless_used_by(process);
@@ -118,7 +119,9 @@ class Keeper {
          stop == k_never ? "trying again" : describe_countdown("the work is stopped", stop));
   }
   void on(const Recovered&) { tell("the lease is renewed again", {}); }
-  void on(const Reclaimed&) {}
+  void on(const Reclaimed&) {
+    if (options_.context.store->has_leases()) tell(k_reclaimed_text, {});
+  }
   void on(const StopAsked& asked) {
     if (asked.request.released && work_.may_release()) return on_release("klock release");
     stop(describe_release(asked.request));

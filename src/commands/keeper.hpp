@@ -28,6 +28,9 @@ class KeptWork {
   // Why the work has ended, for the log; nullptr while it goes on. `is_stopping`: the keeper is stopping it.
   virtual const char* end(bool is_stopping) = 0;
 
+  // After end(): whether the work was cut short, and has left processes behind that have to be stopped.
+  virtual bool was_cut_short() const { return false; }
+
   // Whether the work may go on without the lock when SIGTERM or a release by token ends the hold.
   virtual bool may_release() const = 0;
   virtual StopPlan stop_plan() const = 0;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// The hints of messages about a lease that cannot be renewed.
+// The texts about a lease in trouble that `run` and the keeper share.
 #pragma once
 
 #include "config/settings.hpp"
@@ -7,6 +7,9 @@
 #include <string>
 
 namespace klock {
+
+inline constexpr char k_reclaimed_text[] =
+    "its record was missing from the store and has been restored; no klock held it in between";
 
 // "trying again; if that fails, WHAT in 4.9s", for what will happen at `when`.
 std::string describe_countdown(const std::string& what, Instant when);

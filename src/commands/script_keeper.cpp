@@ -31,10 +31,16 @@ class Script final : public KeptWork {
       : options_(options), shell_(shell), signal_(signal), line_(line), earlier_(children()) {}
 
   std::array<int, 2> fds() const override { return {shell_.fd(), line_.get()}; }
-  Instant next_look() const override { return shell_.look(); }
+  Instant next_look() const override { return std::min(shell_.look(), next_look_); }
 
   const char* end(bool /*is_stopping*/) override {
-    if (shell_.has_ended()) return "the shell has ended";
+    if (shell_.has_ended()) {
+      // A shell that ends by itself has seen at least one of the children end that it waited for.
+      if (std::any_of(awaited_.begin(), awaited_.end(), has_ended)) awaited_.clear();
+      std::erase_if(awaited_, [this](auto& child) { return is_earlier(child) || child.ignores(SIGHUP); });
+      return was_cut_short() ? "the shell has ended during a step" : "the shell has ended";
+    }
+    if (BootClock::now() >= next_look_) note_awaited();
     if (!line_ || wait_ready(line_.get(), POLLIN, {}, {}) != Ready::descriptor) return nullptr;
     char word = 0;
     const ssize_t got = read(line_.get(), &word, 1);
@@ -42,6 +48,7 @@ class Script final : public KeptWork {
     return got == 1 ? nullptr : "klock died before the shell had its lock";
   }
 
+  bool was_cut_short() const override { return shell_.has_ended() && !awaited_.empty(); }
   bool may_release() const override { return true; }
 
   StopPlan stop_plan() const override {
@@ -62,11 +69,15 @@ class Script final : public KeptWork {
   }
 
   std::string describe_stop() const override {
+    if (shell_.has_ended()) return "its steps are stopped";
     return "this shell is sent SIG" + signal_name(shell_signal()) + ", and its steps are stopped";
   }
   bool is_visible() const override { return is_our_proc() && (facts_of(shell_.pid()) || shell_.has_ended()); }
   std::vector<pid_t> listeners() const override {
-    return shell_.has_ended() ? std::vector<pid_t>() : std::vector{shell_.pid()};
+    if (!shell_.has_ended()) return {shell_.pid()};
+    std::vector<pid_t> pids;
+    for (const ProcessFacts& step : steps()) pids.push_back(step.pid);
+    return pids;
   }
   pid_t main_process() const override { return shell_.pid(); }
 
@@ -79,13 +90,25 @@ class Script final : public KeptWork {
     return found;
   }
 
+  bool is_earlier(const ProcessFacts& child) const {
+    return std::any_of(earlier_.begin(), earlier_.end(),
+                       [&](const ProcessFacts& earlier) { return is_same_process(earlier, child); });
+  }
+
   std::vector<ProcessFacts> steps() const {
-    std::vector<ProcessFacts> found = children();
-    std::erase_if(found, [this](const ProcessFacts& child) {
-      return std::any_of(earlier_.begin(), earlier_.end(),
-                         [&](const ProcessFacts& earlier) { return is_same_process(earlier, child); });
-    });
+    std::vector<ProcessFacts> found = shell_.has_ended() ? awaited_ : children();
+    std::erase_if(found, [this](const ProcessFacts& child) { return is_earlier(child) || has_ended(child); });
     return found;
+  }
+
+  // The children of a shell that has been killed cannot be found any more, so we look at them beforehand.
+  void note_awaited() {
+    next_look_ = BootClock::now() + looks_.next();
+    std::vector<ProcessFacts> before = children();
+    const auto shell = before.empty() ? std::nullopt : facts_of(shell_.pid());
+    const bool waits =
+        shell && waits_for_a_child(*shell) && std::ranges::equal(before, children(), is_same_process);
+    if (!shell_.has_ended()) awaited_ = waits ? std::move(before) : std::vector<ProcessFacts>();
   }
 
   const KeeperOptions& options_;
@@ -93,6 +116,9 @@ class Script final : public KeptWork {
   const int signal_;
   Fd& line_;
   const std::vector<ProcessFacts> earlier_;  // the shell's children from before the hold
+  std::vector<ProcessFacts> awaited_;        // all its children at the last look, if it was waiting for them
+  Backoff looks_{std::chrono::milliseconds(10), std::chrono::seconds(1)};
+  Instant next_look_ = BootClock::now() + looks_.next();
 };
 
 }  // namespace

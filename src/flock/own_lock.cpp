@@ -21,10 +21,8 @@ std::string activity_of(const ProcessFacts& process) {
 }
 
 bool sleeps_until_a_child_ends(const ProcessFacts& process) {
-  if (is_klock(process) || process.name == k_guard_name || changes_user(process)) return true;
-  const std::string place = read_small_file(process.path("wchan"), 64);
-  return process.threads == 1 &&
-         (place.starts_with("do_wait") || (place.starts_with("sigsuspend") && is_shell(process)));
+  return is_klock(process) || process.name == k_guard_name || changes_user(process) ||
+         waits_for_a_child(process);
 }
 
 bool only_waits_for(const ProcessFacts& parent, pid_t child) {

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "supervise/process_kind.hpp"
 
+#include "util/procfs.hpp"
+
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -66,6 +68,12 @@ bool looks_like_background(const ProcessFacts& process) {
 bool is_klock(const ProcessFacts& process) {
   const auto self = facts_of(getpid());
   return is_any_of(process.name, {"klock", "flock"}) || (self && self->name == process.name);
+}
+
+bool waits_for_a_child(const ProcessFacts& process) {
+  const std::string place = read_small_file(process.path("wchan"), 64);
+  return process.threads == 1 &&
+         (place.starts_with("do_wait") || (place.starts_with("sigsuspend") && is_shell(process)));
 }
 
 bool changes_user(const ProcessFacts& process) {

@@ -18,6 +18,9 @@ bool looks_like_background(const ProcessFacts& process);
 // klock under its own name, under that of this process, or as a link named flock. The last may be flock(1).
 bool is_klock(const ProcessFacts& process);
 
+// Whether it sleeps until one of its children ends. False if /proc does not tell.
+bool waits_for_a_child(const ProcessFacts& process);
+
 // sudo, su and their like.
 bool changes_user(const ProcessFacts& process);
 

@@ -102,6 +102,27 @@ def test_processes_from_before_the_hold_and_daemons_are_left_alone(store):
         os.kill(pid, signal.SIGKILL)
 
 
+@pytest.mark.parametrize("shell, form, number", [
+    ("bash", "foreground", signal.SIGTERM), ("dash", "pipeline", signal.SIGKILL), ("zsh", "timeout", signal.SIGHUP),
+    ("bash", "background", signal.SIGTERM), ("ksh93", "script", signal.SIGKILL)])
+def test_the_step_of_a_shell_that_is_killed_is_stopped_before_the_release(store, shell, form, number):
+    script = start(store, FORMS[form].format(write_step(store)), shell=shell)
+    waiter = next_holder_sees(store, pid_in(store, "step.pid"))
+    assert holds_for(lambda: waiter.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
+    script.send(number)
+    assert (waiter.wait(), waiter.out) == (0, "") and "the shell has ended during a step" in script.err
+
+
+@pytest.mark.parametrize("last", ["sleep 0.3", "read -t 0.3 line"])
+def test_what_a_shell_leaves_behind_at_its_end_goes_on(store, last):
+    script = start(store, f"{write_step(store)} & {last}")
+    step = pid_in(store, "step.pid")
+    assert script.wait() == 0
+    wait_until(lambda: not shells.keepers(store), what="released")
+    assert alive(step) and store.is_free("n") and script.err == ""
+    os.kill(step, signal.SIGKILL)
+
+
 def test_the_commands_of_a_trap_are_not_disturbed(store):
     script = start(store, "trap 'sleep 0.5 && echo clean; exit 3' TERM; " + write_step(store))
     pid_in(store, "step.pid")

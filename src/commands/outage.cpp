@@ -50,6 +50,16 @@ Status Outage::note(EventKind kind, const Claim& claim, const std::string& reaso
 
 void Outage::observe(WaitPolicy& policy) {
   policy.falls_back = fallback_ == Fallback::none && wants_fallback();
+  if (context_.settings.on_gone.value == OnGone::reclaim && context().store->has_leases()) {
+    policy.reclaim_time = time_to_reconnect(context_.settings.ttl.value);
+    policy.is_free = [this](Instant deadline, Interrupt interrupt) -> Result<bool> {
+      for (const Claim& claim : claims_) {
+        KLOCK_TRY(state, context().store->inspect(claim.lock, deadline, interrupt));
+        if (state.occupancy == Occupancy::free) return true;
+      }
+      return false;
+    };
+  }
   policy.on_away = [this](const Error& error) {
     away_ = true;
     since_ = BootClock::now();

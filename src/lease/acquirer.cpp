@@ -26,6 +26,7 @@ class Wait {
 
   Result<Acquisition> run() {
     for (;;) {
+      if (auto end = leave_time_to_reclaim()) return std::move(*end);
       const Instant sent = BootClock::now();
       const Instant deadline =
           busy_ || away_since_ ? policy_.request_deadline(request_time_) : policy_.contact_deadline();
@@ -90,6 +91,20 @@ class Wait {
     if (!away_since_) return;
     if (policy_.on_back) policy_.on_back(BootClock::now() - *away_since_);
     away_since_.reset();
+  }
+
+  End leave_time_to_reclaim() {
+    while (busy_ && away_since_ && policy_.is_free) {
+      const Instant deadline = policy_.request_deadline(request_time_);
+      auto is_free = policy_.is_free(deadline, interrupt_);
+      if (is_free.value_or(false))
+        sleep_until(std::min(policy_.limit, BootClock::now() + policy_.reclaim_time), interrupt_);
+      if (is_raised(interrupt_)) return give_up(Interrupted{});
+      // A user who may not look may still lock.
+      if (is_free || !may_pass(is_free.error().kind)) break;
+      if (auto end = after_failure(std::move(is_free).error(), deadline)) return end;
+    }
+    return std::nullopt;
   }
 
   End after_failure(Error error, Instant deadline) {

@@ -35,6 +35,12 @@ struct WaitPolicy {
   std::function<void(const Error& error)> on_away = {};
   std::function<void(Duration away)> on_back = {};
 
+  // With --on-gone reclaim: whether the lock is free, asked without taking it. A waiter that finds it so
+  // after an outage waits for `reclaim_time` more, as the store may have forgotten a holder that is about to
+  // come back.
+  std::function<Result<bool>(Instant deadline, Interrupt interrupt)> is_free = {};
+  Duration reclaim_time{};
+
   // Asked whenever the lock is found busy. True: we would wait for ourselves, and the outcome is Busy at
   // once. The answer is costly, so a waiter asks only from `ask_own_from` on.
   std::function<bool(const Busy& busy)> is_own = {};

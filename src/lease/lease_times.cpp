@@ -13,12 +13,6 @@ Duration drift_allowance(Duration ttl) {
   return ttl / 100 + std::chrono::milliseconds(2);
 }
 
-// How long it may take to notice that the store is back. A try that is under way repeats its first packet
-// after half of its time, and the next try follows after a pause.
-Duration time_to_reconnect(Duration ttl) {
-  return renewal_timeout(ttl) / 2 + k_longest_renewal_pause;
-}
-
 }  // namespace
 
 Instant lease_deadline(Instant sent, Duration ttl) {
@@ -31,6 +25,12 @@ Duration renewal_interval(Duration ttl) {
 
 Duration renewal_timeout(Duration ttl) {
   return std::clamp<Duration>(ttl / 6, std::chrono::milliseconds(50), std::chrono::seconds(5));
+}
+
+// A try that is under way repeats its first packet
+// after half of its time, and the next try follows after a pause.
+Duration time_to_reconnect(Duration ttl) {
+  return renewal_timeout(ttl) / 2 + k_longest_renewal_pause;
 }
 
 Duration survivable_outage(Duration ttl, Duration kill_after) {

@@ -20,6 +20,9 @@ Duration renewal_interval(Duration ttl);
 // How long one try of a renewal may take. One stalled connection must not use up the whole lease.
 Duration renewal_timeout(Duration ttl);
 
+// How long a holder may take to notice that the store is back.
+Duration time_to_reconnect(Duration ttl);
+
 // The longest outage that a job is sure to survive, whenever the outage begins. The job is told to stop
 // `kill_after` before its lease ends. Never negative.
 Duration survivable_outage(Duration ttl, Duration kill_after);

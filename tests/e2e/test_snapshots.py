@@ -179,3 +179,18 @@ def test_the_value_of_another_client_is_left_alone(site):
     holder = job(site.klock, *RECLAIM, *SHORT)
     site.crash()
     assert holder.wait() == 79 and site.servers[0].client().get("klock:n") == "theirs"
+
+
+def test_a_waiter_leaves_the_holder_time_to_reclaim_after_a_crash(on_redis, redis):
+    options = ("--ttl", "2m", "--on-gone", "reclaim")
+    holder = on_redis.hold("n", *options)
+    (waiter,) = on_redis.queue("n", 1, "echo", "ran", options=options)
+    holder.send(signal.SIGSTOP)
+    redis.restart()
+    client = redis.client()
+    wait_until(lambda: "cmdstat_hgetall" in client.info("commandstats"), what="the waiter has looked")
+    holder.send(signal.SIGCONT)
+    wait_until(lambda: "has been restored" in holder.err, what="the holder has its lock again")
+    wait_until(lambda: on_redis.waiters("n") == 1, what="the waiter is in the queue again")
+    holder.send(signal.SIGTERM)
+    assert (holder.wait(), waiter.wait(), waiter.out) == (143, 0, "ran\n")

@@ -98,7 +98,7 @@ std::string missed_successes(const std::vector<GroupStatistics>& groups, Millise
     text +=
         title_of(group) + ": no success within " + human_duration(period) + " (" + escape_text(store) + "); ";
     text += last > 0 ? "last success " + local_time(last) + " (" + human_duration(age) + " ago)"
-                     : "it has never succeeded";
+                     : "none is on record";
     if (group.last_failure_wall_ms > last) text += ", last failure " + local_time(group.last_failure_wall_ms);
     text += "\n";
   }

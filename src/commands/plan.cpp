@@ -4,6 +4,7 @@
 #include "commands/ancestors.hpp"
 #include "commands/context.hpp"
 #include "commands/make_claim.hpp"
+#include "config/stray_character.hpp"
 #include "output/shell_quote.hpp"
 #include "supervise/program.hpp"
 
@@ -45,6 +46,11 @@ Result<std::vector<Claim>> make_claims(const RunRequest& request, const Settings
   if (claims.size() > k_most_holds)
     return failure(ErrorKind::usage,
                    "at most " + std::to_string(k_most_holds) + " locks are allowed in one run");
+  if (request.once && looks_like_an_option(*request.once))
+    Messenger(settings.verbosity.value)
+        .tell(about(request.name,
+                    "warning: the key of --once is '" + *request.once + "', which looks like an option", {},
+                    "is a variable empty?"));
   if (request.once) claims.front().once = make_once(*request.once, request.key.has_value(), settings);
   return claims;
 }

@@ -18,9 +18,11 @@
 namespace klock {
 namespace {
 
+constexpr Duration k_pipe_time = std::chrono::seconds(5);
+
 tl::expected<std::string, int> read_to_end(const Fd& file) {
   constexpr std::size_t k_most = 1 << 20;
-  const Instant deadline = BootClock::now() + std::chrono::seconds(5);
+  const Instant deadline = BootClock::now() + k_pipe_time;
   std::string text;
   std::array<char, 4096> part;
   for (;;) {
@@ -44,11 +46,17 @@ tl::expected<std::string, int> read_config_text(const std::string& path) {
   // O_NONBLOCK: open() would hang on a pipe that nobody writes to.
   const Fd file(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY));
   if (!file) return tl::unexpected<int>(errno);
-  auto text = read_to_end(file);
   struct stat status {};
-  if (!text || ::fstat(file.get(), &status) != 0 || !S_ISFIFO(status.st_mode)) return text;
+  if (::fstat(file.get(), &status) != 0 || !S_ISFIFO(status.st_mode)) return read_to_end(file);
   static std::map<std::pair<std::string, ino_t>, std::string> of_pipes;
-  std::string& last = of_pipes[{path, status.st_ino}];
+  const std::pair key(path, status.st_ino);
+  // A named pipe reads as empty until its writer has opened it.
+  if (!of_pipes.contains(key) &&
+      wait_ready(file.get(), POLLIN, BootClock::now() + k_pipe_time, {}) != Ready::descriptor)
+    return tl::unexpected<int>(ETIMEDOUT);
+  auto text = read_to_end(file);
+  if (!text) return text;
+  std::string& last = of_pipes[key];
   if (!text->empty()) last = *text;
   return last;
 }

@@ -66,6 +66,7 @@ bool has_lease(const Settings& settings) {
 // What a shell would have removed or replaced, while cron and `docker --env-file` pass it on.
 std::string accident_in(std::string_view text) {
   if (std::string stray = stray_character(text); !stray.empty()) return stray;
+  if (looks_like_an_option(text)) return "looks like an option (is a variable empty?)";
   if (text.find(" #") != std::string_view::npos) return "contains a comment";
   const std::size_t dollar = text.find('$');
   const char next = dollar != std::string_view::npos && dollar + 1 < text.size() ? text[dollar + 1] : ' ';

@@ -33,6 +33,14 @@ ErrorKind kind_of(int code, ErrorKind usual) {
   return code == EMFILE || code == ENFILE || code == ENOMEM || code == EIO ? ErrorKind::system : usual;
 }
 
+// Whether the file, or its directory, is a symbolic link that leads nowhere.
+bool is_dangling(const std::string& path) {
+  struct stat info {};
+  for (const std::string& part : {path, path.substr(0, path.rfind('/'))})
+    if (lstat(part.c_str(), &info) == 0) return S_ISLNK(info.st_mode) && stat(part.c_str(), &info) != 0;
+  return false;
+}
+
 // A file that is there but can't be read is an error even by default: going on without it could silently mean
 // another store, and so no exclusion at all.
 Status add_file(const std::string& path, Origin origin, Need need, ErrorKind kind, const char* hint,
@@ -40,6 +48,9 @@ Status add_file(const std::string& path, Origin origin, Need need, ErrorKind kin
   const auto text = read_config_text(path);
   if (text) return add_config_file(*text, path, origin, values);
   const bool missing = text.error() == ENOENT || text.error() == ENOTDIR;
+  if (missing && is_dangling(path))
+    return failure(kind, "cannot read the configuration file " + path + ": a symbolic link leads nowhere",
+                   "restore its target, or remove the link");
   if (missing && need == Need::optional) return {};
   return failure(kind_of(text.error(), kind),
                  "cannot read the configuration file " + path + ": " + std::strerror(text.error()), hint);

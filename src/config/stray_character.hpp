@@ -3,6 +3,7 @@
 // variables that is not read by a shell. Pure. No answer shows any other part of the text.
 #pragma once
 
+#include <cctype>
 #include <string>
 #include <string_view>
 
@@ -21,5 +22,11 @@ bool is_in_quotes(std::string_view text);
 
 // Whether `text`, the start of a file, is UTF-16.
 bool is_utf16(std::string_view text);
+
+// What an option gets for its value when the shell variable behind it is empty: "-n", "--ttl".
+inline bool looks_like_an_option(std::string_view value) {
+  const std::size_t name = value.find_first_not_of('-');
+  return (name == 1 || name == 2) && std::isalpha(static_cast<unsigned char>(value[name])) != 0;
+}
 
 }  // namespace klock

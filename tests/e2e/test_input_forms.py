@@ -116,3 +116,23 @@ def test_times_of_the_log(on_local):
     assert events("--since", tomorrow) == []
     unquoted = on_local.run("log", "--since", "3600", "hours")
     assert "released" in unquoted.out and "--since '3600 hours'" in unquoted.err
+
+
+@pytest.mark.parametrize("option", ["--once", "--prefix"])
+def test_an_empty_variable_that_makes_an_option_a_value_gets_a_warning(on_local, option):
+    done = on_local.run("run", option, "-n", "n", "true")
+    assert done.status == 0 and "looks like an option" in done.err
+
+
+@pytest.mark.parametrize("link", ["klock", "klock/klock.toml"])
+def test_a_configuration_that_is_a_dangling_link_is_an_error(on_local, tmp_path, link):
+    path = tmp_path / "config" / link
+    path.parent.mkdir(parents=True)
+    path.symlink_to("/no/such/share")
+    done = on_local.run("run", "n", "echo", "ran", env={"XDG_CONFIG_HOME": str(tmp_path / "config")})
+    assert (done.status, done.out) == (78, "") and "leads nowhere" in done.err
+
+
+def test_a_named_pipe_is_read_when_its_writer_comes(on_local):
+    done = shells.run(on_local, """mkfifo pipe; (sleep 0.3; echo 'prefix = "late:"' >pipe) & klock --config pipe status --json n""")
+    assert json.loads(done.out)[0]["key"] == "late:n"

@@ -50,6 +50,16 @@ const char* LockedFile::end(bool is_stopping) {
   return nullptr;
 }
 
+StopPlan LockedFile::stop_plan() const {
+  StopPlan plan = stop_plan_for_file(watch_.lock(), signal_, grace_);
+  plan.find = [this, visible = std::move(plan.find)](bool thorough) {
+    std::vector<ProcessFacts> found = visible(thorough);
+    if (auto hidden = watch_.hidden_user()) found.push_back(*std::move(hidden));
+    return found;
+  };
+  return plan;
+}
+
 std::vector<pid_t> LockedFile::listeners() const {
   std::vector<pid_t> processes;
   for (const FileLockUser& user : users_of(watch_.lock())) processes.push_back(user.pid);

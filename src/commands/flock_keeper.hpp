@@ -36,7 +36,7 @@ class LockedFile final : public KeptWork {
   Instant next_look() const override { return watch_.next_look(); }
   const char* end(bool is_stopping) override;
   bool may_release() const override { return false; }
-  StopPlan stop_plan() const override { return stop_plan_for_file(watch_.lock(), signal_, grace_); }
+  StopPlan stop_plan() const override;
   std::string describe_stop() const override { return "stopping the processes that hold the file"; }
   bool is_visible() const override { return is_our_proc(); }
   std::vector<pid_t> listeners() const override;

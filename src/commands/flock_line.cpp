@@ -259,7 +259,12 @@ bool FlockLine::hand_over(const Context& context, HeldLock& hold, const Token& t
   if (end.stopped != StopCause::none || end.order) {
     stop_left_behind(hold.lease.deadline);
     give_back_ = file_.is_inherited();
-    return false;
+    // A process whose descriptors are hidden may still have the file. A keeper finds that out.
+    const std::vector<ProcessFacts> left = all_children(getpid());
+    const auto is_hidden = [](auto& child) {
+      return !has_ended(child) && (child.state == 0 || child.is_hidden());
+    };
+    if (give_back_ || std::none_of(left.begin(), left.end(), is_hidden)) return false;
   }
   if (hold.lost || lock_of_descriptor(0, fd()) != lock_) return false;
   const pid_t caller = file_.is_inherited() ? getppid() : 0;

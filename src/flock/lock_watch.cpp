@@ -77,7 +77,10 @@ LockWatch::Seen LockWatch::look_if_due() {
 }
 
 LockWatch::Seen LockWatch::look() {
-  if (still_uses(user_, lock_)) return Seen::held;
+  if (const Instant now = BootClock::now(); still_uses(user_, lock_)) {
+    user_seen_at_ = now;
+    return Seen::held;
+  }
   const std::optional<bool> is_locked = probe_.is_locked(lock_.shared);
   if (is_locked == false) return Seen::ended;
   const Seen seen = look_in_proc();
@@ -87,14 +90,21 @@ LockWatch::Seen LockWatch::look() {
   return has_hidden_heir() ? Seen::held : Seen::ended;
 }
 
+std::optional<ProcessFacts> LockWatch::hidden_user() const {
+  auto process = user_.pid != 0 && is_our_proc() ? facts_of(user_.pid) : std::nullopt;
+  // A younger process has got the pid of one that has ended.
+  if (process && (process->started > user_seen_at_ || process->state == 'Z' || !process->is_hidden()))
+    process.reset();
+  return process;
+}
+
 // Whether the last known user is hidden by now, or a process that was started in its session since the lock.
 bool LockWatch::has_hidden_heir() const {
   const std::vector<pid_t> processes = all_processes();
-  return std::any_of(processes.begin(), processes.end(), [this](pid_t pid) {
-    const auto process = pid == user_.pid || getsid(pid) == session_ ? facts_of(pid) : std::nullopt;
-    return process && process->state != 'Z' && process->is_hidden() &&
-           (pid == user_.pid || process->started >= begun_);
-  });
+  return hidden_user() || std::any_of(processes.begin(), processes.end(), [this](pid_t pid) {
+           const auto process = getsid(pid) == session_ ? facts_of(pid) : std::nullopt;
+           return process && process->state != 'Z' && process->is_hidden() && process->started >= begun_;
+         });
 }
 
 // The file is locked: still by the watched lock, or already by the next?
@@ -109,6 +119,7 @@ LockWatch::Seen LockWatch::look_in_proc() {
     for (FileLockUser& user : users_of(lock_.file)) {
       if (is_same_lock(lock_, user.lock)) {
         user_ = std::move(user);
+        user_seen_at_ = BootClock::now();
         return Seen::held;
       }
       holders.push_back(std::move(user.lock));

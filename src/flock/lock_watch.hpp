@@ -34,6 +34,9 @@ class LockWatch {
   // Blocks like locks_on() when the process that was known to have the lock no longer has it.
   Seen look();
 
+  // The process of user(), if it has run a program since that hides its descriptors.
+  std::optional<ProcessFacts> hidden_user() const;
+
   const FileLock& lock() const { return lock_; }
   pid_t user() const { return user_.pid; }  // the process that was last seen to have the lock; 0: none
 
@@ -45,6 +48,7 @@ class LockWatch {
 
   const FileLock lock_;
   FileLockUser user_;
+  Instant user_seen_at_ = BootClock::now();
   bool may_find_user_ = true;
   const pid_t session_ = getsid(0);  // the caller's, as a keeper leaves it only later
   const Instant begun_ = facts_of(getpid()).value_or(ProcessFacts{}).started;

@@ -296,6 +296,24 @@ void ProcessGroup::deliver(int signal, bool to_subgroups) const {
       continue;
     if (signal != SIGCONT || process.stopped) kill(pid, signal);
   }
+  if (std::find(processes.pids().begin(), processes.pids().end(), 1) == processes.pids().end())
+    deliver_to_hidden(signal, to_subgroups);
+}
+
+// With hidepid, /proc leaves out even our own user's processes if they are set-ID or not dumpable. Their
+// parents still list them.
+void ProcessGroup::deliver_to_hidden(int signal, bool to_subgroups) const {
+  std::vector<ProcessFacts> descendants = all_children(getpid());
+  while (!descendants.empty()) {
+    const ProcessFacts process = std::move(descendants.back());
+    descendants.pop_back();
+    const bool is_hidden = process.state == 0;
+    if (is_hidden && may_belong(process.pid) && scope_of(process.pid) != Scope::own_group &&
+        (to_subgroups || !subgroups_.contains(getpgid(process.pid))))
+      kill(process.pid, signal);
+    if (to_subgroups || process.name != k_guard_name)
+      for (ProcessFacts& child : all_children(process.pid)) descendants.push_back(std::move(child));
+  }
 }
 
 bool ProcessGroup::alive() const {

@@ -68,6 +68,7 @@ class ProcessGroup {
  private:
   pid_t send(int signal, bool to_subgroups) const;
   void deliver(int signal, bool to_subgroups) const;
+  void deliver_to_hidden(int signal, bool to_subgroups) const;
   void find_subgroups(std::size_t most) const;
   Scope scope_of(pid_t pid) const;
   bool any_alive() const;

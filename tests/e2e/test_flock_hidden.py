@@ -8,7 +8,7 @@ import pytest
 from support import shells
 from support.flock import await_free, file_is_free, in_store, script_up
 from support.mounts import after_mounts, need_mount_namespace
-from support.proc import holds_for, wait_until
+from support.proc import alive, holds_for, wait_until
 
 OTHER_USER = "setpriv --reuid=65534 --regid=65534 --clear-groups"
 NO_PTRACE = ["setpriv", "--bounding-set=-sys_ptrace", "--inh-caps=-sys_ptrace"]
@@ -47,11 +47,41 @@ def test_the_store_stays_held_while_an_unseen_process_has_the_file(service, on_r
         os.kill(process.pid, signal.SIGKILL)
 
 
-@pytest.mark.parametrize("step", ["exec ./cat", "./cat <&7 &"])
-def test_a_keeper_that_may_not_open_the_file_waits_for_a_hidden_process(on_redis, as_nobody, tmp_path, step):
-    """A program that may be run but not read is hidden even from its own user."""
+@pytest.fixture
+def hidden_cat(on_redis, as_nobody):
+    """./cat may be run but not read, and so is hidden even from its own user."""
     as_nobody(on_redis, "--version").wait()  # makes the copy of klock that nobody may run
     os.chmod(shutil.copy("/bin/cat", on_redis.directory), 0o711)
+
+
+def await_cat(klock):
+    return wait_until(lambda: [p.pid for p in klock.leftovers() if p.comm == "cat"], what="cat runs")[0]
+
+
+@pytest.mark.usefixtures("hidden_cat")
+@pytest.mark.parametrize("proc, line", [
+    ("rw", "exec 9>f; {} flock 9; exec ./cat"), ("hidepid=2", "{} run --tree flock:$PWD/f sh -c 'setsid -f ./cat; sleep 1000'")])
+def test_a_hidden_process_of_our_own_user_is_stopped(on_redis, tmp_path, proc, line):
+    on_redis.through = [*after_mounts(f"mount -t proc -o {proc} none /proc"), *OTHER_USER.split()]
+    shells.start(on_redis, line.format(tmp_path / "klock-binary"))
+    on_redis.through = []
+    cat = await_cat(on_redis)
+    assert on_redis.run("force-release", "--yes", "./f").status == 0 and not alive(cat)
+
+
+@pytest.mark.usefixtures("hidden_cat")
+def test_a_stopped_command_s_hidden_daemon_keeps_the_hold(on_redis, tmp_path):
+    script = shells.start(on_redis, f"{OTHER_USER} {tmp_path}/klock-binary flock f sh -c 'setsid -f ./cat; sleep 1000'")
+    await_cat(on_redis)
+    assert on_redis.run("force-release", "--yes", "-w", "1", "./f").status == 75
+    assert script.wait() == 79 and in_store(on_redis)
+    script.popen.stdin.close()
+    await_free(on_redis)
+
+
+@pytest.mark.usefixtures("hidden_cat")
+@pytest.mark.parametrize("step", ["exec ./cat", "./cat <&7 &"])
+def test_a_keeper_that_may_not_open_the_file_waits_for_a_hidden_process(on_redis, tmp_path, step):
     on_redis.through = after_mounts("mount -t proc -o subset=pid none /proc")
     script = script_up(on_redis, f"umask 077; exec 9>f 7<&0 {OTHER_USER} sh -c '{tmp_path}/klock-binary flock 9; echo up; {step}'")
     on_redis.through = []

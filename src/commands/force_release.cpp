@@ -69,7 +69,7 @@ class ForcedRelease {
   Result<LockState> choose_lock() {
     KLOCK_TRY(state, choose_spelling());
     if (request_.key || state.occupancy != Occupancy::free) return state;
-    KLOCK_TRY(others, namesakes_of(context_, lock_, store_deadline(context_.settings), {}));
+    KLOCK_TRY(others, namesakes_of(context_, lock_, store_deadline(context_.settings), Interrupt{}));
     if (others.empty()) return state;
     KLOCK_TRY(other, only_one_of(others));
     lock_ = std::move(other);

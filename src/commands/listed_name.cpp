@@ -6,8 +6,32 @@
 #include "output/shell_quote.hpp"
 
 #include <algorithm>
+#include <iterator>
 
 namespace klock {
+namespace {
+
+// The locks that were taken with --key, under a name that matches `pattern`.
+Result<std::vector<LockState>> under_other_keys(const Context& context, const LockName& lock,
+                                                const std::string& pattern, Instant deadline,
+                                                Interrupt interrupt) {
+  auto states = context.store->list(pattern, deadline, interrupt);
+  if (!states) {
+    const std::string what = "cannot tell whether it is held under another key: " + states.error().what;
+    if (states.error().kind != ErrorKind::refused)
+      return failure(states.error().kind, what,
+                     "to look at its usual key only, add --key " + shell_word(lock.key));
+    tell_nothing_found(context, lock.as_typed(), what);
+    return std::vector<LockState>();
+  }
+  std::erase_if(*states, [&](const LockState& state) {
+    return plain_name(context.settings.prefix.value, state.lock.key).has_value() ||
+           state.lock.key == lock.key;
+  });
+  return states;
+}
+
+}  // namespace
 
 Result<std::optional<LockState>> held_file_of(const Context& context, const LockName& lock, Instant deadline,
                                               Interrupt interrupt) {
@@ -29,19 +53,20 @@ Result<std::vector<LockState>> namesakes_of(const Context& context, const LockNa
     if (std::string_view("*?[\\").find(letter) != std::string_view::npos) pattern += '\\';
     pattern += letter;
   }
-  auto states = context.store->list(pattern, deadline, interrupt);
-  if (!states) {
-    const std::string what = "cannot tell whether it is held under another key: " + states.error().what;
-    if (states.error().kind != ErrorKind::refused)
-      return failure(states.error().kind, what,
-                     "to look at its usual key only, add --key " + shell_word(lock.key));
-    tell_nothing_found(context, lock.as_typed(), what);
-    return std::vector<LockState>();
+  return under_other_keys(context, lock, pattern, deadline, interrupt);
+}
+
+Result<std::vector<LockState>> namesakes_of(const Context& context, const LockName& lock, Instant deadline,
+                                            std::optional<std::vector<LockState>>& all) {
+  KLOCK_TRY(file, held_file_of(context, lock, deadline, {}));
+  if (file) return std::vector{*std::move(file)};
+  if (!all) {
+    KLOCK_TRY(listed, under_other_keys(context, lock, {}, deadline, {}));
+    all = std::move(listed);
   }
-  std::erase_if(*states, [&](const LockState& state) {
-    return plain_name(context.settings.prefix.value, state.lock.key).has_value() ||
-           state.lock.key == lock.key;
-  });
+  std::vector<LockState> states;
+  std::copy_if(all->begin(), all->end(), std::back_inserter(states),
+               [&](const LockState& state) { return state.lock.name == lock.name; });
   return states;
 }
 

@@ -15,6 +15,10 @@ namespace klock {
 Result<std::vector<LockState>> namesakes_of(const Context& context, const LockName& lock, Instant deadline,
                                             Interrupt interrupt);
 
+// The same for somebody who asks about many names: the store is listed only once, into `all`.
+Result<std::vector<LockState>> namesakes_of(const Context& context, const LockName& lock, Instant deadline,
+                                            std::optional<std::vector<LockState>>& all);
+
 // The lock of `klock flock` on the file that the name of `lock` is a path of; nullopt: that is not held.
 // namesakes_of() has it too. Errors: the store's.
 Result<std::optional<LockState>> held_file_of(const Context& context, const LockName& lock, Instant deadline,

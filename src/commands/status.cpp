@@ -23,11 +23,16 @@ constexpr std::size_t k_longest_shown = 800;  // only what another program has w
 Result<std::vector<LockState>> look_at(const Context& context, const StatusRequest& request) {
   if (request.names.empty()) return context.store->list({}, store_deadline(context.settings), {});
   std::vector<LockState> states;
+  // A list of all locks costs more than one for a single name, but less than many of those.
+  const bool lists_once = request.names.size() > 8;
+  std::optional<std::vector<LockState>> listed;
   for (const std::string& name : request.names) {
     KLOCK_TRY(lock, lock_to_look_at(context.settings.prefix.value, name, request.key));
     KLOCK_TRY(found, inspect_spellings(*context.store, lock, store_deadline(context.settings), {}));
     if (!request.key && found.front().occupancy == Occupancy::free) {
-      KLOCK_TRY(others, namesakes_of(context, lock, store_deadline(context.settings), {}));
+      const Instant deadline = store_deadline(context.settings);
+      KLOCK_TRY(others, lists_once ? namesakes_of(context, lock, deadline, listed)
+                                   : namesakes_of(context, lock, deadline, Interrupt{}));
       if (!others.empty()) found = std::move(others);
     } else if (!request.key) {
       KLOCK_TRY(file, held_file_of(context, lock, store_deadline(context.settings), {}));

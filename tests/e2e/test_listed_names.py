@@ -26,3 +26,11 @@ def test_a_lock_of_another_program_once_it_is_waited_for(on_redis, client):
     waiter = on_redis.queue_for("theirs")
     name = on_redis.run("list", "--names").out.strip()
     assert on_redis.run("force-release", "--yes", "--now", name).status == 0 and waiter.wait() == 0
+
+
+def test_the_status_of_many_names_lists_the_store_once(on_redis, redis):
+    on_redis.hold("n7", "--key", "app:k")
+    with redis.monitor() as monitor:
+        shown = on_redis.run("status", *(f"n{number}" for number in range(20)))
+        assert sum(":index" in call for call in monitor.settle(redis)) == 1
+    assert shown.out.count(": free") == 19 and "n7: held" in shown.out

@@ -48,6 +48,10 @@ class Log {
  private:
   Result<std::vector<Event>> next() {
     KLOCK_TRY(page, context_.store->events(query_, store_deadline(context_.settings), {}));
+    if (page.may_be_cut && request_.since_ms > 0 && query_.position.empty())
+      context_.say.tell(
+          about({}, "the log is full, and may have dropped events since " + local_time(request_.since_ms),
+                context_.store->describe(), "--audit-file keeps all events"));
     query_.position = page.position;
     std::vector<Event> wanted;
     for (Event& event : page.events)

@@ -86,6 +86,7 @@ struct EventQuery {
 struct EventPage {
   std::vector<Event> events;  // oldest first
   std::string position;       // for the next query
+  bool may_be_cut = false;    // it is the whole of a full log, which may have dropped earlier events
 
   // Adds events, each at the place of its time.
   void merge(const std::vector<Event>& more);

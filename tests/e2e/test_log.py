@@ -498,3 +498,13 @@ def test_audit_file_of_the_one_who_forces(store, tmp_path):
     assert store.run("force-release", "--audit-file", str(audit), "--yes", "--reason", "x", "n").status == 0
     (line,) = [json.loads(line) for line in audit.read_text().splitlines()]
     assert line["event"] == "forced" and line["reason"] == "x"
+
+
+def test_a_full_log_says_that_it_may_not_reach_back_far_enough(on_redis, client):
+    assert on_redis.run("run", "n", "true").status == 0 and on_redis.run("log", "--since", "1h").err == ""
+    (_, event), *_ = client.xrange("{klock:}:events")
+    with client.pipeline() as many:
+        for _ in range(10_000):
+            many.xadd("{klock:}:events", event)
+        many.execute()
+    assert "may have dropped events" in on_redis.run("log", "--since", "1h", "other").err

@@ -138,8 +138,7 @@ Status EventFile::append(const Event& event) const {
   const Fd& file = opened->file;
   if (!has_room(file))
     return failure(ErrorKind::system, file_.path() + " would take the space that locks need");
-  if (const int error =
-          append_line(file, event.result_only ? OpenHolds::line_of(event) : event_json(event));
+  if (const int error = append_line(file, event.result_only ? OpenHolds::line_of(event) : event_json(event));
       error != 0)
     return path_failure("cannot write the log", file_.path(), error);
   return {};
@@ -200,6 +199,8 @@ Result<EventPage> EventFile::read(const EventQuery& query) const {
   page.position = query.position;
   KLOCK_TRY(lines, lines_from(page.position));
   add_events(lines, query.since_wall_ms, page.events);
+  const auto first = parse_event(std::string_view(lines).substr(0, lines.find('\n')));
+  page.may_be_cut = std::ssize(lines) >= k_largest_log && (!first || first->wall_ms() > query.since_wall_ms);
   // A release is logged just after it happens, so the next holder may have logged first.
   std::stable_sort(page.events.begin(), page.events.end(),
                    [](const Event& a, const Event& b) { return a.wall_us < b.wall_us; });

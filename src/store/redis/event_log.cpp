@@ -10,6 +10,7 @@
 namespace klock::redis {
 namespace {
 
+constexpr std::size_t k_events_kept = 10'000;  // as in log.lua
 constexpr std::size_t k_events_at_once = 1000;
 constexpr std::int64_t k_latest_ms = 253'402'300'799'999;  // the year 9999
 
@@ -88,6 +89,7 @@ Io<EventPage> read_events(Client& client, const std::string& prefix, const Event
     KLOCK_TRY(entries, std::move(answer));
     for (const Reply& entry : entries.items)
       if (auto event = parse_event_entry(entry, prefix)) page.events.push_back(*std::move(event));
+    page.may_be_cut = page.events.size() >= k_events_kept;
     if (entries.items.empty()) return page;
     page.position = entries.items.back().text_at(0);
     if (entries.items.size() < batch) return page;

@@ -185,14 +185,16 @@ Result<EventPage> Store::events(const EventQuery& query, Instant deadline, Inter
                          },
                          deadline, interrupt));
   if (query.position.empty()) events_ = {};
+  bool may_be_cut = false;
   std::vector<std::optional<std::vector<Event>>> pages(names_.size());
   for (std::size_t i = 0; i < answers.size(); ++i) {
     if (!answers[i] || !*answers[i]) continue;
     EventPage& page = **answers[i];
+    may_be_cut |= page.may_be_cut;
     pages[i] = std::move(page.events);
     positions[i] = std::move(page.position);
   }
-  return EventPage{events_.merge(pages), join_positions(positions)};
+  return EventPage{events_.merge(pages), join_positions(positions), may_be_cut};
 }
 
 Result<std::vector<GroupStatistics>> Store::statistics(Instant deadline, Interrupt interrupt) {

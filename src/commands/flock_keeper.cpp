@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "commands/flock_keeper.hpp"
 
+#include <fcntl.h>
+
 #include <cerrno>
 
 namespace klock {
@@ -20,9 +22,10 @@ LockedFile::LockedFile(const Options& options)
     : watch_(options.watch),
       socket_(options.socket),
       path_(options.path),
+      file_(open(options.link.c_str(), O_PATH | O_CLOEXEC)),
       signal_(options.signal),
       grace_(options.grace) {
-  if (!options.taker || stat(options.link.c_str(), &file_) != 0) return;
+  if (!options.taker || !file_) return;
   knows_taker_ = true;
   if (*options.taker == 0) return;
   if (auto taker = OtherProcess::open(*options.taker))
@@ -37,7 +40,8 @@ bool LockedFile::is_abandoned() const {
   if (!knows_taker_ || (taker_ && !taker_->has_ended())) return false;
   struct stat named {};
   if (stat(path_.c_str(), &named) != 0) return errno == ENOENT;
-  return named.st_dev != file_.st_dev || named.st_ino != file_.st_ino;
+  struct stat locked {};
+  return fstat(file_.get(), &locked) == 0 && (named.st_dev != locked.st_dev || named.st_ino != locked.st_ino);
 }
 
 const char* LockedFile::end(bool is_stopping) {

@@ -49,7 +49,7 @@ class LockedFile final : public KeptWork {
   LockWatch& watch_;
   KeeperSocket& socket_;
   const std::string path_;
-  struct stat file_ {};
+  const Fd file_;  // O_PATH. The inode number is no identity: overlayfs may change it on the first write.
   std::optional<OtherProcess> taker_;
   bool knows_taker_ = false;  // then no `taker_` means that it has ended
   const int signal_;

@@ -82,7 +82,8 @@ def test_a_stopped_command_s_hidden_daemon_keeps_the_hold(on_redis, tmp_path):
 @pytest.mark.usefixtures("hidden_cat")
 @pytest.mark.parametrize("step", ["exec ./cat", "./cat <&7 &"])
 def test_a_keeper_that_may_not_open_the_file_waits_for_a_hidden_process(on_redis, tmp_path, step):
-    on_redis.through = after_mounts("mount -t proc -o subset=pid none /proc")
+    # The other processes of our session are hidden from that keeper too, and it would wait for them.
+    on_redis.through = ["setsid", "-w", *after_mounts("mount -t proc -o subset=pid none /proc")]
     script = script_up(on_redis, f"umask 077; exec 9>f 7<&0 {OTHER_USER} sh -c '{tmp_path}/klock-binary flock 9; echo up; {step}'")
     on_redis.through = []
     assert holds_for(lambda: in_store(on_redis), 1)
@@ -140,3 +141,15 @@ def test_a_file_is_not_taken_for_another_with_its_inode_number(on_redis):
         timeout 5 klock flock b echo nested
         flock b sleep 0.3 9<&- & until klock status ./b >/dev/null; do :; done; klock flock b echo waited'""")
     assert (done.out.split(), done.err) == (["1", "1", "nested", "waited"], "")
+
+
+def test_a_copy_up_is_not_taken_for_the_removal_of_the_file(on_redis):
+    """A lower file with two links gets another inode number when it is first written."""
+    need_mount_namespace()
+    script = script_up(on_redis, """mkdir all; unshare --mount bash -c '
+        mount -t tmpfs none all; cd all; mkdir low up work top; : >low/a; ln low/a low/b
+        mount -t overlay -o lowerdir=low,upperdir=up,workdir=work none top
+        klock flock top/a sh -c "cat <&7 &" 7<&0; touch top/a; echo up; read -r line'""")
+    assert holds_for(lambda: on_redis.run("list", "--names").out.endswith("/top/a\n"), 1.2)
+    shells.finish(script)
+    wait_until(lambda: on_redis.run("list", "--names").out == "", what="the store is free")

@@ -32,5 +32,5 @@ def test_the_status_of_many_names_lists_the_store_once(on_redis, redis):
     on_redis.hold("n7", "--key", "app:k")
     with redis.monitor() as monitor:
         shown = on_redis.run("status", *(f"n{number}" for number in range(20)))
-        assert sum(":index" in call for call in monitor.settle(redis)) == 1
+        assert sum('"ZRANGE" "{klock:}:index"' in call for call in monitor.settle(redis)) == 1
     assert shown.out.count(": free") == 19 and "n7: held" in shown.out

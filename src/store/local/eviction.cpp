@@ -175,12 +175,10 @@ Result<Eviction> evict_common(CommonLock& common, const Occupant& hold, Instant 
 
 Result<Eviction> end_by_force(Force force, const LockDirectory& directory, const LockName& lock,
                               const Holder& shown, const StopRequest& request, Instant deadline) {
-  const auto end_in = [&](const LockDirectory& where, const Holder& holder) {
-    return (force == Force::ask ? ask_in : remove_in)(where, lock, holder, request, deadline);
-  };
+  const auto end_in = force == Force::ask ? ask_in : remove_in;
   const std::string file_name = lock_file_name(lock.key);
   CommonLock common(directory.common(), file_name);
-  KLOCK_TRY(ours, end_in(directory, shown));
+  KLOCK_TRY(ours, end_in(directory, lock, shown, request, deadline));
   // A reader that has been told needs no search among all the others, unless it has a link to remove.
   if (force == Force::ask && ours == Eviction::done && noted_seat(shown)) {
     KLOCK_TRY(reserved, common.reservation_of(shown.id));
@@ -196,7 +194,8 @@ Result<Eviction> end_by_force(Force force, const LockDirectory& directory, const
     const LockDirectory theirs(path);
     for (const Holder& holder : survey(theirs, lock).value_or(LockState{}).holders)
       // Without an id: its record is damaged.
-      if (holder.fence == hold->fence || holder.id.empty()) KLOCK_CHECK(end_in(theirs, holder));
+      if (holder.fence == hold->fence || holder.id.empty())
+        KLOCK_CHECK(end_in(theirs, lock, holder, request, deadline));
   }
   if (force == Force::remove) return evict_common(common, *hold, deadline);
   if (hold->id.empty()) return Eviction::foreign;

@@ -238,11 +238,12 @@ bool look_up_slow_names(const std::vector<std::string>& hosts, Instant deadline,
       continue;
     }
     const Instant now = BootClock::now();
-    if (found && (now - start >= k_slow_lookup || slow_names().find(lookup.host())))
-      news |= slow_names().put(lookup.host(), *std::move(found));
-    // A name that hangs must not use up the time for connecting to the others.
-    if (found)
+    if (found) {
+      if (now - start >= k_slow_lookup || slow_names().find(lookup.host()))
+        news |= slow_names().put(lookup.host(), *std::move(found));
+      // A name that hangs must not use up the time for connecting to the others.
       deadline = std::min(deadline, now + std::min(now - start + k_slow_lookup, (deadline - now) / 2));
+    }
     pending.pop_front();
   }
   return news;

@@ -16,6 +16,7 @@
 #include "util/procfs.hpp"
 
 #include <fcntl.h>
+#include <sys/prctl.h>
 #include <sys/wait.h>
 
 #include <algorithm>
@@ -239,9 +240,12 @@ Error FlockLine::become_keeper_of(const Context& context, HeldLock& hold, const 
 
 bool FlockLine::is_left_to_others() const {
   if (file_.is_inherited()) return lock_.has_value();
-  // Orphans of the command become our children.
+  if (request_.close) return false;
+  // Orphans of the command become our children. Where that was denied, a keeper has to find them.
+  int is_subreaper = 0;
+  prctl(PR_GET_CHILD_SUBREAPER, &is_subreaper);
   siginfo_t child{};
-  return !request_.close && waitid(P_ALL, 0, &child, WEXITED | WNOHANG | WNOWAIT) == 0;
+  return is_subreaper == 0 || waitid(P_ALL, 0, &child, WEXITED | WNOHANG | WNOWAIT) == 0;
 }
 
 bool FlockLine::hand_over(const Context& context, HeldLock& hold, const Token& token, const HoldEnd& end) {

@@ -7,6 +7,7 @@ import subprocess
 
 import pytest
 from support import shells
+from support.flock import await_free, in_store, script_up
 from support.proc import alive, holds_for, wait_until
 
 ERRORS = ["ENOSYS", "EPERM"]
@@ -102,6 +103,15 @@ def test_a_call_that_is_needed_for_waiting_ends_in_a_message(on_redis, deny, cal
     done = shells.run(on_redis, line.format(deny(call) + " klock") + "; exit")
     assert done.status == 71 and "klock: " in done.err, done.err
     wait_until(lambda: not on_redis.leftovers(), what="nothing spins")
+
+
+def test_flock_keeps_the_hold_for_an_orphan_that_it_may_not_adopt(on_redis, deny):
+    script = script_up(on_redis, f"{deny('prctl')} klock flock f sh -c 'cat <&7 &' 7<&0; echo up; read -r line")
+    assert holds_for(lambda: in_store(on_redis), 0.5)
+    shells.finish(script)
+    await_free(on_redis)
+    done = shells.run(on_redis, f"{deny('prctl')} klock flock f echo ran; klock list --names")
+    assert (done.out, done.err) == ("ran\n", "")
 
 
 def test_a_keeper_says_that_it_needs_memfd_create(store, deny):

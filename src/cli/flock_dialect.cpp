@@ -32,6 +32,13 @@ Result<Duration> seconds_of(const GivenOption& given) {
   return std::chrono::ceil<Duration>(std::chrono::duration<double>(std::min(number, k_longest_timeout)));
 }
 
+// flock(1) reads whole numbers with strtol(3), which allows leading blanks and a plus sign.
+std::string without_padding(const std::string& number) {
+  std::size_t start = std::min(number.find_first_not_of(" \t"), number.size());
+  if (number[start] == '+') ++start;
+  return number.substr(start);
+}
+
 // In the order given: the last of -s, -x and -u wins.
 Status take_flock_option(const GivenOption& given, FlockRequest& request) {
   const char letter = given.option->letter;
@@ -42,9 +49,10 @@ Status take_flock_option(const GivenOption& given, FlockRequest& request) {
     KLOCK_TRY(time, seconds_of(given));
     request.wait = time;
   } else if (letter == 'E') {
-    if (!is_exit_status(given.value))
+    const std::string status = without_padding(given.value);
+    if (!is_exit_status(status))
       return usage_error(given.written() + ": " + an_exit_status().refusal(given.value));
-    request.busy_status = leading_number<int>(given.value);
+    request.busy_status = leading_number<int>(status);
   } else if (given.option == &k_flock_verbose) {
     request.verbose = true;
   }
@@ -65,7 +73,7 @@ Status take_flock_operands(const ParsedWords& words, FlockRequest& request) {
     rest = rest.subspan(1);
   }
   if (descriptor || rest.empty()) {
-    request.fd = to_number<int>(request.name);
+    request.fd = to_number<int>(without_padding(request.name));
     if (request.fd.value_or(-1) < 0)
       return usage_error("'" + request.name + "' is not a file descriptor; a file needs a command after it");
   }

@@ -45,6 +45,7 @@ flock -w soon f true
 flock -w 5s f true
 flock -E 256 f true
 flock -E -1 f true
+exec 8>f 9>f; /usr/bin/flock 8; flock -n -E +3 ' 9'; flock -n -E " 1$?" +9
 flock -oF f true
 flock --no f true
 flock --shared=1 f true

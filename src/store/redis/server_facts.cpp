@@ -258,7 +258,8 @@ std::string require_replicas(const ServerFacts& facts, std::int64_t least) {
   if (facts.setting_number("min-replicas-max-lag") == 0)
     changes.push_back({"min-replicas-max-lag", std::to_string(k_default_max_lag)});
   if (least == 0) changes.push_back({"min-replicas-to-write", "1"});
-  return "if a replica may become the master, " + change_config(facts, changes);
+  return "if a replica may become the master, and writes may stop while no replica is in sync, " +
+         change_config(facts, changes);
 }
 
 Finding judge_min_replicas(const ServerFacts& facts) {

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: MIT
 #include "commands/ancestors.hpp"
 
+#include "lease/hold_mark.hpp"
 #include "util/environment.hpp"
+#include "util/procfs.hpp"
 #include "util/split.hpp"
 
 #include <algorithm>
@@ -37,6 +39,19 @@ void thin_out(std::vector<KnownToken>& tokens, std::size_t most) {
   const auto surplus = static_cast<std::ptrdiff_t>(tokens.size() - most);
   const auto middle = tokens.begin() + static_cast<std::ptrdiff_t>(most / 2);
   tokens.erase(middle, middle + surplus);
+}
+
+// Likewise, but passes over the tokens whose keepers live. Reads all of /proc if there are too many.
+void drop_unkept(std::vector<KnownToken>& tokens, std::size_t most) {
+  if (tokens.size() <= most) return;
+  std::vector<pid_t> keepers = all_processes();
+  std::erase_if(keepers,
+                [](pid_t pid) { return facts_of(pid).value_or(ProcessFacts{}).name != k_keeper_name; });
+  auto next = tokens.begin() + static_cast<std::ptrdiff_t>(most / 2);
+  while (tokens.size() > most && next != tokens.end()) {
+    const auto keeps_it = [id = next->token.id()](pid_t keeper) { return marks_hold(keeper, id); };
+    next = std::any_of(keepers.begin(), keepers.end(), keeps_it) ? next + 1 : tokens.erase(next);
+  }
 }
 
 }  // namespace
@@ -81,6 +96,7 @@ std::vector<Token> ancestor_tokens() {
 
 std::string held_tokens(const KnownToken& own) {
   std::vector<KnownToken> tokens = known_tokens();
+  drop_unkept(tokens, k_most_ancestors - 1);
   thin_out(tokens, k_most_ancestors - 1);
   std::string text;
   for (const KnownToken& known : tokens) text += token_text(known) + " ";

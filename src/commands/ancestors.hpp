@@ -42,7 +42,7 @@ std::vector<KnownToken> known_tokens();
 // known_tokens() without those of runs that have no lock.
 std::vector<Token> ancestor_tokens();
 
-// The value of KLOCK_HELD under `own`.
+// The value of KLOCK_HELD under `own`. Where a token has to go, those of living keepers are the last.
 std::string held_tokens(const KnownToken& own);
 
 // The variables that describe a hold to its command or shell: KLOCK_NAME, KLOCK_TOKEN, KLOCK_FENCE,

@@ -100,7 +100,8 @@ bool OwnHold::can_join(const Context& context, const LockState& state) {
   if (dropped_on_purpose() && context.settings.wait.value == Duration::zero()) return false;
   if (!lost_) {
     lost_ = parse_tokens(values_among_ancestors("KLOCK_HELD"));
-    std::erase_if(*lost_, [](const KnownToken& one) { return known_token_of(one.token.id()).has_value(); });
+    for (const Token& known : ancestor_tokens())
+      std::erase_if(*lost_, [&](const KnownToken& one) { return one.token.value == known.value; });
   }
   return std::any_of(state.holders.begin(), state.holders.end(), [&](const Holder& holder) {
     const auto fits = [&](const KnownToken& one) { return one.token.id() == holder.id; };

@@ -188,6 +188,15 @@ def test_held_tokens_of_the_callers_are_kept(on_local):
     assert held[0] == f"{0:032x}" and len(held) <= 101
 
 
+def test_released_tokens_do_not_push_out_one_that_is_held(store):
+    script = shells.run(store, """eval "$(klock acquire outer)" || exit
+        for i in $(seq 26); do KLOCK_HELD="$KLOCK_HELD $(printf %032x $((100 + i)))"; done
+        for i in $(seq 10); do eval "$(klock acquire inner)" && klock release inner || exit; done
+        klock check outer && klock release outer && echo "$KLOCK_HELD" | wc -w""",
+                        env={"KLOCK_HELD": " ".join(f"{number:032x}" for number in range(34))})
+    assert (script.status, script.out, script.err) == (0, "64\n", "")
+
+
 def test_a_second_acquire_does_not_wait_for_its_own_shell(store):
     text = 'eval "$(klock acquire n)" || exit; eval "$(klock acquire n)" || exit; echo not reached'
     script = shells.run(store, text)

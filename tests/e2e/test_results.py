@@ -131,7 +131,7 @@ def test_expect(anywhere):
     done = anywhere.run("stats", "--expect", "1h", "g*")
     assert (done.status, done.out, done.err) == (0, "", "")
     done = anywhere.run("stats", "--expect", "1h")
-    assert done.status == 1 and done.out.startswith("bad: ") and done.out.count("\n") == 1 and "never" in done.out
+    assert done.status == 1 and done.out.startswith("bad: ") and done.out.count("\n") == 1 and "none is on record" in done.out
     done = anywhere.run("stats", "--expect", "1ms")
     assert done.status == 1 and [line.split(":")[0] for line in done.out.splitlines()] == ["bad", "good"]
     assert anywhere.run("stats", "--expect", "1h", "none").status == 1

@@ -48,10 +48,11 @@ class Log {
  private:
   Result<std::vector<Event>> next() {
     KLOCK_TRY(page, context_.store->events(query_, store_deadline(context_.settings), {}));
-    if (page.may_be_cut && request_.since_ms > 0 && query_.position.empty())
+    if (page.may_be_cut && read_until_ms_ > 0)
       context_.say.tell(
-          about({}, "the log is full, and may have dropped events since " + local_time(request_.since_ms),
+          about({}, "the log is full, and may have dropped events since " + local_time(read_until_ms_),
                 context_.store->describe(), "--audit-file keeps all events"));
+    read_until_ms_ = wall_ms();
     query_.position = page.position;
     std::vector<Event> wanted;
     for (Event& event : page.events)
@@ -113,7 +114,8 @@ class Log {
   const Context& context_;
   const std::optional<LockName> of_file_ = file_lock_for(context_.settings.prefix.value, request_.pattern);
   EventQuery query_;
-  std::set<std::string> ended_;  // by hold_key()
+  std::int64_t read_until_ms_ = request_.since_ms;  // later events are still wanted; 0: whatever the log has
+  std::set<std::string> ended_;                     // by hold_key()
   bool away_ = false;
 };
 

@@ -508,3 +508,17 @@ def test_a_full_log_says_that_it_may_not_reach_back_far_enough(on_redis, client)
             many.xadd("{klock:}:events", event)
         many.execute()
     assert "may have dropped events" in on_redis.run("log", "--since", "1h", "other").err
+
+
+def test_follow_says_when_it_has_fallen_behind_a_whole_log(on_redis, client):
+    on_redis.run("run", "n", "true")
+    follower = on_redis.start("log", "--follow", "n")
+    wait_until(lambda: "released" in follower.out, what="what was before")
+    (_, event), *_ = client.xrange("{klock:}:events")
+    with client.pipeline() as at_once:
+        for _ in range(11_000):
+            at_once.xadd("{klock:}:events", event, maxlen=10_000)
+        at_once.execute()
+    wait_until(lambda: "may have dropped events" in follower.err, what="it is told")
+    follower.send(signal.SIGTERM)
+    follower.wait()

@@ -92,6 +92,24 @@ void add_file_locks(LockState& state, const std::string& path) {
           {describe_process(user.pid), user.lock.shared ? Mode::shared : Mode::exclusive, {}});
 }
 
+// A container is not shown the locks of processes outside, and a sandbox may hide the whole list.
+bool shows_all_locks() {
+  struct stat info {};
+  return is_initial_pid_namespace() && stat("/proc/locks", &info) == 0 && S_ISREG(info.st_mode);
+}
+
+// The probe takes a free file for a moment, so it is the last resort.
+void add_hidden_lock(LockState& state, const std::string& path) {
+  if (state.occupancy != Occupancy::free || !state.waiters.empty() || shows_all_locks()) return;
+  const LockProbe probe(path);
+  if (probe.is_locked(true) != true) return;
+  state.occupancy = Occupancy::held;
+  Holder& holder = state.holders.emplace_back();
+  holder.shares = probe.is_locked(false) == false;
+  holder.file_only = true;
+  state.mode = holder.shares ? Mode::shared : Mode::exclusive;
+}
+
 }  // namespace
 
 std::optional<LockName> file_lock_for(const std::string& prefix, const std::string& name) {
@@ -122,6 +140,7 @@ Result<LockState> inspect_file(LockStore& store, const LockName& lock, Instant d
   KLOCK_TRY(state, store.inspect(lock, deadline + (BootClock::now() - begun), interrupt));
   state.lock = lock;
   add_file_locks(state, lock.file);
+  add_hidden_lock(state, lock.file);
   return state;
 }
 

@@ -99,6 +99,11 @@ class ForcedRelease {
   }
 
   bool is_refused(const Holder& holder) {
+    if (holder.file_only && holder.who.pid <= 0) {
+      no("klock cannot end this hold: a process that /proc hides has locked the file without this store",
+         "repeat this as root, outside of any container or sandbox");
+      return true;
+    }
     if (holder.file_only) {
       const std::string pid = std::to_string(holder.who.pid);
       no("klock cannot end this hold: pid " + pid + " has locked the file without this store",

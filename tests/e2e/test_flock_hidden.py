@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """`klock flock` where /proc does not show a file's lock, or shows another file's. Needs root."""
+import fcntl
 import os
 import shutil
 import signal
@@ -153,3 +154,20 @@ def test_a_copy_up_is_not_taken_for_the_removal_of_the_file(on_redis):
     assert holds_for(lambda: on_redis.run("list", "--names").out.endswith("/top/a\n"), 1.2)
     shells.finish(script)
     wait_until(lambda: on_redis.run("list", "--names").out == "", what="the store is free")
+
+
+@pytest.mark.parametrize("place", ["container", "subset", "masked"])
+@pytest.mark.parametrize("mode", [fcntl.LOCK_EX, fcntl.LOCK_SH], ids=["writer", "reader"])
+def test_a_file_that_a_hidden_process_has_locked_is_not_free(make_klock, redis, place, mode):
+    service = hardened(make_klock, redis, place)
+    with open(os.path.join(service.directory, "f"), "w") as file:
+        fcntl.flock(file, mode)
+        shown = service.run("status", "./f")
+        assert shown.status == 0 and "held by someone" in shown.out
+        assert service.run("wait", "-w", "0", "./f").status == 75
+        forced = service.run("force-release", "--yes", "./f")
+        assert forced.status == 1 and "/proc hides" in forced.err
+        waiter = service.start("wait", "./f")
+        assert holds_for(lambda: waiter.status is None, 0.3)
+    assert waiter.wait() == 0
+    assert service.run("status", "./f").status == 1

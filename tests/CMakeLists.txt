@@ -18,7 +18,9 @@ set(test_environment
     "PYTHONPYCACHEPREFIX=${PROJECT_SOURCE_DIR}/build/python"
     "PYTEST_DISABLE_PLUGIN_AUTOLOAD=1"
     "PYTHONPATH=${CMAKE_CURRENT_SOURCE_DIR}/support")
+set(cpp_test_timeout 120)
 if(KLOCK_SANITIZE)
+  set(cpp_test_timeout 360)
   list(APPEND test_environment
        "KLOCK_TEST_SLOW=3"
        "ASAN_OPTIONS=detect_stack_use_after_return=1:exitcode=99"
@@ -63,7 +65,7 @@ function(klock_cpp_tests target directory filter)
   target_link_libraries(${target} PRIVATE klock_test_support GTest::gtest_main)
   add_dependencies(${target} klock job_driver)
   gtest_discover_tests(${target} DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60 TEST_PREFIX "${directory}."
-                       TEST_FILTER ${filter} PROPERTIES TIMEOUT 120 LABELS ${directory})
+                       TEST_FILTER ${filter} PROPERTIES TIMEOUT ${cpp_test_timeout} LABELS ${directory})
   # gtest_discover_tests() takes no lists as property values; ctest reads this file after the discovery.
   set(properties ${CMAKE_CURRENT_BINARY_DIR}/${target}_properties.cmake)
   file(GENERATE OUTPUT ${properties} CONTENT

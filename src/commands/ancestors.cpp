@@ -3,6 +3,7 @@
 
 #include "lease/hold_mark.hpp"
 #include "util/environment.hpp"
+#include "util/process_facts.hpp"
 #include "util/procfs.hpp"
 #include "util/split.hpp"
 

@@ -242,7 +242,7 @@ class Run {
     return {};
   }
 
-  Result<Work> work_under_locks(Job& job) {
+  void tell_acquisition() {
     for (const HeldLock& lock : locks_->held())
       if (outage_.is_locked())
         explain_about(lock.name, lock.lease.joined ? "joins the hold of an ancestor"
@@ -252,6 +252,10 @@ class Run {
       tell_flaws(context(), lock.name, lock.lease);
     }
     outage_.tell_fallback();
+  }
+
+  Result<Work> work_under_locks(Job& job) {
+    tell_acquisition();
     if (request_.unless) {
       const bool warned = warn(warn_of_program(plan_.job.check_program, request_.unless));
       KLOCK_TRY(checking, start(job));

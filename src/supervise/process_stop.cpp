@@ -2,6 +2,7 @@
 #include "supervise/process_stop.hpp"
 
 #include "supervise/process_kind.hpp"
+#include "util/interrupt.hpp"
 #include "util/procfs.hpp"
 
 #include <unistd.h>
@@ -17,6 +18,17 @@ constexpr Duration k_stuck_look = std::chrono::milliseconds(500);
 constexpr Duration k_inner_release_time = std::chrono::seconds(1);
 // /proc rounds the start of a process down, and a fork may have been under way when the stop began.
 constexpr Duration k_start_tolerance = std::chrono::milliseconds(20);
+constexpr Duration k_longest_exec = std::chrono::milliseconds(100);
+
+// In the middle of execve(2) a process shows neither its words nor its environment.
+std::vector<std::string> words_after_exec(const ProcessFacts& process, Instant limit) {
+  for (;;) {
+    std::vector<std::string> words = process.words();
+    const bool is_blank = words.empty() || words.front().empty();
+    if (!is_blank || has_ended(process) || BootClock::now() >= limit) return words;
+    sleep_until(BootClock::now() + std::chrono::milliseconds(1), {});
+  }
+}
 
 }  // namespace
 
@@ -77,9 +89,10 @@ void ProcessStop::add_descendants() {
 void ProcessStop::add_orphans() {
   const auto reaper = is_our_proc() ? facts_of(getppid()) : std::nullopt;
   if (!reaper) return;
+  const Instant limit = BootClock::now() + k_longest_exec;
   for (ProcessFacts& orphan : child_processes(*reaper)) {
     if (orphan.started + k_start_tolerance < begun_ || !sessions_.contains(getsid(orphan.pid))) continue;
-    const std::vector<std::string> words = orphan.words();
+    const std::vector<std::string> words = words_after_exec(orphan, limit);
     const bool is_fork = orphan.only_forked && command_lines_.contains(words) && words != reaper->words();
     if (is_fork || (plan_.owns_orphan && plan_.owns_orphan(orphan))) add({std::move(orphan)});
   }
@@ -138,7 +151,8 @@ Instant ProcessStop::tend(Instant limit) {
   look(false);
   if (members_.empty() ? !had_shell : BootClock::now() >= kill_time(limit)) look(true);
   // A shell that has ended during the search may have left a process that we have not seen.
-  if (had_shell && !is_shell_alive()) look(true);
+  has_seen_shell_ = is_shell_alive();
+  if (had_shell && !has_seen_shell_) look(true);
   if (!is_shell_alive())
     for (Member& member : members_)
       if (!is_member(member.facts.parent)) send_first_signal(member);
@@ -152,6 +166,7 @@ Instant ProcessStop::tend(Instant limit) {
 
 void ProcessStop::spare_shell() {
   plan_.shell = nullptr;
+  has_seen_shell_ = false;
   plan_.find = [](bool) { return std::vector<ProcessFacts>(); };
   std::erase_if(members_, [](const Member& member) { return member.of_trap; });
 }

@@ -50,7 +50,7 @@ class ProcessStop {
   void spare_shell();
 
   // These are as of the last tend().
-  bool any_alive() const { return !members_.empty() || is_shell_alive(); }
+  bool any_alive() const { return !members_.empty() || has_seen_shell_ || is_shell_alive(); }
   // Whether SIGKILL was due for all, and got to none: what is left runs as another user.
   bool is_stuck() const { return stuck_; }
   // A process that refused SIGKILL; 0: none.
@@ -81,6 +81,8 @@ class ProcessStop {
   StopPlan plan_;
   const Instant begun_ = BootClock::now();
   bool has_signalled_ = false;
+  bool has_seen_shell_ =
+      false;  // alive after the last search: what it has started since is still to be found
   std::vector<Member> members_;  // parents come first; remembered, as an orphan is hard to find again
   std::set<std::vector<std::string>> command_lines_;  // of all members so far
   std::set<pid_t> sessions_;                          // likewise

@@ -181,7 +181,8 @@ def test_a_user_without_rights_gets_locks_and_the_log(make_klock, redis, client)
 
 def test_damage_is_left_out(on_redis, client):
     on_redis.run("run", "n", "--", "true")
-    client.hset("{klock:}:stats:n", mapping={"acquired": "many", "w999": "3", "wx": "4", "": "1", "hmax": "-7"})
+    client.hset("{klock:}:stats:n", mapping={"acquired": "many", "w999": "3", "wx": "4", "": "1", "hmax": "-7",
+                                             "stop_requested": "1"})
     assert groups_of(on_redis)["n"]["acquired"] == 0
     assert on_redis.run("stats").status == 0
 

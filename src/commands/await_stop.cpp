@@ -111,12 +111,8 @@ class StopWait {
     if (asked_wall_ms_ == INT64_MAX) return ends;
     auto page = store_.events({asked_wall_ms_}, store_deadline(settings_), {});
     if (!page) return ends;
-    for (Event& event : page->events) {
-      const EventKind kind = event.kind;
-      const bool is_end = kind == EventKind::released || kind == EventKind::forced ||
-                          kind == EventKind::lost || kind == EventKind::expired;
-      if (is_end && event.lock.key == order_.lock.key) ends[event.id] = event;
-    }
+    for (const Event& event : page->events)
+      if (ends_hold(event.kind) && event.lock.key == order_.lock.key) ends[event.id] = event;
     return ends;
   }
 

@@ -94,16 +94,12 @@ void RecordingSession::set_result(RunResult result) {
   inner_->set_result(result);
 }
 
-RunResult RecordingSession::result_of(EventKind end) const {
-  return result_ == RunResult::succeeded && end != EventKind::released ? RunResult::failed : result_;
-}
-
 // Our run has ended, and its hold stays for those who have joined it.
 void RecordingSession::note_result() {
   if (result_ == RunResult::none || !(lease_ || is_guards_release())) return;
   Event counted = event(EventKind::acquired);
   counted.who.has_result = false;
-  counted.result = result_of(order_ ? EventKind::forced : EventKind::released);
+  counted.result = counted_result(result_, order_ ? EventKind::forced : EventKind::released);
   counted.result_only = true;
   static_cast<void>(recorder_->note(counted));
 }
@@ -118,7 +114,7 @@ void RecordingSession::note_end(EventKind kind, Recorder::To to) {
   tell_start();
   Event end = event(kind);
   end.held = since(lease_->acquired_at);
-  end.result = result_of(kind);
+  end.result = counted_result(result_, kind);
   end.reason = reason_;
   if (order_ && kind == EventKind::forced) {
     end.by = order_->by;
@@ -190,13 +186,13 @@ bool RecordingSession::lacks_end(Instant deadline, Interrupt interrupt) const {
   const auto page = recorder_->store().events({}, deadline, interrupt);
   if (!page) return true;
   const std::string id = claim_.token.id();
-  const auto has = [&](EventKind kind) {
-    return std::any_of(page->events.begin(), page->events.end(), [&](const Event& event) {
-      return event.kind == kind && event.id == id && event.lock.key == claim_.lock.key;
-    });
-  };
-  return has(EventKind::acquired) && !has(EventKind::released) && !has(EventKind::forced) &&
-         !has(EventKind::lost) && !has(EventKind::expired);
+  bool has_start = false;
+  for (const Event& event : page->events) {
+    if (event.id != id || event.lock.key != claim_.lock.key) continue;
+    if (ends_hold(event.kind)) return false;
+    has_start |= event.kind == EventKind::acquired;
+  }
+  return has_start;
 }
 
 // The hold that we have joined, as long as it is there, in a store that does not note events itself.

@@ -38,7 +38,6 @@ class RecordingSession final : public LockSession {
 
   Result<Released> end_hold(Ending ending, Instant deadline, Interrupt interrupt);
   Event event(EventKind kind) const;
-  RunResult result_of(EventKind end) const;
   void begin_hold(const Lease& lease);
   void tell_start();
   void note_end(EventKind kind, Recorder::To to = Recorder::To::all);

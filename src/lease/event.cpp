@@ -44,10 +44,14 @@ std::optional<EventKind> parse_event_name(std::string_view name) {
   return found->kind;
 }
 
-void EventPage::merge(const std::vector<Event>& more) {
-  events.insert(events.end(), more.begin(), more.end());
+void EventPage::sort_by_time() {
   std::stable_sort(events.begin(), events.end(),
                    [](const Event& a, const Event& b) { return a.wall_us < b.wall_us; });
+}
+
+void EventPage::merge(const std::vector<Event>& more) {
+  events.insert(events.end(), more.begin(), more.end());
+  sort_by_time();
 }
 
 }  // namespace klock

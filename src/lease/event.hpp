@@ -42,6 +42,11 @@ constexpr bool ends_hold(EventKind kind) {
          kind == EventKind::expired;
 }
 
+// A success counts as a failure unless the hold is simply released.
+constexpr RunResult counted_result(RunResult told, EventKind end) {
+  return told == RunResult::succeeded && end != EventKind::released ? RunResult::failed : told;
+}
+
 // One entry of the audit log. Like everything that other hosts wrote it is untrusted text.
 struct Event {
   std::int64_t wall_us = 0;  // since 1970, by the store's clock
@@ -62,8 +67,8 @@ struct Event {
   std::optional<Milliseconds> ttl = {};  // for `acquired`, in stores with leases
   bool unrenewed = false;                // a hold that nobody renews
   RunResult result = RunResult::none;
-  bool result_only =
-      false;  // only `result` counts: the end of the hold is yet to come, or is counted already
+  // Only `result` counts: the end of the hold is yet to come, or is counted already.
+  bool result_only = false;
 
   std::int64_t wall_ms() const { return wall_us / 1000; }
 };
@@ -88,6 +93,7 @@ struct EventPage {
   std::string position;       // for the next query
   bool may_be_cut = false;    // it is the whole of a full log, which may have dropped earlier events
 
+  void sort_by_time();
   // Adds events, each at the place of its time.
   void merge(const std::vector<Event>& more);
 };

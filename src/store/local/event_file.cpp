@@ -202,8 +202,7 @@ Result<EventPage> EventFile::read(const EventQuery& query) const {
   const auto first = parse_event(std::string_view(lines).substr(0, lines.find('\n')));
   page.may_be_cut = std::ssize(lines) >= k_largest_log && (!first || first->wall_ms() > query.since_wall_ms);
   // A release is logged just after it happens, so the next holder may have logged first.
-  std::stable_sort(page.events.begin(), page.events.end(),
-                   [](const Event& a, const Event& b) { return a.wall_us < b.wall_us; });
+  page.sort_by_time();
   return page;
 }
 

@@ -54,8 +54,7 @@ void PlainSession::log_release(const Seen& seen) {
   Event end = event(lost_ ? EventKind::lost : forced ? EventKind::forced : EventKind::released);
   end.reason = forced && !lost_ ? order->reason : end_reason_;
   if (forced) end.by = order->by;
-  end.result =
-      result_ == RunResult::succeeded && end.kind != EventKind::released ? RunResult::failed : result_;
+  end.result = counted_result(result_, end.kind);
   if (seen.entry) {
     end.who = parse_details(seen.entry->details).who;
     end.fence = leading_number<std::uint64_t>(seen.entry->fence);
@@ -75,7 +74,7 @@ void PlainSession::log_loss(const Seen& seen, const std::string& reason) {
   Event end = event(EventKind::lost);
   end.held = time_since(since);
   end.reason = reason;
-  end.result = result_ == RunResult::none ? result_ : RunResult::failed;
+  end.result = counted_result(result_, end.kind);
   log_.write(end, {}, !is_newest(seen) && time_since(confirmed_at_) >= claim_.ttl);
 }
 

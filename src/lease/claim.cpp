@@ -33,10 +33,6 @@ std::string origin() {
   return boot.substr(0, 8) + "/" + std::string(space.data(), static_cast<std::size_t>(length));
 }
 
-std::string in_proc(pid_t pid, const char* file) {
-  return "/proc/" + std::to_string(pid) + "/" + file;
-}
-
 // The arguments of a klock process, each between NULs.
 std::string words_of(pid_t pid) {
   return '\0' + read_small_file(in_proc(pid, "cmdline"), std::size_t{1} << 20);

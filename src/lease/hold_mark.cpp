@@ -65,8 +65,7 @@ bool is_under_hold(const std::string& environment, std::string_view id) {
 }
 
 bool runs_under_hold(pid_t pid, std::string_view id) {
-  return is_under_hold(read_small_file("/proc/" + std::to_string(pid) + "/environ", k_largest_environment),
-                       id);
+  return is_under_hold(read_small_file(in_proc(pid, "environ"), k_largest_environment), id);
 }
 
 Fd show_variables(const std::vector<std::string>& variables) {

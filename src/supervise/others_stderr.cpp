@@ -18,10 +18,6 @@
 namespace klock {
 namespace {
 
-std::string in_proc(pid_t pid, const char* file) {
-  return "/proc/" + std::to_string(pid) + "/" + file;
-}
-
 // The lines of fdinfo that identify a file. Before Linux 5.14 that is only its mount.
 std::string file_of(const std::string& info) {
   std::string lines;

@@ -13,7 +13,7 @@
 namespace klock {
 
 std::string ProcessFacts::path(std::string_view file) const {
-  return "/proc/" + std::to_string(pid) + "/" + std::string(file);
+  return in_proc(pid, file);
 }
 
 std::vector<std::string> ProcessFacts::words() const {

@@ -42,6 +42,10 @@ std::string read_all(int fd, std::size_t limit) {
   return text;
 }
 
+std::string in_proc(pid_t pid, std::string_view file) {
+  return "/proc/" + std::to_string(pid) + "/" + std::string(file);
+}
+
 pid_t pid_in_proc() {
   std::array<char, 16> self{};
   return readlink("/proc/self", self.data(), self.size() - 1) > 0 ? to_number<pid_t>(self.data()).value_or(0)
@@ -55,9 +59,9 @@ bool is_our_proc() {
 bool shares_namespace(pid_t pid, const char* kind) {
   struct stat ours {};
   struct stat its {};
-  const std::string file = std::string("/ns/") + kind;
-  return stat(("/proc/self" + file).c_str(), &ours) == 0 &&
-         stat(("/proc/" + std::to_string(pid) + file).c_str(), &its) == 0 && ours.st_ino == its.st_ino;
+  const std::string file = std::string("ns/") + kind;
+  return stat(("/proc/self/" + file).c_str(), &ours) == 0 && stat(in_proc(pid, file).c_str(), &its) == 0 &&
+         ours.st_ino == its.st_ino;
 }
 
 bool is_initial_pid_namespace() {
@@ -67,7 +71,7 @@ bool is_initial_pid_namespace() {
 }
 
 pid_t parent_of(pid_t pid) {
-  const std::string stat = read_small_file("/proc/" + std::to_string(pid) + "/stat", 1024);
+  const std::string stat = read_small_file(in_proc(pid, "stat"), 1024);
   // The name may contain anything: the fields begin after the last parenthesis, with the state.
   const auto name_end = stat.rfind(')');
   if (name_end == std::string::npos || name_end + 4 >= stat.size()) return 0;

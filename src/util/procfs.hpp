@@ -7,6 +7,7 @@
 #include <functional>
 #include <map>
 #include <string>
+#include <string_view>
 #include <vector>
 
 namespace klock {
@@ -14,6 +15,9 @@ namespace klock {
 // What the guard of a command calls itself (PR_SET_NAME), for whoever looks for it.
 inline constexpr const char* k_guard_name = "lock-guard";
 inline constexpr const char* k_keeper_name = "klock-keeper";  // likewise, of a script's hold
+
+// The path of `file` in the directory that /proc has for this process.
+std::string in_proc(pid_t pid, std::string_view file);
 
 // At most `limit` bytes of a file, in particular of /proc; "" if it can't be read.
 std::string read_small_file(const std::string& path, std::size_t limit);

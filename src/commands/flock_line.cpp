@@ -35,13 +35,15 @@ constexpr Duration k_longest_step_back = std::chrono::seconds(2);
 // Among the variables that a keeper shows: the process that has had the file locked.
 constexpr char k_taker_variable[] = "KLOCK_TAKER";
 
+bool is_our_caller(pid_t pid) {
+  return std::ranges::any_of(ancestor_processes(), [pid](const ProcessFacts& one) { return one.pid == pid; });
+}
+
 // Whether a klock beside us has locked this very descriptor, and has no keeper for it yet.
 bool is_being_taken(const FileLock& lock) {
   const auto locker = is_our_proc() ? facts_of(lock.locker) : std::nullopt;
   if (!locker || locker->state == 'Z' || !is_klock(*locker)) return false;
-  const std::vector<ProcessFacts> callers = ancestor_processes();
-  return std::none_of(callers.begin(), callers.end(),
-                      [&](auto& caller) { return caller.pid == lock.locker; });
+  return !is_our_caller(lock.locker);
 }
 
 }  // namespace
@@ -150,10 +152,7 @@ void FlockLine::adopt_holds_of_callers(const Keepers& keepers) const {
   for (const pid_t keeper : keepers.of_removed_files(*lock_)) {
     // Elsewhere the same path may be another file that was never removed, and a pid is another process.
     if (!shares_namespace(keeper, "mnt") || !shares_namespace(keeper, "pid")) continue;
-    const auto taker = leading_number<pid_t>(shown_values(keeper, k_taker_variable));
-    const std::vector<ProcessFacts> callers = ancestor_processes();
-    if (std::any_of(callers.begin(), callers.end(), [&](auto& caller) { return caller.pid == taker; }))
-      adopt(keeper);
+    if (is_our_caller(leading_number<pid_t>(shown_values(keeper, k_taker_variable)))) adopt(keeper);
   }
 }
 
@@ -168,13 +167,14 @@ Result<std::optional<int>> FlockLine::lock_file() {
   }
   KLOCK_TRY(path, file_.path());
   if (path.empty()) return std::nullopt;
-  const Keepers keepers(flock_name(path));
+  std::string name = flock_name(path);
+  const Keepers keepers(name);
   if (!give_back_ && keepers.ask_about(*lock_, place())) return std::nullopt;
   KLOCK_TRY(lost, settle(keepers));
   if (lost) return lost;
   if (request_.close) file_.hide_from_command();  // it may have been opened anew
   adopt_holds_of_callers(keepers);
-  name_ = flock_name(path);
+  name_ = std::move(name);
   path_ = std::move(path);
   return std::nullopt;
 }

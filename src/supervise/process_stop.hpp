@@ -81,8 +81,8 @@ class ProcessStop {
   StopPlan plan_;
   const Instant begun_ = BootClock::now();
   bool has_signalled_ = false;
-  bool has_seen_shell_ =
-      false;  // alive after the last search: what it has started since is still to be found
+  // The shell was alive after the last search, so what it has started since is still to be found.
+  bool has_seen_shell_ = false;
   std::vector<Member> members_;  // parents come first; remembered, as an orphan is hard to find again
   std::set<std::vector<std::string>> command_lines_;  // of all members so far
   std::set<pid_t> sessions_;                          // likewise

@@ -34,8 +34,8 @@ class OpenHolds {
   void take(std::string_view line);
 
   std::map<std::string_view, std::map<std::string_view, Hold>> open_;  // by key and id
-  std::map<std::pair<std::string_view, std::string_view>, std::string_view>
-      ended_;  // the fence, by id and key
+  // The fence of each hold that has ended, by id and key.
+  std::map<std::pair<std::string_view, std::string_view>, std::string_view> ended_;
 };
 
 }  // namespace klock

@@ -300,7 +300,7 @@ bool PlainSession::is_newest(const Seen& seen) const {
 // A hold that was removed on purpose stays removed.
 bool PlainSession::may_restore(const Seen& seen) const {
   return claim_.reclaim && seen.request.empty() && !is_over(seen) && is_newest(seen) &&
-         (!seen.is_taken || (!older_.empty() && seen.occupant() == older_));
+         (!seen.is_taken || is_older(seen));
 }
 
 // Whether the lock turns out to be taken by a record from before our hold, which a snapshot has brought back.
@@ -366,8 +366,7 @@ std::optional<StopRequest> PlainSession::stop_request(const Seen& seen) const {
 }
 
 Result<Renewal> PlainSession::loss(const Seen& seen, Instant deadline, Interrupt interrupt) {
-  const bool is_older = !older_.empty() && seen.occupant() == older_;
-  if (!seen.is_taken || is_mine(seen) || is_older) return Renewal(Gone{stop_request(seen)});
+  if (!seen.is_taken || is_mine(seen) || is_older(seen)) return Renewal(Gone{stop_request(seen)});
   return Renewal(NotMine{holder(seen, deadline, interrupt), stop_request(seen)});
 }
 

@@ -87,6 +87,7 @@ class PlainSession final : public LockSession {
   Result<Attempt> busy(const Seen& seen, Instant deadline, Interrupt interrupt);
   Result<Renewal> renew_or_confirm(bool extend, Instant deadline, Interrupt interrupt);
   bool is_newest(const Seen& seen) const;
+  bool is_older(const Seen& seen) const { return !older_.empty() && seen.occupant() == older_; }
   bool may_restore(const Seen& seen) const;
   bool finds_older(const Seen& seen, Instant deadline, Interrupt interrupt);
   Pipeline writes_of_restore(const Seen& seen) const;

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """--if-unavailable: what is done when the store can't be reached before anything has begun, and that it is told."""
 import json
+import os
 import signal
 import socket
 import threading
@@ -9,6 +10,7 @@ import uuid
 import pytest
 import redis
 from support import shells
+from support.mounts import after_mounts
 from support.ports import free_port
 from support.proc import SLOW, wait_until
 
@@ -38,6 +40,8 @@ def store(make_klock, down, tmp_path):
     settings = tmp_path / "klock.toml"
     settings.write_text(f"audit-file = '{klock.audit}'\n", encoding="ascii")
     klock.env["KLOCK_CONFIG"] = str(settings)
+    if os.geteuid() == 0:  # root's log is not below HOME, and other tests fill it with megabytes
+        klock.through = after_mounts(f"mkdir -p /var/lib/klock {tmp_path}/state && mount --bind {tmp_path}/state /var/lib/klock")
     return klock
 
 

@@ -6,6 +6,7 @@
 #include "store/local/open_holds.hpp"
 #include "util/interrupt.hpp"
 #include "util/line_file.hpp"
+#include "util/wall_time.hpp"
 
 #include <fcntl.h>
 #include <sys/file.h>
@@ -63,12 +64,21 @@ Result<std::string> read_lines(const Fd& file, off_t& offset, const std::string&
   return text;
 }
 
+// Every line begins with its time, in a form that sorts as text. Parsing a line costs far more than this.
+bool is_before(std::string_view line, std::string_view utc_second) {
+  constexpr std::string_view k_start = R"({"time":")";
+  return line.starts_with(k_start) && line.substr(k_start.size(), utc_second.size()) < utc_second;
+}
+
 void add_events(std::string_view lines, std::int64_t since_wall_ms, std::vector<Event>& events) {
+  const std::string since = utc_time(since_wall_ms);
+  const std::string_view second = std::string_view(since).substr(0, since.find('.'));
   while (!lines.empty()) {
-    const auto end = lines.find('\n');
-    if (auto event = parse_event(lines.substr(0, end)); event && event->wall_ms() >= since_wall_ms)
+    const std::string_view line = lines.substr(0, lines.find('\n'));
+    lines.remove_prefix(line.size() + 1);
+    if (is_before(line, second)) continue;
+    if (auto event = parse_event(line); event && event->wall_ms() >= since_wall_ms)
       events.push_back(*std::move(event));
-    lines.remove_prefix(end + 1);
   }
 }
 

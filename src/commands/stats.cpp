@@ -27,14 +27,21 @@ std::optional<Activities> read_activities(const Context& context, const std::str
 }
 
 int expect_success(const Context& context, const std::vector<GroupStatistics>& groups,
-                   const std::string& pattern, Duration period, bool has_overflowed) {
+                   const std::string& pattern, Duration period, const std::optional<GroupStatistics>& other) {
   const std::string store = context.store->describe();
   const char* const hint =
-      has_overflowed ? "the statistics are full and may count it as (other); give other jobs a common --group"
-                     : "has the job ever run with this store and prefix?";
+      other ? "the statistics are full and may count it as (other); give other jobs a common --group"
+            : "has the job ever run with this store and prefix?";
   const std::string text = groups.empty()
                                ? about(pattern, "no statistics found, and so no success", store, hint) + "\n"
                                : missed_successes(groups, std::chrono::ceil<Milliseconds>(period), store);
+  // One exact name is fully answered by its own group. A pattern may also match jobs that have none.
+  const bool hides_runs =
+      other && Milliseconds(other->read_wall_ms -
+                            std::max(other->last_success_wall_ms, other->last_failure_wall_ms)) < period;
+  if (hides_runs && !groups.empty() && pattern.find_first_of("*?[") != std::string::npos)
+    context.say.tell(about(pattern, "the statistics are full, and jobs that count as (other) are not checked",
+                           store, "give other jobs a common --group"));
   if (text.empty()) return k_exit_ok;
   if (const auto written = write_stdout(text); !written)
     return report_failure(context.say, {}, {}, written.error());
@@ -50,13 +57,11 @@ int stats(const StatsRequest& request) {
   show_despite_doubt(*context, {});
   auto groups = context->store->statistics(store_deadline(context->settings), {});
   if (!groups) return report_failure(context->say, {}, store, groups.error());
-  const bool has_overflowed = std::any_of(groups->begin(), groups->end(), [](const GroupStatistics& group) {
-    return group.group == k_other_group;
-  });
+  const auto found = std::ranges::find(*groups, k_other_group, &GroupStatistics::group);
+  const auto other = found != groups->end() ? std::optional(*found) : std::nullopt;
   std::erase_if(*groups,
                 [&](const GroupStatistics& group) { return !matches(group.group, request.pattern); });
-  if (request.expect)
-    return expect_success(*context, *groups, request.pattern, *request.expect, has_overflowed);
+  if (request.expect) return expect_success(*context, *groups, request.pattern, *request.expect, other);
   const std::string text =
       request.prometheus ? statistics_prometheus(*groups, store, read_activities(*context, request.pattern))
       : request.json     ? statistics_json(*groups)

@@ -92,6 +92,9 @@ def test_many_groups_become_others(on_redis, client):
     assert groups["(other)"]["acquired"] == 1 and groups["g7"]["acquired"] == 1 and "one-more" not in groups
     missed = on_redis.run("stats", "--expect", "1h", "one-more")
     assert missed.status == 1 and "(other)" in missed.out
+    assert on_redis.run("stats", "--expect", "1h", "g7").err == ""
+    partial = on_redis.run("stats", "--expect", "1h", "[go]*")
+    assert partial.status == 0 and "(other) are not checked" in partial.err
 
 
 def test_groups_that_are_not_used_make_room(on_redis, client):

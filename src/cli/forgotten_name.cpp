@@ -5,6 +5,8 @@
 #include "config/duration.hpp"
 #include "output/message.hpp"
 
+#include <sys/stat.h>
+
 #include <algorithm>
 #include <cctype>
 
@@ -22,6 +24,17 @@ std::string_view without_bin_directory(std::string_view name) {
 bool changes_user(std::string_view name) {
   const std::string_view program = without_bin_directory(name);
   return program == "sudo" || program == "su" || program == "doas";
+}
+
+bool is_interpreter(std::string_view name) {
+  return has_item("python, python3, perl, ruby, node, php, java", without_bin_directory(name));
+}
+
+// "./job.sh" or "/opt/bin/job", but not a lock file.
+bool is_script(const std::string& name) {
+  struct stat info {};
+  return name.find('/') != std::string::npos && stat(name.c_str(), &info) == 0 && S_ISREG(info.st_mode) &&
+         (info.st_mode & S_IXUSR) != 0;
 }
 
 // "10", or "5m" as timeout(1) takes it.
@@ -64,7 +77,8 @@ Status check_name_is_given(const ParsedWords& words) {
   if (!words.has_double_dash && (changes_user(name) || (begins_with_argument(words) && is_wrapper(name))))
     return usage_error(no_name_given(name));
   // `klock run $UNSET -- sudo job`. It is also a valid way to write that name, so it is not refused.
-  if (words.name_after_double_dash && changes_user(name)) Messenger(0).usage(no_name_given(name));
+  if (words.name_after_double_dash && (is_wrapper(name) || is_interpreter(name) || is_script(name)))
+    Messenger(0).usage(no_name_given(name));
   return {};
 }
 

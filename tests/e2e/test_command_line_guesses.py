@@ -118,7 +118,8 @@ def test_the_examples_of_help_work_and_are_in_the_manual(on_local):
 
 
 @pytest.mark.parametrize("words, status, advice", [
-    ("-- sudo true", 0, "no name given?"), ("sleep 5", 127, "no name given?"), ("-n 3 no-such true", 127, "--slots 3"),
+    ("-- sudo true", 0, "no name given?"), ("-- bash true", 0, "no name given?"), ("-- python3 true", 0, "no name given?"),
+    ("-- /bin/echo true", 0, "no name given?"), ("sleep 5", 127, "no name given?"), ("-n 3 no-such true", 127, "--slots 3"),
     ("flock -n ./f true", 127, "klock flock")])
 def test_a_word_that_became_the_name(on_local, words, status, advice):
     done = on_local.run("run", *words.split())

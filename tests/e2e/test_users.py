@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import shutil
 import signal
 import stat
 
@@ -295,6 +296,21 @@ def test_where_the_directory_cannot_be_made_that_is_told(host):
     assert finding()["severity"] == "warning"
     shell(host.root, finding()["remedy"].split(": ")[1])
     assert finding()["severity"] == "ok" and "excluded" not in host.daemon.run("run", "-v", "n", "true").err
+
+
+def test_a_directory_that_cannot_be_listed_still_excludes(host):
+    shell(host.root, "install -d -m 1733 /run/lock/klock.all")
+    holder = host.nobody.hold("n")
+    assert not gets(host.daemon)
+    end(holder)
+    reserve(host.nobody, "--for", "1m")
+    assert not gets(host.daemon)
+
+
+def test_a_reservation_that_cannot_be_read_still_excludes(host, deny):
+    shutil.copy(deny("readlinkat"), host.work / "deny")
+    reserve(host.nobody, "--for", "1m")
+    assert host.daemon.start_program("deny", "/var/lib/work/klock", "run", "-n", "n", "true").wait() == 75
 
 
 def test_where_only_root_may_write_to_run_lock(host, two):

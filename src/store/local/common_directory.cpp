@@ -79,6 +79,9 @@ Fd open_common_directory(int parent, const std::string& name, Want want) {
   const bool as_root = want == Want::make && geteuid() == 0;
   for (int i = 0; i < k_open_tries; ++i) {
     Fd directory(openat(parent, name.c_str(), k_read_only | O_DIRECTORY));
+    // The files can be opened by name even if the directory cannot be listed.
+    if (!directory && errno == EACCES)
+      directory.reset(openat(parent, name.c_str(), O_PATH | O_CLOEXEC | O_NOFOLLOW | O_DIRECTORY));
     struct stat info {};
     if (directory && as_root && fstat(directory.get(), &info) == 0)
       take_over(directory, info, k_common_directory_mode);

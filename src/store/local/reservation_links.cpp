@@ -44,13 +44,21 @@ bool is_id(const std::string& text) {
   return text.size() == Token::k_id_size && text.find_first_not_of("0123456789abcdef") == std::string::npos;
 }
 
+// A link whose text cannot be read excludes everybody until its date: see make_link().
+Occupant unreadable_reservation(const std::string& name, const struct stat& link) {
+  const Instant until = BootClock::now() + Milliseconds(link.st_mtime * 1000 - wall_ms());
+  return {.id = is_id(name) ? name : std::string(Token::k_id_size, '0'), .uid = link.st_uid, .until = until};
+}
+
 // nullopt: not klock's link. A link from another boot counts as long expired.
 std::optional<Occupant> read_reservation(const Fd& directory, const std::string& name) {
   std::array<char, k_longest_link> text;
   const ssize_t length = readlinkat(directory.get(), name.c_str(), text.data(), text.size());
   struct stat info {};
-  if (length < 0 || fstatat(directory.get(), name.c_str(), &info, AT_SYMLINK_NOFOLLOW) != 0)
+  if ((length < 0 && (errno == ENOENT || errno == EINVAL)) ||
+      fstatat(directory.get(), name.c_str(), &info, AT_SYMLINK_NOFOLLOW) != 0 || !S_ISLNK(info.st_mode))
     return std::nullopt;
+  if (length < 0) return unreadable_reservation(name, info);
   const StoredJson object({text.data(), static_cast<std::size_t>(length)});
   Occupant reservation{object.text("id"), object.mode("mode")};
   reservation.slot = static_cast<std::size_t>(object.number("slot"));

@@ -238,17 +238,48 @@ Error FlockLine::become_keeper_of(const Context& context, HeldLock& hold, const 
   return keep_hold({context, hold.name, *hold.session, hold.lease, token.id()}, work, ready);
 }
 
-bool FlockLine::is_left_to_others() const {
+bool FlockLine::is_left_to_others() {
   if (file_.is_inherited()) return lock_.has_value();
   if (request_.close) return false;
   // Orphans of the command become our children. Where that was denied, a keeper has to find them.
   int is_subreaper = 0;
   prctl(PR_GET_CHILD_SUBREAPER, &is_subreaper);
   siginfo_t child{};
-  return is_subreaper == 0 || waitid(P_ALL, 0, &child, WEXITED | WNOHANG | WNOWAIT) == 0;
+  if (is_subreaper == 0 || waitid(P_ALL, 0, &child, WEXITED | WNOHANG | WNOWAIT) == 0) return true;
+  // The command may also have sent the descriptor over a socket, as ssh and tmux do with theirs.
+  return context_.store->has_leases() && file_.reopen_and_check_for_copies(is_shared());
+}
+
+bool FlockLine::start_keeper(const Context& context, HeldLock& hold, const Token& token) {
+  hold.thread->join();
+  hold.session->prepare_fork();
+  auto keeper = KeeperFork::make();
+  if (keeper && keeper->pid == 0) {
+    become_keeper_of(context, hold, token, caller_, keeper->line);
+    _exit(k_exit_system);
+  }
+  return keeper && !keeper->await();
+}
+
+bool FlockLine::hand_over_in_guard(const Context& context, const Claim& claim) {
+  if (!context.store->has_leases() || !file_.is_inherited() || lock_of_descriptor(0, fd()) != lock_)
+    return false;
+  Claim kept = claim;
+  kept.reclaim = false;  // that takes the fence, which only the main process knew
+  HeldLock hold{claim.lock.name, context.store->session(kept), {}};
+  const auto renewal = hold.session->renew(store_deadline(context.settings), {});
+  const auto* renewed = renewal ? std::get_if<Renewed>(&*renewal) : nullptr;
+  if (renewed != nullptr) {
+    hold.lease = {.acquired_at = BootClock::now(), .deadline = renewed->deadline};
+    hold.session->set_result(RunResult::failed);
+    if (start_keeper(context, hold, claim.token)) return true;
+  }
+  file_.unlock();
+  return false;
 }
 
 bool FlockLine::hand_over(const Context& context, HeldLock& hold, const Token& token, const HoldEnd& end) {
+  const bool has_lock = lock_of_descriptor(0, fd()) == lock_;
   if (!is_left_to_others()) return false;
   const auto warn = [&](const char* why) {
     context.say.tell(about(request_.name, why, context.store->describe(),
@@ -270,16 +301,8 @@ bool FlockLine::hand_over(const Context& context, HeldLock& hold, const Token& t
     };
     if (give_back_ || std::none_of(left.begin(), left.end(), is_hidden)) return false;
   }
-  if (hold.lost || lock_of_descriptor(0, fd()) != lock_) return false;
-  const pid_t caller = file_.is_inherited() ? getppid() : 0;
-  hold.thread->join();
-  hold.session->prepare_fork();
-  auto keeper = KeeperFork::make();
-  if (keeper && keeper->pid == 0) {
-    become_keeper_of(context, hold, token, caller, keeper->line);
-    _exit(k_exit_system);
-  }
-  if (!keeper || keeper->await()) return warn("cannot start the keeper");
+  if (hold.lost || !has_lock) return false;
+  if (!start_keeper(context, hold, token)) return warn("cannot start the keeper");
   // If those processes do not have the file after all, the store is free before we end.
   file_.close();
   if (!file_.is_inherited()) await_keeper_of(*lock_);

@@ -28,6 +28,7 @@ class FlockLine {
   bool needs_store() const { return !name_.empty(); }
   RunRequest store_request() const;
   int fd() const { return file_.fd(); }
+  bool is_inherited() const { return file_.is_inherited(); }
 
   // Leaves the store what is left of -w.
   void fit(WaitPolicy& policy) const;
@@ -44,6 +45,10 @@ class FlockLine {
   // guard has been reaped.
   bool hand_over(const Context& context, HeldLock& hold, const Token& token, const HoldEnd& end);
 
+  // In the guard, once klock and the command are dead. True: the caller's descriptor is still locked, and a
+  // keeper has taken the hold over. If no keeper can, the descriptor is unlocked.
+  bool hand_over_in_guard(const Context& context, const Claim& claim);
+
   // Stops what the command has left behind with the file's lock, by `deadline`. Also for the guard.
   void stop_left_behind(Instant deadline) const;
 
@@ -56,13 +61,15 @@ class FlockLine {
   Result<std::optional<int>> settle(const Keepers& keepers);
   void adopt_holds_of_callers(const Keepers& keepers) const;
   bool has_overdue_holder();
-  bool is_left_to_others() const;
+  bool is_left_to_others();
+  bool start_keeper(const Context& context, HeldLock& hold, const Token& token);
   int report_busy_file() const;
 
   const FlockRequest& request_;
   const Context& context_;
   FlockFile& file_;
   const int stop_signal_;
+  const pid_t caller_ = file_.is_inherited() ? getppid() : 0;  // shares the descriptor
   const Instant begun_ = BootClock::now();
   const Instant limit_;
   std::string path_;              // the real one

@@ -104,6 +104,7 @@ class Run {
     }
     plan_.job.original_mask = signals_.original_mask();
     plan_.job.ignore_chld = signals_.chld_was_ignored();
+    if (flock_ && flock_->is_inherited()) plan_.job.kept_fd = flock_->fd();
     plan_.job.on_main_gone = [this](bool started) { release_by_guard(started); };
     plan_.job.on_outlived = [this](auto& refusal, Instant deadline) { keep_by_guard(refusal, deadline); };
     return {};
@@ -122,6 +123,9 @@ class Run {
   void release_by_guard(bool started) {
     if (flock_ && started) flock_->stop_left_behind(BootClock::now());
     guards_renewal_.reset();
+    if (flock_ && started && outage_.is_locked() &&
+        flock_->hand_over_in_guard(context(), plan_.claims.front()))
+      return;
     std::vector<std::unique_ptr<LockSession>> fresh;
     std::vector<LockSession*> sessions;
     for (const Claim& claim : plan_.claims) {

@@ -2,6 +2,9 @@
 #include "flock/flock_file.hpp"
 
 #include "flock/file_name.hpp"
+#include "flock/lock_probe.hpp"
+#include "util/byte_locks.hpp"
+#include "util/random.hpp"
 #include "util/signal_set.hpp"
 
 #include <fcntl.h>
@@ -16,6 +19,8 @@
 
 namespace klock {
 namespace {
+
+constexpr off_t k_tags = off_t{1} << 62;  // far beyond the content of any file
 
 // flock(2) has no timeout, so a signal interrupts it. The signal repeats, as the first may come before the
 // call.
@@ -129,6 +134,22 @@ Result<bool> FlockFile::lock(bool shared, Instant limit) {
 
 void FlockFile::unlock() const {
   ::flock(fd(), LOCK_UN);
+}
+
+// A byte lock of an open file description ends with the last copy of the descriptor, as flock(2) does. But
+// a byte lock can be queried without taking it, and its offset tells whose it is.
+bool FlockFile::reopen_and_check_for_copies(bool shared) {
+  struct stat info {};
+  // Opening a device or a FIFO has effects of its own.
+  if (fstat(fd(), &info) != 0 || !(S_ISREG(info.st_mode) || S_ISDIR(info.st_mode))) return false;
+  Fd again(::open(proc_path().c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
+  if (!again) return true;
+  const ByteRange tag{k_tags + static_cast<off_t>(random_below(k_tags / 2)), 1};
+  const bool is_tagged = try_lock_bytes(fd(), tag, ByteLock::shared) == 0;
+  opened_ = std::move(again);
+  std::optional<ForeignLock> found;
+  if (is_tagged && find_lock(fd(), tag, ByteLock::exclusive, found) == 0 && !found) return false;
+  return LockProbe(proc_path()).is_locked(shared) != false;
 }
 
 void FlockFile::hide_from_command() const {

@@ -27,6 +27,9 @@ class FlockFile {
   void unlock() const;
   // Only our copy: the lock stays while another process has one.
   void close() { opened_.reset(); }
+  // Like close(), but opens the file anew, without a lock. Returns whether another process still has the old
+  // descriptor, however it got it; true if the kernel does not tell and the file is locked. Does not block.
+  bool reopen_and_check_for_copies(bool shared);
   void hide_from_command() const;
 
   int fd() const { return is_inherited() ? inherited_ : opened_.get(); }

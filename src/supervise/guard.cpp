@@ -160,7 +160,7 @@ void Guard::settle() {
 }
 
 std::vector<int> Guard::ours() const {
-  std::vector<int> kept{line_.get(), signals_.get(), timer_.get(), stderr_.get()};
+  std::vector<int> kept{line_.get(), signals_.get(), timer_.get(), stderr_.get(), options_.kept_fd};
   for (const Fd& hold : holds_) kept.push_back(hold.get());
   return kept;
 }

@@ -44,6 +44,7 @@ struct JobOptions {
   sigset_t original_mask{};      // what the command gets back: SignalReader::original_mask()
   bool ignore_chld = false;      // SignalReader::chld_was_ignored()
   bool tell_start = true;        // CommandStarted is an event; without it main sleeps on
+  int kept_fd = -1;              // an inherited descriptor that the guard keeps open for on_main_gone
   // Run by the guard once the command is dead, if main went first. `started`: the command was, not only its
   // check.
   std::function<void(bool started)> on_main_gone;

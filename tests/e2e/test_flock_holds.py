@@ -2,7 +2,9 @@
 """Whom `klock flock` excludes, and for how long."""
 import os
 import signal
+import socket
 import subprocess
+import sys
 
 import pytest
 from support import shells
@@ -71,6 +73,30 @@ def test_several_at_once_on_one_descriptor(on_redis):
 def test_a_second_store_for_one_descriptor(on_redis):
     done = shells.run(on_redis, "exec 9>f; klock flock --prefix other: 9; klock flock 9; klock list --names './f*'; true")
     assert done.out.split() == [name_of(on_redis)]
+
+
+@pytest.mark.parametrize("mode", ["-x", "-s"])
+def test_a_descriptor_that_was_sent_to_another_process_keeps_the_hold(on_redis, mode):
+    ours, theirs = socket.socketpair()
+    with ours, theirs:
+        send = "import socket, sys; socket.send_fds(socket.socket(fileno=0), [b'x'], [3])"
+        done = on_redis.start_program("klock", "flock", mode, "f", sys.executable, "-c", send, stdin=theirs,
+                                      env={"PATH": os.path.dirname(on_redis.path)})
+        assert (done.wait(), done.err) == (0, "")
+        assert holds_for(lambda: in_store(on_redis) == [name_of(on_redis)], 0.3), "while it is on its way"
+        (received,) = socket.recv_fds(ours, 1, 1)[1]
+    assert os.readlink(f"/proc/self/fd/{received}").endswith("/f")
+    assert holds_for(lambda: in_store(on_redis) == [name_of(on_redis)], 0.6)
+    os.close(received)
+    await_free(on_redis)
+
+
+def test_the_callers_descriptor_keeps_the_hold_of_a_killed_klock(on_redis):
+    script = script_up(on_redis, """exec 9>f
+        klock flock --ttl 2s --fd 9 sh -c 'kill -9 $(ps -o ppid= -p $PPID); exec sleep 1000'; echo up; cat""")
+    assert holds_for(lambda: in_store(on_redis) == [name_of(on_redis)], 2.5) and not file_is_free(on_redis)
+    shells.finish(script)
+    await_free(on_redis)
 
 
 def test_a_keeper_keeps_no_pipe_open(store):

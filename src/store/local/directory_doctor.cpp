@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "store/local/directory_doctor.hpp"
 
-#include "store/local/byte_locks.hpp"
 #include "store/local/file_system.hpp"
+#include "util/byte_locks.hpp"
 #include "util/fd.hpp"
 #include "util/may_access.hpp"
 #include "util/shell_word.hpp"

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "store/local/access.hpp"
-#include "store/local/byte_locks.hpp"
+#include "util/byte_locks.hpp"
 #include "util/clock.hpp"
 #include "util/fd.hpp"
 #include "util/result.hpp"

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "store/local/pinned_text.hpp"
 
-#include "store/local/byte_locks.hpp"
+#include "util/byte_locks.hpp"
 
 #include <algorithm>
 #include <array>

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "store/local/byte_locks.hpp"
+#include "util/byte_locks.hpp"
 
 #include <cerrno>
 

@@ -3,7 +3,7 @@
 
 #include "cli/completion_scripts.hpp"
 #include "cli/options.hpp"
-#include "util/join.hpp"
+#include "util/text/join.hpp"
 
 namespace klock {
 namespace {

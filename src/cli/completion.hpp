@@ -16,7 +16,7 @@ namespace klock {
 //   kind     subcommand, operand or option
 //   where    the subcommands that it is offered for; "klock": before a subcommand
 //   names    "run"; for an operand its number, or "*" for any; "-w --wait"
-//   offer    an Offer (config/option.hpp); empty: it takes no value
+//   offer    an Offer (config/values/option.hpp); empty: it takes no value
 //   noun, choices   of its ValueForm
 //   trait    a Trait
 //   rivals   the names of the options that it excludes

@@ -2,9 +2,9 @@
 #include "cli/flock_dialect.hpp"
 
 #include "cli/given.hpp"
-#include "config/value_forms.hpp"
-#include "util/join.hpp"
-#include "util/number.hpp"
+#include "config/values/value_forms.hpp"
+#include "util/text/join.hpp"
+#include "util/text/number.hpp"
 
 #include <cstdlib>
 

@@ -2,7 +2,7 @@
 #include "cli/forgotten_name.hpp"
 
 #include "cli/given.hpp"
-#include "config/duration.hpp"
+#include "config/values/duration.hpp"
 #include "output/message.hpp"
 
 #include <sys/stat.h>

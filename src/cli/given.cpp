@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: MIT
 #include "cli/given.hpp"
 
-#include "config/duration.hpp"
 #include "config/setting_table.hpp"
-#include "config/value_forms.hpp"
-#include "util/number.hpp"
+#include "config/values/duration.hpp"
+#include "config/values/value_forms.hpp"
+#include "util/text/number.hpp"
 
 #include <algorithm>
 #include <utility>

@@ -2,7 +2,7 @@
 #include "cli/options.hpp"
 
 #include "config/setting_table.hpp"
-#include "config/value_forms.hpp"
+#include "config/values/value_forms.hpp"
 
 #include <map>
 #include <utility>

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "cli/subcommands.hpp"
-#include "config/option.hpp"
+#include "config/values/option.hpp"
 
 #include <string_view>
 #include <vector>

@@ -4,12 +4,12 @@
 #include "cli/completion.hpp"
 #include "cli/forgotten_name.hpp"
 #include "cli/given.hpp"
-#include "config/duration.hpp"
-#include "config/moment.hpp"
-#include "config/value_forms.hpp"
+#include "config/values/duration.hpp"
+#include "config/values/moment.hpp"
+#include "config/values/value_forms.hpp"
 #include "output/message.hpp"
 #include "output/shell_quote.hpp"
-#include "util/wall_time.hpp"
+#include "util/text/wall_time.hpp"
 
 #include <algorithm>
 #include <cctype>

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: MIT
 // The subcommands for shell scripts.
 #include "cli/given.hpp"
-#include "config/duration.hpp"
-#include "util/number.hpp"
+#include "config/values/duration.hpp"
+#include "util/text/number.hpp"
 
 #include <algorithm>
 

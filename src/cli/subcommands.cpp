@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: MIT
 #include "cli/subcommands.hpp"
 
+#include "app/nesting/recall.hpp"
 #include "cli/requests.hpp"
-#include "commands/recall.hpp"
-#include "config/value_forms.hpp"
+#include "config/values/value_forms.hpp"
 #include "output/message.hpp"
 #include "output/stdout.hpp"
 #include "util/exit_status.hpp"

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #pragma once
 
-#include "config/option.hpp"
+#include "config/values/option.hpp"
 #include "util/result.hpp"
 
 #include <span>

@@ -3,9 +3,9 @@
 
 #include "cli/subcommands.hpp"
 #include "cli/unknown_option.hpp"
-#include "config/nearest.hpp"
-#include "config/store_url.hpp"
-#include "util/number.hpp"
+#include "config/url/store_url.hpp"
+#include "config/values/nearest.hpp"
+#include "util/text/number.hpp"
 
 namespace klock {
 namespace {

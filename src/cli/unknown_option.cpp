@@ -2,8 +2,8 @@
 #include "cli/unknown_option.hpp"
 
 #include "cli/options.hpp"
-#include "config/nearest.hpp"
-#include "util/join.hpp"
+#include "config/values/nearest.hpp"
+#include "util/text/join.hpp"
 
 #include <algorithm>
 

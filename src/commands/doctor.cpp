@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: MIT
+#include "app/context.hpp"
 #include "commands/commands.hpp"
-#include "commands/context.hpp"
-#include "config/duration.hpp"
 #include "config/exposed_passwords.hpp"
-#include "lease/hold_mark.hpp"
+#include "config/values/duration.hpp"
+#include "holder/hold_mark.hpp"
 #include "lease/lease_times.hpp"
 #include "output/findings.hpp"
 #include "output/stdout.hpp"
+#include "proc/procfs.hpp"
 #include "util/exit_status.hpp"
 #include "util/parked_thread.hpp"
-#include "util/procfs.hpp"
 #include "util/random.hpp"
-#include "util/shell_word.hpp"
+#include "util/text/shell_word.hpp"
 
 #include <algorithm>
 #include <cstring>

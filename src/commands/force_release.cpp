@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: MIT
-#include "commands/await_stop.hpp"
+#include "app/await_stop.hpp"
+#include "app/compat/old_spelling.hpp"
+#include "app/context.hpp"
+#include "app/lookup/flock_state.hpp"
+#include "app/lookup/listed_name.hpp"
 #include "commands/commands.hpp"
-#include "commands/context.hpp"
-#include "commands/flock_state.hpp"
-#include "commands/listed_name.hpp"
-#include "commands/old_spelling.hpp"
+#include "holder/identity.hpp"
 #include "util/exit_status.hpp"
 
 #include <unistd.h>

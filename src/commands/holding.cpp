@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: MIT
 // What scripts do with a hold that they have the token of: renew, check, release.
+#include "app/acquire/outage.hpp"
+#include "app/compat/old_spelling.hpp"
+#include "app/context.hpp"
+#include "app/nesting/hold_advice.hpp"
+#include "app/nesting/tokens.hpp"
+#include "app/script/script_keeper.hpp"
 #include "commands/commands.hpp"
-#include "commands/context.hpp"
-#include "commands/hold_advice.hpp"
-#include "commands/old_spelling.hpp"
-#include "commands/outage.hpp"
-#include "commands/script_keeper.hpp"
-#include "commands/tokens.hpp"
-#include "config/duration.hpp"
+#include "config/values/duration.hpp"
+#include "holder/identity.hpp"
 #include "util/exit_status.hpp"
 
 #include <poll.h>

@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: MIT
+#include "app/context.hpp"
+#include "app/doubt.hpp"
+#include "app/lookup/flock_state.hpp"
 #include "commands/commands.hpp"
-#include "commands/context.hpp"
-#include "commands/doubt.hpp"
-#include "commands/flock_state.hpp"
 #include "lease/name_pattern.hpp"
 #include "output/event_text.hpp"
-#include "output/screen.hpp"
 #include "output/stdout.hpp"
 #include "output/timeline.hpp"
+#include "output/watch/screen.hpp"
 #include "util/exit_status.hpp"
 #include "util/interrupt.hpp"
-#include "util/wall_time.hpp"
+#include "util/text/wall_time.hpp"
 
 #include <algorithm>
 #include <set>

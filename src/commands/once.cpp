@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: MIT
+#include "app/compat/old_spelling.hpp"
+#include "app/context.hpp"
+#include "app/doubt.hpp"
+#include "app/make_claim.hpp"
 #include "commands/commands.hpp"
-#include "commands/context.hpp"
-#include "commands/doubt.hpp"
-#include "commands/make_claim.hpp"
-#include "commands/old_spelling.hpp"
 #include "output/escape.hpp"
 #include "output/state_text.hpp"
 #include "output/stdout.hpp"

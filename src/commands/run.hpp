@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: MIT
 #pragma once
 
-#include "commands/flock_line.hpp"
-#include "commands/verdict.hpp"
+#include "app/flock/flock_line.hpp"
+#include "app/run/verdict.hpp"
 
 namespace klock {
 

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: MIT
+#include "app/context.hpp"
+#include "app/doubt.hpp"
 #include "commands/commands.hpp"
-#include "commands/context.hpp"
-#include "commands/doubt.hpp"
 #include "lease/name_pattern.hpp"
-#include "output/statistics.hpp"
+#include "output/statistics/statistics.hpp"
 #include "output/stdout.hpp"
 #include "util/exit_status.hpp"
 

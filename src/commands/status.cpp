@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: MIT
+#include "app/compat/old_spelling.hpp"
+#include "app/context.hpp"
+#include "app/doubt.hpp"
+#include "app/lookup/flock_state.hpp"
+#include "app/lookup/listed_name.hpp"
 #include "commands/commands.hpp"
-#include "commands/context.hpp"
-#include "commands/doubt.hpp"
-#include "commands/flock_state.hpp"
-#include "commands/listed_name.hpp"
-#include "commands/old_spelling.hpp"
 #include "output/escape.hpp"
 #include "output/state_text.hpp"
 #include "output/stdout.hpp"
 #include "util/exit_status.hpp"
-#include "util/unicode.hpp"
+#include "util/text/unicode.hpp"
 
 #include <unistd.h>
 

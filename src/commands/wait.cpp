@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: MIT
+#include "app/compat/old_spelling.hpp"
+#include "app/lookup/flock_state.hpp"
+#include "app/lookup/listed_name.hpp"
+#include "app/nesting/own_hold.hpp"
+#include "app/waiting.hpp"
+#include "app/waiting_line.hpp"
 #include "commands/commands.hpp"
-#include "commands/flock_state.hpp"
-#include "commands/listed_name.hpp"
-#include "commands/old_spelling.hpp"
-#include "commands/own_hold.hpp"
-#include "commands/waiting.hpp"
-#include "commands/waiting_line.hpp"
 #include "util/backoff.hpp"
 #include "util/exit_status.hpp"
 

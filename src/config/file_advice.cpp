@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: MIT
 #include "config/file_advice.hpp"
 
-#include "config/duration.hpp"
-#include "config/nearest.hpp"
 #include "config/setting_table.hpp"
-#include "config/value_forms.hpp"
+#include "config/values/duration.hpp"
+#include "config/values/nearest.hpp"
+#include "config/values/value_forms.hpp"
 
 #include <algorithm>
 

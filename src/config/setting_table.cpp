@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: MIT
 #include "config/setting_table.hpp"
 
-#include "config/duration.hpp"
-#include "config/value_forms.hpp"
-#include "util/join.hpp"
-#include "util/number.hpp"
+#include "config/values/duration.hpp"
+#include "config/values/value_forms.hpp"
+#include "util/text/join.hpp"
+#include "util/text/number.hpp"
 
 #include <limits.h>
 #include <unistd.h>

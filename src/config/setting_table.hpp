@@ -2,8 +2,8 @@
 // Functions built from the rows of config/settings.def.
 #pragma once
 
-#include "config/option.hpp"
 #include "config/settings.hpp"
+#include "config/values/option.hpp"
 
 #include <span>
 #include <string>

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: MIT
 #include "config/settings.hpp"
 
-#include "config/duration.hpp"
 #include "config/setting_table.hpp"
 #include "config/sources.hpp"
-#include "config/stray_character.hpp"
+#include "config/values/duration.hpp"
+#include "config/values/stray_character.hpp"
 #include "util/exit_status.hpp"
 
 #include <algorithm>

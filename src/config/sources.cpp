@@ -4,7 +4,7 @@
 #include "config/config_file.hpp"
 #include "config/read_file.hpp"
 #include "config/setting_table.hpp"
-#include "config/stray_character.hpp"
+#include "config/values/stray_character.hpp"
 
 #include <sys/stat.h>
 

@@ -5,8 +5,8 @@
 #include "config/read_file.hpp"
 #include "config/setting_table.hpp"
 #include "config/sources.hpp"
-#include "util/digest.hpp"
 #include "util/environment.hpp"
+#include "util/text/digest.hpp"
 
 #include <unistd.h>
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "config/toml_text.hpp"
 
-#include "config/stray_character.hpp"
-#include "util/unicode.hpp"
+#include "config/values/stray_character.hpp"
+#include "util/text/unicode.hpp"
 
 #include <algorithm>
 

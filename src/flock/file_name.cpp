@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "flock/file_name.hpp"
 
-#include "util/digest.hpp"
-#include "util/percent.hpp"
+#include "util/text/digest.hpp"
+#include "util/text/percent.hpp"
 
 #include <unistd.h>
 

@@ -3,7 +3,7 @@
 
 #include "flock/file_name.hpp"
 #include "flock/lock_probe.hpp"
-#include "util/byte_locks.hpp"
+#include "util/files/byte_locks.hpp"
 #include "util/random.hpp"
 #include "util/signal_set.hpp"
 

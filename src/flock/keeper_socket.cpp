@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: MIT
 #include "flock/keeper_socket.hpp"
 
-#include "util/digest.hpp"
+#include "proc/procfs.hpp"
 #include "util/interrupt.hpp"
-#include "util/procfs.hpp"
+#include "util/small_file.hpp"
+#include "util/text/digest.hpp"
 
 #include <poll.h>
 #include <sys/socket.h>

@@ -8,8 +8,8 @@
 // after the release. A keeper reads nothing from it.
 #pragma once
 
+#include "proc/file_locks.hpp"
 #include "util/fd.hpp"
-#include "util/file_locks.hpp"
 
 #include <optional>
 #include <set>

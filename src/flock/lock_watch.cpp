@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "flock/lock_watch.hpp"
 
-#include "util/procfs.hpp"
+#include "proc/procfs.hpp"
 
 #include <sys/inotify.h>
 

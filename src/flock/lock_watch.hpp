@@ -3,10 +3,10 @@
 #pragma once
 
 #include "flock/lock_probe.hpp"
+#include "proc/file_locks.hpp"
+#include "proc/process_facts.hpp"
 #include "util/backoff.hpp"
 #include "util/fd.hpp"
-#include "util/file_locks.hpp"
-#include "util/process_facts.hpp"
 
 #include <unistd.h>
 

@@ -2,8 +2,9 @@
 #include "flock/own_lock.hpp"
 
 #include "flock/lock_watch.hpp"
-#include "supervise/process_kind.hpp"
-#include "util/procfs.hpp"
+#include "proc/process_kind.hpp"
+#include "proc/procfs.hpp"
+#include "util/small_file.hpp"
 
 #include <unistd.h>
 

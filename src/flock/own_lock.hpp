@@ -3,7 +3,7 @@
 // /proc.
 #pragma once
 
-#include "util/file_locks.hpp"
+#include "proc/file_locks.hpp"
 
 #include <vector>
 

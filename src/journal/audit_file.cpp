@@ -2,7 +2,7 @@
 #include "journal/audit_file.hpp"
 
 #include "lease/event_json.hpp"
-#include "util/line_file.hpp"
+#include "util/files/line_file.hpp"
 
 #include <sys/socket.h>
 #include <sys/stat.h>

@@ -3,9 +3,9 @@
 
 #include "util/clock.hpp"
 #include "util/fd.hpp"
-#include "util/file_limit.hpp"
+#include "util/files/file_limit.hpp"
+#include "util/files/may_access.hpp"
 #include "util/interrupt.hpp"
-#include "util/may_access.hpp"
 
 #include <fcntl.h>
 #include <limits.h>

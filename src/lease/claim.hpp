@@ -38,22 +38,6 @@ struct Person {
 // Person::program of a hold of `acquire --for`.
 inline constexpr char k_maintenance_program[] = "maintenance";
 
-// The name in /etc/passwd, or else "uid N".
-std::string user_name(uid_t uid);
-
-// This process on this host, running `program`. Cheap enough for every start; never fails (unknown parts stay
-// empty).
-Person describe_self(std::string program, std::string message);
-
-// Whether `who.pid` belongs to our pid namespace and to this boot.
-bool is_from_here(const Person& who);
-
-// True only if `who` is_from_here() and all of these are gone: its process, the guard of lock `name`, any
-// process that marks the hold (hold_mark.hpp), and anything started under the hold (KLOCK_TOKEN or KLOCK_HELD
-// has the token of `token_id`). False for a hold without a process (pid 0). Reads /proc; false if a process
-// cannot be inspected.
-bool provably_dead(const Person& who, const std::string& name, std::string_view token_id);
-
 // The secret that marks a hold as ours: made before the first byte is sent, so that a retry after a lost
 // reply recognises its own success.
 struct Token {

@@ -2,8 +2,8 @@
 #include "lease/event_json.hpp"
 
 #include "lease/stored_json.hpp"
-#include "util/json_text.hpp"
-#include "util/wall_time.hpp"
+#include "util/text/json_text.hpp"
+#include "util/text/wall_time.hpp"
 
 namespace klock {
 namespace {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "lease/name.hpp"
 
-#include "util/unicode.hpp"
+#include "util/text/unicode.hpp"
 
 namespace klock {
 namespace {
@@ -16,7 +16,7 @@ bool is_refused(char32_t code) {
 }
 
 // Keys such as "{x}:queue" and "a{x}:klock:queue" belong to other locks, or to a prefix
-// (store/redis/keys.hpp).
+// (store/redis/schema/keys.hpp).
 bool looks_auxiliary(std::string_view key) {
   const auto colon = key.rfind(':');
   if (colon == std::string_view::npos || hash_tag(key).empty()) return false;

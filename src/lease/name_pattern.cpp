@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "lease/name_pattern.hpp"
 
-#include "util/unicode.hpp"
+#include "util/text/unicode.hpp"
 
 #include <fnmatch.h>
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "lease/stored_json.hpp"
 
-#include "util/unicode.hpp"
+#include "util/text/unicode.hpp"
 
 #include <nlohmann/json.hpp>
 

@@ -12,8 +12,8 @@
 
 namespace klock {
 
-// Reads the JSON that stores keep; util/json_text.hpp writes it. Reading never fails, because others wrote
-// the text: a missing member or one of the wrong type gives "", 0 or false, even if the text is not an
+// Reads the JSON that stores keep; util/text/json_text.hpp writes it. Reading never fails, because others
+// wrote the text: a missing member or one of the wrong type gives "", 0 or false, even if the text is not an
 // object.
 class StoredJson {
  public:

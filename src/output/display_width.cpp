@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "output/display_width.hpp"
 
-#include "util/unicode.hpp"
+#include "util/text/unicode.hpp"
 
 #include <algorithm>
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "output/escape.hpp"
 
-#include "util/unicode.hpp"
+#include "util/text/unicode.hpp"
 
 #include <array>
 #include <cstdio>

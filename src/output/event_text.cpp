@@ -5,7 +5,7 @@
 #include "output/escape.hpp"
 #include "output/human_time.hpp"
 #include "output/message.hpp"
-#include "util/wall_time.hpp"
+#include "util/text/wall_time.hpp"
 
 #include <algorithm>
 

@@ -3,10 +3,10 @@
 
 #include "output/escape.hpp"
 #include "output/human_time.hpp"
-#include "util/file_limit.hpp"
+#include "util/files/file_limit.hpp"
 #include "util/signal_set.hpp"
-#include "util/unicode.hpp"
-#include "util/wall_time.hpp"
+#include "util/text/unicode.hpp"
+#include "util/text/wall_time.hpp"
 
 #include <signal.h>
 #include <time.h>

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #pragma once
 
-#include "util/shell_word.hpp"
+#include "util/text/shell_word.hpp"
 
 #include <string>
 #include <string_view>

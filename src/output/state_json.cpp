@@ -2,7 +2,7 @@
 #include "output/human_time.hpp"
 #include "output/json.hpp"
 #include "output/state_text.hpp"
-#include "util/wall_time.hpp"
+#include "util/text/wall_time.hpp"
 
 namespace klock {
 namespace {

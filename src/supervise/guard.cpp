@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: MIT
 #include "supervise/guard.hpp"
 
+#include "proc/procfs.hpp"
 #include "supervise/process_group.hpp"
 #include "supervise/signals.hpp"
 #include "supervise/spawn.hpp"
 #include "util/backoff.hpp"
-#include "util/descriptors.hpp"
-#include "util/procfs.hpp"
+#include "util/files/descriptors.hpp"
 #include "util/signal_set.hpp"
 #include "util/system_calls.hpp"
 

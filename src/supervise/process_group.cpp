@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: MIT
 #include "supervise/process_group.hpp"
 
-#include "supervise/process_kind.hpp"
+#include "proc/process_kind.hpp"
+#include "proc/procfs.hpp"
 #include "supervise/signals.hpp"
-#include "util/directory.hpp"
 #include "util/fd.hpp"
-#include "util/number.hpp"
-#include "util/procfs.hpp"
+#include "util/files/directory.hpp"
+#include "util/text/number.hpp"
 
 #include <fcntl.h>
 #include <signal.h>

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "supervise/program.hpp"
 
-#include "util/may_access.hpp"
+#include "util/files/may_access.hpp"
 
 #include <sys/stat.h>
 #include <unistd.h>

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: MIT
 #include "supervise/reach.hpp"
 
+#include "proc/process_facts.hpp"
+#include "proc/procfs.hpp"
 #include "util/fd.hpp"
 #include "util/interrupt.hpp"
-#include "util/process_facts.hpp"
-#include "util/procfs.hpp"
+#include "util/small_file.hpp"
 
 #include <linux/capability.h>
 #include <poll.h>

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "supervise/signals.hpp"
 
-#include "util/number.hpp"
 #include "util/signal_set.hpp"
+#include "util/text/number.hpp"
 
 #include <strings.h>
 #include <sys/prctl.h>

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: MIT
 #include "util/clock.hpp"
 
-#include "util/number.hpp"
-#include "util/procfs.hpp"
-#include "util/split.hpp"
+#include "util/small_file.hpp"
 #include "util/system_calls.hpp"
+#include "util/text/number.hpp"
+#include "util/text/split.hpp"
 
 #include <sys/timerfd.h>
 #include <time.h>

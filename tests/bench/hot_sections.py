@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: MIT
-"""Writes src/hot_sections.ld: what a short run touches in build/release/klock, as valgrind sees it."""
+"""Writes packaging/hot_sections.ld: what a short run touches in build/release/klock, as valgrind sees it."""
 import bisect
 import pathlib
 import re
@@ -84,7 +84,7 @@ def main():
     for kind, place in KINDS.items():
         lines = dict.fromkeys(line for group in groups for name, line in sorted(group) if name.startswith(kind))
         text += f"SECTIONS {{ .hot{kind} : {{\n" + "\n".join(lines) + f"\n}} }} INSERT {place};\n"
-    (ROOT / "src/hot_sections.ld").write_text(text)
+    (ROOT / "packaging/hot_sections.ld").write_text(text)
 
 
 if __name__ == "__main__":

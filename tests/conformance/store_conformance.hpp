@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #pragma once
 
+#include "holder/identity.hpp"
 #include "lease/lock_store.hpp"
 #include "places.hpp"
 #include "support/eventually.hpp"

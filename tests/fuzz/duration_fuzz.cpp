@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "config/duration.hpp"
+#include "config/values/duration.hpp"
 #include "fuzz/fuzz.hpp"
 
 using namespace klock;

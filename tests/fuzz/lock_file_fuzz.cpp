@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "fuzz/fuzz.hpp"
-#include "store/local/records.hpp"
+#include "store/local/lockfile/records.hpp"
 
 #include <sys/mman.h>
 #include <unistd.h>

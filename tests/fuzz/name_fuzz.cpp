@@ -3,9 +3,9 @@
 #include "lease/name.hpp"
 #include "output/escape.hpp"
 #include "output/shell_quote.hpp"
-#include "store/redis/cluster.hpp"
-#include "store/redis/keys.hpp"
-#include "util/unicode.hpp"
+#include "store/redis/client/cluster.hpp"
+#include "store/redis/schema/keys.hpp"
+#include "util/text/unicode.hpp"
 
 #include <string>
 

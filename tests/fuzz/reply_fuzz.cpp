@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: MIT
 #include "fuzz/fuzz.hpp"
-#include "store/redis/cluster.hpp"
-#include "store/redis/event_log.hpp"
-#include "store/redis/record.hpp"
-#include "store/redis/reply.hpp"
-#include "store/redis/statistics.hpp"
+#include "store/redis/client/cluster.hpp"
+#include "store/redis/query/event_log.hpp"
+#include "store/redis/query/statistics.hpp"
+#include "store/redis/schema/record.hpp"
+#include "store/redis/wire/reply.hpp"
 
 #include <algorithm>
 #include <string>

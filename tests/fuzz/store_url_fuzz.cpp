@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "config/store_url.hpp"
+#include "config/url/store_url.hpp"
 #include "fuzz/fuzz.hpp"
 
 #include <string>

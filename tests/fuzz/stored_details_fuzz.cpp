@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "fuzz/fuzz.hpp"
 #include "output/state_text.hpp"
-#include "store/redis/foreign.hpp"
-#include "store/redis/record.hpp"
+#include "store/redis/schema/foreign.hpp"
+#include "store/redis/schema/record.hpp"
 
 #include <string>
 

@@ -125,7 +125,7 @@ def check_configuration(helps, man):
 
 def compare_keys():
     """The parts of a lock in Redis: those in the code, and those in klock-protocol(7)."""
-    code = (surfaces.ROOT / "src/store/redis/keys.cpp").read_text()
+    code = (surfaces.ROOT / "src/store/redis/schema/keys.cpp").read_text()
     page = (surfaces.ROOT / "man/klock-protocol.7").read_text()
     section = re.search(r"^\.Ss The other keys$(.*?)^\.El", page, re.M | re.S).group(1)
     described = {name.split(":")[0] for line in re.findall(r"^\.It Li (.*)$", section, re.M) for name in line.split(" , ")}

@@ -1,37 +1,58 @@
 # SPDX-License-Identifier: MIT
-"""Includes in src/ point down only, and each library is known in one room only.
+"""Includes in src/ point down only, each library is known in one place only, and no folder is crowded.
 
---self-test: a bad include of each kind is found."""
+--self-test: a fault of each kind is found."""
 
+import collections
+import posixpath
 import re
 import sys
 from pathlib import Path
 
 SOURCE = Path(__file__).resolve().parents[2] / "src"
+MOST_FILES = 26  # of C++, in one folder
 
-# What each room may include besides itself.
+# The rooms, each a library, and the other rooms that each may include.
 BELOW = {
     "util": [],
+    "proc": ["util"],
     "config": ["util"],
+    "net": ["config", "util"],
     "lease": ["util"],
-    "supervise": ["util"],
-    "flock": ["supervise", "util"],
+    "holder": ["lease", "proc", "util"],
+    "supervise": ["proc", "util"],
+    "flock": ["proc", "util"],
     "output": ["lease", "util"],
     "journal": ["lease", "util"],
-    "store/local": ["lease", "util"],
-    "store/redis": ["lease", "config", "util"],
+    "store/local": ["holder", "lease", "proc", "util"],
+    "store/redis": ["net", "lease", "config", "util"],
     "store/redlock": ["store/redis", "lease", "config", "util"],
     "store": ["store/local", "store/redis", "store/redlock", "lease", "config", "util"],
-    "commands": ["store", "flock", "supervise", "output", "journal", "lease", "config", "util"],
-    "cli": ["commands", "output", "config", "util"],
+    "app": ["store", "journal", "output", "flock", "supervise", "holder", "lease", "config", "proc", "util"],
+    "commands": ["app", "journal", "output", "flock", "supervise", "holder", "lease", "config", "proc", "util"],
+    "cli": ["commands", "app", "output", "config", "util"],
     "": ["cli", "util"],
 }
+
+# The folders of a room from the bottom up; "." is the room's own. A folder may include those before it.
+LAYERS = {
+    "util": ["text", ".", "files"],
+    "config": ["values", "url", "."],
+    "output": [".", "statistics", "watch"],
+    "store/local": ["directory", "history", "lockfile", "cross_user", "admin", "session", "."],
+    "store/redis": ["wire", "schema", "facts", "client", "query", "doctor", "session", "."],
+    "app": [".", "lookup", "compat", "nesting", "acquire", "keeper", "script", "run", "flock"],
+}
+
+# The room and the layer of each folder.
+PLACES = {posixpath.normpath(posixpath.join(room, name)): (room, layer)
+          for room in BELOW for layer, name in enumerate(LAYERS.get(room, ["."]))}
 
 # Library headers and the only rooms, or files, that may include them.
 ONLY_IN = {
     r"CLI/": ["cli/app.cpp"],
     r"hiredis/|hiredis\.h|read\.h": ["store/redis"],
-    r"openssl/": ["store/redis/tls_context.cpp", "store/redis/tls_fault.cpp", "store/redis/tls_stream.cpp"],
+    r"openssl/": ["net/tls_context.cpp", "net/tls_fault.cpp", "net/tls_stream.cpp"],
     r"toml\+\+/": ["config/config_file.cpp"],
     r"nlohmann/": ["output/json.hpp", "lease/stored_json.hpp", "lease/stored_json.cpp"],
     r"iostream": [],
@@ -39,24 +60,33 @@ ONLY_IN = {
 }
 
 
-def room_of(path):
-    """ "store/redis/reply.hpp" -> "store/redis"; "main.cpp" -> "". """
-    parts = path.split("/")[:-1]
-    return "/".join(parts)
+def folder_of(path):
+    """ "store/redis/wire/reply.hpp" -> "store/redis/wire"; "main.cpp" -> ".". """
+    return posixpath.dirname(path) or "."
+
+
+def may_include(folder, target):
+    (room, layer), (other_room, other_layer) = PLACES[folder], PLACES.get(target, (None, 0))
+    return other_layer <= layer if other_room == room else other_room in BELOW[room]
+
+
+def crowded(paths):
+    counts = collections.Counter(map(folder_of, paths))
+    return [f"{folder}: {count} files; give a subject a sub-folder" for folder, count in counts.items() if count > MOST_FILES]
 
 
 def faults(path, text):
     """What is wrong with the includes of src/PATH."""
-    room = room_of(path)
-    if room not in BELOW:
-        return [f"{path}: unknown room '{room}'"]
+    folder = folder_of(path)
+    if folder not in PLACES:
+        return [f"{path}: unknown folder '{folder}'"]
+    room = PLACES[folder][0]
     found = []
     for kind, header in re.findall(r'^\s*#\s*include\s*([<"])([^>"]+)[>"]', text, re.M):
         if kind == '"':
-            target = room_of(header)
             # generated headers (cli/version.hpp and the like) follow the same rule
-            if target != room and target not in BELOW[room]:
-                found.append(f"{path}: {header}: '{room or 'main'}' may not include '{target}'")
+            if not may_include(folder, folder_of(header)):
+                found.append(f"{path}: {header}: '{folder}' may not include '{folder_of(header)}'")
             continue
         for pattern, places in ONLY_IN.items():
             if re.match(pattern, header) and room not in places and path not in places:
@@ -70,30 +100,35 @@ def check_tree():
     assert files, f"no sources under {SOURCE}"
     for path in files:
         found += faults(str(path.relative_to(SOURCE)), path.read_text(encoding="utf8"))
-    return found
+    return found + crowded(str(path.relative_to(SOURCE)) for path in files)
 
 
 def self_test():
     good = {
-        "commands/run.cpp": '#include "store/open.hpp"\n#include "commands/hold.hpp"\n#include <vector>\n',
-        "store/redis/reply.cpp": "#include <hiredis/read.h>\n",
+        "app/run/plan.cpp": '#include "store/open.hpp"\n#include "app/run/hold.hpp"\n#include <vector>\n',
+        "store/redis/wire/reply.cpp": "#include <hiredis/read.h>\n",
         "main.cpp": '#include "cli/parser.hpp"\n',
     }
     bad = {
         "util/fd.hpp": '#include "lease/name.hpp"\n',
         "supervise/job.cpp": '  #  include "lease/name.hpp"\n',
-        "commands/run.cpp": '#include "store/redis/connection.hpp"\n',
+        "commands/run.cpp": '#include "store/redis/wire/connection.hpp"\n',
         "lease/renewer.cpp": "#include <hiredis/hiredis.h>\n",
         "commands/status.cpp": "#include <CLI/CLI.hpp>\n",
         "output/state_text.hpp": "#include <nlohmann/json.hpp>\n",
         "output/message.cpp": "#include <iostream>\n",
-        "store/redis/connection.cpp": "#include <openssl/ssl.h>\n",
+        "store/redis/wire/connection.cpp": "#include <openssl/ssl.h>\n",
+        "store/redis/wire/protocol.cpp": '#include "store/redis/client/client.hpp"\n',
+        "app/context.cpp": '#include "app/run/plan.hpp"\n',
+        "store/local/elsewhere/x.cpp": "",
         "elsewhere/x.cpp": "",
     }
     for path, text in good.items():
         assert not faults(path, text), faults(path, text)
     for path, text in bad.items():
         assert len(faults(path, text)) == 1, path
+    files = [f"lease/{number}.cpp" for number in range(MOST_FILES + 1)]
+    assert crowded(files) and not crowded(files[1:])
 
 
 def main():

@@ -26,8 +26,8 @@ KLOCK_SETTING(Flavour, flavour,
 
 # What `klock list` runs of the code that knows the members of Settings. The rest comes from the built rooms, where
 # Settings is a member short: so no other subcommand may be run.
-COMPILED = ("config/setting_table.cpp", "config/settings.cpp", "config/sources.cpp", "commands/context.cpp",
-            "commands/status.cpp", "commands/doubt.cpp")
+COMPILED = ("config/setting_table.cpp", "config/settings.cpp", "config/sources.cpp", "app/context.cpp",
+            "commands/status.cpp", "app/doubt.cpp")
 
 
 def link_command():

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: MIT
 #pragma once
 
+#include "store/local/directory/lock_directory.hpp"
 #include "store/local/local_store.hpp"
-#include "store/local/lock_directory.hpp"
-#include "store/local/lock_file.hpp"
-#include "store/local/records.hpp"
+#include "store/local/lockfile/lock_file.hpp"
+#include "store/local/lockfile/records.hpp"
 #include "support/eventually.hpp"
 #include "util/fd.hpp"
 

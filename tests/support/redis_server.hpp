@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #pragma once
 
-#include "config/store_url.hpp"
+#include "config/url/store_url.hpp"
 #include "support/eventually.hpp"
 
 #include <sys/types.h>

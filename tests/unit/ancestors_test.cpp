@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "commands/ancestors.hpp"
+#include "holder/ancestors.hpp"
 
 #include <gtest/gtest.h>
 

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "lease/claim.hpp"
 
-#include "lease/hold_mark.hpp"
+#include "holder/hold_mark.hpp"
+#include "holder/identity.hpp"
 #include "util/random.hpp"
 
 #include <gtest/gtest.h>

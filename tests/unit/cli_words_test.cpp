@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "cli/requests.hpp"
-#include "config/nearest.hpp"
-#include "util/split.hpp"
+#include "config/values/nearest.hpp"
+#include "util/text/split.hpp"
 
 #include <gtest/gtest.h>
 

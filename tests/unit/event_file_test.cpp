@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "store/local/event_file.hpp"
+#include "store/local/history/event_file.hpp"
 
 #include "support/driven_job.hpp"
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "lease/event_json.hpp"
 
-#include "util/wall_time.hpp"
+#include "util/text/wall_time.hpp"
 
 #include <gtest/gtest.h>
 

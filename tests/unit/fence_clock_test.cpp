@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: MIT
-#include "store/local/fence_clock.hpp"
+#include "store/local/lockfile/fence_clock.hpp"
 
+#include "proc/procfs.hpp"
 #include "support/local_fixture.hpp"
-#include "util/procfs.hpp"
 
 #include <gtest/gtest.h>
 

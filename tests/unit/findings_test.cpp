@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "output/findings.hpp"
 
-#include "store/local/directory_doctor.hpp"
+#include "store/local/admin/directory_doctor.hpp"
 
 #include <gtest/gtest.h>
 

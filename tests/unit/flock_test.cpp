@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "flock/file_name.hpp"
 #include "lease/name.hpp"
-#include "util/file_locks.hpp"
+#include "proc/file_locks.hpp"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "output/keys.hpp"
+#include "output/watch/keys.hpp"
 
 #include <gtest/gtest.h>
 

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: MIT
 // What the users of a host share. Here a directory stands for a user; tests/e2e/test_users.py has real ones.
-#include "store/local/badges.hpp"
-#include "store/local/common_lock.hpp"
-#include "store/local/reservation_links.hpp"
+#include "proc/procfs.hpp"
+#include "store/local/cross_user/badges.hpp"
+#include "store/local/cross_user/common_lock.hpp"
+#include "store/local/cross_user/reservation_links.hpp"
 #include "support/local_fixture.hpp"
-#include "util/digest.hpp"
-#include "util/json_text.hpp"
-#include "util/procfs.hpp"
+#include "util/text/digest.hpp"
+#include "util/text/json_text.hpp"
 
 #include <atomic>
 #include <filesystem>

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "store/local/turns.hpp"
+#include "store/local/lockfile/turns.hpp"
 #include "support/local_fixture.hpp"
 
 #include <sys/resource.h>

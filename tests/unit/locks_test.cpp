@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "commands/locks.hpp"
+#include "app/acquire/locks.hpp"
 
 #include "support/fake_session.hpp"
 

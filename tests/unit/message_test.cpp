@@ -2,7 +2,7 @@
 #include "output/message.hpp"
 
 #include "output/human_time.hpp"
-#include "util/wall_time.hpp"
+#include "util/text/wall_time.hpp"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "store/redis/client.hpp"
+#include "store/redis/client/client.hpp"
 #include "support/fake_server.hpp"
 #include "support/redis_fixture.hpp"
 
@@ -18,7 +18,7 @@ class RedisClient : public RedisTest {
     }();
     return {k_say, {}, {}, {word}, subscribe};
   }
-  static std::string said(const redis::Io<redis::Reply>& reply) {
+  static std::string said(const Io<redis::Reply>& reply) {
     return reply ? reply->text : reply.error().error.what;
   }
   static bool is_heard(const std::string& channel) {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
-#include "store/redis/client.hpp"
-#include "store/redis/cluster.hpp"
-#include "store/redis/doctor.hpp"
+#include "store/redis/client/client.hpp"
+#include "store/redis/client/cluster.hpp"
+#include "store/redis/doctor/doctor.hpp"
 #include "support/fake_server.hpp"
 #include "support/redis_fixture.hpp"
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: MIT
-#include "store/redis/doctor.hpp"
-#include "store/redis/permissions.hpp"
-#include "store/redis/scripts.hpp"
-#include "store/redis/server_facts.hpp"
+#include "store/redis/doctor/doctor.hpp"
+#include "store/redis/doctor/permissions.hpp"
+#include "store/redis/facts/server_facts.hpp"
+#include "store/redis/schema/scripts.hpp"
 
 #include <gtest/gtest.h>
 

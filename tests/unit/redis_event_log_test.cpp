@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "store/redis/event_log.hpp"
+#include "store/redis/query/event_log.hpp"
 
 #include <gtest/gtest.h>
 

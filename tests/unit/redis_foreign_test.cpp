@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "store/redis/foreign.hpp"
+#include "store/redis/schema/foreign.hpp"
 
 #include <gtest/gtest.h>
 

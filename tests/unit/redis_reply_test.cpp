@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: MIT
-#include "store/redis/keys.hpp"
-#include "store/redis/protocol.hpp"
-#include "store/redis/record.hpp"
-#include "store/redis/reply.hpp"
+#include "store/redis/schema/keys.hpp"
+#include "store/redis/schema/record.hpp"
+#include "store/redis/wire/protocol.hpp"
+#include "store/redis/wire/reply.hpp"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "store/redis/sentinel.hpp"
+#include "store/redis/client/sentinel.hpp"
 #include "support/fake_server.hpp"
 #include "support/redis_server.hpp"
 

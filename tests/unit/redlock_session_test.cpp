@@ -2,6 +2,7 @@
 // Over real servers, and some that behave badly.
 #include "store/redlock/redlock_session.hpp"
 
+#include "holder/identity.hpp"
 #include "support/eventually.hpp"
 #include "support/fake_server.hpp"
 #include "support/redis_server.hpp"

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "lease/statistics.hpp"
 
-#include "output/statistics.hpp"
-#include "store/local/statistics_file.hpp"
+#include "output/statistics/statistics.hpp"
+#include "store/local/history/statistics_file.hpp"
 #include "support/driven_job.hpp"
 
 #include <gtest/gtest.h>

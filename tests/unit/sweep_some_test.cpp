@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "store/local/sweep_some.hpp"
+#include "store/local/directory/sweep_some.hpp"
 
 #include <gtest/gtest.h>
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
-#include "store/redis/connection.hpp"
-#include "store/redis/tls_context.hpp"
+#include "net/tls_context.hpp"
+#include "store/redis/wire/connection.hpp"
 #include "support/fake_server.hpp"
 #include "support/redis_fixture.hpp"
 #include "support/self_signed.hpp"
@@ -29,19 +29,19 @@ TEST(TlsContext, IsSharedUntilAFileChanges) {
   const SelfSigned one;
   const SelfSigned two;
   const TlsSettings settings{one.certificate(), one.certificate(), one.key(), ""};
-  const auto first = redis::tls_context(settings);
+  const auto first = tls_context(settings);
   ASSERT_TRUE(first) << first.error().what;
-  EXPECT_EQ(*redis::tls_context(settings), *first);
+  EXPECT_EQ(*tls_context(settings), *first);
   replace(one.certificate(), two.certificate());
-  EXPECT_EQ(*redis::tls_context(settings), *first) << "its key is still the old one";
+  EXPECT_EQ(*tls_context(settings), *first) << "its key is still the old one";
   replace(one.key(), two.key());
-  const auto second = redis::tls_context(settings);
+  const auto second = tls_context(settings);
   ASSERT_TRUE(second);
   EXPECT_NE(*second, *first);
-  EXPECT_EQ(*redis::tls_context(settings), *second);
+  EXPECT_EQ(*tls_context(settings), *second);
   fs::remove(one.key());
-  EXPECT_EQ(*redis::tls_context(settings), *second);
-  EXPECT_FALSE(redis::tls_context({one.certificate(), one.certificate(), one.key(), "other"}));
+  EXPECT_EQ(*tls_context(settings), *second);
+  EXPECT_FALSE(tls_context({one.certificate(), one.certificate(), one.key(), "other"}));
 }
 
 TEST(TlsContext, WhatIsWrongWithTheFiles) {
@@ -70,7 +70,7 @@ TEST(TlsContext, WhatIsWrongWithTheFiles) {
       {{"", own.certificate(), own.directory(), ""}, "tls-key"},
   };
   for (const auto& one : cases) {
-    const auto context = redis::tls_context(one.settings);
+    const auto context = tls_context(one.settings);
     ASSERT_FALSE(context) << one.what;
     EXPECT_EQ(context.error().kind, ErrorKind::config);
     EXPECT_NE(context.error().what.find(one.what), std::string::npos) << context.error().what;
@@ -108,17 +108,17 @@ TEST(TlsStream, CarriesMoreThanABufferHoldsBothWays) {
   // A read that ran into its deadline leaves the connection good.
   const auto nothing = (*connection)->read(in_ms(20), {});
   ASSERT_FALSE(nothing);
-  EXPECT_EQ(nothing.error().cause, redis::Cause::timeout);
+  EXPECT_EQ(nothing.error().cause, Cause::timeout);
   redis::Pipeline last;
   last.add({"ECHO", "again"});
   ASSERT_TRUE((*connection)->write(last, in_ms(10000), {}));
   EXPECT_EQ((*connection)->read(in_ms(10000), {})->text, "again");
 }
 
-redis::Fault fault_at(std::uint16_t port, int milliseconds, Interrupt interrupt = {}) {
+Fault fault_at(std::uint16_t port, int milliseconds, Interrupt interrupt = {}) {
   auto connection =
       redis::Connection::open(tls_url(port, ""), redis::Login::plain, in_ms(milliseconds), interrupt);
-  return connection ? redis::Fault{redis::Cause::final, {ErrorKind::internal, "no fault"}}
+  return connection ? Fault{Cause::final, {ErrorKind::internal, "no fault"}}
                     : connection.error();
 }
 
@@ -127,12 +127,12 @@ TEST(TlsStream, ASilentServerCostsNoMoreThanTheDeadline) {
     while (!receive_some(fd).empty()) continue;
   });
   const Instant start = BootClock::now();
-  const redis::Fault fault = fault_at(server.port(), 300);
-  EXPECT_EQ(fault.cause, redis::Cause::timeout);
+  const Fault fault = fault_at(server.port(), 300);
+  EXPECT_EQ(fault.cause, Cause::timeout);
   EXPECT_GE(ms_since(start), 300);
   EXPECT_LT(ms_since(start), 3000 * slow_factor());
   const Fd raised(eventfd(1, EFD_CLOEXEC));
-  EXPECT_EQ(fault_at(server.port(), 60000, {raised.get()}).cause, redis::Cause::interrupted);
+  EXPECT_EQ(fault_at(server.port(), 60000, {raised.get()}).cause, Cause::interrupted);
 }
 
 TEST(TlsStream, NonsenseEndsTheHandshakeAtOnce) {
@@ -140,23 +140,23 @@ TEST(TlsStream, NonsenseEndsTheHandshakeAtOnce) {
   const std::string alert("\x15\x03\x03\x00\x02\x02\x28", 7);
   const struct {
     std::string answer;
-    redis::Cause cause;
+    Cause cause;
     ErrorKind kind;
   } cases[] = {
-      {"", redis::Cause::closed, ErrorKind::unreachable},
-      {"-ERR unknown command\r\n", redis::Cause::tls, ErrorKind::protocol},
-      {"HTTP/1.1 400 Bad Request\r\n\r\n", redis::Cause::tls, ErrorKind::protocol},
-      {handshake, redis::Cause::tls, ErrorKind::protocol},
-      {alert, redis::Cause::tls, ErrorKind::refused},
-      {alert.substr(0, 3), redis::Cause::closed, ErrorKind::unreachable},
-      {std::string(40000, '\x16'), redis::Cause::tls, ErrorKind::protocol},
+      {"", Cause::closed, ErrorKind::unreachable},
+      {"-ERR unknown command\r\n", Cause::tls, ErrorKind::protocol},
+      {"HTTP/1.1 400 Bad Request\r\n\r\n", Cause::tls, ErrorKind::protocol},
+      {handshake, Cause::tls, ErrorKind::protocol},
+      {alert, Cause::tls, ErrorKind::refused},
+      {alert.substr(0, 3), Cause::closed, ErrorKind::unreachable},
+      {std::string(40000, '\x16'), Cause::tls, ErrorKind::protocol},
   };
   for (const auto& one : cases) {
     const FakeServer server([&](int fd) {
       receive_some(fd);
       send_text(fd, one.answer);
     });
-    const redis::Fault fault = fault_at(server.port(), 20000);
+    const Fault fault = fault_at(server.port(), 20000);
     EXPECT_EQ(fault.cause, one.cause) << one.answer.substr(0, 20) << ": " << fault.error.what;
     EXPECT_EQ(fault.error.kind, one.kind) << one.answer.substr(0, 20) << ": " << fault.error.what;
   }

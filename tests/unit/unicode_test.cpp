@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "util/unicode.hpp"
+#include "util/text/unicode.hpp"
 
 #include <gtest/gtest.h>
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
-#include "commands/verdict.hpp"
+#include "app/run/verdict.hpp"
 
-#include "commands/check.hpp"
+#include "app/run/check.hpp"
 #include "util/exit_status.hpp"
 
 #include <gtest/gtest.h>

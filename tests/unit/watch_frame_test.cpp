@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "output/watch_frame.hpp"
+#include "output/watch/watch_frame.hpp"
 
 #include "output/display_width.hpp"
 #include "support/eventually.hpp"

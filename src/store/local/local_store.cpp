@@ -1,17 +1,18 @@
 // SPDX-License-Identifier: MIT
 #include "store/local/local_store.hpp"
 
+#include "holder/identity.hpp"
 #include "lease/name_pattern.hpp"
-#include "store/local/directory_doctor.hpp"
-#include "store/local/event_file.hpp"
-#include "store/local/eviction.hpp"
-#include "store/local/local_session.hpp"
-#include "store/local/lock_directory.hpp"
-#include "store/local/markers.hpp"
-#include "store/local/other_users.hpp"
-#include "store/local/statistics_file.hpp"
-#include "store/local/survey.hpp"
-#include "util/process_facts.hpp"
+#include "proc/process_facts.hpp"
+#include "store/local/admin/directory_doctor.hpp"
+#include "store/local/admin/eviction.hpp"
+#include "store/local/admin/survey.hpp"
+#include "store/local/cross_user/other_users.hpp"
+#include "store/local/directory/lock_directory.hpp"
+#include "store/local/history/event_file.hpp"
+#include "store/local/history/markers.hpp"
+#include "store/local/history/statistics_file.hpp"
+#include "store/local/session/local_session.hpp"
 
 #include <unistd.h>
 

@@ -2,17 +2,17 @@
 #include "store/redis/redis_store.hpp"
 
 #include "lease/name_pattern.hpp"
-#include "store/redis/client.hpp"
-#include "store/redis/doctor.hpp"
-#include "store/redis/event_log.hpp"
-#include "store/redis/expired_holds.hpp"
-#include "store/redis/foreign.hpp"
-#include "store/redis/keys.hpp"
-#include "store/redis/lock_reader.hpp"
-#include "store/redis/permitted_session.hpp"
-#include "store/redis/record.hpp"
-#include "store/redis/scripts.hpp"
-#include "store/redis/statistics.hpp"
+#include "store/redis/client/client.hpp"
+#include "store/redis/doctor/doctor.hpp"
+#include "store/redis/query/event_log.hpp"
+#include "store/redis/query/expired_holds.hpp"
+#include "store/redis/query/lock_reader.hpp"
+#include "store/redis/query/statistics.hpp"
+#include "store/redis/schema/foreign.hpp"
+#include "store/redis/schema/keys.hpp"
+#include "store/redis/schema/record.hpp"
+#include "store/redis/schema/scripts.hpp"
+#include "store/redis/session/permitted_session.hpp"
 
 #include <algorithm>
 

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "lease/lock_store.hpp"
-#include "store/redis/route.hpp"
+#include "store/redis/client/route.hpp"
 
 #include <memory>
 #include <string>

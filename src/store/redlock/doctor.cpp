@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "store/redlock/doctor.hpp"
 
-#include "store/redis/remedy.hpp"
+#include "store/redis/facts/remedy.hpp"
 #include "store/redlock/ballot.hpp"
 
 #include <algorithm>

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "lease/diagnosis.hpp"
-#include "store/redis/doctor.hpp"
+#include "store/redis/doctor/doctor.hpp"
 
 #include <cstddef>
 #include <string>

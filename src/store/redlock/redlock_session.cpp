@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: MIT
 #include "store/redlock/redlock_session.hpp"
 
-#include "config/duration.hpp"
-#include "store/redis/connection.hpp"
-#include "store/redis/outcome.hpp"
+#include "config/values/duration.hpp"
+#include "store/redis/session/outcome.hpp"
+#include "store/redis/wire/connection.hpp"
 #include "util/random.hpp"
 
 #include <algorithm>

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: MIT
 #pragma once
 
-#include "config/store_url.hpp"
+#include "config/url/store_url.hpp"
 #include "lease/lock_store.hpp"
-#include "store/redis/session.hpp"
+#include "store/redis/session/session.hpp"
 #include "store/redlock/decisions.hpp"
 #include "store/redlock/servers.hpp"
 

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: MIT
 #include "store/redlock/redlock_store.hpp"
 
-#include "store/redis/connection.hpp"
-#include "store/redis/doctor.hpp"
+#include "store/redis/doctor/doctor.hpp"
 #include "store/redis/redis_store.hpp"
+#include "store/redis/wire/connection.hpp"
 #include "store/redlock/decisions.hpp"
 #include "store/redlock/doctor.hpp"
 #include "store/redlock/merge.hpp"

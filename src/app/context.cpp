@@ -1,0 +1,106 @@
+// SPDX-License-Identifier: MIT
+#include "app/context.hpp"
+
+#include "holder/identity.hpp"
+#include "journal/recording_store.hpp"
+#include "store/open.hpp"
+#include "supervise/signals.hpp"
+#include "util/exit_status.hpp"
+
+#include <unistd.h>
+
+#include <atomic>
+#include <utility>
+
+namespace klock {
+
+namespace {
+
+// If the first event cannot be written, the others will fail in the same way.
+void tell_once(const Messenger& say, const std::string& text) {
+  static std::atomic<bool> told{false};
+  if (!told.exchange(true)) say.tell(text);
+}
+
+// To keep start-up fast, a store that logs events itself is wrapped only if there is an audit file.
+std::unique_ptr<LockStore> open_recorded_store(const StoreUrl& url, const Settings& settings,
+                                               const Messenger& say) {
+  auto store = open_store(url, settings.prefix.value);
+  if (const auto gap = say.verbose() ? gap_of(url) : std::nullopt)
+    say.explain(about({}, gap->what, store->describe(), gap->remedy));
+  const std::string& file = settings.audit_file.value;
+  if (store->notes_events() && file.empty()) return store;
+  return record_events(std::move(store),
+                       {file, [say](const Error& error) { tell_once(say, about({}, error, {})); },
+                        [say](const Error& error) { say.explain(about({}, error, {})); }});
+}
+
+}  // namespace
+
+Result<Context> open_context(const RawValues& flags, std::string_view subcommand) {
+  KLOCK_TRY(settings, load_settings(flags, subcommand));
+  Context context;
+  context.say = Messenger(settings.verbosity.value);
+  for (const std::string& warning : settings.warnings) context.say.tell(about({}, warning, {}, {}));
+  if (context.say.verbose()) context.settings_list = SettingsList(describe_settings(settings, subcommand));
+  context.store = open_recorded_store(settings.url, settings, context.say);
+  context.settings = std::move(settings);
+  return context;
+}
+
+std::unique_ptr<LockStore> open_host_store(const Context& context) {
+  return open_recorded_store(LocalUrl{}, context.settings, context.say);
+}
+
+int report_failure(const Messenger& say, const std::string& name, const std::string& store,
+                   const Error& error) {
+  const std::string text = about(name, error, store);
+  if (error.kind == ErrorKind::usage || error.kind == ErrorKind::config)
+    say.usage(text);
+  else
+    say.tell(text);
+  return exit_status(error.kind);
+}
+
+int report_failure(const RawValues& flags, const std::string& name, const Error& error) {
+  return report_failure(Messenger(asks_for_quiet(flags) ? -1 : 0), name, {}, error);
+}
+
+void tell_unwritten(const Context& context, const std::string& name, const std::string& why) {
+  static bool told = false;
+  if (why.empty() || std::exchange(told, true)) return;
+  context.say.tell(about(name, "the lock is held, but its details could not be written: " + why,
+                         context.store->describe(), "free some disk space there"));
+}
+
+void tell_flaws(const Context& context, const std::string& name, const Lease& lease) {
+  tell_unwritten(context, name, lease.unwritten);
+  if (lease.gap) context.say.tell(about(name, *lease.gap, context.store->describe()));
+  if (lease.fence_restarted)
+    context.say.tell(
+        about(name, "the stored fence was too large; fences continue from " + std::to_string(lease.fence),
+              context.store->describe(), "reset every resource that has seen a higher fence"));
+}
+
+void tell_nothing_found(const Context& context, const std::string& name, const std::string& what) {
+  if (context.say.verbose() || isatty(STDOUT_FILENO) == 1)
+    context.say.tell(about(name, what, context.store->describe(), {}));
+}
+
+Instant store_deadline(const Settings& settings) {
+  return BootClock::now() + settings.store_timeout.value;
+}
+
+Result<int> stop_signal(const Settings& settings) {
+  const Setting<std::string>& signal = settings.signal;
+  if (const auto number = parse_signal(signal.value)) return *number;
+  return failure(signal.origin == Origin::flag ? ErrorKind::usage : ErrorKind::config,
+                 signal.where + ": no such signal: " + signal.value, "use a name such as TERM or a number");
+}
+
+std::string who_am_i() {
+  const Person self = describe_self({}, {});
+  return self.user + "@" + self.host;
+}
+
+}  // namespace klock

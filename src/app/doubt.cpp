@@ -1,0 +1,16 @@
+// SPDX-License-Identifier: MIT
+#include "app/doubt.hpp"
+
+#include <memory>
+#include <utility>
+
+namespace klock {
+
+void show_despite_doubt(const Context& context, const std::string& subject) {
+  const auto told = std::make_shared<bool>(false);  // each connection gets a copy of the function
+  context.store->accept_doubt([=, say = context.say, store = context.store->describe()](const Error& doubt) {
+    if (!std::exchange(*told, true)) say.tell(about(subject, doubt, store));
+  });
+}
+
+}  // namespace klock

@@ -1,0 +1,79 @@
+// SPDX-License-Identifier: MIT
+#include "app/flock/flock_keeper.hpp"
+
+#include <fcntl.h>
+
+#include <cerrno>
+
+namespace klock {
+
+StopPlan stop_plan_for_file(const FileLock& lock, int signal, Duration grace) {
+  const auto find = [lock](bool thorough) {
+    std::vector<ProcessFacts> found;
+    if (!thorough) return found;
+    for (const FileLockUser& user : users_of(lock))
+      if (auto process = facts_of(user.pid)) found.push_back(*std::move(process));
+    return found;
+  };
+  return {.find = find, .spares_daemons = true, .signal = signal, .grace = grace};
+}
+
+LockedFile::LockedFile(const Options& options)
+    : watch_(options.watch),
+      socket_(options.socket),
+      path_(options.path),
+      file_(open(options.link.c_str(), O_PATH | O_CLOEXEC)),
+      signal_(options.signal),
+      grace_(options.grace) {
+  if (!options.taker || !file_) return;
+  knows_taker_ = true;
+  if (*options.taker == 0) return;
+  if (auto taker = OtherProcess::open(*options.taker))
+    taker_.emplace(*std::move(taker));
+  else
+    knows_taker_ = taker.error().kind == ErrorKind::usage;  // there is no such process
+}
+
+// A script may remove its lock file at its end, so that a service which has inherited the descriptor does not
+// keep the next run out.
+bool LockedFile::is_abandoned() const {
+  if (!knows_taker_ || (taker_ && !taker_->has_ended())) return false;
+  struct stat named {};
+  if (stat(path_.c_str(), &named) != 0) return errno == ENOENT;
+  struct stat locked {};
+  return fstat(file_.get(), &locked) == 0 && (named.st_dev != locked.st_dev || named.st_ino != locked.st_ino);
+}
+
+const char* LockedFile::end(bool is_stopping) {
+  question_ = socket_.take_question();
+  const LockWatch::Seen seen = question_ ? watch_.look() : watch_.look_if_due();
+  if (seen == LockWatch::Seen::ended) return "the file was closed or unlocked";
+  if (is_abandoned()) return "the file was removed, and the process that locked it has ended";
+  if (question_ && !is_stopping) KeeperSocket::answer_held(question_, seen == LockWatch::Seen::held);
+  question_.reset();
+  return nullptr;
+}
+
+StopPlan LockedFile::stop_plan() const {
+  StopPlan plan = stop_plan_for_file(watch_.lock(), signal_, grace_);
+  plan.find = [this, visible = std::move(plan.find)](bool thorough) {
+    std::vector<ProcessFacts> found = visible(thorough);
+    if (auto hidden = watch_.hidden_user()) found.push_back(*std::move(hidden));
+    return found;
+  };
+  return plan;
+}
+
+std::vector<pid_t> LockedFile::listeners() const {
+  std::vector<pid_t> processes;
+  for (const FileLockUser& user : users_of(watch_.lock())) processes.push_back(user.pid);
+  return processes;
+}
+
+// The end of a process that has used inotify takes milliseconds, and nobody should wait for that.
+void LockedFile::close() {
+  question_.reset();
+  socket_.close();
+}
+
+}  // namespace klock

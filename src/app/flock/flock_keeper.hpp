@@ -1,0 +1,60 @@
+// SPDX-License-Identifier: MIT
+// The keeper of a hold that lasts as long as a file's lock (`klock flock`); see keeper.hpp.
+#pragma once
+
+#include "app/keeper/keeper.hpp"
+#include "flock/keeper_socket.hpp"
+#include "flock/lock_watch.hpp"
+#include "proc/procfs.hpp"
+
+#include <sys/stat.h>
+
+namespace klock {
+
+// How to stop the processes that work under `lock`: those that have its descriptor, and their descendants in
+// the same session, since ksh and Python do not pass descriptors on.
+StopPlan stop_plan_for_file(const FileLock& lock, int signal, Duration grace);
+
+// The work under a file's lock. The lock cannot be taken from its processes, so the keeper stops them on
+// SIGTERM too.
+class LockedFile final : public KeptWork {
+ public:
+  struct Options {
+    LockWatch& watch;
+    KeeperSocket& socket;
+    std::string link;  // leads to the file
+    std::string path;  // that the store's lock is named after
+    // The process that has had the file locked. 0: it has ended; nullopt: it is unknown.
+    std::optional<pid_t> taker;
+    int signal;  // for a stop
+    Duration grace;
+  };
+
+  explicit LockedFile(const Options& options);
+
+  std::array<int, 2> fds() const override { return {socket_.fd(), watch_.fd()}; }
+  Instant next_look() const override { return watch_.next_look(); }
+  const char* end(bool is_stopping) override;
+  bool may_release() const override { return false; }
+  StopPlan stop_plan() const override;
+  std::string describe_stop() const override { return "stopping the processes that hold the file"; }
+  bool is_visible() const override { return is_our_proc(); }
+  std::vector<pid_t> listeners() const override;
+  pid_t main_process() const override { return watch_.user(); }
+  void close() override;
+
+ private:
+  bool is_abandoned() const;
+
+  LockWatch& watch_;
+  KeeperSocket& socket_;
+  const std::string path_;
+  const Fd file_;  // O_PATH. The inode number is no identity: overlayfs may change it on the first write.
+  std::optional<OtherProcess> taker_;
+  bool knows_taker_ = false;  // then no `taker_` means that it has ended
+  const int signal_;
+  const Duration grace_;
+  Fd question_;  // its answer is the release
+};
+
+}  // namespace klock

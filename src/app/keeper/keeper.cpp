@@ -1,0 +1,244 @@
+// SPDX-License-Identifier: MIT
+#include "app/keeper/keeper.hpp"
+
+#include "app/keeper/keeper_process.hpp"
+#include "app/keeper/others_stderr.hpp"
+#include "app/lease_advice.hpp"
+#include "app/unstoppable.hpp"
+#include "holder/hold_mark.hpp"
+#include "lease/renewer.hpp"
+#include "util/exit_status.hpp"
+#include "util/files/descriptors.hpp"
+#include "util/system_calls.hpp"
+
+#include <poll.h>
+#include <sys/socket.h>
+#include <sys/timerfd.h>
+#include <sys/wait.h>
+
+#include <algorithm>
+#include <atomic>
+#include <cerrno>
+
+namespace klock {
+namespace {
+
+// SIGKILL comes a twentieth of the lease before its end, but no earlier than this: finding the processes
+// takes time too.
+constexpr Duration k_longest_kill_margin = std::chrono::milliseconds(500);
+constexpr Duration k_longest_message_time = std::chrono::milliseconds(250);
+constexpr Duration k_release_time = std::chrono::seconds(10);
+
+class Keeper {
+ public:
+  Keeper(const KeeperOptions& options, KeptWork& work)
+      : options_(options),
+        settings_(options.context.settings),
+        work_(work),
+        deadline_(options.lease.deadline),
+        renewer_(
+            options.session, options.lease, settings_.ttl.value,
+            [this](Instant deadline) { deadline_.store(deadline); }, Renewer::WhenAsked::go_on) {}
+
+  Status prepare() {
+    KLOCK_CHECK(check_calls_for_waiting());
+    timer_ = off_standard(Fd(timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK)));
+    if (timer_) terminate_ = off_standard(open_terminate());
+    if (!timer_ || !terminate_) return system_failure("the keeper could not start", errno);
+    arm_timer(timer_.get(), k_never);  // if that call is denied, we end before anybody relies on us
+    mark_ = off_standard(mark_hold(options_.id));
+    if (!mark_) return system_failure("the keeper could not start: memfd_create", errno);
+    return renewer_.reserve();
+  }
+
+  [[noreturn]] void run(const Fd& ready) {
+    // A shell is checked only now, as it may redirect its errors for a while later.
+    const pid_t first_process = work_.main_process();
+    if (first_process != 0) stderr_.forget_unless_used_by(first_process);
+    become_keeper(timer_.get());
+    // A caller that has died is noticed as the end of the work.
+    if (send(ready.get(), "\n", 1, MSG_NOSIGNAL) != 1 && errno != EPIPE) _exit(k_exit_system);
+    if (options_.begin) options_.begin();
+    for (;;) {
+      const bool is_terminated = sleep();
+      if (ended_ == nullptr) ended_ = work_.end(stop_.has_value());
+      if (ended_ != nullptr && work_.was_cut_short()) stop(ended_);
+      if (ended_ != nullptr && !stop_) release_and_exit(ended_);
+      if (const pid_t process = work_.main_process(); !stop_ && (process == 0 || process != first_process))
+        stderr_.forget_unless_used_by(process);
+      if (is_terminated) on_terminate();
+      for (const RenewalEvent& event : renewer_.take_events())
+        std::visit([this](const auto& one) { on(one); }, event);
+      const Instant now = BootClock::now();
+      if (now >= start_at_) start_at_ = renewer_.start_or_look() ? k_never : now + k_start_again;
+      if (now >= stop_time()) stop_for_outage();
+      if (stop_) tend_stop();
+    }
+  }
+
+ private:
+  // Until there is something to do. True: SIGTERM has come.
+  bool sleep() {
+    const bool goes_on = ended_ == nullptr;
+    arm_timer(timer_.get(),
+              std::min({start_at_, stop_time(), tend_at_, goes_on ? work_.next_look() : k_never}));
+    const std::array<int, 2> work = goes_on ? work_.fds() : std::array{-1, -1};
+    std::array<pollfd, 5> fds{pollfd{terminate_.get(), POLLIN, 0}, pollfd{renewer_.event_fd(), POLLIN, 0},
+                              pollfd{timer_.get(), POLLIN, 0}, pollfd{work[0], POLLIN, 0},
+                              pollfd{work[1], POLLIN, 0}};
+    return poll_or_exit(fds, -1) > 0 && fds[0].revents != 0;
+  }
+
+  bool stops_when_lost() const { return settings_.on_lost.value == OnLost::stop; }
+
+  Instant before_deadline(Duration time) const {
+    const Instant deadline = deadline_.load();
+    const Duration margin = std::min(settings_.ttl.value / 20, k_longest_kill_margin);
+    return stops_when_lost() && deadline != k_never ? deadline - std::max(time, margin) : k_never;
+  }
+  // Without another renewal: when the work has to be told to stop, and when it has to be killed.
+  Instant stop_time() const { return stop_ ? k_never : before_deadline(kill_after_within_lease(settings_)); }
+  Instant kill_limit() const { return before_deadline({}); }
+
+  void on_terminate() {
+    terminate_.reset();
+    if (!work_.may_release()) return stop("the keeper was sent TERM");
+    on_release("the keeper was ended by TERM");
+  }
+
+  // A trap may release while the step that we are stopping still runs.
+  void on_release(const char* why) {
+    if (!stop_) release_and_exit(why);
+    stop_->spare_shell();
+    ended_ = why;
+  }
+
+  void on(const Trouble& trouble) {
+    const Instant stop = stop_time();
+    tell("the lease can't be renewed just now: " + trouble.error.what,
+         stop == k_never ? "trying again" : describe_countdown("the work is stopped", stop));
+  }
+  void on(const Recovered&) { tell("the lease is renewed again", {}); }
+  void on(const Reclaimed&) {
+    if (options_.context.store->has_leases()) tell(k_reclaimed_text, {});
+  }
+  void on(const StopAsked& asked) {
+    if (asked.request.released && work_.may_release()) return on_release("klock release");
+    stop(describe_release(asked.request));
+  }
+  void on(const Lost& lost) {
+    lost_ = true;
+    if (lost.removed && lost.removed->released && work_.may_release()) {
+      if (!stop_) _exit(0);  // the release is logged, and nothing of ours is left
+      return on_release("klock release");
+    }
+    if (lost.removed) return stop(describe_release(*lost.removed));
+    const std::string why = "the lease was lost: " + lost.why;
+    if (stops_when_lost() || stop_) return stop(why, lost.expired ? advise_longer_lease(settings_) : "");
+    tell(why, "other hosts can take the lock now (--on-lost warn)");
+    release_and_exit(why);
+  }
+
+  void stop_for_outage() {
+    expired_ = true;
+    stop("the lease could not be renewed in time", advise_longer_lease(settings_));
+  }
+
+  void stop(const std::string& why, const std::string& advice = {}) {
+    if (stop_) return;
+    why_ = why;
+    is_blind_ = !work_.is_visible();
+    std::string hint = work_.describe_stop();
+    if (is_blind_) hint += "; /proc does not show what it has started, so that may still run";
+    // The message comes first, so that it stands before the output of a trap.
+    tell(why, advice.empty() ? hint : hint + "; " + advice);
+    stop_.emplace(work_.stop_plan());
+  }
+
+  void tend_stop() {
+    if (stop_->is_shell_overdue(kill_limit()) && !std::exchange(told_kill_, true))
+      tell("this shell has not ended in time", "it is sent SIGKILL");
+    tend_at_ = stop_->tend(kill_limit());
+    if (ended_ != nullptr && !stop_->any_alive())
+      release_and_exit(is_blind_ ? why_ + "; /proc did not show what the shell had started" : why_);
+    if (stop_->refused() != 0 && !std::exchange(told_refusal_, true)) {
+      const Warning warning = warn_of_refusal({stop_->refused(), SIGKILL, Refusal::Of::stop});
+      tell(warning.what, warning.hint);
+    }
+    if (stop_->is_stuck() && lost_) release_and_exit(why_);
+  }
+
+  // A message must never hold up a stop. During a stop the work may have no standard error any more.
+  void tell(const std::string& what, const std::string& hint) {
+    const auto write = [say = options_.context.say,
+                        text = about(options_.name, what, options_.context.store->describe(), hint)] {
+      say.tell(text);
+    };
+    const Duration time = std::min(k_longest_message_time, settings_.ttl.value / 10);
+    stderr_.write(work_.listeners(), write, !why_.empty(), timer_.get(), BootClock::now() + time);
+  }
+
+  [[noreturn]] void release_and_exit(const std::string& why) {
+    renewer_.stop();
+    const Instant now = BootClock::now();
+    const Instant limit = std::min(deadline_.load(), now + k_release_time);
+    options_.session.explain_end(EventKind::released, why);
+    if (lost_ || expired_ || is_blind_)
+      options_.session.note_lost(why);
+    else if (now >= limit)
+      options_.session.note_lost("the lease ended by itself before the release");
+    else
+      static_cast<void>(options_.session.release(limit, {}));
+    work_.close();
+    _exit(0);
+  }
+
+  const KeeperOptions& options_;
+  const Settings& settings_;
+  KeptWork& work_;
+  OthersStderr stderr_;
+  Fd terminate_;
+  Fd mark_;   // for --stale: the hold is not dead while we live
+  Fd timer_;  // counts time in suspend, which poll(2) does not
+  std::atomic<Instant> deadline_;
+  Renewer renewer_;
+  Instant start_at_{};           // of the renewing
+  const char* ended_ = nullptr;  // why the work has ended
+  std::optional<ProcessStop> stop_;
+  Instant tend_at_ = k_never;
+  std::string why_;        // of the stop
+  bool lost_ = false;      // the store has said so, or the deadline has passed
+  bool expired_ = false;   // the stop was for a lease that could not be renewed
+  bool is_blind_ = false;  // the stop may have missed processes, so the hold does not end cleanly
+  bool told_kill_ = false;
+  bool told_refusal_ = false;
+};
+
+}  // namespace
+
+Error keep_hold(const KeeperOptions& options, KeptWork& work, const Fd& ready) {
+  Keeper keeper(options, work);
+  if (auto prepared = keeper.prepare(); !prepared) return std::move(prepared).error();
+  keeper.run(ready);
+}
+
+Result<KeeperFork> KeeperFork::make() {
+  std::array<int, 2> ends{};
+  if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends.data()) != 0)
+    return system_failure("cannot start the keeper", errno);
+  Fd parents = off_standard(Fd(ends[0]));
+  Fd childs = off_standard(Fd(ends[1]));
+  const pid_t child = fork();
+  if (child < 0) return system_failure("cannot start the keeper", errno);
+  return KeeperFork{child, std::move(child == 0 ? childs : parents)};
+}
+
+std::optional<int> KeeperFork::await() const {
+  char byte = 0;
+  if (TEMP_FAILURE_RETRY(read(line.get(), &byte, 1)) == 1) return std::nullopt;
+  int status = SIGKILL;
+  TEMP_FAILURE_RETRY(waitpid(pid, &status, 0));
+  return status;
+}
+
+}  // namespace klock

@@ -1,0 +1,30 @@
+// SPDX-License-Identifier: MIT
+#include "app/keeper/keeper_process.hpp"
+
+#include "proc/procfs.hpp"
+#include "util/files/descriptors.hpp"
+#include "util/signal_set.hpp"
+
+#include <sys/prctl.h>
+#include <sys/signalfd.h>
+
+namespace klock {
+
+Fd open_terminate() {
+  const sigset_t terminate = only(SIGTERM);
+  return Fd(signalfd(-1, &terminate, SFD_CLOEXEC | SFD_NONBLOCK));
+}
+
+void become_keeper(int harmless) {
+  setsid();
+  prctl(PR_SET_NAME, k_keeper_name);
+  release_standard(harmless);
+  close_descriptors_of_caller();
+  // So that the caller's file system can be unmounted.
+  [[maybe_unused]] const int moved = chdir("/");
+  const sigset_t all = all_signals();
+  sigprocmask(SIG_SETMASK, &all, nullptr);
+  signal(SIGTERM, SIG_DFL);  // the shell may have had it ignored
+}
+
+}  // namespace klock

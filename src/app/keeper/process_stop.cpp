@@ -1,0 +1,174 @@
+// SPDX-License-Identifier: MIT
+#include "app/keeper/process_stop.hpp"
+
+#include "proc/process_kind.hpp"
+#include "proc/procfs.hpp"
+#include "util/interrupt.hpp"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+
+namespace klock {
+namespace {
+
+// Between looks at processes that cannot be stopped: they may run for hours.
+constexpr Duration k_stuck_look = std::chrono::milliseconds(500);
+constexpr Duration k_inner_release_time = std::chrono::seconds(1);
+// /proc rounds the start of a process down, and a fork may have been under way when the stop began.
+constexpr Duration k_start_tolerance = std::chrono::milliseconds(20);
+constexpr Duration k_longest_exec = std::chrono::milliseconds(100);
+
+// In the middle of execve(2) a process shows neither its words nor its environment.
+std::vector<std::string> words_after_exec(const ProcessFacts& process, Instant limit) {
+  for (;;) {
+    std::vector<std::string> words = process.words();
+    const bool is_blank = words.empty() || words.front().empty();
+    if (!is_blank || has_ended(process) || BootClock::now() >= limit) return words;
+    sleep_until(BootClock::now() + std::chrono::milliseconds(1), {});
+  }
+}
+
+}  // namespace
+
+int signal_for(const ProcessFacts& process, int signal) {
+  return signal == SIGTERM && is_interactive_shell(process) ? SIGHUP : signal;
+}
+
+ProcessStop::ProcessStop(StopPlan plan) : plan_(std::move(plan)) {
+  if (plan_.shell != nullptr) {
+    sessions_.insert(getsid(plan_.shell->pid()));
+    if (const auto shell = facts_of(plan_.shell->pid())) command_lines_.insert(shell->words());
+  }
+  // The search comes first, as a process that dies leaves its children to another parent. Then the parents
+  // are signalled first: a shell whose child died before that would go on to its next command.
+  look(true);
+  if (plan_.shell != nullptr && plan_.shell->send(plan_.shell_signal)) plan_.shell->send(SIGCONT);
+  for (Member& member : members_) send_first_signal(member);
+  has_signalled_ = true;
+}
+
+bool ProcessStop::is_member(pid_t pid) const {
+  return std::any_of(members_.begin(), members_.end(),
+                     [&](const Member& one) { return one.facts.pid == pid; });
+}
+
+// The keeper of another hold ends by itself with its shell.
+void ProcessStop::add(Member member) {
+  const ProcessFacts& facts = member.facts;
+  if (facts.pid == getpid() || facts.name == k_keeper_name || is_member(facts.pid) || has_ended(facts))
+    return;
+  sessions_.insert(getsid(facts.pid));
+  command_lines_.insert(facts.words());
+  members_.push_back(std::move(member));
+}
+
+void ProcessStop::look(bool thorough) {
+  std::erase_if(members_, [](const Member& member) { return has_ended(member.facts); });
+  const bool of_trap = has_signalled_ && plan_.shell != nullptr;
+  for (ProcessFacts& found : plan_.find(thorough)) add({std::move(found), of_trap});
+  if (thorough && has_signalled_) add_orphans();
+  add_descendants();
+}
+
+void ProcessStop::add_descendants() {
+  for (std::size_t i = 0; i < members_.size(); ++i) {  // NOLINT(modernize-loop-convert): the list grows
+    const Member parent = members_[i];
+    const bool of_inner_run = parent.of_inner_run || parent.facts.name == k_guard_name;
+    for (ProcessFacts& child : all_children(parent.facts.pid)) {
+      if (child.name == k_guard_name) members_[i].is_inner_run = true;
+      if (!plan_.spares_daemons || getsid(child.pid) == getsid(parent.facts.pid))
+        add({std::move(child), parent.of_trap, of_inner_run});
+    }
+  }
+}
+
+// A member may have forked between our last look and its death. Such an orphan gets the same new parent as
+// this process did.
+void ProcessStop::add_orphans() {
+  const auto reaper = is_our_proc() ? facts_of(getppid()) : std::nullopt;
+  if (!reaper) return;
+  const Instant limit = BootClock::now() + k_longest_exec;
+  for (ProcessFacts& orphan : child_processes(*reaper)) {
+    if (orphan.started + k_start_tolerance < begun_ || !sessions_.contains(getsid(orphan.pid))) continue;
+    const std::vector<std::string> words = words_after_exec(orphan, limit);
+    const bool is_fork = orphan.only_forked && command_lines_.contains(words) && words != reaper->words();
+    if (is_fork || (plan_.owns_orphan && plan_.owns_orphan(orphan))) add({std::move(orphan)});
+  }
+}
+
+void ProcessStop::send_first_signal(Member& member) const {
+  if (std::exchange(member.signalled, true)) return;
+  if (!member.of_inner_run) kill(member.facts.pid, signal_for(member.facts, plan_.signal));
+  kill(member.facts.pid, SIGCONT);
+}
+
+// A shell runs its trap only when the step has ended, so the step gets half of a short time.
+Instant ProcessStop::kill_time(Instant limit) const {
+  if (limit != k_never && limit > begun_ && is_shell_alive()) limit = begun_ + (limit - begun_) / 2;
+  return std::min(begun_ + plan_.grace, limit);
+}
+
+// A limit that had passed before the stop began cannot be kept any more, and does not cut the trap short.
+Instant ProcessStop::shell_kill_time(Instant limit) const {
+  if (!is_shell_alive()) return kill_time(limit);
+  return std::min(begun_ + plan_.shell_grace, limit > begun_ ? limit : k_never);
+}
+
+bool ProcessStop::is_shell_overdue(Instant limit) const {
+  return is_shell_alive() && BootClock::now() >= shell_kill_time(limit);
+}
+
+void ProcessStop::send_kills(Instant limit) {
+  const Instant now = BootClock::now();
+  const Instant steps_due = kill_time(limit);
+  const Instant all_due = shell_kill_time(limit);
+  const bool all_are_due = now >= all_due;
+  bool reached = false;
+  refused_ = 0;
+  const auto note = [&](pid_t pid, bool sent) {
+    reached |= sent;
+    if (!sent && errno == EPERM) refused_ = pid;
+  };
+  if (all_are_due && is_shell_alive()) note(plan_.shell->pid(), plan_.shell->send(SIGKILL));
+  for (const Member& member : members_) {
+    const Instant due = member.of_trap ? all_due : steps_due;
+    if (now < due) continue;
+    // An inner run releases its own locks when its command is dead. After its SIGKILL its guard does that.
+    const bool releases = member.facts.name == k_guard_name ||
+                          (member.is_inner_run && now < std::min(due + k_inner_release_time, limit));
+    if (releases)
+      kill(member.facts.pid, SIGCONT);
+    else
+      note(member.facts.pid, kill(member.facts.pid, SIGKILL) == 0);
+  }
+  stuck_ = all_are_due && !reached && (refused_ != 0 || members_.empty());
+}
+
+Instant ProcessStop::tend(Instant limit) {
+  const bool had_shell = is_shell_alive();
+  look(false);
+  if (members_.empty() ? !had_shell : BootClock::now() >= kill_time(limit)) look(true);
+  // A shell that has ended during the search may have left a process that we have not seen.
+  has_seen_shell_ = is_shell_alive();
+  if (had_shell && !has_seen_shell_) look(true);
+  if (!is_shell_alive())
+    for (Member& member : members_)
+      if (!is_member(member.facts.parent)) send_first_signal(member);
+  send_kills(limit);
+  const Instant now = BootClock::now();
+  Instant next = now + (stuck_ ? k_stuck_look : looks_.next());
+  for (const Instant due : {kill_time(limit), shell_kill_time(limit), limit})
+    if (due > now) next = std::min(next, due);
+  return next;
+}
+
+void ProcessStop::spare_shell() {
+  plan_.shell = nullptr;
+  has_seen_shell_ = false;
+  plan_.find = [](bool) { return std::vector<ProcessFacts>(); };
+  std::erase_if(members_, [](const Member& member) { return member.of_trap; });
+}
+
+}  // namespace klock

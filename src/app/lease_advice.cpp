@@ -1,0 +1,32 @@
+// SPDX-License-Identifier: MIT
+#include "app/lease_advice.hpp"
+
+#include "config/values/duration.hpp"
+#include "lease/lease_times.hpp"
+
+#include <algorithm>
+
+namespace klock {
+namespace {
+
+// Enough for a restart of the server, and for a failover with its default settings.
+constexpr Duration k_usual_outage = std::chrono::seconds(90);
+
+}  // namespace
+
+std::string describe_countdown(const std::string& what, Instant when) {
+  const Duration left = std::chrono::floor<std::chrono::milliseconds>(when - BootClock::now());
+  return "trying again; if that fails, " + what + " in " + format_duration(std::max(left, Duration::zero()));
+}
+
+std::string advise_longer_lease(const Settings& settings) {
+  const Duration ttl = settings.ttl.value;
+  // The default of kill-after is shortened to fit a short lease, and would be longer with the advised one.
+  const Duration kill_after = std::max<Duration>(settings.kill_after.value, std::chrono::seconds(5));
+  const Duration longer = ttl_to_survive(std::max(k_usual_outage, 2 * ttl), kill_after);
+  const Duration survived = std::chrono::floor<std::chrono::seconds>(survivable_outage(longer, kill_after));
+  return "the lease was " + format_duration(ttl) + ": with --ttl " + format_duration(longer) +
+         " a job survives " + format_duration(survived) + " without the store";
+}
+
+}  // namespace klock

@@ -1,0 +1,155 @@
+// SPDX-License-Identifier: MIT
+#include "app/lookup/flock_state.hpp"
+
+#include "flock/file_name.hpp"
+#include "flock/keeper_socket.hpp"
+#include "flock/lock_probe.hpp"
+#include "holder/identity.hpp"
+#include "proc/file_locks.hpp"
+#include "proc/process_facts.hpp"
+#include "proc/procfs.hpp"
+
+#include <sys/stat.h>
+
+#include <algorithm>
+
+namespace klock {
+namespace {
+
+// A lock called "backup" has nothing to do with a script or a directory of that name.
+bool looks_like_lock_file(const std::string& name) {
+  struct stat info {};
+  if (name == "." || name.find('/') != name.npos) return true;
+  return stat(name.c_str(), &info) == 0 && S_ISREG(info.st_mode) && (info.st_mode & S_IXUSR) == 0;
+}
+
+Person describe_process(pid_t pid) {
+  const ProcessFacts process = facts_of(pid).value_or(ProcessFacts{});
+  Person who = describe_self(process.name, {});
+  who.pid = pid;
+  struct stat info {};
+  who.user = stat(process.path("").c_str(), &info) == 0 ? user_name(info.st_uid) : "";
+  return who;
+}
+
+// Each lock once, with the process to show for it: the locker, unless that has left the lock to others, as
+// `flock 9` does.
+std::vector<FileLockUser> locks_with_users(const std::string& path) {
+  const FileLock ours{.file = file_identity(path), .device = device_of(path)};
+  std::vector<FileLockUser> found;
+  const auto add = [&](const FileLockUser& user) {
+    const auto known =
+        std::find_if(found.begin(), found.end(), [&](auto& one) { return one.lock == user.lock; });
+    if (known == found.end())
+      found.push_back(user);
+    else if (user.fd >= 0 && user.pid == user.lock.locker)
+      *known = user;
+  };
+  for (const FileLockUser& user : users_of(ours.file)) add(user);
+  for (const FileLock& lock : locks_on(ours.file)) add({lock.locker, -1, lock});
+  // /proc/locks does not tell the files of btrfs subvolumes, or of the layers of an overlay, apart.
+  std::erase_if(found, [&](const FileLockUser& user) { return !user.lock.is_on_file_of(ours); });
+  const auto is_seen = [](const FileLockUser& user) { return user.fd >= 0; };
+  if (!found.empty() && std::none_of(found.begin(), found.end(), is_seen) &&
+      LockProbe(path).is_locked(true) == false)
+    found.clear();
+  return found;
+}
+
+// Whether `who`, in the store, stands for this lock. A keeper acts in the name of its shell.
+bool stands_for(const Person& who, const FileLock& lock) {
+  if (!is_from_here(who)) return false;
+  if (who.pid == lock.locker || (lock.locker == 0 && !facts_of(who.pid))) return true;
+  const std::vector<FileLockUser> descriptors = users_of(lock.file, who.pid);
+  return std::any_of(descriptors.begin(), descriptors.end(), [&](auto& one) { return one.lock == lock; }) ||
+         facts_of(lock.locker).value_or(ProcessFacts{}).name == k_keeper_name;
+}
+
+void add_file_holder(LockState& state, const FileLockUser& user) {
+  for (const Waiter& waiter : state.waiters)
+    if (stands_for(waiter.who, user.lock)) return;
+  const Person process = describe_process(user.pid);
+  for (Holder& holder : state.holders) {
+    if (holder.file_only || !stands_for(holder.who, user.lock)) continue;
+    // The process on record may have left the lock to a child.
+    if (user.fd >= 0 && users_of(user.lock.file, holder.who.pid).empty()) holder.who = process;
+    return;
+  }
+  if (state.occupancy != Occupancy::held) state.mode = user.lock.shared ? Mode::shared : Mode::exclusive;
+  state.occupancy = Occupancy::held;
+  Holder& holder = state.holders.emplace_back();
+  holder.who = process;
+  holder.shares = user.lock.shared;
+  holder.file_only = true;
+}
+
+void add_file_locks(LockState& state, const std::string& path) {
+  const std::vector<FileLockUser> users = locks_with_users(path);
+  for (const FileLockUser& user : users)
+    if (!user.lock.waits) add_file_holder(state, user);
+  for (const FileLockUser& user : users)
+    if (user.lock.waits)
+      state.waiters.push_back(
+          {describe_process(user.pid), user.lock.shared ? Mode::shared : Mode::exclusive, {}});
+}
+
+// A container is not shown the locks of processes outside, and a sandbox may hide the whole list.
+bool shows_all_locks() {
+  struct stat info {};
+  return is_initial_pid_namespace() && stat("/proc/locks", &info) == 0 && S_ISREG(info.st_mode);
+}
+
+// The probe takes a free file for a moment, so it is the last resort.
+void add_hidden_lock(LockState& state, const std::string& path) {
+  if (state.occupancy != Occupancy::free || !state.waiters.empty() || shows_all_locks()) return;
+  const LockProbe probe(path);
+  if (probe.is_locked(true) != true) return;
+  state.occupancy = Occupancy::held;
+  Holder& holder = state.holders.emplace_back();
+  holder.shares = probe.is_locked(false) == false;
+  holder.file_only = true;
+  state.mode = holder.shares ? Mode::shared : Mode::exclusive;
+}
+
+}  // namespace
+
+std::optional<LockName> file_lock_for(const std::string& prefix, const std::string& name) {
+  auto path = flock_path(name);
+  if (!path && (name.starts_with("flock:") || !looks_like_lock_file(name))) return std::nullopt;
+  if (!path) path = real_path(name);
+  const std::string stored = flock_name(*path);
+  return LockName{.name = stored, .key = prefix + stored, .file = *path};
+}
+
+std::optional<std::string> file_pattern_for(const std::string& pattern) {
+  if (!pattern.starts_with('/') && !pattern.starts_with("./")) return std::nullopt;
+  return flock_name(real_path(pattern));
+}
+
+Result<LockName> lock_to_look_at(const std::string& prefix, const std::string& name,
+                                 const std::optional<std::string>& key) {
+  auto lock = make_lock_name(prefix, name, key);
+  if (key || (lock && !flock_path(name))) return lock;
+  if (auto of_file = file_lock_for(prefix, name)) return *std::move(of_file);
+  return lock;
+}
+
+Result<LockState> inspect_file(LockStore& store, const LockName& lock, Instant deadline,
+                               Interrupt interrupt) {
+  const Instant begun = BootClock::now();
+  Keepers(lock.name).settle(false);
+  KLOCK_TRY(state, store.inspect(lock, deadline + (BootClock::now() - begun), interrupt));
+  state.lock = lock;
+  add_file_locks(state, lock.file);
+  add_hidden_lock(state, lock.file);
+  return state;
+}
+
+std::optional<Holder> holder_of_file(const std::string& path) {
+  LockState state;
+  add_file_locks(state, path);
+  if (state.holders.empty()) return std::nullopt;
+  return std::move(state.holders.front());
+}
+
+}  // namespace klock

@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: MIT
+#include "app/make_claim.hpp"
+
+#include "config/values/stray_character.hpp"
+#include "output/message.hpp"
+#include "util/random.hpp"
+
+#include <variant>
+
+namespace klock {
+namespace {
+
+ErrorKind kind_of_mistake(Origin origin) {
+  return origin == Origin::flag ? ErrorKind::usage : ErrorKind::config;
+}
+
+// --group; empty: not given.
+Result<std::string> chosen_group(const Setting<std::string>& group) {
+  const auto fits = group.value.empty() ? Status{} : check_once_key(group.value);
+  if (fits) return normal_word(group.value);
+  return failure(kind_of_mistake(group.origin),
+                 group.where + ": not a valid group name: '" + group.value + "'",
+                 "1 to 200 bytes of UTF-8 without spaces and control characters");
+}
+
+// --wait-replicas, where the store has any.
+Result<std::size_t> chosen_replicas(const Setting<std::size_t>& replicas, const StoreUrl& url) {
+  const bool local = std::holds_alternative<LocalUrl>(url);
+  if (replicas.value == 0 || !(local || std::holds_alternative<RedlockUrl>(url))) return replicas.value;
+  return failure(
+      kind_of_mistake(replicas.origin),
+      replicas.where + (local ? ": the store of this host has no replicas"
+                              : ": it does not go with a Redlock, whose servers are not replicas"));
+}
+
+}  // namespace
+
+Result<Claim> make_claim(const LockRequest& request, const Settings& settings) {
+  KLOCK_TRY(lock, make_lock_name(settings.prefix.value, request.name, request.key));
+  if (is_in_quotes(request.key.value_or(request.name)))
+    Messenger(settings.verbosity.value)
+        .tell(
+            about(request.name,
+                  "warning: the quotes are part of the lock's name, so it differs from the lock without them",
+                  {}, "remove them on all hosts at once"));
+  KLOCK_TRY(token, random_hex128());
+  KLOCK_TRY(replicas, chosen_replicas(settings.wait_replicas, settings.url));
+  KLOCK_TRY(group, chosen_group(settings.group));
+  Claim claim;
+  claim.lock = std::move(lock);
+  claim.token = Token{std::move(token)};
+  claim.mode = request.mode;
+  claim.slots = request.slots;
+  claim.ttl = settings.ttl.value;
+  claim.max_waiters = settings.max_waiters.value;
+  claim.wait_replicas = replicas;
+  claim.group = std::move(group);
+  return claim;
+}
+
+Once make_once(const std::string& typed, bool exact, const Settings& settings) {
+  return {exact ? typed : normal_word(typed), settings.once_ttl.value, typed};
+}
+
+}  // namespace klock

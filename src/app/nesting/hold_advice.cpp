@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: MIT
+#include "app/nesting/hold_advice.hpp"
+
+#include "app/compat/old_spelling.hpp"
+#include "holder/holding_ancestor.hpp"
+#include "output/shell_quote.hpp"
+
+#include <unistd.h>
+
+#include <algorithm>
+
+namespace klock {
+
+std::string suggest_command(const char* subcommand, const Context& context, const RawValues& flags,
+                            const std::string& name, const std::optional<std::string>& key) {
+  std::string text = std::string("klock ") + subcommand;
+  if (flags.contains("url")) text += " --url " + shell_word(context.store->describe());
+  for (const char* option : {"config", "prefix", "password-file"})
+    if (const auto flag = flags.find(option); flag != flags.end())
+      text += " --" + flag->first + " " + shell_word(flag->second.value);
+  if (key) text += " --key " + shell_word(*key);
+  return text + (name.starts_with('-') ? " -- " : " ") + shell_word(name);
+}
+
+HoldAdvice advise_without_token(const Context& context, const HoldingRequest& request, const LockName& lock) {
+  const std::string force =
+      "to end somebody else's hold: " +
+      suggest_command("force-release", context, request.flags, request.name, request.key);
+  const Instant deadline =
+      std::min(store_deadline(context.settings), BootClock::now() + std::chrono::seconds(2));
+  const auto states = inspect_spellings(*context.store, lock, deadline, {});
+  if (!states || states->front().occupancy != Occupancy::held || states->front().holders.empty())
+    return {{}, force};
+  const std::vector<Holder>& holders = states->front().holders;
+  std::vector<ProcessFacts> line = ancestor_processes();
+  line.insert(line.begin(), facts_of(getpid()).value_or(ProcessFacts{}));
+  // A forced release would end the user's own shell.
+  for (const Holder& holder : holders)
+    if (const auto own = holding_ancestor(holder, line); own && own->keeper != 0)
+      return {"this shell or its caller",
+              "to release it without its token: kill " + std::to_string(own->keeper)};
+  return {describe_holder(holders.front()), force};
+}
+
+}  // namespace klock

@@ -1,0 +1,124 @@
+// SPDX-License-Identifier: MIT
+#include "app/nesting/hold_places.hpp"
+
+#include "config/setting_table.hpp"
+#include "holder/hold_mark.hpp"
+#include "util/text/join.hpp"
+#include "util/text/percent.hpp"
+#include "util/text/split.hpp"
+
+#include <algorithm>
+#include <cctype>
+#include <cstdlib>
+
+namespace klock {
+namespace {
+
+constexpr char k_places_variable[] = "KLOCK_PLACES";
+constexpr std::size_t k_room_for_places = 14'000;  // in each of two variables; a command gets 32 KiB from us
+
+// Escapes everything that a shell would split or expand.
+std::string field_text(std::string_view name, std::string_view value) {
+  std::string text = "," + std::string(name) + "=";
+  for (const char c : value) {
+    const auto byte = static_cast<unsigned char>(c);
+    if (std::isalnum(byte) != 0 || std::string_view("/:.-_@+").find(c) != std::string_view::npos)
+      text += c;
+    else
+      text += percent_escape(c);
+  }
+  return text;
+}
+
+std::string place_text(const HoldPlace& place) {
+  std::string text = place.id;
+  for (const std::string& name : place.names) text += field_text("name", name);
+  if (place.key) text += field_text("key", *place.key);
+  for (const auto& [name, value] : place.store) text += field_text(name, value);
+  return text;
+}
+
+std::optional<HoldPlace> parse_place(const std::string& word) {
+  if (word.find(',') != Token::k_id_size) return std::nullopt;
+  HoldPlace place;
+  place.id = word.substr(0, Token::k_id_size);
+  for (const std::string& field : split_at(word.substr(Token::k_id_size), ',')) {
+    const std::size_t equals = field.find('=');
+    const auto value = percent_decode(field.substr(equals + 1));
+    if (equals == std::string::npos || !value) return std::nullopt;
+    const std::string name = field.substr(0, equals);
+    if (name == "name")
+      place.names.push_back(*value);
+    else if (name == "key")
+      place.key = value;
+    else
+      place.store[name] = *value;
+  }
+  return place;
+}
+
+// Without duplicates, and only places whose token we have.
+std::vector<HoldPlace> parse_places(const std::string& text) {
+  std::vector<HoldPlace> places;
+  std::vector<KnownToken> tokens = known_tokens();
+  for (const std::string& word : split_at(text, ' ')) {
+    auto place = parse_place(word);
+    if (place &&
+        std::erase_if(tokens, [&](const KnownToken& one) { return one.token.id() == place->id; }) > 0)
+      places.push_back(*std::move(place));
+  }
+  return places;
+}
+
+std::string held_variable() {
+  const char* const held = std::getenv("KLOCK_HELD");
+  return held != nullptr ? held : "";
+}
+
+// If there are too many, those in the middle are dropped, as with tokens.
+std::string places_text(const std::vector<HoldPlace>& places) {
+  std::vector<std::string> words;
+  for (const HoldPlace& place : places)
+    if (std::string word = place_text(place); word.size() <= k_room_for_places)
+      words.push_back(std::move(word));
+  while (join(words, " ").size() > k_room_for_places)
+    words.erase(words.begin() + (std::ssize(words) - 1) / 2);
+  return join(words, " ");
+}
+
+bool options_choose_the_place(const LockRequest& request) {
+  return request.key || std::any_of(request.flags.begin(), request.flags.end(), [](const auto& flag) {
+           const Option* const setting = find_setting(flag.first);
+           return setting != nullptr && setting->trait == Trait::finds_locks;
+         });
+}
+
+}  // namespace
+
+std::vector<HoldPlace> known_places() {
+  if (known_tokens().empty()) return {};
+  const char* const places = std::getenv(k_places_variable);
+  return parse_places((places != nullptr ? places : values_among_ancestors(k_places_variable)) + " " +
+                      held_variable());
+}
+
+std::vector<std::pair<std::string, std::string>> variables_with_place(const LockRequest& request,
+                                                                      const Settings& settings,
+                                                                      const std::vector<Claim>& claims,
+                                                                      Fallback fallback,
+                                                                      std::uint64_t fence) {
+  HoldPlace own{claims.front().token.id(), {}, request.key, place_of(settings)};
+  for (const Claim& claim : claims) own.names.push_back(normal_word(claim.lock.name));
+  if (fallback != Fallback::none) own.store.erase("url");  // the token tells where the hold is instead
+  std::vector<HoldPlace> all = known_places();
+  std::vector<HoldPlace> chosen = parse_places(held_variable());
+  if (options_choose_the_place(request)) chosen.push_back(own);
+  all.push_back(std::move(own));
+  auto variables = hold_variables(claims.front(), fallback, fence);
+  for (auto& [name, value] : variables)
+    if (name == "KLOCK_HELD" && !chosen.empty()) value.insert(0, places_text(chosen) + " ");
+  variables.emplace_back(k_places_variable, places_text(all));
+  return variables;
+}
+
+}  // namespace klock

@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: MIT
+#include "app/script/calling_shell.hpp"
+
+#include "app/script/output_reader.hpp"
+#include "proc/process_kind.hpp"
+#include "proc/procfs.hpp"
+
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+
+namespace klock {
+namespace {
+
+tl::unexpected<Error> no_calling_shell(const std::string& why) {
+  return failure(ErrorKind::usage, why + ", so klock cannot tell which process the lock is for",
+                 "name the shell with --pid $$, or take a lease with --no-keeper");
+}
+
+tl::unexpected<Error> called_over_ssh() {
+  return no_calling_shell("the output goes to another host over ssh");
+}
+
+bool is_script(const ProcessFacts& process) {
+  return is_shell(process) && !process.only_forked && !only_acquires(process);
+}
+
+// A program that runs a script only collects its output, and may live much longer than the script.
+const ProcessFacts& caller_below(const std::vector<ProcessFacts>& line, const ProcessFacts& reader) {
+  if (is_shell(reader) || is_ssh_server(reader)) return reader;
+  return *std::find_if(line.begin(), line.end(),
+                       [&](const auto& one) { return &one == &reader || is_script(one); });
+}
+
+// Our output goes into a pipe that no ancestor is seen to read.
+Result<ProcessFacts> caller_without_reader(const std::vector<ProcessFacts>& line) {
+  const auto hidden = std::find_if(line.begin(), line.end(),
+                                   [](const auto& one) { return one.is_hidden() && !is_wrapper(one); });
+  // Started directly as another user, as by setpriv: no wrapper is in between.
+  if (hidden == line.begin() && !(is_shell(*hidden) && hidden->only_forked)) return *hidden;
+  // `./script | tee log`, or a script under cron: the pipe was not made for us, but for the script.
+  const auto script = std::find_if(line.begin(), hidden, is_script);
+  const bool inherited = script != hidden && shares_our_output(*script);
+  const auto maker = std::find_if(
+      line.begin(), hidden, [](const auto& one) { return !is_wrapper(one) && !shares_our_output(one); });
+  if (maker == hidden && hidden != line.end()) {
+    if (is_ssh_server(*hidden)) return called_over_ssh();
+    if (is_shell(*hidden)) return no_calling_shell("the output goes to a process of another user");
+  }
+  if (inherited) return *script;
+  return no_calling_shell("none of the processes that called klock reads its output");
+}
+
+Result<ProcessFacts> find_caller(const std::vector<ProcessFacts>& line) {
+  const OutputReader reader = find_output_reader(line);
+  if (reader.ancestor) return caller_below(line, *reader.ancestor);
+  if (reader.is_piped) return caller_without_reader(line);
+  const auto caller = std::find_if_not(line.begin(), line.end(), is_wrapper);
+  if (caller == line.end()) return no_calling_shell("the calling process cannot be seen from here");
+  return *caller;
+}
+
+}  // namespace
+
+Result<OtherProcess> calling_shell() {
+  const pid_t parent = getppid();
+  if (parent == 0) return no_calling_shell("the calling process cannot be seen from here");
+  const std::vector<ProcessFacts> line = ancestor_processes();
+  if (line.empty()) return OtherProcess::open(parent);  // without /proc nothing more is known
+  KLOCK_TRY(caller, find_caller(line));
+  if (is_ssh_server(caller)) return called_over_ssh();
+  auto shell = OtherProcess::open(caller.pid);
+  // Check that the pid was not reused before we opened it.
+  const auto now = facts_of(caller.pid);
+  if (shell && now && now->started != caller.started)
+    return no_calling_shell("the calling process has ended");
+  return shell;
+}
+
+bool may_pass_text_on(pid_t shell) {
+  if (!is_our_proc()) return true;
+  const auto facts = facts_of(shell);
+  if (!facts || !is_shell(*facts)) return false;
+  const auto parent = facts_of(facts->parent);
+  struct stat output {};
+  // Another user's output cannot be seen: it may be a pipe.
+  const bool piped = stat(facts->path("fd/1").c_str(), &output) != 0 || S_ISFIFO(output.st_mode);
+  return facts->only_forked || (parent && is_shell(*parent) && piped);
+}
+
+}  // namespace klock

@@ -1,0 +1,173 @@
+// SPDX-License-Identifier: MIT
+#include "app/script/script_keeper.hpp"
+
+#include "holder/hold_mark.hpp"
+#include "proc/process_kind.hpp"
+#include "proc/procfs.hpp"
+#include "supervise/signals.hpp"
+#include "util/small_file.hpp"
+
+#include <poll.h>
+#include <sys/socket.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+
+namespace klock {
+namespace {
+
+// A trap runs only when the step has ended, so it gets the second time after the step's SIGKILL. The first is
+// half of what force-release waits.
+constexpr Duration k_least_shell_grace = std::chrono::seconds(15);
+constexpr Duration k_least_trap_time = std::chrono::seconds(10);
+// Over the socket. From the keeper: it is ready, or else its error and hint with this between them. To the
+// keeper: the shell has been told.
+constexpr char k_word = '\n';
+
+class Script final : public KeptWork {
+ public:
+  Script(const KeeperOptions& options, const OtherProcess& shell, int signal, Fd& line)
+      : options_(options), shell_(shell), signal_(signal), line_(line), earlier_(children()) {}
+
+  std::array<int, 2> fds() const override { return {shell_.fd(), line_.get()}; }
+  Instant next_look() const override { return std::min(shell_.look(), next_look_); }
+
+  const char* end(bool /*is_stopping*/) override {
+    if (shell_.has_ended()) {
+      // A shell that ends by itself has seen at least one of the children end that it waited for.
+      if (std::any_of(awaited_.begin(), awaited_.end(), has_ended)) awaited_.clear();
+      std::erase_if(awaited_, [this](auto& child) { return is_earlier(child) || child.ignores(SIGHUP); });
+      return was_cut_short() ? "the shell has ended during a step" : "the shell has ended";
+    }
+    if (BootClock::now() >= next_look_) note_awaited();
+    if (!line_ || wait_ready(line_.get(), POLLIN, {}, {}) != Ready::descriptor) return nullptr;
+    char word = 0;
+    const ssize_t got = read(line_.get(), &word, 1);
+    line_.reset();
+    return got == 1 ? nullptr : "klock died before the shell had its lock";
+  }
+
+  bool was_cut_short() const override { return shell_.has_ended() && !awaited_.empty(); }
+  bool may_release() const override { return true; }
+
+  StopPlan stop_plan() const override {
+    const Settings& settings = options_.context.settings;
+    const Duration grace = kill_after_within_lease(settings);
+    // Only a shell that may have a trap needs more time than its steps.
+    const auto shell = facts_of(shell_.pid());
+    const bool may_trap = shell && !shell->ignores(shell_signal()) && !is_interactive_shell(*shell);
+    const Duration with_trap =
+        std::max({k_least_shell_grace, settings.kill_after.value, grace + k_least_trap_time});
+    return {.find = [this](bool) { return steps(); },
+            .owns_orphan =
+                [this](const ProcessFacts& orphan) { return runs_under_hold(orphan.pid, options_.id); },
+            .grace = grace,
+            .shell = &shell_,
+            .shell_signal = shell_signal(),
+            .shell_grace = may_trap ? with_trap : grace};
+  }
+
+  std::string describe_stop() const override {
+    if (shell_.has_ended()) return "its steps are stopped";
+    return "this shell is sent SIG" + signal_name(shell_signal()) + ", and its steps are stopped";
+  }
+  bool is_visible() const override { return is_our_proc() && (facts_of(shell_.pid()) || shell_.has_ended()); }
+  std::vector<pid_t> listeners() const override {
+    if (!shell_.has_ended()) return {shell_.pid()};
+    std::vector<pid_t> pids;
+    for (const ProcessFacts& step : steps()) pids.push_back(step.pid);
+    return pids;
+  }
+  pid_t main_process() const override { return shell_.pid(); }
+
+ private:
+  int shell_signal() const { return signal_for(facts_of(shell_.pid()).value_or(ProcessFacts{}), signal_); }
+
+  std::vector<ProcessFacts> children() const {
+    std::vector<ProcessFacts> found = all_children(shell_.pid());
+    if (shell_.has_ended()) found.clear();  // its pid may be another process's by now
+    return found;
+  }
+
+  bool is_earlier(const ProcessFacts& child) const {
+    return std::any_of(earlier_.begin(), earlier_.end(),
+                       [&](const ProcessFacts& earlier) { return is_same_process(earlier, child); });
+  }
+
+  std::vector<ProcessFacts> steps() const {
+    std::vector<ProcessFacts> found = shell_.has_ended() ? awaited_ : children();
+    std::erase_if(found, [this](const ProcessFacts& child) { return is_earlier(child) || has_ended(child); });
+    return found;
+  }
+
+  // The children of a shell that has been killed cannot be found any more, so we look at them beforehand.
+  void note_awaited() {
+    next_look_ = BootClock::now() + looks_.next();
+    std::vector<ProcessFacts> before = children();
+    const auto shell = before.empty() ? std::nullopt : facts_of(shell_.pid());
+    const bool waits =
+        shell && waits_for_a_child(*shell) && std::ranges::equal(before, children(), is_same_process);
+    if (!shell_.has_ended()) awaited_ = waits ? std::move(before) : std::vector<ProcessFacts>();
+  }
+
+  const KeeperOptions& options_;
+  const OtherProcess& shell_;
+  const int signal_;
+  Fd& line_;
+  const std::vector<ProcessFacts> earlier_;  // the shell's children from before the hold
+  std::vector<ProcessFacts> awaited_;        // all its children at the last look, if it was waiting for them
+  Backoff looks_{std::chrono::milliseconds(10), std::chrono::seconds(1)};
+  Instant next_look_ = BootClock::now() + looks_.next();
+};
+
+}  // namespace
+
+Result<ScriptKeeper> ScriptKeeper::start(const KeeperOptions& options, const OtherProcess& shell,
+                                         int signal) {
+  options.session.prepare_fork();
+  KLOCK_TRY(child, KeeperFork::make());
+  if (child.pid == 0) {
+    Script script(options, shell, signal, child.line);
+    const Error error = keep_hold(options, script, child.line);
+    const std::string said = error.what + k_word + error.hint;
+    send(child.line.get(), said.data(), said.size(), MSG_NOSIGNAL);
+    _exit(1);
+  }
+  ScriptKeeper keeper(std::move(child));
+  const int line = keeper.keeper_.line.get();
+  char word = 0;
+  if (TEMP_FAILURE_RETRY(read(line, &word, 1)) != 1)
+    return failure(ErrorKind::system, "the keeper could not start");
+  if (word == k_word) return keeper;
+  const std::string said = word + read_all(line, 1000);
+  const std::size_t end = said.find(k_word);
+  return failure(ErrorKind::system, said.substr(0, end), said.substr(end + 1));
+}
+
+ScriptKeeper::~ScriptKeeper() {
+  if (!keeper_.line) return;
+  keeper_.line.reset();
+  TEMP_FAILURE_RETRY(waitpid(keeper_.pid, nullptr, 0));
+}
+
+Status ScriptKeeper::confirm() {
+  if (send(keeper_.line.get(), &k_word, 1, MSG_NOSIGNAL) != 1)
+    return system_failure("the keeper has ended already", errno);
+  keeper_.line.reset();
+  return {};
+}
+
+std::vector<OtherProcess> end_keepers(std::string_view id) {
+  std::vector<OtherProcess> keepers;
+  for (const pid_t pid : all_processes()) {
+    if (!marks_hold(pid, id)) continue;
+    auto keeper = OtherProcess::open(pid);
+    // Check again: the pid may have been reused before we opened it.
+    if (keeper && marks_hold(pid, id) && keeper->send(SIGTERM)) keepers.push_back(*std::move(keeper));
+  }
+  return keepers;
+}
+
+}  // namespace klock

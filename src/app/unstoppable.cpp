@@ -1,0 +1,75 @@
+// SPDX-License-Identifier: MIT
+#include "app/unstoppable.hpp"
+
+#include "proc/procfs.hpp"
+#include "supervise/program.hpp"
+#include "supervise/reach.hpp"
+#include "supervise/signals.hpp"
+#include "util/small_file.hpp"
+
+#include <unistd.h>
+
+#include <algorithm>
+
+namespace klock {
+namespace {
+
+constexpr char k_may_overlap[] = ": if the lock is lost it may keep running beside the next holder";
+
+std::string how_to_reach() {
+  return geteuid() == 0 ? "give klock the capability CAP_KILL"
+                        : "start klock as that user: sudo klock run ...";
+}
+
+std::string name_process(pid_t pid) {
+  std::string name = read_small_file("/proc/" + std::to_string(pid) + "/comm", 64);
+  if (name.ends_with('\n')) name.pop_back();
+  return "process " + std::to_string(pid) + (name.empty() ? "" : " (" + name + ")");
+}
+
+// "": its first word is no program.
+std::string first_program_of(const std::string& text) {
+  const std::size_t begin = std::min(text.find_first_not_of(" \t\n"), text.size());
+  const auto found = find_program(text.substr(begin, text.find_first_of(" \t\n;&|", begin) - begin));
+  return std::holds_alternative<std::string>(found) ? std::get<std::string>(found) : "";
+}
+
+}  // namespace
+
+std::optional<Warning> warn_of_program(const std::string& program,
+                                       const std::optional<std::string>& shell_command) {
+  if (may_signal_all()) return std::nullopt;
+  const std::string path = shell_command ? first_program_of(*shell_command) : program;
+  if (!runs_out_of_reach(path)) return std::nullopt;
+  return Warning{path + " is set-user-ID, and klock cannot stop what runs as another user" + k_may_overlap,
+                 how_to_reach()};
+}
+
+Warning warn_of_process(pid_t pid) {
+  return {
+      "klock cannot stop the command's " + name_process(pid) + ", which runs as another user" + k_may_overlap,
+      how_to_reach()};
+}
+
+Warning warn_of_refusal(const Refusal& refusal) {
+  const std::string what = "SIG" + signal_name(refusal.signal) + " to " + name_process(refusal.pid) +
+                           " was refused (not permitted), as it runs as another user";
+  const std::string by_hand = "sudo kill -" + signal_name(refusal.signal) + " " + std::to_string(refusal.pid);
+  if (refusal.of == Refusal::Of::forwarding) return {what, "send it yourself: " + by_hand};
+  return {"cannot stop the command: " + what,
+          "klock waits until it ends; end it with '" + by_hand + "', and next time " + how_to_reach()};
+}
+
+Status GuardsRenewal::keep(LockStore& store, Claim claim, Instant deadline) {
+  if (!store.has_leases()) return {};
+  claim.reclaim = false;  // that takes the fence, which only klock itself knew
+  sessions_.push_back(store.session(claim));
+  // It may be an ancestor's hold with a shorter lease: as joined it is renewed by the time that is left.
+  const Lease lease{.acquired_at = BootClock::now(), .deadline = deadline, .joined = true};
+  renewers_.push_back(std::make_unique<Renewer>(
+      *sessions_.back(), lease, claim.ttl, [](Instant) {}, Renewer::WhenAsked::go_on));
+  renewers_.back()->report_ends_only();
+  return renewers_.back()->start();
+}
+
+}  // namespace klock

@@ -1,0 +1,205 @@
+// SPDX-License-Identifier: MIT
+#include "config/values/moment.hpp"
+
+#include "config/values/duration.hpp"
+#include "config/values/nearest.hpp"
+#include "util/text/number.hpp"
+
+#include <time.h>
+
+#include <algorithm>
+#include <chrono>
+#include <string>
+
+namespace klock {
+namespace {
+
+constexpr Duration k_farthest = std::chrono::hours(100 * 365 * 24);
+
+// The functions below advance `text`, which is in lower case, past what they have read.
+bool skip_over(std::string_view& text, std::string_view start) {
+  if (!text.starts_with(start)) return false;
+  text.remove_prefix(start.size());
+  return true;
+}
+
+std::size_t count_digits(std::string_view text) {
+  return std::min(text.find_first_not_of("0123456789"), text.size());
+}
+
+bool take_field(std::string_view& text, std::size_t digits, int most, int& field) {
+  if (count_digits(text) < digits) return false;
+  field = leading_number<int>(text.substr(0, digits));
+  text.remove_prefix(digits);
+  return field <= most;
+}
+
+// `day` comes in as today. Without a date nothing is changed.
+bool take_date(std::string_view& text, tm& day) {
+  for (const auto& [word, days] : {std::pair{"yesterday", -1}, {"today", 0}, {"tomorrow", 1}})
+    if (skip_over(text, word)) {
+      day.tm_mday += days;
+      return true;
+    }
+  std::string_view rest = text;
+  int year = 0;
+  int month = 0;
+  int number = 0;
+  const char* const between = text.substr(std::min<std::size_t>(text.size(), 4)).starts_with('/') ? "/" : "-";
+  if (!take_field(rest, 4, 9999, year) || !skip_over(rest, between) || !take_field(rest, 2, 12, month) ||
+      !skip_over(rest, between) || !take_field(rest, 2, 31, number) ||
+      !(std::chrono::year(year) / month / number).ok())
+    return false;
+  day.tm_year = year - 1900;
+  day.tm_mon = month - 1;
+  day.tm_mday = number;
+  text = rest;
+  return true;
+}
+
+struct TimeOfDay {
+  int hour = 0;
+  int minute = 0;
+  int second = 0;
+  Moment within_second{0, 0};
+  bool is_local = true;
+  int minutes_east = 0;  // of UTC, unless it is local
+};
+
+// "Z", " UTC", "+01", "+0100", "-01:00"
+bool take_zone(std::string_view& text, TimeOfDay& time) {
+  time.is_local = false;
+  skip_over(text, " ");
+  if (skip_over(text, "z") || skip_over(text, "utc")) return true;
+  const bool west = skip_over(text, "-");
+  int hours = 0;
+  int minutes = 0;
+  if ((!west && !skip_over(text, "+")) || !take_field(text, 2, 23, hours)) return false;
+  if ((skip_over(text, ":") || !text.empty()) && !take_field(text, 2, 59, minutes)) return false;
+  time.minutes_east = (west ? -1 : 1) * (hours * 60 + minutes);
+  return true;
+}
+
+// H:MM[:SS[.FRACTION]][ZONE]
+bool take_time(std::string_view& text, TimeOfDay& time) {
+  if (!take_field(text, count_digits(text) == 1 ? 1 : 2, 23, time.hour) || !skip_over(text, ":") ||
+      !take_field(text, 2, 59, time.minute))
+    return false;
+  if (skip_over(text, ":")) {
+    if (!take_field(text, 2, 59, time.second)) return false;
+    time.within_second = {0, 999};
+    if (skip_over(text, ".") || skip_over(text, ",")) {
+      const std::string digits(text.substr(0, count_digits(text)));
+      if (digits.empty()) return false;
+      text.remove_prefix(digits.size());
+      const int ms = leading_number<int>((digits + "00").substr(0, 3));
+      time.within_second = {ms, ms};
+    }
+  }
+  return text.empty() || take_zone(text, time);
+}
+
+// `summer` is a tm_isdst. If it is wrong for that time, the C library chooses.
+std::int64_t local_seconds(const tm& parts, int summer) {
+  tm tried = parts;
+  tried.tm_isdst = summer;
+  const time_t seconds = ::mktime(&tried);
+  return summer < 0 || (seconds != -1 && tried.tm_isdst == summer) ? seconds : local_seconds(parts, -1);
+}
+
+Moment moment_at(tm day, const TimeOfDay& time) {
+  day.tm_hour = time.hour;
+  day.tm_min = time.minute - time.minutes_east;
+  day.tm_sec = time.second;
+  const std::int64_t one = time.is_local ? local_seconds(day, 0) : ::timegm(&day);
+  const std::int64_t other = time.is_local ? local_seconds(day, 1) : one;
+  return {std::min(one, other) * 1000 + time.within_second.first_ms,
+          std::max(one, other) * 1000 + time.within_second.last_ms};
+}
+
+// A time or a date without separators gets them: "0300" -> "03:00", "20261227t030000z" ->
+// "2026-12-27 03:00:00z". Other text stays as it is, and so does a number that may be meant as seconds.
+std::string with_separators(std::string_view text) {
+  std::string result;
+  const std::size_t digits = count_digits(text);
+  // No day has the number 00, and whole hours in seconds end in it.
+  if ((digits == 8 || digits == 12 || digits == 14) && text.starts_with("20") && text.substr(6, 2) != "00") {
+    result.append(text.substr(0, 4))
+        .append("-")
+        .append(text.substr(4, 2))
+        .append("-")
+        .append(text.substr(6, 2));
+    text.remove_prefix(8);
+    if (text.empty()) return result;
+    result += ' ';
+    if (!skip_over(text, "t")) skip_over(text, " ");
+  } else if (!text.starts_with('0') || digits != text.size()) {
+    return std::string(text);
+  }
+  const std::size_t clock = count_digits(text);
+  if (clock != 4 && clock != 6) return result.append(text);
+  result.append(text.substr(0, 2));
+  for (std::size_t at = 2; at < clock; at += 2) result.append(":").append(text.substr(at, 2));
+  return result.append(text.substr(clock));
+}
+
+// "@SECONDS[.FRACTION]" since 1970; also ten digits alone, or thirteen for milliseconds.
+std::optional<Moment> since_1970(std::string_view text) {
+  const bool marked = skip_over(text, "@");
+  const std::size_t digits = count_digits(text);
+  const auto number = to_number<std::int64_t>(text.substr(0, digits));
+  if (number && digits == 13 && digits == text.size()) return Moment{*number, *number};
+  if (!number || digits > 11 || (!marked && digits != 10)) return std::nullopt;
+  text.remove_prefix(digits);
+  if (text.empty()) return Moment{*number * 1000, *number * 1000 + 999};
+  if (!skip_over(text, ".") || text.empty() || count_digits(text) != text.size()) return std::nullopt;
+  const std::int64_t ms = *number * 1000 + leading_number<int>((std::string(text) + "00").substr(0, 3));
+  return Moment{ms, ms};
+}
+
+// How long ago: "1h", "1 hour ago", "-1h", "now-1h"; negative for "+1h".
+std::optional<Duration> time_ago(std::string_view text) {
+  const std::string lower = usual_spelling(text);
+  if (lower == "now") return Duration::zero();
+  if (lower.starts_with("now-") || lower.starts_with("now+")) text.remove_prefix(3);
+  const bool ahead = skip_over(text, "+");
+  if (!ahead && !skip_over(text, "-") && lower.ends_with(" ago")) text.remove_suffix(4);
+  // "22:00:05" is a time of day, and "22.30" is meant as one, or as a date.
+  const bool is_number = text.find_first_not_of("0123456789.") == std::string_view::npos;
+  if ((text.size() == lower.size() && text.find(':') != std::string_view::npos) ||
+      (is_number && text.size() == 5 && text[2] == '.'))
+    return std::nullopt;
+  const auto length = parse_duration(text, is_number ? k_longest_duration : k_farthest);
+  return length && ahead ? std::optional(-*length) : length;
+}
+
+}  // namespace
+
+std::optional<Moment> parse_moment(std::string_view typed, std::int64_t now_ms, std::int64_t after_ms) {
+  const std::string lower = usual_spelling(typed);
+  const std::string separated = with_separators(lower);
+  if (const auto moment = since_1970(typed)) return moment;
+  if (const auto ago = separated == lower ? time_ago(typed) : std::nullopt) {
+    const std::int64_t then = now_ms - std::chrono::ceil<std::chrono::milliseconds>(*ago).count();
+    return Moment{then, then};
+  }
+  std::string_view text = separated;
+  const auto now = static_cast<time_t>(now_ms / 1000);
+  tm day{};
+  if (!::localtime_r(&now, &day)) return std::nullopt;
+  TimeOfDay time;
+  const bool has_date = take_date(text, day);
+  if (has_date && text.empty()) return moment_at(day, time);
+  if (has_date && !skip_over(text, " ") && !skip_over(text, "t")) return std::nullopt;
+  if (!take_time(text, time) || !text.empty()) return std::nullopt;
+  if (has_date) return moment_at(day, time);
+
+  const time_t in_zone = now + time_t{60} * time.minutes_east;  // the date may be another one there
+  if (!time.is_local && !::gmtime_r(&in_zone, &day)) return std::nullopt;
+  const Moment today = moment_at(day, time);
+  --day.tm_mday;
+  const Moment yesterday = moment_at(day, time);
+  return today.first_ms > now_ms && yesterday.last_ms > after_ms ? yesterday : today;
+}
+
+}  // namespace klock

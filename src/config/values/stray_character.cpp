@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: MIT
+#include "config/values/stray_character.hpp"
+
+#include "util/text/unicode.hpp"
+
+#include <algorithm>
+#include <cstdio>
+
+namespace klock {
+namespace {
+
+bool is_typographic_quote(char32_t code) {
+  return (code >= 0x2018 && code <= 0x201f) || code == 0xab || code == 0xbb || code == 0xb4;
+}
+
+std::string describe_at_an_end(char32_t code) {
+  if (code == ' ') return "a space";
+  if (code == '\t') return "a tab";
+  if (code == '\r') return "a carriage return (CR)";
+  if (code == '\n') return "a line break";
+  if (code == '"' || code == '\'' || code == '`') return "a quote";
+  return describe_look_alike(code);
+}
+
+}  // namespace
+
+std::string describe_look_alike(char32_t code) {
+  if (code < 0x80) return {};
+  const char* kind = nullptr;
+  if (code == 0xa0 || code == 0x202f)
+    kind = "a no-break space";
+  else if (code == 0xfeff)
+    kind = "a byte order mark";
+  else if (is_separator(code))
+    kind = "an unusual space";
+  else if (is_invisible(code))
+    kind = "an invisible character";
+  else if (is_typographic_quote(code))
+    kind = "a typographic quote";
+  else if ((code >= 0x2010 && code <= 0x2015) || code == 0x2212)
+    kind = "a typographic dash";
+  else
+    return {};
+  char number[16];
+  std::snprintf(number, sizeof number, " (U+%04X)", static_cast<unsigned>(code));
+  return std::string(kind) + number;
+}
+
+std::string stray_character(std::string_view text) {
+  std::string within;
+  bool is_otherwise_ascii = true;  // other scripts need their joiners and spaces
+  for (std::string_view rest = text; !rest.empty();) {
+    const CodePoint point = decode_utf8(rest);
+    const bool is_first = rest.size() == text.size();
+    rest.remove_prefix(std::max<std::size_t>(point.length, 1));
+    if (const std::string kind = is_first || rest.empty() ? describe_at_an_end(point.value) : "";
+        !kind.empty())
+      return (is_first ? "begins with " : "ends with ") + kind;
+    if (point.value < 0x80) continue;
+    const std::string kind = describe_look_alike(point.value);
+    is_otherwise_ascii &= !kind.empty();
+    if (is_separator(point.value) || is_invisible(point.value)) within = "contains " + kind;
+  }
+  return is_otherwise_ascii ? within : std::string();
+}
+
+bool is_in_quotes(std::string_view text) {
+  const auto is_quote = [](std::string_view at) {
+    const char32_t code = decode_utf8(at).value;
+    return code == '"' || code == '\'' || is_typographic_quote(code);
+  };
+  if (text.empty()) return false;
+  const std::size_t last = first_bytes(text, text.size() - 1).size();
+  return last > 0 && is_quote(text) && is_quote(text.substr(last));
+}
+
+bool is_utf16(std::string_view text) {
+  return text.starts_with("\xff\xfe") || text.starts_with("\xfe\xff") ||
+         (text.size() >= 4 && (text[0] == '\0') != (text[1] == '\0') &&
+          (text[2] == '\0') != (text[3] == '\0'));
+}
+
+}  // namespace klock

@@ -1,0 +1,55 @@
+// SPDX-License-Identifier: MIT
+#include "holder/holding_ancestor.hpp"
+
+#include "holder/hold_mark.hpp"
+#include "holder/identity.hpp"
+#include "proc/procfs.hpp"
+
+#include <algorithm>
+#include <cstdlib>
+
+namespace klock {
+namespace {
+
+// The store tells the age of a hold by its own clock, and the answer takes a while.
+constexpr Duration k_age_error = std::chrono::seconds(2);
+constexpr pid_t k_most_forks_in_a_tick = 10'000;
+
+// Within one clock tick the lower pid came first, unless the numbers have just wrapped around.
+bool started_before(const ProcessFacts& one, const ProcessFacts& other) {
+  if (one.started != other.started) return one.started < other.started;
+  return (one.pid < other.pid) == (std::abs(one.pid - other.pid) < k_most_forks_in_a_tick);
+}
+
+// `child`: the shell's child that we descend from; nullptr: we have replaced the shell by exec.
+std::optional<HoldingAncestor> holding_shell(const ProcessFacts& shell, const ProcessFacts* child,
+                                             const std::string& id, Instant since) {
+  std::optional<HoldingAncestor> likely;
+  for (const pid_t pid : all_processes()) {
+    const auto keeper = facts_of(pid);
+    if (!keeper || keeper->name != k_keeper_name || keeper->state == 'Z') continue;
+    const bool in_time = child == nullptr || started_before(*keeper, *child);
+    if (marks_hold(pid, id)) return in_time ? std::optional(HoldingAncestor{shell, true, pid}) : std::nullopt;
+    // Another user's keeper does not show its mark, but it is as old as its hold.
+    if (in_time && keeper->is_hidden() && started_before(shell, *keeper) &&
+        std::chrono::abs(keeper->started - since) < k_age_error)
+      likely = HoldingAncestor{shell, true};
+  }
+  return likely;
+}
+
+}  // namespace
+
+std::optional<HoldingAncestor> holding_ancestor(const Holder& holder, const std::vector<ProcessFacts>& line) {
+  const auto found =
+      std::find_if(line.begin(), line.end(), [&](const auto& one) { return one.pid == holder.who.pid; });
+  if (found == line.end() || holder.cooldown || !is_from_here(holder.who)) return std::nullopt;
+  const ProcessFacts* const child = found == line.begin() ? nullptr : &*(found - 1);
+  const Instant since = BootClock::now() - holder.held.value_or(Milliseconds(0));
+  if (child == nullptr || (child->name != k_guard_name && !holder.id.empty()))
+    return holding_shell(*found, child, holder.id, since);
+  if (found->started > since + k_age_error) return std::nullopt;  // a dead holder's pid was reused
+  return HoldingAncestor{*found};
+}
+
+}  // namespace klock

@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: MIT
+// Describes this process to other holders and waiters, and checks their descriptions against this host.
+#pragma once
+
+#include "lease/claim.hpp"
+
+#include <string>
+#include <string_view>
+
+namespace klock {
+
+// The name in /etc/passwd, or else "uid N".
+std::string user_name(uid_t uid);
+
+// This process on this host, running `program`. Cheap enough for every start; never fails (unknown parts stay
+// empty).
+Person describe_self(std::string program, std::string message);
+
+// Whether `who.pid` belongs to our pid namespace and to this boot.
+bool is_from_here(const Person& who);
+
+// True only if `who` is_from_here() and all of these are gone: its process, the guard of lock `name`, any
+// process that marks the hold (hold_mark.hpp), and anything started under the hold (KLOCK_TOKEN or KLOCK_HELD
+// has the token of `token_id`). False for a hold without a process (pid 0). Reads /proc; false if a process
+// cannot be inspected.
+bool provably_dead(const Person& who, const std::string& name, std::string_view token_id);
+
+}  // namespace klock

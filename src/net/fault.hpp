@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: MIT
+// How an exchange with a server has failed, and what the caller can do next.
+#pragma once
+
+#include "util/result.hpp"
+
+#include <string>
+
+namespace klock {
+
+// What a failed exchange means for the next step; `error` is reported if there is no next step.
+enum class Cause {
+  interrupted,    // the caller's interrupt was raised
+  timeout,        // no answer by the deadline
+  no_contact,     // could not connect
+  closed,         // an existing connection ended
+  later,          // the server says to retry later (LOADING, BUSY, ...)
+  no_script,      // send the script's text
+  no_scripting,   // this user may not run scripts, or the server has none
+  login,          // AUTH, SELECT or the probe failed, or wrong kind of server; the request may have run
+  no_permission,  // the ACL forbids this command, key or channel
+  tls,            // TLS failed: certificates or protocol
+  not_master,     // it is a replica, or out of its Cluster: another server is in charge
+  moved,          // another server of the Cluster has the slot (Fault::server)
+  ask,            // send only this request to another server
+  split,          // the slot is being moved, and its keys are on two servers
+  final           // nothing to be done
+};
+
+struct Fault {
+  Cause cause;
+  Error error;
+  std::string server = {};  // "host:port" for moved and ask; an empty host means the same host
+};
+
+template <class T>
+using Io = tl::expected<T, Fault>;
+
+inline tl::unexpected<Fault> fault(Cause cause, ErrorKind kind, std::string what, std::string hint = {}) {
+  return tl::unexpected<Fault>(Fault{cause, Error{kind, std::move(what), std::move(hint)}});
+}
+
+tl::unexpected<Fault> interrupted_fault();
+tl::unexpected<Fault> timeout_fault();
+tl::unexpected<Fault> closed_fault();
+}  // namespace klock

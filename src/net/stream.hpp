@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: MIT
+#pragma once
+
+#include "net/fault.hpp"
+#include "util/clock.hpp"
+#include "util/fd.hpp"
+#include "util/interrupt.hpp"
+
+#include <cstddef>
+#include <span>
+#include <string_view>
+
+namespace klock {
+
+// The bytes to and from one server. Every call returns by its deadline and at once when interrupted; after a
+// fault other than a timeout or an interrupt of read() the stream is unusable. One thread at a time. Closing
+// sends nothing to the server, because a forked process may still use the stream.
+class Stream {
+ public:
+  Stream() = default;
+  Stream(const Stream&) = delete;
+  Stream& operator=(const Stream&) = delete;
+  virtual ~Stream() = default;
+
+  // Writes all of `bytes`. A hang-up is not a fault here: the server may have sent a reason, which the next
+  // read() returns. Faults: interrupted, timeout, closed.
+  virtual Io<void> write(std::string_view bytes, Instant deadline, Interrupt interrupt) = 0;
+
+  // Reads at least one byte and returns the count. Faults: interrupted, timeout, closed; with TLS also tls (a
+  // fault of open_tls() may show only here).
+  virtual Io<std::size_t> read(std::span<char> buffer, Instant deadline, Interrupt interrupt) = 0;
+};
+
+// An unencrypted stream over a connected non-blocking socket.
+class SocketStream final : public Stream {
+ public:
+  explicit SocketStream(Fd socket) : socket_(std::move(socket)) {}
+  Io<void> write(std::string_view bytes, Instant deadline, Interrupt interrupt) override;
+  Io<std::size_t> read(std::span<char> buffer, Instant deadline, Interrupt interrupt) override;
+
+ private:
+  const Fd socket_;
+};
+
+}  // namespace klock

@@ -1,0 +1,107 @@
+// SPDX-License-Identifier: MIT
+#include "proc/file_locks.hpp"
+
+#include "proc/mounts.hpp"
+#include "proc/procfs.hpp"
+#include "util/small_file.hpp"
+#include "util/text/number.hpp"
+#include "util/text/split.hpp"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <sys/sysmacros.h>
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cstdio>
+
+namespace klock {
+namespace {
+
+constexpr std::size_t k_largest_listing = std::size_t{64} << 20;
+
+}  // namespace
+
+// A line is "1: FLOCK ADVISORY WRITE 4711 00:1a:5 0 EOF"; a waiter's has "->" after the number.
+std::vector<FileLock> parse_file_locks(std::string_view text) {
+  std::vector<FileLock> locks;
+  for (const std::string& line : split_at(text, '\n')) {
+    const std::vector<std::string> words = split_at(line, ' ');
+    const auto kind = std::find(words.begin(), words.end(), "FLOCK");
+    if (kind == words.begin() || words.end() - kind < 5) continue;
+    locks.push_back({kind[4], leading_number<pid_t>(kind[3]), kind[2] == "READ", kind[-1] == "->"});
+  }
+  return locks;
+}
+
+std::string file_identity(const std::string& path) {
+  struct stat info {};
+  if (stat(path.c_str(), &info) != 0) return {};
+  const auto mount = mount_of(path);  // locks are listed with its device
+  const dev_t device = mount ? mount->device : info.st_dev;
+  std::array<char, 32> text{};
+  std::snprintf(text.data(), text.size(), "%02x:%02x:", major(device), minor(device));
+  return text.data() + std::to_string(info.st_ino);
+}
+
+dev_t device_of(const std::string& path) {
+  struct statx info {};
+  if (statx(AT_FDCWD, path.c_str(), AT_STATX_DONT_SYNC, 0, &info) != 0) return 0;
+  return makedev(info.stx_dev_major, info.stx_dev_minor);
+}
+
+std::vector<FileLock> locks_on(const std::string& file) {
+  if (file.empty()) return {};
+  std::vector<FileLock> locks = parse_file_locks(read_small_file("/proc/locks", k_largest_listing));
+  std::erase_if(locks, [&](const FileLock& lock) { return lock.file != file; });
+  return locks;
+}
+
+std::optional<FileLock> lock_of_descriptor(pid_t pid, int fd) {
+  const std::string process = "/proc/" + (pid == 0 ? "self" : std::to_string(pid));
+  const std::string number = std::to_string(fd);
+  std::vector<FileLock> locks =
+      parse_file_locks(read_small_file(process + "/fdinfo/" + number, k_largest_listing));
+  if (locks.empty()) return std::nullopt;
+  locks.front().device = device_of(process + "/fd/" + number);
+  return std::move(locks.front());
+}
+
+std::vector<FileLock> locks_of_process(pid_t pid) {
+  std::vector<FileLock> locks;
+  any_descriptor(pid, [&](const std::string& link) {
+    if (link.ends_with('.')) return false;
+    if (auto lock = lock_of_descriptor(pid, number_after<int>(link, "/"))) locks.push_back(*std::move(lock));
+    return false;
+  });
+  return locks;
+}
+
+std::vector<FileLockUser> users_of(const std::string& file, pid_t pid) {
+  const auto inode = number_after<ino_t>(file, ":");
+  std::vector<FileLockUser> users;
+  any_descriptor(pid, [&](const std::string& link) {
+    // Only cached facts: the server of some other file may be down.
+    struct statx info {};
+    if (statx(AT_FDCWD, link.c_str(), AT_STATX_DONT_SYNC, STATX_INO, &info) == 0 && info.stx_ino != inode)
+      return false;
+    const int fd = number_after<int>(link, "/");
+    if (auto lock = lock_of_descriptor(pid, fd); lock && lock->file == file)
+      users.push_back({pid, fd, *std::move(lock)});
+    return false;
+  });
+  return users;
+}
+
+std::vector<FileLockUser> users_of(const std::string& file) {
+  std::vector<FileLockUser> users;
+  if (file.empty() || !is_our_proc()) return users;
+  for (const pid_t pid : all_processes())
+    if (pid != getpid())
+      for (FileLockUser& user : users_of(file, pid)) users.push_back(std::move(user));
+  return users;
+}
+
+}  // namespace klock

@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: MIT
+#include "proc/process_facts.hpp"
+
+#include "proc/procfs.hpp"
+#include "util/small_file.hpp"
+#include "util/text/number.hpp"
+#include "util/text/split.hpp"
+
+#include <signal.h>
+#include <unistd.h>
+
+#include <cerrno>
+
+namespace klock {
+
+std::string ProcessFacts::path(std::string_view file) const {
+  return in_proc(pid, file);
+}
+
+std::vector<std::string> ProcessFacts::words() const {
+  return split_at(read_small_file(path("cmdline"), std::size_t{1} << 20), '\0');
+}
+
+bool ProcessFacts::is_hidden() const {
+  char first = 0;
+  return readlink(path("exe").c_str(), &first, 1) < 0 && errno == EACCES;
+}
+
+std::optional<ProcessFacts> facts_of(pid_t pid) {
+  ProcessFacts facts;
+  facts.pid = pid;
+  const std::string text = read_small_file(facts.path("stat"), 2048);
+  // The name may contain anything, parentheses too.
+  const std::size_t name_at = text.find('(') + 1;
+  const std::size_t name_end = text.rfind(')');
+  if (name_end == std::string::npos) return std::nullopt;
+  const std::vector<std::string> rest = split_at(std::string_view(text).substr(name_end + 1), ' ');
+  if (rest.size() < 31) return std::nullopt;
+  // As proc(5) counts them.
+  const auto field = [&](std::size_t number) { return leading_number<std::int64_t>(rest[number - 3]); };
+  facts.name = text.substr(name_at, name_end - name_at);
+  facts.state = rest[0][0];
+  facts.parent = static_cast<pid_t>(field(4));
+  facts.threads = field(20);
+  facts.only_forked = (field(9) & 0x40) != 0;  // PF_FORKNOEXEC
+  facts.started = from_kernel(std::chrono::milliseconds(field(22) * 1000 / sysconf(_SC_CLK_TCK)));
+  facts.ignored = static_cast<std::uint64_t>(field(33));
+  return facts;
+}
+
+std::vector<ProcessFacts> ancestor_processes() {
+  std::vector<ProcessFacts> line;
+  if (!is_our_proc()) return line;
+  for (auto next = facts_of(getppid()); next; next = facts_of(next->parent)) {
+    // Younger than its child: the parent has just ended, and another process has got its pid.
+    if (!line.empty() && next->started > line.back().started) break;
+    line.push_back(*next);
+  }
+  return line;
+}
+
+std::vector<ProcessFacts> child_processes(const ProcessFacts& parent) {
+  std::vector<ProcessFacts> children;
+  for (const pid_t pid : Family().children_of(parent.pid))
+    if (auto facts = facts_of(pid); facts && facts->parent == parent.pid)
+      children.push_back(*std::move(facts));
+  return children;
+}
+
+std::vector<ProcessFacts> all_children(pid_t parent) {
+  std::vector<ProcessFacts> children;
+  if (!is_our_proc()) return children;
+  for (const pid_t pid : Family().children_of(parent))
+    children.push_back(facts_of(pid).value_or(ProcessFacts{.pid = pid, .parent = parent, .name = {}}));
+  return children;
+}
+
+bool is_same_process(const ProcessFacts& one, const ProcessFacts& other) {
+  return one.pid == other.pid && (one.state == 0 || other.state == 0 || one.started == other.started);
+}
+
+bool has_ended(const ProcessFacts& process) {
+  const auto now = facts_of(process.pid);
+  if (!now) return kill(process.pid, 0) != 0 && errno == ESRCH;
+  // A process whose first thread has ended looks like a zombie while the others run.
+  return !is_same_process(process, *now) || ((now->state == 'Z' || now->state == 'X') && now->threads <= 1);
+}
+
+}  // namespace klock

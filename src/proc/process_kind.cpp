@@ -1,0 +1,99 @@
+// SPDX-License-Identifier: MIT
+#include "proc/process_kind.hpp"
+
+#include "proc/procfs.hpp"
+#include "util/small_file.hpp"
+
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <csignal>
+#include <initializer_list>
+
+namespace klock {
+namespace {
+
+bool is_any_of(std::string_view word, std::initializer_list<std::string_view> words) {
+  return std::find(words.begin(), words.end(), word) != words.end();
+}
+
+// How a shell was started.
+struct ShellCall {
+  std::string letters;  // of its options
+  std::string operand;  // the first: a script, or the text of -c
+
+  bool has(char letter) const { return letters.find(letter) != std::string::npos; }
+};
+
+ShellCall call_of(const ProcessFacts& shell) {
+  ShellCall call;
+  const std::vector<std::string> words = shell.words();
+  for (std::size_t i = 1; i < words.size() && call.operand.empty(); ++i) {
+    const std::string& word = words[i];
+    if (is_any_of(word, {"-o", "+o", "-O", "+O", "--rcfile", "--init-file"}))
+      ++i;  // their values
+    else if (!word.starts_with('-') && !word.starts_with('+'))
+      call.operand = word;
+    else if (!word.starts_with("--"))
+      call.letters += word;
+  }
+  return call;
+}
+
+}  // namespace
+
+bool is_shell(const ProcessFacts& process) {
+  // Not by its name, which may be that of a script.
+  const std::vector<std::string> words = process.words();
+  if (words.empty()) return false;
+  std::string_view program = std::string_view(words[0]).substr(words[0].rfind('/') + 1);
+  if (program.starts_with('-')) program.remove_prefix(1);              // a login shell
+  program = program.substr(0, program.find_first_of("-.0123456789"));  // ksh93, bash-static
+  return is_any_of(program, {"sh", "ash", "dash", "bash", "rbash", "zsh", "ksh", "mksh", "lksh", "oksh",
+                             "posh", "yash", "fish"});
+}
+
+bool is_interactive_shell(const ProcessFacts& process) {
+  if (!is_shell(process) || process.only_forked) return false;
+  const ShellCall call = call_of(process);
+  struct stat input {};
+  const bool is_fed = stat(process.path("fd/0").c_str(), &input) == 0 && !S_ISCHR(input.st_mode);
+  return call.has('i') || (call.operand.empty() && !is_fed);
+}
+
+bool looks_like_background(const ProcessFacts& process) {
+  return process.ignores(SIGINT) && process.ignores(SIGQUIT);
+}
+
+bool is_klock(const ProcessFacts& process) {
+  const auto self = facts_of(getpid());
+  return is_any_of(process.name, {"klock", "flock"}) || (self && self->name == process.name);
+}
+
+bool waits_for_a_child(const ProcessFacts& process) {
+  const std::string place = read_small_file(process.path("wchan"), 64);
+  return process.threads == 1 &&
+         (place.starts_with("do_wait") || (place.starts_with("sigsuspend") && is_shell(process)));
+}
+
+bool changes_user(const ProcessFacts& process) {
+  return is_any_of(process.name, {"sudo", "doas", "su", "runuser"});
+}
+
+bool is_wrapper(const ProcessFacts& process) {
+  return changes_user(process) || is_any_of(process.name, {"timeout", "time", "xargs", "flock", "setsid",
+                                                           "unshare", "strace", "cat", "tee"});
+}
+
+bool only_acquires(const ProcessFacts& process) {
+  const ShellCall call = call_of(process);
+  const auto has = [&](const char* part) { return call.operand.find(part) != std::string::npos; };
+  return call.has('c') && has(" acquire ") && !has(";") && !has("&&") && !has("& ") && !has("\n");
+}
+
+bool is_ssh_server(const ProcessFacts& process) {
+  return is_any_of(process.name, {"sshd", "sshd-session", "dropbear"});
+}
+
+}  // namespace klock

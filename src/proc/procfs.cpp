@@ -1,0 +1,102 @@
+// SPDX-License-Identifier: MIT
+#include "proc/procfs.hpp"
+
+#include "util/fd.hpp"
+#include "util/files/directory.hpp"
+#include "util/small_file.hpp"
+#include "util/text/number.hpp"
+#include "util/text/split.hpp"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <cstdlib>
+
+namespace klock {
+
+const std::string& boot_id() {
+  static const std::string id = [] {
+    const std::string text = read_small_file("/proc/sys/kernel/random/boot_id", 64);
+    return text.substr(0, text.find('\n'));
+  }();
+  return id;
+}
+
+std::string in_proc(pid_t pid, std::string_view file) {
+  return "/proc/" + std::to_string(pid) + "/" + std::string(file);
+}
+
+pid_t pid_in_proc() {
+  std::array<char, 16> self{};
+  return readlink("/proc/self", self.data(), self.size() - 1) > 0 ? to_number<pid_t>(self.data()).value_or(0)
+                                                                  : 0;
+}
+
+bool is_our_proc() {
+  return pid_in_proc() == getpid();
+}
+
+bool shares_namespace(pid_t pid, const char* kind) {
+  struct stat ours {};
+  struct stat its {};
+  const std::string file = std::string("ns/") + kind;
+  return stat(("/proc/self/" + file).c_str(), &ours) == 0 && stat(in_proc(pid, file).c_str(), &its) == 0 &&
+         ours.st_ino == its.st_ino;
+}
+
+bool is_initial_pid_namespace() {
+  constexpr ino_t k_initial = 0xEFFFFFFC;  // PROC_PID_INIT_INO
+  struct stat info {};
+  return stat("/proc/self/ns/pid", &info) == 0 && info.st_ino == k_initial;
+}
+
+pid_t parent_of(pid_t pid) {
+  const std::string stat = read_small_file(in_proc(pid, "stat"), 1024);
+  // The name may contain anything: the fields begin after the last parenthesis, with the state.
+  const auto name_end = stat.rfind(')');
+  if (name_end == std::string::npos || name_end + 4 >= stat.size()) return 0;
+  return static_cast<pid_t>(std::strtol(stat.c_str() + name_end + 4, nullptr, 10));
+}
+
+std::vector<pid_t> all_processes() {
+  std::vector<pid_t> pids;
+  const Directory proc = open_directory("/proc");
+  if (!proc) return pids;
+  while (const dirent* entry = readdir(proc.get()))
+    if (entry->d_name[0] >= '1' && entry->d_name[0] <= '9')
+      pids.push_back(static_cast<pid_t>(std::strtol(entry->d_name, nullptr, 10)));
+  return pids;
+}
+
+Family::Family() {
+  if (access("/proc/thread-self/children", R_OK) == 0) return;
+  for (const pid_t pid : all_processes()) by_parent_[parent_of(pid)].push_back(pid);
+}
+
+std::vector<pid_t> Family::children_of(pid_t parent) {
+  if (!by_parent_.empty()) return by_parent_[parent];
+  std::vector<pid_t> found;
+  const std::string path = "/proc/" + std::to_string(parent) + "/task/";
+  const Directory threads = open_directory(path);
+  while (const dirent* entry = threads ? readdir(threads.get()) : nullptr) {
+    if (entry->d_name[0] == '.') continue;
+    const std::string list = read_small_file(path + entry->d_name + "/children", std::size_t{1} << 20);
+    for (const std::string& word : split_at(list, ' ')) found.push_back(leading_number<pid_t>(word));
+  }
+  return found;
+}
+
+bool any_descriptor(pid_t pid, const std::function<bool(const std::string& path)>& matches) {
+  const std::string path = "/proc/" + std::to_string(pid) + "/fd/";
+  const Directory listing = open_directory(path);
+  if (!listing) return false;
+  while (const dirent* entry = readdir(listing.get()))
+    if (matches(path + entry->d_name)) return true;
+  return false;
+}
+
+}  // namespace klock

@@ -1,0 +1,151 @@
+// SPDX-License-Identifier: MIT
+#include "store/local/cross_user/other_users.hpp"
+
+#include "holder/identity.hpp"
+#include "proc/file_locks.hpp"
+#include "proc/procfs.hpp"
+#include "store/local/directory/lock_directory.hpp"
+#include "util/text/number.hpp"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <array>
+#include <climits>
+#include <map>
+#include <set>
+
+namespace klock {
+namespace {
+
+constexpr auto k_unknown_user = static_cast<uid_t>(-1);
+
+const Person& self() {
+  static const Person who = describe_self({}, {});
+  return who;
+}
+
+uid_t user_of(pid_t pid) {
+  struct stat info {};
+  return stat(("/proc/" + std::to_string(pid)).c_str(), &info) == 0 ? info.st_uid : k_unknown_user;
+}
+
+std::vector<Occupant> flock_holders(const std::string& path) {
+  std::vector<Occupant> holders;
+  for (const FileLock& lock : locks_on(file_identity(path))) {
+    if (lock.waits) continue;
+    Occupant& holder = holders.emplace_back();
+    holder.mode = lock.shared ? Mode::shared : Mode::exclusive;
+    holder.pid = lock.locker;
+    holder.pid_namespace = pid_namespace_of(self());
+    holder.uid = user_of(holder.pid);
+  }
+  return holders;
+}
+
+// If several occupants belong to one hold, the one with the lowest rank is shown.
+int rank_of(const Occupant& one) {
+  return one.cooldown ? 2 : one.joined ? 1 : 0;
+}
+
+}  // namespace
+
+std::uint32_t pid_namespace_of(const Person& who) {
+  return leading_number<std::uint32_t>(std::string_view(who.origin).substr(who.origin.find('[') + 1));
+}
+
+Result<std::vector<Occupant>> holds_of(CommonLock& lock) {
+  KLOCK_TRY(all, lock.occupants());
+  // Reading /proc/locks holds up every lock of the system for milliseconds: only if somebody is there.
+  const auto is_locked = [&] { return !lock.has_room({}).value_or(true); };
+  if (all.empty() && is_locked()) {
+    all = flock_holders(lock.path());
+    // It leaves out those in another container.
+    if (all.empty() && is_locked()) all.push_back({.id = {}, .uid = k_unknown_user});
+    return all;
+  }
+  std::sort(all.begin(), all.end(), [](const Occupant& a, const Occupant& b) {
+    return std::pair(a.fence, rank_of(a)) < std::pair(b.fence, rank_of(b));
+  });
+  const auto is_same_hold = [](const Occupant& a, const Occupant& b) { return a.fence == b.fence; };
+  all.erase(std::unique(all.begin(), all.end(), is_same_hold), all.end());
+  return all;
+}
+
+Holder as_holder(const Occupant& occupant) {
+  Holder holder;
+  holder.id = occupant.id;
+  holder.fingerprint = occupant.id;
+  if (occupant.uid != k_unknown_user) holder.who.user = user_name(occupant.uid);
+  holder.who.host = self().host;
+  holder.who.pid = occupant.pid;
+  if (occupant.pid_namespace == pid_namespace_of(self())) holder.who.origin = self().origin;
+  holder.fence = occupant.fence;
+  if (const Instant now = BootClock::now(); occupant.since != Instant{} && occupant.since <= now) {
+    holder.held = std::chrono::floor<Milliseconds>(now - occupant.since);
+    holder.since_wall_ms = wall_ms() - holder.held->count();
+  }
+  holder.shares = occupant.mode != Mode::exclusive;
+  holder.in_slot = occupant.mode == Mode::slots;
+  if (occupant.until) holder.expires_in = std::chrono::ceil<Milliseconds>(*occupant.until - BootClock::now());
+  holder.cooldown = occupant.cooldown;
+  return holder;
+}
+
+bool has_every_hold(const LockState& state, CommonLock& lock) {
+  std::set<std::string> known;
+  for (const Holder& holder : state.holders) known.insert(holder.id);
+  if (known.size() < 2 || known.contains("")) return false;
+  const auto ids = lock.occupant_ids();
+  const auto is_known = [&](const std::string& id) { return known.contains(id); };
+  // Without any occupant another program may have the file locked.
+  return ids && (lock.path().empty() || !ids->empty()) && std::ranges::all_of(*ids, is_known);
+}
+
+void add_holds(LockState& state, const std::vector<Occupant>& holds) {
+  if (holds.empty()) return;
+  // That is one of our own processes, which only tests whether it can get the lock.
+  std::erase_if(state.holders, [](const Holder& holder) { return holder.id.empty(); });
+  std::set<std::uint64_t> known;
+  for (const Holder& holder : state.holders) known.insert(holder.fence);
+  for (const Occupant& hold : holds) {
+    if (known.contains(hold.fence)) continue;
+    if (state.occupancy != Occupancy::held)
+      state.occupancy = hold.cooldown ? Occupancy::cooldown : Occupancy::held;
+    state.mode = hold.mode;
+    state.slots = std::max(state.slots, hold.slots);
+    state.holders.push_back(as_holder(hold));
+  }
+}
+
+std::map<std::string, std::size_t> common_locks(const std::string& path) {
+  std::map<std::string, std::size_t> slots;  // by the name of the lock's file
+  for (const std::string& name : names_in(open_common_directory(AT_FDCWD, path, Want::existing))) {
+    const std::size_t dot = name.rfind('.');
+    if (dot == std::string::npos) continue;
+    std::size_t& most = slots[name.substr(0, dot) + ".lock"];
+    const auto slot = to_number<std::size_t>(std::string_view(name).substr(dot + 1));
+    if (slot && *slot < k_most_slots) most = std::max(most, *slot + 1);
+  }
+  return slots;
+}
+
+std::set<std::string> directories_of(const Occupant& hold, const std::string& file_name) {
+  if (hold.until) return {hold.directory};
+  std::set<std::string> found;
+  const std::string ending = "/" + file_name;
+  for (const pid_t pid : all_processes()) {
+    if (user_of(pid) != hold.uid) continue;
+    any_descriptor(pid, [&](const std::string& link) {
+      std::array<char, PATH_MAX> buffer;
+      const ssize_t length = readlink(link.c_str(), buffer.data(), buffer.size());
+      const std::string target(buffer.data(), length > 0 ? static_cast<std::size_t>(length) : 0);
+      if (target.ends_with(ending)) found.insert(target.substr(0, target.size() - ending.size()));
+      return false;
+    });
+  }
+  return found;
+}
+
+}  // namespace klock

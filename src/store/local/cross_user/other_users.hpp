@@ -1,0 +1,39 @@
+// SPDX-License-Identifier: MIT
+#pragma once
+
+#include "lease/lock_state.hpp"
+#include "store/local/cross_user/common_lock.hpp"
+
+#include <map>
+#include <set>
+#include <string>
+#include <vector>
+
+namespace klock {
+
+// Describes the holders in the common directory for display: who and since when, but neither command nor
+// message.
+
+// The Occupant::pid_namespace of `who`.
+std::uint32_t pid_namespace_of(const Person& who);
+
+// The holders to show: each hold once, and other programs that have the file locked, as /proc/locks names
+// them (with an empty id). Errors: system.
+Result<std::vector<Occupant>> holds_of(CommonLock& lock);
+
+Holder as_holder(const Occupant& occupant);
+
+// Whether `state` has several holders, and holds_of() would add none. This is much cheaper than that call.
+bool has_every_hold(const LockState& state, CommonLock& lock);
+
+// Adds those that `state` does not have yet.
+void add_holds(LockState& state, const std::vector<Occupant>& holds);
+
+// The file names of the locks in the common directory `path`, each with the number of its slots.
+std::map<std::string, std::size_t> common_locks(const std::string& path);
+
+// The directories that may contain the record of `hold`, as its user claims and as far as we may see (root
+// sees all). Reads all of /proc.
+std::set<std::string> directories_of(const Occupant& hold, const std::string& file_name);
+
+}  // namespace klock

@@ -1,0 +1,191 @@
+// SPDX-License-Identifier: MIT
+#include "store/local/directory/lock_directory.hpp"
+
+#include "store/local/directory/common_directory.hpp"
+#include "util/files/may_access.hpp"
+#include "util/text/digest.hpp"
+#include "util/text/number.hpp"
+#include "util/text/percent.hpp"
+
+#include <sys/stat.h>
+#include <sys/vfs.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstdint>
+#include <cstdlib>
+#include <cstring>
+
+namespace klock {
+namespace {
+
+constexpr char k_lock_place[] = "/run/lock";
+constexpr char k_roots[] = "/run/lock/klock";
+// The uid follows. The dot keeps the second apart from the files of locks.
+constexpr char k_users[] = "/run/lock/klock-";
+constexpr char k_users_in_common[] = "/run/lock/klock.all/.klock-";
+
+// Not the login session's own directory: cron jobs do not see it, which would let a command run twice, and it
+// goes with all locks when the user logs out.
+std::optional<std::string> runtime_directory(uid_t uid) {
+  const char* runtime = std::getenv("XDG_RUNTIME_DIR");
+  if (uid == 0 || runtime == nullptr || runtime[0] != '/' || runtime == "/run/user/" + std::to_string(uid))
+    return std::nullopt;
+  return std::string(runtime) + "/klock";
+}
+
+std::string default_directory() {
+  const uid_t uid = geteuid();
+  if (auto runtime = runtime_directory(uid)) return *std::move(runtime);
+  const std::string id = std::to_string(uid);
+  const std::string own = uid == 0 ? k_roots : k_users + id;
+  // On Fedora and Alpine users may not write to /run/lock. To a sandboxed service it is read-only, and so is
+  // a directory that the same user has made there from outside.
+  const bool is_shut_out = !may_access(k_lock_place, W_OK | X_OK) && !may_access(own, W_OK | X_OK) &&
+                           may_access(k_common_directory, W_OK | X_OK);
+  return is_shut_out ? k_users_in_common + id : own;
+}
+
+constexpr std::string_view k_suffix = ".lock";
+constexpr std::size_t k_name_max = 255;
+
+bool is_plain(char c) {
+  return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
+         std::strchr("_-+@=:.", c) != nullptr;
+}
+
+std::string encode(std::string_view key) {
+  std::string out;
+  out.reserve(key.size() + 16);
+  for (const char c : key) {
+    if (c != '\0' && is_plain(c) && !(c == '.' && out.empty())) {
+      out += c;
+    } else {
+      out += percent_escape(c);
+    }
+  }
+  return out;
+}
+
+}  // namespace
+
+tl::unexpected<Error> path_failure(const char* doing, const std::string& path, int code) {
+  const std::string what = std::string(doing) + " " + path + ": " + std::strerror(code);
+  if (code == EROFS && path.starts_with(k_roots)) return failure(ErrorKind::refused, what, k_make_writable);
+  const bool refused = code == EACCES || code == EPERM || code == EROFS || code == ELOOP || code == EISDIR;
+  return failure(refused ? ErrorKind::refused : ErrorKind::system, what,
+                 refused ? "ask its owner, or choose another directory with --url local:/DIR" : "");
+}
+
+bool is_default_directory(const std::string& chosen) {
+  if (chosen.empty()) return true;
+  std::string path = chosen.substr(0, chosen.find_last_not_of('/') + 1);
+  if (path.starts_with("/var/lock/")) path.replace(0, 4, "/run");  // a link, wherever there is a /run/lock
+  const auto is_one_of = [&](std::string_view users) {
+    return path.starts_with(users) && to_number<uid_t>(std::string_view(path).substr(users.size()));
+  };
+  return path == k_roots || path == runtime_directory(geteuid()) || is_one_of(k_users) ||
+         is_one_of(k_users_in_common);
+}
+
+LockDirectory::LockDirectory(const std::string& chosen, std::string common)
+    : path_(chosen.empty() ? default_directory() : chosen),
+      common_(std::move(common)),
+      ours_alone_(chosen.empty()) {
+  while (path_.size() > 1 && path_.back() == '/') path_.pop_back();
+}
+
+std::string LockDirectory::file_path(const std::string& key) const {
+  return path_ + "/" + lock_file_name(key);
+}
+
+Access LockDirectory::access() const {
+  return ours_alone_ ? Access{} : access_in(path_);
+}
+
+Status LockDirectory::prepare() const {
+  KLOCK_TRY(exists, check());
+  if (exists) return {};
+  KLOCK_CHECK(create());
+  KLOCK_TRY(made, check());
+  if (!made) return path_failure("cannot use the lock directory", path_, ENOENT);
+  return {};
+}
+
+Result<bool> LockDirectory::check() const {
+  struct statfs info {};
+  if (statfs(path_.c_str(), &info) != 0) {
+    if (errno == ENOENT) return false;
+    return path_failure("cannot use the lock directory", path_, errno);
+  }
+  KLOCK_CHECK(check_file_system(path_, static_cast<std::uint32_t>(info.f_type), is_default()));
+  if (ours_alone_) KLOCK_CHECK(check_owner());
+  return true;
+}
+
+std::string LockDirectory::parent() const {
+  return path_.substr(0, std::max<std::size_t>(path_.rfind('/'), 1));
+}
+
+Status LockDirectory::check_parent() const {
+  struct statfs info {};
+  if (statfs(parent().c_str(), &info) != 0) return {};  // creating says why
+  return check_file_system(parent(), static_cast<std::uint32_t>(info.f_type), is_default());
+}
+
+std::string LockDirectory::advice_to_create() const {
+  if (!ours_alone_) return {};
+  if (path_.starts_with(k_roots) && is_read_only(parent())) return k_make_writable;
+  if (!path_.starts_with(k_users)) return {};
+  return std::string("as root: install -d -m 1777 ") + k_common_directory + "; or " + k_choose_another;
+}
+
+Status LockDirectory::create() const {
+  KLOCK_CHECK(check_parent());
+  if (ours_alone_) make_directory(parent(), 0755);  // a minimal container has no /run/lock
+  if (make_directory(path_, ours_alone_ ? 0700 : mode_of_directory_in(parent()))) return {};
+  auto failed = path_failure("cannot create the lock directory", path_, errno);
+  if (const auto advice = advice_to_create(); !advice.empty()) failed.value().hint = advice;
+  return failed;
+}
+
+Status LockDirectory::check_owner() const {
+  struct stat info {};
+  if (lstat(path_.c_str(), &info) != 0) return path_failure("cannot use the lock directory", path_, errno);
+  const char* fault = nullptr;
+  if (!S_ISDIR(info.st_mode))
+    fault = " is not a directory";
+  else if (info.st_uid != geteuid())
+    fault = " belongs to another user";
+  else if ((info.st_mode & (S_IWGRP | S_IWOTH)) != 0)
+    fault = " can be written to by others";
+  if (fault != nullptr) return failure(ErrorKind::refused, path_ + fault, k_choose_another);
+  return {};
+}
+
+std::string lock_file_name(std::string_view key) {
+  constexpr std::size_t k_digest = 33;
+  std::string name = encode(key);
+  if (name.size() + k_suffix.size() > k_name_max) {
+    name.resize(k_name_max - k_suffix.size() - k_digest);
+    name += '~' + fnv_pair_hex(key);
+  }
+  return name.append(k_suffix);
+}
+
+bool is_lock_file_name(std::string_view file_name) {
+  return file_name.size() > k_suffix.size() &&
+         file_name.substr(file_name.size() - k_suffix.size()) == k_suffix;
+}
+
+std::optional<std::string> lock_file_key(std::string_view file_name) {
+  if (!is_lock_file_name(file_name)) return std::nullopt;
+  const std::string_view text = file_name.substr(0, file_name.size() - k_suffix.size());
+  auto key = percent_decode(text);
+  // Whatever this encoding would not have written is somebody else's file.
+  if (!key || lock_file_name(*key) != file_name) return std::nullopt;
+  return key;
+}
+
+}  // namespace klock

@@ -1,0 +1,209 @@
+// SPDX-License-Identifier: MIT
+#include "store/local/history/markers.hpp"
+
+#include "lease/stored_json.hpp"
+#include "store/local/directory/lock_directory.hpp"
+#include "store/local/directory/state_directory.hpp"
+#include "store/local/directory/sweep_some.hpp"
+#include "util/clock.hpp"
+#include "util/fd.hpp"
+#include "util/files/file_limit.hpp"
+#include "util/text/json_text.hpp"
+#include "util/text/shell_word.hpp"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <chrono>
+#include <cstdio>
+
+namespace klock {
+namespace {
+
+// Usually sudo has kept the caller's HOME. Removing the directory would destroy that user's marks.
+constexpr char k_not_our_home[] = "set HOME to your own (sudo -H); if it is your own, rename that directory";
+
+constexpr std::string_view k_mark_suffix = ".once";
+constexpr std::size_t k_largest_mark = 8192;
+constexpr int k_sticky_places = 64;
+
+struct Entry {
+  std::int64_t until_ms = 0;  // 0: it is damaged, or no mark at all
+  Marker marker;
+  bool is_json = false;
+  bool trusted = false;  // see is_trusted()
+};
+
+// nullopt: there is no such file.
+Result<std::optional<Entry>> read_entry(const std::string& path) {
+  const Fd fd(open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK));
+  if (!fd && errno == ENOENT) return std::nullopt;
+  std::array<char, k_largest_mark> text;
+  struct stat info {};
+  const ssize_t got = fd && fstat(fd.get(), &info) == 0 ? read(fd.get(), text.data(), text.size()) : -1;
+  if (got < 0) return path_failure("cannot read the marker", path, errno);
+  const StoredJson object({text.data(), static_cast<std::size_t>(got)});
+  return Entry{object.number("until_ms"),
+               {object.text("key"), object.person(), object.number("since_ms"), std::nullopt},
+               object.is_object(),
+               is_trusted(info)};
+}
+
+std::string entry_text(const std::string& lock_key, const Once& once, const Person& who) {
+  const std::int64_t now = wall_ms();
+  JsonText text;
+  text.add("lock", lock_key, 1200);
+  text.add("key", once.key, 1200);
+  text.add("since_ms", now);
+  text.add("until_ms", now + std::chrono::ceil<Milliseconds>(once.keep).count());
+  text.add("user", who.user, 128);
+  text.add("host", who.host, 255);
+  text.add("pid", std::int64_t{who.pid});
+  text.add("program", who.program, 255);
+  text.add("message", who.message, 2000);
+  return text.take() + "\n";
+}
+
+// 0 or an errno. For `keep` it is dated ahead, so that no cleaner removes it.
+int fill_mark(const Fd& file, const std::string& text, const Access& access, Duration keep) {
+  if (fchmod(file.get(), access.mode) != 0) return errno;
+  access.hand_over(file.get());
+  const NoFileLimitSignal quiet;
+  const ssize_t put = write(file.get(), text.data(), text.size());
+  if (put != static_cast<ssize_t>(text.size())) return put < 0 ? errno : ENOSPC;
+  if (keep > Duration::zero()) date_file(file.get(), date_after(keep));
+  return fsync(file.get()) == 0 ? 0 : errno;
+}
+
+// To the first of `places` that we may replace. 0 or an errno.
+int move_mark(const std::string& from, const std::vector<std::string>& places) {
+  for (const std::string& place : places) {
+    if (rename(from.c_str(), place.c_str()) == 0) return 0;
+    if (errno != EPERM) break;
+  }
+  return errno;
+}
+
+}  // namespace
+
+Markers::Markers(const std::string& chosen)
+    : directory_(chosen.empty() ? state_directory() : chosen), in_lock_directory_(!chosen.empty()) {
+  if (!in_lock_directory_ && !directory_.empty()) directory_ += "/once";
+}
+
+// In a sticky directory nobody can replace another user's mark, not even an expired one: there a mark has
+// several places.
+Result<std::vector<std::string>> Markers::places(const std::string& lock_key,
+                                                 const std::string& once_key) const {
+  if (directory_.empty())
+    return failure(ErrorKind::system, "there is no place for the markers of --once: HOME is not set",
+                   "set HOME or XDG_STATE_HOME, or choose a directory with --url local:/DIR");
+  struct stat info {};
+  const bool sticky = stat(directory_.c_str(), &info) == 0 && (info.st_mode & S_ISVTX) != 0;
+  const std::string both = lock_key + '\n' + once_key;  // no name has that byte
+  std::vector<std::string> paths;
+  for (int place = 0; place < (sticky ? k_sticky_places : 1); ++place) {
+    std::string name = lock_file_name(place == 0 ? both : both + '\n' + std::to_string(place));
+    name.resize(name.rfind('.'));
+    paths.push_back(directory_ + "/" + name.append(k_mark_suffix));
+  }
+  return paths;
+}
+
+Result<std::optional<Marker>> Markers::find_at(const std::string& path, const std::string& once_key) const {
+  KLOCK_TRY(entry, read_entry(path));
+  if (!entry || !(in_lock_directory_ || entry->trusted)) return std::nullopt;
+  // A damaged marker still shows that the work was done.
+  if (!entry->is_json) return Marker{once_key, {}, 0, std::nullopt};
+  const std::int64_t left = entry->until_ms - wall_ms();
+  if (left <= 0) return std::nullopt;
+  entry->marker.expires_in = Milliseconds(left);
+  return std::move(entry->marker);
+}
+
+Result<std::optional<Marker>> Markers::find(const std::string& lock_key, const std::string& once_key) const {
+  KLOCK_TRY(paths, places(lock_key, once_key));
+  for (const std::string& path : paths)
+    if (auto found = find_at(path, once_key); !found || *found) return found;
+  return std::nullopt;
+}
+
+// A file under its final name is whole, whatever happens meanwhile.
+Status Markers::put(const std::string& lock_key, const Once& once, const Person& who) const {
+  KLOCK_TRY(paths, places(lock_key, once.key));
+  KLOCK_CHECK(prepare());
+  sweep();
+  // Users who share the locks must see which work is done. Otherwise the marker is private: it reveals as
+  // much as the log.
+  const Access access = in_lock_directory_ ? Access{0644, access_in(directory_).owner} : Access{};
+  std::string temporary = directory_ + "/.mark-XXXXXX";
+  const Fd file(mkostemp(temporary.data(), O_CLOEXEC));
+  if (!file) return path_failure("cannot write the marker", paths.front(), errno);
+  int error =
+      fill_mark(file, entry_text(lock_key, once, who), access, in_lock_directory_ ? once.keep : Duration());
+  if (error == 0) error = move_mark(temporary, paths);
+  if (error != 0) {
+    unlink(temporary.c_str());
+    return path_failure("cannot write the marker", paths.front(), error);
+  }
+  const Fd above(open(directory_.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  if (above) fsync(above.get());
+  return {};
+}
+
+// The file names reveal locks and keys, so they are private too.
+Status Markers::prepare() const {
+  if (in_lock_directory_) return {};
+  struct stat info {};
+  if (!make_private_directories(state_directory()) || !make_directory(directory_, 0700) ||
+      lstat(directory_.c_str(), &info) != 0)
+    return path_failure("cannot create the directory of markers", directory_, errno);
+  if (!is_trusted(info))
+    return failure(ErrorKind::refused, directory_ + " belongs to another user", k_not_our_home);
+  return {};
+}
+
+Result<bool> Markers::clear(const std::string& lock_key, const std::string& once_key) const {
+  KLOCK_TRY(paths, places(lock_key, once_key));
+  bool any = false;
+  for (const std::string& path : paths) {
+    KLOCK_TRY(found, find_at(path, once_key));
+    if (!found) continue;
+    if (unlink(path.c_str()) != 0 && errno != ENOENT)
+      return path_failure("cannot remove the marker", path, errno);
+    any = true;
+  }
+  return any;
+}
+
+void Markers::sweep() const {
+  const auto is_mark = [](std::string_view name) {
+    return name.ends_with(k_mark_suffix) && name.find_first_of("%~") != std::string_view::npos;
+  };
+  sweep_some(directory_, is_mark, [&](const std::string& name) {
+    const std::string file = directory_ + "/" + name;
+    const auto mark = read_entry(file).value_or(std::nullopt);
+    return mark && mark->until_ms != 0 && mark->until_ms <= wall_ms() && unlink(file.c_str()) == 0;
+  });
+}
+
+std::optional<Finding> Markers::examine() const {
+  if (in_lock_directory_) return std::nullopt;
+  for (const std::string& path : {state_directory(), directory_}) {
+    struct stat info {};
+    if (stat(path.c_str(), &info) != 0) break;
+    if (!is_trusted(info))
+      return Finding{Severity::warning, "marks", path + " belongs to another user", k_not_our_home};
+    if ((info.st_mode & (S_IWGRP | S_IWOTH)) != 0)
+      return Finding{Severity::warning, "marks",
+                     "others can write to " + path + ", and so remove marks of --once",
+                     "chmod 700 " + shell_word(path)};
+  }
+  return std::nullopt;
+}
+
+}  // namespace klock

@@ -1,0 +1,303 @@
+// SPDX-License-Identifier: MIT
+#include "store/local/lockfile/records.hpp"
+
+#include "lease/stored_json.hpp"
+#include "proc/procfs.hpp"
+#include "store/local/directory/lock_directory.hpp"
+#include "store/local/lockfile/pinned_text.hpp"
+#include "util/text/digest.hpp"
+#include "util/text/json_text.hpp"
+#include "util/text/number.hpp"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <charconv>
+
+namespace klock {
+namespace {
+
+constexpr off_t k_hold_at = 0;
+constexpr off_t k_stop_at = 4096;
+constexpr off_t k_fence_at = 8128;
+constexpr off_t k_waits_at = 8192;
+constexpr std::size_t k_region = 4096;
+constexpr std::size_t k_stop_size = 4032;
+constexpr std::size_t k_fence_size = 32;
+constexpr std::size_t k_wait_size = 512;
+constexpr Ticket k_wait_slots = 1024;
+
+constexpr off_t k_seats_at = k_waits_at + k_wait_slots * static_cast<off_t>(k_wait_size);
+constexpr off_t k_seat_size = 8192;
+
+// Where the records of a hold begin.
+off_t base_of(Seat seat) {
+  return seat == k_alone ? 0 : k_seats_at + seat * k_seat_size;
+}
+
+off_t wait_at(Ticket ticket) {
+  return k_waits_at + static_cast<off_t>(ticket % k_wait_slots) * static_cast<off_t>(k_wait_size);
+}
+
+struct PersonLimits {
+  std::size_t user, host, program, origin;
+};
+
+void add_person(JsonText& text, const Person& who, const PersonLimits& limits) {
+  text.add("user", who.user, limits.user);
+  text.add("host", who.host, limits.host);
+  text.add("pid", std::int64_t{who.pid});
+  text.add("program", who.program, limits.program);
+  text.add("origin", who.origin, limits.origin);
+}
+
+// Only if the record stays within `size` bytes.
+void add_group(JsonText& text, const Person& who, std::size_t size) {
+  constexpr std::size_t k_frame = 16;
+  if (!who.group.empty() && text.size() + k_frame + who.group.size() < size)
+    text.add("group", who.group, size - k_frame - text.size());
+}
+
+void add_mode(JsonText& text, Mode mode) {
+  if (mode != Mode::exclusive) text.add("mode", mode_name(mode), 16);
+}
+
+std::optional<Milliseconds> elapsed_since(std::int64_t instant_ns) {
+  const Duration elapsed = BootClock::now().time_since_epoch() - Duration(instant_ns);
+  if (instant_ns == 0 || elapsed < Duration::zero()) return std::nullopt;
+  return std::chrono::duration_cast<Milliseconds>(elapsed);
+}
+
+// A pinned record takes precedence: the file may still have the previous one.
+std::string read_record(const LockFile& file, off_t offset, std::size_t limit) {
+  std::string pinned = pinned_text(file.fd(), offset);
+  return pinned.empty() ? file.read(offset, limit) : pinned;
+}
+
+std::string text_of(const StopRecord& record, std::size_t longest_reason) {
+  JsonText text;
+  text.add("id", record.id, 64);
+  text.add("by", record.request.by, 512);
+  text.add_flag("removed", record.removed);
+  if (record.request.released) text.add_flag("released", true);
+  text.add("reason", record.request.reason, longest_reason);
+  return text.take();
+}
+
+std::string text_of(const HoldRecord& record) {
+  JsonText text;
+  text.add("id", record.id, 64);
+  text.add("proof", record.proof, 64);
+  text.add("name", record.name, 600);
+  text.add("key", record.key, 1200);
+  if (record.prefix) text.add("prefix", *record.prefix, 200);
+  add_person(text, record.who, {128, 255, 255, 255});
+  text.add("since_ms", record.since_wall_ms);
+  text.add("acquired_ns", record.acquired_ns);
+  text.add_unsigned("fence", record.fence);
+  add_mode(text, record.mode);
+  if (record.slots != 0) text.add_unsigned("slots", record.slots);
+  if (record.reserved_until_ns != 0) {
+    text.add("reserved_until_ns", record.reserved_until_ns);
+    if (record.detached) text.add_flag("detached", true);
+    text.add("boot_id", record.boot_id, 64);
+  }
+  if (record.reclaims) text.add_flag("reclaims", true);
+  if (record.left) text.add_flag("left", true);
+  if (record.who.has_result && !record.left) text.add_flag("has_result", true);
+  add_group(text, record.who, k_region - 100);
+  constexpr std::size_t k_frame = 20;  // of the last member, and the NUL
+  text.add("message", record.who.message, k_region - k_frame - text.size());
+  return text.take();
+}
+
+}  // namespace
+
+Status write_hold(LockFile& file, const HoldRecord& record, Seat seat) {
+  KLOCK_CHECK(file.write(base_of(seat) + k_hold_at, text_of(record)));
+  if (record.reserved_until_ns != 0) file.keep_fresh(Instant(Duration(record.reserved_until_ns)));
+  return {};
+}
+
+void pin_hold(LockFile& file, HoldRecord record, Seat seat) {
+  record.who.message = record.who.group = {};
+  if (text_of(record).size() > k_longest_pinned) record.name = record.key = {};
+  pin_text(file.fd(), base_of(seat) + k_hold_at, text_of(record));
+}
+
+void keep_pinned(LockFile& file, Seat seat) {
+  const off_t offset = base_of(seat) + k_hold_at;
+  pin_text(file.fd(), offset, pinned_text(file.fd(), offset));
+}
+
+Status clear_hold(LockFile& file, Seat seat) {
+  return file.write(base_of(seat) + k_hold_at, "");
+}
+
+std::optional<HoldRecord> read_hold(const LockFile& file, Seat seat) {
+  const std::string text = read_record(file, base_of(seat) + k_hold_at, k_region);
+  // A huge damaged file has many seats, and the parser is slow on some texts.
+  if (!text.starts_with("{\"")) return std::nullopt;
+  const StoredJson object(text);
+  if (!object.is_object()) return std::nullopt;
+  HoldRecord record;
+  record.id = object.text("id");
+  record.proof = object.text("proof");
+  record.name = object.text("name");
+  record.key = object.text("key");
+  if (object.has("prefix")) record.prefix = object.text("prefix");
+  record.who = object.person();
+  record.since_wall_ms = object.number("since_ms");
+  record.acquired_ns = object.number("acquired_ns");
+  record.fence = static_cast<std::uint64_t>(object.number("fence"));
+  record.mode = object.mode("mode");
+  record.slots = static_cast<std::size_t>(object.number("slots"));
+  record.reserved_until_ns = object.number("reserved_until_ns");
+  record.detached = object.flag("detached");
+  record.boot_id = object.text("boot_id");
+  record.reclaims = object.flag("reclaims");
+  record.left = object.flag("left");
+  if (record.id.empty()) return std::nullopt;
+  return record;
+}
+
+bool was_hold_written(const LockFile& file, Seat seat) {
+  const std::string start = file.read(base_of(seat) + k_hold_at + 1, 32);
+  return start.starts_with(R"("id":")") && start.find(R"(","proof":")") != std::string::npos;
+}
+
+Seat seat_records(const LockFile& file) {
+  const off_t size = file.size();
+  return size <= k_seats_at ? 0 : std::min((size - k_seats_at - 1) / k_seat_size + 1, LockFile::k_seat_limit);
+}
+
+std::vector<Seat> written_seats(const LockFile& file) {
+  std::vector<Seat> seats;
+  const Seat limit = seat_records(file);
+  for (Seat seat = 0; seat < limit; ++seat) {
+    const auto data = file.next_data(base_of(seat));
+    if (!data) break;
+    seat = (*data - k_seats_at) / k_seat_size;
+    if (seat < limit) seats.push_back(seat);
+  }
+  return seats;
+}
+
+bool is_written_with(const LockFile& file, Seat seat, const std::string& id) {
+  const std::string start = R"({"id":")" + id + '"';
+  return file.read(base_of(seat) + k_hold_at, start.size()) == start;
+}
+
+Status write_fence(LockFile& file, std::uint64_t fence) {
+  return file.write(k_fence_at, std::to_string(fence));
+}
+
+std::uint64_t read_fence(const LockFile& file) {
+  return leading_number<std::uint64_t>(file.read(k_fence_at, k_fence_size));
+}
+
+Status write_wait(LockFile& file, const WaitRecord& record) {
+  JsonText text;
+  text.add("ticket", record.ticket);
+  text.add("since_ns", record.since_ns);
+  if (record.overtaken)
+    text.add_flag("overtaken", true);
+  else if (record.offered_ns > 0)
+    text.add("offered_ns", record.offered_ns);
+  if (record.quick) text.add_flag("quick", true);
+  if (record.process > 0) text.add("process", record.process);
+  add_mode(text, record.mode);
+  add_person(text, record.who, {48, 80, 80, 100});
+  add_group(text, record.who, k_wait_size);
+  return file.write(wait_at(record.ticket), text.take());
+}
+
+std::optional<WaitRecord> read_wait(const LockFile& file, Ticket ticket) {
+  const StoredJson object(file.read(wait_at(ticket), k_wait_size));
+  // The slot may hold an earlier waiter's record. The right one contains the ticket.
+  if (!object.has("ticket") || object.number("ticket") != ticket) return std::nullopt;
+  return WaitRecord{ticket,
+                    object.person(),
+                    object.mode("mode"),
+                    object.number("since_ns"),
+                    object.flag("overtaken"),
+                    object.number("offered_ns"),
+                    object.flag("quick"),
+                    object.number("process")};
+}
+
+Delivery put_stop(LockFile& file, const StopRecord& record, Seat seat) {
+  const off_t offset = base_of(seat) + k_stop_at;
+  if (file.write(offset, text_of(record, 2000))) return Delivery::written;
+  pin_text(file.fd(), offset, text_of(record, k_longest_pinned / 3));
+  return Delivery::pinned;
+}
+
+std::optional<StopRecord> read_stop(const LockFile& file, const std::string& id, Seat seat) {
+  const StoredJson object(read_record(file, base_of(seat) + k_stop_at, k_stop_size));
+  if (!object.is_object() || object.text("id") != id) return std::nullopt;
+  return StopRecord{
+      id, {object.text("by"), object.text("reason"), object.flag("released")}, object.flag("removed")};
+}
+
+bool may_be_this_boot(const std::string& boot, Instant since) {
+  if (boot.empty() || boot_id().empty()) return since <= BootClock::now();
+  return boot == boot_id();
+}
+
+std::optional<Instant> reserved_until(const LockFile& file, const HoldRecord& record, Seat seat) {
+  if (record.reserved_until_ns == 0) return std::nullopt;
+  const Instant until{Duration(record.reserved_until_ns)};
+  const Instant now = BootClock::now();
+  if (until <= now || until - now > k_longest_reservation) return std::nullopt;
+  if (!may_be_this_boot(record.boot_id, Instant(Duration(record.acquired_ns)))) return std::nullopt;
+  if (read_stop(file, record.id, seat)) return std::nullopt;
+  return until;
+}
+
+std::optional<Instant> detached_until(const LockFile& file, const HoldRecord& record, Seat seat) {
+  return record.detached ? reserved_until(file, record, seat) : std::nullopt;
+}
+
+void reserve(HoldRecord& record, Instant until) {
+  record.reserved_until_ns = until.time_since_epoch().count();
+  record.boot_id = boot_id();
+}
+
+Holder to_holder(const std::optional<HoldRecord>& record) {
+  Holder holder;
+  if (!record) return holder;
+  holder.id = record->id;
+  holder.fingerprint = record->id;
+  holder.who = record->who;
+  holder.since_wall_ms = record->since_wall_ms;
+  holder.held = elapsed_since(record->acquired_ns);
+  holder.fence = record->fence;
+  holder.shares = record->mode != Mode::exclusive;
+  holder.in_slot = record->mode == Mode::slots;
+  return holder;
+}
+
+Holder to_holder(const HoldRecord& record, Instant until) {
+  Holder holder = to_holder(record);
+  holder.expires_in = std::chrono::ceil<Milliseconds>(until - BootClock::now());
+  return holder;
+}
+
+bool belongs_to(const HoldRecord& record, std::string_view file_name) {
+  return lock_file_name(record.key) == file_name;
+}
+
+std::string proof_of(const Token& token) {
+  return sha256_hex(token.value);
+}
+
+Joiner joiner_of(const Token& token) {
+  const std::string proof = proof_of(token);
+  Joiner joiner = 0;
+  std::from_chars(proof.data(), proof.data() + k_joiner_bits / 4, joiner, 16);
+  return joiner;
+}
+
+}  // namespace klock

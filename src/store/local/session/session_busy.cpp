@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: MIT
+// The part of a session that tells who is in its way.
+#include "store/local/session/local_session.hpp"
+
+#include <algorithm>
+
+namespace klock {
+namespace {
+
+void name_reserved_slot(const LockFile& file, Busy& busy) {
+  const std::vector<Reservation> reserved = reserved_seats(file);
+  if (reserved.empty()) return;
+  busy.holder = to_holder(reserved.front().record, reserved.front().until);
+  busy.cooldown =
+      std::none_of(reserved.begin(), reserved.end(), [](const auto& one) { return one.record.detached; });
+}
+
+}  // namespace
+
+Result<Busy> LocalSession::describe_busy(LockFile& file) {
+  Busy busy;
+  KLOCK_TRY(kind, file.hold_kind());
+  if (kind == ByteLock::exclusive) {
+    if (const auto record = read_hold(file)) busy.holder = to_holder(record);
+  } else if (const auto reserved = reservation(file, claim_.mode)) {
+    busy.holder = to_holder(reserved->record, reserved->until);
+    busy.cooldown = !kind && !reserved->record.detached;
+    busy.look_again = reserved->until;
+  }
+  KLOCK_TRY(kept, kept_seats(file));
+  if (kind != ByteLock::exclusive && !kept.empty()) {
+    busy.cooldown = false;
+    if (const auto record = read_hold(file, kept.front())) busy.holder = to_holder(record);
+  }
+  if (!busy.holder && claim_.mode == Mode::slots) name_reserved_slot(file, busy);
+  if (!busy.holder) name_other_user(busy);
+  const Ticket mine = place_.ticket.value_or(LockFile::k_ticket_limit);
+  KLOCK_TRY(before, file.tickets_before(mine));
+  KLOCK_TRY(holder, file.holder_ticket());
+  busy.ahead = before.size();
+  if (holder && std::binary_search(before.begin(), before.end(), *holder)) --busy.ahead;
+  place_.ahead = before.size();
+  place_.behind_holder = place_.ahead > 0 && busy.ahead == 0;
+  if (place_.file) post_lookout(before);
+  return busy;
+}
+
+}  // namespace klock

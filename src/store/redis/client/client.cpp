@@ -1,0 +1,444 @@
+// SPDX-License-Identifier: MIT
+#include "store/redis/client/client.hpp"
+
+#include "store/redis/client/note_keeper.hpp"
+#include "store/redis/schema/keys.hpp"
+#include "store/redis/wire/hang_up.hpp"
+
+#include <algorithm>
+#include <array>
+
+namespace klock::redis {
+namespace {
+
+// How many of the common keys are sent. First all; after each refusal we drop more: the statistics, the log,
+// the index.
+constexpr std::array<std::size_t, 4> k_common_counts{5, 2, 1, 0};
+constexpr int k_most_redirections = 8;
+constexpr Duration k_short_try = std::chrono::milliseconds(500);
+constexpr Duration k_longest_silence = std::chrono::seconds(1);
+
+tl::unexpected<Fault> unexpected_reply() {
+  return fault(Cause::final, ErrorKind::protocol, "unexpected reply from the server");
+}
+
+// The script's reply: as it came, or out of the transaction that it ran in.
+Io<Reply> script_reply(Received&& received) {
+  Reply& reply = received.reply;
+  if (received.asked != Asked::exec || reply.is_error()) return std::move(reply);
+  if (reply.items.size() != 2 || !is_push(reply.items[1], "subscribe")) return unexpected_reply();
+  return std::move(reply.items[0]);
+}
+
+// Whether the fault of one reply fails the whole pipeline. Otherwise that command alone may be sent
+// elsewhere.
+bool concerns_all(Cause cause, std::size_t commands) {
+  return cause == Cause::later || cause == Cause::moved ||
+         (commands == 1 && (cause == Cause::ask || cause == Cause::not_master));
+}
+
+// If so, the connection is kept with its reply outstanding: a later release must arrive after the request.
+bool may_have_run(Cause cause) {
+  return cause == Cause::interrupted || cause == Cause::timeout || cause == Cause::login;
+}
+
+// When to stop waiting for an answer that may be lost, with time left to do without it.
+Instant end_of_silence(Instant deadline) {
+  const Instant now = BootClock::now();
+  return now + std::min(k_longest_silence, (deadline - now) / 2);
+}
+
+}  // namespace
+
+Client::Client(const Site& site, std::string_view key, std::string channel,
+               std::optional<StandingCheck> check)
+    : site_(site),
+      route_(make_route(site, key)),
+      channel_(std::move(channel)),
+      probe_key_(LockKeys(key, {}).requests),
+      standing_(std::move(check)) {}
+Client::~Client() = default;
+
+// After an answer that names another server: whether to ask there at once. A redirection loop means that the
+// servers do not agree yet, which is temporary.
+bool Client::redirect(Fault& fault, int& redirections) {
+  if (!route_->redirect(fault)) return false;
+  drop();
+  if (++redirections < k_most_redirections) return true;
+  redirections = 0;
+  fault = {
+      Cause::later,
+      {ErrorKind::not_ready, "the servers of the Cluster do not agree on which of them is in charge", ""}};
+  return false;
+}
+
+// The server is examined only once: callers try again many times, and the cause stays the same.
+void Client::explain_closed(Error& error, Instant deadline, Interrupt interrupt) {
+  const auto* const url = std::get_if<RedisUrl>(&site_);
+  if (url != nullptr && std::exchange(may_examine_hang_up_, false))
+    hang_up_ = explain_hang_up(*url, deadline, interrupt);
+  if (hang_up_) error = *hang_up_;
+}
+
+// Retries as long as the server says to try later, or another one may be in charge.
+template <class Ask>
+auto Client::patiently(const Ask& ask, bool wait_for_split, Instant deadline, Interrupt interrupt)
+    -> decltype(ask(deadline)) {
+  Backoff pauses = store_pauses();
+  int redirections = 0;
+  std::optional<Error> refusal;
+  sent_again_ = false;
+  for (;;) {
+    const Instant now = BootClock::now();
+    auto answer = ask(deadline == k_never ? deadline : now + route_->patience(deadline - now));
+    if (answer) {
+      may_examine_hang_up_ = false;
+      hang_up_.reset();
+      return answer;
+    }
+    if (redirect(answer.error(), redirections)) continue;
+    const Cause cause = answer.error().cause;
+    // If the last try timed out only because it had little time, report the earlier refusal.
+    Error& error = answer.error().error;
+    if (refusal && cause == Cause::timeout && deadline - now < k_short_try) error = *refusal;
+    refusal = error.kind == ErrorKind::not_ready ? std::optional(error) : std::nullopt;
+    const bool is_silent = cause == Cause::timeout && owes_reply();
+    if (BootClock::now() + (is_silent ? Duration::zero() : pauses.pause()) >= deadline) return answer;
+    if (!is_silent && route_->look_up_unreached(deadline, interrupt)) continue;
+    if (cause != Cause::later && !(cause == Cause::split && wait_for_split)) {
+      if (route_->leads_elsewhere(answer.error(), deadline, interrupt)) {
+        drop();
+        sent_again_ = true;
+      } else if (is_silent) {
+        begun_ = Io<void>();  // it may still answer: what was sent must not be overtaken by a repetition
+        continue;
+      } else {
+        if (cause == Cause::closed) explain_closed(error, deadline, interrupt);
+        return answer;
+      }
+    }
+    if (!sleep_until(std::min(deadline, BootClock::now() + pauses.next()), interrupt))
+      return interrupted_fault();
+  }
+}
+
+void Client::drop() {
+  connection_.reset();
+}
+
+void Client::drop_begun() {
+  begun_.reset();
+  drop();
+}
+
+Io<void> Client::ensure_connection(bool with_probe, Instant deadline, Interrupt interrupt) {
+  if (owes_reply()) drop();
+  if (connection_ != nullptr && route_->is_current(deadline, interrupt)) return {};
+  drop();
+  KLOCK_TRY(connection, route_->open(deadline, interrupt));
+  connection_ = std::move(connection);
+  if (standing_) connection_->check_standing(*standing_, with_probe ? probe_key_ : std::string_view());
+  return {};
+}
+
+// If the common keys are in another slot, the lock's key is sent in their place; see scripts/common.lua.
+void Client::add_script(Request& out, Asked asked, const ScriptCall& call, bool with_text) const {
+  std::vector<std::string_view> keys = call.keys;
+  if (!keys.empty() && !call.common_keys.empty() && route_->splits_keys())
+    keys.push_back(keys.front());
+  else
+    keys.insert(keys.end(), call.common_keys.begin(),
+                call.common_keys.begin() + static_cast<std::ptrdiff_t>(std::min(
+                                               call.common_keys.size(), k_common_counts.at(left_out_))));
+  const std::string count = std::to_string(keys.size());
+  std::vector<std::string_view> words{with_text ? "EVAL" : "EVALSHA",
+                                      with_text ? call.script.text : call.script.sha, count};
+  words.insert(words.end(), keys.begin(), keys.end());
+  words.insert(words.end(), call.arguments.begin(), call.arguments.end());
+  out.add(asked, words);
+}
+
+Io<void> Client::send(const ScriptCall& call, Tried tried, Instant deadline, Interrupt interrupt) {
+  KLOCK_CHECK(ensure_connection(false, deadline, interrupt));
+  Request out;
+  if (subscribed()) out.add(Asked::unsubscribe, {"UNSUBSCRIBE"});
+  if (call.probe) connection_->add_probe(out, probe_key_);
+  if (call.subscribe && can_listen_ && !tried.no_transaction) {
+    out.add(Asked::multi, {"MULTI"});
+    add_script(out, Asked::queued_script, call, with_text_);
+    out.add(Asked::queued_subscribe, {"SUBSCRIBE", channel_});
+    out.add(Asked::exec, {"EXEC"});
+  } else {
+    add_script(out, Asked::command, call, with_text_);
+  }
+  sent_at_ = BootClock::now();
+  // This connection may break at its first answer, like the last one.
+  if (call.must_run && !was_refused_)
+    out.anyway_at = tried.new_connection ? sent_at_ : end_of_silence(deadline);
+  return write_whole(out, deadline, interrupt);
+}
+
+// After a partial write the connection is unusable.
+template <class Commands>
+Io<void> Client::write_whole(const Commands& out, Instant deadline, Interrupt interrupt) {
+  auto sent = connection_->write(out, deadline, interrupt);
+  if (!sent) drop();
+  was_refused_ = !sent && !may_pass(sent.error().error.kind);
+  return sent;
+}
+
+// The script's own answer, without the notes for another server.
+Io<Reply> Client::answer_of(const ScriptCall& call, Reply&& reply) {
+  if (reply.is_error()) return tl::unexpected<Fault>(fault_of(reply.text));
+  if (call.keys.empty() || call.common_keys.empty() || !route_->splits_keys()) return std::move(reply);
+  if (reply.items.size() != 2) return unexpected_reply();
+  if (!reply.items[0].text.empty()) {
+    if (!note_keeper_) note_keeper_ = std::make_unique<NoteKeeper>(site_, call.common_keys);
+    note_keeper_->keep(std::move(reply.items[0].text));
+  }
+  if (reply.items[1].is_error()) return tl::unexpected<Fault>(fault_of(reply.items[1].text));
+  return std::move(reply.items[1]);
+}
+
+// The last reply to a request, or its first error, which tells why the rest fails. What was published
+// meanwhile is passed over: the script's answer is newer.
+Io<Received> Client::receive(Instant deadline, Interrupt interrupt) {
+  for (;;) {
+    Io<Received> received = connection_->receive(deadline, interrupt);
+    if (received && received->asked == Asked::command && connection_->next_owed() == Asked::repetition) {
+      // Read both, so that no reply is outstanding. Use the answer of the first one that ran.
+      Io<Received> second = connection_->receive(deadline, interrupt);
+      return received->reply.is_error() ? std::move(second) : std::move(received);
+    }
+    if (!received || received->reply.is_error() || !owes_reply()) return received;
+  }
+}
+
+// The text goes over the same connection, so that it cannot overtake the first try.
+Io<Received> Client::receive_or_repeat(const ScriptCall& call, Instant deadline, Interrupt interrupt) {
+  if (!call.must_run || with_text_) return receive(deadline, interrupt);
+  Io<Received> received = receive(end_of_silence(deadline), interrupt);
+  if (received || received.error().cause != Cause::timeout) return received;
+  Request out;
+  add_script(out, Asked::repetition, call, true);
+  KLOCK_CHECK(write_whole(out, deadline, interrupt));
+  return receive(deadline, interrupt);
+}
+
+// Whether the transaction was refused while the script by itself may well run. Then send() does without.
+bool Client::gives_up_transaction(const Received& received, Tried& tried) {
+  const auto& [asked, reply] = received;
+  if (asked == Asked::exec) {
+    const Reply& subscription = reply.at(1);
+    if (reply.is_error() && forbids(reply.text, "exec")) can_listen_ = false;
+    if (subscription.is_error() && forbids(subscription.text)) can_listen_ = false;
+    return !can_listen_;
+  }
+  const bool for_listening = asked == Asked::multi || asked == Asked::queued_subscribe;
+  if (!for_listening && asked != Asked::queued_script) return false;
+  // Dragonfly and some proxies do not allow all of this in a transaction, each in its own words.
+  if (is_strange(fault_of(reply.text)) || (for_listening && forbids(reply.text))) can_listen_ = false;
+  if (reply.text.starts_with("OOM")) tried.no_transaction = true;  // a full server queues nothing
+  return !can_listen_ || tried.no_transaction;
+}
+
+// Adapts the next try to the fault. False: nothing can be done about this fault. Each change is made at most
+// once.
+bool Client::adapt(const Fault& fault, Tried& tried) {
+  switch (fault.cause) {
+    case Cause::closed:
+      return !std::exchange(tried.new_connection, true);
+    case Cause::no_script:
+      return !std::exchange(tried.text, true);
+    case Cause::no_permission:
+      if (left_out_ + 1 == k_common_counts.size()) return false;
+      ++left_out_;
+      return true;
+    default:
+      return false;
+  }
+}
+
+Io<Reply> Client::exchange(const ScriptCall& call, Instant deadline, Interrupt interrupt) {
+  for (Tried tried;;) {
+    Io<void> sent = begun_ ? *std::exchange(begun_, std::nullopt) : send(call, tried, deadline, interrupt);
+    Io<Received> received = sent.and_then([&] { return receive_or_repeat(call, deadline, interrupt); });
+    if (received && gives_up_transaction(*received, tried)) {
+      drop();
+      continue;
+    }
+    Io<Reply> reply = std::move(received).and_then(script_reply);
+    if (reply) reply = answer_of(call, *std::move(reply));
+    if (reply) {
+      with_text_ = false;
+      return reply;
+    }
+    const Cause cause = reply.error().cause;
+    if (cause == Cause::no_script || cause == Cause::closed || cause == Cause::timeout) with_text_ = true;
+    if (cause == Cause::no_scripting) no_scripts_ = reply.error().error;
+    if (!may_have_run(cause) && cause != Cause::no_script) drop();
+    if (!adapt(reply.error(), tried)) return reply;
+    // A refused script has done nothing, but after a broken connection it may have run.
+    if (cause == Cause::closed) sent_again_ = true;
+  }
+}
+
+Io<Reply> Client::call(const ScriptCall& call, Instant deadline, Interrupt interrupt) {
+  auto answer = patiently([&](Instant until) { return exchange(call, until, interrupt); }, call.patient,
+                          deadline, interrupt);
+  if (note_keeper_) note_keeper_->write();
+  return answer;
+}
+
+void Client::begin(const ScriptCall& call, Instant deadline, Interrupt interrupt) {
+  begun_ = send(call, Tried{}, deadline, interrupt);
+}
+
+Io<Reply> Client::call_in_order(ScriptCall call, Instant deadline, Interrupt interrupt) {
+  begun_.reset();
+  call.must_run = true;
+  may_examine_hang_up_ = false;  // a release needs its time for further tries
+  if (has_one_try_ || deadline - BootClock::now() < k_short_try) with_text_ = true;
+  if (!owes_reply()) return this->call(call, deadline, interrupt);
+  // The script must run even if we exit before any answer comes. So send its text, whatever the state of the
+  // login and the subscription.
+  connection_->forget_login();
+  Request out;
+  out.add(Asked::unsubscribe, {"UNSUBSCRIBE"});
+  add_script(out, Asked::command, call, true);
+  sent_at_ = BootClock::now();
+  Io<void> sent = write_whole(out, deadline, interrupt);
+  Io<Reply> reply = sent.and_then([&] { return connection_->read_last(deadline, interrupt); });
+  if (reply) reply = answer_of(call, *std::move(reply));
+  drop();
+  with_text_ = !reply;
+  if (!reply && reply.error().cause == Cause::no_scripting) no_scripts_ = reply.error().error;
+  if (!reply && route_->redirect(reply.error())) return this->call(call, deadline, interrupt);
+  if (note_keeper_) note_keeper_->write();
+  return reply;
+}
+
+Io<std::vector<Reply>> Client::exchange(const Pipeline& commands, Instant deadline, Interrupt interrupt) {
+  begun_.reset();
+  KLOCK_CHECK(ensure_connection(true, deadline, interrupt));
+  return ask_here(commands, deadline, interrupt);
+}
+
+Io<std::vector<Reply>> Client::ask_here(const Pipeline& commands, Instant deadline, Interrupt interrupt) {
+  sent_at_ = BootClock::now();
+  KLOCK_CHECK(write_whole(commands, deadline, interrupt));
+  std::vector<Reply> replies;
+  replies.reserve(commands.count());
+  while (replies.size() < commands.count()) {
+    Io<Reply> read = connection_->read(deadline, interrupt);
+    if (!read && read.error().cause == Cause::not_master) drop();  // only a new connection is checked again
+    KLOCK_TRY(reply, std::move(read));
+    if (reply.is_error()) {
+      if (Fault meaning = fault_of(reply.text); concerns_all(meaning.cause, commands.count())) {
+        // The next attempt looks up the server again, but a release may have to follow the outstanding
+        // requests.
+        if (!owes_reply()) drop();
+        return tl::unexpected<Fault>(std::move(meaning));
+      }
+    }
+    replies.push_back(std::move(reply));
+  }
+  return replies;
+}
+
+Io<std::vector<Reply>> Client::commands(const Pipeline& commands, Instant deadline, Interrupt interrupt) {
+  return patiently([&](Instant until) { return exchange(commands, until, interrupt); }, true, deadline,
+                   interrupt);
+}
+
+Io<Reply> Client::command(const std::vector<std::string_view>& words, Instant deadline, Interrupt interrupt) {
+  Pipeline out;
+  out.add(words);
+  KLOCK_TRY(replies, commands(out, deadline, interrupt));
+  if (replies[0].is_error()) return tl::unexpected<Fault>(fault_of(replies[0].text));
+  return std::move(replies[0]);
+}
+
+// Reads the outstanding replies. A broken connection has none.
+Io<void> Client::finish_owed(Instant deadline, Interrupt interrupt) {
+  Io<Reply> last = connection_->read_last(deadline, interrupt);
+  if (last) return {};
+  if (!may_have_run(last.error().cause)) drop();
+  return tl::unexpected<Fault>(std::move(last).error());
+}
+
+Io<std::vector<Reply>> Client::transact(const std::vector<std::string_view>& watched, const Pipeline& look,
+                                        const Act& act, bool in_order, Instant deadline,
+                                        Interrupt interrupt) {
+  // A WATCH left over from an earlier call costs one more round at most.
+  Pipeline first;
+  std::vector<std::string_view> watch{"WATCH"};
+  watch.insert(watch.end(), watched.begin(), watched.end());
+  first.add(watch);
+  first.add(look);
+  const auto ask = [&](Instant until) -> Io<std::vector<Reply>> {
+    for (;;) {
+      if (in_order && owes_reply()) KLOCK_CHECK(finish_owed(until, interrupt));
+      KLOCK_TRY(seen, exchange(first, until, interrupt));
+      if (seen[0].is_error()) return tl::unexpected<Fault>(fault_of(seen[0].text));
+      seen.erase(seen.begin());
+      const Pipeline writes = act(seen);
+      if (writes.count() == 0) return std::vector<Reply>();
+      Pipeline transaction;
+      transaction.add({"MULTI"});
+      transaction.add(writes);
+      transaction.add({"EXEC"});
+      // It must use the connection that sent the WATCH.
+      KLOCK_TRY(answers, ask_here(transaction, until, interrupt));
+      for (const Reply& answer : answers)
+        if (answer.is_error()) return tl::unexpected<Fault>(fault_of(answer.text));
+      Reply& executed = answers.back();
+      if (executed.type == Reply::Type::nil) continue;
+      if (executed.items.size() != writes.count()) return unexpected_reply();
+      for (const Reply& answer : executed.items)
+        if (answer.is_error()) return tl::unexpected<Fault>(fault_of(answer.text));
+      return std::move(executed.items);
+    }
+  };
+  return patiently(ask, true, deadline, interrupt);
+}
+
+Io<std::int64_t> Client::await_replicas(std::size_t count, std::chrono::milliseconds limit, Instant deadline,
+                                        Interrupt interrupt) {
+  if (!connected()) return fault(Cause::closed, ErrorKind::unreachable, "the connection was lost");
+  Request out;
+  if (subscribed()) out.add(Asked::unsubscribe, {"UNSUBSCRIBE"});
+  out.add(Asked::command, {"WAIT", std::to_string(count), std::to_string(limit.count())});
+  KLOCK_CHECK(write_whole(out, deadline, interrupt));
+  KLOCK_TRY(received, receive(deadline, interrupt));
+  if (received.reply.is_error()) return tl::unexpected<Fault>(fault_of(received.reply.text));
+  return received.reply.integer;
+}
+
+Io<void> Client::subscribe(Instant deadline, Interrupt interrupt) {
+  Request out;
+  out.add(Asked::subscribe, {"SUBSCRIBE", channel_});
+  return write_whole(out, deadline, interrupt);
+}
+
+Io<std::string> Client::next_message(Instant until, Interrupt interrupt) {
+  for (;;) {
+    Io<Received> received = connection_->receive(until, interrupt);
+    if (!received) {
+      const Cause cause = received.error().cause;
+      const bool harmless = cause == Cause::timeout || cause == Cause::interrupted;
+      if (!harmless) drop();
+      return tl::unexpected<Fault>(std::move(received).error());
+    }
+    auto& [asked, reply] = *received;
+    if (is_push(reply, "message")) return std::move(reply.items[2].text);
+    if (asked != Asked::subscribe) continue;
+    if (subscribed()) return std::string();
+    can_listen_ = can_listen_ && !forbids(reply.text);
+    Fault meaning = fault_of(reply.text);
+    if (meaning.cause != Cause::no_permission) drop();
+    return tl::unexpected<Fault>(std::move(meaning));
+  }
+}
+
+}  // namespace klock::redis

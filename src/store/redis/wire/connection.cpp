@@ -1,0 +1,245 @@
+// SPDX-License-Identifier: MIT
+#include "store/redis/wire/connection.hpp"
+
+#include "net/dial.hpp"
+#include "net/tls_stream.hpp"
+#include "store/redis/wire/standing.hpp"
+#include "util/text/number.hpp"
+
+#include <algorithm>
+#include <array>
+
+namespace klock::redis {
+namespace {
+
+constexpr std::string_view k_http = "HTTP/";
+constexpr std::string_view k_tls_alert = "\x15\x03";
+
+// Recognises a server that is not Redis by the start of its answer. Some web servers send HTML without
+// headers.
+std::optional<Error> other_protocol(std::string_view start) {
+  if (start.starts_with(k_tls_alert)) return wants_tls(ErrorKind::protocol);
+  if (!start.starts_with(k_http) && !start.starts_with("<!") && !start.starts_with("<html"))
+    return std::nullopt;
+  return Error{ErrorKind::protocol, "the server does not speak the Redis protocol but HTTP",
+               "give the host and port of Redis (usually 6379)"};
+}
+
+bool is_login(Asked asked) {
+  return asked >= Asked::auth;
+}
+
+bool starts_subscription(Asked asked, const Reply& reply) {
+  if (asked == Asked::exec) return is_push(reply.at(1), "subscribe");
+  // If MULTI is refused, the commands run at once instead of being queued.
+  return (asked == Asked::subscribe || asked == Asked::queued_subscribe) && is_push(reply, "subscribe");
+}
+
+// Everything that can be wrong in the configuration is found before there is any traffic.
+Io<std::unique_ptr<Stream>> open_stream(const RedisUrl& url, Instant deadline, Interrupt interrupt) {
+  Result<TlsContext> context;
+  if (url.tls) context = tls_context(*url.tls);
+  if (!context) return tl::unexpected<Fault>(Fault{Cause::final, std::move(context).error()});
+  KLOCK_TRY(socket, dial(url, deadline, interrupt));
+  auto plain = std::make_unique<SocketStream>(std::move(socket));
+  if (!url.tls) return plain;
+  const std::string& name = url.tls->server_name.empty() ? url.host : url.tls->server_name;
+  return open_tls(*context, std::move(plain), name, deadline, interrupt);
+}
+
+}  // namespace
+
+bool is_push(const Reply& reply, std::string_view kind) {
+  return reply.type == Reply::Type::array && reply.items.size() == 3 && reply.text_at(0) == kind;
+}
+
+std::string describe_endpoint(const RedisUrl& url) {
+  const bool brackets = url.host.find(':') != std::string::npos;
+  return (brackets ? "[" + url.host + "]" : url.host) + ":" + std::to_string(url.port);
+}
+
+bool is_same(const RedisUrl& a, const RedisUrl& b) {
+  return a.host == b.host && a.port == b.port;
+}
+
+std::optional<std::uint16_t> port_of(std::string_view text) {
+  const auto port = to_number<std::uint16_t>(text);
+  if (port == 0) return std::nullopt;
+  return port;
+}
+
+Instant silent_until(const RedisUrl& server, Instant deadline) {
+  const auto patience = std::chrono::milliseconds(server.tls ? 600 : 300);
+  return std::min<Instant>(deadline, BootClock::now() + patience);
+}
+
+Io<std::unique_ptr<Connection>> Connection::open(const RedisUrl& url, Login login, Instant deadline,
+                                                 Interrupt interrupt) {
+  KLOCK_TRY(stream, open_stream(url, deadline, interrupt));
+  std::unique_ptr<Connection> connection(new Connection(std::move(stream), login));
+  connection->plain_tcp_ = !url.tls && url.socket_path.empty();
+  connection->login_advice_ = url.login_advice;
+  Pipeline credentials;
+  // A user without a password may not need one. Without AUTH we would act as the default user.
+  const bool logs_in = !url.password.empty() || !url.user.empty();
+  if (logs_in && url.user.empty()) credentials.add({"AUTH", url.password.reveal()});
+  if (logs_in && !url.user.empty()) credentials.add({"AUTH", url.user, url.password.reveal()});
+  if (url.database != 0) credentials.add({"SELECT", std::to_string(url.database)});
+  connection->credentials_ = credentials.bytes();
+  std::deque<Asked>& owed = connection->owed_;
+  if (logs_in) owed.push_back(Asked::auth);
+  if (url.database != 0) owed.push_back(Asked::select);
+  Pipeline words;
+  if (login == Login::member) {
+    // Every server outside a Cluster refuses ASKING; its effect ends with the next command. HELLO gives the
+    // same fact to a user who may not send ASKING.
+    words.add({"ASKING"});
+    owed.push_back(Asked::member);
+    words.add({"HELLO", "2", "SETNAME", "klock"});
+  } else {
+    words.add({"CLIENT", "SETNAME", "klock"});
+  }
+  owed.push_back(Asked::set_name);
+  if (login == Login::master) {
+    words.add({"ROLE"});
+    owed.push_back(Asked::role);
+  } else if (login == Login::asking) {
+    words.add({"ASKING"});
+    owed.push_back(Asked::member);
+  }
+  connection->login_ = words.bytes();
+  return connection;
+}
+
+void Connection::check_standing(const StandingCheck& check, std::string_view probe_key) {
+  if (kind_ == Login::asking) return;  // nothing may come between ASKING and the request
+  on_doubt_ = check.on_doubt;
+  Pipeline words;
+  if (kind_ != Login::member && !check.in_cluster) {
+    // HELLO needs no right. INFO tells more, and Redis 5 has it too.
+    words.add({"HELLO", "2"});
+    words.add({"INFO", "REPLICATION"});
+  }
+  words.add({"CLUSTER", "INFO"});
+  if (!probe_key.empty()) words.add(probe_of(probe_key));
+  login_ += words.bytes();
+  owed_.insert(owed_.end(), words.count(), Asked::standing);
+}
+
+void Connection::add_probe(Request& out, std::string_view key) const {
+  out.add(Asked::probe, probe_of(key));
+  if (kind_ == Login::asking) out.add(Asked::member, {"ASKING"});  // it holds for one command
+}
+
+Io<void> Connection::hear_standing(const Reply& reply) {
+  if (hello_field(reply, "mode") == "sentinel")
+    return tl::unexpected<Fault>(Fault{Cause::login, sentinel_as_server()});
+  redirects_ |= hello_field(reply, "mode") == "cluster";
+  const auto doubt = doubt_about(reply, redirects_);
+  if (!doubt) return {};
+  if (!on_doubt_) return tl::unexpected<Fault>(Fault{Cause::not_master, *doubt});
+  on_doubt_(*doubt);
+  return {};
+}
+
+Io<void> Connection::write(const Request& request, Instant deadline, Interrupt interrupt) {
+  for (const Asked asked : request.asked) owed_.push_back(asked);
+  return write_after_login(request.commands, request.anyway_at, deadline, interrupt);
+}
+
+Io<void> Connection::write(const Pipeline& commands, Instant deadline, Interrupt interrupt) {
+  for (std::size_t i = 0; i < commands.count(); ++i) owed_.push_back(Asked::command);
+  return write_after_login(commands, k_never, deadline, interrupt);
+}
+
+Io<void> Connection::write_after_login(const Pipeline& commands, Instant anyway_at, Instant deadline,
+                                       Interrupt interrupt) {
+  if (!credentials_.empty() && BootClock::now() < anyway_at) {
+    KLOCK_CHECK(stream_->write(std::exchange(credentials_, {}), deadline, interrupt));
+    while (next_owed() == Asked::auth || next_owed() == Asked::select) {
+      auto step = read_login_step(std::min(anyway_at, deadline), interrupt);
+      if (!step && step.error().cause == Cause::timeout && anyway_at < deadline) break;
+      if (!step) return step;
+    }
+  }
+  if (login_.empty()) return stream_->write(commands.bytes(), deadline, interrupt);
+  const std::string bytes = std::exchange(credentials_, {}) + std::exchange(login_, {}) + commands.bytes();
+  return stream_->write(bytes, deadline, interrupt);
+}
+
+Io<Received> Connection::receive(Instant deadline, Interrupt interrupt) {
+  while (is_login(next_owed())) KLOCK_CHECK(read_login_step(deadline, interrupt));
+  return read_and_match(deadline, interrupt);
+}
+
+Io<Reply> Connection::read(Instant deadline, Interrupt interrupt) {
+  KLOCK_TRY(received, receive(deadline, interrupt));
+  return std::move(received.reply);
+}
+
+Io<Reply> Connection::read_last(Instant deadline, Interrupt interrupt) {
+  for (;;) {
+    Io<Reply> reply = read(deadline, interrupt);
+    if (!reply || !owes_reply()) return reply;
+  }
+}
+
+void Connection::forget_login() {
+  std::replace_if(owed_.begin(), owed_.end(), is_login, Asked::command);
+}
+
+Io<Received> Connection::read_and_match(Instant deadline, Interrupt interrupt) {
+  KLOCK_TRY(reply, read_reply(deadline, interrupt));
+  // Without a subscription, what looks like a message is a list that begins with that word.
+  if (owed_.empty() || (subscribed_ && is_push(reply, "message")))
+    return Received{Asked::nothing, std::move(reply)};
+  const Asked asked = owed_.front();
+  owed_.pop_front();
+  if (starts_subscription(asked, reply)) subscribed_ = true;
+  if (asked == Asked::unsubscribe && !reply.is_error()) subscribed_ = false;
+  return Received{asked, std::move(reply)};
+}
+
+Io<void> Connection::read_login_step(Instant deadline, Interrupt interrupt) {
+  KLOCK_TRY(received, read_and_match(deadline, interrupt));
+  const auto& [step, reply] = received;
+  if (step == Asked::standing) return hear_standing(reply);
+  if (step == Asked::probe && !doubt_about(reply, redirects_)) return {};
+  if (step == Asked::role && !reply.is_error() && reply.text_at(0) != "master")
+    return fault(Cause::later, ErrorKind::not_ready, "the server is not a master",
+                 "is a failover in progress?");
+  if (kind_ == Login::member && hello_field(reply, "mode") == "standalone")
+    return fault(Cause::login, ErrorKind::config, "it is no Redis Cluster", "use redis:// with it");
+  if (!reply.is_error()) return {};
+  Fault meaning = step == Asked::auth ? login_fault_of(reply.text) : fault_of(reply.text);
+  const bool is_wrong = reply.text.starts_with("WRONGPASS") || reply.text.starts_with("ERR invalid password");
+  if (is_wrong && !login_advice_.empty()) meaning.error.hint = login_advice_;
+  if (step != Asked::set_name && step != Asked::role && meaning.cause == Cause::final)
+    meaning.cause = Cause::login;
+  if (step == Asked::member && meaning.cause == Cause::no_permission) return {};
+  // A server that refuses just the name is fine. But it may hang up after this answer: a refusal that it
+  // gives to everything (NOAUTH, DENIED, too many clients) must not be lost.
+  const bool name_alone = meaning.cause == Cause::no_permission ||
+                          meaning.error.kind == ErrorKind::protocol || reply.text.starts_with("ERR unknown");
+  // If the server does not report its role, trust the Sentinels.
+  if ((step == Asked::set_name || step == Asked::role) && name_alone) return {};
+  return tl::unexpected<Fault>(meaning);
+}
+
+Io<Reply> Connection::read_reply(Instant deadline, Interrupt interrupt) {
+  std::array<char, 16 * 1024> buffer;
+  for (;;) {
+    auto reply = reader_.next();
+    if (!reply)
+      return tl::unexpected<Fault>(Fault{Cause::final, other_protocol(first_bytes_).value_or(reply.error())});
+    if (reply->has_value()) return std::move(**reply);
+    auto size = stream_->read(buffer, deadline, interrupt);
+    if (!size && size.error().cause == Cause::closed && plain_tcp_ && first_bytes_.empty())
+      size.error().error.hint = "is it restarting, did a proxy hang up, or does it need TLS (rediss://)?";
+    if (!size) return tl::unexpected<Fault>(std::move(size).error());
+    first_bytes_.append(buffer.data(), std::min(*size, k_http.size() - first_bytes_.size()));
+    reader_.feed(buffer.data(), *size);
+  }
+}
+
+}  // namespace klock::redis

@@ -99,7 +99,7 @@ Result<int> stop_signal(const Settings& settings) {
 }
 
 std::string who_am_i() {
-  const Person self = describe_self({}, {});
+  const ProcessInfo self = describe_self({}, {});
   return self.user + "@" + self.host;
 }
 

@@ -3,7 +3,7 @@
 
 #include "proc/procfs.hpp"
 #include "supervise/program.hpp"
-#include "supervise/reach.hpp"
+#include "supervise/signal_permission.hpp"
 #include "supervise/signals.hpp"
 #include "util/small_file.hpp"
 
@@ -51,11 +51,11 @@ Warning warn_of_process(pid_t pid) {
       how_to_reach()};
 }
 
-Warning warn_of_refusal(const Refusal& refusal) {
+Warning warn_of_denied_signal(const SignalDenied& refusal) {
   const std::string what = "SIG" + signal_name(refusal.signal) + " to " + name_process(refusal.pid) +
                            " was refused (not permitted), as it runs as another user";
   const std::string by_hand = "sudo kill -" + signal_name(refusal.signal) + " " + std::to_string(refusal.pid);
-  if (refusal.of == Refusal::Of::forwarding) return {what, "send it yourself: " + by_hand};
+  if (refusal.of == SignalDenied::Of::forwarding) return {what, "send it yourself: " + by_hand};
   return {"cannot stop the command: " + what,
           "klock waits until it ends; end it with '" + by_hand + "', and next time " + how_to_reach()};
 }

@@ -22,7 +22,7 @@ std::optional<Warning> warn_of_program(const std::string& program,
                                        const std::optional<std::string>& shell_command);
 // Once such a process has been seen.
 Warning warn_of_process(pid_t pid);
-Warning warn_of_refusal(const Refusal& refusal);
+Warning warn_of_denied_signal(const SignalDenied& refusal);
 
 // In the guard, once klock is dead and the command is not: renews the leases while this object lives.
 class GuardsRenewal {

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "app/context.hpp"
-#include "lease/acquirer.hpp"
+#include "lease/wait_loop.hpp"
 #include "supervise/signals.hpp"
 
 #include <string>

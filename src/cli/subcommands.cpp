@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "cli/subcommands.hpp"
 
-#include "app/nesting/recall.hpp"
+#include "app/nesting/inherited_store.hpp"
 #include "cli/requests.hpp"
 #include "config/values/value_forms.hpp"
 #include "output/message.hpp"
@@ -237,7 +237,7 @@ constexpr std::string_view k_completion_notes = R"(For example, in ~/.bashrc: so
 template <auto make_request, auto command>
 Result<int> perform(const ParsedWords& words) {
   KLOCK_TRY(request, make_request(words));
-  if constexpr (requires { recall_hold(request); }) recall_hold(request);
+  if constexpr (requires { inherit_store(request); }) inherit_store(request);
   return command(request);
 }
 

@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: MIT
-#include "app/acquire/outage.hpp"
+#include "app/acquire/fallback.hpp"
 #include "app/acquire/overdue.hpp"
-#include "app/compat/old_spelling.hpp"
+#include "app/compat/legacy_keys.hpp"
 #include "app/make_claim.hpp"
 #include "app/nesting/hold_advice.hpp"
 #include "app/nesting/hold_places.hpp"
-#include "app/nesting/own_hold.hpp"
+#include "app/nesting/self_deadlock.hpp"
 #include "app/script/calling_shell.hpp"
-#include "app/script/output_reader.hpp"
 #include "app/script/script_keeper.hpp"
+#include "app/script/stdout_consumer.hpp"
+#include "app/wait_progress.hpp"
 #include "app/waiting.hpp"
-#include "app/waiting_line.hpp"
 #include "commands/commands.hpp"
-#include "holder/ancestors.hpp"
+#include "holder/hold_environment.hpp"
 #include "holder/identity.hpp"
 #include "output/human_time.hpp"
 #include "output/stdout.hpp"
@@ -48,19 +48,23 @@ bool has_room(const LockState& state, const Claim& claim) {
 class ShellAcquisition {
  public:
   ShellAcquisition(const AcquireRequest& request, const Context& context, SignalReader& signals,
-                   const OtherProcess& shell)
-      : request_(request), settings_(context.settings), signals_(signals), shell_(shell), outage_(context) {}
+                   const ProcessHandle& shell)
+      : request_(request),
+        settings_(context.settings),
+        signals_(signals),
+        shell_(shell),
+        fallback_policy_(context) {}
 
   Result<Interruption> run() {
     KLOCK_CHECK(prepare());
     InterruptSet interrupts;
     KLOCK_CHECK(interrupts.add(signals_.fd()));
     KLOCK_CHECK(interrupts.add(shell_.fd()));
-    KLOCK_TRY(acquisition,
-              outage_.acquire_or_fall_back({claim_}, [&] { return acquire(interrupts.interrupt()); }));
+    KLOCK_TRY(acquisition, fallback_policy_.acquire_or_fall_back(
+                               {claim_}, [&] { return acquire(interrupts.interrupt()); }));
     const auto* lease = std::get_if<Lease>(&acquisition);
     if (lease == nullptr) return not_acquired(acquisition);
-    if (outage_.is_locked()) explain("acquired, fence " + std::to_string(lease->fence));
+    if (fallback_policy_.is_locked()) explain("acquired, fence " + std::to_string(lease->fence));
     tell_flaws(context(), request_.name, *lease);
     if (shell_.has_ended()) {
       release(*lease);
@@ -97,32 +101,32 @@ class ShellAcquisition {
     return context().store->accepts(claim_);
   }
 
-  Result<Acquisition> acquire(Interrupt interrupt) {
+  Result<AcquireResult> acquire(Interrupt interrupt) {
     const Instant begun = BootClock::now();
     WaitPolicy policy = wait_policy(settings_, begun);
-    outage_.observe(policy);
+    fallback_policy_.observe(policy);
     policy.is_own = [this](const Busy& busy) {
       return without_token_.is_in_the_way(context(), claim_, busy);
     };
     policy.is_overdue = [&](Busy& busy) { return overdue_.check(context(), claim_, busy, interrupt); };
-    WaitingLine line(context().say, request_.name, context().store->describe(), begun);
+    WaitProgress line(context().say, request_.name, context().store->describe(), begun);
     const WaitObserver observer = [&](const Busy& busy) { return std::min(line(busy), shell_.look()); };
     for (;;) {
-      KLOCK_TRY(end, await_old_lock(*context().store, claim_, policy, interrupt, observer));
+      KLOCK_TRY(end, await_legacy_lock(*context().store, claim_, policy, interrupt, observer));
       if (end) return *std::move(end);
       KLOCK_TRY(acquisition, take(policy, interrupt, observer));
       const auto* lease = std::get_if<Lease>(&acquisition);
       if (lease == nullptr) return acquisition;
-      auto in_the_way = is_old_lock_in_the_way(
+      auto in_the_way = is_legacy_lock_in_the_way(
           *context().store, claim_, std::min(lease->deadline, store_deadline(settings_)), interrupt);
       if (in_the_way && !*in_the_way) return acquisition;
-      session_->explain_end(EventKind::gave_up, k_old_lock_first);
+      session_->explain_end(EventKind::gave_up, k_legacy_lock_first);
       release(*lease);
       KLOCK_CHECK(in_the_way);
     }
   }
 
-  Result<Acquisition> take(const WaitPolicy& policy, Interrupt interrupt, const WaitObserver& observer) {
+  Result<AcquireResult> take(const WaitPolicy& policy, Interrupt interrupt, const WaitObserver& observer) {
     session_ = context().store->session(claim_);
     const std::vector<Token> ours = ancestor_tokens();
     if (policy.wait && !ours.empty()) {
@@ -136,7 +140,7 @@ class ShellAcquisition {
 
   int busy_status() const { return settings_.conflict_exit_code.value; }
 
-  Interruption not_acquired(const Acquisition& acquisition) {
+  Interruption not_acquired(const AcquireResult& acquisition) {
     if (const auto* busy = std::get_if<Busy>(&acquisition)) {
       if (own_) {
         context().say.tell(about(request_.name, "this shell or its caller holds it already",
@@ -155,10 +159,10 @@ class ShellAcquisition {
   }
 
   Result<Interruption> hand_over(const Lease& lease) {
-    std::unique_ptr<ReturnWatch> watch;  // the keeper's, not ours
-    auto keeper = ScriptKeeper::start(
-        {context(), request_.name, *session_, lease, claim_.token.id(), [&] { watch = watch_return(); }},
-        shell_, signal_);
+    std::unique_ptr<RecoveryProbe> watch;  // the keeper's, not ours
+    auto keeper = ScriptKeeper::start({context(), request_.name, *session_, lease, claim_.token.id(),
+                                       [&] { watch = probe_for_recovery(); }},
+                                      shell_, signal_);
     if (!keeper) {
       release(lease);
       return tl::unexpected(std::move(keeper).error());
@@ -170,9 +174,9 @@ class ShellAcquisition {
   }
 
   // A keeper without a lock exits once the store is back.
-  std::unique_ptr<ReturnWatch> watch_return() {
-    return outage_.watch_return([this] {
-      if (!outage_.is_locked()) kill(getpid(), SIGTERM);
+  std::unique_ptr<RecoveryProbe> probe_for_recovery() {
+    return fallback_policy_.probe_for_recovery([this] {
+      if (!fallback_policy_.is_locked()) kill(getpid(), SIGTERM);
     });
   }
 
@@ -186,19 +190,19 @@ class ShellAcquisition {
   }
 
   Status tell_shell(const Lease& lease) {
-    outage_.tell_fallback();
+    fallback_policy_.tell_fallback();
     std::string text;
     for (const auto& [name, value] :
-         variables_with_place(request_, settings_, {claim_}, outage_.fallback(), lease.fence))
+         variables_with_place(request_, settings_, {claim_}, fallback_policy_.fallback(), lease.fence))
       text += shell_export(name, value, request_.shell);
     // A KLOCK_UNTIL left over from an earlier lease would be wrong for this hold.
-    const bool ends = claim_.detached && outage_.is_locked();
+    const bool ends = claim_.detached && fallback_policy_.is_locked();
     text += ends ? shell_export("KLOCK_UNTIL", std::to_string(end_of(lease)), request_.shell)
                  : shell_unset("KLOCK_UNTIL", request_.shell);
     text += owner_check();
     auto told = write_stdout(text);
     if (told)
-      outage_.note_fallback();
+      fallback_policy_.note_fallback();
     else
       told.error().hint = "the lock is released again";
     return told;
@@ -208,13 +212,13 @@ class ShellAcquisition {
   // message
   // contains the token: it must not end up in a log file.
   void tell_person(const Lease& lease) const {
-    if (!outage_.is_locked() || isatty(STDOUT_FILENO) == 0 || isatty(STDERR_FILENO) == 0) return;
+    if (!fallback_policy_.is_locked() || isatty(STDOUT_FILENO) == 0 || isatty(STDERR_FILENO) == 0) return;
     if (find_output_reader(ancestor_processes()).is_piped) return;  // the terminal of `su --pty`
     const auto command = [&](const char* subcommand) {
       return suggest_command(subcommand, context(), request_.flags, request_.name, request_.key);
     };
     tell("held until " + describe_end_of(lease),
-         "to release it: KLOCK_TOKEN=" + token_text({claim_.token, outage_.fallback()}) + " " +
+         "to release it: KLOCK_TOKEN=" + token_text({claim_.token, fallback_policy_.fallback()}) + " " +
              command("release"));
     if (request_.maintenance) return;
     const char* const usual = request_.shell == Shell::fish
@@ -259,27 +263,27 @@ class ShellAcquisition {
     context().say.explain(about(request_.name, what, context().store->describe(), {}));
   }
 
-  const Context& context() const { return outage_.context(); }
+  const Context& context() const { return fallback_policy_.context(); }
 
   const AcquireRequest& request_;
   const Settings& settings_;
   SignalReader& signals_;
-  const OtherProcess& shell_;
-  Outage outage_;
+  const ProcessHandle& shell_;
+  FallbackPolicy fallback_policy_;
   int signal_ = SIGTERM;
   Claim claim_;
   std::unique_ptr<LockSession> session_;
   bool own_ = false;  // held by this shell itself, as its token shows
   Overdue overdue_;
-  OwnHold without_token_{OwnHold::Purpose::acquire, Interrupt{signals_.fd()}};
+  SelfDeadlockCheck without_token_{SelfDeadlockCheck::Purpose::acquire, Interrupt{signals_.fd()}};
 };
 
 // The process that owns the hold. A hold without a keeper needs no owner, so then it is no error if the shell
 // cannot be found.
-Result<OtherProcess> find_shell(const AcquireRequest& request) {
-  if (request.pid) return OtherProcess::open(*request.pid);
+Result<ProcessHandle> find_shell(const AcquireRequest& request) {
+  if (request.pid) return ProcessHandle::open(*request.pid);
   auto shell = calling_shell();
-  return shell || is_kept(request) ? std::move(shell) : OtherProcess::open(getpid());
+  return shell || is_kept(request) ? std::move(shell) : ProcessHandle::open(getpid());
 }
 
 Interruption acquire_for_shell(const AcquireRequest& request) {

@@ -3,7 +3,7 @@
 #include "commands/commands.hpp"
 #include "config/exposed_passwords.hpp"
 #include "config/values/duration.hpp"
-#include "holder/hold_mark.hpp"
+#include "holder/hold_label.hpp"
 #include "lease/lease_times.hpp"
 #include "output/findings.hpp"
 #include "output/stdout.hpp"
@@ -85,7 +85,7 @@ void add_system_findings(const LockStore& store, std::vector<Finding>& findings)
     lacks(Severity::danger,
           std::string("cannot start a thread: ") + std::strerror(code) + ": no lease can be renewed",
           k_thread_hint);
-  if (!mark_hold("doctor"))
+  if (!label_hold("doctor"))
     lacks(Severity::warning, "no memfd_create(2): klock acquire cannot start a keeper", "allow it");
   if (!is_our_proc())
     findings.push_back({Severity::warning, "processes",

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: MIT
-#include "app/acquire/outage.hpp"
+#include "app/acquire/fallback.hpp"
 #include "app/acquire/overdue.hpp"
 #include "app/flock/flock_keeper.hpp"
 #include "app/make_claim.hpp"
-#include "app/nesting/own_hold.hpp"
+#include "app/nesting/self_deadlock.hpp"
 #include "app/run/plan.hpp"
+#include "app/wait_progress.hpp"
 #include "app/waiting.hpp"
-#include "app/waiting_line.hpp"
 #include "commands/run.hpp"
 #include "holder/identity.hpp"
 #include "proc/process_kind.hpp"
@@ -95,7 +95,7 @@ class Flock {
 
   Result<Interruption> lock() {
     KLOCK_TRY(signal, stop_signal(context_.settings));
-    FlockLine line(request_, context_, file_, signal);
+    FlockInvocation line(request_, context_, file_, signal);
     KLOCK_TRY(busy, line.lock_file());
     if (busy) return Interruption{*busy};
     if (!line.needs_store()) {
@@ -104,14 +104,14 @@ class Flock {
     }
     KLOCK_TRY(signals, SignalReader::open());
     if (ready_) return acquire_and_keep(line, signals);
-    const Verdict verdict = run_flock_line(line, context_, signals);
+    const RunOutcome verdict = run_flock_command(line, context_, signals);
     const int status = verdict.report.exit_status;
     const bool not_run =
         verdict.report.outcome == "error" && (status == k_exit_not_found || status == k_exit_cannot_execute);
     return Interruption{not_run ? k_exit_unavailable : status, verdict.die_of};
   }
 
-  Result<Claim> claim_for_shell(const FlockLine& line) const {
+  Result<Claim> claim_for_shell(const FlockInvocation& line) const {
     KLOCK_TRY(claim, make_claim(line.store_request(), context_.settings));
     claim.reclaim = context_.settings.on_gone.value == OnGone::reclaim;
     claim.ancestors = ancestor_tokens();
@@ -122,11 +122,11 @@ class Flock {
   }
 
   // In the keeper. Returns only if there is no hold to keep.
-  Result<Interruption> acquire_and_keep(FlockLine& line, SignalReader& signals) {
+  Result<Interruption> acquire_and_keep(FlockInvocation& line, SignalReader& signals) {
     KLOCK_TRY(claim, claim_for_shell(line));
     const Interrupt interrupt{signals.fd()};
-    Outage outage(context_, !context_.store->has_leases());
-    OwnHold own(OwnHold::Purpose::flock, interrupt);
+    FallbackPolicy outage(context_, !context_.store->has_leases());
+    SelfDeadlockCheck own(SelfDeadlockCheck::Purpose::flock, interrupt);
     Overdue overdue;
     HeldLock hold{claim.lock.name, nullptr, {}};
     const auto take = [&] {
@@ -136,7 +136,7 @@ class Flock {
       policy.is_overdue = [&](Busy& busy) { return overdue.check(context, claim, busy, interrupt); };
       outage.observe(policy);
       line.fit(policy);
-      WaitingLine waiting(context.say, hold.name, context.store->describe(), BootClock::now());
+      WaitProgress waiting(context.say, hold.name, context.store->describe(), BootClock::now());
       hold.session = context.store->session(claim);
       return acquire(*hold.session, policy, interrupt, std::ref(waiting));
     };

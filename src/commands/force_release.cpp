@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: MIT
-#include "app/await_stop.hpp"
-#include "app/compat/old_spelling.hpp"
+#include "app/compat/legacy_keys.hpp"
 #include "app/context.hpp"
 #include "app/lookup/flock_state.hpp"
-#include "app/lookup/listed_name.hpp"
+#include "app/lookup/resolve_name.hpp"
+#include "app/stop_wait.hpp"
 #include "commands/commands.hpp"
 #include "holder/identity.hpp"
 #include "util/exit_status.hpp"
@@ -24,7 +24,7 @@ class ForcedRelease {
         context_(context),
         store_(*context.store),
         lock_(std::move(lock)),
-        order_{who_am_i(), request.reason} {}
+        stop_request_{who_am_i(), request.reason} {}
 
   // Asks all holders first and then waits, so that -w limits the total time.
   Result<int> run() {
@@ -39,7 +39,7 @@ class ForcedRelease {
       if (request_.now || request_.stale) {
         KLOCK_CHECK(remove(holder));
       } else {
-        KLOCK_TRY(answer, store_.ask_stop(lock_, holder, order_, store_deadline(context_.settings)));
+        KLOCK_TRY(answer, store_.ask_stop(lock_, holder, stop_request_, store_deadline(context_.settings)));
         if (answer == Eviction::done)
           asked.push_back(holder);
         else
@@ -49,7 +49,7 @@ class ForcedRelease {
     const auto tell_of = [this](const Holder& holder, const std::string& what, const std::string& hint) {
       tell(of(holder) + what, hint);
     };
-    KLOCK_TRY(in_time, await_stop({context_, lock_, order_, tell_of}, std::move(asked), seen_at_));
+    KLOCK_TRY(in_time, await_stop({context_, lock_, stop_request_, tell_of}, std::move(asked), seen_at_));
     return in_time ? worst_ : k_exit_busy;
   }
 
@@ -63,14 +63,14 @@ class ForcedRelease {
     if (states.size() > 1 && !request_.id)
       no("an older klock holds it too, under the exact spelling that you typed",
          "repeat this command to end that hold");
-    if (state.lock.key == lock_.old_key) lock_ = old_lock(lock_);
+    if (state.lock.key == lock_.legacy_key) lock_ = legacy_lock(lock_);
     return std::move(state);
   }
 
   Result<LockState> choose_lock() {
     KLOCK_TRY(state, choose_spelling());
     if (request_.key || state.occupancy != Occupancy::free) return state;
-    KLOCK_TRY(others, namesakes_of(context_, lock_, store_deadline(context_.settings), Interrupt{}));
+    KLOCK_TRY(others, locks_listed_as(context_, lock_, store_deadline(context_.settings), Interrupt{}));
     if (others.empty()) return state;
     KLOCK_TRY(other, only_one_of(others));
     lock_ = std::move(other);
@@ -137,7 +137,7 @@ class ForcedRelease {
   static bool is_process(const Holder& holder) { return holder.who.pid > 0; }
 
   Status remove(const Holder& holder) {
-    const auto removed = store_.remove(lock_, holder, order_, store_deadline(context_.settings));
+    const auto removed = store_.remove(lock_, holder, stop_request_, store_deadline(context_.settings));
     if (!removed && removed.error().kind == ErrorKind::system) {
       // If one holder cannot be removed, still remove the others.
       tell(of(holder) + removed.error().what, removed.error().hint);
@@ -218,7 +218,7 @@ class ForcedRelease {
   const Context& context_;
   LockStore& store_;
   LockName lock_;
-  const StopRequest order_;
+  const StopRequest stop_request_;
   std::vector<Holder> holders_;
   Instant seen_at_{};     // the holders were read after this time
   bool several_ = false;  // there is more than one holder

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 // What scripts do with a hold that they have the token of: renew, check, release.
-#include "app/acquire/outage.hpp"
-#include "app/compat/old_spelling.hpp"
+#include "app/acquire/fallback.hpp"
+#include "app/compat/legacy_keys.hpp"
 #include "app/context.hpp"
 #include "app/nesting/hold_advice.hpp"
 #include "app/nesting/tokens.hpp"
@@ -20,13 +20,13 @@ namespace {
 
 using std::chrono::milliseconds;
 
-std::string ordered(const StopRequest& order) {
-  return "a stop was requested " + describe_order(order);
+std::string ordered(const StopRequest& stop_request) {
+  return "a stop was requested " + describe_stop_request(stop_request);
 }
 
-std::string removed_by(const std::optional<StopRequest>& order) {
-  if (!order || order->released) return {};
-  return ", removed " + describe_order(*order);
+std::string removed_by(const std::optional<StopRequest>& stop_request) {
+  if (!stop_request || stop_request->released) return {};
+  return ", removed " + describe_stop_request(*stop_request);
 }
 
 // Why a renewal or confirmation says that the hold has ended.
@@ -124,9 +124,9 @@ class Holding {
   bool release_through_keeper(const Renewal& renewal) const {
     const auto* held = std::get_if<Renewed>(&renewal);
     if (held == nullptr || !held->stop || held->stop->released) return false;
-    const std::vector<OtherProcess> keepers = end_keepers(known_.token.id());
+    const std::vector<ProcessHandle> keepers = end_keepers(known_.token.id());
     if (keepers.empty()) return false;
-    const OtherProcess& keeper = keepers.front();
+    const ProcessHandle& keeper = keepers.front();
     const Instant limit = store_deadline(context_.settings) + context_.settings.kill_after.value;
     while (!keeper.has_ended() && BootClock::now() < limit)
       wait_ready(keeper.fd(), POLLIN, std::min(limit, keeper.look()), {});
@@ -183,10 +183,10 @@ Result<KnownToken> choose(const Context& context, Stores& stores, Claim claim,
 
 // Whether one of the tokens holds the lock under its old spelling. Store errors are reported by the next
 // step.
-bool holds_old_lock(const Context& context, Stores& stores, Claim claim,
-                    const std::vector<KnownToken>& tokens) {
-  if (claim.lock.old_key.empty()) return false;
-  claim.lock = old_lock(claim.lock);
+bool holds_legacy_lock(const Context& context, Stores& stores, Claim claim,
+                       const std::vector<KnownToken>& tokens) {
+  if (claim.lock.legacy_key.empty()) return false;
+  claim.lock = legacy_lock(claim.lock);
   const auto known = choose(context, stores, claim, tokens);
   if (!known) return false;
   claim.token = known->token;
@@ -216,7 +216,7 @@ Result<int> deal(const HoldingRequest& request, const Context& context, Result<i
   claim.who = describe_self("klock", {});
   claim.by_token = true;
   Stores stores(context);
-  if (holds_old_lock(context, stores, claim, tokens)) claim.lock = old_lock(claim.lock);
+  if (holds_legacy_lock(context, stores, claim, tokens)) claim.lock = legacy_lock(claim.lock);
   KLOCK_TRY(known, choose(context, stores, claim, tokens));
   claim.token = known.token;
   return (Holding(request, context, stores.of(known.fallback), known, std::move(claim)).*what)();

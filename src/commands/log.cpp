@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "app/context.hpp"
-#include "app/doubt.hpp"
 #include "app/lookup/flock_state.hpp"
+#include "app/stale_reads.hpp"
 #include "commands/commands.hpp"
 #include "lease/name_pattern.hpp"
 #include "output/event_text.hpp"
@@ -124,7 +124,7 @@ class Log {
 int log(const LogRequest& request) {
   const auto context = open_context(request.flags, "log");
   if (!context) return report_failure(request.flags, {}, context.error());
-  show_despite_doubt(*context, {});
+  allow_stale_reads(*context, {});
   if (const auto shown = Log(request, *context).show(); !shown)
     return report_failure(context->say, {}, context->store->describe(), shown.error());
   return k_exit_ok;

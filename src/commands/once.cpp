@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: MIT
-#include "app/compat/old_spelling.hpp"
+#include "app/compat/legacy_keys.hpp"
 #include "app/context.hpp"
-#include "app/doubt.hpp"
 #include "app/make_claim.hpp"
+#include "app/stale_reads.hpp"
 #include "commands/commands.hpp"
 #include "output/escape.hpp"
 #include "output/state_text.hpp"
@@ -15,11 +15,11 @@ namespace {
 Result<std::optional<Marker>> find_marker(const Context& context, const LockName& lock, const Once& work) {
   KLOCK_TRY(marker, context.store->marker(lock, work.key, store_deadline(context.settings)));
   if (marker) return marker;
-  return old_marker(*context.store, lock, work, store_deadline(context.settings));
+  return legacy_marker(*context.store, lock, work, store_deadline(context.settings));
 }
 
 Result<int> show(const OnceRequest& request, const Context& context, const LockName& lock, const Once& work) {
-  show_despite_doubt(context, request.name);
+  allow_stale_reads(context, request.name);
   KLOCK_TRY(marker, find_marker(context, lock, work));
   if (request.json) {
     KLOCK_CHECK(write_stdout(marker_json(lock, context.store->describe(), request.once, marker)));
@@ -36,8 +36,9 @@ Result<int> act(const OnceRequest& request, const Context& context) {
   const Once work = make_once(request.once, request.key.has_value(), context.settings);
   if (request.what == OnceRequest::What::show) return show(request, context, lock, work);
   KLOCK_TRY(cleared, context.store->clear_marker(lock, work.key, store_deadline(context.settings)));
-  if (has_old_marker_place(lock, work)) {
-    KLOCK_TRY(old, context.store->clear_marker(old_lock(lock), work.typed, store_deadline(context.settings)));
+  if (has_legacy_marker_key(lock, work)) {
+    KLOCK_TRY(old,
+              context.store->clear_marker(legacy_lock(lock), work.typed, store_deadline(context.settings)));
     cleared = cleared || old;
   }
   if (!cleared) tell_nothing_found(context, request.name, request.once + " has no mark to clear");

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: MIT
 #pragma once
 
-#include "app/flock/flock_line.hpp"
-#include "app/run/verdict.hpp"
+#include "app/flock/flock_invocation.hpp"
+#include "app/run/run_outcome.hpp"
 
 namespace klock {
 
 // What run() does, for a line written for flock(1) whose file is locked. Failures have been reported.
-Verdict run_flock_line(FlockLine& line, const Context& context, SignalReader& signals);
+RunOutcome run_flock_command(FlockInvocation& line, const Context& context, SignalReader& signals);
 
 }  // namespace klock

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "app/context.hpp"
-#include "app/doubt.hpp"
+#include "app/stale_reads.hpp"
 #include "commands/commands.hpp"
 #include "lease/name_pattern.hpp"
 #include "output/statistics/statistics.hpp"
@@ -54,7 +54,7 @@ int stats(const StatsRequest& request) {
   const auto context = open_context(request.flags, "stats");
   if (!context) return report_failure(request.flags, {}, context.error());
   const std::string store = context->store->describe();
-  show_despite_doubt(*context, {});
+  allow_stale_reads(*context, {});
   auto groups = context->store->statistics(store_deadline(context->settings), {});
   if (!groups) return report_failure(context->say, {}, store, groups.error());
   const auto found = std::ranges::find(*groups, k_other_group, &GroupStatistics::group);

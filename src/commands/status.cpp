@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: MIT
-#include "app/compat/old_spelling.hpp"
+#include "app/compat/legacy_keys.hpp"
 #include "app/context.hpp"
-#include "app/doubt.hpp"
 #include "app/lookup/flock_state.hpp"
-#include "app/lookup/listed_name.hpp"
+#include "app/lookup/resolve_name.hpp"
+#include "app/stale_reads.hpp"
 #include "commands/commands.hpp"
 #include "output/escape.hpp"
 #include "output/state_text.hpp"
@@ -31,8 +31,8 @@ Result<std::vector<LockState>> look_at(const Context& context, const StatusReque
     KLOCK_TRY(found, inspect_spellings(*context.store, lock, store_deadline(context.settings), {}));
     if (!request.key && found.front().occupancy == Occupancy::free) {
       const Instant deadline = store_deadline(context.settings);
-      KLOCK_TRY(others, lists_once ? namesakes_of(context, lock, deadline, listed)
-                                   : namesakes_of(context, lock, deadline, Interrupt{}));
+      KLOCK_TRY(others, lists_once ? locks_listed_as(context, lock, deadline, listed)
+                                   : locks_listed_as(context, lock, deadline, Interrupt{}));
       if (!others.empty()) found = std::move(others);
     } else if (!request.key) {
       KLOCK_TRY(file, held_file_of(context, lock, store_deadline(context.settings), {}));
@@ -80,7 +80,7 @@ int status(const StatusRequest& request) {
   const std::string subject = request.names.size() == 1 ? request.names[0] : "status";
   const auto context = open_context(request.flags, "status");
   if (!context) return report_failure(request.flags, subject, context.error());
-  show_despite_doubt(*context, subject);
+  allow_stale_reads(*context, subject);
   const auto states = look_at(*context, request);
   if (!states) return report_failure(context->say, subject, context->store->describe(), states.error());
   const std::string where = context->store->describe();
@@ -97,7 +97,7 @@ int status(const StatusRequest& request) {
 int list(const ListRequest& request) {
   const auto context = open_context(request.flags, "list");
   if (!context) return report_failure(request.flags, "list", context.error());
-  show_despite_doubt(*context, "list");
+  allow_stale_reads(*context, "list");
   auto states = list_matching(*context, request.pattern);
   const std::string where = context->store->describe();
   if (!states) return report_failure(context->say, "list", where, states.error());

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: MIT
-#include "app/compat/old_spelling.hpp"
+#include "app/compat/legacy_keys.hpp"
 #include "app/lookup/flock_state.hpp"
-#include "app/lookup/listed_name.hpp"
-#include "app/nesting/own_hold.hpp"
+#include "app/lookup/resolve_name.hpp"
+#include "app/nesting/self_deadlock.hpp"
+#include "app/wait_progress.hpp"
 #include "app/waiting.hpp"
-#include "app/waiting_line.hpp"
 #include "commands/commands.hpp"
 #include "util/backoff.hpp"
 #include "util/exit_status.hpp"
@@ -68,7 +68,7 @@ class FreedomWatch {
     const Interrupt interrupt{signals_.fd()};
     KLOCK_TRY(states, inspect_spellings(*context_.store, lock_, policy_.contact_deadline(), interrupt));
     if (exact_ || states.front().occupancy != Occupancy::free) return std::move(states.front());
-    KLOCK_TRY(others, namesakes_of(context_, lock_, store_deadline(settings_), interrupt));
+    KLOCK_TRY(others, locks_listed_as(context_, lock_, store_deadline(settings_), interrupt));
     for (LockState& other : others)
       if (other.occupancy != Occupancy::free) return std::move(other);
     return std::move(states.front());
@@ -106,8 +106,8 @@ class FreedomWatch {
   const Instant begun_ = BootClock::now();
   const Settings& settings_;
   const WaitPolicy policy_;
-  WaitingLine line_;
-  OwnHold own_{OwnHold::Purpose::wait, Interrupt{signals_.fd()}};
+  WaitProgress line_;
+  SelfDeadlockCheck own_{SelfDeadlockCheck::Purpose::wait, Interrupt{signals_.fd()}};
   Busy busy_;
   std::optional<Instant> seen_at_;
   std::optional<Error> away_;

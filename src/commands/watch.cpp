@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "app/context.hpp"
-#include "app/doubt.hpp"
+#include "app/stale_reads.hpp"
 #include "app/waiting.hpp"
 #include "commands/commands.hpp"
 #include "output/stdout.hpp"
@@ -38,7 +38,7 @@ class Watch {
   Watch(const WatchRequest& request, const Context& context, SignalReader& signals)
       : request_(request), context_(context), signals_(signals) {
     view_.sort = request.sort;
-    context.store->accept_doubt([this](const Error& doubt) { doubt_ = doubt.what; });
+    context.store->allow_stale_reads([this](const Error& doubt) { doubt_ = doubt.what; });
   }
 
   // Returns when a key or a signal ends it. The terminal is given back when this object goes.
@@ -175,7 +175,7 @@ int watch_live(const WatchRequest& request) {
 int watch_once(const WatchRequest& request) {
   const auto context = open_context(request.flags, "watch");
   if (!context) return report_failure(request.flags, "watch", context.error());
-  show_despite_doubt(*context, "watch");
+  allow_stale_reads(*context, "watch");
   auto states = context->store->list(request.pattern, store_deadline(context->settings), {});
   if (!states) return report_failure(context->say, "watch", context->store->describe(), states.error());
   WatchView view;

@@ -29,7 +29,7 @@ bool sleeps_until_a_child_ends(const ProcessFacts& process) {
 bool only_waits_for(const ProcessFacts& parent, pid_t child) {
   const std::string before = activity_of(parent);
   return !before.empty() && sleeps_until_a_child_ends(parent) &&
-         Family().children_of(parent.pid) == std::vector{child} && activity_of(parent) == before;
+         ProcessTree().children_of(parent.pid) == std::vector{child} && activity_of(parent) == before;
 }
 
 }  // namespace

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "holder/holding_ancestor.hpp"
 
-#include "holder/hold_mark.hpp"
+#include "holder/hold_label.hpp"
 #include "holder/identity.hpp"
 #include "proc/procfs.hpp"
 
@@ -29,7 +29,8 @@ std::optional<HoldingAncestor> holding_shell(const ProcessFacts& shell, const Pr
     const auto keeper = facts_of(pid);
     if (!keeper || keeper->name != k_keeper_name || keeper->state == 'Z') continue;
     const bool in_time = child == nullptr || started_before(*keeper, *child);
-    if (marks_hold(pid, id)) return in_time ? std::optional(HoldingAncestor{shell, true, pid}) : std::nullopt;
+    if (has_hold_label(pid, id))
+      return in_time ? std::optional(HoldingAncestor{shell, true, pid}) : std::nullopt;
     // Another user's keeper does not show its mark, but it is as old as its hold.
     if (in_time && keeper->is_hidden() && started_before(shell, *keeper) &&
         std::chrono::abs(keeper->started - since) < k_age_error)

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "holder/identity.hpp"
 
-#include "holder/hold_mark.hpp"
+#include "holder/hold_label.hpp"
 #include "proc/procfs.hpp"
 #include "util/fd.hpp"
 #include "util/small_file.hpp"
@@ -69,17 +69,17 @@ std::string user_name(uid_t uid) {
   return login != nullptr && *login != '\0' ? login : "uid " + std::to_string(uid);
 }
 
-Person describe_self(std::string program, std::string message) {
+ProcessInfo describe_self(std::string program, std::string message) {
   message = shortened(message, k_longest_message);
-  return Person{user_name(geteuid()), host_name(),        getpid(),
-                std::move(program),   std::move(message), origin()};
+  return ProcessInfo{user_name(geteuid()), host_name(),        getpid(),
+                     std::move(program),   std::move(message), origin()};
 }
 
-bool is_from_here(const Person& who) {
+bool is_from_here(const ProcessInfo& who) {
   return who.pid > 0 && !who.origin.empty() && who.origin == origin();
 }
 
-bool provably_dead(const Person& who, const std::string& name, std::string_view token_id) {
+bool provably_dead(const ProcessInfo& who, const std::string& name, std::string_view token_id) {
   if (!is_from_here(who)) return false;
   if (kill(who.pid, 0) == 0 || errno != ESRCH) return false;
   const std::vector<pid_t> processes = all_processes();
@@ -87,7 +87,7 @@ bool provably_dead(const Person& who, const std::string& name, std::string_view 
   if (std::find(processes.begin(), processes.end(), 1) == processes.end()) return false;
   for (const pid_t pid : processes) {
     if (pid == 1) continue;  // init is never a job, and often cannot be inspected
-    if (is_orphaned_guard(pid, name) || marks_hold(pid, token_id)) return false;
+    if (is_orphaned_guard(pid, name) || has_hold_label(pid, token_id)) return false;
     const Fd environment(open(in_proc(pid, "environ").c_str(), O_RDONLY | O_CLOEXEC));
     if (!environment && errno != ENOENT && errno != ESRCH) return false;
     if (is_under_hold(read_all(environment.get(), std::size_t{4} << 20), token_id)) return false;

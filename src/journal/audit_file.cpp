@@ -20,7 +20,7 @@ constexpr int k_notice = 5;
 constexpr int k_info = 6;
 constexpr mode_t k_mode = 0640;
 
-bool is_bad_news(EventKind kind) {
+bool is_problem(EventKind kind) {
   switch (kind) {
     case EventKind::forced:
     case EventKind::lost:
@@ -40,7 +40,7 @@ int send_to_syslog(const std::string& path, const Event& event, const std::strin
   address.sun_family = AF_UNIX;
   if (path.size() >= sizeof address.sun_path) return ENAMETOOLONG;
   std::memcpy(address.sun_path, path.c_str(), path.size());
-  const int priority = k_facility_daemon * 8 + (is_bad_news(event.kind) ? k_notice : k_info);
+  const int priority = k_facility_daemon * 8 + (is_problem(event.kind) ? k_notice : k_info);
   const std::string message =
       "<" + std::to_string(priority) + ">klock[" + std::to_string(getpid()) + "]: " + line;
   const auto* to = static_cast<const sockaddr*>(static_cast<const void*>(&address));

@@ -77,9 +77,9 @@ void RecordingSession::on_command_started() {
   inner_->on_command_started();
 }
 
-Result<Wake> RecordingSession::await_news(Instant until, Interrupt interrupt) {
+Result<Wake> RecordingSession::wait_for_change(Instant until, Interrupt interrupt) {
   tell_start();
-  return inner_->await_news(until, interrupt);
+  return inner_->wait_for_change(until, interrupt);
 }
 
 void RecordingSession::explain_end(EventKind kind, std::string reason) {
@@ -99,7 +99,7 @@ void RecordingSession::note_result() {
   if (result_ == RunResult::none || !(lease_ || is_guards_release())) return;
   Event counted = event(EventKind::acquired);
   counted.who.has_result = false;
-  counted.result = counted_result(result_, order_ ? EventKind::forced : EventKind::released);
+  counted.result = counted_result(result_, stop_request_ ? EventKind::forced : EventKind::released);
   counted.result_only = true;
   static_cast<void>(recorder_->note(counted));
 }
@@ -116,25 +116,25 @@ void RecordingSession::note_end(EventKind kind, Recorder::To to) {
   end.held = since(lease_->acquired_at);
   end.result = counted_result(result_, kind);
   end.reason = reason_;
-  if (order_ && kind == EventKind::forced) {
-    end.by = order_->by;
-    if (!order_->released) end.reason = order_->reason;
+  if (stop_request_ && kind == EventKind::forced) {
+    end.by = stop_request_->by;
+    if (!stop_request_->released) end.reason = stop_request_->reason;
   }
   lease_.reset();
   static_cast<void>(recorder_->note(end, to));
 }
 
 // A removal is already in the store's log: the remover wrote it.
-void RecordingSession::note_loss(std::optional<StopRequest> order, std::string reason) {
-  order_ = std::move(order);
+void RecordingSession::note_loss(std::optional<StopRequest> stop_request, std::string reason) {
+  stop_request_ = std::move(stop_request);
   reason_ = std::move(reason);
-  if (order_) return note_end(EventKind::forced, Recorder::To::audit_file);
+  if (stop_request_) return note_end(EventKind::forced, Recorder::To::audit_file);
   note_end(EventKind::lost);
 }
 
 void RecordingSession::note_renewal(const Renewal& renewal) {
   if (const auto* asked = std::get_if<Renewed>(&renewal); asked && asked->stop && !asked->stop->released)
-    order_ = asked->stop;
+    stop_request_ = asked->stop;
   if (!lease_) return;
   if (const auto* other = std::get_if<NotMine>(&renewal)) note_loss(other->removed, "somebody else holds it");
   if (const auto* gone = std::get_if<Gone>(&renewal))
@@ -207,17 +207,17 @@ std::optional<Holder> RecordingSession::joined_hold(Instant deadline, Interrupt 
 
 // The holder has left, and we were the last run that had joined its hold.
 void RecordingSession::note_end_of_joined(const Holder& hold) const {
-  if (order_ && hold.who.pid == 0) return;  // logged by the process that forced it
+  if (stop_request_ && hold.who.pid == 0) return;  // logged by the process that forced it
   Event end = event(EventKind::released);
   end.id = hold.id;
   end.fence = hold.fence;
   end.who = hold.who;
   end.held = hold.held;
   end.reason = "the last run that had joined it ended";
-  if (order_) {
+  if (stop_request_) {
     end.kind = EventKind::forced;
-    end.by = order_->by;
-    end.reason = order_->reason;
+    end.by = stop_request_->by;
+    end.reason = stop_request_->reason;
   }
   static_cast<void>(recorder_->note(end));
 }
@@ -231,8 +231,8 @@ void RecordingSession::note_release(Released released, bool unattended, Instant 
   }
   // A hold of the kernel's is over before the guard gets here, so the next holder may have taken its record.
   const bool ended_with_main = is_guards_release() && command_started_ && !recorder_->store().notes_events();
-  if (released != Released::done && !ended_with_main) return note_loss(order_, reason_);
-  if (lease_) return note_end(order_ ? EventKind::forced : EventKind::released);
+  if (released != Released::done && !ended_with_main) return note_loss(stop_request_, reason_);
+  if (lease_) return note_end(stop_request_ ? EventKind::forced : EventKind::released);
   // Read the log only for a hold that has ended: with many killed waiters, reading would delay the live ones.
   if (!unattended || (is_guards_release() && !lacks_end(deadline, interrupt))) return;
   Event end = event(EventKind::released);
@@ -249,7 +249,8 @@ Result<Released> RecordingSession::end_hold(Ending ending, Instant deadline, Int
   const auto joined = joined_hold(deadline, interrupt);
   ends_at_us_ = wall_us();
   KLOCK_TRY(released, (*inner_.*ending)(deadline, interrupt));
-  if (auto order = order_at_release(); order && !order->released) order_ = std::move(order);
+  if (auto stop_request = stop_at_release(); stop_request && !stop_request->released)
+    stop_request_ = std::move(stop_request);
   if (joined && !joined_hold(deadline, interrupt)) note_end_of_joined(*joined);
   note_release(released, unattended, deadline, interrupt);
   return released;
@@ -266,7 +267,7 @@ Result<Released> RecordingSession::complete(Instant deadline, Interrupt interrup
 void RecordingSession::note_lost(const std::string& reason) {
   inner_->note_lost(reason);
   reason_ = reason;
-  order_.reset();
+  stop_request_.reset();
   note_end(EventKind::lost);
 }
 

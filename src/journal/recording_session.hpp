@@ -17,7 +17,7 @@ class RecordingSession final : public LockSession {
 
   void begin(bool enqueue, Instant deadline, Interrupt interrupt) override;
   Result<Attempt> attempt(bool enqueue, Instant deadline, Interrupt interrupt) override;
-  Result<Wake> await_news(Instant until, Interrupt interrupt) override;
+  Result<Wake> wait_for_change(Instant until, Interrupt interrupt) override;
   void withdraw(Instant deadline) override;
   Result<Renewal> renew(Instant deadline, Interrupt interrupt) override;
   Result<Renewal> confirm(Instant deadline, Interrupt interrupt) override;
@@ -30,7 +30,7 @@ class RecordingSession final : public LockSession {
   void explain_end(EventKind kind, std::string reason) override;
   void set_result(RunResult result) override;
   void note_lost(const std::string& reason) override;
-  std::optional<StopRequest> order_at_release() const override { return inner_->order_at_release(); }
+  std::optional<StopRequest> stop_at_release() const override { return inner_->stop_at_release(); }
   std::vector<int> hold_fds() const override { return inner_->hold_fds(); }
 
  private:
@@ -44,7 +44,7 @@ class RecordingSession final : public LockSession {
   void note_result();
   void note_no_lock(EventKind kind);
   void note_renewal(const Renewal& renewal);
-  void note_loss(std::optional<StopRequest> order, std::string reason);
+  void note_loss(std::optional<StopRequest> stop_request, std::string reason);
   bool is_unattended(Instant deadline, Interrupt interrupt);
   bool is_guards_release() const;
   bool lacks_end(Instant deadline, Interrupt interrupt) const;
@@ -64,7 +64,7 @@ class RecordingSession final : public LockSession {
   std::string joined_id_;         // of the hold that we have joined
   std::int64_t ends_at_us_ = 0;   // the next hold may begin before we log this end; 0: not ended yet
   std::optional<Instant> since_;  // of a hold that is known by its token
-  std::optional<StopRequest> order_;
+  std::optional<StopRequest> stop_request_;
   EventKind end_kind_ = EventKind::gave_up;
   std::string reason_;
   RunResult result_ = RunResult::none;

@@ -19,8 +19,8 @@ class RecordingStore final : public LockStore {
   std::unique_ptr<LockSession> session(Claim claim) override {
     return std::make_unique<RecordingSession>(recorder_, with_group(std::move(claim)));
   }
-  void accept_doubt(const std::function<void(const Error&)>& on_doubt) override {
-    inner().accept_doubt(on_doubt);
+  void allow_stale_reads(const std::function<void(const Error&)>& on_stale_read) override {
+    inner().allow_stale_reads(on_stale_read);
   }
   Result<LockState> inspect(const LockName& lock, Instant deadline, Interrupt interrupt) override {
     return inner().inspect(lock, deadline, interrupt);

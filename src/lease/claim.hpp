@@ -22,7 +22,7 @@ std::string_view mode_name(Mode mode);
 
 // Describes a holder or waiter for display. Another host may have written any of it: it is untrusted, and
 // output/ escapes it before it reaches a terminal.
-struct Person {
+struct ProcessInfo {
   std::string user;
   std::string host;
   pid_t pid = 0;             // 0: unknown, or a hold that no process keeps (Claim::detached)
@@ -35,7 +35,7 @@ struct Person {
   bool has_result = false;  // a run whose failure is to be counted if somebody else finds or ends its hold
 };
 
-// Person::program of a hold of `acquire --for`.
+// ProcessInfo::program of a hold of `acquire --for`.
 inline constexpr char k_maintenance_program[] = "maintenance";
 
 // The secret that marks a hold as ours: made before the first byte is sent, so that a retry after a lost
@@ -80,7 +80,7 @@ struct Claim {
   std::size_t wait_replicas = 0;                // the acquisition counts only when so many replicas have it
   std::optional<Once> once = {};
   std::vector<Token> ancestors = {};  // tokens of the outer runs: we join their holds instead of waiting
-  Person who;
+  ProcessInfo who;
   std::string group = {};  // for the statistics; empty: derived from the name
 };
 

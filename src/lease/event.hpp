@@ -56,7 +56,7 @@ struct Event {
   std::size_t slots = 0;    // of Mode::slots; 0: unknown
   std::string id;           // see Token::id; the same in all events of one wait and its hold
   std::uint64_t fence = 0;  // 0: none, or unknown
-  Person who;               // the holder or waiter
+  ProcessInfo who;          // the holder or waiter
   std::optional<Milliseconds> waited = {};
   std::optional<Milliseconds> held = {};
   std::optional<Milliseconds> late = {};  // time since the last confirmation, or length of the outage

@@ -23,7 +23,7 @@ struct StopRequest {
 struct Holder {
   std::string id;           // see Token::id; for a foreign holder a digest of what it stored
   std::string fingerprint;  // opaque: LockStore::ask_stop and remove act only while it still matches
-  Person who;
+  ProcessInfo who;
   std::int64_t since_wall_ms = 0;          // 0: unknown
   std::optional<Milliseconds> held;        // by the store's clock
   std::optional<Milliseconds> expires_in;  // nullopt: no lease, or no expiry
@@ -48,7 +48,7 @@ struct Holder {
 };
 
 struct Waiter {
-  Person who;
+  ProcessInfo who;
   Mode mode = Mode::exclusive;
   std::optional<Milliseconds> waiting;
 };
@@ -82,7 +82,7 @@ struct LockState {
 // Records that once-only work was completed (Once).
 struct Marker {
   std::string key;
-  Person who;                              // completed it
+  ProcessInfo who;                         // completed it
   std::int64_t since_wall_ms = 0;          // 0: unknown
   std::optional<Milliseconds> expires_in;  // nullopt: unknown
 };

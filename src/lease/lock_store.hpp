@@ -74,7 +74,7 @@ struct Gone {
 using Renewal = std::variant<Renewed, NotMine, Gone, Interrupted>;
 
 enum class Released { done, not_mine, gone, interrupted };
-enum class Wake { news, timeout, interrupted };
+enum class Wake { changed, timeout, interrupted };
 
 // Acquires, holds and releases one claim in a store. Used by one thread at a time (the main thread, then the
 // renewal thread, then the main thread again). Every call returns by its deadline, and at once when the
@@ -99,7 +99,7 @@ class LockSession {
   virtual Result<Attempt> attempt(bool enqueue, Instant deadline, Interrupt interrupt) = 0;
 
   // Blocks until there may be news about our claim. Then a waiter calls attempt(), and a holder renew().
-  virtual Result<Wake> await_news(Instant until, Interrupt interrupt) = 0;
+  virtual Result<Wake> wait_for_change(Instant until, Interrupt interrupt) = 0;
 
   // Leaves the queue. Passes the lock on if it was granted to us meanwhile. Best effort.
   virtual void withdraw(Instant deadline) = 0;
@@ -146,13 +146,13 @@ class LockSession {
   }
 
   // Sets the result that the statistics count when the hold is released or lost; none at first. A success
-  // counts as a failure unless the hold is simply released. Only for a claim with Person::has_result, and not
-  // for a joined hold. Never blocks.
+  // counts as a failure unless the hold is simply released. Only for a claim with ProcessInfo::has_result,
+  // and not for a joined hold. Never blocks.
   virtual void set_result(RunResult /*result*/) {}
 
   // After a release: the order to stop or to remove the hold that was found in the same step. A short hold
   // may not have heard of it before.
-  virtual std::optional<StopRequest> order_at_release() const { return std::nullopt; }
+  virtual std::optional<StopRequest> stop_at_release() const { return std::nullopt; }
 
   // After a release: whether the hold goes on for the runs that have joined it; the last of them ends it.
   // Needed to log the end if the store does not (LockStore::notes_events()).
@@ -196,9 +196,9 @@ class LockStore {
 
   // Reading from a server that may be out of date, such as a replica, is normally an error (not_ready). After
   // this call such reads succeed, for callers that only display the answer. The reading call passes the
-  // reason to `on_doubt`, perhaps several times. Does not apply to sessions, nor to a store that decides by
-  // majority: there such a server has no vote.
-  virtual void accept_doubt(const std::function<void(const Error&)>& /*on_doubt*/) {}
+  // reason to `on_stale_read`, perhaps several times. Does not apply to sessions, nor to a store that decides
+  // by majority: there such a server has no vote.
+  virtual void allow_stale_reads(const std::function<void(const Error&)>& /*on_stale_read*/) {}
 
   virtual Result<LockState> inspect(const LockName& lock, Instant deadline, Interrupt interrupt) = 0;
 

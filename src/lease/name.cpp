@@ -90,9 +90,9 @@ Result<LockName> make_lock_name(const std::string& prefix, const std::string& na
   LockName lock{normal, key.value_or(prefix + normal)};
   if (normal != name) {
     lock.typed = name;
-    if (!key && check_exactly(name, {}) && check_key(prefix + name)) lock.old_key = prefix + name;
+    if (!key && check_exactly(name, {}) && check_key(prefix + name)) lock.legacy_key = prefix + name;
   }
-  if (!lock.old_key.empty() && !check_key(lock.key)) return LockName{name, lock.old_key};
+  if (!lock.legacy_key.empty() && !check_key(lock.key)) return LockName{name, lock.legacy_key};
   const bool in_prefix = prefix.find_first_of("{}") != std::string::npos;
   KLOCK_CHECK(check_key(lock.key, key ? "--key" : in_prefix ? "the prefix" : "a lock name"));
   return lock;

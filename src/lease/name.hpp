@@ -15,7 +15,7 @@ struct LockName {
   std::string key;
   // Both are empty unless the name was typed differently from its normal spelling.
   std::string typed = {};
-  std::string old_key = {};  // the key in a klock that does not normalise names; empty: the same key
+  std::string legacy_key = {};  // the key in a klock that does not normalise names; empty: the same key
 
   std::string file = {};  // when looking at a lock of `klock flock`: the real path that it stands for
 

@@ -98,7 +98,7 @@ void Renewer::report(RenewalEvent event) {
 bool Renewer::rest(Instant due) {
   const Interrupt interrupt{stop_requested_.get()};
   if (in_trouble_) return sleep_until(due, interrupt);
-  const auto wake = session_.await_news(due, interrupt);
+  const auto wake = session_.wait_for_change(due, interrupt);
   if (wake) return *wake != Wake::interrupted;
   // Perhaps the connection is gone: find out by renewing, but never in a tight loop.
   const Instant soon = std::min(due, BootClock::now() + k_after_error);

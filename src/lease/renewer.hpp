@@ -36,7 +36,7 @@ using RenewalEvent = std::variant<Trouble, Recovered, Reclaimed, Lost, StopAsked
 // The pause before we try again to start a thread.
 inline constexpr Duration k_start_again = std::chrono::milliseconds(100);
 
-// Keeps a lease alive from its own thread. Renews after renewal_interval() and waits in await_news() in
+// Keeps a lease alive from its own thread. Renews after renewal_interval() and waits in wait_for_change() in
 // between, so that an order to stop arrives at once. While it exists, nobody else may use the session. A
 // failed renewal is retried until the deadline. The hold is lost on NotMine, on Gone, and when the deadline
 // passes.

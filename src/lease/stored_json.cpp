@@ -56,7 +56,7 @@ Mode StoredJson::mode(const char* member) const {
   return Mode::exclusive;
 }
 
-Person StoredJson::person() const {
+ProcessInfo StoredJson::person() const {
   const std::int64_t pid = number("pid");
   return {text("user"),    text("host"),    std::in_range<pid_t>(pid) ? static_cast<pid_t>(pid) : 0,
           text("program"), text("message"), text("origin"),

@@ -29,7 +29,7 @@ class StoredJson {
   Mode mode(const char* member) const;  // exclusive if it is none of the others
 
   // Reads the members that have the names of Person's fields.
-  Person person() const;
+  ProcessInfo person() const;
 
  private:
   // Behind a pointer, as the library costs each room that includes it five seconds to compile.

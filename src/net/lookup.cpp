@@ -35,7 +35,7 @@ namespace {
 constexpr std::size_t k_longest_answer = 64UL * 1024;
 // A slower lookup leaves too little of the 300 ms that one of several servers gets.
 constexpr Duration k_slow_lookup = std::chrono::milliseconds(100);
-constexpr Duration k_lookup_turn = std::chrono::milliseconds(10);
+constexpr Duration k_lookup_time = std::chrono::milliseconds(10);
 constexpr Duration k_fresh_addresses = std::chrono::seconds(10);
 constexpr int k_no_such_host = 2;  // getent's status
 
@@ -232,7 +232,7 @@ bool look_up_slow_names(const std::vector<std::string>& hosts, Instant deadline,
   bool news = false;
   while (!pending.empty() && BootClock::now() < deadline) {
     Lookup& lookup = pending.front();
-    auto found = lookup.await(std::min(deadline, BootClock::now() + k_lookup_turn), interrupt);
+    auto found = lookup.await(std::min(deadline, BootClock::now() + k_lookup_time), interrupt);
     if (!found && found.error().cause == Cause::interrupted) break;
     if (!found && found.error().cause == Cause::timeout) {
       pending.splice(pending.end(), pending, pending.begin());

@@ -34,7 +34,7 @@ std::string event_text(const Event& event) {
   kind.resize(std::max(k_kind_width, kind.size()), ' ');
   std::string line = local_time(event.wall_ms()) + "  " + kind + "  " + escape_text(event.lock.name) + "  ";
   const bool known = !event.who.user.empty() || !event.who.host.empty() || event.who.pid > 0;
-  line += known ? describe_person(event.who) : "id " + escape_text(event.id, 64);
+  line += known ? describe_process(event.who) : "id " + escape_text(event.id, 64);
   if (event.mode == Mode::slots && event.slots != 0)
     line += ", " + std::to_string(event.slots) + " slots";
   else if (event.mode != Mode::exclusive)

@@ -68,7 +68,7 @@ std::string about(const std::string& name, const Error& error, const std::string
   return about(name, error.what, store, error.hint);
 }
 
-std::string describe_person(const Person& who) {
+std::string describe_process(const ProcessInfo& who) {
   std::string text = escape_text(who.user, 64);
   append_part(text, "@", escape_text(who.host, 255), "");
   if (who.user.empty() && !who.host.empty()) text = "someone@" + text;
@@ -82,14 +82,14 @@ std::string unrenewed_time_left(const Holder& holder) {
   return human_duration(*holder.expires_in) + " left";
 }
 
-std::string describe_order(const StopRequest& order) {
+std::string describe_stop_request(const StopRequest& order) {
   const std::string by = escape_text(order.by, 320);
   if (order.released) return "released by its token" + (by.empty() ? "" : ", by " + by);
   return "by " + by + (order.reason.empty() ? "" : ", reason: " + escape_text(order.reason));
 }
 
 std::string describe_release(const StopRequest& order) {
-  if (order.released) return "the lock was " + describe_order(order);
+  if (order.released) return "the lock was " + describe_stop_request(order);
   std::string text = (order.by.empty() ? "someone" : escape_text(order.by, 320)) + " forced the release";
   append_part(text, ", reason: ", escape_text(order.reason), "");
   return text;
@@ -105,7 +105,7 @@ std::string describe_holder(const Holder& holder) {
     if (!holder.what.empty()) text += " (" + escape_text(holder.what, 200) + ")";
     return text;
   }
-  std::string text = describe_person(holder.who);
+  std::string text = describe_process(holder.who);
   const std::string since = holder.since_wall_ms > 0 ? local_time(holder.since_wall_ms) : std::string();
   if (!since.empty()) text += " since " + since;
   if (holder.held)
@@ -121,7 +121,7 @@ std::string describe_unrenewed(const Holder& holder) {
 }
 
 std::string describe_marker(const Marker& marker) {
-  std::string text = "completed by " + describe_person(marker.who);
+  std::string text = "completed by " + describe_process(marker.who);
   const std::string since = marker.since_wall_ms > 0 ? local_time(marker.since_wall_ms) : std::string();
   append_part(text, " at ", since, "");
   if (marker.expires_in) text += ", kept for " + human_duration(*marker.expires_in) + " more";

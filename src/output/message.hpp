@@ -39,10 +39,10 @@ std::string describe_unrenewed(const Holder& holder);
 // "another client, probably redsync": of a foreign holder.
 std::string describe_client(const Holder& holder);
 // Who ended a hold, and why, escaped: "by ann@db1, reason: ...".
-std::string describe_order(const StopRequest& order);
+std::string describe_stop_request(const StopRequest& order);
 // The same as a sentence: "ann@db1 forced the release, reason: ...".
 std::string describe_release(const StopRequest& order);
-std::string describe_person(const Person& who);
+std::string describe_process(const ProcessInfo& who);
 // "completed by root@host pid 123 (import.sh) at 2026-11-29 17:53:00, kept for 29d23h more"
 std::string describe_marker(const Marker& marker);
 

@@ -59,7 +59,7 @@ std::string holder_lines(const Holder& holder, const LockState& state) {
 }
 
 std::string waiter_line(const Waiter& waiter, std::size_t place) {
-  std::string line = "  waiter " + std::to_string(place) + ": " + describe_person(waiter.who);
+  std::string line = "  waiter " + std::to_string(place) + ": " + describe_process(waiter.who);
   if (waiter.mode != Mode::exclusive) line += ", " + std::string(mode_name(waiter.mode));
   if (waiter.waiting) line += ", waiting " + human_duration(*waiter.waiting);
   if (!waiter.who.message.empty()) line += ": " + escape_text(waiter.who.message, 500);
@@ -86,7 +86,7 @@ Row list_row(const LockState& state) {
                                      [](const Holder& one) { return one.cooldown; });
   const Holder& first = runs == state.holders.end() ? state.holders.front() : *runs;
   if (state.occupancy == Occupancy::held) {
-    row[2] = first.foreign ? describe_client(first) : describe_person(first.who);
+    row[2] = first.foreign ? describe_client(first) : describe_process(first.who);
     if (state.holders.size() > 1) row[2] += " +" + std::to_string(state.holders.size() - 1);
     if (first.since_wall_ms > 0) row[3] = local_time(first.since_wall_ms);
     if (row[3].empty()) row[3] = "-";

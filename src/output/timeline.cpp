@@ -91,7 +91,7 @@ void take(Lane& lane, const Event& event) {
   if (event.kind == EventKind::reconnected || event.kind == EventKind::stop_requested) return;
   Span& span = span_of(lane, event);
   if (event.kind == EventKind::degraded && span.holds) return;  // held on its host
-  if (span.who.empty() || !event.who.host.empty()) span.who = describe_person(event.who);
+  if (span.who.empty() || !event.who.host.empty()) span.who = describe_process(event.who);
   span.mode = event.mode;
   if (event.kind == EventKind::waiting) span.waits = event.wall_ms();
   if (event.waited && event.waited->count() > 0 && !span.waits) span.waits = before(event, event.waited);

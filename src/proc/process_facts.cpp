@@ -61,7 +61,7 @@ std::vector<ProcessFacts> ancestor_processes() {
 
 std::vector<ProcessFacts> child_processes(const ProcessFacts& parent) {
   std::vector<ProcessFacts> children;
-  for (const pid_t pid : Family().children_of(parent.pid))
+  for (const pid_t pid : ProcessTree().children_of(parent.pid))
     if (auto facts = facts_of(pid); facts && facts->parent == parent.pid)
       children.push_back(*std::move(facts));
   return children;
@@ -70,7 +70,7 @@ std::vector<ProcessFacts> child_processes(const ProcessFacts& parent) {
 std::vector<ProcessFacts> all_children(pid_t parent) {
   std::vector<ProcessFacts> children;
   if (!is_our_proc()) return children;
-  for (const pid_t pid : Family().children_of(parent))
+  for (const pid_t pid : ProcessTree().children_of(parent))
     children.push_back(facts_of(pid).value_or(ProcessFacts{.pid = pid, .parent = parent, .name = {}}));
   return children;
 }

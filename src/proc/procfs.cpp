@@ -72,12 +72,12 @@ std::vector<pid_t> all_processes() {
   return pids;
 }
 
-Family::Family() {
+ProcessTree::ProcessTree() {
   if (access("/proc/thread-self/children", R_OK) == 0) return;
   for (const pid_t pid : all_processes()) by_parent_[parent_of(pid)].push_back(pid);
 }
 
-std::vector<pid_t> Family::children_of(pid_t parent) {
+std::vector<pid_t> ProcessTree::children_of(pid_t parent) {
   if (!by_parent_.empty()) return by_parent_[parent];
   std::vector<pid_t> found;
   const std::string path = "/proc/" + std::to_string(parent) + "/task/";

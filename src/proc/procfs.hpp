@@ -43,9 +43,9 @@ std::vector<pid_t> all_processes();
 
 // Finds the children of processes. Most kernels have a list for each thread; otherwise this reads every
 // process, once.
-class Family {
+class ProcessTree {
  public:
-  Family();
+  ProcessTree();
   std::vector<pid_t> children_of(pid_t parent);
 
  private:

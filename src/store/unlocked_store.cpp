@@ -11,7 +11,7 @@ class UnlockedSession final : public LockSession {
     granted_ = true;
     return Lease{.acquired_at = BootClock::now()};
   }
-  Result<Wake> await_news(Instant until, Interrupt interrupt) override {
+  Result<Wake> wait_for_change(Instant until, Interrupt interrupt) override {
     return sleep_until(until, interrupt) ? Wake::timeout : Wake::interrupted;
   }
   void withdraw(Instant) override {}

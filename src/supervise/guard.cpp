@@ -55,15 +55,15 @@ struct CommandState {
   bool asked_to_end_ = false;  // a signal that asks for it was forwarded
   Instant kill_at_ = k_never;
   bool killing_ = false;
-  std::optional<Refusal> refusal_;  // of the stop
-  int last_refused_ = 0;            // of the forwarded signals
-  Instant look_at_ = k_never;       // while waiting for the rest to die
+  std::optional<SignalDenied> refusal_;  // of the stop
+  int last_refused_ = 0;                 // of the forwarded signals
+  Instant look_at_ = k_never;            // while waiting for the rest to die
   Backoff looks_{milliseconds(1), milliseconds(20)};
 };
 
 class Guard : private CommandState {
  public:
-  Guard(Fd line, GuardPage& page, const JobOptions& options)
+  Guard(Fd line, GuardState& page, const JobOptions& options)
       : line_(std::move(line)), page_(page), options_(options) {}
   [[noreturn]] void run();
 
@@ -76,7 +76,7 @@ class Guard : private CommandState {
   void make_room();
   bool take_holds(const msghdr& message, std::size_t count);
   void hear(short events);
-  void start(const Order& order);
+  void start(const GuardMessage& order);
   [[noreturn]] void not_started(int error);
   void take_signal();
   void forward_once(int signal, bool direct);
@@ -98,7 +98,7 @@ class Guard : private CommandState {
   void tell_outlived();
   void settle_rest(Instant now);
   void finish();
-  void report(ReportKind kind, int value, Refusal refusal = {}) const;
+  void report(ReportKind kind, int value, SignalDenied refusal = {}) const;
 
   bool closed_ = false;  // main's descriptors
   Fd line_;              // closed: main is gone
@@ -107,7 +107,7 @@ class Guard : private CommandState {
   Fd stderr_;  // for on_outlived
   bool outlived_ = false;
   std::vector<Fd> holds_;  // while they are open the locks are held (kernel locks)
-  GuardPage& page_;
+  GuardState& page_;
   const JobOptions& options_;
   std::optional<Instant> armed_for_ = k_never;  // nullopt: it has fired
   Instant max_hold_at_ = k_never;
@@ -172,7 +172,7 @@ void Guard::close_mains() {
 
 // Before a command starts: descriptors that come with an order are lost if our table is full.
 void Guard::make_room() {
-  Order order;
+  GuardMessage order;
   if (recv(line_.get(), &order, sizeof order, MSG_DONTWAIT | MSG_PEEK) <= 0 || order.holds == 0) return;
   holds_.clear();  // main has them too
   std::vector<Fd> places;
@@ -196,7 +196,7 @@ void Guard::hear(short events) {
   const bool main_is_there = (events & (POLLHUP | POLLERR)) == 0;
   for (;;) {
     if (command_ == 0) make_room();
-    Order order;
+    GuardMessage order;
     iovec data{&order, sizeof order};
     alignas(cmsghdr) std::array<char, CMSG_SPACE(sizeof(int) * k_most_hold_fds)> control{};
     msghdr message{};
@@ -209,14 +209,14 @@ void Guard::hear(short events) {
     if (got < 0 && errno == EAGAIN) return;
     if (got <= 0) return lose_main();
     const bool taken = take_holds(message, static_cast<std::size_t>(order.holds));
-    if (!taken && order.kind == OrderKind::start) return not_started(EMFILE);
-    if (order.kind == OrderKind::start && main_is_there) start(order);
-    if (order.kind == OrderKind::forward) forward_once(order.value, false);
-    if (order.kind == OrderKind::spread && command_ != 0) all_.signal_other_groups(order.value);
+    if (!taken && order.kind == GuardMessageKind::start) return not_started(EMFILE);
+    if (order.kind == GuardMessageKind::start && main_is_there) start(order);
+    if (order.kind == GuardMessageKind::forward) forward_once(order.value, false);
+    if (order.kind == GuardMessageKind::spread && command_ != 0) all_.signal_other_groups(order.value);
   }
 }
 
-void Guard::start(const Order& order) {
+void Guard::start(const GuardMessage& order) {
   const Instant now = BootClock::now();
   if (options_.stop_at_deadline && now >= page_.deadline() - margin()) {
     // Suspended or starved since the lock was acquired.
@@ -270,7 +270,7 @@ void Guard::forward(int signal) {
   // Without --tree they are the same, and `all_` has to remember which processes refuse the signal.
   const pid_t other = (command_dead_ || !options_.tree || asks_to_end(signal) ? all_ : group_).signal(signal);
   if (other != 0 && ends_waiting(signal) && std::exchange(last_refused_, signal) != signal)
-    report(ReportKind::refused, 0, {other, signal, Refusal::Of::forwarding});
+    report(ReportKind::refused, 0, {other, signal, SignalDenied::Of::forwarding});
   if (!asks_to_end(signal)) return;
   asked_to_end_ = true;
   look_at_ = k_never;
@@ -316,7 +316,7 @@ bool Guard::is_lock_going(Instant now) const {
 
 void Guard::note_refusal(pid_t pid, int signal) {
   if (pid == 0 || refusal_) return;
-  refusal_ = Refusal{pid, signal, Refusal::Of::stop};
+  refusal_ = SignalDenied{pid, signal, SignalDenied::Of::stop};
   report(ReportKind::refused, 0, *refusal_);
 }
 
@@ -417,14 +417,14 @@ void Guard::finish() {
   static_cast<CommandState&>(*this) = CommandState{};
 }
 
-void Guard::report(ReportKind kind, int value, Refusal refusal) const {
+void Guard::report(ReportKind kind, int value, SignalDenied refusal) const {
   const Report message{kind, value, static_cast<std::int32_t>(cause_), refusal};
   send(line_.get(), &message, sizeof message, MSG_DONTWAIT | MSG_NOSIGNAL);
 }
 
 }  // namespace
 
-void be_the_guard(Fd line, GuardPage& page, const JobOptions& options) {
+void be_the_guard(Fd line, GuardState& page, const JobOptions& options) {
   Guard(std::move(line), page, options).run();
 }
 

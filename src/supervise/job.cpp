@@ -2,7 +2,7 @@
 #include "supervise/job.hpp"
 
 #include "supervise/guard.hpp"
-#include "supervise/guard_page.hpp"
+#include "supervise/guard_ipc.hpp"
 #include "supervise/process_group.hpp"
 #include "supervise/terminal.hpp"
 #include "util/fd.hpp"
@@ -58,31 +58,31 @@ std::optional<int> reap(pid_t pid) {
 
 struct Job::Impl {
   struct Unmap {
-    void operator()(GuardPage* mapped) const { munmap(mapped, sizeof *mapped); }
+    void operator()(GuardState* mapped) const { munmap(mapped, sizeof *mapped); }
   };
-  using SharedPage = std::unique_ptr<GuardPage, Unmap>;
+  using SharedPage = std::unique_ptr<GuardState, Unmap>;
 
   static Result<SharedPage> share_page() {
     void* memory =
-        mmap(nullptr, sizeof(GuardPage), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+        mmap(nullptr, sizeof(GuardState), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     if (memory == MAP_FAILED) return system_failure("cannot get memory for the guard", errno);
-    return SharedPage(new (memory) GuardPage);
+    return SharedPage(new (memory) GuardState);
   }
 
   Impl(JobOptions with, SharedPage shared) : options(std::move(with)), page(std::move(shared)) {}
 
   void resume_guard() const;
-  Status write_order(Order order, const std::vector<int>& fds) const;
-  Status send(Order order, const std::vector<int>& fds = {}) const;
+  Status write_message(GuardMessage order, const std::vector<int>& fds) const;
+  Status send(GuardMessage order, const std::vector<int>& fds = {}) const;
   void pass_on(int signal) const;
   void await_birth();
-  std::optional<JobEvent> on_report(const Report& report, const OnRefusal& on_refusal,
+  std::optional<JobEvent> on_report(const Report& report, const OnSignalDenied& on_refusal,
                                     const OnSuspend& on_suspend);
   void on_suspended(int signal, const OnSuspend& on_suspend);
   bool hand_over_terminal();
   ProcessGroup group_of(pid_t command) const;
-  JobEvent take_over(const OnRefusal& on_refusal);
-  void stop_ourselves(ProcessGroup group, const OnRefusal& on_refusal) const;
+  JobEvent take_over(const OnSignalDenied& on_refusal);
+  void stop_ourselves(ProcessGroup group, const OnSignalDenied& on_refusal) const;
   void take_terminal_back();
 
   const JobOptions options;
@@ -131,7 +131,7 @@ Status Job::start(const std::vector<std::string>& environment, Instant deadline,
   Impl& impl = *impl_;
   impl.start_called = true;
   impl.over = false;
-  GuardPage& page = *impl.page;
+  GuardState& page = *impl.page;
   page.command.store(0);  // that of the check
   page.in_group.store(false);
   std::size_t used = 0;
@@ -145,7 +145,7 @@ Status Job::start(const std::vector<std::string>& environment, Instant deadline,
   page.environment_size.store(static_cast<std::uint32_t>(used));
   extend(deadline);
   impl.shares_group = in_foreground();
-  KLOCK_CHECK(impl.send({OrderKind::start, impl.shares_group ? getpgrp() : 0}, hold_fds));
+  KLOCK_CHECK(impl.send({GuardMessageKind::start, impl.shares_group ? getpgrp() : 0}, hold_fds));
   sigemptyset(&impl.before_birth);
   if (impl.shares_group) impl.await_birth();
   for (const int signal : std::exchange(impl.early_signals, {})) impl.pass_on(signal);
@@ -184,7 +184,7 @@ Instant Job::safe_until() const {
 
 void Job::keep_open(const std::vector<int>& hold_fds) const {
   // Not by send(): the guard's pid is the main thread's. A dead guard shows in next_event().
-  if (!hold_fds.empty()) (void)impl_->write_order({OrderKind::look, 0}, hold_fds);
+  if (!hold_fds.empty()) (void)impl_->write_message({GuardMessageKind::look, 0}, hold_fds);
 }
 
 void Job::forward(const signalfd_siginfo& info) {
@@ -197,7 +197,7 @@ void Job::forward(const signalfd_siginfo& info) {
   const bool was_before = sigismember(&impl.before_birth, signal) == 1;
   sigdelset(&impl.before_birth, signal);
   if (in_our_group && !was_before && sent_to_group(info)) {
-    if (asks_to_end(signal)) (void)impl.send({OrderKind::spread, signal});
+    if (asks_to_end(signal)) (void)impl.send({GuardMessageKind::spread, signal});
     return;
   }
   if (signal == SIGCONT && !impl.shares_group) impl.hand_over_terminal();
@@ -207,7 +207,7 @@ void Job::forward(const signalfd_siginfo& info) {
 void Job::stop(StopCause cause) {
   StopCause none = StopCause::none;
   if (impl_->page->stop.compare_exchange_strong(none, cause))
-    (void)impl_->send({OrderKind::look, 0});  // a dead guard shows in next_event()
+    (void)impl_->send({GuardMessageKind::look, 0});  // a dead guard shows in next_event()
 }
 
 pid_t Job::find_unstoppable() const {
@@ -224,7 +224,8 @@ int Job::event_fd() const {
   return impl_->line.get();
 }
 
-Result<std::optional<JobEvent>> Job::next_event(const OnRefusal& on_refusal, const OnSuspend& on_suspend) {
+Result<std::optional<JobEvent>> Job::next_event(const OnSignalDenied& on_refusal,
+                                                const OnSuspend& on_suspend) {
   Impl& impl = *impl_;
   while (!impl.over) {
     Report report;
@@ -247,12 +248,12 @@ void Job::Impl::resume_guard() const {
   if (guard > 0) kill(guard, SIGCONT);
 }
 
-Status Job::Impl::send(Order order, const std::vector<int>& fds) const {
+Status Job::Impl::send(GuardMessage order, const std::vector<int>& fds) const {
   resume_guard();
-  return write_order(order, fds);
+  return write_message(order, fds);
 }
 
-Status Job::Impl::write_order(Order order, const std::vector<int>& fds) const {
+Status Job::Impl::write_message(GuardMessage order, const std::vector<int>& fds) const {
   iovec data{&order, sizeof order};
   msghdr message{};
   message.msg_iov = &data;
@@ -279,10 +280,10 @@ Status Job::Impl::write_order(Order order, const std::vector<int>& fds) const {
 }
 
 void Job::Impl::pass_on(int signal) const {
-  (void)send({OrderKind::forward, signal});
+  (void)send({GuardMessageKind::forward, signal});
 }
 
-std::optional<JobEvent> Job::Impl::on_report(const Report& report, const OnRefusal& on_refusal,
+std::optional<JobEvent> Job::Impl::on_report(const Report& report, const OnSignalDenied& on_refusal,
                                              const OnSuspend& on_suspend) {
   switch (report.kind) {
     case ReportKind::started:
@@ -338,7 +339,7 @@ ProcessGroup Job::Impl::group_of(pid_t command) const {
 
 // The guard is dead. EOF comes only when no forked child has the socket open either. So either the page names
 // the command, or there is none.
-JobEvent Job::Impl::take_over(const OnRefusal& on_refusal) {
+JobEvent Job::Impl::take_over(const OnSignalDenied& on_refusal) {
   over = true;
   reap(std::exchange(guard, 0));
   const pid_t command = page->command.load();
@@ -351,14 +352,14 @@ JobEvent Job::Impl::take_over(const OnRefusal& on_refusal) {
   return CommandEnded{status.value_or(SIGKILL), StopCause::guard_gone};
 }
 
-void Job::Impl::stop_ourselves(ProcessGroup group, const OnRefusal& on_refusal) const {
+void Job::Impl::stop_ourselves(ProcessGroup group, const OnSignalDenied& on_refusal) const {
   const Duration kill_after = page->kill_after(options);
   Instant kill_at = BootClock::now() + kill_after;
   if (options.stop_at_deadline) kill_at = std::min(kill_at, page->deadline() - kill_margin(kill_after));
   bool refused = false;
   const auto end_with = [&](int signal) {
     const pid_t other = group.end_with(signal);
-    if (other != 0 && !std::exchange(refused, true)) on_refusal({other, signal, Refusal::Of::stop});
+    if (other != 0 && !std::exchange(refused, true)) on_refusal({other, signal, SignalDenied::Of::stop});
   };
   // The guard may have killed a sudo already, and it alone knew what that had started.
   group.claim_unstoppable();

@@ -20,7 +20,7 @@
 namespace klock {
 
 // A signal did not get to a process of the command, because that runs as another user.
-struct Refusal {
+struct SignalDenied {
   enum class Of : std::int32_t { forwarding, stop };  // stop: the process is waited for now
 
   pid_t pid;
@@ -50,7 +50,7 @@ struct JobOptions {
   std::function<void(bool started)> on_main_gone;
   // Run by the guard before that, once, if main is gone and the command cannot be stopped. It may write to
   // stderr, and start threads.
-  std::function<void(const Refusal& refusal, Instant deadline)> on_outlived;
+  std::function<void(const SignalDenied& refusal, Instant deadline)> on_outlived;
 };
 
 inline constexpr std::size_t k_most_holds = 64;
@@ -133,10 +133,10 @@ class Job {
   // tells guard_gone. `on_refusal` is called for each signal that was refused, for a stop only once; with a
   // dead guard this call then blocks until that process has ended. `on_suspend` is called before this process
   // suspends itself because job control has suspended the command.
-  using OnRefusal = std::function<void(const Refusal&)>;
+  using OnSignalDenied = std::function<void(const SignalDenied&)>;
   using OnSuspend = std::function<void()>;
   Result<std::optional<JobEvent>> next_event(
-      const OnRefusal& on_refusal = [](const Refusal&) {}, const OnSuspend& on_suspend = [] {});
+      const OnSignalDenied& on_refusal = [](const SignalDenied&) {}, const OnSuspend& on_suspend = [] {});
 
  private:
   struct Impl;

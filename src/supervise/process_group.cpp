@@ -195,7 +195,7 @@ bool is_only_child_and_dead(pid_t pid) {
   siginfo_t info{};
   if (pid <= 0 || waitid(P_PID, static_cast<id_t>(pid), &info, WEXITED | WNOHANG | WNOWAIT) != 0)
     return false;
-  return info.si_pid == pid && is_our_proc() && Family().children_of(getpid()) == std::vector{pid};
+  return info.si_pid == pid && is_our_proc() && ProcessTree().children_of(getpid()) == std::vector{pid};
 }
 
 }  // namespace
@@ -209,7 +209,7 @@ bool ProcessGroup::may_belong(pid_t pid) const {
 
 void ProcessGroup::find_subgroups(std::size_t most) const {
   if (scope_ == Scope::tree || !is_our_proc()) return;
-  Family family;
+  ProcessTree family;
   std::vector<pid_t> members = family.children_of(getpid());
   const auto leads_on = [this](pid_t pid) {
     return may_belong(pid) || (with_inner_runs_ && is_a_guard(pid));

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #pragma once
 
-#include "supervise/reach.hpp"
+#include "supervise/signal_permission.hpp"
 
 #include <sys/types.h>
 

@@ -30,7 +30,7 @@ bool same_variable(std::string_view a, std::string_view b) {
 }
 
 // Our environment with the page's variables in place of those of the same name.
-Pointers merge_environment(GuardPage& page) {
+Pointers merge_environment(GuardState& page) {
   Pointers merged;
   char* const end = page.environment.data() + page.environment_size.load();
   for (char* text = page.environment.data(); text < end; text += std::strlen(text) + 1)
@@ -57,12 +57,12 @@ struct Image {
   bool reads_nothing;
 };
 
-struct Birth {
+struct ChildArguments {
   const Image& image;
   const JobOptions& options;
   const pid_t guard;
   const pid_t group;
-  GuardPage& page;
+  GuardState& page;
   const int mains_status;  // its file in /proc, where the command is to share its group
 };
 
@@ -86,7 +86,7 @@ bool point_stdin_to_nothing() {
 
 // In the child, which still shares the memory of its parent: system calls only.
 int become(void* argument) {
-  const Birth& birth = *static_cast<const Birth*>(argument);
+  const ChildArguments& birth = *static_cast<const ChildArguments*>(argument);
   birth.page.command.store(getpid());
   if (setpgid(0, birth.group) == 0) {
     if (birth.group != 0) birth.page.missed.store(pending_signals(birth.mains_status));
@@ -103,11 +103,11 @@ int become(void* argument) {
   _exit(127);
 }
 
-int run_image(const Image& image, const JobOptions& options, pid_t group, GuardPage& page) {
+int run_image(const Image& image, const JobOptions& options, pid_t group, GuardState& page) {
   Fd status;
   if (group != 0)
     status.reset(open(("/proc/" + std::to_string(getppid()) + "/status").c_str(), O_RDONLY | O_CLOEXEC));
-  Birth birth{image, options, getpid(), group, page, status.get()};
+  ChildArguments birth{image, options, getpid(), group, page, status.get()};
   page.exec_error.store(0);
   // As vfork(2), which the thread sanitizer replaces by a plain fork: then we would go on before the command
   // is there.
@@ -125,7 +125,7 @@ int run_image(const Image& image, const JobOptions& options, pid_t group, GuardP
 
 }  // namespace
 
-int spawn_command(const Program& program, const JobOptions& options, pid_t group, GuardPage& page) {
+int spawn_command(const Program& program, const JobOptions& options, pid_t group, GuardState& page) {
   const Pointers environment = merge_environment(page);
   Pointers argv;
   argv.reserve(program.argv.size() + 2);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #pragma once
 
-#include "supervise/guard_page.hpp"
+#include "supervise/guard_ipc.hpp"
 
 #include <string>
 #include <vector>
@@ -19,6 +19,6 @@ struct Program {
 // page.command (0 after a failure). Like execvp(3), a file that is not of any known format is given to
 // /bin/sh. Blocks until the exec is done. Preconditions: single-threaded, all signals blocked, all
 // descriptors of ours close-on-exec.
-int spawn_command(const Program& program, const JobOptions& options, pid_t group, GuardPage& page);
+int spawn_command(const Program& program, const JobOptions& options, pid_t group, GuardState& page);
 
 }  // namespace klock

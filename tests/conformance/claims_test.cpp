@@ -135,7 +135,7 @@ TEST_P(FullClaimConformance, TwentyAtOnceDoItOnce) {
             EXPECT_EQ(*mine->complete(end, {}), Released::done);
             return;
           }
-          (void)mine->await_news(std::min(end, std::get<Busy>(*attempt).look_again), {});
+          (void)mine->wait_for_change(std::min(end, std::get<Busy>(*attempt).look_again), {});
         }
       });
     for (auto& thread : threads) thread.join();
@@ -441,7 +441,7 @@ TEST_P(ClaimConformance, AProcessLearnsThatItsHoldWasReleasedByTheToken) {
   std::optional<StopRequest> told;
   const Instant end = in(seconds(5));
   while (!told && BootClock::now() < end) {
-    (void)mine->await_news(in(milliseconds(100)), {});
+    (void)mine->wait_for_change(in(milliseconds(100)), {});
     const auto renewal = mine->renew(soon(), {});
     ASSERT_TRUE(renewal) << renewal.error().what;
     if (const auto* renewed = std::get_if<Renewed>(&*renewal)) told = renewed->stop;

@@ -196,10 +196,10 @@ TEST_P(StoreConformance, InterruptEndsEachCallAtOnce) {
   auto waiting = session();
   ASSERT_TRUE(is_busy(*waiting, true));
   const Instant before = BootClock::now();
-  const auto wake = waiting->await_news(in(seconds(30)), Interrupt{fd});
+  const auto wake = waiting->wait_for_change(in(seconds(30)), Interrupt{fd});
   ASSERT_TRUE(wake) << wake.error().what;
   EXPECT_EQ(*wake, Wake::interrupted);
-  const auto holders_wake = mine->await_news(in(seconds(30)), Interrupt{fd});
+  const auto holders_wake = mine->wait_for_change(in(seconds(30)), Interrupt{fd});
   ASSERT_TRUE(holders_wake) << holders_wake.error().what;
   EXPECT_NE(*holders_wake, Wake::timeout);
   EXPECT_LT(BootClock::now() - before, seconds(1));
@@ -231,8 +231,9 @@ TEST_P(StoreConformance, AwaitNewsTimesOut) {
   auto waiting = session();
   ASSERT_TRUE(is_busy(*waiting, true));
   const Instant until = in(milliseconds(100));
-  Result<Wake> wake = waiting->await_news(until, {});
-  while (wake && *wake == Wake::news && BootClock::now() < until) wake = waiting->await_news(until, {});
+  Result<Wake> wake = waiting->wait_for_change(until, {});
+  while (wake && *wake == Wake::changed && BootClock::now() < until)
+    wake = waiting->wait_for_change(until, {});
   ASSERT_TRUE(wake) << wake.error().what;
   EXPECT_LT(BootClock::now(), until + stretched(milliseconds(500)));
 }
@@ -313,7 +314,7 @@ TEST_P(StoreConformance, FreshSessionReleasesByItsToken) {  // the guard's, afte
 TEST_P(StoreConformance, StopRequestWakesTheHolderAndShowsAtTheRenewal) {
   auto mine = session();
   ASSERT_TRUE(take(*mine));
-  (void)mine->await_news(in(milliseconds(50)), {});  // ready for news
+  (void)mine->wait_for_change(in(milliseconds(50)), {});  // ready for news
   ASSERT_TRUE(mine->renew(soon(), {}));
   const auto state = look();
   ASSERT_EQ(state.holders.size(), 1U);
@@ -324,7 +325,7 @@ TEST_P(StoreConformance, StopRequestWakesTheHolderAndShowsAtTheRenewal) {
   const Instant before = BootClock::now();
   std::optional<StopRequest> stop;
   while (!stop && BootClock::now() < before + seconds(3)) {
-    const auto wake = mine->await_news(before + seconds(3), {});
+    const auto wake = mine->wait_for_change(before + seconds(3), {});
     ASSERT_TRUE(wake) << wake.error().what;
     const auto renewal = mine->renew(soon(), {});
     ASSERT_TRUE(renewal) << renewal.error().what;

@@ -131,7 +131,7 @@ TEST_P(JoinedConformance, AReleaseByTheTokenIsTheHoldersAlone) {
   bool told = false;
   const Instant end = in(seconds(5));
   while (!told && BootClock::now() < end) {
-    (void)mine->await_news(in(milliseconds(100)), {});
+    (void)mine->wait_for_change(in(milliseconds(100)), {});
     const auto renewal = mine->renew(soon(), {});
     ASSERT_TRUE(renewal) << renewal.error().what;
     const auto* renewed = std::get_if<Renewed>(&*renewal);
@@ -156,7 +156,7 @@ TEST_P(JoinedConformance, AForcedReleaseStopsThoseWhoHaveJoined) {
     const LockState state = look();
     EXPECT_EQ(*store_->ask_stop(state.lock, state.holders.at(0), {"root@here", "why"}, soon()),
               Eviction::done);
-    EXPECT_EQ(*inner->await_news(soon(), {}), Wake::news);
+    EXPECT_EQ(*inner->wait_for_change(soon(), {}), Wake::changed);
     const auto renewal = inner->renew(soon(), {});
     ASSERT_TRUE(renewal) << renewal.error().what;
     ASSERT_TRUE(std::holds_alternative<Renewed>(*renewal));

@@ -180,7 +180,7 @@ TEST_P(ModeConformance, WaitersWithDifferentNumbersOfSlotsAreToldWhenItMatters) 
   const Instant end = soon();
   Result<Attempt> attempt = five->attempt(true, end, {});
   while (attempt && BootClock::now() < end) {
-    (void)five->await_news(in(milliseconds(50)), {});
+    (void)five->wait_for_change(in(milliseconds(50)), {});
     attempt = five->attempt(true, end, {});
   }
   ASSERT_FALSE(attempt);

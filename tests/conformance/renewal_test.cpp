@@ -85,7 +85,7 @@ TEST_P(LeaseRenewalConformance, TheProcessLearnsOfALongerLeaseAtOnce) {
       std::this_thread::sleep_for(milliseconds(50));
     }
   });
-  EXPECT_EQ(*mine->await_news(in(seconds(15)), {}), Wake::news);
+  EXPECT_EQ(*mine->wait_for_change(in(seconds(15)), {}), Wake::changed);
   woken = true;
   script.join();
   EXPECT_GT(renewed(*mine), seconds(100));

@@ -26,7 +26,7 @@ MADE = {
     "lock_file.cpp": [
         ("nobody", f"{GROUP} n look", "group/new/*.lock", NOBODY, 0o1664),
     ],
-    "shared_file.cpp": [
+    "state_file.cpp": [
         ("nobody", f"{GROUP} n true; look", "group/new/events.log", NOBODY, 0o664),
         ("nobody", f"{GROUP} n true; look", "group/new/statistics", NOBODY, 0o664),
         ("root", "klock run --url local:/var/lib/work/group n true; look", "group/events.log", NOBODY, 0o664),
@@ -37,7 +37,7 @@ MADE = {
         ("nobody", "klock run --once k n true; look", f"{STATE}/once", NOBODY, 0o700),
         ("nobody", "klock run --once k n true; look", f"{STATE}/once/*", NOBODY, 0o600),
     ],
-    "common_directory.cpp": [
+    "cross_user_directory.cpp": [
         ("root", "klock run n look", ALL, 0, 0o1777),
         ("nobody", "klock run n look", f"{ALL}/klock:n.lock", NOBODY, 0o444),
     ],
@@ -59,14 +59,14 @@ MADE = {
 
 # Where another user's file is, and what root runs. The file stays as it is.
 IN_THE_WAY = {
-    "shared_file.cpp": [("here/events.log", f"{HERE} n true"), ("here/statistics", f"{HERE} n true")],
+    "state_file.cpp": [("here/events.log", f"{HERE} n true"), ("here/statistics", f"{HERE} n true")],
     "event_file.cpp": [("here/events.log.1", f"{FULL_LOG}; {HERE} n true")],
     "markers.cpp": [("here/a%b.once", f"{HERE} --once k n true"), ("here/.mark-abcdef", f"{HERE} --once k n true")],
     "fence_clock.cpp": [("here/.epoch-notes", f"{HERE} n true")],
-    "lock_file.cpp file_origin.cpp": [("here/klock:n.lock", f"! {HERE} n true")],
+    "lock_file.cpp file_ownership.cpp": [("here/klock:n.lock", f"! {HERE} n true")],
     "outcome_file.cpp": [("here/o.abcdef", "klock run --outcome-file here/o n true")],
-    "common_lock.cpp reservation_links.cpp": [(f"{ALL}/notes", "klock run --min-hold 1ms n true; klock list")],
-    "others_stderr.cpp": [],  # it has no path: see test_keeper_messages.py
+    "cross_user_lock.cpp reservation_links.cpp": [(f"{ALL}/notes", "klock run --min-hold 1ms n true; klock list")],
+    "caller_stderr.cpp": [],  # it has no path: see test_keeper_messages.py
 }
 
 KINDS = {

@@ -17,22 +17,22 @@ int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   if (ftruncate(file.fd(), 0) != 0) return 0;
   for (const off_t offset : {0, 4096, 8128, 8192, 532480, 536576})
     if (pwrite(file.fd(), data, size, offset) < 0) return 0;
-  for (const Seat seat : {k_alone, Seat{0}}) {
-    const auto hold = read_hold(file, seat);
+  for (const HolderIndex index : {k_exclusive_index, HolderIndex{0}}) {
+    const auto hold = read_hold(file, index);
     to_holder(hold);
     if (!hold) continue;
-    reserved_until(file, *hold, seat);
-    detached_until(file, *hold, seat);
+    reserved_until(file, *hold, index);
+    detached_until(file, *hold, index);
     belongs_to(*hold, "fuzz");
-    fuzz::require(write_hold(file, *hold, seat).has_value(), "a record fits into its place");
-    const auto again = read_hold(file, seat);
+    fuzz::require(write_hold(file, *hold, index).has_value(), "a record fits into its place");
+    const auto again = read_hold(file, index);
     fuzz::require(again && (hold->id.size() > 64 || again->id == hold->id) && again->fence == hold->fence &&
                       again->reserved_until_ns == hold->reserved_until_ns,
                   "a record that is written again means the same");
-    read_stop(file, hold->id, seat);
+    read_stop(file, hold->id, index);
   }
   read_fence(file);
   read_wait(file, 0);
-  seat_records(file);
+  holder_record_count(file);
   return 0;
 }

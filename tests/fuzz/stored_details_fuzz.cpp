@@ -22,12 +22,12 @@ int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   parse_request(text);
   parse_marker("klock:x:once:y", text, 1000);
   const Details details = parse_details(text);
-  const Details again = parse_details(details_json({details.name, {}}, details.who, details.mute));
+  const Details again = parse_details(details_json({details.name, {}}, details.who, details.lacks_pubsub));
   fuzz::require(again.name == details.name && again.who.host == details.who.host &&
-                    again.who.message == details.who.message && again.mute == details.mute,
+                    again.who.message == details.who.message && again.lacks_pubsub == details.lacks_pubsub,
                 "details that are written again mean the same");
   for (const char* type : {"string", "hash", "zset", "list"}) {
-    Sighting seen;
+    KeySnapshot seen;
     seen.key = "klock:x";
     seen.type = type;
     seen.value = text;

@@ -105,7 +105,7 @@ def check_tree():
 
 def self_test():
     good = {
-        "app/run/plan.cpp": '#include "store/open.hpp"\n#include "app/run/hold.hpp"\n#include <vector>\n',
+        "app/run/plan.cpp": '#include "store/open.hpp"\n#include "app/run/supervisor.hpp"\n#include <vector>\n',
         "store/redis/wire/reply.cpp": "#include <hiredis/read.h>\n",
         "main.cpp": '#include "cli/parser.hpp"\n',
     }

@@ -36,7 +36,7 @@ class FakeSession : public LockSession {
     log(enqueue ? "attempt" : "attempt once");
     return next(attempts, deadline, interrupt);
   }
-  Result<Wake> await_news(Instant until, Interrupt interrupt) override {
+  Result<Wake> wait_for_change(Instant until, Interrupt interrupt) override {
     log("await");
     return next(wakes, until, interrupt);
   }

@@ -58,7 +58,7 @@ inline bool wait_for_lock(LockSession& session) {
     const auto attempt = session.attempt(true, deadline, {});
     if (!attempt) return false;
     if (std::holds_alternative<Lease>(*attempt)) return true;
-    if (!session.await_news(std::min(std::get<Busy>(*attempt).look_again, deadline), {})) return false;
+    if (!session.wait_for_change(std::min(std::get<Busy>(*attempt).look_again, deadline), {})) return false;
   }
   return false;
 }

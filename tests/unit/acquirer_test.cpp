@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "lease/acquirer.hpp"
-
+#include "lease/wait_loop.hpp"
 #include "support/fake_session.hpp"
 #include "util/fd.hpp"
 
@@ -48,7 +47,7 @@ TEST(Acquirer, DoesNotWaitOrQueueWhenToldNotTo) {
 TEST(Acquirer, AttemptsAgainOnNews) {
   FakeSession session;
   session.attempts = {k_busy, k_held};
-  session.wakes = {[](Instant, Interrupt) -> Result<Wake> { return Wake::news; }};
+  session.wakes = {[](Instant, Interrupt) -> Result<Wake> { return Wake::changed; }};
   EXPECT_TRUE(std::holds_alternative<Lease>(*acquire(session, patient(), {}, {})));
   EXPECT_EQ(session.count("withdraw"), 0u);
 }
@@ -116,7 +115,7 @@ TEST(Acquirer, ARequestThatTheLimitCutsShortIsNoOutage) {
                         sleep_until(deadline, {});
                         return failure(ErrorKind::unreachable, "no answer");
                       }};
-  session.wakes = {[](Instant, Interrupt) -> Result<Wake> { return Wake::news; }};
+  session.wakes = {[](Instant, Interrupt) -> Result<Wake> { return Wake::changed; }};
   auto policy = patient();
   policy.limit = BootClock::now() + 300ms;
   const auto got = acquire(session, policy, {}, {});
@@ -204,7 +203,7 @@ TEST(Acquirer, AnInterruptEndsTheWaitForTheStore) {
 TEST(Acquirer, ButNotForEver) {
   FakeSession session;
   session.attempts = {k_busy, k_away};
-  session.wakes = {[](Instant, Interrupt) -> Result<Wake> { return Wake::news; }};
+  session.wakes = {[](Instant, Interrupt) -> Result<Wake> { return Wake::changed; }};
   const auto start = BootClock::now();
   EXPECT_FALSE(acquire(session, patient(), {}, {}));
   EXPECT_GE(BootClock::now() - start, 200ms);
@@ -214,7 +213,7 @@ TEST(Acquirer, ARefusalIsFinalEvenInTheQueue) {
   FakeSession session;
   session.attempts = {
       k_busy, [](Instant, Interrupt) -> Result<Attempt> { return failure(ErrorKind::refused, "no"); }};
-  session.wakes = {[](Instant, Interrupt) -> Result<Wake> { return Wake::news; }};
+  session.wakes = {[](Instant, Interrupt) -> Result<Wake> { return Wake::changed; }};
   const auto got = acquire(session, patient(), {}, {});
   ASSERT_FALSE(got);
   EXPECT_EQ(got.error().kind, ErrorKind::refused);

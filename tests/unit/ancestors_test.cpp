@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "holder/ancestors.hpp"
+#include "holder/hold_environment.hpp"
 
 #include <gtest/gtest.h>
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "lease/claim.hpp"
 
-#include "holder/hold_mark.hpp"
+#include "holder/hold_label.hpp"
 #include "holder/identity.hpp"
 #include "util/random.hpp"
 
@@ -18,11 +18,11 @@ namespace klock {
 namespace {
 
 // Of this boot and namespace, as we are.
-Person somebody_gone() {
+ProcessInfo somebody_gone() {
   const pid_t child = fork();
   if (child == 0) _exit(0);
   waitpid(child, nullptr, 0);
-  Person gone = describe_self("x", "");
+  ProcessInfo gone = describe_self("x", "");
   gone.pid = child;
   return gone;
 }
@@ -37,7 +37,7 @@ TEST(Claims, TokensAreDistinctAndTheIdKeepsMostOfThemSecret) {
 }
 
 TEST(Claims, DescribesThisProcess) {
-  const Person self = describe_self("import", std::string(5000, 'm'));
+  const ProcessInfo self = describe_self("import", std::string(5000, 'm'));
   EXPECT_EQ(self.pid, getpid());
   EXPECT_FALSE(self.host.empty());
   EXPECT_FALSE(self.user.empty());
@@ -50,19 +50,19 @@ TEST(Claims, DescribesThisProcess) {
 }
 
 TEST(Claims, OnlyAProcessOfThisBootAndNamespaceCanBeProvenDead) {
-  const Person gone = somebody_gone();
+  const ProcessInfo gone = somebody_gone();
   EXPECT_TRUE(provably_dead(gone, "no-such-lock", "0123456789ab"));
-  Person elsewhere = gone;
+  ProcessInfo elsewhere = gone;
   elsewhere.origin = "other";
   EXPECT_FALSE(provably_dead(elsewhere, "no-such-lock", "0123456789ab"));
-  Person unknown = gone;
+  ProcessInfo unknown = gone;
   unknown.origin.clear();
   EXPECT_FALSE(provably_dead(unknown, "no-such-lock", "0123456789ab"));
   EXPECT_FALSE(provably_dead(describe_self("x", ""), "no-such-lock", "0123456789ab"));
 }
 
 TEST(Claims, WhoCannotLookProvesNothing) {
-  const Person gone = somebody_gone();
+  const ProcessInfo gone = somebody_gone();
   ASSERT_TRUE(provably_dead(gone, "no-such-lock", "0123456789ab"));
   const pid_t without_descriptors = fork();
   if (without_descriptors == 0) {
@@ -76,7 +76,7 @@ TEST(Claims, WhoCannotLookProvesNothing) {
 }
 
 TEST(Claims, ADescendantWithTheTokenKeepsAHoldAlive) {
-  const Person who = somebody_gone();
+  const ProcessInfo who = somebody_gone();
   for (const char* variable : {"KLOCK_TOKEN=feedfacefeed0000", "KLOCK_HELD=123412341234 feedfacefeed0000"}) {
     const pid_t orphan = fork();
     if (orphan == 0) {
@@ -96,10 +96,10 @@ TEST(Claims, ADescendantWithTheTokenKeepsAHoldAlive) {
 }
 
 TEST(Claims, AProcessThatMarksAHoldKeepsItAlive) {
-  const Person who = somebody_gone();
+  const ProcessInfo who = somebody_gone();
   const std::string id = random_hex128().value().substr(0, 12);  // /proc shows the marks of other tests too
   EXPECT_TRUE(provably_dead(who, "no-such-lock", id));
-  Fd mark = mark_hold(id);
+  Fd mark = label_hold(id);
   EXPECT_FALSE(provably_dead(who, "no-such-lock", id));
   EXPECT_TRUE(provably_dead(who, "no-such-lock", id.substr(0, 11) + (id.back() == 'a' ? "b" : "a")));
   mark.reset();

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: MIT
 // What the users of a host share. Here a directory stands for a user; tests/e2e/test_users.py has real ones.
 #include "proc/procfs.hpp"
-#include "store/local/cross_user/badges.hpp"
-#include "store/local/cross_user/common_lock.hpp"
+#include "store/local/cross_user/cross_user_lock.hpp"
+#include "store/local/cross_user/holder_tags.hpp"
 #include "store/local/cross_user/reservation_links.hpp"
 #include "support/local_fixture.hpp"
 #include "util/text/digest.hpp"
@@ -22,22 +22,22 @@ class CommonLockTest : public testing::Test {
   void SetUp() override { ASSERT_NE(mkdtemp(directory_.data()), nullptr); }
   void TearDown() override { std::filesystem::remove_all(directory_); }
 
-  CommonLock lock() const { return {directory_, "x.lock"}; }
-  Fd file() const { return open_common_file(AT_FDCWD, directory_ + "/x.lock", Want::make); }
+  CrossUserLock lock() const { return {directory_, "x.lock"}; }
+  Fd file() const { return open_cross_user_file(AT_FDCWD, directory_ + "/x.lock", Want::make); }
 
-  static Occupant occupant(std::uint64_t fence, Mode mode = Mode::exclusive) {
+  static PublicHold public_hold(std::uint64_t fence, Mode mode = Mode::exclusive) {
     const Token token{sha1_hex(std::to_string(fence))};
     return {.id = token.id(), .mode = mode, .slots = mode == Mode::slots ? 2U : 0U, .fence = fence};
   }
 
   // Takes the lock if it can, and leaves it to one who joins. `count` hears of the start (1) and the end
   // (-1).
-  void visit(const Occupant& me, const std::function<void(int)>& count) const {
-    CommonLock holder = lock();
-    CommonLock joiner = lock();
+  void visit(const PublicHold& me, const std::function<void(int)>& count) const {
+    CrossUserLock holder = lock();
+    CrossUserLock joiner = lock();
     if (!holder.take(me).value()) return holder.leave();
     count(1);
-    EXPECT_TRUE(joiner.enter(as_visitor(me)).value());
+    EXPECT_TRUE(joiner.enter(as_temporary_joiner(me)).value());
     holder.leave();
     std::this_thread::yield();
     EXPECT_FALSE(joiner.has_vanished());
@@ -49,34 +49,34 @@ class CommonLockTest : public testing::Test {
 };
 
 TEST_F(CommonLockTest, BadgesAreReadAsTheyWereShown) {
-  const auto facts = [](const Occupant& one) {
+  const auto facts = [](const PublicHold& one) {
     return std::tuple(one.id, one.mode, one.slot, one.slots, one.fence, one.uid, one.pid, one.pid_namespace,
                       one.joined);
   };
   std::mt19937_64 random(14);
   std::vector<Fd> files;
-  std::vector<Occupant> shown;
+  std::vector<PublicHold> shown;
   for (int i = 0; i < 100; ++i) {
-    Occupant& one = shown.emplace_back(occupant(random() >> 11, static_cast<Mode>(i % 3)));
+    PublicHold& one = shown.emplace_back(public_hold(random() >> 11, static_cast<Mode>(i % 3)));
     if (one.mode == Mode::slots) one.slot = i == 2 ? k_most_slots - 1 : random() % k_most_slots;
     one.uid = i % 5 == 0 ? 0 : static_cast<uid_t>(random());
     one.pid = static_cast<pid_t>(random() % (1 << 22));
     one.pid_namespace = static_cast<std::uint32_t>(random());
     one.joined = i % 2 == 0;
-    ASSERT_EQ(show_badge(files.emplace_back(file()).get(), one), 0);
+    ASSERT_EQ(put_holder_tag(files.emplace_back(file()).get(), one), 0);
   }
-  const std::vector<Occupant> found = all_badges(file().get());
+  const std::vector<PublicHold> found = all_holder_tags(file().get());
   EXPECT_TRUE(
       std::is_permutation(shown.begin(), shown.end(), found.begin(), found.end(),
-                          [&](const Occupant& a, const Occupant& b) { return facts(a) == facts(b); }));
+                          [&](const PublicHold& a, const PublicHold& b) { return facts(a) == facts(b); }));
   files.clear();
-  EXPECT_TRUE(all_badges(file().get()).empty());
+  EXPECT_TRUE(all_holder_tags(file().get()).empty());
 }
 
 TEST_F(CommonLockTest, ADamagedLinkIsNoReservationOrASaneOne) {
-  CommonLock first = lock();
-  ASSERT_TRUE(first.take(occupant(1, Mode::slots)).value());
-  ASSERT_TRUE(first.reserve(occupant(1).id, BootClock::now() + std::chrono::hours(1), false));
+  CrossUserLock first = lock();
+  ASSERT_TRUE(first.take(public_hold(1, Mode::slots)).value());
+  ASSERT_TRUE(first.reserve(public_hold(1).id, BootClock::now() + std::chrono::hours(1), false));
   first.leave();
   const std::string link = directory_ + "/x.held";
   const std::string sound = std::filesystem::read_symlink(link);
@@ -87,8 +87,8 @@ TEST_F(CommonLockTest, ADamagedLinkIsNoReservationOrASaneOne) {
     text.replace(random() % text.size(), random() % 3, random() % 8, "9-/\"{\xff"[random() % 6]);
     std::filesystem::remove(link);
     std::filesystem::create_symlink(text, link);
-    const auto found = lock().occupants().value();
-    for (const Occupant& one : found) {
+    const auto found = lock().public_holds().value();
+    for (const PublicHold& one : found) {
       ++believed;
       EXPECT_TRUE(one.slot < k_most_slots && one.id.find('/') == std::string::npos) << text;
       EXPECT_LE(*one.until - BootClock::now(), k_longest_reservation) << text;
@@ -102,13 +102,15 @@ TEST_F(CommonLockTest, WithoutABootIdAStartInTheFutureIsOfAnEarlierBoot) {
   const auto is_believed = [&](const std::string& boot, Duration begins_in) {
     const Instant since = BootClock::now() + begins_in;
     JsonText text;
-    text.add("id", occupant(1).id);
+    text.add("id", public_hold(1).id);
     text.add("since_ns", since.time_since_epoch().count());
     text.add("until_ns", (since + std::chrono::hours(1)).time_since_epoch().count());
     text.add("boot_id", boot);
     std::filesystem::remove(directory_ + "/x.held");
     std::filesystem::create_symlink(text.take(), directory_ + "/x.held");
-    return !ReservationLinks(open_common_directory(AT_FDCWD, directory_, Want::existing), "x").read().empty();
+    return !ReservationLinks(open_cross_user_directory(AT_FDCWD, directory_, Want::existing), "x")
+                .read()
+                .empty();
   };
   EXPECT_TRUE(is_believed("", Duration::zero()));
   EXPECT_FALSE(is_believed("", std::chrono::hours(1)));
@@ -124,7 +126,7 @@ TEST_F(CommonLockTest, NobodyGetsInBesideAHoldThatExcludesHim) {
   const auto contend = [&] {
     while (holds < k_holds) {
       const std::uint64_t fence = ++fences;
-      visit(occupant(fence, static_cast<Mode>(fence % 3)), [&](int step) {
+      visit(public_hold(fence, static_cast<Mode>(fence % 3)), [&](int step) {
         if (step > 0) {
           ++inside[fence % 3];
           ++holds;

@@ -128,7 +128,7 @@ TEST_F(LocalStoreTest, AReleaseOnTopOfAForcedOneLeavesThatToThoseWhoHaveJoined) 
   const auto told = std::get<Renewed>(mine->renew(soon(), {}).value());
   ASSERT_TRUE(told.stop);
   EXPECT_TRUE(told.stop->released);
-  EXPECT_EQ(inner->await_news(soon(), {}).value(), Wake::news);
+  EXPECT_EQ(inner->wait_for_change(soon(), {}).value(), Wake::changed);
   const auto stopped = std::get<Renewed>(inner->renew(soon(), {}).value());
   ASSERT_TRUE(stopped.stop);
   EXPECT_FALSE(stopped.stop->released);
@@ -145,9 +145,9 @@ TEST_F(LocalStoreTest, ARemovedFileIsGone) {
     EXPECT_EQ(unlink(file_of("x").c_str()), 0);
   });
   // With the watch in place already, then removed while asleep.
-  EXPECT_EQ(session->await_news(BootClock::now() + milliseconds(10), {}).value(), Wake::timeout);
+  EXPECT_EQ(session->wait_for_change(BootClock::now() + milliseconds(10), {}).value(), Wake::timeout);
   remover.line().say('x');
-  EXPECT_EQ(session->await_news(soon(), {}).value(), Wake::news);
+  EXPECT_EQ(session->wait_for_change(soon(), {}).value(), Wake::changed);
   EXPECT_TRUE(std::holds_alternative<Gone>(session->renew(soon(), {}).value()));
   EXPECT_FALSE(is_busy("x"));
   EXPECT_EQ(session->release(soon(), {}).value(), Released::gone);
@@ -159,7 +159,7 @@ TEST_F(LocalStoreTest, AReplacedFileIsGoneAndLeftAlone) {
   ASSERT_TRUE(wait_for_lock(*session));
   ASSERT_EQ(rename(file_of("x").c_str(), (root_ + "/elsewhere").c_str()), 0);
   Child other = running_holder("x");
-  EXPECT_EQ(session->await_news(soon(), {}).value(), Wake::news);
+  EXPECT_EQ(session->wait_for_change(soon(), {}).value(), Wake::changed);
   EXPECT_TRUE(std::holds_alternative<Gone>(session->renew(soon(), {}).value()));
   EXPECT_EQ(session->release(soon(), {}).value(), Released::gone);
   EXPECT_TRUE(is_busy("x"));
@@ -170,12 +170,12 @@ TEST_F(LocalStoreTest, AStopReachesTheHolderItIsMeantFor) {
   auto locks = store();
   auto session = locks->session(claim_of("x", "meant"));
   ASSERT_TRUE(wait_for_lock(*session));
-  EXPECT_EQ(session->await_news(BootClock::now() + milliseconds(10), {}).value(), Wake::timeout);
+  EXPECT_EQ(session->wait_for_change(BootClock::now() + milliseconds(10), {}).value(), Wake::timeout);
   Holder wrong = state_of("x").holders.at(0);
   wrong.id = "somebodyelse";
   EXPECT_EQ(store()->ask_stop(lock_named("x"), wrong, {"root@here", "r"}, soon()).value(), Eviction::changed);
   EXPECT_EQ(store()->remove(lock_named("x"), wrong, {"root@here", "r"}, soon()).value(), Eviction::changed);
-  EXPECT_EQ(session->await_news(BootClock::now() + milliseconds(10), {}).value(), Wake::timeout);
+  EXPECT_EQ(session->wait_for_change(BootClock::now() + milliseconds(10), {}).value(), Wake::timeout);
 
   Child admin([&](Line&) {
     const Holder shown = state_of("x").holders.at(0);
@@ -183,14 +183,14 @@ TEST_F(LocalStoreTest, AStopReachesTheHolderItIsMeantFor) {
         store()->ask_stop(lock_named("x"), shown, {"root@here", "maintenance \"now\"\n"}, soon());
     EXPECT_TRUE(asked && *asked == Eviction::done);
   });
-  EXPECT_EQ(session->await_news(soon(), {}).value(), Wake::news);
+  EXPECT_EQ(session->wait_for_change(soon(), {}).value(), Wake::changed);
   const auto renewal = session->renew(soon(), {});
   ASSERT_TRUE(renewal);
   const auto& renewed = std::get<Renewed>(*renewal);
   ASSERT_TRUE(renewed.stop);
   EXPECT_EQ(renewed.stop->by, "root@here");
   EXPECT_EQ(renewed.stop->reason, "maintenance \"now\"\n");
-  EXPECT_EQ(session->await_news(BootClock::now() + milliseconds(10), {}).value(), Wake::timeout);
+  EXPECT_EQ(session->wait_for_change(BootClock::now() + milliseconds(10), {}).value(), Wake::timeout);
   EXPECT_EQ(session->release(soon(), {}).value(), Released::done);
   EXPECT_EQ(store()->ask_stop(lock_named("x"), wrong, {}, soon()).value(), Eviction::gone);
   EXPECT_EQ(store()->remove(lock_named("x"), wrong, {}, soon()).value(), Eviction::gone);
@@ -200,9 +200,9 @@ TEST_F(LocalStoreTest, ArrivingWaitersDoNotWakeTheHolder) {
   auto locks = store();
   auto session = locks->session(claim_of("x", "me"));
   ASSERT_TRUE(wait_for_lock(*session));
-  EXPECT_EQ(session->await_news(BootClock::now() + milliseconds(10), {}).value(), Wake::timeout);
+  EXPECT_EQ(session->wait_for_change(BootClock::now() + milliseconds(10), {}).value(), Wake::timeout);
   Child waiter = queued("x", "waiter");
-  EXPECT_EQ(session->await_news(BootClock::now() + milliseconds(50), {}).value(), Wake::timeout);
+  EXPECT_EQ(session->wait_for_change(BootClock::now() + milliseconds(50), {}).value(), Wake::timeout);
 }
 
 TEST_F(LocalStoreTest, RemovalTellsTheHolderAndWaitersFollowInOrder) {
@@ -211,7 +211,7 @@ TEST_F(LocalStoreTest, RemovalTellsTheHolderAndWaitersFollowInOrder) {
     auto session = locks->session(claim_of("x", "first"));
     EXPECT_TRUE(wait_for_lock(*session));
     line.say('h');
-    EXPECT_EQ(session->await_news(soon(), {}).value(), Wake::news);
+    EXPECT_EQ(session->wait_for_change(soon(), {}).value(), Wake::changed);
     const auto renewal = session->renew(soon(), {});
     EXPECT_TRUE(renewal && std::holds_alternative<Gone>(*renewal));
     EXPECT_TRUE(renewal && std::get<Gone>(*renewal).removed &&

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "store/local/lockfile/turns.hpp"
+#include "store/local/lockfile/waiter_timeout.hpp"
 #include "support/local_fixture.hpp"
 
 #include <sys/resource.h>
@@ -121,10 +121,10 @@ TEST_F(LocalStoreTest, AnOlderKlockGetsTheTimeThatItNeedsUnlessItIsStopped) {
     older.who.origin = origin;
     older.quick = false;
     EXPECT_TRUE(write_wait(*file, older));
-    return length_of_turns(*file, {0, 1}, "here");
+    return total_timeout(*file, {0, 1}, "here");
   };
   EXPECT_EQ(turns_with(getpid(), "here"), std::chrono::seconds(4));
-  EXPECT_EQ(turns_with(stopped_pid, "here"), 2 * k_turn);
+  EXPECT_EQ(turns_with(stopped_pid, "here"), 2 * k_waiter_timeout);
   EXPECT_EQ(turns_with(stopped_pid, "elsewhere"), std::chrono::seconds(4));
   stopped.kill();
   release_and_join(first);
@@ -152,7 +152,7 @@ TEST_F(LocalStoreTest, WhoOvertookAStoppedWaiterSleepsWhileItHolds) {
     const rlimit no_more{static_cast<rlim_t>(Fd(open("/dev/null", O_RDONLY)).get()), files.rlim_max};
     setrlimit(RLIMIT_NOFILE, &no_more);
     const auto before = cpu_time();
-    EXPECT_EQ(session->await_news(BootClock::now() + std::chrono::milliseconds(500), {}).value(),
+    EXPECT_EQ(session->wait_for_change(BootClock::now() + std::chrono::milliseconds(500), {}).value(),
               Wake::timeout);
     EXPECT_LT(cpu_time() - before, std::chrono::milliseconds(250));
     setrlimit(RLIMIT_NOFILE, &files);
@@ -224,7 +224,7 @@ TEST_F(LocalStoreTest, WithdrawingGivesAGrantedLockOn) {
   ASSERT_TRUE(std::holds_alternative<Busy>(session->attempt(true, soon(), {}).value()));
   Child third = queued("x", "third");
   release_and_join(first);
-  EXPECT_EQ(session->await_news(soon(), {}).value(), Wake::news);
+  EXPECT_EQ(session->wait_for_change(soon(), {}).value(), Wake::changed);
   EXPECT_FALSE(third.line().heard_anything());
   session->withdraw(soon());
   EXPECT_EQ(third.line().hear(), 'h');
@@ -241,10 +241,10 @@ TEST_F(LocalStoreTest, WaitingEndsAtOnceWhenInterrupted) {
   auto locks = store();
   auto session = locks->session(claim_of("x", "me"));
   ASSERT_TRUE(std::holds_alternative<Busy>(session->attempt(true, soon(), {}).value()));
-  EXPECT_EQ(session->await_news(BootClock::now() + milliseconds(20), Interrupt{reader.get()}).value(),
+  EXPECT_EQ(session->wait_for_change(BootClock::now() + milliseconds(20), Interrupt{reader.get()}).value(),
             Wake::timeout);
   ASSERT_EQ(write(writer.get(), "x", 1), 1);
-  EXPECT_EQ(session->await_news(soon(), Interrupt{reader.get()}).value(), Wake::interrupted);
+  EXPECT_EQ(session->wait_for_change(soon(), Interrupt{reader.get()}).value(), Wake::interrupted);
 }
 
 }  // namespace

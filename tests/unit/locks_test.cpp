@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "app/acquire/locks.hpp"
-
+#include "app/acquire/lock_set.hpp"
 #include "support/fake_session.hpp"
 
 #include <gtest/gtest.h>
@@ -77,7 +76,7 @@ Result<Attempt> busy(Instant, Interrupt) {
 void is_free_when(FakeSession& session, const std::function<bool()>& ready) {
   session.wakes = {[](Instant, Interrupt interrupt) {
     return wait_ready(-1, 0, BootClock::now() + 10ms, interrupt) == Ready::interrupted ? Wake::interrupted
-                                                                                       : Wake::news;
+                                                                                       : Wake::changed;
   }};
   session.attempts = {[ready](Instant, Interrupt) -> Result<Attempt> {
     if (!ready()) return Busy{};
@@ -89,7 +88,7 @@ class LocksTest : public testing::Test {
  protected:
   ~LocksTest() override { close(signals); }
 
-  Locks make(const std::vector<std::string>& keys) {
+  LockSet make(const std::vector<std::string>& keys) {
     std::vector<Claim> claims;
     for (const std::string& key : keys) {
       Claim claim;
@@ -99,7 +98,7 @@ class LocksTest : public testing::Test {
     }
     return {store, claims};
   }
-  Result<Acquisition> acquire(Locks& locks, Duration limit = 5s) {
+  Result<AcquireResult> acquire(LockSet& locks, Duration limit = 5s) {
     WaitPolicy policy;
     policy.limit = BootClock::now() + limit;
     policy.first_contact = 5s;
@@ -115,7 +114,7 @@ class LocksTest : public testing::Test {
 };
 
 TEST_F(LocksTest, AreTakenInTheOrderOfTheirKeys) {
-  Locks locks = make({"m", "z", "a"});
+  LockSet locks = make({"m", "z", "a"});
   EXPECT_EQ(store.order, (std::vector<std::string>{"a", "m", "z"}));
   const auto got = acquire(locks);
   ASSERT_TRUE(got && std::holds_alternative<Lease>(*got));
@@ -126,7 +125,7 @@ TEST_F(LocksTest, AreTakenInTheOrderOfTheirKeys) {
 
 TEST_F(LocksTest, ABusyOneGivesTheOthersBack) {
   store.prepare["b"] = [](FakeSession& session, int) { session.attempts = {busy}; };
-  Locks locks = make({"b", "a", "c"});
+  LockSet locks = make({"b", "a", "c"});
   const auto got = acquire(locks, 700ms);
   ASSERT_TRUE(got && std::holds_alternative<Busy>(*got));
   EXPECT_EQ(locks.last_name(), "name of b");
@@ -146,7 +145,7 @@ TEST_F(LocksTest, WhatIsHeldIsRenewedWhileWeWait) {
   store.prepare["b"] = [&](FakeSession& session, int) {
     is_free_when(session, [&] { return renewed >= 5; });
   };
-  Locks locks = make({"a", "b"});
+  LockSet locks = make({"a", "b"});
   const auto got = acquire(locks);
   ASSERT_TRUE(got && std::holds_alternative<Lease>(*got));
   EXPECT_GE(renewed, 5);
@@ -163,7 +162,7 @@ TEST_F(LocksTest, ALossWhileWeWaitStartsOver) {
       return Lease{BootClock::now(), BootClock::now() + k_locks_ttl};
     }};
   };
-  Locks locks = make({"a", "b"});
+  LockSet locks = make({"a", "b"});
   const auto got = acquire(locks);
   ASSERT_TRUE(got && std::holds_alternative<Lease>(*got));
   EXPECT_EQ(store.made["a"], 2);
@@ -177,7 +176,7 @@ TEST_F(LocksTest, ALeaseThatEndsWhileTheStoreIsSlowStartsOver) {
       return Lease{BootClock::now(), BootClock::now() + k_locks_ttl};
     }};
   };
-  Locks locks = make({"a", "b"});
+  LockSet locks = make({"a", "b"});
   const auto got = acquire(locks);
   ASSERT_TRUE(got && std::holds_alternative<Lease>(*got));
   EXPECT_GE(store.made["a"], 2);
@@ -196,7 +195,7 @@ TEST_F(LocksTest, TroubleWithWhatIsHeldIsNoReasonToLeaveTheQueue) {
     waiting = &session;
     is_free_when(session, [&] { return renewed >= 5; });
   };
-  Locks locks = make({"a", "b"});
+  LockSet locks = make({"a", "b"});
   const auto got = acquire(locks);
   ASSERT_TRUE(got && std::holds_alternative<Lease>(*got));
   EXPECT_EQ(waiting->count("withdraw"), 0u);
@@ -207,7 +206,7 @@ TEST_F(LocksTest, ALossOnAndOnEndsAtTheLimit) {
     session.renewals = {[](Instant, Interrupt) { return Gone{}; }};
   };
   store.prepare["b"] = [](FakeSession& session, int) { session.attempts = {busy}; };
-  Locks locks = make({"a", "b"});
+  LockSet locks = make({"a", "b"});
   const auto got = acquire(locks, 500ms);
   ASSERT_TRUE(got && std::holds_alternative<Busy>(*got));
   EXPECT_GT(store.made["a"], 2);
@@ -215,7 +214,7 @@ TEST_F(LocksTest, ALossOnAndOnEndsAtTheLimit) {
 
 TEST_F(LocksTest, ASignalEndsTheWait) {
   store.prepare["b"] = [](FakeSession& session, int) { session.attempts = {busy}; };
-  Locks locks = make({"a", "b"});
+  LockSet locks = make({"a", "b"});
   eventfd_write(signals, 1);
   const auto got = acquire(locks);
   ASSERT_TRUE(got && std::holds_alternative<Interrupted>(*got));
@@ -226,7 +225,7 @@ TEST_F(LocksTest, AnErrorIsToldOfItsLock) {
     session.attempts = {
         [](Instant, Interrupt) -> Result<Attempt> { return failure(ErrorKind::refused, "no"); }};
   };
-  Locks locks = make({"a", "b"});
+  LockSet locks = make({"a", "b"});
   EXPECT_FALSE(acquire(locks).has_value());
   EXPECT_EQ(locks.last_name(), "name of b");
   EXPECT_EQ(store.made["a"], 2);

@@ -58,7 +58,7 @@ TEST_F(RedisAcl, UserWithoutChannelsPolls) {
     const auto busy = waiter->attempt(true, in_ms(1000), {});
     ASSERT_TRUE(is_busy(busy)) << missing;
     EXPECT_LT(busy_of(busy).look_again, in_ms(260));
-    EXPECT_EQ(mine->await_news(in_ms(1200), {}), Wake::timeout);
+    EXPECT_EQ(mine->wait_for_change(in_ms(1200), {}), Wake::timeout);
     ASSERT_TRUE(is_busy(waiter->attempt(true, in_ms(1000), {})));
     EXPECT_EQ(mine->release(in_ms(1000), {}), Released::done);
     // A newcomer does not get in between two polls.
@@ -76,13 +76,13 @@ TEST_F(RedisAcl, WhoWaitsForOneWhoMayNotPublishLooksAgain) {
   for (const char* rights : {"-publish", "-@scripting"}) {
     server().command({"FLUSHALL"});
     auto store = store_as({"~*", "&*", "+@all", rights});
-    auto mute = store->session(make_claim("a", 60000));
-    ASSERT_TRUE(is_held(mute->attempt(true, in_ms(1000), {}))) << rights;
+    auto lacks_pubsub = store->session(make_claim("a", 60000));
+    ASSERT_TRUE(is_held(lacks_pubsub->attempt(true, in_ms(1000), {}))) << rights;
     auto waiter = session("a", 60000);
     const auto busy = waiter->attempt(true, in_ms(1000), {});
     ASSERT_TRUE(is_busy(busy));
     EXPECT_LT(busy_of(busy).look_again, in_ms(1000));
-    EXPECT_EQ(mute->release(in_ms(1000), {}), Released::done);
+    EXPECT_EQ(lacks_pubsub->release(in_ms(1000), {}), Released::done);
     EXPECT_TRUE(wait_for_lock(*waiter, 10000));
     EXPECT_EQ(waiter->release(in_ms(1000), {}), Released::done);
   }

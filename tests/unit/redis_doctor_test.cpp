@@ -190,13 +190,13 @@ template <class Refuse>
 std::vector<Finding> permissions_with(const Refuse& error) {
   const auto all = trials("klock:", "doctor-1");
   std::vector<Reply> replies;
-  for (const Trial& trial : all) replies.push_back(answer(error(trial)));
+  for (const AclProbe& trial : all) replies.push_back(answer(error(trial)));
   return judge_permissions(all, replies);
 }
 
 TEST(RedisPermissions, AllThatTheScriptsCallIsTried) {
   std::set<std::string> tried;
-  for (const Trial& trial : trials("klock:", "doctor-1")) tried.insert(trial.words[0]);
+  for (const AclProbe& trial : trials("klock:", "doctor-1")) tried.insert(trial.words[0]);
   for (const Script& script :
        {scripts::k_acquire, scripts::k_renew, scripts::k_release, scripts::k_ask, scripts::k_remove}) {
     const std::string_view text = script.text;
@@ -212,7 +212,7 @@ TEST(RedisPermissions, AllThatTheScriptsCallIsTried) {
 }
 
 TEST(RedisPermissions, AllGranted) {
-  const auto findings = permissions_with([](const Trial&) { return std::string(); });
+  const auto findings = permissions_with([](const AclProbe&) { return std::string(); });
   ASSERT_EQ(findings.size(), 2u);
   EXPECT_EQ(worst_of(findings), Severity::ok);
 }
@@ -221,7 +221,7 @@ TEST(RedisPermissions, AllGranted) {
 TEST(RedisPermissions, RefusalsAreToldApart) {
   for (const char* words : {"NOPERM this user has no permissions to access one of the keys used as arguments",
                             "NOPERM No permissions to access a key"}) {
-    const auto findings = permissions_with([&](const Trial& trial) {
+    const auto findings = permissions_with([&](const AclProbe& trial) {
       return trial.touches == "{klock:NAME}:fence" ? std::string(words) : std::string();
     });
     ASSERT_EQ(worst_of(findings), Severity::danger);
@@ -232,19 +232,19 @@ TEST(RedisPermissions, RefusalsAreToldApart) {
        {"NOPERM this user has no permissions to run the 'hset' command or its subcommand",
         "NOPERM User channel key has no permissions to run the 'hset' command"}) {
     const auto findings = permissions_with(
-        [&](const Trial& trial) { return trial.words[0] == "HSET" ? words : std::string(); });
+        [&](const AclProbe& trial) { return trial.words[0] == "HSET" ? words : std::string(); });
     ASSERT_EQ(worst_of(findings), Severity::danger);
     EXPECT_EQ(findings.back().what, "this user may not run HSET: no lock can be taken and kept");
     EXPECT_EQ(findings.back().remedy, "ACL SETUSER USER +hset");
   }
-  const auto renamed = permissions_with([](const Trial& trial) {
+  const auto renamed = permissions_with([](const AclProbe& trial) {
     return trial.words[0] == "HSET" ? "ERR unknown command `HSET`, with args beginning with: " : "";
   });
   ASSERT_EQ(worst_of(renamed), Severity::danger);
   EXPECT_EQ(renamed.back().what,
             "the server does not know HSET (renamed or disabled): no lock can be taken and kept");
   EXPECT_EQ(renamed.back().remedy, k_missing_command_hint);
-  const auto channels = permissions_with([](const Trial& trial) {
+  const auto channels = permissions_with([](const AclProbe& trial) {
     return trial.need == Need::channels && !trial.touches.empty()
                ? "NOPERM No permissions to access a channel"
                : "";
@@ -254,7 +254,7 @@ TEST(RedisPermissions, RefusalsAreToldApart) {
 }
 
 TEST(RedisPermissions, WhatTheServerSaysOfAWrite) {
-  const auto findings = permissions_with([](const Trial& trial) {
+  const auto findings = permissions_with([](const AclProbe& trial) {
     return trial.words[0] == "SET" ? "READONLY You can't write against a read only replica." : "";
   });
   EXPECT_EQ(findings.front().subject, "writes");

@@ -191,7 +191,7 @@ TEST_F(RedisFault, FrozenServerIsDoubtAndThawedItRenews) {
   const auto doubt = mine->renew(in_ms(200), {});
   EXPECT_FALSE(doubt);
   EXPECT_LT(ms_since(start), 350 * slow_factor());
-  EXPECT_EQ(mine->await_news(in_ms(50), {}), Wake::timeout);
+  EXPECT_EQ(mine->wait_for_change(in_ms(50), {}), Wake::timeout);
   server().thaw();
   const auto renewal = mine->renew(soon(), {});
   ASSERT_TRUE(renewal && std::holds_alternative<Renewed>(*renewal));
@@ -242,7 +242,7 @@ TEST_F(RedisFault, FullServerRefusesNewHoldsButLetsOldOnesGo) {
   EXPECT_EQ(store().ask_stop({"a", "klock:a"}, state("a").holders.at(0), {"bob", ""}, in_ms(1000)),
             Eviction::done);
   ASSERT_EQ(mine->release(in_ms(1000), {}), Released::done);
-  EXPECT_EQ(waiter->await_news(in_ms(1000), {}), Wake::news);
+  EXPECT_EQ(waiter->wait_for_change(in_ms(1000), {}), Wake::changed);
   EXPECT_TRUE(is_held(waiter->attempt(true, in_ms(1000), {})));
   EXPECT_EQ(waiter->release(in_ms(1000), {}), Released::done);
 }
@@ -271,7 +271,7 @@ TEST(RedisRestart, WithoutPersistenceTheHoldIsGone) {
   ASSERT_TRUE(is_busy(waiter->attempt(true, soon(), {})));
   server.kill();
   const Instant start = BootClock::now();
-  EXPECT_FALSE(waiter->await_news(in_ms(5000), {}));
+  EXPECT_FALSE(waiter->wait_for_change(in_ms(5000), {}));
   const auto doubt = mine->renew(in_ms(1000), {});
   ASSERT_FALSE(doubt);
   EXPECT_EQ(doubt.error().kind, ErrorKind::unreachable);

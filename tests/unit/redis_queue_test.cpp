@@ -30,7 +30,7 @@ TEST_F(RedisQueue, ReleaseBetweenTheAttemptAndTheWaitIsNotMissed) {
   auto next = waiter();
   ASSERT_EQ(mine->release(soon(), {}), Released::done);
   const Instant start = BootClock::now();
-  ASSERT_EQ(next->await_news(in_ms(5000), {}), Wake::news);
+  ASSERT_EQ(next->wait_for_change(in_ms(5000), {}), Wake::changed);
   ASSERT_TRUE(is_held(next->attempt(true, soon(), {})));
   EXPECT_LT(ms_since(start), 100 * slow_factor());
 }
@@ -48,7 +48,7 @@ TEST_F(RedisQueue, NobodyOvertakes) {
     ASSERT_EQ(mine->release(soon(), {}), Released::done);
     // Between the hand-over and the claim, and after it.
     ASSERT_TRUE(is_busy(session("a")->attempt(false, soon(), {})));
-    ASSERT_EQ(next->await_news(soon(), {}), Wake::news);
+    ASSERT_EQ(next->wait_for_change(soon(), {}), Wake::changed);
     ASSERT_TRUE(is_held(next->attempt(true, soon(), {})));
     ASSERT_TRUE(is_busy(session("a")->attempt(false, soon(), {})));
     mine = std::move(next);
@@ -107,7 +107,7 @@ TEST_F(RedisQueue, FrozenWaitersUseTheirTurnsUpTogetherAndKeepTheirPlaces) {
   ASSERT_TRUE(wait_for_lock(*next, 5000));
   auto newest = waiter();
   for (std::size_t i = 0; i < frozen.size(); ++i) {
-    ASSERT_EQ(frozen[i]->await_news(soon(), {}), Wake::news);
+    ASSERT_EQ(frozen[i]->wait_for_change(soon(), {}), Wake::changed);
     EXPECT_EQ(busy_of(frozen[i]->attempt(true, soon(), {})).ahead, i);
   }
 }
@@ -128,7 +128,7 @@ TEST_F(RedisQueue, AMissedGrantKeepsThePlace) {
   ASSERT_TRUE(wait_for_lock(*later, 5000));
   auto newest = waiter();
   // Thawed: reads the grant that is over, and is first again.
-  ASSERT_EQ(frozen->await_news(soon(), {}), Wake::news);
+  ASSERT_EQ(frozen->wait_for_change(soon(), {}), Wake::changed);
   const auto attempt = frozen->attempt(true, soon(), {});
   ASSERT_TRUE(is_busy(attempt));
   EXPECT_EQ(busy_of(attempt).ahead, 0u);
@@ -152,7 +152,7 @@ TEST_F(RedisQueue, TheFenceOfAHoldThatHasEndedDoesNotComeBackWithAGrant) {
   ASSERT_TRUE(is_busy(session("a")->attempt(false, soon(), {})));
   std::uint64_t highest = 0;
   for (const auto& reader : readers) {
-    ASSERT_EQ(reader->await_news(soon(), {}), Wake::news);
+    ASSERT_EQ(reader->wait_for_change(soon(), {}), Wake::changed);
     const auto attempt = reader->attempt(true, soon(), {});
     ASSERT_TRUE(is_held(attempt));
     highest = std::max(highest, lease_of(attempt).fence);
@@ -160,7 +160,7 @@ TEST_F(RedisQueue, TheFenceOfAHoldThatHasEndedDoesNotComeBackWithAGrant) {
   const auto again = store().session(late);
   ASSERT_TRUE(is_busy(again->attempt(true, soon(), {})));
   for (const auto& reader : readers) ASSERT_EQ(reader->release(soon(), {}), Released::done);
-  ASSERT_EQ(again->await_news(soon(), {}), Wake::news);
+  ASSERT_EQ(again->wait_for_change(soon(), {}), Wake::changed);
   const auto attempt = again->attempt(true, soon(), {});
   ASSERT_TRUE(is_held(attempt));
   EXPECT_GT(lease_of(attempt).fence, highest);
@@ -171,8 +171,8 @@ TEST_F(RedisQueue, AReconnectedWaiterKeepsItsPlace) {
   auto first = waiter();
   auto second = waiter();
   server().command({"CLIENT", "KILL", "TYPE", "pubsub"});
-  EXPECT_FALSE(first->await_news(soon(), {}));
-  EXPECT_FALSE(second->await_news(soon(), {}));
+  EXPECT_FALSE(first->wait_for_change(soon(), {}));
+  EXPECT_FALSE(second->wait_for_change(soon(), {}));
   EXPECT_EQ(busy_of(second->attempt(true, soon(), {})).ahead, 0u);  // the first is away
   EXPECT_EQ(busy_of(first->attempt(true, soon(), {})).ahead, 0u);
   EXPECT_EQ(busy_of(second->attempt(true, soon(), {})).ahead, 1u);
@@ -217,7 +217,7 @@ TEST_F(RedisQueue, WaitersAreInterruptible) {
     eventfd_write(raised.get(), 1);
   });
   const Instant start = BootClock::now();
-  EXPECT_EQ(next->await_news(in_ms(5000), Interrupt{raised.get()}), Wake::interrupted);
+  EXPECT_EQ(next->wait_for_change(in_ms(5000), Interrupt{raised.get()}), Wake::interrupted);
   EXPECT_LT(ms_since(start), 250 * slow_factor());
   thread.join();
 }
@@ -248,7 +248,7 @@ TEST_F(RedisQueue, AnIdleWaiterSendsNothing) {
   auto mine = holder();
   auto next = waiter();
   server().command({"CONFIG", "RESETSTAT"});
-  EXPECT_EQ(next->await_news(in_ms(1500), {}), Wake::timeout);
+  EXPECT_EQ(next->wait_for_change(in_ms(1500), {}), Wake::timeout);
   EXPECT_EQ(server().command({"INFO", "commandstats"}).find("evalsha"), std::string::npos);
 }
 
@@ -263,7 +263,7 @@ TEST_F(RedisQueue, ALongHoldIsToldToStopAtOnceThoughItNeverWaited) {
   const Instant start = BootClock::now();
   bool asked = false;
   while (!asked && ms_since(start) < 4000) {
-    ASSERT_TRUE(mine->await_news(in_ms(10000), {}));
+    ASSERT_TRUE(mine->wait_for_change(in_ms(10000), {}));
     const auto renewal = mine->renew(soon(), {});
     ASSERT_TRUE(renewal && std::holds_alternative<Renewed>(*renewal));
     asked = std::get<Renewed>(*renewal).stop.has_value();

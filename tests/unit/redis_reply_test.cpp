@@ -147,7 +147,7 @@ TEST(RedisKeys, ShareTheSlotAndDoNotCollide) {
 }
 
 TEST(RedisRecord, DetailsSurviveAndRubbishDoesNot) {
-  const Person who{"an\xffn", "alpha", 12, "import.sh", std::string(5000, 'm'), "boot"};
+  const ProcessInfo who{"an\xffn", "alpha", 12, "import.sh", std::string(5000, 'm'), "boot"};
   const Details details = parse_details(details_json({"näme", "k"}, who));
   EXPECT_EQ(details.name, "näme");
   EXPECT_EQ(details.who.pid, 12);

@@ -169,7 +169,7 @@ TEST_F(RedisStore, AskedHolderHearsAtOnceWhoAsked) {
   ASSERT_TRUE(is_held(mine->attempt(true, soon(), {})));
   ASSERT_EQ(ask(state("a").holders.at(0)), Eviction::done);
   const Instant start = BootClock::now();
-  ASSERT_EQ(mine->await_news(in_ms(5000), {}), Wake::news);
+  ASSERT_EQ(mine->wait_for_change(in_ms(5000), {}), Wake::changed);
   EXPECT_LT(ms_since(start), 100 * slow_factor());
   const auto renewal = mine->renew(soon(), {});
   ASSERT_TRUE(renewal && std::holds_alternative<Renewed>(*renewal));
@@ -189,13 +189,13 @@ TEST_F(RedisStore, RemovedHolderHearsAtOnceAndTheNextWaiterHolds) {
   auto second = session("a");
   ASSERT_TRUE(is_busy(second->attempt(true, soon(), {})));
   ASSERT_EQ(remove(state("a").holders.at(0)), Eviction::done);
-  ASSERT_EQ(mine->await_news(in_ms(5000), {}), Wake::news);
+  ASSERT_EQ(mine->wait_for_change(in_ms(5000), {}), Wake::changed);
   const auto renewal = mine->renew(soon(), {});
   ASSERT_TRUE(renewal && std::holds_alternative<NotMine>(*renewal));
   ASSERT_TRUE(std::get<NotMine>(*renewal).removed);
   EXPECT_EQ(std::get<NotMine>(*renewal).removed->by, "bob@beta");
   EXPECT_TRUE(wait_for_lock(*first, 1000));
-  EXPECT_EQ(second->await_news(in_ms(50), {}), Wake::timeout);
+  EXPECT_EQ(second->wait_for_change(in_ms(50), {}), Wake::timeout);
   EXPECT_EQ(mine->release(soon(), {}), Released::not_mine);
 }
 

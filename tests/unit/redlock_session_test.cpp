@@ -152,13 +152,13 @@ TEST_F(RedlockSessionTest, ANewHoldIsSoonGivenToThoseThatHaveNotVotedForIt) {
   ASSERT_TRUE(std::holds_alternative<Lease>(*attempt));
   third.command({"DEL", "klock:n"});
   for (const char* what : {"finds out", "gives it"}) {
-    const auto wake = mine->await_news(std::get<Lease>(*attempt).deadline, {});
+    const auto wake = mine->wait_for_change(std::get<Lease>(*attempt).deadline, {});
     ASSERT_TRUE(wake) << wake.error().what;
-    EXPECT_EQ(*wake, Wake::news) << "before the lease ends: " << what;
+    EXPECT_EQ(*wake, Wake::changed) << "before the lease ends: " << what;
     ASSERT_TRUE(mine->renew(in(seconds(5)), {}));
   }
   EXPECT_TRUE(test::eventually([&] { return third.command({"EXISTS", "klock:n"}) == "1"; }, 10000));
-  EXPECT_EQ(*mine->await_news(in(milliseconds(400)), {}), Wake::timeout) << "there are no more";
+  EXPECT_EQ(*mine->wait_for_change(in(milliseconds(400)), {}), Wake::timeout) << "there are no more";
 }
 
 TEST_F(RedlockSessionTest, ARenewalAfterTheReleaseAddsNothing) {

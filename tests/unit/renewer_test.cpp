@@ -136,7 +136,7 @@ TEST_F(RenewerTest, NotMineIsLossAtOnce) {
 }
 
 TEST_F(RenewerTest, PassesAnOrderToStopOn) {
-  session.wakes = {[](Instant, Interrupt) -> Result<Wake> { return Wake::news; }};
+  session.wakes = {[](Instant, Interrupt) -> Result<Wake> { return Wake::changed; }};
   session.renewals = {[](Instant, Interrupt) -> Result<Renewal> {
     return Renewed{.deadline = BootClock::now() + k_ttl, .stop = StopRequest{"root@a", "why"}};
   }};

@@ -82,9 +82,9 @@ TEST(StoreUrl, WithTls) {
   EXPECT_EQ(url.database, 3);
   EXPECT_FALSE(redis("redis://db1").tls);
   EXPECT_FALSE(redis("unix:///run/redis.sock").tls);
-  const SentinelUrl site = sentinel("rediss-sentinel://s1,s2:7000/main");
-  EXPECT_TRUE(site.server.tls && site.sentinels[0].tls && site.sentinels[1].tls);
-  EXPECT_EQ(site.sentinels[0].port, 26379);
+  const SentinelUrl topology = sentinel("rediss-sentinel://s1,s2:7000/main");
+  EXPECT_TRUE(topology.server.tls && topology.sentinels[0].tls && topology.sentinels[1].tls);
+  EXPECT_EQ(topology.sentinels[0].port, 26379);
   EXPECT_FALSE(sentinel("redis-sentinel://s1/main").server.tls);
   for (const char* text : {"rediss://", "rediss:/h", "rediss://h:0", "rediss://h/x", "rediss-sentinel://s1",
                            "rediss+sentinel://s1/m", "redisss://h", "rediss-unix:///x"})
@@ -98,8 +98,8 @@ TEST(StoreUrl, EveryServerOfIt) {
   ASSERT_EQ(servers_of(one).size(), 1u);
   servers_of(one)[0]->host = "changed";
   EXPECT_EQ(std::get<RedisUrl>(one).host, "changed");
-  StoreUrl site = *parse_store_url("redis-sentinel://s1,s2/m");
-  EXPECT_EQ(servers_of(site).size(), 3u) << "the master, too";
+  StoreUrl topology = *parse_store_url("redis-sentinel://s1,s2/m");
+  EXPECT_EQ(servers_of(topology).size(), 3u) << "the master, too";
 }
 
 TEST(StoreUrl, MalformedSentinel) {

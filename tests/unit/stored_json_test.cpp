@@ -7,7 +7,7 @@ namespace klock {
 namespace {
 
 TEST(StoredJson, ReadsAPerson) {
-  const Person who =
+  const ProcessInfo who =
       StoredJson(
           R"({"user":"ann","host":"alpha","pid":12,"program":"import.sh","message":"back soon","origin":"boot"})")
           .person();

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "store/local/directory/sweep_some.hpp"
+#include "store/local/directory/incremental_gc.hpp"
 
 #include <gtest/gtest.h>
 
@@ -20,9 +20,9 @@ class SweepSome : public ::testing::Test {
   void TearDown() override { std::filesystem::remove_all(directory_); }
 
   // Returns how many files it has looked at.
-  int sweep(bool expired) const {
+  int collect_garbage(bool expired) const {
     int seen = 0;
-    sweep_some(
+    collect_some_garbage(
         directory_, [](std::string_view name) { return name.starts_with("file-"); },
         [&](const std::string&) {
           ++seen;
@@ -35,15 +35,15 @@ class SweepSome : public ::testing::Test {
 };
 
 TEST_F(SweepSome, GoesOnWhileItFindsExpiredFiles) {
-  EXPECT_EQ(sweep(true), k_files);
+  EXPECT_EQ(collect_garbage(true), k_files);
 }
 
 TEST_F(SweepSome, MostlyLooksAtAFewButSometimesAtAll) {
   int few = 0;
-  for (int i = 0; i < 100; ++i) few += sweep(false) <= 8 ? 1 : 0;
+  for (int i = 0; i < 100; ++i) few += collect_garbage(false) <= 8 ? 1 : 0;
   EXPECT_GT(few, 50);
   bool all = false;
-  for (int i = 0; i < 100'000 && !all; ++i) all = sweep(false) == k_files;
+  for (int i = 0; i < 100'000 && !all; ++i) all = collect_garbage(false) == k_files;
   EXPECT_TRUE(all);
 }
 

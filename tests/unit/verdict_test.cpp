@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: MIT
-#include "app/run/verdict.hpp"
-
-#include "app/run/check.hpp"
+#include "app/run/run_outcome.hpp"
+#include "app/run/unless.hpp"
 #include "util/exit_status.hpp"
 
 #include <gtest/gtest.h>
@@ -21,16 +20,16 @@ constexpr int killed_by(int signal) {
 
 class VerdictTest : public testing::Test {
  protected:
-  Verdict decide(const HoldEnd& end, bool lost_at_release = false) {
-    Verdict verdict("demo");
+  RunOutcome decide(const JobOutcome& end, bool lost_at_release = false) {
+    RunOutcome verdict("demo");
     verdict.acquired(5);
     if (lost_at_release) verdict.found_lost_at_release();
     verdict.decide(end, settings, "prog", [this](auto& what, auto&) { told += what + "\n"; });
     return verdict;
   }
 
-  static HoldEnd end_with(int wait_status, StopCause cause = StopCause::none) {
-    HoldEnd end;
+  static JobOutcome end_with(int wait_status, StopCause cause = StopCause::none) {
+    JobOutcome end;
     end.wait_status = wait_status;
     end.stopped = cause;
     return end;
@@ -46,10 +45,10 @@ TEST_F(VerdictTest, PassesEveryExitStatusOnSilently) {
 }
 
 TEST_F(VerdictTest, WhatWasNotStartedWasNotStoppedEither) {
-  HoldEnd end;
+  JobOutcome end;
   end.stopped = StopCause::deadline;
   end.lost = "klock was suspended";
-  const Verdict verdict = decide(end);
+  const RunOutcome verdict = decide(end);
   EXPECT_EQ(verdict.report.outcome, "lost");
   EXPECT_EQ(verdict.report.exit_status, k_exit_lost);
   EXPECT_FALSE(verdict.report.command_exit);
@@ -59,17 +58,17 @@ TEST_F(VerdictTest, WhatWasNotStartedWasNotStoppedEither) {
 }
 
 TEST_F(VerdictTest, AnOrderCountsThoughItStoppedNothingButAReleaseDoesNot) {
-  HoldEnd end = end_with(exited(3));
-  end.order = StopRequest{"root@a", "why"};
+  JobOutcome end = end_with(exited(3));
+  end.stop_request = StopRequest{"root@a", "why"};
   EXPECT_EQ(decide(end).report.outcome, "forced");
-  end.order->released = true;
+  end.stop_request->released = true;
   EXPECT_EQ(decide(end).report.outcome, "completed");
 }
 
 class CheckVerdictTest : public VerdictTest {
  protected:
-  Verdict decide(const HoldEnd& end, bool lost_at_release = false) {
-    Verdict verdict("demo");
+  RunOutcome decide(const JobOutcome& end, bool lost_at_release = false) {
+    RunOutcome verdict("demo");
     verdict.acquired(5);
     if (lost_at_release) verdict.found_lost_at_release();
     told.clear();
@@ -80,7 +79,7 @@ class CheckVerdictTest : public VerdictTest {
 
 TEST_F(CheckVerdictTest, DoneIsSkippedInSilence) {
   settings.skip_exit_code.value = 9;
-  const Verdict verdict = decide(end_with(exited(0)));
+  const RunOutcome verdict = decide(end_with(exited(0)));
   EXPECT_EQ(verdict.report.outcome, "skipped");
   EXPECT_EQ(verdict.report.exit_status, 9);
   EXPECT_FALSE(verdict.report.command_exit);
@@ -92,22 +91,22 @@ TEST_F(CheckVerdictTest, WhatCannotBeRunGivesNoAnswer) {
     EXPECT_EQ(decide(end_with(exited(status))).report.exit_status, status);
     EXPECT_NE(told, "");
   }
-  HoldEnd missing;
+  JobOutcome missing;
   missing.exec_error = ENOENT;
-  const Verdict unfound = decide(missing, true);
+  const RunOutcome unfound = decide(missing, true);
   EXPECT_EQ(unfound.report.exit_status, 127);
   EXPECT_EQ(unfound.report.outcome, "error") << "nothing ran that the loss could have hurt";
   EXPECT_EQ(unfound.report.reason, "cannot run the check of --unless: No such file or directory");
-  const Verdict killed = decide(end_with(killed_by(SIGSEGV)));
+  const RunOutcome killed = decide(end_with(killed_by(SIGSEGV)));
   EXPECT_EQ(killed.report.exit_status, 128 + SIGSEGV);
   EXPECT_EQ(killed.report.outcome, "error");
 }
 
 TEST_F(CheckVerdictTest, ASignalToKlockEndsTheRun) {
   for (const int wait_status : {exited(0), exited(1), killed_by(SIGTERM)}) {
-    HoldEnd end = end_with(wait_status);
+    JobOutcome end = end_with(wait_status);
     end.asked_to_end = SIGTERM;
-    const Verdict verdict = decide(end);
+    const RunOutcome verdict = decide(end);
     EXPECT_EQ(verdict.report.exit_status, 128 + SIGTERM);
     EXPECT_EQ(verdict.report.outcome, "interrupted");
     EXPECT_EQ(verdict.die_of, SIGTERM);
@@ -115,13 +114,13 @@ TEST_F(CheckVerdictTest, ASignalToKlockEndsTheRun) {
 }
 
 TEST_F(CheckVerdictTest, ALossOrAnOrderWinsHoweverLateItCame) {
-  HoldEnd lost = end_with(exited(0));
+  JobOutcome lost = end_with(exited(0));
   lost.lost = "its record is gone";
   EXPECT_EQ(decide(lost).report.outcome, "lost");
-  HoldEnd forced = end_with(exited(1));
-  forced.order = StopRequest{"root@a", "why"};
+  JobOutcome forced = end_with(exited(1));
+  forced.stop_request = StopRequest{"root@a", "why"};
   forced.lock = "other";
-  const Verdict verdict = decide(forced);
+  const RunOutcome verdict = decide(forced);
   EXPECT_EQ(verdict.report.outcome, "forced");
   EXPECT_EQ(verdict.report.exit_status, k_exit_lost);
   EXPECT_EQ(verdict.report.reason, "other: by root@a, reason: why");
@@ -130,26 +129,26 @@ TEST_F(CheckVerdictTest, ALossOrAnOrderWinsHoweverLateItCame) {
 }
 
 TEST(AnswerOfACheck, IsClearOnlyIfItEndedUndisturbed) {
-  HoldEnd end;
+  JobOutcome end;
   end.wait_status = exited(0);
   EXPECT_EQ(answer_of(end), Answer::work_is_done);
   for (const int status : {1, 2, 125, 128, 255}) {
     end.wait_status = exited(status);
     EXPECT_EQ(answer_of(end), Answer::not_done) << status;
   }
-  HoldEnd other = end;
+  JobOutcome other = end;
   other.stopped = StopCause::lost;
   EXPECT_EQ(answer_of(other), Answer::none);
   other = end;
   other.asked_to_end = SIGHUP;
   EXPECT_EQ(answer_of(other), Answer::none);
   other = end;
-  other.order = StopRequest{};
+  other.stop_request = StopRequest{};
   EXPECT_EQ(answer_of(other), Answer::none);
   other = end;
   other.lost = "gone";
   EXPECT_EQ(answer_of(other), Answer::none);
-  EXPECT_EQ(answer_of(HoldEnd{}), Answer::none);
+  EXPECT_EQ(answer_of(JobOutcome{}), Answer::none);
 }
 
 TEST_F(VerdictTest, DiesOfWhatTheShellMustSee) {
@@ -165,7 +164,7 @@ TEST_F(VerdictTest, DiesOfWhatTheShellMustSee) {
 }
 
 TEST_F(VerdictTest, ALostLeaseWinsOverTheCommandsSuccess) {
-  HoldEnd end = end_with(exited(0), StopCause::lost);
+  JobOutcome end = end_with(exited(0), StopCause::lost);
   end.lost = "its record is gone";
   const auto verdict = decide(end);
   EXPECT_EQ(verdict.report.exit_status, k_exit_lost);
@@ -179,8 +178,8 @@ TEST_F(VerdictTest, LostAtTheReleaseIsLostToo) {
 }
 
 TEST_F(VerdictTest, AForcedReleaseNamesWhoAndWhy) {
-  HoldEnd end = end_with(killed_by(SIGTERM), StopCause::forced);
-  end.order = StopRequest{"root@admin", "stuck"};
+  JobOutcome end = end_with(killed_by(SIGTERM), StopCause::forced);
+  end.stop_request = StopRequest{"root@admin", "stuck"};
   const auto verdict = decide(end);
   EXPECT_EQ(verdict.report.exit_status, k_exit_lost);
   EXPECT_EQ(verdict.report.outcome, "forced");
@@ -191,29 +190,29 @@ TEST_F(VerdictTest, AForcedReleaseNamesWhoAndWhy) {
 TEST_F(VerdictTest, LossWinsOverMaxHold) {
   settings.max_hold.value = std::chrono::seconds(5);
   EXPECT_EQ(decide(end_with(killed_by(SIGTERM), StopCause::max_hold)).report.exit_status, k_exit_max_hold);
-  HoldEnd end = end_with(killed_by(SIGTERM), StopCause::max_hold);
+  JobOutcome end = end_with(killed_by(SIGTERM), StopCause::max_hold);
   end.lost = "gone";
   EXPECT_EQ(decide(end).report.exit_status, k_exit_lost);
 }
 
 TEST_F(VerdictTest, AProgramThatCannotRunIs126Or127) {
-  HoldEnd end;
+  JobOutcome end;
   end.exec_error = ENOENT;
   EXPECT_EQ(decide(end).report.exit_status, k_exit_not_found);
   end.exec_error = EACCES;
-  const Verdict verdict = decide(end);
+  const RunOutcome verdict = decide(end);
   EXPECT_EQ(verdict.report.exit_status, k_exit_cannot_execute);
   EXPECT_EQ(verdict.report.reason, "cannot run prog: Permission denied");
   EXPECT_FALSE(verdict.report.command_exit);
 }
 
 TEST_F(VerdictTest, TheLockIsCalledReleasedOnlyIfItWas) {
-  HoldEnd missing;
+  JobOutcome missing;
   missing.exec_error = ENOENT;
-  for (const HoldEnd& end : {missing, end_with(exited(127)), end_with(killed_by(SIGKILL))})
+  for (const JobOutcome& end : {missing, end_with(exited(127)), end_with(killed_by(SIGKILL))})
     for (const bool free : {false, true})
       for (const bool of_check : {false, true}) {
-        Verdict verdict("demo");
+        RunOutcome verdict("demo");
         if (free) verdict.found_free();
         std::string hints;
         const auto tell = [&](auto&, auto& hint) { hints += hint; };
@@ -227,7 +226,7 @@ TEST_F(VerdictTest, TheLockIsCalledReleasedOnlyIfItWas) {
 }
 
 TEST_F(VerdictTest, ErrorsMapToTheirStatus) {
-  Verdict verdict("demo");
+  RunOutcome verdict("demo");
   verdict.failed({ErrorKind::unreachable, "no answer"}, exit_status(ErrorKind::unreachable));
   EXPECT_EQ(verdict.report.outcome, "unavailable");
   EXPECT_EQ(verdict.report.exit_status, k_exit_unavailable);

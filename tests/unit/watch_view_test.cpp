@@ -48,7 +48,7 @@ bool type(WatchView& view, const std::string& text) {
   return stays;
 }
 
-TEST(WatchRows, Order) {
+TEST(WatchRows, GuardMessage) {
   EXPECT_EQ(names(sorted_by(WatchSort::name)), "abc");
   EXPECT_EQ(names(sorted_by(WatchSort::age)), "bac");
   EXPECT_EQ(names(sorted_by(WatchSort::left)), "bac");

@@ -28,7 +28,7 @@ LockedFile::LockedFile(const Options& options)
   if (!options.taker || !file_) return;
   knows_taker_ = true;
   if (*options.taker == 0) return;
-  if (auto taker = OtherProcess::open(*options.taker))
+  if (auto taker = ProcessHandle::open(*options.taker))
     taker_.emplace(*std::move(taker));
   else
     knows_taker_ = taker.error().kind == ErrorKind::usage;  // there is no such process

@@ -50,7 +50,7 @@ class LockedFile final : public KeptWork {
   KeeperSocket& socket_;
   const std::string path_;
   const Fd file_;  // O_PATH. The inode number is no identity: overlayfs may change it on the first write.
-  std::optional<OtherProcess> taker_;
+  std::optional<ProcessHandle> taker_;
   bool knows_taker_ = false;  // then no `taker_` means that it has ended
   const int signal_;
   const Duration grace_;

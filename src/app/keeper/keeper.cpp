@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: MIT
 #include "app/keeper/keeper.hpp"
 
+#include "app/keeper/caller_stderr.hpp"
 #include "app/keeper/keeper_process.hpp"
-#include "app/keeper/others_stderr.hpp"
 #include "app/lease_advice.hpp"
 #include "app/unstoppable.hpp"
-#include "holder/hold_mark.hpp"
+#include "holder/hold_label.hpp"
 #include "lease/renewer.hpp"
 #include "util/exit_status.hpp"
 #include "util/files/descriptors.hpp"
@@ -46,7 +46,7 @@ class Keeper {
     if (timer_) terminate_ = off_standard(open_terminate());
     if (!timer_ || !terminate_) return system_failure("the keeper could not start", errno);
     arm_timer(timer_.get(), k_never);  // if that call is denied, we end before anybody relies on us
-    mark_ = off_standard(mark_hold(options_.id));
+    mark_ = off_standard(label_hold(options_.id));
     if (!mark_) return system_failure("the keeper could not start: memfd_create", errno);
     return renewer_.reserve();
   }
@@ -162,7 +162,7 @@ class Keeper {
     if (ended_ != nullptr && !stop_->any_alive())
       release_and_exit(is_blind_ ? why_ + "; /proc did not show what the shell had started" : why_);
     if (stop_->refused() != 0 && !std::exchange(told_refusal_, true)) {
-      const Warning warning = warn_of_refusal({stop_->refused(), SIGKILL, Refusal::Of::stop});
+      const Warning warning = warn_of_denied_signal({stop_->refused(), SIGKILL, SignalDenied::Of::stop});
       tell(warning.what, warning.hint);
     }
     if (stop_->is_stuck() && lost_) release_and_exit(why_);
@@ -196,7 +196,7 @@ class Keeper {
   const KeeperOptions& options_;
   const Settings& settings_;
   KeptWork& work_;
-  OthersStderr stderr_;
+  CallerStderr stderr_;
   Fd terminate_;
   Fd mark_;   // for --stale: the hold is not dead while we live
   Fd timer_;  // counts time in suspend, which poll(2) does not

@@ -2,8 +2,8 @@
 // Stops processes that are not our children, as a keeper has to: first a signal, then SIGKILL.
 #pragma once
 
-#include "proc/other_process.hpp"
 #include "proc/process_facts.hpp"
+#include "proc/process_handle.hpp"
 #include "util/backoff.hpp"
 
 #include <signal.h>
@@ -27,7 +27,7 @@ struct StopPlan {
 
   // The shell that has started them, if it is to get a signal and a time of its own. What it starts after
   // the signal belongs to its trap, and has that time too.
-  const OtherProcess* shell = nullptr;
+  const ProcessHandle* shell = nullptr;
   int shell_signal = SIGTERM;
   Duration shell_grace{};
 };

@@ -23,9 +23,9 @@ bool looks_like_lock_file(const std::string& name) {
   return stat(name.c_str(), &info) == 0 && S_ISREG(info.st_mode) && (info.st_mode & S_IXUSR) == 0;
 }
 
-Person describe_process(pid_t pid) {
+ProcessInfo describe_process(pid_t pid) {
   const ProcessFacts process = facts_of(pid).value_or(ProcessFacts{});
-  Person who = describe_self(process.name, {});
+  ProcessInfo who = describe_self(process.name, {});
   who.pid = pid;
   struct stat info {};
   who.user = stat(process.path("").c_str(), &info) == 0 ? user_name(info.st_uid) : "";
@@ -57,7 +57,7 @@ std::vector<FileLockUser> locks_with_users(const std::string& path) {
 }
 
 // Whether `who`, in the store, stands for this lock. A keeper acts in the name of its shell.
-bool stands_for(const Person& who, const FileLock& lock) {
+bool stands_for(const ProcessInfo& who, const FileLock& lock) {
   if (!is_from_here(who)) return false;
   if (who.pid == lock.locker || (lock.locker == 0 && !facts_of(who.pid))) return true;
   const std::vector<FileLockUser> descriptors = users_of(lock.file, who.pid);
@@ -68,7 +68,7 @@ bool stands_for(const Person& who, const FileLock& lock) {
 void add_file_holder(LockState& state, const FileLockUser& user) {
   for (const Waiter& waiter : state.waiters)
     if (stands_for(waiter.who, user.lock)) return;
-  const Person process = describe_process(user.pid);
+  const ProcessInfo process = describe_process(user.pid);
   for (Holder& holder : state.holders) {
     if (holder.file_only || !stands_for(holder.who, user.lock)) continue;
     // The process on record may have left the lock to a child.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "app/nesting/hold_advice.hpp"
 
-#include "app/compat/old_spelling.hpp"
+#include "app/compat/legacy_keys.hpp"
 #include "holder/holding_ancestor.hpp"
 #include "output/shell_quote.hpp"
 

@@ -2,7 +2,7 @@
 #include "app/nesting/hold_places.hpp"
 
 #include "config/setting_table.hpp"
-#include "holder/hold_mark.hpp"
+#include "holder/hold_label.hpp"
 #include "util/text/join.hpp"
 #include "util/text/percent.hpp"
 #include "util/text/split.hpp"

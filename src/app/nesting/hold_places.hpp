@@ -3,7 +3,7 @@
 
 #include "app/requests.hpp"
 #include "config/store_place.hpp"
-#include "holder/ancestors.hpp"
+#include "holder/hold_environment.hpp"
 
 #include <optional>
 #include <string>

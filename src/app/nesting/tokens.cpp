@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "app/nesting/tokens.hpp"
 
-#include "app/compat/old_spelling.hpp"
+#include "app/compat/legacy_keys.hpp"
 #include "config/read_file.hpp"
 
 #include <algorithm>
@@ -56,10 +56,10 @@ Result<bool> is_held_with(LockStore& store, const LockName& lock, const Token& t
   Claim claim;
   claim.token = token;
   claim.by_token = true;
-  for (claim.lock = lock;; claim.lock = old_lock(lock)) {
+  for (claim.lock = lock;; claim.lock = legacy_lock(lock)) {
     KLOCK_TRY(renewal, store.session(claim)->confirm(deadline, interrupt));
     if (std::holds_alternative<Renewed>(renewal)) return true;
-    if (claim.lock.old_key.empty()) return false;
+    if (claim.lock.legacy_key.empty()) return false;
   }
 }
 

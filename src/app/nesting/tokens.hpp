@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #pragma once
 
-#include "holder/ancestors.hpp"
+#include "holder/hold_environment.hpp"
 #include "lease/lock_store.hpp"
 #include "util/result.hpp"
 

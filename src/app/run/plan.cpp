@@ -4,7 +4,7 @@
 #include "app/context.hpp"
 #include "app/make_claim.hpp"
 #include "config/values/stray_character.hpp"
-#include "holder/ancestors.hpp"
+#include "holder/hold_environment.hpp"
 #include "holder/identity.hpp"
 #include "output/shell_quote.hpp"
 #include "supervise/program.hpp"
@@ -96,7 +96,7 @@ Result<Plan> make_plan(const RunRequest& request, const Settings& settings) {
   plan.job = std::move(job);
   plan.missing = find(plan.job.argv, plan.job.program);
   if (!plan.missing) plan.missing = find(plan.job.check, plan.job.check_program);
-  Person who = describe_self(base_name(plan.job.argv[0]), settings.message.value);
+  ProcessInfo who = describe_self(base_name(plan.job.argv[0]), settings.message.value);
   if (settings.record_command.value == RecordCommand::full) who.command = command_line(plan.job.argv);
   // A run counts once in each group, however many of the group's locks it takes.
   std::set<std::string> groups;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "app/script/calling_shell.hpp"
 
-#include "app/script/output_reader.hpp"
+#include "app/script/stdout_consumer.hpp"
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
 
@@ -63,14 +63,14 @@ Result<ProcessFacts> find_caller(const std::vector<ProcessFacts>& line) {
 
 }  // namespace
 
-Result<OtherProcess> calling_shell() {
+Result<ProcessHandle> calling_shell() {
   const pid_t parent = getppid();
   if (parent == 0) return no_calling_shell("the calling process cannot be seen from here");
   const std::vector<ProcessFacts> line = ancestor_processes();
-  if (line.empty()) return OtherProcess::open(parent);  // without /proc nothing more is known
+  if (line.empty()) return ProcessHandle::open(parent);  // without /proc nothing more is known
   KLOCK_TRY(caller, find_caller(line));
   if (is_ssh_server(caller)) return called_over_ssh();
-  auto shell = OtherProcess::open(caller.pid);
+  auto shell = ProcessHandle::open(caller.pid);
   // Check that the pid was not reused before we opened it.
   const auto now = facts_of(caller.pid);
   if (shell && now && now->started != caller.started)

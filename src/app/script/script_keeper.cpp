@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "app/script/script_keeper.hpp"
 
-#include "holder/hold_mark.hpp"
+#include "holder/hold_label.hpp"
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
 #include "supervise/signals.hpp"
@@ -28,7 +28,7 @@ constexpr char k_word = '\n';
 
 class Script final : public KeptWork {
  public:
-  Script(const KeeperOptions& options, const OtherProcess& shell, int signal, Fd& line)
+  Script(const KeeperOptions& options, const ProcessHandle& shell, int signal, Fd& line)
       : options_(options), shell_(shell), signal_(signal), line_(line), earlier_(children()) {}
 
   std::array<int, 2> fds() const override { return {shell_.fd(), line_.get()}; }
@@ -113,7 +113,7 @@ class Script final : public KeptWork {
   }
 
   const KeeperOptions& options_;
-  const OtherProcess& shell_;
+  const ProcessHandle& shell_;
   const int signal_;
   Fd& line_;
   const std::vector<ProcessFacts> earlier_;  // the shell's children from before the hold
@@ -124,7 +124,7 @@ class Script final : public KeptWork {
 
 }  // namespace
 
-Result<ScriptKeeper> ScriptKeeper::start(const KeeperOptions& options, const OtherProcess& shell,
+Result<ScriptKeeper> ScriptKeeper::start(const KeeperOptions& options, const ProcessHandle& shell,
                                          int signal) {
   options.session.prepare_fork();
   KLOCK_TRY(child, KeeperFork::make());
@@ -159,13 +159,13 @@ Status ScriptKeeper::confirm() {
   return {};
 }
 
-std::vector<OtherProcess> end_keepers(std::string_view id) {
-  std::vector<OtherProcess> keepers;
+std::vector<ProcessHandle> end_keepers(std::string_view id) {
+  std::vector<ProcessHandle> keepers;
   for (const pid_t pid : all_processes()) {
-    if (!marks_hold(pid, id)) continue;
-    auto keeper = OtherProcess::open(pid);
+    if (!has_hold_label(pid, id)) continue;
+    auto keeper = ProcessHandle::open(pid);
     // Check again: the pid may have been reused before we opened it.
-    if (keeper && marks_hold(pid, id) && keeper->send(SIGTERM)) keepers.push_back(*std::move(keeper));
+    if (keeper && has_hold_label(pid, id) && keeper->send(SIGTERM)) keepers.push_back(*std::move(keeper));
   }
   return keepers;
 }

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "app/keeper/keeper.hpp"
-#include "proc/other_process.hpp"
+#include "proc/process_handle.hpp"
 
 #include <string_view>
 #include <vector>
@@ -17,7 +17,7 @@ class ScriptKeeper {
   // Forks the keeper, and blocks until that has closed all of the shell's descriptors. `signal` is for the
   // shell; its steps get SIGTERM. Preconditions: one thread, signals blocked. Errors: system; the hold is
   // still the caller's then.
-  static Result<ScriptKeeper> start(const KeeperOptions& options, const OtherProcess& shell, int signal);
+  static Result<ScriptKeeper> start(const KeeperOptions& options, const ProcessHandle& shell, int signal);
 
   // Without confirm() the keeper releases the lock, and this waits for it.
   ~ScriptKeeper();
@@ -37,6 +37,6 @@ class ScriptKeeper {
 
 // Asks the keepers of the hold with this id to release, and returns them. A keeper that is stopping a step
 // releases when that step has ended. Reads all of /proc. Best effort.
-std::vector<OtherProcess> end_keepers(std::string_view id);
+std::vector<ProcessHandle> end_keepers(std::string_view id);
 
 }  // namespace klock

@@ -58,7 +58,7 @@ void add_holder(Cells& cells, const Holder& holder, bool held) {
     cells[c_left] = "no expiry";
   if (!held) return;
   if (holder.held) cells[c_held] = human_duration(*holder.held);
-  cells[c_holder] = holder.foreign ? describe_holder(holder) : describe_person(holder.who);
+  cells[c_holder] = holder.foreign ? describe_holder(holder) : describe_process(holder.who);
   cells[c_message] = escape_text(holder.who.message, 500);
 }
 

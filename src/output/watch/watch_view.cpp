@@ -21,7 +21,7 @@ bool contains(const std::string& text, const std::string& part) {
 bool is_wanted(const LockState& state, const std::string& filter) {
   if (filter.empty() || contains(state.lock.name, filter)) return true;
   return std::any_of(state.holders.begin(), state.holders.end(), [&](const Holder& holder) {
-    const Person& who = holder.who;
+    const ProcessInfo& who = holder.who;
     return contains(who.user + "@" + who.host, filter) || contains(who.program, filter) ||
            contains(who.message, filter);
   });

@@ -6,7 +6,7 @@
 #include "proc/process_facts.hpp"
 #include "store/local/admin/directory_doctor.hpp"
 #include "store/local/admin/eviction.hpp"
-#include "store/local/admin/survey.hpp"
+#include "store/local/admin/inspect.hpp"
 #include "store/local/cross_user/other_users.hpp"
 #include "store/local/directory/lock_directory.hpp"
 #include "store/local/history/event_file.hpp"
@@ -35,8 +35,8 @@ bool is_live_klock(pid_t pid) {
 
 class LocalStore final : public LockStore {
  public:
-  LocalStore(const std::string& directory, std::string prefix, const std::string& common)
-      : directory_(std::make_shared<const LockDirectory>(directory, common)),
+  LocalStore(const std::string& directory, std::string prefix, const std::string& cross_user)
+      : directory_(std::make_shared<const LockDirectory>(directory, cross_user)),
         markers_(directory),
         events_(directory),
         statistics_(directory),
@@ -71,7 +71,8 @@ class LocalStore final : public LockStore {
     std::vector<Finding> findings = examine_directory(*directory_);
     for (const auto& fault : {events_.examine(), statistics_.examine(), markers_.examine()})
       if (fault) findings.push_back(*fault);
-    if (!directory_->common().empty()) findings.push_back(examine_common_directory(directory_->common()));
+    if (!directory_->cross_user().empty())
+      findings.push_back(examine_cross_user_directory(directory_->cross_user()));
     return findings;
   }
   Result<std::vector<GroupStatistics>> statistics(Instant, Interrupt) override {
@@ -108,15 +109,15 @@ class LocalStore final : public LockStore {
 
 Result<LockState> LocalStore::inspect(const LockName& lock, Instant, Interrupt) {
   const std::string file_name = lock_file_name(lock.key);
-  CommonLock common(directory_->common(), file_name);
-  if (auto ours = survey(*directory_, lock); ours && has_every_hold(*ours, common)) return ours;
+  CrossUserLock cross_user(directory_->cross_user(), file_name);
+  if (auto ours = inspect_lock(*directory_, lock); ours && has_every_hold(*ours, cross_user)) return ours;
   // First, so that a hold of ours that just begins is shown with all its details.
-  KLOCK_TRY(holds, holds_of(common));
-  KLOCK_TRY(state, survey(*directory_, lock));
+  KLOCK_TRY(holds, holds_of(cross_user));
+  KLOCK_TRY(state, inspect_lock(*directory_, lock));
   add_holds(state, holds);
   if (state.occupancy == Occupancy::free) {
-    sweep(*directory_, file_name);
-    common.tidy();
+    collect_garbage(*directory_, file_name);
+    cross_user.tidy();
   }
   return state;
 }
@@ -124,7 +125,7 @@ Result<LockState> LocalStore::inspect(const LockName& lock, Instant, Interrupt) 
 // The `expired` events of the holds that are open in the log and gone from their locks.
 std::vector<Event> LocalStore::find_expired(const std::function<bool(const Event&)>& is_wanted) {
   // Several hosts may share a home directory, and with it the log of the default store.
-  const std::string host = directory_->common().empty() ? "" : describe_self({}, {}).host;
+  const std::string host = directory_->cross_user().empty() ? "" : describe_self({}, {}).host;
   std::map<std::string, Result<LockState>> states;  // by key
   std::vector<Event> expired;
   for (Event& hold : events_.open_holds()) {
@@ -174,17 +175,17 @@ bool is_ours_alone(const LockState& state) {
 
 Result<std::vector<LockState>> LocalStore::list(const std::string& pattern, Instant deadline,
                                                 Interrupt interrupt) {
-  KLOCK_TRY(states, survey_all(*directory_, prefix_, pattern, deadline, interrupt));
-  if (pattern.empty()) sweep_all(*directory_, states);
+  KLOCK_TRY(states, inspect_all(*directory_, prefix_, pattern, deadline, interrupt));
+  if (pattern.empty()) collect_all_garbage(*directory_, states);
   std::map<std::string, std::size_t> listed;  // by the name of its file
   for (const LockState& state : states) listed.emplace(lock_file_name(state.lock.key), listed.size());
-  for (const auto& [file_name, slots] : common_locks(directory_->common())) {
+  for (const auto& [file_name, slots] : cross_user_locks(directory_->cross_user())) {
     if (!may_match(file_name, prefix_, pattern)) continue;
     const auto known = listed.find(file_name);
     if (known != listed.end() && is_ours_alone(states[known->second])) continue;
-    CommonLock common(directory_->common(), file_name);
-    if (pattern.empty()) common.tidy(slots);
-    const auto holds = holds_of(common);
+    CrossUserLock cross_user(directory_->cross_user(), file_name);
+    if (pattern.empty()) cross_user.tidy(slots);
+    const auto holds = holds_of(cross_user);
     if (!holds || holds->empty()) continue;
     if (known != listed.end()) {
       add_holds(states[known->second], *holds);
@@ -203,17 +204,17 @@ Result<std::vector<LockState>> LocalStore::list(const std::string& pattern, Inst
 }  // namespace
 
 std::unique_ptr<LockStore> open_local_store(const std::string& directory, const std::string& prefix) {
-  return open_local_store(directory, prefix, is_default_directory(directory) ? k_common_directory : "");
+  return open_local_store(directory, prefix, is_default_directory(directory) ? k_cross_user_directory : "");
 }
 
 std::unique_ptr<LockStore> open_local_store(const std::string& directory, const std::string& prefix,
-                                            const std::string& common) {
-  return std::make_unique<LocalStore>(directory, prefix, common);
+                                            const std::string& cross_user) {
+  return std::make_unique<LocalStore>(directory, prefix, cross_user);
 }
 
 std::optional<Finding> missing_exclusion(const std::string& directory) {
   if (!is_default_directory(directory)) return std::nullopt;
-  Finding finding = examine_common_directory(k_common_directory);
+  Finding finding = examine_cross_user_directory(k_cross_user_directory);
   if (finding.severity == Severity::ok) return std::nullopt;
   return finding;
 }

@@ -15,7 +15,7 @@ std::unique_ptr<LockStore> open_local_store(const std::string& directory, const 
 
 // A store whose locks exclude all stores with the same `common` directory; empty: no other stores.
 std::unique_ptr<LockStore> open_local_store(const std::string& directory, const std::string& prefix,
-                                            const std::string& common);
+                                            const std::string& cross_user);
 
 // Why the locks in `directory` do not exclude other users though they should; nullopt: all is well.
 std::optional<Finding> missing_exclusion(const std::string& directory);

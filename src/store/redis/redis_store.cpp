@@ -12,7 +12,7 @@
 #include "store/redis/schema/keys.hpp"
 #include "store/redis/schema/record.hpp"
 #include "store/redis/schema/scripts.hpp"
-#include "store/redis/session/permitted_session.hpp"
+#include "store/redis/session/fallback_session.hpp"
 
 #include <algorithm>
 
@@ -29,15 +29,15 @@ Error plain_error(Fault&& fault) {
 
 class Store final : public LockStore {
  public:
-  Store(Site site, const std::string& prefix) : site_(std::move(site)), prefix_(prefix) {}
+  Store(Topology topology, const std::string& prefix) : topology_(std::move(topology)), prefix_(prefix) {}
 
-  std::string describe() const override { return redis::describe(site_); }
+  std::string describe() const override { return redis::describe(topology_); }
   bool has_leases() const override { return true; }
   std::unique_ptr<LockSession> session(Claim claim) override {
-    return std::make_unique<PermittedSession>(site_, prefix_, with_group(std::move(claim)));
+    return std::make_unique<FallbackSession>(topology_, prefix_, with_group(std::move(claim)));
   }
-  void accept_doubt(const std::function<void(const Error&)>& on_doubt) override {
-    standing_.on_doubt = on_doubt;
+  void allow_stale_reads(const std::function<void(const Error&)>& on_stale_read) override {
+    role_check_.on_stale_read = on_stale_read;
   }
   Result<LockState> inspect(const LockName& lock, Instant deadline, Interrupt interrupt) override;
   Result<std::vector<LockState>> list(const std::string& pattern, Instant deadline,
@@ -64,15 +64,15 @@ class Store final : public LockStore {
   Result<Eviction> evict(const Script& script, const LockName& lock, const Holder& shown,
                          const StopRequest& request, Instant deadline);
   // For the keys of the prefix.
-  Client common_client() const { return Client(site_, index_key(prefix_), {}, standing_); }
+  Client common_client() const { return Client(topology_, index_key(prefix_), {}, role_check_); }
 
-  const Site site_;
+  const Topology topology_;
   const std::string prefix_;
-  StandingCheck standing_;  // for read-only requests
+  RoleCheck role_check_;  // for read-only requests
 };
 
 Result<LockState> Store::inspect(const LockName& lock, Instant deadline, Interrupt interrupt) {
-  auto states = LockReader(site_, prefix_, standing_).read({lock}, deadline, interrupt);
+  auto states = LockReader(topology_, prefix_, role_check_).read({lock}, deadline, interrupt);
   if (!states) return tl::unexpected(plain_error(std::move(states).error()));
   auto& state = states->front();
   if (!state) return tl::unexpected(plain_error(std::move(state).error()));
@@ -99,7 +99,7 @@ Io<std::vector<LockName>> Store::known_locks(Client& client, Instant deadline, I
 Result<std::vector<LockState>> Store::list(const std::string& pattern, Instant deadline,
                                            Interrupt interrupt) {
   Client client = common_client();
-  LockReader reader(site_, prefix_, standing_);
+  LockReader reader(topology_, prefix_, role_check_);
   auto locks = known_locks(client, deadline, interrupt);
   if (!locks) return tl::unexpected(plain_error(std::move(locks).error()));
   std::erase_if(*locks, [&](const LockName& lock) {
@@ -116,8 +116,8 @@ Result<std::vector<LockState>> Store::list(const std::string& pattern, Instant d
         return tl::unexpected(plain_error(std::move(state).error()));
       if (!state && may_pass(state.error().error.kind)) {
         const Error& why = state.error().error;
-        if (!standing_.on_doubt) return tl::unexpected(why);
-        standing_.on_doubt({why.kind, "a lock that may be held is left out: " + why.what, why.hint});
+        if (!role_check_.on_stale_read) return tl::unexpected(why);
+        role_check_.on_stale_read({why.kind, "a lock that may be held is left out: " + why.what, why.hint});
       }
       // A lock that this user may not read must not hide the others.
       if (!state || (state->occupancy == Occupancy::free && state->waiters.empty())) continue;
@@ -136,7 +136,7 @@ Result<std::vector<LockState>> Store::list(const std::string& pattern, Instant d
 
 Result<std::optional<Marker>> Store::marker(const LockName& lock, const std::string& key, Instant deadline) {
   const std::string once = LockKeys(lock.key, prefix_).once_key(key);
-  Client client(site_, once, {}, standing_);
+  Client client(topology_, once, {}, role_check_);
   auto mark = client.command({"GET", once}, deadline, Interrupt{});
   if (!mark) return tl::unexpected(plain_error(std::move(mark).error()));
   if (mark->type == Reply::Type::nil) return std::nullopt;
@@ -147,14 +147,14 @@ Result<std::optional<Marker>> Store::marker(const LockName& lock, const std::str
 
 Result<bool> Store::clear_marker(const LockName& lock, const std::string& key, Instant deadline) {
   const std::string once = LockKeys(lock.key, prefix_).once_key(key);
-  Client client(site_, once, {}, StandingCheck{});
+  Client client(topology_, once, {}, RoleCheck{});
   auto answer = client.command({"DEL", once}, deadline, Interrupt{});
   if (!answer) return tl::unexpected(plain_error(std::move(answer).error()));
   return answer->integer == 1;
 }
 
 Result<std::vector<Finding>> Store::examine(Duration ttl, Instant deadline, Interrupt interrupt) {
-  auto findings = redis::examine(site_, prefix_, ttl, deadline, interrupt);
+  auto findings = redis::examine(topology_, prefix_, ttl, deadline, interrupt);
   if (!findings) return tl::unexpected(plain_error(std::move(findings).error()));
   return *std::move(findings);
 }
@@ -164,7 +164,7 @@ Status Store::note(const Event& event, Instant deadline, Interrupt interrupt) {
   const std::string reason = event.kind == EventKind::stop_requested
                                  ? request_json({event.by, event.reason}, event.id)
                                  : event.reason;
-  Client client(site_, keys.key);
+  Client client(topology_, keys.key);
   auto noted =
       client.call({scripts::k_note,
                    keys.own(),
@@ -185,7 +185,7 @@ Result<EventPage> Store::events(const EventQuery& query, Instant deadline, Inter
   std::vector<Event> overdue =
       read_statistics(client, prefix_, deadline, interrupt).value_or(Counted{}).overdue;
   std::erase_if(overdue, [&](const Event& hold) { return query.known_expired.contains(hold_key(hold)); });
-  LockReader reader(site_, prefix_, standing_);
+  LockReader reader(topology_, prefix_, role_check_);
   std::vector<Event> expired =
       confirm_expired(std::move(overdue), reader, client, prefix_, deadline, interrupt);
   std::erase_if(expired, [](const Event& hold) { return hold.result_only; });
@@ -197,7 +197,7 @@ Result<std::vector<GroupStatistics>> Store::statistics(Instant deadline, Interru
   Client client = common_client();
   auto counted = read_statistics(client, prefix_, deadline, interrupt);
   if (!counted) return tl::unexpected(plain_error(std::move(counted).error()));
-  LockReader reader(site_, prefix_, standing_);
+  LockReader reader(topology_, prefix_, role_check_);
   add_to_groups(counted->groups,
                 confirm_expired(std::move(counted->overdue), reader, client, prefix_, deadline, interrupt));
   return std::move(counted->groups);
@@ -207,7 +207,7 @@ Result<Eviction> Store::evict(const Script& script, const LockName& lock, const 
                               const StopRequest& request, Instant deadline) {
   const LockKeys keys(lock.key, prefix_, group_of(lock.name, shown.who.group));
   const std::string json = request_json(request, shown.id);
-  Client client(site_, keys.key, {}, StandingCheck{});
+  Client client(topology_, keys.key, {}, RoleCheck{});
   // Check the server first: a wrong one would run a script that is sent together with the check.
   if (auto pong = client.command({"ECHO", "klock"}, deadline, Interrupt{}); !pong) {
     if (pong.error().cause != Cause::no_permission)
@@ -226,14 +226,14 @@ Result<Eviction> Store::evict(const Script& script, const LockName& lock, const 
 
 Status Store::wake_others(const LockName& lock, const Holder& removed, Instant deadline) {
   if (const auto list = signal_list_of(lock.key)) {
-    Client client(site_, *list);
+    Client client(topology_, *list);
     auto pushed = client.call({scripts::k_signal, {*list}, {}, {}}, deadline, Interrupt{});
     if (!pushed) return tl::unexpected(plain_error(std::move(pushed).error()));
   }
   if (const auto signal = signal_of(lock.key, removed.client)) {
     // On a Cluster every server passes it on.
-    auto sent =
-        Client(site_, lock.key).command({"PUBLISH", signal->channel, signal->message}, deadline, Interrupt{});
+    auto sent = Client(topology_, lock.key)
+                    .command({"PUBLISH", signal->channel, signal->message}, deadline, Interrupt{});
     if (!sent) return tl::unexpected(plain_error(std::move(sent).error()));
   }
   return {};
@@ -242,8 +242,8 @@ Status Store::wake_others(const LockName& lock, const Holder& removed, Instant d
 }  // namespace
 }  // namespace redis
 
-std::unique_ptr<LockStore> open_redis_store(const redis::Site& site, const std::string& prefix) {
-  return std::make_unique<redis::Store>(site, prefix);
+std::unique_ptr<LockStore> open_redis_store(const redis::Topology& topology, const std::string& prefix) {
+  return std::make_unique<redis::Store>(topology, prefix);
 }
 
 }  // namespace klock

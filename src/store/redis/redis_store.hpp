@@ -10,6 +10,6 @@
 namespace klock {
 
 // Locks in one Redis or Valkey server, 5.0 or later, or in the master of several.
-std::unique_ptr<LockStore> open_redis_store(const redis::Site& site, const std::string& prefix);
+std::unique_ptr<LockStore> open_redis_store(const redis::Topology& topology, const std::string& prefix);
 
 }  // namespace klock

@@ -13,7 +13,7 @@ constexpr char k_between_positions = ',';
 constexpr std::size_t k_most_counts = 100'000;  // of claims whose events are remembered
 
 // One hold as several servers have it.
-struct Sighting {
+struct KeySnapshot {
   std::vector<const Holder*> seen;
   const LockState* state = nullptr;  // where it was seen first
 };
@@ -64,7 +64,7 @@ LockState merge_states(const LockName& lock, const std::vector<std::optional<Loc
   LockState merged;
   merged.lock = lock;
   merged.servers = answers.size();
-  std::map<std::string, Sighting> sightings;  // by the holder's fingerprint
+  std::map<std::string, KeySnapshot> sightings;  // by the holder's fingerprint
   std::size_t taken = 0;
   for (const auto& answer : answers) {
     if (!answer) continue;
@@ -72,25 +72,25 @@ LockState merge_states(const LockName& lock, const std::vector<std::optional<Loc
     if (merged.lock.name.empty()) merged.lock.name = answer->lock.name;
     if (!answer->holders.empty()) ++taken;
     for (const Holder& holder : answer->holders) {
-      Sighting& sighting = sightings[holder.fingerprint.empty() ? holder.id : holder.fingerprint];
-      sighting.seen.push_back(&holder);
-      if (sighting.state == nullptr) sighting.state = &*answer;
+      KeySnapshot& snapshot = sightings[holder.fingerprint.empty() ? holder.id : holder.fingerprint];
+      snapshot.seen.push_back(&holder);
+      if (snapshot.state == nullptr) snapshot.state = &*answer;
     }
     if (answer->waiters.size() > merged.waiters.size()) merged.waiters = answer->waiters;
   }
   const std::size_t quorum = quorum_of(merged.servers);
   const std::size_t silent = merged.servers - merged.answered;
-  const auto may_hold = [&](const Sighting& sighting) { return sighting.seen.size() + silent >= quorum; };
+  const auto may_hold = [&](const KeySnapshot& snapshot) { return snapshot.seen.size() + silent >= quorum; };
   const bool is_held =
       std::any_of(sightings.begin(), sightings.end(), [&](const auto& one) { return may_hold(one.second); });
   const bool blocked = !is_held && merged.servers - taken < quorum;
-  for (const auto& [id, sighting] : sightings) {
-    if (!may_hold(sighting) && !blocked) continue;
-    merged.holders.push_back(merge_holder(sighting.seen, merged.servers));
+  for (const auto& [id, snapshot] : sightings) {
+    if (!may_hold(snapshot) && !blocked) continue;
+    merged.holders.push_back(merge_holder(snapshot.seen, merged.servers));
     if (merged.occupancy == Occupancy::held) continue;
-    merged.occupancy = sighting.state->occupancy;
-    merged.mode = sighting.state->mode;
-    merged.slots = sighting.state->slots;
+    merged.occupancy = snapshot.state->occupancy;
+    merged.mode = snapshot.state->mode;
+    merged.slots = snapshot.state->slots;
   }
   std::stable_sort(merged.holders.begin(), merged.holders.end(),
                    [](const Holder& a, const Holder& b) { return a.servers > b.servers; });

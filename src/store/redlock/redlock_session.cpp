@@ -2,7 +2,7 @@
 #include "store/redlock/redlock_session.hpp"
 
 #include "config/values/duration.hpp"
-#include "store/redis/session/outcome.hpp"
+#include "store/redis/session/session_support.hpp"
 #include "store/redis/wire/connection.hpp"
 #include "util/random.hpp"
 
@@ -22,14 +22,15 @@ constexpr Duration k_grace = Milliseconds(100);  // for those that a release may
 constexpr int k_early_renewals = 2;
 constexpr Duration k_longest_before_early = Milliseconds(1000);
 
-std::vector<std::unique_ptr<redis::Session>> sessions_of(const RedlockUrl& url, const std::string& prefix,
-                                                         const Claim& claim) {
+std::vector<std::unique_ptr<redis::ScriptSession>> sessions_of(const RedlockUrl& url,
+                                                               const std::string& prefix,
+                                                               const Claim& claim) {
   // The majority decides what happens to a missing record.
   Claim part = claim;
   part.reclaim = false;
-  std::vector<std::unique_ptr<redis::Session>> sessions;
+  std::vector<std::unique_ptr<redis::ScriptSession>> sessions;
   for (const RedisUrl& server : url.servers)
-    sessions.push_back(std::make_unique<redis::Session>(server, prefix, part));
+    sessions.push_back(std::make_unique<redis::ScriptSession>(server, prefix, part));
   for (const auto& session : sessions) session->expect_no_second_try();
   return sessions;
 }
@@ -104,10 +105,11 @@ RedlockSession::Try RedlockSession::try_once(Instant deadline, Interrupt interru
   const Instant sent = BootClock::now();
   const Instant until = std::min(deadline, sent + server_time_);
   bool interrupted = false;
-  const auto votes = servers_.ask<Attempt>(
-      [until](redis::Session& session, std::size_t, Interrupt over) { return session.vote(until, over); },
-      [this](const Answers<Attempt>& some) { return enough_votes(some); }, {until, k_grace}, interrupt,
-      interrupted);
+  const auto votes =
+      servers_.ask<Attempt>([until](redis::ScriptSession& session, std::size_t,
+                                    Interrupt over) { return session.vote(until, over); },
+                            [this](const Answers<Attempt>& some) { return enough_votes(some); },
+                            {until, k_grace}, interrupt, interrupted);
   if (BootClock::now() >= sent + server_time_) note_silent(votes);
   for (std::size_t i = 0; i < votes.size(); ++i) {
     ours_[i] = votes[i] && *votes[i] && std::holds_alternative<Lease>(**votes[i]);
@@ -118,7 +120,7 @@ RedlockSession::Try RedlockSession::try_once(Instant deadline, Interrupt interru
   const Election election = elect(votes);
   if (election.joined.is_carried()) return Attempt(joined(votes, election));
   if (election.held.is_carried()) return settle(election, sent, interrupt);
-  give_back(deadline);
+  return_votes(deadline);
   if (!election.held.is_quorate()) {
     auto none = no_quorum_of(names_, votes);
     // Some servers know of a holder: nobody may run beside it just because the others are unreachable.
@@ -140,7 +142,8 @@ RedlockSession::Try RedlockSession::settle(const Election& election, Instant sen
   const auto is_done = [](bool done, std::size_t) { return done; };
   bool interrupted = false;
   const auto answers = servers_.ask<bool>(
-      [fence = lease.fence, time = waited(), until](redis::Session& session, std::size_t, Interrupt over) {
+      [fence = lease.fence, time = waited(), until](redis::ScriptSession& session, std::size_t,
+                                                    Interrupt over) {
         return session.settle(fence, time, until, over);
       },
       [&](const Answers<bool>& some) { return count(some, is_done).is_decided() ? Enough::yes : Enough::no; },
@@ -155,7 +158,7 @@ RedlockSession::Try RedlockSession::settle(const Election& election, Instant sen
     waiting_since_.reset();
     return Attempt(lease);
   }
-  give_back(until);
+  return_votes(until);
   holder_.reset();
   if (settled.is_quorate()) return std::nullopt;
   return no_quorum_of(names_, answers);
@@ -169,9 +172,8 @@ Lease RedlockSession::joined(const Answers<Attempt>& votes, const Election& elec
   bool interrupted = false;
   const Instant until = BootClock::now() + server_time_;
   servers_.ask<Released>(
-      [ours = ours_, until](redis::Session& session, std::size_t i, Interrupt over) -> Result<Released> {
-        return ours[i] ? Released::gone : session.take_back(until, over);
-      },
+      [ours = ours_, until](redis::ScriptSession& session, std::size_t i, Interrupt over)
+          -> Result<Released> { return ours[i] ? Released::gone : session.take_back(until, over); },
       [](const auto&) { return Enough::yes; }, {until, {}, true}, Interrupt{}, interrupted);
   return Lease{BootClock::now(), *election.joined_until, election.fence, true};
 }
@@ -191,7 +193,7 @@ Result<Attempt> RedlockSession::busy(bool enqueue, Instant deadline) {
   return Attempt(std::move(result));
 }
 
-Result<Wake> RedlockSession::await_news(Instant until, Interrupt interrupt) {
+Result<Wake> RedlockSession::wait_for_change(Instant until, Interrupt interrupt) {
   if (!holding_) {
     const bool interrupted = !sleep_until(until, interrupt);
     return interrupted ? Wake::interrupted : Wake::timeout;
@@ -201,33 +203,34 @@ Result<Wake> RedlockSession::await_news(Instant until, Interrupt interrupt) {
   const bool is_early = early_renewals_ > 0 && early < until;
   if (is_early) until = early;
   early_renewals_ = std::max(early_renewals_ - 1, 0);
-  const auto is_news = [](Wake wake, std::size_t) { return wake == Wake::news; };
+  const auto is_news = [](Wake wake, std::size_t) { return wake == Wake::changed; };
   bool interrupted = false;
-  const auto wakes = servers_.ask<Wake>([until](redis::Session& session, std::size_t,
-                                                Interrupt over) { return session.await_news(until, over); },
-                                        [&](const Answers<Wake>& answers) {
-                                          const Ballot news = count(answers, is_news);
-                                          const bool few_are_left =
-                                              news.servers - news.failed < quorum_of(news.servers);
-                                          return news.yes > 0 || few_are_left ? Enough::yes : Enough::no;
-                                        },
-                                        {until}, interrupt, interrupted);
+  const auto wakes = servers_.ask<Wake>(
+      [until](redis::ScriptSession& session, std::size_t, Interrupt over) {
+        return session.wait_for_change(until, over);
+      },
+      [&](const Answers<Wake>& answers) {
+        const Ballot changed = count(answers, is_news);
+        const bool few_are_left = changed.servers - changed.failed < quorum_of(changed.servers);
+        return changed.yes > 0 || few_are_left ? Enough::yes : Enough::no;
+      },
+      {until}, interrupt, interrupted);
   servers_.interrupt();
   if (interrupted) return Wake::interrupted;
-  const Ballot news = count(wakes, is_news);
-  if (news.yes > 0) return Wake::news;
-  if (news.servers - news.failed < quorum_of(news.servers)) return no_quorum_of(names_, wakes);
-  return is_early ? Wake::news : Wake::timeout;
+  const Ballot changed = count(wakes, is_news);
+  if (changed.yes > 0) return Wake::changed;
+  if (changed.servers - changed.failed < quorum_of(changed.servers)) return no_quorum_of(names_, wakes);
+  return is_early ? Wake::changed : Wake::timeout;
 }
 
 // Gives back every vote that we may have, even without an answer. Waits for each server that has or may have
 // voted for us: if we exited before telling it, the vote would stay for a whole lease.
-Instant RedlockSession::give_back(Instant deadline) {
+Instant RedlockSession::return_votes(Instant deadline) {
   servers_.interrupt();
   const Instant until = std::min(deadline, BootClock::now() + server_time_);
   bool interrupted = false;
   servers_.ask<Released>(
-      [until](redis::Session& session, std::size_t, Interrupt over) {
+      [until](redis::ScriptSession& session, std::size_t, Interrupt over) {
         return session.take_back(until, over);
       },
       [this](const Answers<Released>& answers) { return with_all_of_ours(has_answered(answers)); },
@@ -239,7 +242,7 @@ Instant RedlockSession::give_back(Instant deadline) {
 }
 
 void RedlockSession::withdraw(Instant deadline) {
-  if (std::exchange(asked_, false)) give_back(deadline);
+  if (std::exchange(asked_, false)) return_votes(deadline);
   if (!waiting_since_) return;
   note(end_kind_.value_or(EventKind::gave_up), end_reason_, deadline);
   waiting_since_.reset();
@@ -259,7 +262,7 @@ void RedlockSession::note(EventKind kind, const std::string& reason, Instant dea
   const Instant until = std::min(deadline, BootClock::now() + redis::k_note_time);
   bool interrupted = false;
   servers_.ask<bool>(
-      [=, time = waited()](redis::Session& session, std::size_t, Interrupt over) {
+      [=, time = waited()](redis::ScriptSession& session, std::size_t, Interrupt over) {
         return answer_of(session.note(kind, reason, time, until, over));
       },
       [](const Answers<bool>& answers) { return is_quorate(answers) ? Enough::yes : Enough::no; }, {until},
@@ -282,7 +285,8 @@ Result<Renewal> RedlockSession::confirm_or_renew(bool extends, Instant deadline,
   bool interrupted = false;
   const auto answers = servers_.ask<Renewal>(
       [extends, deadline, settled = settled_fence(), ours = ours_, lacking = lacking_, joined = joined_,
-       reclaim = claim_.reclaim](redis::Session& session, std::size_t i, Interrupt over) -> Result<Renewal> {
+       reclaim = claim_.reclaim](redis::ScriptSession& session, std::size_t i,
+                                 Interrupt over) -> Result<Renewal> {
         if (joined && !ours[i]) return Renewal(Gone{});
         if (settled) session.hold_as(*settled, lacking[i] || reclaim);
         return extends ? session.renew(deadline, over) : session.confirm(deadline, over);
@@ -329,13 +333,13 @@ Result<Released> RedlockSession::release(Instant deadline, Interrupt interrupt) 
   const auto answers = servers_.ask<Released>(
       [deadline, orders, settled = settled_fence(), kind = end_kind_, reason = end_reason_,
        counts = min_hold_counts_, result = result_, reclaim = claim_.reclaim](
-          redis::Session& session, std::size_t index, Interrupt over) -> Result<Released> {
+          redis::ScriptSession& session, std::size_t index, Interrupt over) -> Result<Released> {
         if (settled) session.hold_as(*settled, reclaim);
         KLOCK_CHECK(session.count_min_hold(counts));
         if (kind) session.explain_end(*kind, reason);
         session.set_result(result);
         auto answer = session.release(deadline, over);
-        (*orders)[index] = session.order_at_release();
+        (*orders)[index] = session.stop_at_release();
         return answer;
       },
       [this](const Answers<Released>& some) {
@@ -345,7 +349,7 @@ Result<Released> RedlockSession::release(Instant deadline, Interrupt interrupt) 
       {deadline, k_grace, true}, interrupt, interrupted);
   if (interrupted) return Released::interrupted;
   for (std::size_t i = 0; i < answers.size(); ++i)
-    if (answers[i] && (*orders)[i]) order_at_release_ = (*orders)[i];
+    if (answers[i] && (*orders)[i]) stop_at_release_ = (*orders)[i];
   const auto released = judge_release(answers);
   if (!released) return no_quorum_of(names_, answers);
   ours_.assign(names_.size(), false);
@@ -374,7 +378,7 @@ void RedlockSession::note_lost(const std::string& reason) {
   const Instant until = BootClock::now() + redis::k_note_time;
   bool interrupted = false;
   servers_.ask<bool>(
-      [reason, settled = settled_fence(), result = result_](redis::Session& session, std::size_t,
+      [reason, settled = settled_fence(), result = result_](redis::ScriptSession& session, std::size_t,
                                                             Interrupt) -> Result<bool> {
         if (settled) session.hold_as(*settled, false);
         session.set_result(result);

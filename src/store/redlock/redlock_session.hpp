@@ -3,7 +3,7 @@
 
 #include "config/url/store_url.hpp"
 #include "lease/lock_store.hpp"
-#include "store/redis/session/session.hpp"
+#include "store/redis/session/script_session.hpp"
 #include "store/redlock/decisions.hpp"
 #include "store/redlock/servers.hpp"
 
@@ -26,7 +26,7 @@ class RedlockSession final : public LockSession {
   // Does nothing: whoever calls it may fork before attempt(), and there must be no threads then.
   void begin(bool enqueue, Instant deadline, Interrupt interrupt) override;
   Result<Attempt> attempt(bool enqueue, Instant deadline, Interrupt interrupt) override;
-  Result<Wake> await_news(Instant until, Interrupt interrupt) override;
+  Result<Wake> wait_for_change(Instant until, Interrupt interrupt) override;
   void withdraw(Instant deadline) override;
   Result<Renewal> renew(Instant deadline, Interrupt interrupt) override;
   Result<Renewal> confirm(Instant deadline, Interrupt interrupt) override;
@@ -37,7 +37,7 @@ class RedlockSession final : public LockSession {
   void explain_end(EventKind kind, std::string reason) override;
   void set_result(RunResult result) override { result_ = result; }
   void note_lost(const std::string& reason) override;
-  std::optional<StopRequest> order_at_release() const override { return order_at_release_; }
+  std::optional<StopRequest> stop_at_release() const override { return stop_at_release_; }
 
  private:
   // The result of one try. nullopt: no result for the caller yet; another try may do better.
@@ -49,7 +49,7 @@ class RedlockSession final : public LockSession {
   Try settle(const Election& election, Instant sent, Interrupt interrupt);
   Lease joined(const Answers<Attempt>& votes, const Election& election);
   Result<Attempt> busy(bool enqueue, Instant deadline);
-  Instant give_back(Instant deadline);
+  Instant return_votes(Instant deadline);
   void note(EventKind kind, const std::string& reason, Instant deadline);
   Result<Renewal> confirm_or_renew(bool extends, Instant deadline, Interrupt interrupt);
   Milliseconds waited() const;
@@ -59,7 +59,7 @@ class RedlockSession final : public LockSession {
   const Claim claim_;
   const std::vector<std::string> names_;  // of the servers
   const Duration server_time_;            // the time limit for one server's answer
-  Servers<redis::Session> servers_;
+  Servers<redis::ScriptSession> servers_;
   std::vector<bool> ours_;             // which servers have confirmed our vote, hold, or what we have joined
   std::vector<bool> unheard_;          // which have not answered yet: they may have something of ours too
   std::vector<Instant> silent_until_;  // until then a split vote does not wait for it
@@ -77,7 +77,7 @@ class RedlockSession final : public LockSession {
   std::optional<EventKind> end_kind_;
   std::string end_reason_;
   RunResult result_ = RunResult::none;
-  std::optional<StopRequest> order_at_release_;
+  std::optional<StopRequest> stop_at_release_;
   bool min_hold_counts_ = false;
 };
 

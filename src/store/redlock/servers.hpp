@@ -73,7 +73,7 @@ class Servers {
   Answers<Answer> ask(const Question<Answer>& question, const IsEnough<Answer>& enough, Patience patience,
                       Interrupt interrupt, bool& interrupted) {
     const auto round = std::make_shared<Round<Answer>>(members_.size());
-    if (!renew_interrupt() || !round->news) {
+    if (!renew_interrupt() || !round->changed) {
       const Result<Answer> none = system_failure("cannot ask the servers", errno);
       return Answers<Answer>(members_.size(), none);
     }
@@ -114,17 +114,17 @@ class Servers {
   // Lives until the last one has answered.
   template <class Answer>
   struct Round {
-    explicit Round(std::size_t count) : answers(count), news(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {}
+    explicit Round(std::size_t count) : answers(count), changed(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {}
 
     void put(std::size_t index, Result<Answer> answer) {
       const Locked locked(mutex);
       answers[index] = std::move(answer);
-      eventfd_write(news.get(), 1);
+      eventfd_write(changed.get(), 1);
     }
 
     Mutex mutex;
     Answers<Answer> answers KLOCK_GUARDED_BY(mutex);
-    const Fd news;
+    const Fd changed;
   };
 
   bool renew_interrupt() {
@@ -138,10 +138,10 @@ class Servers {
     std::optional<Instant> end;  // of the grace
     for (;;) {
       const Instant until = end ? std::min(*end, patience.deadline) : patience.deadline;
-      const Ready ready = wait_ready(round.news.get(), POLLIN, until, interrupt);
+      const Ready ready = wait_ready(round.changed.get(), POLLIN, until, interrupt);
       const Locked locked(round.mutex);
       eventfd_t count = 0;
-      eventfd_read(round.news.get(), &count);
+      eventfd_read(round.changed.get(), &count);
       interrupted = ready == Ready::interrupted;
       if (ready != Ready::descriptor) return round.answers;
       bool all = true;

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: MIT
 #include "store/local/admin/eviction.hpp"
 
-#include "store/local/admin/survey.hpp"
+#include "store/local/admin/inspect.hpp"
 #include "store/local/cross_user/other_users.hpp"
-#include "store/local/lockfile/file_origin.hpp"
-#include "store/local/lockfile/seats.hpp"
+#include "store/local/lockfile/file_ownership.hpp"
+#include "store/local/lockfile/holder_table.hpp"
 
 #include <sys/fsuid.h>
 
@@ -35,21 +35,21 @@ Result<std::shared_ptr<LockFile>> open_edited(const std::string& path, Instant d
 
 // The hold that was shown, if it is still there.
 struct Shown {
-  Seat seat = k_alone;
+  HolderIndex index = k_exclusive_index;
   bool kept = false;    // by a process
   bool others = false;  // others hold the lock too
 };
 
 // `shared`: processes hold the lock together.
-Result<std::optional<Shown>> find_at(const LockFile& file, Seat seat, bool shared) {
-  KLOCK_TRY(kept, file.is_kept(seat, seat + 1));
-  const auto record = read_hold(file, seat);
-  if (!record || !(kept || reserved_until(file, *record, seat))) return std::nullopt;
-  KLOCK_TRY(before, file.is_kept(k_alone, seat));
-  KLOCK_TRY(behind, file.is_kept(seat + 1, LockFile::k_seat_limit));
+Result<std::optional<Shown>> find_at(const LockFile& file, HolderIndex index, bool shared) {
+  KLOCK_TRY(kept, file.is_kept(index, index + 1));
+  const auto record = read_hold(file, index);
+  if (!record || !(kept || reserved_until(file, *record, index))) return std::nullopt;
+  KLOCK_TRY(before, file.is_kept(k_exclusive_index, index));
+  KLOCK_TRY(behind, file.is_kept(index + 1, LockFile::k_index_limit));
   const bool others =
-      before || behind || (shared && !kept) || is_reserved_against(file, Mode::exclusive, seat);
-  return Shown{seat, kept, others};
+      before || behind || (shared && !kept) || is_reserved_against(file, Mode::exclusive, index);
+  return Shown{index, kept, others};
 }
 
 Result<std::optional<Shown>> find_shown(const LockFile& file, const Holder& shown) {
@@ -58,12 +58,13 @@ Result<std::optional<Shown>> find_shown(const LockFile& file, const Holder& show
   if (kind == ByteLock::exclusive) {
     const auto record = read_hold(file);
     if ((record ? record->id : std::string()) != shown.id) return std::nullopt;
-    return Shown{k_alone, true, false};
+    return Shown{k_exclusive_index, true, false};
   }
-  const auto noted = noted_seat(shown);
+  const auto noted = index_in_fingerprint(shown);
   const auto there = noted ? read_hold(file, *noted) : std::nullopt;
-  for (const Seat seat : there && there->id == shown.id ? std::vector{*noted} : seats_of(file, shown.id)) {
-    KLOCK_TRY(found, find_at(file, seat, kind.has_value()));
+  for (const HolderIndex index :
+       there && there->id == shown.id ? std::vector{*noted} : indexes_of(file, shown.id)) {
+    KLOCK_TRY(found, find_at(file, index, kind.has_value()));
     if (found) return found;
   }
   return std::nullopt;
@@ -83,16 +84,16 @@ Result<Eviction> await_departure(const LockFile& file, const Holder& shown, Inst
 }
 
 // A pinned order ends with `file`. A holder that is not frozen reads it within a second.
-void keep_order_up(const LockFile& file, const Holder& shown, Instant deadline) {
+void keep_request_readable(const LockFile& file, const Holder& shown, Instant deadline) {
   (void)await_departure(file, shown, std::min(deadline, BootClock::now() + std::chrono::seconds(3)));
 }
 
 Result<Eviction> remove_one(LockFile& file, const Shown& found, const Holder& shown,
                             const StopRequest& request, Instant deadline) {
   if (found.kept)
-    put_stop(file, {shown.id, request, true}, found.seat);
+    put_stop(file, {shown.id, request, true}, found.index);
   else
-    KLOCK_CHECK(clear_hold(file, found.seat));
+    KLOCK_CHECK(clear_hold(file, found.index));
   file.touch();
   return found.kept ? await_departure(file, shown, deadline) : Eviction::done;
 }
@@ -109,17 +110,17 @@ Result<Eviction> remove_in(const LockDirectory& directory, const LockName& lock,
     KLOCK_TRY(joined, file->is_joined());
     return held || joined || is_reserved_against(*file, Mode::exclusive) ? Eviction::changed : Eviction::gone;
   }
-  if (found->others || origin_of(*file) != FileOrigin::klock) {
+  if (found->others || ownership_of(*file) != FileOwnership::klock) {
     auto removed = remove_one(*file, *found, shown, request, deadline);
     file.reset();
     tidy_up(directory.file_path(lock.key));
     return removed;
   }
   const bool pinned =
-      found->kept && put_stop(*file, {shown.id, request, true}, found->seat) == Delivery::pinned;
+      found->kept && put_stop(*file, {shown.id, request, true}, found->index) == Delivery::pinned;
   // Newcomers start with a new file; whoever waits in this one notices, and follows in order of arrival.
   KLOCK_CHECK(file->unlink_now());
-  if (pinned) keep_order_up(*file, shown, deadline);
+  if (pinned) keep_request_readable(*file, shown, deadline);
   return Eviction::done;
 }
 
@@ -134,9 +135,9 @@ Result<Eviction> ask_in(const LockDirectory& directory, const LockName& lock, co
   // A reservation has no process to ask, so just end it.
   if (!found || !found->kept) return remove_in(directory, lock, shown, request, deadline);
   if (shown.id.empty()) return Eviction::foreign;
-  const Delivery delivery = put_stop(*file, {shown.id, request, false}, found->seat);
+  const Delivery delivery = put_stop(*file, {shown.id, request, false}, found->index);
   file->touch();  // wakes the holder; without inotify it polls
-  if (delivery == Delivery::pinned) keep_order_up(*file, shown, deadline);
+  if (delivery == Delivery::pinned) keep_request_readable(*file, shown, deadline);
   return Eviction::done;
 }
 
@@ -149,23 +150,23 @@ class AsUser {
   AsUser& operator=(const AsUser&) = delete;
 };
 
-Result<std::optional<Occupant>> find_common(CommonLock& common, const Holder& shown) {
+Result<std::optional<PublicHold>> find_cross_user(CrossUserLock& cross_user, const Holder& shown) {
   if (shown.shares) {
-    KLOCK_TRY(reserved, common.reservation_of(shown.id));
+    KLOCK_TRY(reserved, cross_user.reservation_of(shown.id));
     if (reserved && reserved->fence == shown.fence) return reserved;
   }
-  KLOCK_TRY(holds, holds_of(common));
-  for (Occupant& hold : holds)
+  KLOCK_TRY(holds, holds_of(cross_user));
+  for (PublicHold& hold : holds)
     if (hold.fence == shown.fence && (hold.fence != 0 || hold.pid == shown.who.pid)) return std::move(hold);
   return std::nullopt;
 }
 
-Result<Eviction> evict_common(CommonLock& common, const Occupant& hold, Instant deadline) {
+Result<Eviction> evict_cross_user(CrossUserLock& cross_user, const PublicHold& hold, Instant deadline) {
   for (;;) {
-    KLOCK_TRY(gone, common.evict(hold));
+    KLOCK_TRY(gone, cross_user.evict(hold));
     if (gone) return Eviction::done;
     if (BootClock::now() >= deadline)
-      return failure(ErrorKind::system, "the holder's process keeps " + common.path() + " locked",
+      return failure(ErrorKind::system, "the holder's process keeps " + cross_user.path() + " locked",
                      "it has been told to stop; check with klock status");
     sleep_until(BootClock::now() + std::chrono::milliseconds(5), {});
   }
@@ -177,14 +178,14 @@ Result<Eviction> end_by_force(Force force, const LockDirectory& directory, const
                               const Holder& shown, const StopRequest& request, Instant deadline) {
   const auto end_in = force == Force::ask ? ask_in : remove_in;
   const std::string file_name = lock_file_name(lock.key);
-  CommonLock common(directory.common(), file_name);
+  CrossUserLock cross_user(directory.cross_user(), file_name);
   KLOCK_TRY(ours, end_in(directory, lock, shown, request, deadline));
   // A reader that has been told needs no search among all the others, unless it has a link to remove.
-  if (force == Force::ask && ours == Eviction::done && noted_seat(shown)) {
-    KLOCK_TRY(reserved, common.reservation_of(shown.id));
-    if (!reserved) return common.tell_to_stop(shown.fence).map([] { return Eviction::done; });
+  if (force == Force::ask && ours == Eviction::done && index_in_fingerprint(shown)) {
+    KLOCK_TRY(reserved, cross_user.reservation_of(shown.id));
+    if (!reserved) return cross_user.tell_to_stop(shown.fence).map([] { return Eviction::done; });
   }
-  KLOCK_TRY(hold, find_common(common, shown));
+  KLOCK_TRY(hold, find_cross_user(cross_user, shown));
   if (!hold || ours == Eviction::foreign) return ours;
   const bool told = ours == Eviction::done;
   if (!told && geteuid() != 0 && geteuid() != hold->uid)
@@ -192,14 +193,14 @@ Result<Eviction> end_by_force(Force force, const LockDirectory& directory, const
   for (const std::string& path : told ? std::set<std::string>() : directories_of(*hold, file_name)) {
     const AsUser user(hold->uid);
     const LockDirectory theirs(path);
-    for (const Holder& holder : survey(theirs, lock).value_or(LockState{}).holders)
+    for (const Holder& holder : inspect_lock(theirs, lock).value_or(LockState{}).holders)
       // Without an id: its record is damaged.
       if (holder.fence == hold->fence || holder.id.empty())
         KLOCK_CHECK(end_in(theirs, lock, holder, request, deadline));
   }
-  if (force == Force::remove) return evict_common(common, *hold, deadline);
+  if (force == Force::remove) return evict_cross_user(cross_user, *hold, deadline);
   if (hold->id.empty()) return Eviction::foreign;
-  KLOCK_CHECK(common.ask_stop(*hold));  // for runs of other users that have joined it
+  KLOCK_CHECK(cross_user.ask_stop(*hold));  // for runs of other users that have joined it
   return Eviction::done;
 }
 

@@ -21,8 +21,8 @@ namespace {
 
 constexpr auto k_unknown_user = static_cast<uid_t>(-1);
 
-const Person& self() {
-  static const Person who = describe_self({}, {});
+const ProcessInfo& self() {
+  static const ProcessInfo who = describe_self({}, {});
   return who;
 }
 
@@ -31,11 +31,11 @@ uid_t user_of(pid_t pid) {
   return stat(("/proc/" + std::to_string(pid)).c_str(), &info) == 0 ? info.st_uid : k_unknown_user;
 }
 
-std::vector<Occupant> flock_holders(const std::string& path) {
-  std::vector<Occupant> holders;
+std::vector<PublicHold> flock_holders(const std::string& path) {
+  std::vector<PublicHold> holders;
   for (const FileLock& lock : locks_on(file_identity(path))) {
     if (lock.waits) continue;
-    Occupant& holder = holders.emplace_back();
+    PublicHold& holder = holders.emplace_back();
     holder.mode = lock.shared ? Mode::shared : Mode::exclusive;
     holder.pid = lock.locker;
     holder.pid_namespace = pid_namespace_of(self());
@@ -45,18 +45,18 @@ std::vector<Occupant> flock_holders(const std::string& path) {
 }
 
 // If several occupants belong to one hold, the one with the lowest rank is shown.
-int rank_of(const Occupant& one) {
+int rank_of(const PublicHold& one) {
   return one.cooldown ? 2 : one.joined ? 1 : 0;
 }
 
 }  // namespace
 
-std::uint32_t pid_namespace_of(const Person& who) {
+std::uint32_t pid_namespace_of(const ProcessInfo& who) {
   return leading_number<std::uint32_t>(std::string_view(who.origin).substr(who.origin.find('[') + 1));
 }
 
-Result<std::vector<Occupant>> holds_of(CommonLock& lock) {
-  KLOCK_TRY(all, lock.occupants());
+Result<std::vector<PublicHold>> holds_of(CrossUserLock& lock) {
+  KLOCK_TRY(all, lock.public_holds());
   // Reading /proc/locks holds up every lock of the system for milliseconds: only if somebody is there.
   const auto is_locked = [&] { return !lock.has_room({}).value_or(true); };
   if (all.empty() && is_locked()) {
@@ -65,51 +65,52 @@ Result<std::vector<Occupant>> holds_of(CommonLock& lock) {
     if (all.empty() && is_locked()) all.push_back({.id = {}, .uid = k_unknown_user});
     return all;
   }
-  std::sort(all.begin(), all.end(), [](const Occupant& a, const Occupant& b) {
+  std::sort(all.begin(), all.end(), [](const PublicHold& a, const PublicHold& b) {
     return std::pair(a.fence, rank_of(a)) < std::pair(b.fence, rank_of(b));
   });
-  const auto is_same_hold = [](const Occupant& a, const Occupant& b) { return a.fence == b.fence; };
+  const auto is_same_hold = [](const PublicHold& a, const PublicHold& b) { return a.fence == b.fence; };
   all.erase(std::unique(all.begin(), all.end(), is_same_hold), all.end());
   return all;
 }
 
-Holder as_holder(const Occupant& occupant) {
+Holder as_holder(const PublicHold& public_hold) {
   Holder holder;
-  holder.id = occupant.id;
-  holder.fingerprint = occupant.id;
-  if (occupant.uid != k_unknown_user) holder.who.user = user_name(occupant.uid);
+  holder.id = public_hold.id;
+  holder.fingerprint = public_hold.id;
+  if (public_hold.uid != k_unknown_user) holder.who.user = user_name(public_hold.uid);
   holder.who.host = self().host;
-  holder.who.pid = occupant.pid;
-  if (occupant.pid_namespace == pid_namespace_of(self())) holder.who.origin = self().origin;
-  holder.fence = occupant.fence;
-  if (const Instant now = BootClock::now(); occupant.since != Instant{} && occupant.since <= now) {
-    holder.held = std::chrono::floor<Milliseconds>(now - occupant.since);
+  holder.who.pid = public_hold.pid;
+  if (public_hold.pid_namespace == pid_namespace_of(self())) holder.who.origin = self().origin;
+  holder.fence = public_hold.fence;
+  if (const Instant now = BootClock::now(); public_hold.since != Instant{} && public_hold.since <= now) {
+    holder.held = std::chrono::floor<Milliseconds>(now - public_hold.since);
     holder.since_wall_ms = wall_ms() - holder.held->count();
   }
-  holder.shares = occupant.mode != Mode::exclusive;
-  holder.in_slot = occupant.mode == Mode::slots;
-  if (occupant.until) holder.expires_in = std::chrono::ceil<Milliseconds>(*occupant.until - BootClock::now());
-  holder.cooldown = occupant.cooldown;
+  holder.shares = public_hold.mode != Mode::exclusive;
+  holder.in_slot = public_hold.mode == Mode::slots;
+  if (public_hold.until)
+    holder.expires_in = std::chrono::ceil<Milliseconds>(*public_hold.until - BootClock::now());
+  holder.cooldown = public_hold.cooldown;
   return holder;
 }
 
-bool has_every_hold(const LockState& state, CommonLock& lock) {
+bool has_every_hold(const LockState& state, CrossUserLock& lock) {
   std::set<std::string> known;
   for (const Holder& holder : state.holders) known.insert(holder.id);
   if (known.size() < 2 || known.contains("")) return false;
-  const auto ids = lock.occupant_ids();
+  const auto ids = lock.public_hold_ids();
   const auto is_known = [&](const std::string& id) { return known.contains(id); };
   // Without any occupant another program may have the file locked.
   return ids && (lock.path().empty() || !ids->empty()) && std::ranges::all_of(*ids, is_known);
 }
 
-void add_holds(LockState& state, const std::vector<Occupant>& holds) {
+void add_holds(LockState& state, const std::vector<PublicHold>& holds) {
   if (holds.empty()) return;
   // That is one of our own processes, which only tests whether it can get the lock.
   std::erase_if(state.holders, [](const Holder& holder) { return holder.id.empty(); });
   std::set<std::uint64_t> known;
   for (const Holder& holder : state.holders) known.insert(holder.fence);
-  for (const Occupant& hold : holds) {
+  for (const PublicHold& hold : holds) {
     if (known.contains(hold.fence)) continue;
     if (state.occupancy != Occupancy::held)
       state.occupancy = hold.cooldown ? Occupancy::cooldown : Occupancy::held;
@@ -119,9 +120,9 @@ void add_holds(LockState& state, const std::vector<Occupant>& holds) {
   }
 }
 
-std::map<std::string, std::size_t> common_locks(const std::string& path) {
+std::map<std::string, std::size_t> cross_user_locks(const std::string& path) {
   std::map<std::string, std::size_t> slots;  // by the name of the lock's file
-  for (const std::string& name : names_in(open_common_directory(AT_FDCWD, path, Want::existing))) {
+  for (const std::string& name : names_in(open_cross_user_directory(AT_FDCWD, path, Want::existing))) {
     const std::size_t dot = name.rfind('.');
     if (dot == std::string::npos) continue;
     std::size_t& most = slots[name.substr(0, dot) + ".lock"];
@@ -131,7 +132,7 @@ std::map<std::string, std::size_t> common_locks(const std::string& path) {
   return slots;
 }
 
-std::set<std::string> directories_of(const Occupant& hold, const std::string& file_name) {
+std::set<std::string> directories_of(const PublicHold& hold, const std::string& file_name) {
   if (hold.until) return {hold.directory};
   std::set<std::string> found;
   const std::string ending = "/" + file_name;

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "lease/lock_state.hpp"
-#include "store/local/cross_user/common_lock.hpp"
+#include "store/local/cross_user/cross_user_lock.hpp"
 
 #include <map>
 #include <set>
@@ -14,26 +14,26 @@ namespace klock {
 // Describes the holders in the common directory for display: who and since when, but neither command nor
 // message.
 
-// The Occupant::pid_namespace of `who`.
-std::uint32_t pid_namespace_of(const Person& who);
+// The PublicHold::pid_namespace of `who`.
+std::uint32_t pid_namespace_of(const ProcessInfo& who);
 
 // The holders to show: each hold once, and other programs that have the file locked, as /proc/locks names
 // them (with an empty id). Errors: system.
-Result<std::vector<Occupant>> holds_of(CommonLock& lock);
+Result<std::vector<PublicHold>> holds_of(CrossUserLock& lock);
 
-Holder as_holder(const Occupant& occupant);
+Holder as_holder(const PublicHold& public_hold);
 
 // Whether `state` has several holders, and holds_of() would add none. This is much cheaper than that call.
-bool has_every_hold(const LockState& state, CommonLock& lock);
+bool has_every_hold(const LockState& state, CrossUserLock& lock);
 
 // Adds those that `state` does not have yet.
-void add_holds(LockState& state, const std::vector<Occupant>& holds);
+void add_holds(LockState& state, const std::vector<PublicHold>& holds);
 
 // The file names of the locks in the common directory `path`, each with the number of its slots.
-std::map<std::string, std::size_t> common_locks(const std::string& path);
+std::map<std::string, std::size_t> cross_user_locks(const std::string& path);
 
 // The directories that may contain the record of `hold`, as its user claims and as far as we may see (root
 // sees all). Reads all of /proc.
-std::set<std::string> directories_of(const Occupant& hold, const std::string& file_name);
+std::set<std::string> directories_of(const PublicHold& hold, const std::string& file_name);
 
 }  // namespace klock

@@ -4,7 +4,7 @@
 #include "lease/stored_json.hpp"
 #include "proc/procfs.hpp"
 #include "store/local/directory/access.hpp"
-#include "store/local/directory/common_directory.hpp"
+#include "store/local/directory/cross_user_directory.hpp"
 #include "store/local/lockfile/records.hpp"
 #include "util/random.hpp"
 #include "util/text/json_text.hpp"
@@ -25,7 +25,7 @@ constexpr Duration k_long_over = std::chrono::seconds(10);
 // Tidying stops after so many links that are still needed, so that its cost does not grow with the readers.
 constexpr int k_most_needed_links = 8;
 
-std::string link_text(const Occupant& reservation) {
+std::string link_text(const PublicHold& reservation) {
   JsonText text;
   text.add("id", reservation.id);
   text.add("mode", mode_name(reservation.mode));
@@ -45,13 +45,13 @@ bool is_id(const std::string& text) {
 }
 
 // A link whose text cannot be read excludes everybody until its date: see make_link().
-Occupant unreadable_reservation(const std::string& name, const struct stat& link) {
+PublicHold unreadable_reservation(const std::string& name, const struct stat& link) {
   const Instant until = BootClock::now() + Milliseconds(link.st_mtime * 1000 - wall_ms());
   return {.id = is_id(name) ? name : std::string(Token::k_id_size, '0'), .uid = link.st_uid, .until = until};
 }
 
 // nullopt: not klock's link. A link from another boot counts as long expired.
-std::optional<Occupant> read_reservation(const Fd& directory, const std::string& name) {
+std::optional<PublicHold> read_reservation(const Fd& directory, const std::string& name) {
   std::array<char, k_longest_link> text;
   const ssize_t length = readlinkat(directory.get(), name.c_str(), text.data(), text.size());
   struct stat info {};
@@ -60,7 +60,7 @@ std::optional<Occupant> read_reservation(const Fd& directory, const std::string&
     return std::nullopt;
   if (length < 0) return unreadable_reservation(name, info);
   const StoredJson object({text.data(), static_cast<std::size_t>(length)});
-  Occupant reservation{object.text("id"), object.mode("mode")};
+  PublicHold reservation{object.text("id"), object.mode("mode")};
   reservation.slot = static_cast<std::size_t>(object.number("slot"));
   if (!is_id(reservation.id) || reservation.slot >= k_most_slots) return std::nullopt;
   reservation.slots = static_cast<std::size_t>(object.number("slots"));
@@ -76,7 +76,7 @@ std::optional<Occupant> read_reservation(const Fd& directory, const std::string&
 }
 
 // Dated to its end, so that no cleaner removes it before. 0 or an errno.
-int make_link(const Fd& directory, const std::string& name, const Occupant& reservation) {
+int make_link(const Fd& directory, const std::string& name, const PublicHold& reservation) {
   if (symlinkat(link_text(reservation).c_str(), directory.get(), name.c_str()) != 0) return errno;
   const auto times = times_ahead(date_after(*reservation.until - BootClock::now()));
   utimensat(directory.get(), name.c_str(), times.data(), AT_SYMLINK_NOFOLLOW);
@@ -84,7 +84,7 @@ int make_link(const Fd& directory, const std::string& name, const Occupant& rese
 }
 
 // In one step: there is no moment without a link.
-int replace_link(const Fd& directory, const std::string& name, const Occupant& reservation) {
+int replace_link(const Fd& directory, const std::string& name, const PublicHold& reservation) {
   const std::string fresh = ".new-" + std::to_string(random_below(UINT64_MAX));
   if (const int code = make_link(directory, fresh, reservation); code != 0) return code;
   if (renameat(directory.get(), fresh.c_str(), directory.get(), name.c_str()) == 0) return 0;
@@ -110,7 +110,7 @@ void remove_some_that_are_over(const Fd& directory, Instant by) {
     if (!remove_if_over(directory, names[(start + i) % names.size()], by)) ++needed;
 }
 
-bool lasts(const std::optional<Occupant>& reservation) {
+bool lasts(const std::optional<PublicHold>& reservation) {
   return reservation && *reservation->until > BootClock::now();
 }
 
@@ -119,11 +119,11 @@ bool lasts(const std::optional<Occupant>& reservation) {
 ReservationLinks::ReservationLinks(const Fd& directory, const std::string& stem)
     : directory_(directory), first_(stem + ".held"), more_(stem + ".more") {}
 
-std::vector<Occupant> ReservationLinks::read(std::size_t most) const {
-  std::vector<Occupant> found;
+std::vector<PublicHold> ReservationLinks::read(std::size_t most) const {
+  std::vector<PublicHold> found;
   if (auto first = read_reservation(directory_, first_); lasts(first)) found.push_back(*std::move(first));
   if (found.size() >= most) return found;
-  const Fd more = open_common_directory(directory_.get(), more_, Want::existing);
+  const Fd more = open_cross_user_directory(directory_.get(), more_, Want::existing);
   for (const std::string& name : names_in(more)) {
     if (auto one = read_reservation(more, name); lasts(one) && one->id == name)
       found.push_back(*std::move(one));
@@ -132,10 +132,10 @@ std::vector<Occupant> ReservationLinks::read(std::size_t most) const {
   return found;
 }
 
-std::optional<Occupant> ReservationLinks::find(const std::string& id) const {
+std::optional<PublicHold> ReservationLinks::find(const std::string& id) const {
   if (auto first = read_reservation(directory_, first_); lasts(first) && first->id == id) return first;
   if (!is_id(id)) return std::nullopt;
-  auto one = read_reservation(open_common_directory(directory_.get(), more_, Want::existing), id);
+  auto one = read_reservation(open_cross_user_directory(directory_.get(), more_, Want::existing), id);
   return lasts(one) && one->id == id ? std::move(one) : std::nullopt;
 }
 
@@ -144,12 +144,12 @@ bool ReservationLinks::is_first(const std::string& id) const {
   return first && first->id == id;
 }
 
-int ReservationLinks::put(const Occupant& reservation) const {
+int ReservationLinks::put(const PublicHold& reservation) const {
   if (is_first(reservation.id)) return replace_link(directory_, first_, reservation);
   if (!read_reservation(directory_, more_ + "/" + reservation.id)) {
     if (const int code = make_link(directory_, first_, reservation); code != EEXIST) return code;
   }
-  const Fd more = open_common_directory(directory_.get(), more_, Want::make);
+  const Fd more = open_cross_user_directory(directory_.get(), more_, Want::make);
   if (!more) return errno;
   // A lock that always has a reader is never tidied up.
   remove_some_that_are_over(more, BootClock::now() - k_long_over);
@@ -158,13 +158,13 @@ int ReservationLinks::put(const Occupant& reservation) const {
 
 void ReservationLinks::remove(const std::string& id) const {
   if (is_first(id)) unlinkat(directory_.get(), first_.c_str(), 0);
-  const Fd more = open_common_directory(directory_.get(), more_, Want::existing);
+  const Fd more = open_cross_user_directory(directory_.get(), more_, Want::existing);
   if (is_id(id) && read_reservation(more, id)) unlinkat(more.get(), id.c_str(), 0);
 }
 
 void ReservationLinks::tidy() const {
   remove_if_over(directory_, first_, BootClock::now());
-  const Fd more = open_common_directory(directory_.get(), more_, Want::existing);
+  const Fd more = open_cross_user_directory(directory_.get(), more_, Want::existing);
   if (!more) return;
   remove_some_that_are_over(more, BootClock::now());
   unlinkat(directory_.get(), more_.c_str(), AT_REMOVEDIR);

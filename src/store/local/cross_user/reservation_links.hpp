@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #pragma once
 
-#include "store/local/cross_user/occupant.hpp"
+#include "store/local/cross_user/public_hold.hpp"
 #include "util/fd.hpp"
 
 #include <cstddef>
@@ -22,11 +22,11 @@ class ReservationLinks {
   ReservationLinks(const Fd& directory, const std::string& stem);
 
   // The reservations that have not expired: any `most` of them, or the one with this id.
-  std::vector<Occupant> read(std::size_t most = SIZE_MAX) const;
-  std::optional<Occupant> find(const std::string& id) const;
+  std::vector<PublicHold> read(std::size_t most = SIZE_MAX) const;
+  std::optional<PublicHold> find(const std::string& id) const;
 
   // Precondition of both: we show a badge on the lock's file, so nobody tidies up meanwhile.
-  int put(const Occupant& reservation) const;  // in place of the one with its id; 0 or an errno
+  int put(const PublicHold& reservation) const;  // in place of the one with its id; 0 or an errno
   void remove(const std::string& id) const;
 
   // Removes expired reservations, as far as we may; among many that last, only some. Precondition: nobody

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "store/local/directory/lock_directory.hpp"
 
-#include "store/local/directory/common_directory.hpp"
+#include "store/local/directory/cross_user_directory.hpp"
 #include "util/files/may_access.hpp"
 #include "util/text/digest.hpp"
 #include "util/text/number.hpp"
@@ -43,7 +43,7 @@ std::string default_directory() {
   // On Fedora and Alpine users may not write to /run/lock. To a sandboxed service it is read-only, and so is
   // a directory that the same user has made there from outside.
   const bool is_shut_out = !may_access(k_lock_place, W_OK | X_OK) && !may_access(own, W_OK | X_OK) &&
-                           may_access(k_common_directory, W_OK | X_OK);
+                           may_access(k_cross_user_directory, W_OK | X_OK);
   return is_shut_out ? k_users_in_common + id : own;
 }
 
@@ -89,9 +89,9 @@ bool is_default_directory(const std::string& chosen) {
          is_one_of(k_users_in_common);
 }
 
-LockDirectory::LockDirectory(const std::string& chosen, std::string common)
+LockDirectory::LockDirectory(const std::string& chosen, std::string cross_user)
     : path_(chosen.empty() ? default_directory() : chosen),
-      common_(std::move(common)),
+      cross_user_(std::move(cross_user)),
       ours_alone_(chosen.empty()) {
   while (path_.size() > 1 && path_.back() == '/') path_.pop_back();
 }
@@ -138,7 +138,7 @@ std::string LockDirectory::advice_to_create() const {
   if (!ours_alone_) return {};
   if (path_.starts_with(k_roots) && is_read_only(parent())) return k_make_writable;
   if (!path_.starts_with(k_users)) return {};
-  return std::string("as root: install -d -m 1777 ") + k_common_directory + "; or " + k_choose_another;
+  return std::string("as root: install -d -m 1777 ") + k_cross_user_directory + "; or " + k_choose_another;
 }
 
 Status LockDirectory::create() const {

@@ -20,11 +20,11 @@ class LockDirectory {
  public:
   // `chosen` empty: the default directory of this user (see local_store.hpp); it must belong to us alone.
   // Which one that is depends on the rights in /run/lock, so this looks there.
-  // `common`: where its users exclude those of other directories (common_lock.hpp); empty: they do not.
-  explicit LockDirectory(const std::string& chosen, std::string common = {});
+  // `common`: where its users exclude those of other directories (cross_user_lock.hpp); empty: they do not.
+  explicit LockDirectory(const std::string& chosen, std::string cross_user = {});
 
   const std::string& path() const { return path_; }
-  const std::string& common() const { return common_; }
+  const std::string& cross_user() const { return cross_user_; }
   bool is_default() const { return ours_alone_; }
   std::string parent() const;
   std::string file_path(const std::string& key) const;
@@ -49,7 +49,7 @@ class LockDirectory {
   Status check_owner() const;
 
   std::string path_;
-  std::string common_;
+  std::string cross_user_;
   bool ours_alone_ = false;
 };
 

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "lease/event.hpp"
-#include "store/local/history/shared_file.hpp"
+#include "store/local/history/state_file.hpp"
 #include "util/result.hpp"
 
 #include <string>
@@ -41,7 +41,7 @@ class EventFile {
   // Whole lines from `position` on, which is advanced.
   Result<std::string> lines_from(std::string& position) const;
 
-  SharedFile file_;
+  StateFile file_;
 };
 
 }  // namespace klock

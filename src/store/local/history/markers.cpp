@@ -2,9 +2,9 @@
 #include "store/local/history/markers.hpp"
 
 #include "lease/stored_json.hpp"
+#include "store/local/directory/incremental_gc.hpp"
 #include "store/local/directory/lock_directory.hpp"
 #include "store/local/directory/state_directory.hpp"
-#include "store/local/directory/sweep_some.hpp"
 #include "util/clock.hpp"
 #include "util/fd.hpp"
 #include "util/files/file_limit.hpp"
@@ -27,8 +27,8 @@ namespace {
 // Usually sudo has kept the caller's HOME. Removing the directory would destroy that user's marks.
 constexpr char k_not_our_home[] = "set HOME to your own (sudo -H); if it is your own, rename that directory";
 
-constexpr std::string_view k_mark_suffix = ".once";
-constexpr std::size_t k_largest_mark = 8192;
+constexpr std::string_view k_marker_suffix = ".once";
+constexpr std::size_t k_largest_marker = 8192;
 constexpr int k_sticky_places = 64;
 
 struct Entry {
@@ -42,7 +42,7 @@ struct Entry {
 Result<std::optional<Entry>> read_entry(const std::string& path) {
   const Fd fd(open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK));
   if (!fd && errno == ENOENT) return std::nullopt;
-  std::array<char, k_largest_mark> text;
+  std::array<char, k_largest_marker> text;
   struct stat info {};
   const ssize_t got = fd && fstat(fd.get(), &info) == 0 ? read(fd.get(), text.data(), text.size()) : -1;
   if (got < 0) return path_failure("cannot read the marker", path, errno);
@@ -53,7 +53,7 @@ Result<std::optional<Entry>> read_entry(const std::string& path) {
                is_trusted(info)};
 }
 
-std::string entry_text(const std::string& lock_key, const Once& once, const Person& who) {
+std::string entry_text(const std::string& lock_key, const Once& once, const ProcessInfo& who) {
   const std::int64_t now = wall_ms();
   JsonText text;
   text.add("lock", lock_key, 1200);
@@ -69,7 +69,7 @@ std::string entry_text(const std::string& lock_key, const Once& once, const Pers
 }
 
 // 0 or an errno. For `keep` it is dated ahead, so that no cleaner removes it.
-int fill_mark(const Fd& file, const std::string& text, const Access& access, Duration keep) {
+int fill_marker(const Fd& file, const std::string& text, const Access& access, Duration keep) {
   if (fchmod(file.get(), access.mode) != 0) return errno;
   access.hand_over(file.get());
   const NoFileLimitSignal quiet;
@@ -80,7 +80,7 @@ int fill_mark(const Fd& file, const std::string& text, const Access& access, Dur
 }
 
 // To the first of `places` that we may replace. 0 or an errno.
-int move_mark(const std::string& from, const std::vector<std::string>& places) {
+int move_marker(const std::string& from, const std::vector<std::string>& places) {
   for (const std::string& place : places) {
     if (rename(from.c_str(), place.c_str()) == 0) return 0;
     if (errno != EPERM) break;
@@ -109,7 +109,7 @@ Result<std::vector<std::string>> Markers::places(const std::string& lock_key,
   for (int place = 0; place < (sticky ? k_sticky_places : 1); ++place) {
     std::string name = lock_file_name(place == 0 ? both : both + '\n' + std::to_string(place));
     name.resize(name.rfind('.'));
-    paths.push_back(directory_ + "/" + name.append(k_mark_suffix));
+    paths.push_back(directory_ + "/" + name.append(k_marker_suffix));
   }
   return paths;
 }
@@ -133,10 +133,10 @@ Result<std::optional<Marker>> Markers::find(const std::string& lock_key, const s
 }
 
 // A file under its final name is whole, whatever happens meanwhile.
-Status Markers::put(const std::string& lock_key, const Once& once, const Person& who) const {
+Status Markers::put(const std::string& lock_key, const Once& once, const ProcessInfo& who) const {
   KLOCK_TRY(paths, places(lock_key, once.key));
   KLOCK_CHECK(prepare());
-  sweep();
+  collect_garbage();
   // Users who share the locks must see which work is done. Otherwise the marker is private: it reveals as
   // much as the log.
   const Access access = in_lock_directory_ ? Access{0644, access_in(directory_).owner} : Access{};
@@ -144,8 +144,8 @@ Status Markers::put(const std::string& lock_key, const Once& once, const Person&
   const Fd file(mkostemp(temporary.data(), O_CLOEXEC));
   if (!file) return path_failure("cannot write the marker", paths.front(), errno);
   int error =
-      fill_mark(file, entry_text(lock_key, once, who), access, in_lock_directory_ ? once.keep : Duration());
-  if (error == 0) error = move_mark(temporary, paths);
+      fill_marker(file, entry_text(lock_key, once, who), access, in_lock_directory_ ? once.keep : Duration());
+  if (error == 0) error = move_marker(temporary, paths);
   if (error != 0) {
     unlink(temporary.c_str());
     return path_failure("cannot write the marker", paths.front(), error);
@@ -180,11 +180,11 @@ Result<bool> Markers::clear(const std::string& lock_key, const std::string& once
   return any;
 }
 
-void Markers::sweep() const {
+void Markers::collect_garbage() const {
   const auto is_mark = [](std::string_view name) {
-    return name.ends_with(k_mark_suffix) && name.find_first_of("%~") != std::string_view::npos;
+    return name.ends_with(k_marker_suffix) && name.find_first_of("%~") != std::string_view::npos;
   };
-  sweep_some(directory_, is_mark, [&](const std::string& name) {
+  collect_some_garbage(directory_, is_mark, [&](const std::string& name) {
     const std::string file = directory_ + "/" + name;
     const auto mark = read_entry(file).value_or(std::nullopt);
     return mark && mark->until_ms != 0 && mark->until_ms <= wall_ms() && unlink(file.c_str()) == 0;

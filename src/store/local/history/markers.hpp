@@ -24,7 +24,7 @@ class Markers {
   Result<std::optional<Marker>> find(const std::string& lock_key, const std::string& once_key) const;
 
   // On disk when it returns. Removes markers that have expired. Errors as above.
-  Status put(const std::string& lock_key, const Once& once, const Person& who) const;
+  Status put(const std::string& lock_key, const Once& once, const ProcessInfo& who) const;
 
   // False: there was none.
   Result<bool> clear(const std::string& lock_key, const std::string& once_key) const;
@@ -37,7 +37,7 @@ class Markers {
   Result<std::vector<std::string>> places(const std::string& lock_key, const std::string& once_key) const;
   Result<std::optional<Marker>> find_at(const std::string& path, const std::string& once_key) const;
   Status prepare() const;
-  void sweep() const;
+  void collect_garbage() const;
 
   std::string directory_;  // empty: there is none
   bool in_lock_directory_;

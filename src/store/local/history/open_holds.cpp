@@ -59,7 +59,7 @@ void OpenHolds::take(std::string_view line) {
   if (ended != ended_.end() && (!kind || ended->second == fence)) return;
   if (!kind) {
     // A result that has been counted stays so.
-    Hold& hold = holds.try_emplace(id, Hold{line}).first->second;
+    OpenHold& hold = holds.try_emplace(id, OpenHold{line}).first->second;
     if (line.find(R"("has_result":true)") == line.npos) hold.line = line;
     return;
   }

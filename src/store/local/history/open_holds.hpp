@@ -27,13 +27,13 @@ class OpenHolds {
   static std::string line_of(const Event& acquired);
 
  private:
-  struct Hold {
+  struct OpenHold {
     std::string_view line;
     std::string_view next = {};  // the line that started the next incompatible hold
   };
   void take(std::string_view line);
 
-  std::map<std::string_view, std::map<std::string_view, Hold>> open_;  // by key and id
+  std::map<std::string_view, std::map<std::string_view, OpenHold>> open_;  // by key and id
   // The fence of each hold that has ended, by id and key.
   std::map<std::pair<std::string_view, std::string_view>, std::string_view> ended_;
 };

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "lease/statistics.hpp"
-#include "store/local/history/shared_file.hpp"
+#include "store/local/history/state_file.hpp"
 #include "util/result.hpp"
 
 #include <string>
@@ -31,7 +31,7 @@ class StatisticsFile {
   std::optional<Finding> examine() const { return file_.examine(); }
 
  private:
-  SharedFile file_;
+  StateFile file_;
 };
 
 }  // namespace klock

@@ -2,7 +2,7 @@
 #include "store/local/lockfile/lock_file.hpp"
 
 #include "store/local/directory/lock_directory.hpp"
-#include "store/local/lockfile/pinned_text.hpp"
+#include "store/local/lockfile/enospc_fallback.hpp"
 #include "util/files/umask.hpp"
 
 #include <fcntl.h>
@@ -19,28 +19,28 @@ namespace {
 constexpr off_t k_fence = off_t{1} << 37;
 constexpr off_t k_caps = k_fence + 1;
 constexpr off_t k_cap_limit = off_t{1} << 20;
-constexpr off_t k_seats = off_t{1} << 38;
-constexpr off_t k_marks = off_t{1} << 39;
+constexpr off_t k_indexes = off_t{1} << 38;
+constexpr off_t k_ticket_flags = off_t{1} << 39;
 constexpr off_t k_hold = off_t{1} << 40;
 constexpr off_t k_edit = k_hold + (off_t{1} << 20);
 constexpr off_t k_tickets = k_edit + 1;
 constexpr off_t k_joins = off_t{1} << 61;
-constexpr off_t k_joins_per_seat = off_t{1} << k_joiner_bits;
+constexpr off_t k_joins_per_index = off_t{1} << k_joiner_bits;
 static_assert(k_tickets + LockFile::k_ticket_limit < k_joins);
 
-// From k_alone on.
-constexpr ByteRange k_all_joins{k_joins, (LockFile::k_seat_limit + 1) * k_joins_per_seat};
+// From k_exclusive_index on.
+constexpr ByteRange k_all_joins{k_joins, (LockFile::k_index_limit + 1) * k_joins_per_index};
 constexpr ByteRange k_fence_byte{k_fence, 1};
 constexpr ByteRange k_of_holder{k_fence, k_edit - k_fence};
 constexpr ByteRange k_hold_byte{k_hold, 1};
 constexpr ByteRange k_edit_byte{k_edit, 1};
-constexpr ByteRange k_all_marks{k_marks, k_hold - k_marks};
+constexpr ByteRange k_all_ticket_flags{k_ticket_flags, k_hold - k_ticket_flags};
 constexpr ByteRange k_from_hold{k_hold, k_joins - k_hold};
 constexpr ByteRange k_from_edit{k_edit, k_joins - k_edit};
 constexpr ByteRange k_everything{0, 0};
 
-ByteRange joins_of(Seat seat) {
-  return {k_joins + (seat - k_alone) * k_joins_per_seat, k_joins_per_seat};
+ByteRange joins_of(HolderIndex index) {
+  return {k_joins + (index - k_exclusive_index) * k_joins_per_index, k_joins_per_index};
 }
 
 ByteRange tickets_from(Ticket ticket) {
@@ -126,8 +126,8 @@ Result<bool> LockFile::try_hold() {
 Result<bool> LockFile::try_share() {
   return try_lock(k_hold_byte, ByteLock::shared);
 }
-Result<bool> LockFile::try_seat(Seat seat) {
-  return try_lock({k_seats + seat, 1}, ByteLock::exclusive);
+Result<bool> LockFile::try_lock_index(HolderIndex index) {
+  return try_lock({k_indexes + index, 1}, ByteLock::exclusive);
 }
 Result<bool> LockFile::try_cap(std::size_t slots) {
   return try_lock({k_caps + static_cast<off_t>(slots), 1}, ByteLock::shared);
@@ -135,8 +135,8 @@ Result<bool> LockFile::try_cap(std::size_t slots) {
 Result<bool> LockFile::try_fence() {
   return try_lock(k_fence_byte, ByteLock::exclusive);
 }
-Result<bool> LockFile::try_join(Seat seat, Joiner joiner) {
-  return try_lock({joins_of(seat).start + joiner, 1}, ByteLock::exclusive);
+Result<bool> LockFile::try_join(HolderIndex index, Joiner joiner) {
+  return try_lock({joins_of(index).start + joiner, 1}, ByteLock::exclusive);
 }
 Result<bool> LockFile::try_edit() {
   return try_lock(k_edit_byte, ByteLock::exclusive);
@@ -144,8 +144,8 @@ Result<bool> LockFile::try_edit() {
 Result<bool> LockFile::try_close() {
   return try_lock(k_from_edit, ByteLock::shared);
 }
-Result<bool> LockFile::try_mark(Ticket ticket) {
-  return try_lock({k_marks + ticket, 1}, ByteLock::exclusive);
+Result<bool> LockFile::try_flag_ticket(Ticket ticket) {
+  return try_lock({k_ticket_flags + ticket, 1}, ByteLock::exclusive);
 }
 
 void LockFile::drop_hold() {
@@ -155,8 +155,8 @@ void LockFile::drop_hold() {
 void LockFile::drop_fence() {
   unlock_bytes(fd(), k_fence_byte);
 }
-void LockFile::drop_seat(Seat seat) {
-  unlock_bytes(fd(), {k_seats + seat, 1});
+void LockFile::unlock_index(HolderIndex index) {
+  unlock_bytes(fd(), {k_indexes + index, 1});
 }
 void LockFile::drop_ticket(Ticket ticket) {
   unlock_bytes(fd(), ticket_byte(ticket));
@@ -185,17 +185,17 @@ Result<std::optional<std::size_t>> LockFile::other_cap(std::size_t slots) const 
   return std::nullopt;
 }
 
-Result<bool> LockFile::is_seated(Seat from, Seat limit) const {
-  from = std::max<Seat>(from, 0);
+Result<bool> LockFile::has_holder_in(HolderIndex from, HolderIndex limit) const {
+  from = std::max<HolderIndex>(from, 0);
   if (from >= limit) return false;
-  KLOCK_TRY(found, find({k_seats + from, limit - from}, ByteLock::shared));
+  KLOCK_TRY(found, find({k_indexes + from, limit - from}, ByteLock::shared));
   return found.has_value();
 }
 
-Result<bool> LockFile::is_kept(Seat from, Seat limit) const {
-  KLOCK_TRY(seated, is_seated(from, limit));
-  if (seated || from >= limit) return seated;
-  KLOCK_TRY(found, find({joins_of(from).start, (limit - from) * k_joins_per_seat}, ByteLock::shared));
+Result<bool> LockFile::is_kept(HolderIndex from, HolderIndex limit) const {
+  KLOCK_TRY(locked, has_holder_in(from, limit));
+  if (locked || from >= limit) return locked;
+  KLOCK_TRY(found, find({joins_of(from).start, (limit - from) * k_joins_per_index}, ByteLock::shared));
   return found.has_value();
 }
 
@@ -204,26 +204,27 @@ Result<bool> LockFile::is_joined() const {
   return found.has_value();
 }
 
-Result<bool> LockFile::is_joined(Seat seat) const {
-  KLOCK_TRY(found, find(joins_of(seat), ByteLock::shared));
+Result<bool> LockFile::is_joined(HolderIndex index) const {
+  KLOCK_TRY(found, find(joins_of(index), ByteLock::shared));
   return found.has_value();
 }
 
-Result<bool> LockFile::is_joined(Seat seat, Joiner joiner) const {
-  KLOCK_TRY(found, find({joins_of(seat).start + joiner, 1}, ByteLock::shared));
+Result<bool> LockFile::is_joined(HolderIndex index, Joiner joiner) const {
+  KLOCK_TRY(found, find({joins_of(index).start + joiner, 1}, ByteLock::shared));
   return found.has_value();
 }
 
-Result<std::vector<Seat>> LockFile::joined_seats() const {
-  auto numbers = all_of(k_seat_limit + 1, [this](Seat from, Seat limit) -> Result<std::optional<Seat>> {
-    if (from >= limit) return std::nullopt;
-    KLOCK_TRY(found,
-              find({k_joins + from * k_joins_per_seat, (limit - from) * k_joins_per_seat}, ByteLock::shared));
-    if (!found) return std::nullopt;
-    return (found->range.start - k_joins) / k_joins_per_seat;
-  });
+Result<std::vector<HolderIndex>> LockFile::joined_indexes() const {
+  auto numbers = all_of(
+      k_index_limit + 1, [this](HolderIndex from, HolderIndex limit) -> Result<std::optional<HolderIndex>> {
+        if (from >= limit) return std::nullopt;
+        KLOCK_TRY(found, find({k_joins + from * k_joins_per_index, (limit - from) * k_joins_per_index},
+                              ByteLock::shared));
+        if (!found) return std::nullopt;
+        return (found->range.start - k_joins) / k_joins_per_index;
+      });
   if (numbers)
-    for (Seat& number : *numbers) number += k_alone;
+    for (HolderIndex& number : *numbers) number += k_exclusive_index;
   return numbers;
 }
 
@@ -257,9 +258,9 @@ Result<bool> LockFile::is_contested() const {
 }
 
 Result<std::optional<Ticket>> LockFile::holder_ticket() const {
-  KLOCK_TRY(found, find(k_all_marks, ByteLock::shared));
+  KLOCK_TRY(found, find(k_all_ticket_flags, ByteLock::shared));
   if (!found) return std::nullopt;
-  return found->range.start - k_marks;
+  return found->range.start - k_ticket_flags;
 }
 
 ByteRange LockFile::hold_byte() {
@@ -327,13 +328,14 @@ Result<std::vector<Ticket>> LockFile::tickets_before(Ticket limit) const {
   return all_of(limit, [this](Ticket from, Ticket to) { return any_ticket(from, to); });
 }
 
-Result<std::vector<Seat>> LockFile::seats() const {
-  return all_of(k_seat_limit, [this](Seat from, Seat limit) -> Result<std::optional<Seat>> {
-    if (from >= limit) return std::nullopt;
-    KLOCK_TRY(found, find({k_seats + from, limit - from}, ByteLock::shared));
-    if (!found) return std::nullopt;
-    return found->range.start - k_seats;
-  });
+Result<std::vector<HolderIndex>> LockFile::indexes() const {
+  return all_of(k_index_limit,
+                [this](HolderIndex from, HolderIndex limit) -> Result<std::optional<HolderIndex>> {
+                  if (from >= limit) return std::nullopt;
+                  KLOCK_TRY(found, find({k_indexes + from, limit - from}, ByteLock::shared));
+                  if (!found) return std::nullopt;
+                  return found->range.start - k_indexes;
+                });
 }
 
 // 1. we find the last ticket and are delayed  2. the queue empties and fills again, with other numbers  3.

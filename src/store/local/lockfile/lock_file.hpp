@@ -22,10 +22,10 @@ namespace klock {
 // A place in the queue. Numbers grow in order of arrival as long as anybody is in the queue.
 using Ticket = std::int64_t;
 
-// The position of one of several holders. Even numbers are slots, odd ones readers; k_alone: the exclusive
-// holder.
-using Seat = std::int64_t;
-inline constexpr Seat k_alone = -1;
+// The position of one of several holders. Even numbers are slots, odd ones readers; k_exclusive_index: the
+// exclusive holder.
+using HolderIndex = std::int64_t;
+inline constexpr HolderIndex k_exclusive_index = -1;
 
 // Tells the runs that join a hold apart, see joiner_of().
 using Joiner = std::int64_t;
@@ -45,7 +45,7 @@ inline constexpr int k_joiner_bits = 40;
 //             several gives its ticket up when it gets in, so that the next one comes along
 //   [edit, join) shared: someone who holds is about to unlink the file; nobody may queue up any more
 //   join n,i  exclusive: run i has joined the hold at seat n; it stays for all who have
-//   pins      shared: records for which the disk has no room (pinned_text.hpp)
+//   pins      shared: records for which the disk has no room (enospc_fallback.hpp)
 //
 // A shared lock on one ticket is a successor that just learned that the ticket is free: it means nothing.
 // A file is unlinked only under hold + [edit, join), so whoever gets a lock and then finds the file still
@@ -81,11 +81,11 @@ class LockFile {
   // Each returns true if we now have that lock.
   Result<bool> try_hold();
   Result<bool> try_share();  // `hold`, with others
-  Result<bool> try_seat(Seat seat);
+  Result<bool> try_lock_index(HolderIndex index);
   Result<bool> try_cap(std::size_t slots);
   Result<bool> try_fence();
-  Result<bool> try_join(Seat seat, Joiner joiner);
-  Result<bool> try_mark(Ticket ticket);
+  Result<bool> try_join(HolderIndex index, Joiner joiner);
+  Result<bool> try_flag_ticket(Ticket ticket);
   Result<bool> try_edit();
   Result<bool> try_close();
   // nullopt: another process is just taking a ticket, or is about to unlink the file; try again.
@@ -93,7 +93,7 @@ class LockFile {
 
   void drop_hold();  // all locks of a holder except the ticket
   void drop_fence();
-  void drop_seat(Seat seat);
+  void unlock_index(HolderIndex index);
   void drop_ticket(Ticket ticket);
   void drop_all();  // everything of ours, also where a copy of the descriptor is open elsewhere
 
@@ -102,15 +102,17 @@ class LockFile {
   Result<bool> is_held() const;
   Result<std::optional<ByteLock>> hold_kind() const;
   Result<std::optional<std::size_t>> other_cap(std::size_t slots) const;  // held with another number of slots
-  Result<std::vector<Seat>> seats() const;                                // ascending
-  Result<bool> is_seated(Seat from, Seat limit) const;  // whether a holder has a seat in [from, limit)
-  Result<bool> is_kept(Seat from, Seat limit) const;  // likewise, or a run has joined there; from k_alone on
-  Result<bool> is_joined() const;                     // whether any hold is joined
-  Result<bool> is_joined(Seat seat) const;
-  Result<bool> is_joined(Seat seat, Joiner joiner) const;  // by this joiner
-  Result<std::vector<Seat>> joined_seats() const;          // ascending, k_alone too
-  Result<bool> is_engaged() const;                         // held, edited, or waited for
-  Result<bool> is_in_use() const;                          // likewise, or shared
+  Result<std::vector<HolderIndex>> indexes() const;                       // ascending
+  Result<bool> has_holder_in(HolderIndex from,
+                             HolderIndex limit) const;  // whether a holder has a seat in [from, limit)
+  Result<bool> is_kept(HolderIndex from, HolderIndex limit)
+      const;                       // likewise, or a run has joined there; from k_exclusive_index on
+  Result<bool> is_joined() const;  // whether any hold is joined
+  Result<bool> is_joined(HolderIndex index) const;
+  Result<bool> is_joined(HolderIndex index, Joiner joiner) const;  // by this joiner
+  Result<std::vector<HolderIndex>> joined_indexes() const;         // ascending, k_exclusive_index too
+  Result<bool> is_engaged() const;                                 // held, edited, or waited for
+  Result<bool> is_in_use() const;                                  // likewise, or shared
   Result<bool> is_edited() const;
   Result<bool> is_closing() const;
   Result<bool> is_contested() const;  // edited or waited for
@@ -133,10 +135,10 @@ class LockFile {
   std::string read_bytes(off_t offset, std::size_t limit) const;  // NULs too
   // The first offset from `offset` on that is not in a hole; nullopt: there is none.
   std::optional<off_t> next_data(off_t offset) const;
-  // It was somebody else's empty file before the first write(): see file_origin.hpp.
-  bool is_marked_borrowed() const;
+  // It was somebody else's empty file before the first write(): see file_ownership.hpp.
+  bool is_borrowed() const;
 
-  static constexpr Seat k_seat_limit = Seat{1} << 20;
+  static constexpr HolderIndex k_index_limit = HolderIndex{1} << 20;
   static constexpr Ticket k_ticket_limit = Ticket{1} << 39;
   static ByteRange hold_byte();
   static ByteRange ticket_byte(Ticket ticket);

@@ -76,7 +76,7 @@ Status LockFile::write(off_t offset, std::string_view text) {
   return code == 0 ? Status() : path_failure("cannot write to", path_, code);
 }
 
-bool LockFile::is_marked_borrowed() const {
+bool LockFile::is_borrowed() const {
   return read(k_borrowed_at, k_borrowed.size()) == k_borrowed;
 }
 

@@ -4,7 +4,7 @@
 #include "lease/stored_json.hpp"
 #include "proc/procfs.hpp"
 #include "store/local/directory/lock_directory.hpp"
-#include "store/local/lockfile/pinned_text.hpp"
+#include "store/local/lockfile/enospc_fallback.hpp"
 #include "util/text/digest.hpp"
 #include "util/text/json_text.hpp"
 #include "util/text/number.hpp"
@@ -28,23 +28,23 @@ constexpr std::size_t k_fence_size = 32;
 constexpr std::size_t k_wait_size = 512;
 constexpr Ticket k_wait_slots = 1024;
 
-constexpr off_t k_seats_at = k_waits_at + k_wait_slots * static_cast<off_t>(k_wait_size);
-constexpr off_t k_seat_size = 8192;
+constexpr off_t k_holders_at = k_waits_at + k_wait_slots * static_cast<off_t>(k_wait_size);
+constexpr off_t k_holder_size = 8192;
 
 // Where the records of a hold begin.
-off_t base_of(Seat seat) {
-  return seat == k_alone ? 0 : k_seats_at + seat * k_seat_size;
+off_t base_of(HolderIndex index) {
+  return index == k_exclusive_index ? 0 : k_holders_at + index * k_holder_size;
 }
 
 off_t wait_at(Ticket ticket) {
   return k_waits_at + static_cast<off_t>(ticket % k_wait_slots) * static_cast<off_t>(k_wait_size);
 }
 
-struct PersonLimits {
+struct ProcessInfoLimits {
   std::size_t user, host, program, origin;
 };
 
-void add_person(JsonText& text, const Person& who, const PersonLimits& limits) {
+void add_person(JsonText& text, const ProcessInfo& who, const ProcessInfoLimits& limits) {
   text.add("user", who.user, limits.user);
   text.add("host", who.host, limits.host);
   text.add("pid", std::int64_t{who.pid});
@@ -53,7 +53,7 @@ void add_person(JsonText& text, const Person& who, const PersonLimits& limits) {
 }
 
 // Only if the record stays within `size` bytes.
-void add_group(JsonText& text, const Person& who, std::size_t size) {
+void add_group(JsonText& text, const ProcessInfo& who, std::size_t size) {
   constexpr std::size_t k_frame = 16;
   if (!who.group.empty() && text.size() + k_frame + who.group.size() < size)
     text.add("group", who.group, size - k_frame - text.size());
@@ -114,29 +114,29 @@ std::string text_of(const HoldRecord& record) {
 
 }  // namespace
 
-Status write_hold(LockFile& file, const HoldRecord& record, Seat seat) {
-  KLOCK_CHECK(file.write(base_of(seat) + k_hold_at, text_of(record)));
+Status write_hold(LockFile& file, const HoldRecord& record, HolderIndex index) {
+  KLOCK_CHECK(file.write(base_of(index) + k_hold_at, text_of(record)));
   if (record.reserved_until_ns != 0) file.keep_fresh(Instant(Duration(record.reserved_until_ns)));
   return {};
 }
 
-void pin_hold(LockFile& file, HoldRecord record, Seat seat) {
+void pin_hold(LockFile& file, HoldRecord record, HolderIndex index) {
   record.who.message = record.who.group = {};
   if (text_of(record).size() > k_longest_pinned) record.name = record.key = {};
-  pin_text(file.fd(), base_of(seat) + k_hold_at, text_of(record));
+  pin_text(file.fd(), base_of(index) + k_hold_at, text_of(record));
 }
 
-void keep_pinned(LockFile& file, Seat seat) {
-  const off_t offset = base_of(seat) + k_hold_at;
+void keep_pinned(LockFile& file, HolderIndex index) {
+  const off_t offset = base_of(index) + k_hold_at;
   pin_text(file.fd(), offset, pinned_text(file.fd(), offset));
 }
 
-Status clear_hold(LockFile& file, Seat seat) {
-  return file.write(base_of(seat) + k_hold_at, "");
+Status clear_hold(LockFile& file, HolderIndex index) {
+  return file.write(base_of(index) + k_hold_at, "");
 }
 
-std::optional<HoldRecord> read_hold(const LockFile& file, Seat seat) {
-  const std::string text = read_record(file, base_of(seat) + k_hold_at, k_region);
+std::optional<HoldRecord> read_hold(const LockFile& file, HolderIndex index) {
+  const std::string text = read_record(file, base_of(index) + k_hold_at, k_region);
   // A huge damaged file has many seats, and the parser is slow on some texts.
   if (!text.starts_with("{\"")) return std::nullopt;
   const StoredJson object(text);
@@ -162,31 +162,33 @@ std::optional<HoldRecord> read_hold(const LockFile& file, Seat seat) {
   return record;
 }
 
-bool was_hold_written(const LockFile& file, Seat seat) {
-  const std::string start = file.read(base_of(seat) + k_hold_at + 1, 32);
+bool was_hold_written(const LockFile& file, HolderIndex index) {
+  const std::string start = file.read(base_of(index) + k_hold_at + 1, 32);
   return start.starts_with(R"("id":")") && start.find(R"(","proof":")") != std::string::npos;
 }
 
-Seat seat_records(const LockFile& file) {
+HolderIndex holder_record_count(const LockFile& file) {
   const off_t size = file.size();
-  return size <= k_seats_at ? 0 : std::min((size - k_seats_at - 1) / k_seat_size + 1, LockFile::k_seat_limit);
+  return size <= k_holders_at
+             ? 0
+             : std::min((size - k_holders_at - 1) / k_holder_size + 1, LockFile::k_index_limit);
 }
 
-std::vector<Seat> written_seats(const LockFile& file) {
-  std::vector<Seat> seats;
-  const Seat limit = seat_records(file);
-  for (Seat seat = 0; seat < limit; ++seat) {
-    const auto data = file.next_data(base_of(seat));
+std::vector<HolderIndex> written_indexes(const LockFile& file) {
+  std::vector<HolderIndex> indexes;
+  const HolderIndex limit = holder_record_count(file);
+  for (HolderIndex index = 0; index < limit; ++index) {
+    const auto data = file.next_data(base_of(index));
     if (!data) break;
-    seat = (*data - k_seats_at) / k_seat_size;
-    if (seat < limit) seats.push_back(seat);
+    index = (*data - k_holders_at) / k_holder_size;
+    if (index < limit) indexes.push_back(index);
   }
-  return seats;
+  return indexes;
 }
 
-bool is_written_with(const LockFile& file, Seat seat, const std::string& id) {
+bool is_written_with(const LockFile& file, HolderIndex index, const std::string& id) {
   const std::string start = R"({"id":")" + id + '"';
-  return file.read(base_of(seat) + k_hold_at, start.size()) == start;
+  return file.read(base_of(index) + k_hold_at, start.size()) == start;
 }
 
 Status write_fence(LockFile& file, std::uint64_t fence) {
@@ -227,15 +229,15 @@ std::optional<WaitRecord> read_wait(const LockFile& file, Ticket ticket) {
                     object.number("process")};
 }
 
-Delivery put_stop(LockFile& file, const StopRecord& record, Seat seat) {
-  const off_t offset = base_of(seat) + k_stop_at;
+Delivery put_stop(LockFile& file, const StopRecord& record, HolderIndex index) {
+  const off_t offset = base_of(index) + k_stop_at;
   if (file.write(offset, text_of(record, 2000))) return Delivery::written;
   pin_text(file.fd(), offset, text_of(record, k_longest_pinned / 3));
   return Delivery::pinned;
 }
 
-std::optional<StopRecord> read_stop(const LockFile& file, const std::string& id, Seat seat) {
-  const StoredJson object(read_record(file, base_of(seat) + k_stop_at, k_stop_size));
+std::optional<StopRecord> read_stop(const LockFile& file, const std::string& id, HolderIndex index) {
+  const StoredJson object(read_record(file, base_of(index) + k_stop_at, k_stop_size));
   if (!object.is_object() || object.text("id") != id) return std::nullopt;
   return StopRecord{
       id, {object.text("by"), object.text("reason"), object.flag("released")}, object.flag("removed")};
@@ -246,18 +248,18 @@ bool may_be_this_boot(const std::string& boot, Instant since) {
   return boot == boot_id();
 }
 
-std::optional<Instant> reserved_until(const LockFile& file, const HoldRecord& record, Seat seat) {
+std::optional<Instant> reserved_until(const LockFile& file, const HoldRecord& record, HolderIndex index) {
   if (record.reserved_until_ns == 0) return std::nullopt;
   const Instant until{Duration(record.reserved_until_ns)};
   const Instant now = BootClock::now();
   if (until <= now || until - now > k_longest_reservation) return std::nullopt;
   if (!may_be_this_boot(record.boot_id, Instant(Duration(record.acquired_ns)))) return std::nullopt;
-  if (read_stop(file, record.id, seat)) return std::nullopt;
+  if (read_stop(file, record.id, index)) return std::nullopt;
   return until;
 }
 
-std::optional<Instant> detached_until(const LockFile& file, const HoldRecord& record, Seat seat) {
-  return record.detached ? reserved_until(file, record, seat) : std::nullopt;
+std::optional<Instant> detached_until(const LockFile& file, const HoldRecord& record, HolderIndex index) {
+  return record.detached ? reserved_until(file, record, index) : std::nullopt;
 }
 
 void reserve(HoldRecord& record, Instant until) {

@@ -31,7 +31,7 @@ struct HoldRecord {
   std::string name;
   std::string key;
   std::optional<std::string> prefix;  // under which it is listed, if --key was given
-  Person who;
+  ProcessInfo who;
   std::int64_t since_wall_ms = 0;
   std::int64_t acquired_ns = 0;  // BootClock
   std::uint64_t fence = 0;
@@ -48,12 +48,12 @@ struct HoldRecord {
 
 struct WaitRecord {
   Ticket ticket = 0;
-  Person who;
+  ProcessInfo who;
   Mode mode = Mode::exclusive;
   std::int64_t since_ns = 0;    // BootClock
   bool overtaken = false;       // it did not take the free lock in time: others need not give it time again
   std::int64_t offered_ns = 0;  // BootClock: since when it could take the lock; 0: not noticed yet
-  bool quick = true;            // it follows the timing of turns.hpp; an older klock does not
+  bool quick = true;            // it follows the timing of waiter_timeout.hpp; an older klock does not
   std::int64_t process = 0;     // the pid of the klock that waits, as `who` may be its shell; 0: unknown
 };
 
@@ -63,22 +63,22 @@ struct StopRecord {
   bool removed = false;  // the file is taken away at the same time
 };
 
-Status write_hold(LockFile& file, const HoldRecord& record, Seat seat = k_alone);
+Status write_hold(LockFile& file, const HoldRecord& record, HolderIndex index = k_exclusive_index);
 // For when writing fails: pins the facts that others need to join, show and end the hold, as long as `file`
 // holds it.
-void pin_hold(LockFile& file, HoldRecord record, Seat seat);
+void pin_hold(LockFile& file, HoldRecord record, HolderIndex index);
 // Pins the same record, if the holder at `seat` has pinned one.
-void keep_pinned(LockFile& file, Seat seat);
-Status clear_hold(LockFile& file, Seat seat = k_alone);
-std::optional<HoldRecord> read_hold(const LockFile& file, Seat seat = k_alone);
+void keep_pinned(LockFile& file, HolderIndex index);
+Status clear_hold(LockFile& file, HolderIndex index = k_exclusive_index);
+std::optional<HoldRecord> read_hold(const LockFile& file, HolderIndex index = k_exclusive_index);
 // True even if the record has been truncated or cleared since.
-bool was_hold_written(const LockFile& file, Seat seat);
+bool was_hold_written(const LockFile& file, HolderIndex index);
 // All seats that have or had a record are below this number.
-Seat seat_records(const LockFile& file);
+HolderIndex holder_record_count(const LockFile& file);
 // The seats that may have a record, ascending. A file's size alone adds none: holes are passed over.
-std::vector<Seat> written_seats(const LockFile& file);
+std::vector<HolderIndex> written_indexes(const LockFile& file);
 // Whether the record that was written at `seat` has this id. Much quicker than read_hold().
-bool is_written_with(const LockFile& file, Seat seat, const std::string& id);
+bool is_written_with(const LockFile& file, HolderIndex index, const std::string& id);
 
 Status write_fence(LockFile& file, std::uint64_t fence);
 std::uint64_t read_fence(const LockFile& file);  // 0: none
@@ -88,9 +88,10 @@ std::optional<WaitRecord> read_wait(const LockFile& file, Ticket ticket);
 
 // pinned: the disk is full, and the order stands only while `file` is open.
 enum class Delivery { written, pinned };
-Delivery put_stop(LockFile& file, const StopRecord& record, Seat seat = k_alone);
+Delivery put_stop(LockFile& file, const StopRecord& record, HolderIndex index = k_exclusive_index);
 // nullopt also if it is meant for another hold than `id`.
-std::optional<StopRecord> read_stop(const LockFile& file, const std::string& id, Seat seat = k_alone);
+std::optional<StopRecord> read_stop(const LockFile& file, const std::string& id,
+                                    HolderIndex index = k_exclusive_index);
 
 // Whether a hold that began at `since` in the boot with the id `boot` may be of this boot. Where that id or
 // ours is not known, only a start in the future tells of an earlier boot.
@@ -98,10 +99,11 @@ bool may_be_this_boot(const std::string& boot, Instant since);
 
 // The end of the record's reservation, if it is in the future. A hold that was asked to stop reserves
 // nothing.
-std::optional<Instant> reserved_until(const LockFile& file, const HoldRecord& record, Seat seat = k_alone);
+std::optional<Instant> reserved_until(const LockFile& file, const HoldRecord& record,
+                                      HolderIndex index = k_exclusive_index);
 
 // Until when a detached hold lasts; nullopt: it is over, or the hold is not detached.
-std::optional<Instant> detached_until(const LockFile& file, const HoldRecord& record, Seat seat);
+std::optional<Instant> detached_until(const LockFile& file, const HoldRecord& record, HolderIndex index);
 
 // Makes `record` reserve the lock until `until`.
 void reserve(HoldRecord& record, Instant until);

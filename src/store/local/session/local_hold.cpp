@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: MIT
 // The part of a session that has a hold, or knows one by its token.
 #include "holder/identity.hpp"
-#include "store/local/admin/survey.hpp"
-#include "store/local/lockfile/file_origin.hpp"
+#include "store/local/admin/inspect.hpp"
+#include "store/local/lockfile/file_ownership.hpp"
 #include "store/local/session/local_session.hpp"
 #include "util/backoff.hpp"
 
@@ -17,15 +17,16 @@ constexpr std::chrono::milliseconds k_longest_look{50};
 
 // The order for runs that have joined the hold. An order to release is only for the holder, and may have
 // overwritten one that is meant for all.
-std::optional<StopRecord> read_order_to_joined(const LockFile& file, const std::string& hold, Seat seat) {
-  auto stop = read_stop(file, hold, seat);
+std::optional<StopRecord> read_stop_for_joined(const LockFile& file, const std::string& hold,
+                                               HolderIndex index) {
+  auto stop = read_stop(file, hold, index);
   if (!stop || !stop->request.released) return stop;
   if (stop->request.by.empty()) return std::nullopt;
   stop->request.released = false;
   return stop;
 }
 
-tl::unexpected<Error> held_elsewhere(const Occupant& hold) {
+tl::unexpected<Error> held_elsewhere(const PublicHold& hold) {
   if (hold.uid == geteuid())
     return failure(ErrorKind::refused, "the hold was taken by another user or with another XDG_RUNTIME_DIR",
                    "repeat this where it was taken");
@@ -50,17 +51,17 @@ Result<bool> LocalSession::is_file_current() {
 
 Result<Renewal> LocalSession::renew_kept() {
   KLOCK_TRY(current, is_file_current());
-  auto stop = read_order();
+  auto stop = read_stop_request();
   if (stop && stop->removed) return Gone{std::move(stop->request)};
   if (!current && !reclaim()) return Gone{};
-  KLOCK_TRY(kept, common_.restore());
+  KLOCK_TRY(kept, cross_user_.restore());
   if (!kept) return lost_to_others();
   Renewed renewed;
   renewed.reclaimed = !current && !joined_;
   if (joined_) {
-    const auto record = read_hold(*place_.file, seat_);
+    const auto record = read_hold(*place_.file, index_);
     if (record && record->id == *joined_)
-      renewed.deadline = detached_until(*place_.file, *record, seat_).value_or(k_never);
+      renewed.deadline = detached_until(*place_.file, *record, index_).value_or(k_never);
   }
   if (stop) {
     (stop->request.released ? release_reported_ : stop_reported_) = true;
@@ -70,17 +71,17 @@ Result<Renewal> LocalSession::renew_kept() {
 }
 
 // The order that is meant for us.
-std::optional<StopRecord> LocalSession::read_order() const {
+std::optional<StopRecord> LocalSession::read_stop_request() const {
   // In this order: the sender first writes the record, which has more details.
-  const bool asked = common_.is_asked_to_stop();
-  auto order = read_written_order();
+  const bool asked = cross_user_.is_asked_to_stop();
+  auto order = read_written_stop();
   if (!order && asked) order = StopRecord{{}, {"another user", {}}};
   return order;
 }
 
-std::optional<StopRecord> LocalSession::read_written_order() const {
-  if (joined_) return read_order_to_joined(*place_.file, *joined_, seat_);
-  auto stop = read_stop(*place_.file, claim_.token.id(), seat_);
+std::optional<StopRecord> LocalSession::read_written_stop() const {
+  if (joined_) return read_stop_for_joined(*place_.file, *joined_, index_);
+  auto stop = read_stop(*place_.file, claim_.token.id(), index_);
   if (stop && stop->request.released) stop->request = {{}, {}, true};
   return stop;
 }
@@ -91,7 +92,7 @@ Result<Renewal> LocalSession::confirm_without_hold(const LockFile& file) const {
   if (joined) {
     Renewed renewed{joined->until.value_or(k_never)};
     renewed.joined = true;
-    if (auto stop = read_order_to_joined(file, joined->record.id, joined->seat))
+    if (auto stop = read_stop_for_joined(file, joined->record.id, joined->index))
       renewed.stop = std::move(stop->request);
     return renewed;
   }
@@ -111,7 +112,7 @@ Result<Renewal> LocalSession::renew_by_token(bool extend, Instant deadline, Inte
   if (!hold) return confirm_without_hold(*file);
   if (!hold->until) {
     Renewed renewed;
-    if (auto stop = read_stop(*file, claim_.token.id(), hold->seat)) renewed.stop = std::move(stop->request);
+    if (auto stop = read_stop(*file, claim_.token.id(), hold->index)) renewed.stop = std::move(stop->request);
     return renewed;
   }
   KLOCK_TRY(excludes, still_excludes(hold->record));
@@ -133,7 +134,7 @@ Result<Renewal> LocalSession::extend_detached(LockFile& file, const FoundHold& h
   const Instant until = BootClock::now() + claim_.ttl;
   KLOCK_TRY(renewal, extend_to(until));
   // Joined runs rely on the end that they read. Check only now: a run that joins later reads the new end.
-  KLOCK_TRY(joined, file.is_joined(hold.seat));
+  KLOCK_TRY(joined, file.is_joined(hold.index));
   return joined && until < *hold.until ? extend_to(*hold.until) : renewal;
 }
 
@@ -142,7 +143,7 @@ Result<Renewal> LocalSession::extend_detached(LockFile& file, const FoundHold& h
 Result<bool> LocalSession::rewrite(LockFile& file, const FoundHold& hold, Instant deadline,
                                    Interrupt interrupt, const HoldRecord& record) {
   for (;;) {
-    KLOCK_TRY(taken, hold.seat == k_alone ? file.try_hold() : file.try_share());
+    KLOCK_TRY(taken, hold.index == k_exclusive_index ? file.try_hold() : file.try_share());
     if (taken) break;
     KLOCK_TRY(still, find_hold(file, claim_.token));
     if (!still) return false;
@@ -155,7 +156,7 @@ Result<bool> LocalSession::rewrite(LockFile& file, const FoundHold& hold, Instan
     if (!still || !current) return false;
     KLOCK_TRY(linked, update_link(record));
     if (!linked && !record.left) return false;
-    KLOCK_CHECK(write_hold(file, record, hold.seat));
+    KLOCK_CHECK(write_hold(file, record, hold.index));
     return true;
   };
   auto changed = change();
@@ -186,35 +187,36 @@ Status LocalSession::count_min_hold(bool counts) {
   if (!lease_ || joined_ || claim_.min_hold == Duration::zero()) return {};
   const Instant until = counts ? lease_->acquired_at + claim_.min_hold : Instant{};
   reserve(record_, until);
-  auto linked = common_.reserve(record_.id, until, true);
-  KLOCK_CHECK(write_hold(*place_.file, record_, seat_));
+  auto linked = cross_user_.reserve(record_.id, until, true);
+  KLOCK_CHECK(write_hold(*place_.file, record_, index_));
   return linked;
 }
 
 Result<Released> LocalSession::end_hold() {
   const std::shared_ptr<LockFile> file = place_.file;
   const bool in_place = is_file_current().value_or(false);  // first: a remover writes its order before
-  const auto order = read_order();
-  if (order) order_at_release_ = order->request;
+  const auto order = read_stop_request();
+  if (order) stop_at_release_ = order->request;
   const bool removed = order && order->removed;
   const bool current = in_place || (!removed && reclaim());
-  bool cooling = !joined_ && reserved_until(*file, record_, seat_);
+  bool cooling = !joined_ && reserved_until(*file, record_, index_);
   // The command may have made room on the disk.
   if (cooling && !lease_->unwritten.empty()) cooling = count_min_hold(true).has_value();
-  const bool undisturbed = current && !removed && common_.restore().value_or(true);
-  if (record_.reserved_until_ns != 0 && !(current && cooling)) (void)common_.reserve(record_.id, {}, true);
+  const bool undisturbed = current && !removed && cross_user_.restore().value_or(true);
+  if (record_.reserved_until_ns != 0 && !(current && cooling))
+    (void)cross_user_.reserve(record_.id, {}, true);
   // First, or the next of our own queue would find it taken.
-  common_.leave([&] { return current && file->is_contested().value_or(false); });
+  cross_user_.leave([&] { return current && file->is_contested().value_or(false); });
   guest_ = false;
   bool closing = false;
   if (current && alone() && !joined_) {
     const bool closed = !cooling && file->try_close().value_or(false);
     // For a slot, its next holder does that: nobody else touches its byte.
-    const bool kept = note_left(*file, k_alone).value_or(true);
+    const bool kept = note_left(*file, k_exclusive_index).value_or(true);
     closing = closed && !kept;
     stays_ = kept;
   } else if (current && !joined_) {
-    stays_ = file->is_joined(seat_).value_or(false);
+    stays_ = file->is_joined(index_).value_or(false);
   }
   if (closing) dispose_of(*file);
   lease_.reset();
@@ -223,17 +225,17 @@ Result<Released> LocalSession::end_hold() {
   if (claim_.mode == Mode::slots) file->touch();
   if (current && !cooling && !closing) tidy_up(path_);
   // Our own file stays for the cooldown. Earlier runs have probably left such files too, so clean up.
-  if (cooling) sweep_some(*directory_);
+  if (cooling) collect_some_garbage(*directory_);
   return undisturbed ? Released::done : Released::gone;
 }
 
 // The process that keeps it may have a command to stop first.
-Result<Released> LocalSession::ask_to_release(LockFile& file, Seat seat, Instant deadline,
+Result<Released> LocalSession::ask_to_release(LockFile& file, HolderIndex index, Instant deadline,
                                               Interrupt interrupt) const {
   const std::string id = claim_.token.id();
-  StopRecord order = read_stop(file, id, seat).value_or(StopRecord{id, {}});
+  StopRecord order = read_stop(file, id, index).value_or(StopRecord{id, {}});
   order.request.released = true;
-  put_stop(file, order, seat);
+  put_stop(file, order, index);
   file.touch();
   for (Backoff pauses(k_first_look, k_longest_look);;) {
     const Instant next = std::min(deadline, BootClock::now() + pauses.next());
@@ -250,12 +252,12 @@ Result<Released> LocalSession::ask_to_release(LockFile& file, Seat seat, Instant
 Result<Released> LocalSession::release_by_token(Instant deadline, Interrupt interrupt) {
   KLOCK_TRY(elsewhere, find_elsewhere({claim_.token}));
   if (elsewhere && claim_.by_token) return held_elsewhere(*elsewhere);
-  common_.tidy(claim_.slots);
+  cross_user_.tidy(claim_.slots);
   KLOCK_TRY(file, LockFile::open(path_, LockFile::Open::existing));
   if (!file) return Released::gone;
   KLOCK_TRY(hold, find_hold(*file, claim_.token));
-  const auto seat = seat_of(*file, claim_.token.id());
-  stays_ = seat && file->is_joined(*seat).value_or(false);
+  const auto index = index_of(*file, claim_.token.id());
+  stays_ = index && file->is_joined(*index).value_or(false);
   if (hold && hold->until) {
     HoldRecord ended = hold->record;
     reserve(ended, Instant{});
@@ -268,12 +270,12 @@ Result<Released> LocalSession::release_by_token(Instant deadline, Interrupt inte
   }
   // The last copy of its descriptor is just being closed.
   if (hold && !claim_.by_token) return Released::done;
-  if (hold) return ask_to_release(*file, hold->seat, deadline, interrupt);
+  if (hold) return ask_to_release(*file, hold->index, deadline, interrupt);
   KLOCK_TRY(kind, file->hold_kind());
   if (claim_.mode == Mode::slots) file->touch();
   file.reset();
   tidy_up(path_);
-  if (seat && !claim_.by_token) return Released::done;
+  if (index && !claim_.by_token) return Released::done;
   return kind == ByteLock::exclusive ? Released::not_mine : Released::gone;
 }
 

@@ -39,9 +39,9 @@ Result<LocalSession::Step> LocalSession::join(LockFile& file, const Token& ances
   if (!hold) return Step::busy;
   const HoldRecord& record = hold->record;
   KLOCK_TRY(beside, goes_beside(claim_, record.mode, record.slots));
-  KLOCK_TRY(noted, beside ? file.try_share() : file.try_join(hold->seat, joiner_of(claim_.token)));
+  KLOCK_TRY(noted, beside ? file.try_share() : file.try_join(hold->index, joiner_of(claim_.token)));
   if (!noted) return Step::again;  // someone just looks whether all who have joined are gone
-  // Only now: see seats.hpp.
+  // Only now: see holder_table.hpp.
   KLOCK_TRY(closing, file.is_closing());
   KLOCK_TRY(current, file.is_current());
   KLOCK_TRY(still, find_covering(file, ancestor));
@@ -62,8 +62,8 @@ Result<LocalSession::Step> LocalSession::become_part_of(LockFile& file, const Fo
     file.drop_all();
     return Step::busy;
   }
-  keep_pinned(file, hold.seat);
-  seat_ = hold.seat;
+  keep_pinned(file, hold.index);
+  index_ = hold.index;
   joined_ = hold.record.id;
   lease_ = Lease{BootClock::now(), hold.until.value_or(k_never), hold.record.fence, true, hold.record.id};
   return Step::held;
@@ -83,10 +83,10 @@ Result<LocalSession::Step> LocalSession::join_as_guest() {
 }
 
 Result<bool> LocalSession::enter_common(Mode mode, std::uint64_t fence) {
-  Occupant me = as_occupant(fence);
+  PublicHold me = as_public_hold(fence);
   me.mode = mode;
   me.joined = true;
-  return common_.enter(std::move(me));
+  return cross_user_.enter(std::move(me));
 }
 
 }  // namespace klock

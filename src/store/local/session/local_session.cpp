@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: MIT
 #include "store/local/session/local_session.hpp"
 
-#include "store/local/admin/survey.hpp"
-#include "store/local/lockfile/file_origin.hpp"
-#include "store/local/lockfile/turns.hpp"
+#include "store/local/admin/inspect.hpp"
+#include "store/local/lockfile/file_ownership.hpp"
+#include "store/local/lockfile/waiter_timeout.hpp"
 
 #include <sched.h>
 #include <unistd.h>
@@ -45,7 +45,7 @@ LocalSession::LocalSession(std::shared_ptr<const LockDirectory> directory, Marke
       prefix_(std::move(prefix)),
       claim_(std::move(claim)),
       path_(directory_->file_path(claim_.lock.key)),
-      common_(directory_->common(), lock_file_name(claim_.lock.key)) {}
+      cross_user_(directory_->cross_user(), lock_file_name(claim_.lock.key)) {}
 
 LocalSession::~LocalSession() {
   if (!lease_) leave(place_);
@@ -60,7 +60,7 @@ void LocalSession::leave(Place& place) {
 
 std::vector<int> LocalSession::hold_fds() const {
   if (!lease_) return {};
-  return {place_.file->fd(), common_.fd()};
+  return {place_.file->fd(), cross_user_.fd()};
 }
 
 Result<Attempt> LocalSession::attempt(bool enqueue, Instant deadline, Interrupt interrupt) {
@@ -90,10 +90,10 @@ Attempt LocalSession::outcome() {
 // The record keeps the lock from now on.
 void LocalSession::detach() {
   lease_.reset();
-  common_.leave();
+  cross_user_.leave();
   leave(place_);
   // Otherwise the files of expired holds might never be removed.
-  sweep_some(*directory_);
+  collect_some_garbage(*directory_);
 }
 
 // From outside: takes the lock, or a place in the queue.
@@ -228,7 +228,7 @@ Result<LocalSession::Step> LocalSession::reach_hold() {
   if (std::exchange(place_.overtake, false)) {
     KLOCK_TRY(taken, take_hold(file));
     mine = taken;
-    if (mine) mark_overtaken(file, place_.idle);
+    if (mine) record_overtaken(file, place_.idle);
   }
   if (mine && place_.watch) {
     place_.watch->abandon();  // it sleeps on another's ticket: no byte of ours
@@ -270,15 +270,15 @@ Result<LocalSession::Step> LocalSession::confirm(LockFile& file, std::optional<T
   auto step =
       (ticket ? refuse_foreign(file) : Status()).and_then([&] { return get_in(file, ticket, beside); });
   if (step && *step == Step::held) return step;
-  if (step && *step == Step::joined && alone()) (void)note_left(file, k_alone);
+  if (step && *step == Step::joined && alone()) (void)note_left(file, k_exclusive_index);
   lease_.reset();
-  seat_ = k_alone;
+  index_ = k_exclusive_index;
   file.drop_hold();
   return step;
 }
 
 Result<LocalSession::Step> LocalSession::get_in(LockFile& file, std::optional<Ticket> ticket, bool beside) {
-  if (ticket && alone()) KLOCK_CHECK(file.try_mark(*ticket));
+  if (ticket && alone()) KLOCK_CHECK(file.try_flag_ticket(*ticket));
   KLOCK_TRY(condition, file.condition());
   if (!condition.linked) return Step::again;
   const auto last = condition.size > 0 ? read_hold(file) : std::nullopt;
@@ -288,12 +288,12 @@ Result<LocalSession::Step> LocalSession::get_in(LockFile& file, std::optional<Ti
   if (ticket && !others_leave_room(claim_.mode)) return Step::no_room;
   KLOCK_TRY(sat, sit_down(file));
   if (sat != Step::held) return sat;
-  const auto before = alone() ? last : read_hold(file, seat_);
+  const auto before = alone() ? last : read_hold(file, index_);
   KLOCK_CHECK(write_record(file, last));
   auto step = look_back(file, ticket || beside);
   if (step == Step::held) step = exclude_others();
   if (step != Step::held) {
-    (void)(before ? write_hold(file, *before, seat_) : clear_hold(file, seat_));
+    (void)(before ? write_hold(file, *before, index_) : clear_hold(file, index_));
     return step;
   }
   if (ticket && !alone()) {
@@ -308,9 +308,9 @@ Result<LocalSession::Step> LocalSession::sit_down(LockFile& file) {
   KLOCK_TRY(joined, is_joined(file));
   if (joined) return Step::joined;
   if (!alone()) {
-    KLOCK_TRY(seat, take_seat(file, claim_.mode, claim_.slots));
-    if (!seat) return Step::no_room;
-    seat_ = *seat;
+    KLOCK_TRY(index, take_index(file, claim_.mode, claim_.slots));
+    if (!index) return Step::no_room;
+    index_ = *index;
   }
   KLOCK_TRY(completed, is_completed());
   return completed ? Step::completed : Step::held;
@@ -332,9 +332,9 @@ Result<LocalSession::Step> LocalSession::look_back(const LockFile& file, bool pa
 // Whether joined runs keep a hold that conflicts with ours.
 Result<bool> LocalSession::is_joined(const LockFile& file) const {
   if (alone()) return file.is_joined();
-  KLOCK_TRY(joined, file.is_joined(k_alone));
-  if (joined || claim_.mode == Mode::shared || seat_ == k_alone) return joined;
-  return file.is_joined(seat_);
+  KLOCK_TRY(joined, file.is_joined(k_exclusive_index));
+  if (joined || claim_.mode == Mode::shared || index_ == k_exclusive_index) return joined;
+  return file.is_joined(index_);
 }
 
 Status LocalSession::write_record(LockFile& file, const std::optional<HoldRecord>& last) {
@@ -356,7 +356,7 @@ Status LocalSession::write_record(LockFile& file, const std::optional<HoldRecord
   record.detached = claim_.detached;
   const Instant end = claim_.detached ? now + claim_.ttl : k_never;
   if (claim_.detached) reserve(record, end);
-  auto written = write_hold(file, record, seat_);
+  auto written = write_hold(file, record, index_);
   if (!written && claim_.detached) {
     written.error().hint = "a hold without a process needs room there; 'klock run' does not";
     return written;
@@ -364,7 +364,7 @@ Status LocalSession::write_record(LockFile& file, const std::optional<HoldRecord
   lease_ = Lease{now, end, record.fence};
   lease_->fence_restarted = fence.restarted;
   if (!written) {
-    pin_hold(file, record, seat_);
+    pin_hold(file, record, index_);
     lease_->unwritten = written.error().what;
   }
   record_ = std::move(record);
@@ -396,7 +396,7 @@ void LocalSession::withdraw(Instant) {
   leave(place_);
   // The holder may have given up removing the file because of our ticket: the last to leave removes it.
   tidy_up(path_);
-  common_.tidy();
+  cross_user_.tidy();
 }
 
 }  // namespace klock

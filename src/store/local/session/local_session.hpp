@@ -2,15 +2,15 @@
 #pragma once
 
 #include "lease/lock_store.hpp"
-#include "store/local/cross_user/common_lock.hpp"
+#include "store/local/cross_user/cross_user_lock.hpp"
 #include "store/local/directory/lock_directory.hpp"
 #include "store/local/history/event_file.hpp"
 #include "store/local/history/markers.hpp"
 #include "store/local/lockfile/byte_watch.hpp"
 #include "store/local/lockfile/fence_clock.hpp"
+#include "store/local/lockfile/holder_table.hpp"
 #include "store/local/lockfile/lock_file.hpp"
 #include "store/local/lockfile/records.hpp"
-#include "store/local/lockfile/seats.hpp"
 
 #include <memory>
 #include <optional>
@@ -31,7 +31,7 @@ class LocalSession final : public LockSession {
 
   void begin(bool, Instant, Interrupt) override {}  // an attempt takes microseconds
   Result<Attempt> attempt(bool enqueue, Instant deadline, Interrupt interrupt) override;
-  Result<Wake> await_news(Instant until, Interrupt interrupt) override;
+  Result<Wake> wait_for_change(Instant until, Interrupt interrupt) override;
   void withdraw(Instant deadline) override;
   Result<Renewal> renew(Instant deadline, Interrupt interrupt) override;
   Result<Renewal> confirm(Instant deadline, Interrupt interrupt) override;
@@ -39,7 +39,7 @@ class LocalSession final : public LockSession {
   Result<Released> complete(Instant deadline, Interrupt interrupt) override;
   Status marked() const override { return marked_; }
   Status count_min_hold(bool counts) override;
-  std::optional<StopRequest> order_at_release() const override { return order_at_release_; }
+  std::optional<StopRequest> stop_at_release() const override { return stop_at_release_; }
   bool stays() const override { return stays_; }
   std::vector<int> hold_fds() const override;
 
@@ -101,12 +101,12 @@ class LocalSession final : public LockSession {
   Result<bool> enter_common(Mode mode, std::uint64_t fence);
 
   // session_common.cpp
-  Occupant as_occupant(std::uint64_t fence) const;
-  Occupant as_occupant(const HoldRecord& record) const;
+  PublicHold as_public_hold(std::uint64_t fence) const;
+  PublicHold as_public_hold(const HoldRecord& record) const;
   bool others_leave_room(Mode mode);
   Result<Step> exclude_others();
   void name_other_user(Busy& busy);
-  Result<std::optional<Occupant>> find_elsewhere(const std::vector<Token>& tokens);
+  Result<std::optional<PublicHold>> find_elsewhere(const std::vector<Token>& tokens);
   Result<bool> update_link(const HoldRecord& record);
   Result<bool> still_excludes(const HoldRecord& record);
   Renewal lost_to_others() const;
@@ -114,8 +114,8 @@ class LocalSession final : public LockSession {
   // local_reclaim.cpp
   bool reclaim();
   Result<bool> reclaim_once();
-  Result<std::optional<Seat>> hold_again(LockFile& file);
-  Result<std::optional<Seat>> join_again(LockFile& file);
+  Result<std::optional<HolderIndex>> hold_again(LockFile& file);
+  Result<std::optional<HolderIndex>> join_again(LockFile& file);
   bool may_have_had_rival() const;
   bool awaits_return();
 
@@ -126,13 +126,14 @@ class LocalSession final : public LockSession {
   Result<Renewal> extend_detached(LockFile& file, const FoundHold& hold, Instant deadline,
                                   Interrupt interrupt);
   Result<Renewal> renew_by_token(bool extend, Instant deadline, Interrupt interrupt);
-  std::optional<StopRecord> read_order() const;
-  std::optional<StopRecord> read_written_order() const;
+  std::optional<StopRecord> read_stop_request() const;
+  std::optional<StopRecord> read_written_stop() const;
   Result<bool> rewrite(LockFile& file, const FoundHold& hold, Instant deadline, Interrupt interrupt,
                        const HoldRecord& record);
   Result<Released> end_hold();
   Result<Released> release_by_token(Instant deadline, Interrupt interrupt);
-  Result<Released> ask_to_release(LockFile& file, Seat seat, Instant deadline, Interrupt interrupt) const;
+  Result<Released> ask_to_release(LockFile& file, HolderIndex index, Instant deadline,
+                                  Interrupt interrupt) const;
 
   // session_news.cpp
   Result<bool> has_changed();
@@ -144,7 +145,7 @@ class LocalSession final : public LockSession {
   void post_lookout(const std::vector<Ticket>& before);
   Status move_up();
   void watch_changes();
-  Result<Wake> sleep_for_news(Instant until, Interrupt interrupt);
+  Result<Wake> sleep_until_change(Instant until, Interrupt interrupt);
   static void leave(Place& place);
 
   const std::shared_ptr<const LockDirectory> directory_;
@@ -155,16 +156,16 @@ class LocalSession final : public LockSession {
   const std::string prefix_;
   const Claim claim_;
   const std::string path_;
-  CommonLock common_;
+  CrossUserLock cross_user_;
   Place place_;
   std::optional<Lease> lease_;
-  Seat seat_ = k_alone;
+  HolderIndex index_ = k_exclusive_index;
   std::optional<std::string> joined_;  // the id of the hold that we have joined
   bool guest_ = false;                 // it is another user's
   std::optional<Marker> completed_;
   HoldRecord record_;   // of our own hold
   bool stays_ = false;  // our hold goes on after our release
-  std::optional<StopRequest> order_at_release_;
+  std::optional<StopRequest> stop_at_release_;
   bool stop_reported_ = false;
   bool release_reported_ = false;  // StopRequest::released
 };

@@ -8,7 +8,7 @@ namespace klock {
 namespace {
 
 void name_reserved_slot(const LockFile& file, Busy& busy) {
-  const std::vector<Reservation> reserved = reserved_seats(file);
+  const std::vector<Reservation> reserved = shared_reservations(file);
   if (reserved.empty()) return;
   busy.holder = to_holder(reserved.front().record, reserved.front().until);
   busy.cooldown =
@@ -27,7 +27,7 @@ Result<Busy> LocalSession::describe_busy(LockFile& file) {
     busy.cooldown = !kind && !reserved->record.detached;
     busy.look_again = reserved->until;
   }
-  KLOCK_TRY(kept, kept_seats(file));
+  KLOCK_TRY(kept, kept_indexes(file));
   if (kind != ByteLock::exclusive && !kept.empty()) {
     busy.cooldown = false;
     if (const auto record = read_hold(file, kept.front())) busy.holder = to_holder(record);

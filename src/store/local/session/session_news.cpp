@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
-// The part of a session that sleeps: LocalSession::await_news.
-#include "store/local/lockfile/turns.hpp"
+// The part of a session that sleeps: LocalSession::wait_for_change.
+#include "store/local/lockfile/waiter_timeout.hpp"
 #include "store/local/session/local_session.hpp"
 #include "util/system_calls.hpp"
 
@@ -54,11 +54,11 @@ void LocalSession::watch_changes() {
     if (!watch(path_, k_changes)) return place_.changes.reset();
   }
   // Each time: the common file may be another one by now.
-  if (common_.fd() >= 0) {
-    if (!watch(common_.path(), k_changes) || !watch(directory_->common(), IN_MOVE_SELF))
+  if (cross_user_.fd() >= 0) {
+    if (!watch(cross_user_.path(), k_changes) || !watch(directory_->cross_user(), IN_MOVE_SELF))
       place_.changes.reset();
   } else if (place_.no_room && !lease_) {
-    watch(common_.path(), k_changes | IN_CLOSE_NOWRITE);
+    watch(cross_user_.path(), k_changes | IN_CLOSE_NOWRITE);
   }
 }
 
@@ -70,10 +70,10 @@ Result<bool> LocalSession::has_changed() {
     return may_overtake();
   }
   KLOCK_TRY(current, is_file_current());
-  if (!current || common_.has_vanished()) return true;
+  if (!current || cross_user_.has_vanished()) return true;
   place_.file->keep_fresh(BootClock::now() + k_freshen);
   if (stop_reported_ && release_reported_) return false;
-  const auto stop = read_order();
+  const auto stop = read_stop_request();
   return stop && !(stop->request.released ? release_reported_ : stop_reported_);
 }
 
@@ -82,7 +82,7 @@ Result<bool> LocalSession::is_open_to_us(const LockFile& file) {
   KLOCK_TRY(kind, file.hold_kind());
   if (kind && (kind == ByteLock::exclusive || alone())) return false;
   if (is_reserved_against(file, claim_.mode)) return false;
-  KLOCK_TRY(joined, alone() ? file.is_joined() : file.is_joined(k_alone));
+  KLOCK_TRY(joined, alone() ? file.is_joined() : file.is_joined(k_exclusive_index));
   if (joined) return false;
   if (claim_.mode == Mode::slots) {
     KLOCK_TRY(room, has_free_slot(file, claim_.slots));
@@ -104,7 +104,7 @@ Result<bool> LocalSession::is_open_to_us(const LockFile& file) {
   return true;
 }
 
-// Waiters behind a frozen one take the lock in their own order: see turns.hpp.
+// Waiters behind a frozen one take the lock in their own order: see waiter_timeout.hpp.
 Result<bool> LocalSession::may_overtake() {
   place_.overtake_at = k_never;
   if (!place_.ticket) return false;
@@ -120,14 +120,14 @@ Result<bool> LocalSession::may_overtake() {
   }
   if (place_.no_room) return true;
   KLOCK_TRY(before, place_.file->tickets_before(*place_.ticket));
-  const Offers offers = offer_turns(*place_.file, before, now, claim_.who.origin);
+  const Offers offers = offer_lock(*place_.file, before, now, claim_.who.origin);
   if (before != place_.idle) {
     place_.idle = std::move(before);
     // A time before our last check was recorded by a waiter that could take the lock then; we could not.
     place_.idle_since = std::max(last_look, offers.since);
   }
   if (place_.idle.empty()) return false;
-  const Duration turns = length_of_turns(*place_.file, place_.idle, claim_.who.origin);
+  const Duration turns = total_timeout(*place_.file, place_.idle, claim_.who.origin);
   place_.overtake_at = std::max(place_.idle_since + turns, offers.answers_due);
   place_.overtake = now >= place_.overtake_at;
   return place_.overtake;
@@ -140,10 +140,10 @@ Result<bool> LocalSession::is_queue_frozen(LockFile& file) {
   if (!open) return false;
   KLOCK_TRY(waiters, file.tickets_before(LockFile::k_ticket_limit));
   const Instant now = BootClock::now();
-  const Offers offers = offer_turns(file, waiters, now, claim_.who.origin);
+  const Offers offers = offer_lock(file, waiters, now, claim_.who.origin);
   if (waiters.empty() || !offers.all_written || now < offers.answers_due) return false;
-  if (now < offers.since + length_of_turns(file, waiters, claim_.who.origin)) return false;
-  mark_overtaken(file, waiters);
+  if (now < offers.since + total_timeout(file, waiters, claim_.who.origin)) return false;
+  record_overtaken(file, waiters);
   return true;
 }
 
@@ -179,20 +179,20 @@ Instant LocalSession::next_look() const {
   return std::min(now + far_slice(place_.ahead), place_.overtake_at);
 }
 
-Result<Wake> LocalSession::await_news(Instant until, Interrupt interrupt) {
+Result<Wake> LocalSession::wait_for_change(Instant until, Interrupt interrupt) {
   // The first two in the queue, as the second may become the first without waking. inotify instances are
   // scarce.
   if (lease_ || (place_.ticket && place_.ahead <= 1)) {
     if (!lease_ && place_.watch && BootClock::now() < place_.watch_from) {
-      KLOCK_TRY(wake, sleep_for_news(std::min(until, place_.watch_from), interrupt));
+      KLOCK_TRY(wake, sleep_until_change(std::min(until, place_.watch_from), interrupt));
       if (wake != Wake::timeout || until <= place_.watch_from) return wake;
     }
     watch_changes();
   }
-  return sleep_for_news(until, interrupt);
+  return sleep_until_change(until, interrupt);
 }
 
-Result<Wake> LocalSession::sleep_for_news(Instant until, Interrupt interrupt) {
+Result<Wake> LocalSession::sleep_until_change(Instant until, Interrupt interrupt) {
   // After the watch is set, or a change just before it would be missed.
   bool look = place_.file != nullptr;
   Instant listen_from{};
@@ -200,7 +200,7 @@ Result<Wake> LocalSession::sleep_for_news(Instant until, Interrupt interrupt) {
   for (;;) {
     if (look) {
       KLOCK_TRY(changed, has_changed());
-      if (changed) return Wake::news;
+      if (changed) return Wake::changed;
       look = false;
     }
     const bool listens = BootClock::now() >= listen_from;
@@ -213,7 +213,7 @@ Result<Wake> LocalSession::sleep_for_news(Instant until, Interrupt interrupt) {
     const int ready = poll_or_exit(fds, poll_timeout(slice));
     if (ready > 0) {
       if (fds[0].revents != 0) return Wake::interrupted;
-      if (fds[1].revents != 0) return Wake::news;
+      if (fds[1].revents != 0) return Wake::changed;
       const std::uint32_t changes = drain(place_.changes.get());
       look = changes != 0;
       if (look && lease_ && !alone()) {
@@ -223,7 +223,7 @@ Result<Wake> LocalSession::sleep_for_news(Instant until, Interrupt interrupt) {
       }
       // The hold may end earlier than announced. But ignore closes: every reader of the common file causes
       // one.
-      if (!lease_ && (changes & ~std::uint32_t{IN_CLOSE_NOWRITE}) != 0) return Wake::news;
+      if (!lease_ && (changes & ~std::uint32_t{IN_CLOSE_NOWRITE}) != 0) return Wake::changed;
       if (fds[3].revents != 0) KLOCK_CHECK(move_up());
     }
     const Instant now = BootClock::now();

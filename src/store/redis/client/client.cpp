@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: MIT
 #include "store/redis/client/client.hpp"
 
-#include "store/redis/client/note_keeper.hpp"
+#include "store/redis/client/cluster_event_buffer.hpp"
 #include "store/redis/schema/keys.hpp"
-#include "store/redis/wire/hang_up.hpp"
+#include "store/redis/wire/disconnect.hpp"
 
 #include <algorithm>
 #include <array>
@@ -50,13 +50,13 @@ Instant end_of_silence(Instant deadline) {
 
 }  // namespace
 
-Client::Client(const Site& site, std::string_view key, std::string channel,
-               std::optional<StandingCheck> check)
-    : site_(site),
-      route_(make_route(site, key)),
+Client::Client(const Topology& topology, std::string_view key, std::string channel,
+               std::optional<RoleCheck> check)
+    : topology_(topology),
+      route_(make_route(topology, key)),
       channel_(std::move(channel)),
       probe_key_(LockKeys(key, {}).requests),
-      standing_(std::move(check)) {}
+      role_check_(std::move(check)) {}
 Client::~Client() = default;
 
 // After an answer that names another server: whether to ask there at once. A redirection loop means that the
@@ -74,7 +74,7 @@ bool Client::redirect(Fault& fault, int& redirections) {
 
 // The server is examined only once: callers try again many times, and the cause stays the same.
 void Client::explain_closed(Error& error, Instant deadline, Interrupt interrupt) {
-  const auto* const url = std::get_if<RedisUrl>(&site_);
+  const auto* const url = std::get_if<RedisUrl>(&topology_);
   if (url != nullptr && std::exchange(may_examine_hang_up_, false))
     hang_up_ = explain_hang_up(*url, deadline, interrupt);
   if (hang_up_) error = *hang_up_;
@@ -82,7 +82,7 @@ void Client::explain_closed(Error& error, Instant deadline, Interrupt interrupt)
 
 // Retries as long as the server says to try later, or another one may be in charge.
 template <class Ask>
-auto Client::patiently(const Ask& ask, bool wait_for_split, Instant deadline, Interrupt interrupt)
+auto Client::with_retry(const Ask& ask, bool wait_for_split, Instant deadline, Interrupt interrupt)
     -> decltype(ask(deadline)) {
   Backoff pauses = store_pauses();
   int redirections = 0;
@@ -137,7 +137,7 @@ Io<void> Client::ensure_connection(bool with_probe, Instant deadline, Interrupt 
   drop();
   KLOCK_TRY(connection, route_->open(deadline, interrupt));
   connection_ = std::move(connection);
-  if (standing_) connection_->check_standing(*standing_, with_probe ? probe_key_ : std::string_view());
+  if (role_check_) connection_->check_role(*role_check_, with_probe ? probe_key_ : std::string_view());
   return {};
 }
 
@@ -193,8 +193,8 @@ Io<Reply> Client::answer_of(const ScriptCall& call, Reply&& reply) {
   if (call.keys.empty() || call.common_keys.empty() || !route_->splits_keys()) return std::move(reply);
   if (reply.items.size() != 2) return unexpected_reply();
   if (!reply.items[0].text.empty()) {
-    if (!note_keeper_) note_keeper_ = std::make_unique<NoteKeeper>(site_, call.common_keys);
-    note_keeper_->keep(std::move(reply.items[0].text));
+    if (!event_buffer_) event_buffer_ = std::make_unique<ClusterEventBuffer>(topology_, call.common_keys);
+    event_buffer_->keep(std::move(reply.items[0].text));
   }
   if (reply.items[1].is_error()) return tl::unexpected<Fault>(fault_of(reply.items[1].text));
   return std::move(reply.items[1]);
@@ -237,7 +237,7 @@ bool Client::gives_up_transaction(const Received& received, Tried& tried) {
   const bool for_listening = asked == Asked::multi || asked == Asked::queued_subscribe;
   if (!for_listening && asked != Asked::queued_script) return false;
   // Dragonfly and some proxies do not allow all of this in a transaction, each in its own words.
-  if (is_strange(fault_of(reply.text)) || (for_listening && forbids(reply.text))) can_listen_ = false;
+  if (is_unknown_error(fault_of(reply.text)) || (for_listening && forbids(reply.text))) can_listen_ = false;
   if (reply.text.starts_with("OOM")) tried.no_transaction = true;  // a full server queues nothing
   return !can_listen_ || tried.no_transaction;
 }
@@ -284,9 +284,9 @@ Io<Reply> Client::exchange(const ScriptCall& call, Instant deadline, Interrupt i
 }
 
 Io<Reply> Client::call(const ScriptCall& call, Instant deadline, Interrupt interrupt) {
-  auto answer = patiently([&](Instant until) { return exchange(call, until, interrupt); }, call.patient,
-                          deadline, interrupt);
-  if (note_keeper_) note_keeper_->write();
+  auto answer = with_retry([&](Instant until) { return exchange(call, until, interrupt); }, call.patient,
+                           deadline, interrupt);
+  if (event_buffer_) event_buffer_->write();
   return answer;
 }
 
@@ -314,7 +314,7 @@ Io<Reply> Client::call_in_order(ScriptCall call, Instant deadline, Interrupt int
   with_text_ = !reply;
   if (!reply && reply.error().cause == Cause::no_scripting) no_scripts_ = reply.error().error;
   if (!reply && route_->redirect(reply.error())) return this->call(call, deadline, interrupt);
-  if (note_keeper_) note_keeper_->write();
+  if (event_buffer_) event_buffer_->write();
   return reply;
 }
 
@@ -347,8 +347,8 @@ Io<std::vector<Reply>> Client::ask_here(const Pipeline& commands, Instant deadli
 }
 
 Io<std::vector<Reply>> Client::commands(const Pipeline& commands, Instant deadline, Interrupt interrupt) {
-  return patiently([&](Instant until) { return exchange(commands, until, interrupt); }, true, deadline,
-                   interrupt);
+  return with_retry([&](Instant until) { return exchange(commands, until, interrupt); }, true, deadline,
+                    interrupt);
 }
 
 Io<Reply> Client::command(const std::vector<std::string_view>& words, Instant deadline, Interrupt interrupt) {
@@ -400,7 +400,7 @@ Io<std::vector<Reply>> Client::transact(const std::vector<std::string_view>& wat
       return std::move(executed.items);
     }
   };
-  return patiently(ask, true, deadline, interrupt);
+  return with_retry(ask, true, deadline, interrupt);
 }
 
 Io<std::int64_t> Client::await_replicas(std::size_t count, std::chrono::milliseconds limit, Instant deadline,

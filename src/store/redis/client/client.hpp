@@ -13,7 +13,7 @@
 
 namespace klock::redis {
 
-class NoteKeeper;
+class ClusterEventBuffer;
 
 // A script with what it works on. The views must stay valid until the call has returned.
 struct ScriptCall {
@@ -25,7 +25,7 @@ struct ScriptCall {
   // missed.
   bool subscribe = false;
   bool patient = true;  // false: Cause::split is final
-  // Fail if the server refuses plain writes (standing.hpp). Before Redis 6.2.7 the script has run all the
+  // Fail if the server refuses plain writes (role_check.hpp). Before Redis 6.2.7 the script has run all the
   // same, whatever min-replicas-to-write says: Cause::login.
   bool probe = false;
   bool must_run = false;  // even if no answer gets through; see Client::call_in_order()
@@ -39,8 +39,8 @@ struct ScriptCall {
 class Client {
  public:
   // `key`: one of those that it works on, see make_route(). `check`: for each new connection.
-  Client(const Site& site, std::string_view key, std::string channel = {},
-         std::optional<StandingCheck> check = {});
+  Client(const Topology& topology, std::string_view key, std::string channel = {},
+         std::optional<RoleCheck> check = {});
   ~Client();
 
   // Sends without waiting for the answer; the next call() must be for the same script, and then reads it.
@@ -134,15 +134,15 @@ class Client {
   void explain_closed(Error& error, Instant deadline, Interrupt interrupt);
   bool redirect(Fault& fault, int& redirections);
   template <class Ask>
-  auto patiently(const Ask& ask, bool wait_for_split, Instant deadline, Interrupt interrupt)
+  auto with_retry(const Ask& ask, bool wait_for_split, Instant deadline, Interrupt interrupt)
       -> decltype(ask(deadline));
 
-  const Site site_;
+  const Topology topology_;
   const std::unique_ptr<Route> route_;
-  std::unique_ptr<NoteKeeper> note_keeper_;  // on a Cluster, once there is something to note
+  std::unique_ptr<ClusterEventBuffer> event_buffer_;  // on a Cluster, once there is something to note
   const std::string channel_;
   const std::string probe_key_;  // see probe_of()
-  const std::optional<StandingCheck> standing_;
+  const std::optional<RoleCheck> role_check_;
   std::unique_ptr<Connection> connection_;
   std::optional<Io<void>> begun_;  // the result of begin(); the next call() reads the answer
   Instant sent_at_{};

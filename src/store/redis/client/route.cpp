@@ -74,12 +74,12 @@ std::unique_ptr<Route> route_to(const ClusterUrl& url, std::string_view key) {
 
 }  // namespace
 
-std::string describe(const Site& site) {
-  return std::visit([](const auto& url) { return describe_url(url); }, site);
+std::string describe(const Topology& topology) {
+  return std::visit([](const auto& url) { return describe_url(url); }, topology);
 }
 
-std::unique_ptr<Route> make_route(const Site& site, std::string_view key) {
-  return std::visit([&](const auto& url) { return route_to(url, key); }, site);
+std::unique_ptr<Route> make_route(const Topology& topology, std::string_view key) {
+  return std::visit([&](const auto& url) { return route_to(url, key); }, topology);
 }
 
 bool Route::look_up_unreached(Instant deadline, Interrupt interrupt) {

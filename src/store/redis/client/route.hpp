@@ -13,10 +13,10 @@
 namespace klock::redis {
 
 // The servers that one store consists of, as configured.
-using Site = std::variant<RedisUrl, SentinelUrl, ClusterUrl>;
+using Topology = std::variant<RedisUrl, SentinelUrl, ClusterUrl>;
 
 // For messages: the URL without any secret.
-std::string describe(const Site& site);
+std::string describe(const Topology& topology);
 
 // The way to the server that is in charge. Each client has its own; one thread at a time.
 class Route {
@@ -62,6 +62,6 @@ class Route {
 };
 
 // `key`: what it is for; on a Cluster it decides which server is in charge.
-std::unique_ptr<Route> make_route(const Site& site, std::string_view key);
+std::unique_ptr<Route> make_route(const Topology& topology, std::string_view key);
 
 }  // namespace klock::redis

@@ -87,24 +87,24 @@ Io<Contact> sample(Client& client, Instant deadline, Interrupt interrupt) {
 }
 
 // The keys of the prefix may be on another server than those of the lock.
-Io<std::vector<Finding>> try_permissions(const Site& site, const std::string& prefix, Instant deadline,
-                                         Interrupt interrupt) {
+Io<std::vector<Finding>> try_permissions(const Topology& topology, const std::string& prefix,
+                                         Instant deadline, Interrupt interrupt) {
   // Nobody has a lock of this name.
   const auto random = random_hex128();
   if (!random) return tl::unexpected<Fault>(Fault{Cause::final, random.error()});
   const std::string name = "doctor-" + *random;
-  const std::vector<Trial> all = trials(prefix, name);
-  const bool in_cluster = std::holds_alternative<ClusterUrl>(site);
-  std::vector<Trial> tried;
+  const std::vector<AclProbe> all = trials(prefix, name);
+  const bool in_cluster = std::holds_alternative<ClusterUrl>(topology);
+  std::vector<AclProbe> tried;
   std::vector<Reply> answers;
   for (const bool common : {false, true}) {
     Pipeline out;
-    for (const Trial& trial : all) {
+    for (const AclProbe& trial : all) {
       if (trial.on_common_key != common || (in_cluster && trial.need == Need::one_shard)) continue;
       out.add(std::vector<std::string_view>(trial.words.begin(), trial.words.end()));
       tried.push_back(trial);
     }
-    Client client(site, common ? index_key(prefix) : LockKeys(prefix + name, prefix).key);
+    Client client(topology, common ? index_key(prefix) : LockKeys(prefix + name, prefix).key);
     KLOCK_TRY(replies, client.commands(out, deadline, interrupt));
     std::move(replies.begin(), replies.end(), std::back_inserter(answers));
   }
@@ -112,9 +112,9 @@ Io<std::vector<Finding>> try_permissions(const Site& site, const std::string& pr
 }
 
 // Examines one server. `in_cluster`: the URL is that of a Cluster. A Sentinel gets a single finding.
-Io<std::vector<Finding>> examine_server(const Site& site, bool in_cluster, Duration ttl, Instant deadline,
-                                        Interrupt interrupt) {
-  Client client(site, "");
+Io<std::vector<Finding>> examine_server(const Topology& topology, bool in_cluster, Duration ttl,
+                                        Instant deadline, Interrupt interrupt) {
+  Client client(topology, "");
   KLOCK_TRY(facts, ask_facts(client, deadline, interrupt));
   if (facts.mode() == "sentinel") {
     const Error error = sentinel_as_server();
@@ -156,10 +156,10 @@ Io<std::vector<Finding>> examine_cluster(const ClusterUrl& url, Duration ttl, In
   return findings;
 }
 
-const std::string& user_of(const Site& site) {
-  if (const auto* const sentinel = std::get_if<SentinelUrl>(&site)) return sentinel->server.user;
-  if (const auto* const cluster = std::get_if<ClusterUrl>(&site)) return cluster->nodes.front().user;
-  return std::get<RedisUrl>(site).user;
+const std::string& user_of(const Topology& topology) {
+  if (const auto* const sentinel = std::get_if<SentinelUrl>(&topology)) return sentinel->server.user;
+  if (const auto* const cluster = std::get_if<ClusterUrl>(&topology)) return cluster->nodes.front().user;
+  return std::get<RedisUrl>(topology).user;
 }
 
 }  // namespace
@@ -214,23 +214,23 @@ std::vector<Finding> merge_findings(const std::vector<ServerFindings>& servers) 
   return merged;
 }
 
-Io<std::vector<Finding>> examine(const Site& site, const std::string& prefix, Duration ttl, Instant deadline,
-                                 Interrupt interrupt) {
+Io<std::vector<Finding>> examine(const Topology& topology, const std::string& prefix, Duration ttl,
+                                 Instant deadline, Interrupt interrupt) {
   std::optional<Finding> sentinels;
-  const auto* const sentinel = std::get_if<SentinelUrl>(&site);
+  const auto* const sentinel = std::get_if<SentinelUrl>(&topology);
   if (sentinel != nullptr) {
     const std::vector<Vote> votes = ask_sentinels(*sentinel, deadline, interrupt);
     sentinels = judge_sentinels(votes);
     if (is_tied(votes)) return std::vector<Finding>{*sentinels};  // there is no master to look at
   }
-  const auto* const cluster = std::get_if<ClusterUrl>(&site);
+  const auto* const cluster = std::get_if<ClusterUrl>(&topology);
   auto findings = cluster != nullptr ? examine_cluster(*cluster, ttl, deadline, interrupt)
-                                     : examine_server(site, false, ttl, deadline, interrupt);
+                                     : examine_server(topology, false, ttl, deadline, interrupt);
   if (!findings) return findings;
   if (cluster == nullptr && findings->size() == 1) return findings;  // a Sentinel: rights do not matter
-  KLOCK_TRY(permissions, try_permissions(site, prefix, deadline, interrupt));
+  KLOCK_TRY(permissions, try_permissions(topology, prefix, deadline, interrupt));
   std::move(permissions.begin(), permissions.end(), std::back_inserter(*findings));
-  complete_grants(*findings, user_of(site));
+  complete_grants(*findings, user_of(topology));
   if (sentinels) {
     findings->push_back(*std::move(sentinels));
     findings->push_back(ask_failover(*sentinel, deadline, interrupt));

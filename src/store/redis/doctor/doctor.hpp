@@ -37,7 +37,7 @@ struct ServerFindings {
 std::vector<Finding> merge_findings(const std::vector<ServerFindings>& servers);
 
 // LockStore::examine.
-Io<std::vector<Finding>> examine(const Site& site, const std::string& prefix, Duration ttl, Instant deadline,
-                                 Interrupt interrupt);
+Io<std::vector<Finding>> examine(const Topology& topology, const std::string& prefix, Duration ttl,
+                                 Instant deadline, Interrupt interrupt);
 
 }  // namespace klock::redis

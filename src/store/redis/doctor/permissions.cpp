@@ -64,7 +64,7 @@ std::string lower(std::string text) {
   return text;
 }
 
-void note_refusal(Refusals& refusals, const Trial& trial, Refused what) {
+void note_refusal(Refusals& refusals, const AclProbe& trial, Refused what) {
   if (what == Refused::unknown) {
     note(refusals.unknown, trial.words[0]);
   } else if (what == Refused::command) {
@@ -109,14 +109,14 @@ std::string remedy_for(const Refusals& refusals, bool incomplete) {
 }
 
 // Whether the rights to one of the keys or channels of `need` are unknown, as all commands on it are refused.
-bool hides_patterns(Need need, const std::vector<Trial>& trials, const std::vector<Reply>& replies) {
+bool hides_patterns(Need need, const std::vector<AclProbe>& trials, const std::vector<Reply>& replies) {
   std::vector<std::string> tested;
   for (std::size_t i = 0; i < trials.size() && i < replies.size(); ++i) {
     const bool reached =
         !replies[i].is_error() || !forbids(replies[i].text) || refused_in(replies[i].text) >= Refused::key;
     if (reached) note(tested, trials[i].touches);
   }
-  return std::any_of(trials.begin(), trials.end(), [&](const Trial& trial) {
+  return std::any_of(trials.begin(), trials.end(), [&](const AclProbe& trial) {
     return trial.need == need && !trial.touches.empty() && !has(tested, trial.touches);
   });
 }
@@ -146,7 +146,7 @@ class Trials {
   Trials(const std::string& prefix, const std::string& name)
       : keys_(prefix + name, prefix), shown_(prefix + k_name, prefix) {}
 
-  std::vector<Trial> all() && {
+  std::vector<AclProbe> all() && {
     try_keys();
     try_locks();
     try_what_tells();
@@ -169,7 +169,7 @@ class Trials {
 
   const LockKeys keys_;
   const LockKeys shown_;
-  std::vector<Trial> all_;
+  std::vector<AclProbe> all_;
 };
 
 void Trials::try_keys() {
@@ -234,13 +234,13 @@ void Trials::try_channels() {
 }
 
 // What a server that only resembles Redis refuses, whatever the rights.
-std::optional<Finding> judge_difference(const Trial& trial, const Reply& reply) {
+std::optional<Finding> judge_difference(const AclProbe& trial, const Reply& reply) {
   if (!reply.is_error()) return std::nullopt;
   if (trial.need == Need::one_shard && reply.text.starts_with("CROSSSLOT"))
     return Finding{Severity::danger, "slots",
                    "the server refuses a script over several slots: no lock can be taken",
                    "use redis-cluster://; for shards behind one address see klock-platforms(7)"};
-  if (const Fault meaning = fault_of(reply.text); trial.words[0] == "SUBSCRIBE" && is_strange(meaning))
+  if (const Fault meaning = fault_of(reply.text); trial.words[0] == "SUBSCRIBE" && is_unknown_error(meaning))
     return Finding{Severity::warning, "channels",
                    "to SUBSCRIBE in a transaction " + meaning.error.what + ": " + k_not_woken,
                    "see klock-platforms(7)"};
@@ -255,16 +255,17 @@ Finding judge_writes(const Reply& reply) {
 
 }  // namespace
 
-std::vector<Trial> trials(const std::string& prefix, const std::string& name) {
+std::vector<AclProbe> trials(const std::string& prefix, const std::string& name) {
   return Trials(prefix, name).all();
 }
 
-std::vector<Finding> judge_permissions(const std::vector<Trial>& trials, const std::vector<Reply>& replies) {
+std::vector<Finding> judge_permissions(const std::vector<AclProbe>& trials,
+                                       const std::vector<Reply>& replies) {
   std::array<Refusals, k_needs> refusals;
   std::vector<Finding> findings;
   const auto of = [&](Need need) -> Refusals& { return refusals.at(static_cast<std::size_t>(need)); };
   for (std::size_t i = 0; i < trials.size() && i < replies.size(); ++i) {
-    const Trial& trial = trials[i];
+    const AclProbe& trial = trials[i];
     const Reply& reply = replies[i];
     // Do not repeat what is already reported as missing for locks.
     const Refusals& locks = of(Need::lock);

@@ -26,7 +26,7 @@ enum class Need : std::uint8_t {
 
 // A command that klock uses, in a form that has no effect on a server without the key. The server looks at
 // the user's rights first, so its answer reveals them even if ACL DRYRUN is missing or forbidden.
-struct Trial {
+struct AclProbe {
   Need need;
   std::vector<std::string> words;
   std::string touches;         // the key or channel, as people know it: "{klock:NAME}:holders"; empty: none
@@ -36,9 +36,10 @@ struct Trial {
 
 // `name` is a lock name that nobody uses. To be sent in this order, as the last commands of a connection:
 // those for the lock end with a transaction that subscribes.
-std::vector<Trial> trials(const std::string& prefix, const std::string& name);
+std::vector<AclProbe> trials(const std::string& prefix, const std::string& name);
 
 // Whether klock may do all that, and whether the server takes writes. `replies`: to each of `trials`. Pure.
-std::vector<Finding> judge_permissions(const std::vector<Trial>& trials, const std::vector<Reply>& replies);
+std::vector<Finding> judge_permissions(const std::vector<AclProbe>& trials,
+                                       const std::vector<Reply>& replies);
 
 }  // namespace klock::redis

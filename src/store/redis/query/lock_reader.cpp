@@ -247,7 +247,7 @@ Io<void> LockReader::ask_elsewhere(const Look& look, Reply* answers, Instant dea
     return answer.is_error() && fault_of(answer.text).cause == Cause::ask;
   };
   if (std::none_of(answers, answers + k_answers, is_elsewhere)) return {};
-  Client client(site_, look.keys.key);
+  Client client(topology_, look.keys.key);
   const auto questions = look.questions();
   for (std::size_t i = 0; i < questions.size(); ++i) {
     if (!is_elsewhere(answers[i])) continue;
@@ -290,10 +290,10 @@ Io<void> LockReader::look_closer(Client& client, const std::vector<Look*>& looks
 
 Io<LockReader::Shares> LockReader::share(const std::vector<Look*>& looks, Instant deadline,
                                          Interrupt interrupt) {
-  const auto* const cluster = std::get_if<ClusterUrl>(&site_);
+  const auto* const cluster = std::get_if<ClusterUrl>(&topology_);
   if (looks.empty()) return Shares{};
   if (cluster == nullptr) {
-    Client& client = clients_.try_emplace("", site_, looks[0]->keys.key, "", standing_).first->second;
+    Client& client = clients_.try_emplace("", topology_, looks[0]->keys.key, "", role_check_).first->second;
     return Shares{{&client, looks}};
   }
   auto slots = ask_slots(cluster->nodes, nullptr, deadline, interrupt);
@@ -305,8 +305,8 @@ Io<LockReader::Shares> LockReader::share(const std::vector<Look*>& looks, Instan
   for (Look* const look : looks) {
     const std::uint16_t slot = slot_of(look->keys.key);
     if (may_not_ask) {
-      Client& client =
-          clients_.try_emplace(std::to_string(slot), site_, look->keys.key, "", standing_).first->second;
+      Client& client = clients_.try_emplace(std::to_string(slot), topology_, look->keys.key, "", role_check_)
+                           .first->second;
       shares[&client].push_back(look);
       continue;
     }
@@ -315,8 +315,9 @@ Io<LockReader::Shares> LockReader::share(const std::vector<Look*>& looks, Instan
       look->fault = Fault{Cause::later, {ErrorKind::not_ready, "no server of the Cluster has its slot", ""}};
       continue;
     }
-    Client& client = clients_.try_emplace(describe_endpoint(*master), *master, look->keys.key, "", standing_)
-                         .first->second;
+    Client& client =
+        clients_.try_emplace(describe_endpoint(*master), *master, look->keys.key, "", role_check_)
+            .first->second;
     shares[&client].push_back(look);
   }
   return Shares(shares.begin(), shares.end());
@@ -324,7 +325,7 @@ Io<LockReader::Shares> LockReader::share(const std::vector<Look*>& looks, Instan
 
 // A slot may move in between, or its master fail: then what is known of the servers is out of date.
 Io<void> LockReader::look_all(const std::vector<Look*>& looks, Instant deadline, Interrupt interrupt) {
-  const bool is_cluster = std::holds_alternative<ClusterUrl>(site_);
+  const bool is_cluster = std::holds_alternative<ClusterUrl>(topology_);
   for (;;) {
     Io<void> looked;
     auto shares = share(looks, deadline, interrupt);

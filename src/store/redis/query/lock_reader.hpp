@@ -17,8 +17,10 @@ namespace klock::redis {
 // as connected.
 class LockReader {
  public:
-  LockReader(const Site& site, std::string_view prefix, const StandingCheck& check = {})
-      : site_(site), prefix_(prefix), standing_{check.on_doubt, std::holds_alternative<ClusterUrl>(site)} {}
+  LockReader(const Topology& topology, std::string_view prefix, const RoleCheck& check = {})
+      : topology_(topology),
+        prefix_(prefix),
+        role_check_{check.on_stale_read, std::holds_alternative<ClusterUrl>(topology)} {}
 
   // Blocks until the deadline at most. One outcome for each lock, in order: a fault is that of its keys
   // alone. The name of a lock is empty where neither `locks` nor the store tells it.
@@ -39,9 +41,9 @@ class LockReader {
   static Io<void> look_closer(Client& client, const std::vector<Look*>& looks, Instant deadline,
                               Interrupt interrupt);
 
-  const Site site_;
+  const Topology topology_;
   const std::string prefix_;
-  const StandingCheck standing_;
+  const RoleCheck role_check_;
   // One for each server, by its endpoint; only one outside a Cluster.
   std::map<std::string, Client> clients_;
 };

@@ -64,7 +64,7 @@ std::optional<Occupant> hold_occupant(std::string_view text, std::int64_t now_ms
   Details details = parse_details(entry->details);
   if (details.ttl > Milliseconds(0) && (entry->state == k_run || entry->state == k_script))
     result.holder.ttl = details.ttl;
-  result.mute = details.mute;
+  result.lacks_pubsub = details.lacks_pubsub;
   result.name = std::move(details.name);
   result.holder.who = std::move(details.who);
   return result;
@@ -82,7 +82,7 @@ std::optional<Occupant> granted_occupant(std::string_view entry) {
   return result;
 }
 
-Occupant foreign_occupant(const Sighting& seen) {
+Occupant foreign_occupant(const KeySnapshot& seen) {
   const ForeignKey key{seen.key, seen.type, seen.value, seen.size, seen.members};
   Occupant result;
   result.holder.foreign = true;
@@ -93,7 +93,7 @@ Occupant foreign_occupant(const Sighting& seen) {
 
 }  // namespace
 
-std::string details_json(const LockName& lock, const Person& who, bool mute, Duration ttl) {
+std::string details_json(const LockName& lock, const ProcessInfo& who, bool lacks_pubsub, Duration ttl) {
   JsonText json;
   json.add("name", lock.name);
   json.add("user", who.user);
@@ -107,7 +107,7 @@ std::string details_json(const LockName& lock, const Person& who, bool mute, Dur
   if (!who.origin.empty()) json.add("origin", who.origin);
   if (!who.command.empty()) json.add("command", shortened(who.command, k_max_text));
   if (ttl > Duration::zero()) json.add("ttl", std::chrono::ceil<Milliseconds>(ttl).count());
-  if (mute) json.add_flag("mute", true);
+  if (lacks_pubsub) json.add_flag("mute", true);
   return json.take();
 }
 
@@ -136,7 +136,7 @@ ModeText parse_mode(std::string_view text) {
   return mode;
 }
 
-std::string marker_json(const Person& who) {
+std::string marker_json(const ProcessInfo& who) {
   JsonText json;
   json.add("user", who.user);
   json.add("host", who.host);
@@ -200,7 +200,7 @@ std::optional<WaitEntry> parse_wait_entry(std::string_view entry) {
   return wait;
 }
 
-Occupant occupant(const Sighting& seen) {
+Occupant occupant(const KeySnapshot& seen) {
   auto known = hold_occupant(seen.hold_entry, seen.now_ms);
   if (!known) known = granted_occupant(seen.wait_entry);
   Occupant result = known ? *std::move(known) : foreign_occupant(seen);
@@ -212,7 +212,7 @@ Occupant occupant(const Sighting& seen) {
 
 Occupant parse_occupant(std::string_view key, const Reply& answer, std::int64_t pttl) {
   enum { source, type, id, digest, size, now, entry };
-  Sighting seen;
+  KeySnapshot seen;
   seen.key = key;
   seen.type = answer.text_at(type);
   seen.value = answer.text_at(id);

@@ -17,12 +17,13 @@ namespace klock::redis {
 // other hosts wrote it, so malformed parts are left out.
 
 // `mute`: this holder's release wakes nobody. `ttl`: its lease; 0: not told.
-std::string details_json(const LockName& lock, const Person& who, bool mute = false, Duration ttl = {});
+std::string details_json(const LockName& lock, const ProcessInfo& who, bool lacks_pubsub = false,
+                         Duration ttl = {});
 
 struct Details {
   std::string name;  // of the lock; empty: unknown
-  Person who;
-  bool mute = false;
+  ProcessInfo who;
+  bool lacks_pubsub = false;
   Milliseconds ttl{};  // 0: unknown
 };
 Details parse_details(std::string_view json);
@@ -38,7 +39,7 @@ struct ModeText {
 };
 ModeText parse_mode(std::string_view text);
 
-std::string marker_json(const Person& who);
+std::string marker_json(const ProcessInfo& who);
 Marker parse_marker(std::string_view key, std::string_view json, std::int64_t pttl);
 
 std::string request_json(const StopRequest& request, std::string_view id);
@@ -84,12 +85,12 @@ struct Occupant {
   Holder holder;
   Mode mode = Mode::exclusive;
   std::size_t slots = 0;
-  std::string name;   // of the lock; empty: unknown
-  bool mute = false;  // its release wakes nobody
+  std::string name;           // of the lock; empty: unknown
+  bool lacks_pubsub = false;  // its release wakes nobody
 };
 
 // The raw facts about an occupant. Without a readable entry it is foreign, and its id comes from the digest.
-struct Sighting {
+struct KeySnapshot {
   std::string_view key;
   std::string_view type;   // of the key
   std::string_view value;  // a token of klock's, or what else a string holds; or how it begins
@@ -101,7 +102,7 @@ struct Sighting {
   std::string_view wait_entry = {};  // from the hash of waiters, if it was granted the lock; "": none
   std::int64_t now_ms = 0;           // by the server's clock
 };
-Occupant occupant(const Sighting& seen);
+Occupant occupant(const KeySnapshot& seen);
 // As describe() in holds.lua tells it.
 Occupant parse_occupant(std::string_view key, const Reply& answer, std::int64_t pttl);
 

@@ -85,7 +85,7 @@ end
 local function has_answered(waiter, me)
   local mine = waiter_of(me)
   if not mine or (waiter.due and waiter.due <= now) then return false end
-  local life = math.max(30000, waiter.ttl) + waiter.ttl + 1000  -- waiter_life() of session.cpp
+  local life = math.max(30000, waiter.ttl) + waiter.ttl + 1000  -- waiter_life() of script_session.cpp
   local looked = tonumber(string.match(waiter.entry, '^%d+')) - life
   return looked >= math.max(mine.since, now - 3 * TURN)
 end

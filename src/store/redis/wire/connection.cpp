@@ -3,7 +3,7 @@
 
 #include "net/dial.hpp"
 #include "net/tls_stream.hpp"
-#include "store/redis/wire/standing.hpp"
+#include "store/redis/wire/role_check.hpp"
 #include "util/text/number.hpp"
 
 #include <algorithm>
@@ -111,9 +111,9 @@ Io<std::unique_ptr<Connection>> Connection::open(const RedisUrl& url, Login logi
   return connection;
 }
 
-void Connection::check_standing(const StandingCheck& check, std::string_view probe_key) {
+void Connection::check_role(const RoleCheck& check, std::string_view probe_key) {
   if (kind_ == Login::asking) return;  // nothing may come between ASKING and the request
-  on_doubt_ = check.on_doubt;
+  on_stale_read_ = check.on_stale_read;
   Pipeline words;
   if (kind_ != Login::member && !check.in_cluster) {
     // HELLO needs no right. INFO tells more, and Redis 5 has it too.
@@ -131,14 +131,14 @@ void Connection::add_probe(Request& out, std::string_view key) const {
   if (kind_ == Login::asking) out.add(Asked::member, {"ASKING"});  // it holds for one command
 }
 
-Io<void> Connection::hear_standing(const Reply& reply) {
+Io<void> Connection::read_role(const Reply& reply) {
   if (hello_field(reply, "mode") == "sentinel")
     return tl::unexpected<Fault>(Fault{Cause::login, sentinel_as_server()});
   redirects_ |= hello_field(reply, "mode") == "cluster";
-  const auto doubt = doubt_about(reply, redirects_);
+  const auto doubt = why_stale(reply, redirects_);
   if (!doubt) return {};
-  if (!on_doubt_) return tl::unexpected<Fault>(Fault{Cause::not_master, *doubt});
-  on_doubt_(*doubt);
+  if (!on_stale_read_) return tl::unexpected<Fault>(Fault{Cause::not_master, *doubt});
+  on_stale_read_(*doubt);
   return {};
 }
 
@@ -203,8 +203,8 @@ Io<Received> Connection::read_and_match(Instant deadline, Interrupt interrupt) {
 Io<void> Connection::read_login_step(Instant deadline, Interrupt interrupt) {
   KLOCK_TRY(received, read_and_match(deadline, interrupt));
   const auto& [step, reply] = received;
-  if (step == Asked::standing) return hear_standing(reply);
-  if (step == Asked::probe && !doubt_about(reply, redirects_)) return {};
+  if (step == Asked::standing) return read_role(reply);
+  if (step == Asked::probe && !why_stale(reply, redirects_)) return {};
   if (step == Asked::role && !reply.is_error() && reply.text_at(0) != "master")
     return fault(Cause::later, ErrorKind::not_ready, "the server is not a master",
                  "is a failover in progress?");

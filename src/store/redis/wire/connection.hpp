@@ -24,11 +24,11 @@ namespace klock::redis {
 // being moved to it (ASKING).
 enum class Login { plain, master, member, asking };
 
-// Checks a server's standing (standing.hpp) on the connection that is in use, because one name may lead to
+// Checks a server's standing (role_check.hpp) on the connection that is in use, because one name may lead to
 // several servers. It costs no round trip. A server that does not report its standing is trusted.
-struct StandingCheck {
+struct RoleCheck {
   // Called with the reason why the server may be out of date. Empty: that is a fault (not_master).
-  std::function<void(const Error&)> on_doubt = {};
+  std::function<void(const Error&)> on_stale_read = {};
   bool in_cluster = false;  // though it is reached by its own address
 };
 
@@ -102,8 +102,8 @@ class Connection {
                                               Interrupt interrupt);
 
   // Adds it to the login, with a probe unless `probe_key` is empty. Precondition: nothing has been written.
-  void check_standing(const StandingCheck& check, std::string_view probe_key);
-  // Adds a probe (standing.hpp) to `out`. If it puts the server in doubt, that is a fault of receive().
+  void check_role(const RoleCheck& check, std::string_view probe_key);
+  // Adds a probe (role_check.hpp) to `out`. If it puts the server in doubt, that is a fault of receive().
   void add_probe(Request& out, std::string_view key) const;
 
   // Faults: those of Stream::write(); the first time also those of receive().
@@ -134,11 +134,11 @@ class Connection {
                              Interrupt interrupt);
   Io<Received> read_and_match(Instant deadline, Interrupt interrupt);
   Io<void> read_login_step(Instant deadline, Interrupt interrupt);
-  Io<void> hear_standing(const Reply& reply);
+  Io<void> read_role(const Reply& reply);
 
   const std::unique_ptr<Stream> stream_;
   const Login kind_;
-  std::function<void(const Error&)> on_doubt_;
+  std::function<void(const Error&)> on_stale_read_;
   bool redirects_ = false;  // it has turned out to be part of a Cluster
   ReplyReader reader_;
   bool plain_tcp_ = false;    // neither TLS nor a Unix socket

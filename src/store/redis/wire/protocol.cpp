@@ -172,7 +172,7 @@ bool is_unknown_command(std::string_view error_reply) {
   return unwrap(error_reply).starts_with("ERR unknown command");
 }
 
-bool is_strange(const Fault& fault) {
+bool is_unknown_error(const Fault& fault) {
   return fault.cause == Cause::final && fault.error.kind == ErrorKind::protocol;
 }
 

@@ -37,7 +37,7 @@ bool forbids(std::string_view error_reply);
 // Whether the server does not know the command at all, whoever sends it.
 bool is_unknown_command(std::string_view error_reply);
 // Whether it is none of the errors that Redis has: other servers and proxies refuse in words of their own.
-bool is_strange(const Fault& fault);
+bool is_unknown_error(const Fault& fault);
 // Whether the command itself was refused, not one of its keys.
 bool is_of_command(const Fault& fault);
 // Like forbids(), but only for a command whose name starts with `command` (lower case).

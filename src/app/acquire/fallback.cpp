@@ -1,0 +1,192 @@
+// SPDX-License-Identifier: MIT
+#include "app/acquire/fallback.hpp"
+
+#include "lease/claim_event.hpp"
+#include "output/human_time.hpp"
+#include "store/unlocked_store.hpp"
+
+#include <algorithm>
+
+namespace klock {
+namespace {
+
+Milliseconds whole(Duration time) {
+  return std::chrono::floor<Milliseconds>(time);
+}
+
+Event event_of(EventKind kind, const Claim& claim, std::string reason) {
+  Event event = klock::event_of(kind, claim);
+  event.reason = std::move(reason);
+  return event;
+}
+
+}  // namespace
+
+std::unique_ptr<LockStore> open_fallback_store(const Context& context, Fallback fallback) {
+  return fallback == Fallback::local ? open_host_store(context) : open_unlocked_store();
+}
+
+Result<AcquireResult> FallbackPolicy::acquire_or_fall_back(
+    std::vector<Claim> claims, const std::function<Result<AcquireResult>()>& acquire) {
+  claims_ = std::move(claims);
+  since_ = BootClock::now();
+  auto acquisition = acquire();
+  if (only_shows_ && (!acquisition || std::holds_alternative<Busy>(*acquisition))) {
+    use(Fallback::unlocked);
+    return acquire();
+  }
+  if (!acquisition && fall_back(acquisition.error())) acquisition = acquire();
+  if (acquisition && !std::holds_alternative<Lease>(*acquisition)) end("nothing was acquired");
+  return acquisition;
+}
+
+Status FallbackPolicy::note(EventKind kind, const Claim& claim, const std::string& reason,
+                            std::optional<Duration> away) {
+  if (!host_) host_ = open_host_store(context_);
+  Event event = event_of(kind, claim, reason);
+  if (away) event.late = whole(*away);
+  return host_->note(event, k_never, {});
+}
+
+void FallbackPolicy::observe(WaitPolicy& policy) {
+  policy.falls_back = fallback_ == Fallback::none && wants_fallback();
+  if (context_.settings.on_gone.value == OnGone::reclaim && context().store->has_leases()) {
+    policy.reclaim_time = time_to_reconnect(context_.settings.ttl.value);
+    policy.is_free = [this](Instant deadline, Interrupt interrupt) -> Result<bool> {
+      for (const Claim& claim : claims_) {
+        KLOCK_TRY(state, context().store->inspect(claim.lock, deadline, interrupt));
+        if (state.occupancy == Occupancy::free) return true;
+      }
+      return false;
+    };
+  }
+  policy.on_away = [this](const Error& error) {
+    away_ = true;
+    since_ = BootClock::now();
+    static_cast<void>(note(EventKind::waiting, first(), told(error)));
+    const std::string text =
+        about(first().lock.as_typed(), error.what, context_.store->describe(), "waiting for it");
+    waits() ? context_.say.tell(text) : context_.say.explain(text);
+  };
+  policy.on_back = [this](Duration away) {
+    away_ = false;
+    static_cast<void>(note(EventKind::reconnected, first(), context_.store->describe(), away));
+    const std::string text =
+        about(first().lock.as_typed(), "the store is back after " + human_duration(whole(away)),
+              context_.store->describe(), {});
+    waits() ? context_.say.tell(text) : context_.say.explain(text);
+  };
+}
+
+// Nobody waits for the store any more.
+void FallbackPolicy::end(const std::string& why) {
+  if (away_) static_cast<void>(note(EventKind::gave_up, first(), why));
+  away_ = false;
+}
+
+bool FallbackPolicy::wants_fallback() const {
+  const IfUnavailable choice = context_.settings.if_unavailable.value;
+  return choice == IfUnavailable::local || choice == IfUnavailable::run;
+}
+
+// Whether there is a fallback after `error` ended the acquisition. If not, that is noted, and `error` may
+// have a better hint.
+bool FallbackPolicy::fall_back(Error& error) {
+  if (!may_pass(error.kind)) {
+    end(error.what);
+    return false;
+  }
+  const IfUnavailable choice = context_.settings.if_unavailable.value;
+  const bool on = wants_fallback();
+  const bool once = std::any_of(claims_.begin(), claims_.end(), [](const Claim& one) { return one.once; });
+  if (!on || once || error.kind != ErrorKind::unreachable) {
+    static_cast<void>(note(EventKind::gave_up, first(), told(error)));
+    away_ = false;
+    if (on && once) error.hint = "with --once nothing is run: only the store knows whether the work was done";
+    return false;
+  }
+  use(choice == IfUnavailable::local ? Fallback::local : Fallback::unlocked);
+  error_ = error;
+  return true;
+}
+
+void FallbackPolicy::use(Fallback fallback) {
+  fallback_ = fallback;
+  fallback_context_.emplace(
+      Context{context_.settings, context_.say, open_fallback_store(context_, fallback)});
+}
+
+const char* FallbackPolicy::how() const {
+  return fallback_ == Fallback::local ? "goes on under the lock of this host alone"
+                                      : "goes on without a lock";
+}
+
+void FallbackPolicy::tell_fallback() const {
+  if (!is_degraded()) return;
+  context_.say.tell(about(first().lock.as_typed(), error_.what, context_.store->describe(),
+                          std::string(how()) + ", as --if-unavailable says"));
+}
+
+void FallbackPolicy::note_fallback() {
+  if (!is_degraded()) return;
+  Status noted;
+  for (const Claim& claim : claims_)
+    if (auto one = note(EventKind::degraded, claim, told(error_) + "; " + how()); !one)
+      noted = std::move(one);
+  // A fallback must not go unnoticed.
+  if (!noted) context_.say.tell(about(first().lock.as_typed(), noted.error(), {}));
+}
+
+void FallbackPolicy::note_failure(const std::string& why) {
+  if (!is_degraded() || is_locked()) return;
+  for (const Claim& claim : claims_) static_cast<void>(note(EventKind::gave_up, claim, why));
+}
+
+// False: it is still away.
+bool FallbackPolicy::note_return(Interrupt interrupt) {
+  LockStore& store = *context_.store;
+  const Instant deadline = store_deadline(context_.settings);
+  // The store may have granted our request after it recovered, so release it by its token.
+  for (const Claim& claim : claims_) {
+    const auto late = store.session(claim);
+    late->explain_end(EventKind::gave_up, "granted when klock had gone on without the store");
+    if (!late->release(deadline, interrupt)) return false;
+  }
+  const auto state = store.inspect(first().lock, deadline, interrupt);
+  if (!state) return false;
+  const Duration away = BootClock::now() - since_;
+  const std::string time = human_duration(whole(away));
+  for (; noted_ < claims_.size(); ++noted_)
+    if (!store.note(event_of(EventKind::degraded, claims_[noted_], "for " + time + ": " + told(error_)),
+                    deadline, interrupt))
+      return false;
+  const Holder* const holder = state->holders.empty() ? nullptr : &state->holders.front();
+  const std::string held = holder ? "; held meanwhile by " + (holder->foreign ? describe_client(*holder)
+                                                                              : describe_process(holder->who))
+                                  : "";
+  for (const Claim& claim : claims_) {
+    const bool named = &claim == &first();
+    static_cast<void>(note(EventKind::reconnected, claim, store.describe() + (named ? held : ""), away));
+  }
+  context_.say.tell(about(
+      first().lock.as_typed(),
+      "the store is back after " + time + (holder ? "; held meanwhile by " + describe_holder(*holder) : ""),
+      store.describe(), "the command goes on without the lock there"));
+  return true;
+}
+
+std::unique_ptr<RecoveryProbe> FallbackPolicy::probe_for_recovery(std::function<void()> then) {
+  if (!is_degraded()) return nullptr;
+  auto watch = RecoveryProbe::start([this, then = std::move(then)](Interrupt interrupt) {
+    const bool back = note_return(interrupt);
+    if (back && then) then();
+    return back;
+  });
+  if (!watch)
+    context_.say.tell(about(first().lock.as_typed(), "cannot start the thread that looks for the store",
+                            context_.store->describe(),
+                            "klock will not report or log when the store is back"));
+  return watch;
+}
+
+}  // namespace klock

@@ -1,0 +1,211 @@
+// SPDX-License-Identifier: MIT
+#include "app/acquire/lock_set.hpp"
+
+#include "app/acquire/release_rounds.hpp"
+#include "lease/renewer.hpp"
+#include "output/message.hpp"
+#include "util/interrupt_set.hpp"
+
+#include <algorithm>
+#include <utility>
+
+namespace klock {
+namespace {
+
+constexpr Duration k_start_over_time = std::chrono::seconds(1);
+constexpr Duration k_give_up_time = std::chrono::seconds(5);
+
+// The order that ended a hold, if one did.
+std::optional<StopRequest> stop_request_of(const RenewalEvent& event) {
+  if (const auto* asked = std::get_if<StopAsked>(&event)) return asked->request;
+  if (const auto* lost = std::get_if<Lost>(&event)) return lost->removed;
+  return std::nullopt;
+}
+
+// Renews the locks that are held already while we wait for another one. Its threads start only when we have
+// to wait, so an uncontended run does not pay for them.
+class InterimRenewal {
+ public:
+  InterimRenewal(std::vector<HeldLock>& locks, Duration ttl, Interrupt signals)
+      : locks_(locks), ttl_(ttl), signals_(signals) {}
+
+  Status open() { return news_.add(signals_.fd); }
+
+  // Raised by a signal, and by the end of a lock that is kept. Temporary errors do not raise it, as we would
+  // lose our place in the queue.
+  Interrupt interrupt() const { return news_.interrupt(); }
+  bool signalled() const { return is_raised(signals_); }
+
+  // Starts renewing the first `count` locks, unless that is done already. After a failure the next call tries
+  // again.
+  void keep(std::size_t count) {
+    while (renewers_.size() < count) {
+      HeldLock& lock = locks_[renewers_.size()];
+      auto renewer = std::make_unique<Renewer>(*lock.session, lock.lease, ttl_, [](Instant) {});
+      renewer->report_ends_only();
+      if (!renewer->start() || !news_.add(renewer->event_fd())) return;
+      renewers_.push_back(std::move(renewer));
+    }
+  }
+
+  // Whether one of them has been lost, or has been asked to stop.
+  bool has_ended() {
+    for (std::size_t i = 0; i < renewers_.size(); ++i)
+      for (const RenewalEvent& event : renewers_[i]->take_events()) {
+        if (auto stop_request = stop_request_of(event); stop_request && !stop_request_) {
+          stop_request_ = std::move(stop_request);
+          ordered_ = i;
+        }
+        ended_ |= stop_request_ || std::holds_alternative<Lost>(event);
+      }
+    return ended_;
+  }
+  // The stop request, and the lock that it is for.
+  const std::optional<StopRequest>& stop_request() const { return stop_request_; }
+  const std::string& ordered() const { return locks_[ordered_].name; }
+
+  void stop() {
+    for (std::size_t i = 0; i < renewers_.size(); ++i) {
+      renewers_[i]->stop();
+      locks_[i].lease.deadline = renewers_[i]->deadline();
+    }
+  }
+
+ private:
+  std::vector<HeldLock>& locks_;
+  const Duration ttl_;
+  const Interrupt signals_;
+  InterruptSet news_;
+  std::vector<std::unique_ptr<Renewer>> renewers_;
+  bool ended_ = false;
+  std::optional<StopRequest> stop_request_;
+  std::size_t ordered_ = 0;
+};
+
+}  // namespace
+
+LockSet::LockSet(LockStore& store, std::vector<Claim> claims) : store_(store), claims_(std::move(claims)) {
+  const std::string first = claims_.front().lock.key;
+  std::sort(claims_.begin(), claims_.end(),
+            [](const Claim& a, const Claim& b) { return a.lock.key < b.lock.key; });
+  for (const Claim& claim : claims_) {
+    if (claim.lock.key == first) first_ = locks_.size();
+    locks_.push_back({claim.lock.as_typed(), store_.session(claim), {}});
+  }
+  last_name_ = locks_.front().name;
+}
+
+void LockSet::begin(bool enqueue, Instant deadline, Interrupt interrupt) {
+  locks_.front().session->begin(enqueue, deadline, interrupt);
+}
+
+void LockSet::withdraw(Instant deadline) {
+  locks_.front().session->withdraw(deadline);
+}
+
+Result<AcquireResult> LockSet::acquire(const WaitPolicy& policy, Interrupt interrupt,
+                                       const Observer& observer) {
+  if (locks_.size() > 1) {
+    for (bool again = false;;) {
+      auto acquisition = take_all(policy, interrupt, observer, again);
+      if (!again) return acquisition;
+      if (BootClock::now() >= policy.limit) return Busy{};
+    }
+  }
+  HeldLock& only = locks_.front();
+  auto acquisition = klock::acquire(*only.session, policy, interrupt,
+                                    [&](const Busy& busy) { return observer(only.name, busy); });
+  if (acquisition)
+    if (const auto* lease = std::get_if<Lease>(&*acquisition)) only.lease = *lease;
+  return acquisition;
+}
+
+// One round. `again`: a lock that we had was lost while we waited for another one, in the last round and in
+// this one. A store may be so slow that it is lost before we hear that we have to wait.
+Result<AcquireResult> LockSet::take_all(const WaitPolicy& policy, Interrupt interrupt,
+                                        const Observer& observer, bool& again) {
+  InterimRenewal renewal(locks_, claims_.front().ttl, interrupt);
+  KLOCK_CHECK(renewal.open());
+  Result<AcquireResult> got = Interrupted{};
+  std::size_t count = 0;
+  const bool keep_at_once = std::exchange(again, false);
+  while (count < locks_.size()) {
+    if (keep_at_once) renewal.keep(count);
+    HeldLock& next = locks_[count];
+    last_name_ = next.name;
+    got = klock::acquire(*next.session, policy, renewal.interrupt(), [&](const Busy& busy) {
+      renewal.keep(count);
+      return observer(next.name, busy);
+    });
+    if (got && std::holds_alternative<Lease>(*got)) {
+      next.lease = std::get<Lease>(*got);
+      ++count;
+    } else if (!got || !std::holds_alternative<Interrupted>(*got) || renewal.signalled() ||
+               renewal.has_ended()) {
+      break;
+    }
+  }
+  renewal.stop();
+  const bool ended = renewal.has_ended() || (count == locks_.size() && BootClock::now() >= deadline());
+  if (count == locks_.size()) {
+    if (!ended) return lease();
+    got = Interrupted{};
+  }
+  start_over(count);
+  if (ended && renewal.stop_request() && !renewal.signalled()) {
+    last_name_ = renewal.ordered();
+    return failure(ErrorKind::forced,
+                   describe_release(*renewal.stop_request()) + "; the command was not started");
+  }
+  again = ended && !renewal.signalled() && got && std::holds_alternative<Interrupted>(*got);
+  return got;
+}
+
+Instant LockSet::deadline() const {
+  Instant earliest = k_never;
+  for (const HeldLock& lock : locks_) earliest = std::min(earliest, lock.lease.deadline);
+  return earliest;
+}
+
+std::vector<int> LockSet::hold_fds() const {
+  std::vector<int> fds;
+  for (const HeldLock& lock : locks_)
+    for (const int fd : lock.session->hold_fds())
+      if (fd >= 0) fds.push_back(fd);
+  if (other_fd_ >= 0) fds.push_back(other_fd_);
+  return fds;
+}
+
+Status LockSet::count_min_hold(bool counts) {
+  Status all;
+  for (const HeldLock& lock : locks_)
+    if (auto counted = lock.session->count_min_hold(counts); !counted) all = std::move(counted);
+  return all;
+}
+
+void LockSet::on_command_started() {
+  for (const HeldLock& lock : locks_) lock.session->on_command_started();
+}
+
+void LockSet::set_result(RunResult result) {
+  for (const HeldLock& lock : locks_) lock.session->set_result(result);
+}
+
+void LockSet::give_up(const std::string& why) {
+  release_first(locks_.size(), std::min(deadline(), BootClock::now() + k_give_up_time), why);
+}
+
+void LockSet::release_first(std::size_t count, Instant limit, const std::string& why) {
+  std::vector<LockSession*> sessions(count);
+  for (std::size_t i = 0; i < count; ++i) sessions[i] = locks_[i].session.get();
+  release_unused(sessions, limit, why);
+}
+
+// Gives back the first `count` locks, which can then be asked for anew.
+void LockSet::start_over(std::size_t count) {
+  release_first(count, BootClock::now() + k_start_over_time,
+                "given back: " + last_name_ + " could not be had");
+  for (std::size_t i = 0; i < count; ++i) locks_[i].session = store_.session(claims_[i]);
+}
+
+}  // namespace klock

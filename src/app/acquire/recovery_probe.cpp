@@ -1,0 +1,38 @@
+// SPDX-License-Identifier: MIT
+#include "app/acquire/recovery_probe.hpp"
+
+#include "util/backoff.hpp"
+
+#include <sys/eventfd.h>
+
+#include <algorithm>
+#include <system_error>
+#include <utility>
+
+namespace klock {
+std::unique_ptr<RecoveryProbe> RecoveryProbe::start(Look look) {
+  Fd stop(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK));
+  if (!stop) return nullptr;
+  std::unique_ptr<RecoveryProbe> watch(new RecoveryProbe(std::move(stop), std::move(look)));
+  try {
+    watch->thread_ = std::thread([&self = *watch] { self.run(); });
+  } catch (const std::system_error&) {
+    return nullptr;
+  }
+  return watch;
+}
+
+RecoveryProbe::~RecoveryProbe() {
+  eventfd_write(stop_.get(), 1);
+  if (thread_.joinable()) thread_.join();
+}
+
+void RecoveryProbe::run() const {
+  const Interrupt stopped{stop_.get()};
+  for (Backoff pauses(std::chrono::seconds(1), std::chrono::seconds(10));;) {
+    if (!sleep_until(BootClock::now() + pauses.next(), stopped)) return;
+    if (look_(stopped)) return;
+  }
+}
+
+}  // namespace klock

@@ -1,0 +1,33 @@
+// SPDX-License-Identifier: MIT
+#include "app/acquire/release_rounds.hpp"
+
+#include <algorithm>
+
+namespace klock {
+
+void release_in_rounds(std::size_t count, Instant limit,
+                       const std::function<bool(std::size_t index, Instant until)>& release) {
+  const Duration share = (limit - BootClock::now()) / static_cast<int>(count + 1);
+  Duration turn = std::clamp<Duration>(share, Milliseconds(20), Milliseconds(1000));
+  std::vector<bool> done(count);
+  for (std::size_t left = count; left > 0; turn *= 2)
+    for (std::size_t i = 0; i < count; ++i) {
+      if (done[i] || !release(i, left == 1 ? k_never : BootClock::now() + turn)) continue;
+      done[i] = true;
+      --left;
+    }
+}
+
+bool needs_another_round(const Result<Released>& released, Instant until, Instant limit) {
+  return !released && until < limit && (may_pass(released.error().kind) || BootClock::now() >= until);
+}
+
+void release_unused(const std::vector<LockSession*>& sessions, Instant limit, const std::string& why) {
+  release_in_rounds(sessions.size(), limit, [&](std::size_t index, Instant until) {
+    LockSession& session = *sessions[sessions.size() - 1 - index];
+    session.explain_end(EventKind::gave_up, why);
+    return !needs_another_round(session.release(std::min(until, limit), {}), until, limit);
+  });
+}
+
+}  // namespace klock

@@ -1,0 +1,159 @@
+// SPDX-License-Identifier: MIT
+#include "app/compat/legacy_keys.hpp"
+
+#include "app/lookup/flock_state.hpp"
+#include "app/waiting.hpp"
+#include "holder/hold_environment.hpp"
+#include "util/backoff.hpp"
+#include "util/random.hpp"
+
+#include <algorithm>
+
+namespace klock {
+namespace {
+
+constexpr Duration k_one_attempt = Milliseconds(150);
+constexpr Duration k_longest_trial = std::chrono::seconds(15);  // should we die before it is given back
+
+bool has_legacy_key(const Claim& claim) {
+  return !claim.lock.legacy_key.empty() || (claim.once && has_legacy_marker_key(claim.lock, *claim.once));
+}
+
+// The claim as the first release of klock makes it.
+Claim legacy_claim(Claim claim) {
+  claim.lock = legacy_lock(claim.lock);
+  if (claim.once) claim.once->key = claim.once->typed;
+  return claim;
+}
+
+// Lets acquire() wait for an old lock, with its usual handling of time limits and outages. Its Lease only
+// says that the way is free.
+class LegacyLockWatch final : public LockSession {
+ public:
+  LegacyLockWatch(LockStore& store, Claim& claim) : store_(store), claim_(claim) {}
+
+  Result<Attempt> attempt(bool enqueue, Instant deadline, Interrupt interrupt) override {
+    auto seen = look(deadline, interrupt);
+    if (!seen && seen.error().kind == ErrorKind::refused) seen = try_out(deadline, interrupt);
+    if (is_raised(interrupt)) return Interrupted{};
+    // Then an older klock of this user can't hold it either.
+    if (!seen && seen.error().kind == ErrorKind::refused) return Lease{};
+    if (auto* busy = seen ? std::get_if<Busy>(&*seen) : nullptr) {
+      busy->look_again = BootClock::now() + pauses_.next();
+      busy->full = enqueue && claim_.max_waiters && busy->ahead >= *claim_.max_waiters;
+    }
+    return seen;
+  }
+  Result<Wake> wait_for_change(Instant until, Interrupt interrupt) override {
+    return sleep_until(until, interrupt) ? Wake::timeout : Wake::interrupted;
+  }
+
+  // It holds nothing.
+  void begin(bool, Instant, Interrupt) override {}
+  void withdraw(Instant) override {}
+  Result<Renewal> renew(Instant, Interrupt) override { return Gone{}; }
+  Result<Renewal> confirm(Instant, Interrupt) override { return Gone{}; }
+  Result<Released> release(Instant, Interrupt) override { return Released::gone; }
+  Result<Released> complete(Instant, Interrupt) override { return Released::gone; }
+  Status count_min_hold(bool) override { return {}; }
+
+ private:
+  Result<Attempt> look(Instant deadline, Interrupt interrupt) {
+    LockState state;
+    if (!claim_.lock.legacy_key.empty()) {
+      KLOCK_TRY(old, store_.inspect(legacy_lock(claim_.lock), deadline, interrupt));
+      state = std::move(old);
+    }
+    if (claim_.once) {
+      KLOCK_TRY(marker, legacy_marker(store_, claim_.lock, *claim_.once, deadline));
+      if (marker) return Completed{*std::move(marker)};
+    }
+    if (is_among(state.holders, ancestor_tokens())) {
+      claim_ = legacy_claim(claim_);
+      return Lease{};
+    }
+    // Slots under two keys cannot be counted together: only readers may hold both at once.
+    const bool goes_beside = claim_.mode == Mode::shared && state.mode != Mode::exclusive;
+    if (state.occupancy == Occupancy::free || goes_beside) return Lease{};
+    return to_busy(std::move(state));
+  }
+
+  // A user who may lock but not look learns the same by taking the old lock and giving it back.
+  Result<Attempt> try_out(Instant deadline, Interrupt interrupt) {
+    KLOCK_TRY(token, random_hex128());
+    Claim trial = legacy_claim(claim_);
+    trial.token = Token{std::move(token)};
+    trial.ttl = std::min(trial.ttl, k_longest_trial);
+    if (trial.mode == Mode::slots) trial.mode = Mode::exclusive;  // a free slot will not do, see look()
+    const auto session = store_.session(std::move(trial));
+    auto attempt = session->attempt(false, deadline, interrupt);
+    if (!attempt && attempt.error().kind == ErrorKind::config) {  // an ancestor has it, in another mode
+      claim_ = legacy_claim(claim_);
+      return Lease{};
+    }
+    const auto* lease = attempt ? std::get_if<Lease>(&*attempt) : nullptr;
+    if (lease && lease->joined) claim_ = legacy_claim(claim_);
+    if (lease)
+      KLOCK_CHECK(session->release(deadline, {}));
+    else if (!attempt || std::holds_alternative<Interrupted>(*attempt))
+      session->withdraw(BootClock::now() + k_one_attempt);
+    return attempt;
+  }
+
+  LockStore& store_;
+  Claim& claim_;
+  Backoff pauses_{Milliseconds(50), Milliseconds(1000)};
+};
+
+}  // namespace
+
+LockName legacy_lock(const LockName& lock) {
+  return lock.legacy_key.empty() ? lock : LockName{lock.typed, lock.legacy_key};
+}
+
+Result<std::vector<LockState>> inspect_spellings(LockStore& store, const LockName& lock, Instant deadline,
+                                                 Interrupt interrupt) {
+  KLOCK_TRY(state, lock.file.empty() ? store.inspect(lock, deadline, interrupt)
+                                     : inspect_file(store, lock, deadline, interrupt));
+  std::vector<LockState> states;
+  states.push_back(std::move(state));
+  if (lock.legacy_key.empty()) return states;
+  auto old = store.inspect(legacy_lock(lock), deadline, interrupt);
+  if (!old && old.error().kind != ErrorKind::refused) return tl::unexpected(std::move(old).error());
+  if (!old || old->occupancy == Occupancy::free) return states;
+  if (states.front().occupancy == Occupancy::free) states.clear();
+  states.push_back(*std::move(old));
+  return states;
+}
+
+bool has_legacy_marker_key(const LockName& lock, const Once& once) {
+  return !lock.legacy_key.empty() || once.typed != once.key;
+}
+
+Result<std::optional<Marker>> legacy_marker(LockStore& store, const LockName& lock, const Once& once,
+                                            Instant deadline) {
+  if (!has_legacy_marker_key(lock, once)) return std::nullopt;
+  auto marker = store.marker(legacy_lock(lock), once.typed, deadline);
+  if (!marker && marker.error().kind == ErrorKind::refused) return std::nullopt;
+  return marker;
+}
+
+Result<std::optional<AcquireResult>> await_legacy_lock(LockStore& store, Claim& claim,
+                                                       const WaitPolicy& policy, Interrupt interrupt,
+                                                       const WaitObserver& observer) {
+  if (!has_legacy_key(claim)) return std::nullopt;
+  LegacyLockWatch watch(store, claim);
+  KLOCK_TRY(end, acquire(watch, policy, interrupt, observer));
+  if (!std::holds_alternative<Lease>(end)) return end;
+  return std::nullopt;
+}
+
+Result<bool> is_legacy_lock_in_the_way(LockStore& store, const Claim& claim, Instant deadline,
+                                       Interrupt interrupt) {
+  if (!has_legacy_key(claim)) return false;
+  Claim copy = claim;  // the watch may change it
+  KLOCK_TRY(seen, LegacyLockWatch(store, copy).attempt(false, deadline, interrupt));
+  return !std::holds_alternative<Lease>(seen);
+}
+
+}  // namespace klock

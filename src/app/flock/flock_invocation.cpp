@@ -1,0 +1,322 @@
+// SPDX-License-Identifier: MIT
+#include "app/flock/flock_invocation.hpp"
+
+#include "app/flock/flock_keeper.hpp"
+#include "app/lookup/flock_state.hpp"
+#include "app/run/plan.hpp"
+#include "app/waiting.hpp"
+#include "flock/file_name.hpp"
+#include "flock/own_lock.hpp"
+#include "holder/hold_environment.hpp"
+#include "holder/hold_label.hpp"
+#include "output/stdout.hpp"
+#include "proc/process_kind.hpp"
+#include "proc/procfs.hpp"
+#include "util/exit_status.hpp"
+#include "util/text/number.hpp"
+
+#include <fcntl.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstdio>
+#include <thread>
+
+namespace klock {
+namespace {
+
+// A LockProbe holds a free file for less than this.
+constexpr Duration k_probe_time = std::chrono::microseconds(300);
+// How long a file is left free for a keeper that cannot see who has locked it.
+constexpr Duration k_longest_step_back = std::chrono::seconds(2);
+
+// Among the variables that a keeper shows: the process that has had the file locked.
+constexpr char k_taker_variable[] = "KLOCK_TAKER";
+
+bool is_our_caller(pid_t pid) {
+  return std::ranges::any_of(ancestor_processes(), [pid](const ProcessFacts& one) { return one.pid == pid; });
+}
+
+// Whether a klock beside us has locked this very descriptor, and has no keeper for it yet.
+bool is_being_taken(const FileLock& lock) {
+  const auto locker = is_our_proc() ? facts_of(lock.locker) : std::nullopt;
+  if (!locker || locker->state == 'Z' || !is_klock(*locker)) return false;
+  return !is_our_caller(lock.locker);
+}
+
+}  // namespace
+
+FlockInvocation::FlockInvocation(const FlockRequest& request, const Context& context, FlockFile& file,
+                                 int stop_signal)
+    : request_(request),
+      context_(context),
+      file_(file),
+      stop_signal_(stop_signal),
+      limit_(request.wait ? begun_ + *request.wait : k_never) {}
+
+FlockInvocation::~FlockInvocation() {
+  if (give_back_) file_.unlock();
+}
+
+// Only the store knows since when the file is locked.
+bool FlockInvocation::has_overdue_holder() {
+  if (context_.settings.overdue.value == Duration::zero()) return false;
+  LockState state;
+  if (const auto path = file_.path(); path && !path->empty()) {
+    const std::string name = flock_name(*path);
+    const LockName lock{name, context_.settings.prefix.value + name};
+    state = context_.store->inspect(lock, store_deadline(context_.settings), {}).value_or(LockState{});
+  }
+  return overdue_.check(context_, state, request_.mode);
+}
+
+Result<std::optional<int>> FlockInvocation::await_busy_file() {
+  std::vector<FileLock> own;
+  if (limit_ == k_never) {
+    const FileLock wanted{.file = file_identity(file_.proc_path()), .device = device_of(file_.proc_path())};
+    own = locks_of_callers();
+    std::erase_if(own,
+                  [&](auto& lock) { return !lock.is_on_file_of(wanted) || (lock.shared && is_shared()); });
+  } else {
+    std::this_thread::sleep_for(k_probe_time);
+  }
+  for (Backoff looks(std::chrono::milliseconds(5), std::chrono::seconds(1));;) {
+    const bool is_over = BootClock::now() >= limit_;
+    KLOCK_TRY(is_free, file_.lock(is_shared(), {}));
+    if (is_free) return std::nullopt;
+    if (has_overdue_holder()) return overdue_.report(context_, request_);
+    if (is_over) return report_busy_file();
+    if (std::any_of(own.begin(), own.end(), outlasts_us)) {
+      context_.say.tell(about(request_.name, "busy: this shell or its caller holds it already", {},
+                              "lock the file only once"));
+      return request_.busy_status != k_exit_ok ? request_.busy_status : k_exit_no;
+    }
+    const Instant look = own.empty() ? k_never : BootClock::now() + looks.next();
+    KLOCK_TRY(locked, file_.lock(is_shared(), std::min({limit_, overdue_.next_check(), look})));
+    if (locked) return std::nullopt;
+  }
+}
+
+Result<std::optional<int>> FlockInvocation::await_file() {
+  const auto before = file_.is_inherited() ? lock_of_descriptor(0, fd()) : std::nullopt;
+  const auto locked = file_.lock(is_shared(), begun_);
+  // A change of mode ends the old lock, even if the new one is not granted.
+  if (before && before->shared != is_shared()) await_keeper_of(*before);
+  KLOCK_CHECK(locked);
+  if (!*locked) {
+    KLOCK_TRY(busy, await_busy_file());
+    if (busy) return busy;
+  }
+  lock_ = lock_of_descriptor(0, fd());
+  return std::nullopt;
+}
+
+// Also waits for a klock beside us that has locked the same descriptor.
+Result<std::optional<int>> FlockInvocation::await_descriptor() {
+  for (Backoff looks(std::chrono::milliseconds(1), std::chrono::milliseconds(100));;) {
+    KLOCK_TRY(busy, await_file());
+    if (busy) return busy;
+    give_back_ = !lock_ || lock_->locker == pid_in_proc();
+    if (give_back_) break;
+    // Look again: a klock that has just failed has unlocked the descriptor.
+    if (!is_being_taken(*lock_) && lock_ == lock_of_descriptor(0, fd())) break;
+    if (BootClock::now() >= std::max(limit_, begun_ + context_.settings.store_timeout.value))
+      return report_busy_file();
+    sleep_until(BootClock::now() + looks.next(), {});
+  }
+  return std::nullopt;
+}
+
+// A keeper that cannot see us would take our lock for the one that it watches, and we would wait for each
+// other.
+Result<std::optional<int>> FlockInvocation::settle(const Keepers& keepers) {
+  if (keepers.settle(is_shared()) || !give_back_) return std::nullopt;
+  file_.unlock();
+  give_back_ = false;
+  const Instant limit = BootClock::now() + k_longest_step_back;
+  for (Backoff looks(std::chrono::milliseconds(1), std::chrono::milliseconds(100));
+       !keepers.settle(is_shared()) && BootClock::now() < limit;)
+    sleep_until(BootClock::now() + looks.next(), {});
+  return await_descriptor();
+}
+
+// flock(2) has let us in although a caller of ours has a lock of this name: both are readers, or the caller's
+// file was removed. So the store must let us in too, as it does a run within a run.
+void FlockInvocation::adopt_holds_of_callers(const Keepers& keepers) const {
+  if (keepers.is_empty() || !lock_) return;
+  const auto adopt = [](pid_t keeper) { adopt_tokens(parse_tokens(shown_values(keeper, "KLOCK_HELD"))); };
+  for (const FileLock& lock : is_shared() ? locks_of_callers() : std::vector<FileLock>())
+    if (lock.is_on_file_of(*lock_) && lock != *lock_)
+      if (const auto keeper = keepers.ask_about(lock, place())) adopt(*keeper);
+  for (const pid_t keeper : keepers.of_removed_files(*lock_)) {
+    // Elsewhere the same path may be another file that was never removed, and a pid is another process.
+    if (!shares_namespace(keeper, "mnt") || !shares_namespace(keeper, "pid")) continue;
+    if (is_our_caller(leading_number<pid_t>(shown_values(keeper, k_taker_variable)))) adopt(keeper);
+  }
+}
+
+Result<std::optional<int>> FlockInvocation::lock_file() {
+  KLOCK_TRY(busy, await_descriptor());
+  if (busy) return busy;
+  if (request_.close) file_.hide_from_command();
+  if (!lock_ && file_.is_inherited()) {
+    if (!context_.store->has_leases()) return std::nullopt;
+    return failure(ErrorKind::system, "/proc does not show the file's lock, so its end would go unnoticed",
+                   "use klock flock FILE COMMAND");
+  }
+  KLOCK_TRY(path, file_.path());
+  if (path.empty()) return std::nullopt;
+  std::string name = flock_name(path);
+  const Keepers keepers(name);
+  if (!give_back_ && keepers.ask_about(*lock_, place())) return std::nullopt;
+  KLOCK_TRY(lost, settle(keepers));
+  if (lost) return lost;
+  if (request_.close) file_.hide_from_command();  // it may have been opened anew
+  adopt_holds_of_callers(keepers);
+  name_ = std::move(name);
+  path_ = std::move(path);
+  return std::nullopt;
+}
+
+int FlockInvocation::report_busy_file() const {
+  if (request_.verbose || context_.say.verbose()) on_busy({.holder = holder_of_file(file_.proc_path())});
+  return request_.busy_status;
+}
+
+RunRequest FlockInvocation::store_request() const {
+  RunRequest request = static_cast<const RunRequest&>(request_);
+  request.name = name_;
+  return request;
+}
+
+void FlockInvocation::fit(WaitPolicy& policy) const {
+  policy.wait = BootClock::now() < limit_ && context_.store->has_leases();
+  policy.limit = limit_;
+  if (!policy.wait || limit_ != k_never) policy.is_own = nullptr;
+  // There the file's lock excludes, and we have it.
+  if (!context_.store->has_leases()) policy.is_overdue = nullptr;
+}
+
+void FlockInvocation::on_busy(const Busy& busy) const {
+  if (!request_.verbose && !context_.say.verbose()) return;
+  std::string what = limit_ == begun_ ? "failed to get lock" : "timeout while waiting to get lock";
+  // Scripts may look for this line of flock(1).
+  if (request_.verbose) std::fputs(("flock: " + what + "\n").c_str(), stderr);
+  if (request_.verbose && !busy.holder) return;
+  if (busy.holder) what += ": held by " + describe_holder(*busy.holder);
+  context_.say.tell(about(request_.name, what, context_.store->describe(), {}));
+}
+
+void FlockInvocation::on_acquired() {
+  give_back_ = false;
+  if (!request_.verbose) return;
+  const std::chrono::duration<double> time = BootClock::now() - begun_;
+  std::string text = "flock: getting lock took " + std::to_string(time.count()) + " seconds\n";
+  if (const auto argv = command_of(request_); !argv.empty()) text += "flock: executing " + argv[0] + "\n";
+  static_cast<void>(write_stdout(text));
+}
+
+Error FlockInvocation::become_keeper_of(const Context& context, HeldLock& hold, const Token& token,
+                                        pid_t shell, const Fd& ready) {
+  LockWatch watch(file_.proc_path(), {shell, fd(), lock_.value_or(FileLock{})});
+  KeeperSocket socket(name_, watch.lock(), place(), token.id());
+  if (shell != 0 && context.store->has_leases() && kill(shell, 0) != 0 && errno == EPERM)
+    context.say.tell(about(
+        request_.name,
+        "klock cannot stop pid " + std::to_string(shell) + " if the lease is lost: it runs as another user",
+        context.store->describe(), "run klock as that user"));
+  const bool is_unknown = shell == 0 && file_.is_inherited();
+  LockedFile work({watch, socket, file_.proc_path(), path_, is_unknown ? std::nullopt : std::optional(shell),
+                   stop_signal_, kill_after_within_lease(context.settings)});
+  // For adopt_holds_of_callers().
+  const Fd shown = show_variables(
+      {"KLOCK_HELD=" + held_tokens({token}), k_taker_variable + ("=" + std::to_string(shell))});
+  file_.close();
+  if (file_.is_inherited()) fcntl(fd(), F_SETFD, 0);  // so that it is closed with the caller's others
+  give_back_ = true;                                  // should we get past the next line
+  return keep_hold({context, hold.name, *hold.session, hold.lease, token.id()}, work, ready);
+}
+
+bool FlockInvocation::is_left_to_others() {
+  if (file_.is_inherited()) return lock_.has_value();
+  if (request_.close) return false;
+  // Orphans of the command become our children. Where that was denied, a keeper has to find them.
+  int is_subreaper = 0;
+  prctl(PR_GET_CHILD_SUBREAPER, &is_subreaper);
+  siginfo_t child{};
+  if (is_subreaper == 0 || waitid(P_ALL, 0, &child, WEXITED | WNOHANG | WNOWAIT) == 0) return true;
+  // The command may also have sent the descriptor over a socket, as ssh and tmux do with theirs.
+  return context_.store->has_leases() && file_.reopen_and_check_for_copies(is_shared());
+}
+
+bool FlockInvocation::start_keeper(const Context& context, HeldLock& hold, const Token& token) {
+  hold.thread->join();
+  hold.session->prepare_fork();
+  auto keeper = KeeperFork::make();
+  if (keeper && keeper->pid == 0) {
+    become_keeper_of(context, hold, token, caller_, keeper->line);
+    _exit(k_exit_system);
+  }
+  return keeper && !keeper->await();
+}
+
+bool FlockInvocation::hand_over_in_guard(const Context& context, const Claim& claim) {
+  if (!context.store->has_leases() || !file_.is_inherited() || lock_of_descriptor(0, fd()) != lock_)
+    return false;
+  Claim kept = claim;
+  kept.reclaim = false;  // that takes the fence, which only the main process knew
+  HeldLock hold{claim.lock.name, context.store->session(kept), {}};
+  const auto renewal = hold.session->renew(store_deadline(context.settings), {});
+  const auto* renewed = renewal ? std::get_if<Renewed>(&*renewal) : nullptr;
+  if (renewed != nullptr) {
+    hold.lease = {.acquired_at = BootClock::now(), .deadline = renewed->deadline};
+    hold.session->set_result(RunResult::failed);
+    if (start_keeper(context, hold, claim.token)) return true;
+  }
+  file_.unlock();
+  return false;
+}
+
+bool FlockInvocation::hand_over(const Context& context, HeldLock& hold, const Token& token,
+                                const JobOutcome& end) {
+  const bool has_lock = lock_of_descriptor(0, fd()) == lock_;
+  if (!is_left_to_others()) return false;
+  const auto warn = [&](const char* why) {
+    context.say.tell(about(request_.name, why, context.store->describe(),
+                           "other hosts can take the lock while the file is still locked here"));
+    return false;
+  };
+  if (!lock_) {
+    file_.close();
+    const bool is_locked = context.store->has_leases() && LockProbe(path_).is_locked(true) != false;
+    return is_locked && warn("the command has left a process behind, and a keeper needs /proc");
+  }
+  if (end.stopped != StopCause::none || end.stop_request) {
+    stop_left_behind(hold.lease.deadline);
+    give_back_ = file_.is_inherited();
+    // A process whose descriptors are hidden may still have the file. A keeper finds that out.
+    const std::vector<ProcessFacts> left = all_children(getpid());
+    const auto is_hidden = [](auto& child) {
+      return !has_ended(child) && (child.state == 0 || child.is_hidden());
+    };
+    if (give_back_ || std::none_of(left.begin(), left.end(), is_hidden)) return false;
+  }
+  if (hold.lost || !has_lock) return false;
+  if (!start_keeper(context, hold, token)) return warn("cannot start the keeper");
+  // If those processes do not have the file after all, the store is free before we end.
+  file_.close();
+  if (!file_.is_inherited()) await_keeper_of(*lock_);
+  return true;
+}
+
+void FlockInvocation::stop_left_behind(Instant deadline) const {
+  // The caller's own descriptor is no reason to stop the caller: the exit status tells it.
+  if (!lock_ || file_.is_inherited()) return;
+  ProcessStop stop(stop_plan_for_file(*lock_, stop_signal_, context_.settings.kill_after.value));
+  for (Instant next = stop.tend(deadline); stop.any_alive() && !stop.is_stuck(); next = stop.tend(deadline))
+    sleep_until(next, {});
+}
+
+}  // namespace klock

@@ -1,0 +1,101 @@
+// SPDX-License-Identifier: MIT
+#include "app/keeper/caller_stderr.hpp"
+
+#include "proc/procfs.hpp"
+#include "util/files/descriptors.hpp"
+#include "util/interrupt.hpp"
+#include "util/small_file.hpp"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <cstdlib>
+#include <future>
+#include <system_error>
+#include <thread>
+
+namespace klock {
+namespace {
+
+// The lines of fdinfo that identify a file. Before Linux 5.14 that is only its mount.
+std::string file_of(const std::string& info) {
+  std::string lines;
+  for (const char* name : {"\nino:", "\nmnt_id:"})
+    if (const auto at = info.find(name); at != std::string::npos)
+      lines += info.substr(at, info.find('\n', at + 1) - at);
+  return lines;
+}
+
+bool is_stderr_of(pid_t pid, const Fd& file) {
+  struct stat its {};
+  struct stat ours {};
+  return stat(in_proc(pid, "fd/2").c_str(), &its) == 0 && fstat(file.get(), &ours) == 0 &&
+         its.st_ino == ours.st_ino && its.st_dev == ours.st_dev;
+}
+
+// With our own rights, which may be root's. So the process must have that very file open for writing: mode
+// and file are read together, as the process may change its descriptor at any time.
+Fd open_stderr_anew(pid_t pid) {
+  const Fd place(::open(in_proc(pid, "fd/2").c_str(), O_PATH | O_CLOEXEC));
+  const std::string info = place ? read_small_file(in_proc(pid, "fdinfo/2"), 256) : "";
+  const auto flags = info.find("flags:");
+  if (flags == std::string::npos || (std::strtoul(&info[flags + 6], nullptr, 8) & O_ACCMODE) == O_RDONLY)
+    return {};
+  const std::string number = std::to_string(place.get());
+  if (file_of(info) != file_of(read_small_file("/proc/self/fdinfo/" + number, 256))) return {};
+  return Fd(
+      ::open(("/proc/self/fd/" + number).c_str(), O_WRONLY | O_APPEND | O_NONBLOCK | O_NOCTTY | O_CLOEXEC));
+}
+
+// A line written there does not block, unless the file system hangs.
+std::shared_ptr<const Fd> open_stderr(const std::vector<pid_t>& processes,
+                                      std::shared_ptr<const Fd> inherited) {
+  for (const pid_t pid : processes) {
+    if (inherited && is_stderr_of(pid, *inherited))
+      return wait_ready(inherited->get(), POLLOUT, BootClock::now(), {}) == Ready::descriptor ? inherited
+                                                                                              : nullptr;
+    if (Fd file = open_stderr_anew(pid)) return std::make_shared<const Fd>(std::move(file));
+  }
+  return nullptr;
+}
+
+}  // namespace
+
+CallerStderr::CallerStderr() {
+  struct stat info {};
+  const int flags = fcntl(STDERR_FILENO, F_GETFL);
+  if (fstat(STDERR_FILENO, &info) != 0 || (flags & O_ACCMODE) == O_RDONLY) return;
+  if (S_ISREG(info.st_mode)) fcntl(STDERR_FILENO, F_SETFL, flags | O_APPEND);
+  if (S_ISSOCK(info.st_mode) || (S_ISREG(info.st_mode) && access("/proc/self/fd/2", W_OK) != 0))
+    inherited_ = std::make_shared<const Fd>(fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1));
+}
+
+void CallerStderr::write(std::vector<pid_t> processes, std::function<void()> write, bool keep, int harmless,
+                         Instant deadline) {
+  const auto task = std::make_shared<std::packaged_task<Shared()>>(
+      [processes = std::move(processes), write = std::move(write), inherited = inherited_, kept = kept_,
+       harmless] {
+        Shared file = open_stderr(processes, inherited);
+        if (!file) file = kept;
+        if (!file || dup2(file->get(), STDERR_FILENO) < 0) return file;
+        write();
+        release_standard(harmless);
+        return file;
+      });
+  std::future<Shared> written = task->get_future();
+  try {
+    std::thread([task] { (*task)(); }).detach();
+  } catch (const std::system_error&) {
+    (*task)();  // the local store works without threads
+  }
+  if (written.wait_for(deadline - BootClock::now()) != std::future_status::ready) return;
+  if (Shared file = written.get(); keep) kept_ = std::move(file);
+}
+
+void CallerStderr::forget_unless_used_by(pid_t process) {
+  if (inherited_ && !is_stderr_of(process, *inherited_)) inherited_.reset();
+}
+
+}  // namespace klock

@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: MIT
+#include "app/lookup/resolve_name.hpp"
+
+#include "app/lookup/flock_state.hpp"
+#include "output/escape.hpp"
+#include "output/shell_quote.hpp"
+
+#include <algorithm>
+#include <iterator>
+
+namespace klock {
+namespace {
+
+// The locks that were taken with --key, under a name that matches `pattern`.
+Result<std::vector<LockState>> under_other_keys(const Context& context, const LockName& lock,
+                                                const std::string& pattern, Instant deadline,
+                                                Interrupt interrupt) {
+  auto states = context.store->list(pattern, deadline, interrupt);
+  if (!states) {
+    const std::string what = "cannot tell whether it is held under another key: " + states.error().what;
+    if (states.error().kind != ErrorKind::refused)
+      return failure(states.error().kind, what,
+                     "to look at its usual key only, add --key " + shell_word(lock.key));
+    tell_nothing_found(context, lock.as_typed(), what);
+    return std::vector<LockState>();
+  }
+  std::erase_if(*states, [&](const LockState& state) {
+    return plain_name(context.settings.prefix.value, state.lock.key).has_value() ||
+           state.lock.key == lock.key;
+  });
+  return states;
+}
+
+}  // namespace
+
+Result<std::optional<LockState>> held_file_of(const Context& context, const LockName& lock, Instant deadline,
+                                              Interrupt interrupt) {
+  const auto file = file_lock_for(context.settings.prefix.value, lock.as_typed());
+  if (!file || file->key == lock.key) return std::nullopt;
+  auto state = inspect_file(*context.store, *file, deadline, interrupt);
+  // This user's rights may be limited to some keys.
+  if (state ? state->occupancy == Occupancy::free : state.error().kind == ErrorKind::refused)
+    return std::nullopt;
+  return state;
+}
+
+Result<std::vector<LockState>> locks_listed_as(const Context& context, const LockName& lock, Instant deadline,
+                                               Interrupt interrupt) {
+  KLOCK_TRY(file, held_file_of(context, lock, deadline, interrupt));
+  if (file) return std::vector{*std::move(file)};
+  std::string pattern;
+  for (const char letter : lock.name) {
+    if (std::string_view("*?[\\").find(letter) != std::string_view::npos) pattern += '\\';
+    pattern += letter;
+  }
+  return under_other_keys(context, lock, pattern, deadline, interrupt);
+}
+
+Result<std::vector<LockState>> locks_listed_as(const Context& context, const LockName& lock, Instant deadline,
+                                               std::optional<std::vector<LockState>>& all) {
+  KLOCK_TRY(file, held_file_of(context, lock, deadline, {}));
+  if (file) return std::vector{*std::move(file)};
+  if (!all) {
+    KLOCK_TRY(listed, under_other_keys(context, lock, {}, deadline, {}));
+    all = std::move(listed);
+  }
+  std::vector<LockState> states;
+  std::copy_if(all->begin(), all->end(), std::back_inserter(states),
+               [&](const LockState& state) { return state.lock.name == lock.name; });
+  return states;
+}
+
+Result<LockName> only_one_of(const std::vector<LockState>& namesakes) {
+  if (namesakes.size() == 1) return namesakes.front().lock;
+  return failure(ErrorKind::usage, "several locks have this name",
+                 "choose one, such as --key " + escape_text(namesakes.front().lock.key) +
+                     "; 'klock list --json' has all keys");
+}
+
+}  // namespace klock

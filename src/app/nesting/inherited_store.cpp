@@ -1,0 +1,154 @@
+// SPDX-License-Identifier: MIT
+#include "app/nesting/inherited_store.hpp"
+
+#include "app/context.hpp"
+#include "app/nesting/hold_places.hpp"
+#include "app/nesting/tokens.hpp"
+#include "store/open.hpp"
+
+#include <algorithm>
+
+namespace klock {
+namespace {
+
+// A hold that a request may mean, and the options that lead to it.
+struct InheritedHold {
+  KnownToken known;
+  RawValues flags;
+  std::optional<std::string> key;
+};
+
+// A command has one store, so the hold must have all of its names; and only the first can have a key.
+bool has_names(const HoldPlace& place, const std::vector<std::string>& names) {
+  return !names.empty() && std::all_of(names.begin(), names.end(), [&](const std::string& name) {
+    const auto found = std::find(place.names.begin(), place.names.end(), normal_word(name));
+    return found != place.names.end() &&
+           !(place.key && found == place.names.begin() && name != names.front());
+  });
+}
+
+// In the order of `tokens`. `heed_variables`: `KLOCK_URL=other klock run NAME` asks for another lock.
+std::vector<InheritedHold> holds_named(const std::vector<std::string>& names,
+                                       const std::vector<KnownToken>& tokens, const RawValues& flags,
+                                       const std::optional<std::string>& key, bool heed_variables) {
+  std::vector<InheritedHold> holds;
+  const std::vector<HoldPlace> places = known_places();
+  for (const KnownToken& known : tokens)
+    for (const HoldPlace& place : places) {
+      if (place.id != known.token.id() || !has_names(place, names)) continue;
+      const auto its_key = normal_word(names.front()) == place.names.front() ? place.key : std::nullopt;
+      if (key && key != its_key) continue;
+      const Origin choice =
+          heed_variables && has_other_variables(place.store) ? Origin::environment : Origin::flag;
+      if (auto there = flags_for(place.store, flags, choice))
+        holds.push_back({known, *std::move(there), its_key});
+    }
+  // If all are where the request leads anyway, no store has to be asked.
+  const auto is_elsewhere = [&](const InheritedHold& hold) {
+    return hold.flags.size() != flags.size() || hold.key != key;
+  };
+  if (std::none_of(holds.begin(), holds.end(), is_elsewhere)) holds.clear();
+  return holds;
+}
+
+Result<bool> still_stands(const InheritedHold& hold, const std::string& name) {
+  if (hold.known.fallback == Fallback::unlocked) return true;
+  KLOCK_TRY(settings, load_settings(hold.flags));
+  KLOCK_TRY(lock, make_lock_name(settings.prefix.value, name, hold.key));
+  const auto store =
+      open_store(hold.known.fallback == Fallback::local ? LocalUrl{} : settings.url, settings.prefix.value);
+  return is_held_with(*store, lock, hold.known.token, store_deadline(settings), {});
+}
+
+// The variables of a shell outlive its holds. If in doubt, assume that the hold still exists: another store
+// would call the lock free.
+const InheritedHold* first_still_held(const std::vector<InheritedHold>& holds, const std::string& name) {
+  for (const InheritedHold& hold : holds)
+    if (still_stands(hold, name).value_or(true)) return &hold;
+  return nullptr;
+}
+
+void inherit_for_names(const std::vector<std::string>& names, RawValues& flags,
+                       std::optional<std::string>& key) {
+  std::vector<KnownToken> tokens = known_tokens();
+  std::erase_if(tokens, [](const KnownToken& known) { return known.fallback != Fallback::none; });
+  std::reverse(tokens.begin(), tokens.end());
+  const std::vector<InheritedHold> holds = holds_named(names, tokens, flags, key, true);
+  if (const InheritedHold* const hold = holds.empty() ? nullptr : first_still_held(holds, names.front())) {
+    flags = hold->flags;
+    key = hold->key;
+  }
+}
+
+// For run and acquire. They may mean another lock of the same name, and must not run beside its holder. So
+// our hold is not used if an option says where the lock is, or if ours is local and the configured store is
+// not.
+void inherit_for_acquisition(const std::vector<std::string>& names, LockRequest& request) {
+  if (known_tokens().empty()) return;
+  RawValues flags = request.flags;
+  std::optional<std::string> key = request.key;
+  inherit_for_names(names, flags, key);
+  const auto is_inherited = [&](const char* option) {
+    return flags.contains(option) && !request.flags.contains(option);
+  };
+  if (request.flags.contains("url") && (is_inherited("prefix") || key != request.key)) return;
+  if (is_inherited("url") && flags["url"].value.starts_with("local:"))
+    if (const auto usual = load_settings(request.flags);
+        usual && !std::holds_alternative<LocalUrl>(usual->url))
+      return;
+  request.flags = std::move(flags);
+  request.key = std::move(key);
+}
+
+}  // namespace
+
+void inherit_store(HoldingRequest& request) {
+  if (known_tokens().empty()) return;
+  const auto tokens = find_tokens(request.token, request.token_file);
+  if (!tokens) return;
+  const std::vector<InheritedHold> holds =
+      holds_named({request.name}, *tokens, request.flags, request.key, false);
+  if (holds.empty()) return;
+  const InheritedHold* hold = tokens->size() > 1 ? first_still_held(holds, request.name) : nullptr;
+  // The newest hold is meant even if it has ended: only its store can tell why.
+  if (hold == nullptr && holds.front().known.token.value == tokens->front().token.value)
+    hold = &holds.front();
+  if (hold == nullptr) return;
+  request.flags = hold->flags;
+  request.key = hold->key;
+}
+
+void inherit_store(RunRequest& request) {
+  std::vector<std::string> names = request.also;
+  names.insert(names.begin(), request.name);
+  inherit_for_acquisition(names, request);
+}
+
+void inherit_store(StatusRequest& request) {
+  StatusRequest there = request;
+  inherit_for_names(there.names, there.flags, there.key);
+  if (!there.key || there.names.size() == 1) request = std::move(there);
+}
+
+void inherit_store(LogRequest& request) {
+  std::optional<std::string> key;  // the log knows the lock by its name too
+  inherit_for_names({request.pattern}, request.flags, key);
+}
+
+void inherit_store(AcquireRequest& request) {
+  inherit_for_acquisition({request.name}, request);
+}
+
+void inherit_store(WaitRequest& request) {
+  inherit_for_names({request.name}, request.flags, request.key);
+}
+
+void inherit_store(ForceReleaseRequest& request) {
+  inherit_for_names({request.name}, request.flags, request.key);
+}
+
+void inherit_store(OnceRequest& request) {
+  inherit_for_names({request.name}, request.flags, request.key);
+}
+
+}  // namespace klock

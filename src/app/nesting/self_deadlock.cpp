@@ -1,0 +1,171 @@
+// SPDX-License-Identifier: MIT
+#include "app/nesting/self_deadlock.hpp"
+
+#include "app/compat/legacy_keys.hpp"
+#include "app/nesting/tokens.hpp"
+#include "holder/hold_label.hpp"
+#include "proc/process_kind.hpp"
+#include "proc/procfs.hpp"
+#include "util/exit_status.hpp"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <cstdlib>
+
+namespace klock {
+namespace {
+
+// We are in the queue meanwhile, and our turn may come.
+constexpr Duration k_inspection_time = std::chrono::seconds(2);
+
+std::optional<Token> known_token_of(const std::string& id) {
+  for (const Token& token : ancestor_tokens())
+    if (token.id() == id) return token;
+  return std::nullopt;
+}
+
+// sudo, su and env -i take all variables away. A caller that removes only the tokens does not want to join.
+bool dropped_on_purpose() {
+  return std::getenv("KLOCK_FENCE") != nullptr && known_tokens().empty();
+}
+
+// Whether we are part of a daemon that the command of the run `holder` has started, such as a cron that it
+// has restarted. The guard has adopted it, but only with --tree does the run wait for it.
+bool is_left_behind(const std::vector<ProcessFacts>& line, const ProcessFacts& holder) {
+  const auto guard = std::find_if(line.begin() + 1, line.end(), [&](const ProcessFacts& one) {
+    return one.parent == holder.pid && one.name == k_guard_name;
+  });
+  if (guard == line.end()) return false;
+  const pid_t ours = (guard - 1)->pid;
+  const std::vector<pid_t> children = ProcessTree().children_of(guard->pid);  // the command comes first
+  const std::vector<std::string> words = holder.words();
+  return getsid(ours) != getsid(guard->pid) && !children.empty() && children.front() != ours &&
+         std::find(words.begin(), words.end(), "--tree") == words.end();
+}
+
+// A hold that was released is still shown as its holder's while a run that has joined it goes on.
+bool was_released(const Context& context, const LockName& lock, const Holder& holder, Interrupt interrupt) {
+  const auto token = known_token_of(holder.id);
+  if (!token) return false;
+  const auto held = is_held_with(*context.store, lock, *token, store_deadline(context.settings), interrupt);
+  return held && !*held;
+}
+
+// Whether the turn of `claim` cannot come while `own` of the holders stay.
+bool waits_for_ever(const Claim& claim, const LockState& state, std::size_t own, std::size_t ahead) {
+  if (own == 0) return false;
+  if (claim.mode == Mode::exclusive || state.mode == Mode::exclusive) return true;
+  for (std::size_t i = 0; i < std::min(ahead, state.waiters.size()); ++i)
+    if (state.waiters[i].mode == Mode::exclusive) return true;
+  return claim.mode == Mode::slots && own >= claim.slots;
+}
+
+}  // namespace
+
+const std::vector<ProcessFacts>& SelfDeadlockCheck::line() {
+  if (line_.empty()) {
+    line_ = ancestor_processes();
+    line_.insert(line_.begin(), facts_of(getpid()).value_or(ProcessFacts{}));
+  }
+  return line_;
+}
+
+bool SelfDeadlockCheck::is_in_the_way(const Context& context, const Claim& claim, const Busy& busy) {
+  if (!busy.holder || busy.holder->foreign) return false;
+  LockState state;
+  state.lock = claim.lock;
+  state.holders = {*busy.holder};
+  if (busy.holder->shares) {
+    state.mode = Mode::shared;
+    if (std::exchange(inspected_, claim.lock.key) != claim.lock.key)
+      if (auto all =
+              inspect_spellings(*context.store, claim.lock, BootClock::now() + k_inspection_time, interrupt_))
+        state = std::move(all->back());
+  }
+  if (can_join(context, state))
+    finding_ = Finding::joinable;
+  else if (waits_for_ever(claim, state, count_own(context, state), busy.ahead))
+    finding_ = Finding::in_the_way;
+  return finding_ != Finding::nothing;
+}
+
+bool SelfDeadlockCheck::is_in_the_way(const Context& context, const LockState& state) {
+  if (count_own(context, state) > 0) finding_ = Finding::in_the_way;
+  return finding_ != Finding::nothing;
+}
+
+bool SelfDeadlockCheck::can_join(const Context& context, const LockState& state) {
+  if (purpose_ != Purpose::run) return false;
+  if (dropped_on_purpose() && context.settings.wait.value == Duration::zero()) return false;
+  if (!lost_) {
+    lost_ = parse_tokens(values_among_ancestors("KLOCK_HELD"));
+    for (const Token& known : ancestor_tokens())
+      std::erase_if(*lost_, [&](const KnownToken& one) { return one.token.value == known.value; });
+  }
+  return std::any_of(state.holders.begin(), state.holders.end(), [&](const Holder& holder) {
+    const auto fits = [&](const KnownToken& one) { return one.token.id() == holder.id; };
+    return std::any_of(lost_->begin(), lost_->end(), fits) &&
+           !is_contender(context, facts_of(holder.who.pid).value_or(ProcessFacts{}), false);
+  });
+}
+
+std::size_t SelfDeadlockCheck::count_own(const Context& context, const LockState& state) {
+  std::size_t own = 0;
+  for (const Holder& holder : state.holders) {
+    if (holder.id == passed_ && !passed_.empty()) continue;
+    const auto ancestor = holding_ancestor(holder, line());
+    if (!ancestor || is_contender(context, ancestor->process, ancestor->is_shell) ||
+        was_released(context, state.lock, holder, interrupt_)) {
+      passed_ = holder.id;
+      continue;
+    }
+    holder_ = holder;
+    ancestor_ = *ancestor;
+    ++own;
+  }
+  return own;
+}
+
+// Whether we were sent to the background in order to go on after the hold.
+bool SelfDeadlockCheck::is_contender(const Context& context, const ProcessFacts& holder, bool of_a_shell) {
+  // What a file says about --tree holds for that run too.
+  const bool tree = context.settings.tree.value && context.settings.tree.from_file();
+  if (!tree && is_left_behind(line(), holder)) return true;
+  if (!of_a_shell && purpose_ != Purpose::wait && !dropped_on_purpose()) return false;
+  if (is_interactive_shell(holder)) return false;  // with job control the signals tell nothing
+  return looks_like_background(line().front()) && !looks_like_background(holder);
+}
+
+bool SelfDeadlockCheck::adopt(std::vector<Claim>& claims) {
+  if (finding_ != Finding::joinable || !lost_) return false;
+  adopt_tokens(std::exchange(*lost_, {}));
+  for (Claim& claim : claims) claim.ancestors = ancestor_tokens();
+  finding_ = Finding::nothing;
+  inspected_.clear();
+  return true;
+}
+
+std::string SelfDeadlockCheck::remedy(const std::string& name) const {
+  if (purpose_ == Purpose::flock) return "lock the file only once";
+  const std::string end_keeper =
+      "kill " + std::to_string(ancestor_.keeper) + " ends that hold (that is its keeper)";
+  if (purpose_ == Purpose::run)
+    return "to run under that hold, pass KLOCK_HELD on, as with sudo --preserve-env=KLOCK_HELD" +
+           (ancestor_.keeper != 0 ? "; " + end_keeper : "");
+  if (!ancestor_.is_shell && purpose_ == Purpose::wait) return "it stays held until this command has ended";
+  if (known_token_of(holder_.id)) return "klock release " + name + " releases it";
+  if (ancestor_.keeper != 0) return "its token is not in KLOCK_HELD, but " + end_keeper;
+  return "klock run can join that hold if it gets KLOCK_HELD, as with sudo --preserve-env=KLOCK_HELD";
+}
+
+std::optional<int> SelfDeadlockCheck::report(const Context& context, const std::string& name, bool waits,
+                                             int busy_status) const {
+  if (finding_ != Finding::in_the_way || (!waits && busy_status == k_exit_ok)) return std::nullopt;
+  context.say.tell(about(
+      name, "busy, held by " + describe_process(holder_.who) + ": this shell or its caller holds it already",
+      context.store->describe(), remedy(name)));
+  return busy_status != k_exit_ok ? busy_status : k_exit_busy;
+}
+
+}  // namespace klock

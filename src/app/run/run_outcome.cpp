@@ -1,0 +1,178 @@
+// SPDX-License-Identifier: MIT
+#include "app/run/run_outcome.hpp"
+
+#include "app/lease_advice.hpp"
+#include "app/run/start_hint.hpp"
+#include "config/values/duration.hpp"
+#include "supervise/signals.hpp"
+#include "util/exit_status.hpp"
+
+#include <sys/wait.h>
+
+#include <cerrno>
+#include <cstring>
+
+namespace klock {
+namespace {
+
+std::string outcome_of(ErrorKind kind) {
+  switch (kind) {
+    case ErrorKind::unreachable:
+    case ErrorKind::not_ready:
+    case ErrorKind::unsafe:
+    case ErrorKind::protocol:
+      return "unavailable";
+    case ErrorKind::refused:
+      return "refused";
+    case ErrorKind::forced:
+      return "forced";
+    default:
+      return "error";
+  }
+}
+
+}  // namespace
+
+std::string describe_end(const JobOutcome& end) {
+  if (end.stop_request && end.stop_request->released) return "klock release";
+  if (!end.lost.empty()) return end.lost;
+  if (end.exec_error)
+    return std::string("the command could not be started: ") + std::strerror(*end.exec_error);
+  if (end.stopped == StopCause::max_hold) return "max-hold";
+  if (end.stopped == StopCause::guard_gone) return "the guard process died";
+  const int status = end.wait_status.value_or(0);
+  if (WIFSIGNALED(status)) return "signal " + signal_name(WTERMSIG(status));
+  return "exit " + std::to_string(WEXITSTATUS(status));
+}
+
+RunResult result_of(const JobOutcome& end) {
+  if (!end.wait_status) return RunResult::none;
+  const bool undisturbed =
+      end.stopped == StopCause::none && end.lost.empty() && (!end.stop_request || end.stop_request->released);
+  return end.wait_status == 0 && undisturbed ? RunResult::succeeded : RunResult::failed;
+}
+
+void RunOutcome::settle(const std::string& outcome, int status) {
+  report.outcome = outcome;
+  report.exit_status = status;
+  decided = true;
+}
+
+void RunOutcome::acquired(std::uint64_t fence) {
+  report.acquired = true;
+  report.fence = fence;
+}
+
+void RunOutcome::interrupted(const Interruption& end) {
+  settle("interrupted", end.status);
+  die_of = end.die_of;
+}
+
+void RunOutcome::failed(const Error& error, int status) {
+  settle(outcome_of(error.kind), status);
+  report.reason = error.what;
+}
+
+void RunOutcome::command_ended(int wait_status) {
+  if (WIFEXITED(wait_status)) {
+    report.command_exit = WEXITSTATUS(wait_status);
+    settle("completed", WEXITSTATUS(wait_status));
+    return;
+  }
+  const int signal = WTERMSIG(wait_status);
+  report.command_signal = signal_name(signal);
+  const Interruption end = interruption(signal);
+  settle("completed", end.status);
+  die_of = end.die_of;
+}
+
+// Handles the endings that override the command's own status. `ordered`: somebody's order counts as the end.
+bool RunOutcome::decide_loss(const JobOutcome& end, bool ordered, const Settings& settings,
+                             const std::string& who, const Teller& tell) {
+  const auto settle_as = [&](const char* outcome, int status, const std::string& reason,
+                             const std::string& what, const std::string& hint) {
+    settle(outcome, status);
+    report.reason = reason;
+    if (!reason.empty() && !end.lock.empty() && end.lock != report.name)
+      report.reason = end.lock + ": " + reason;
+    die_of = 0;
+    tell(what, hint);
+    return true;
+  };
+  const bool ran = end.wait_status.has_value();
+  const std::string stopped = who + (end.stop_refused ? " could not be stopped" : " was stopped");
+  const std::string since = end.stop_refused ? ", but has ended by now" : "";
+  const std::string stop_text = !ran                             ? "; " + who + " was not started"
+                                : end.stopped != StopCause::none ? "; " + stopped + since
+                                                                 : "";
+  if (ordered)
+    return settle_as("forced", k_exit_lost, describe_stop_request(*end.stop_request),
+                     describe_release(*end.stop_request) + stop_text, {});
+  if (!end.lost.empty()) {
+    std::string hint = ran ? "somebody else may have run since; check what " + who + " did" : "";
+    if (end.expired) hint += (ran ? "; " : "") + advise_longer_lease(settings);
+    return settle_as("lost", k_exit_lost, end.lost, "the lease was lost: " + end.lost + stop_text, hint);
+  }
+  if (lost_at_release_)
+    return settle_as("lost", k_exit_lost, "not ours at the release",
+                     "the lease was lost: the lock was not ours any more when klock came to release it",
+                     "somebody else may have run meanwhile; check what " + who + " did");
+  if (end.stopped == StopCause::max_hold)
+    return settle_as("max_hold", k_exit_max_hold, {},
+                     stopped + " after " + format_duration(settings.max_hold.value) + " (--max-hold)" + since,
+                     {});
+  if (end.stopped == StopCause::guard_gone)
+    return settle_as("error", k_exit_system, "the guard process died", "the guard process died" + stop_text,
+                     "find out what killed it");
+  return false;
+}
+
+void RunOutcome::not_run(const std::string& why, int status, const std::string& hint, const Teller& tell) {
+  settle("error", status);
+  report.reason = why;
+  tell(why, hint);
+}
+
+void RunOutcome::cannot_run(const std::string& program, int error, const std::string& hint,
+                            const Teller& tell) {
+  not_run("cannot run " + program + ": " + std::strerror(error),
+          error == ENOENT ? k_exit_not_found : k_exit_cannot_execute, hint, tell);
+}
+
+void RunOutcome::decide(const JobOutcome& end, const Settings& settings, const std::string& program,
+                        const Teller& tell) {
+  if (end.exec_error) {
+    std::string hint = failed_exec_hint(program, *end.exec_error);
+    if (free_) hint += std::string(hint.empty() ? "" : "; ") + "the lock is released";
+    return cannot_run(program, *end.exec_error, hint, tell);
+  }
+  if (end.wait_status) command_ended(*end.wait_status);
+  // With "#!/usr/bin/env bash" the exec succeeds, and it is env that fails.
+  if (report.command_exit == k_exit_not_found)
+    if (const std::string hint = line_ending_hint(program); !hint.empty())
+      tell(program + " ended with status 127", hint);
+  // A `klock release` that stopped nothing counts as our own release.
+  const bool ordered = end.stop_request &&
+                       (!end.stop_request->released || !end.lost.empty() || end.stopped != StopCause::none);
+  decide_loss(end, ordered, settings, "the command", tell);
+}
+
+void RunOutcome::decide_check(const JobOutcome& end, Answer answer, const Settings& settings,
+                              const Teller& tell) {
+  const std::string check = "the check of --unless";
+  const std::string hint =
+      free_ ? "the command was not run, the lock is released" : "the command was not run";
+  if (end.exec_error) return cannot_run(check, *end.exec_error, hint, tell);
+  if (decide_loss(end, end.stop_request.has_value(), settings, check, tell)) return;
+  if (end.asked_to_end != 0) return interrupted(interruption(end.asked_to_end));
+  if (answer == Answer::work_is_done) return settle("skipped", settings.skip_exit_code.value);
+  const int status = end.wait_status.value_or(0);
+  if (WIFSIGNALED(status)) {
+    const int signal = WTERMSIG(status);
+    return not_run(check + " died of " + signal_name(signal), k_exit_signal + signal, hint, tell);
+  }
+  const int code = WEXITSTATUS(status);
+  not_run(check + " can't be run, status " + std::to_string(code), code, hint, tell);
+}
+
+}  // namespace klock

@@ -1,0 +1,283 @@
+// SPDX-License-Identifier: MIT
+#include "app/run/supervisor.hpp"
+
+#include "app/lease_advice.hpp"
+#include "app/unstoppable.hpp"
+#include "config/values/duration.hpp"
+#include "output/human_time.hpp"
+#include "supervise/signal_permission.hpp"
+#include "supervise/terminal.hpp"
+#include "util/signal_set.hpp"
+
+#include <poll.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+
+namespace klock {
+namespace {
+
+using std::chrono::milliseconds;
+using std::chrono::seconds;
+
+// Shorter runs need neither a renewal nor a watch for orders.
+constexpr Duration k_settled = seconds(1);
+// How often lock files are checked until then: a removed file would let others in.
+constexpr Duration k_file_look = milliseconds(50);
+// How long a frozen guard can keep us from seeing the command's end.
+constexpr Duration k_resume_guard = seconds(5);
+
+}  // namespace
+
+void JobOutcome::record_stop_request(const std::string& name, StopRequest request) {
+  if (stop_request || !lost.empty()) return;
+  stop_request = std::move(request);
+  lock = name;
+}
+
+Supervisor::Supervisor(Job& job, LockSet& locks, SignalReader& signals, const Settings& settings, Teller tell)
+    : job_(job),
+      signals_(signals),
+      locks_(locks.held()),
+      name_(locks.first().name),
+      hold_fds_(locks.hold_fds()),
+      settings_(settings),
+      tell_(std::move(tell)),
+      deadlines_(locks_.size()),
+      next_resume_(BootClock::now() + k_resume_guard),
+      renewing_from_(k_never) {
+  for (std::size_t i = 0; i < locks_.size(); ++i) {
+    HeldLock& lock = locks_[i];
+    deadlines_[i] = lock.lease.deadline.time_since_epoch().count();
+    // Also after an order to stop: the command may be one that has to be waited for.
+    renewers_.push_back(std::make_unique<Renewer>(
+        *lock.session, lock.lease, settings.ttl.value, [this, i](Instant deadline) { extend(i, deadline); },
+        Renewer::WhenAsked::go_on));
+    renewers_[i]->use_thread(*lock.thread);
+    renewing_from_ =
+        std::min({renewing_from_, renewers_[i]->first_due(), lock.lease.acquired_at + k_settled});
+  }
+}
+
+Status Supervisor::prepare() {
+  // If this fails, Ctrl-Z works without a message.
+  if (std::any_of(locks_.begin(), locks_.end(), [](auto& lock) { return lock.lease.deadline != k_never; }))
+    if (auto suspension = Suspension::open()) suspension_.emplace(*std::move(suspension));
+  for (const auto& renewer : renewers_) {
+    auto reserved = renewer->reserve();
+    if (reserved) continue;
+    reserved.error().what += "; the command was not started";
+    return reserved;
+  }
+  return {};
+}
+
+Result<JobOutcome> Supervisor::run(bool warned) {
+  warned_ = warned;
+  if (!may_signal_all()) next_look_ = BootClock::now() + looks_.next();
+  std::vector<pollfd> fds(4 + renewers_.size());
+  for (;;) {
+    fds[0] = {signals_.fd(), POLLIN, 0};
+    fds[1] = {job_.event_fd(), POLLIN, 0};
+    fds[2] = {suspension_ ? suspension_->fd() : -1, POLLIN, 0};
+    fds[3] = {next_resume_ == k_never ? child_signals_.get() : -1, POLLIN, 0};
+    for (std::size_t i = 0; i < renewers_.size(); ++i) fds[4 + i] = {renewers_[i]->event_fd(), POLLIN, 0};
+    if (poll(fds.data(), fds.size(), poll_timeout(next_due())) < 0 && errno != EINTR)
+      return system_failure("cannot wait for the command", errno);
+    if (fds[0].revents != 0) on_signals();
+    if (fds[2].revents != 0) {
+      // The signal stays pending while we write, so that an early SIGCONT still cancels it.
+      tell_suspension();
+      obey_pending(SIGTSTP);
+    }
+    if (std::any_of(fds.begin() + 4, fds.end(), [](const pollfd& fd) { return fd.revents != 0; }))
+      on_renewal_events();
+    if (fds[1].revents != 0) {
+      KLOCK_TRY(ended, on_job_event());
+      if (ended) return finish();
+    }
+    const Instant now = BootClock::now();
+    if (now >= renewing_from_)
+      start_renewing();
+    else if (has_unwatched_files())
+      look_at_files();
+    if (now >= next_look_) look_for_unstoppable();
+    tell_overlap();
+    if (fds[3].revents != 0) next_resume_ = now + k_resume_guard;
+    if (now >= next_resume_) resume_guard();
+  }
+}
+
+// From the first time on only a SIGCHLD is a reason for it, so that an idle holder sleeps.
+void Supervisor::resume_guard() {
+  const sigset_t child = only(SIGCHLD);
+  if (!child_signals_) child_signals_.reset(signalfd(-1, &child, SFD_CLOEXEC | SFD_NONBLOCK));
+  const timespec at_once{};
+  sigtimedwait(&child, nullptr, &at_once);
+  job_.resume_guard();
+  next_resume_ = child_signals_ ? k_never : BootClock::now() + k_resume_guard;
+}
+
+Instant Supervisor::next_due() const {
+  const Instant files = has_unwatched_files() ? BootClock::now() + k_file_look : k_never;
+  return std::min({renewing_from_, next_resume_, next_look_, files});
+}
+
+void Supervisor::look_at_files() {
+  for (const auto& renewer : renewers_) renewer->look();
+  on_renewal_events();
+}
+
+void Supervisor::start_renewing() {
+  renewing_from_ = k_never;
+  for (const auto& renewer : renewers_)
+    if (!renewer->start_or_look()) renewing_from_ = BootClock::now() + k_start_again;
+  on_renewal_events();
+}
+
+// The guard gets the earliest deadline. Two threads may race here, and the slower one may write a stale
+// value. So each checks again after writing.
+void Supervisor::extend(std::size_t lock, Instant deadline) {
+  deadlines_[lock] = deadline.time_since_epoch().count();
+  const auto earliest = [this] { return std::min_element(deadlines_.begin(), deadlines_.end())->load(); };
+  Instant::rep told = 0;
+  do {
+    told = earliest();
+    job_.extend(Instant(Duration(told)));
+  } while (told != earliest());
+  job_.keep_open(hold_fds_);  // a file that had vanished may have been made anew
+}
+
+void Supervisor::look_for_unstoppable() {
+  if (const pid_t pid = warned_ ? 0 : job_.find_unstoppable(); pid != 0) {
+    warned_ = true;
+    const Warning warning = warn_of_process(pid);
+    tell_(name_, warning.what, warning.hint);
+  }
+  next_look_ = warned_ ? k_never : BootClock::now() + looks_.next();
+}
+
+void Supervisor::on_refusal(const SignalDenied& refusal) {
+  if (refusal.of == SignalDenied::Of::stop) {
+    warned_ = end_.stop_refused = true;
+    start_renewing();  // if the guard is dead, we are not back in run() before the command's end
+  }
+  const Warning warning = warn_of_denied_signal(refusal);
+  tell_(name_, warning.what, warning.hint);
+}
+
+// Reported now, because the verdict comes only when the command has ended.
+void Supervisor::tell_overlap() {
+  const auto lost =
+      std::find_if(locks_.begin(), locks_.end(), [](const HeldLock& lock) { return lock.lost; });
+  if (!end_.stop_refused || lost == locks_.end() || !std::exchange(may_tell_overlap_, false)) return;
+  tell_(lost->name, "the lock is lost, and the command still runs",
+        "the next holder may run at the same time");
+}
+
+void Supervisor::tell_suspension() const {
+  const Instant now = BootClock::now();
+  const Instant until = job_.safe_until();
+  if (until == k_never || until <= now || !end_.lost.empty()) return;
+  // A full pipe, whose reader is suspended too, must not keep the user from getting a prompt.
+  if (wait_ready(STDERR_FILENO, POLLOUT, now, {}) != Ready::descriptor) return;
+  const Blocked blocked(only(SIGTTOU));  // the shell may have the terminal back already
+  tell_(name_, "suspended, so the lease of " + format_duration(settings_.ttl.value) + " is not renewed",
+        "continue within " + human_duration(std::chrono::floor<milliseconds>(until - now)) + " (fg), or " +
+            (settings_.on_lost.value == OnLost::stop ? "the command is killed" : "the lock is lost"));
+}
+
+void Supervisor::on_signals() {
+  while (const auto signal = signals_.take()) {
+    const int number = static_cast<int>(signal->ssi_signo);
+    if (end_.asked_to_end == 0 && asks_to_end(number)) end_.asked_to_end = number;
+    job_.forward(*signal);
+  }
+}
+
+void Supervisor::on_renewal_events() {
+  for (std::size_t i = 0; i < renewers_.size(); ++i)
+    for (const RenewalEvent& event : renewers_[i]->take_events())
+      std::visit([&](const auto& one) { on(locks_[i], one); }, event);
+}
+
+void Supervisor::on(HeldLock& lock, const Lost& lost) {
+  lock.lost = true;
+  const std::string why = lost.why + (lost.now ? " (" + describe_holder(*lost.now) + ")" : "");
+  const bool is_stopping = end_.stop_request && end_.lost.empty();
+  if (end_.lost.empty() && !end_.stop_request) {
+    end_.lost = why;
+    end_.lock = lock.name;
+    end_.stop_request = lost.removed;
+    end_.expired = lost.expired;
+  }
+  if (is_stopping || settings_.on_lost.value == OnLost::stop) return job_.stop(StopCause::lost);
+  tell_(lock.name, "the lease is lost: " + why + "; the command keeps running (--on-lost warn)", {});
+}
+
+void Supervisor::on(HeldLock& lock, const StopAsked& asked) {
+  end_.record_stop_request(lock.name, asked.request);
+  job_.stop(StopCause::forced);
+}
+
+void Supervisor::on(HeldLock& lock, const Trouble& trouble) {
+  if (trouble.deadline == k_never) return tell_(lock.name, trouble.error.what, "trying again");
+  look_for_unstoppable();
+  std::string hint = "trying again";
+  if (settings_.on_lost.value == OnLost::stop)
+    hint = warned_ ? describe_countdown("the lock is lost", trouble.deadline)
+                   : describe_countdown("the command is stopped", job_.safe_until());
+  tell_(lock.name, "the lease can't be renewed just now: " + trouble.error.what, hint);
+}
+
+void Supervisor::on(HeldLock& lock, const Recovered&) {
+  tell_(lock.name, "the lease is renewed again", {});
+}
+
+void Supervisor::on(HeldLock& lock, const Reclaimed&) {
+  tell_(lock.name, k_reclaimed_text, {});
+}
+
+// True when the command has ended.
+Result<bool> Supervisor::on_job_event() {
+  for (;;) {
+    KLOCK_TRY(event, job_.next_event([this](const SignalDenied& refusal) { on_refusal(refusal); },
+                                     [this] { tell_suspension(); }));
+    if (!event) return false;
+    if (const auto* failed = std::get_if<CommandNotStarted>(&*event)) {
+      end_.exec_error = failed->error;
+      return true;
+    }
+    if (const auto* ended = std::get_if<CommandEnded>(&*event)) {
+      end_.wait_status = ended->wait_status;
+      end_.stopped = ended->stopped;
+      return true;
+    }
+  }
+}
+
+JobOutcome Supervisor::finish() {
+  for (const auto& renewer : renewers_) renewer->stop();
+  on_renewal_events();
+  // The release would also restore a removed file, but silently.
+  if (settings_.on_gone.value == OnGone::reclaim) look_at_files();
+  std::size_t first = 0;  // to expire
+  for (std::size_t i = 0; i < renewers_.size(); ++i) {
+    locks_[i].lease.deadline = renewers_[i]->deadline();
+    if (locks_[i].lease.deadline < locks_[first].lease.deadline) first = i;
+  }
+  // Where the guard keeps the deadline, a command that it did not stop ended in time, however late we hear of
+  // it.
+  const bool unwatched =
+      settings_.on_lost.value == OnLost::warn && BootClock::now() >= locks_[first].lease.deadline;
+  if (end_.lost.empty() && (end_.stopped == StopCause::deadline || unwatched)) {
+    end_.lost = renewers_[first]->why_expired();
+    end_.expired = true;
+    end_.lock = locks_[first].name;
+    locks_[first].lost = true;
+  }
+  return std::move(end_);
+}
+
+}  // namespace klock

@@ -1,0 +1,101 @@
+// SPDX-License-Identifier: MIT
+#pragma once
+
+#include "app/acquire/lock_set.hpp"
+#include "config/settings.hpp"
+#include "lease/lock_store.hpp"
+#include "lease/renewer.hpp"
+#include "output/message.hpp"
+#include "supervise/job.hpp"
+#include "supervise/signals.hpp"
+#include "supervise/suspension.hpp"
+#include "util/backoff.hpp"
+
+#include <atomic>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace klock {
+
+// How the time under the locks ended.
+struct JobOutcome {
+  // Only the first order or loss is kept.
+  void record_stop_request(const std::string& name, StopRequest request);
+
+  std::optional<int> wait_status;           // the command's; nullopt: it was not started
+  std::optional<int> exec_error;            // errno, if it could not be
+  StopCause stopped = StopCause::none;      // why klock ended it
+  std::string lost;                         // why the lease was lost; "" if it was not
+  bool expired = false;                     // it was lost because no renewal came in time
+  std::optional<StopRequest> stop_request;  // who ended the hold, or wanted to
+  std::string lock;                         // the lock that `lost` or `order` is about
+  int asked_to_end = 0;                     // the first INT, TERM, HUP or QUIT that klock got
+  bool stop_refused = false;                // some of it ran as another user, and had to be waited for
+};
+
+// From the command's start to its end: passes signals on, keeps the leases alive, and has the command stopped
+// when one of them is lost, somebody orders it, or its time is up. The renewal threads, one for each lock,
+// go to work only when there is something to do, so that a short command pays little for them; they are
+// joined on return, and the locks' leases are up to date.
+class Supervisor {
+ public:
+  // Tells something about a lock: its name, what, hint.
+  using Teller = std::function<void(const std::string&, const std::string&, const std::string&)>;
+
+  Supervisor(Job& job, LockSet& locks, SignalReader& signals, const Settings& settings, Teller tell);
+
+  // Before the command is started: reserves the threads that renew the leases. Errors: system.
+  Status prepare();
+
+  // Blocks until the command has ended and everything that had to die is dead. The command must have been
+  // started with Job::start(). Errors: system; the job's destructor then stops the command. `warned`: the
+  // user knows already that it cannot be stopped; otherwise this is checked from time to time.
+  Result<JobOutcome> run(bool warned);
+
+ private:
+  Instant next_due() const;
+  bool has_unwatched_files() const { return !hold_fds_.empty() && renewing_from_ != k_never; }
+  void look_at_files();
+  void resume_guard();
+  void start_renewing();
+  void extend(std::size_t lock, Instant deadline);
+  void look_for_unstoppable();
+  void on_refusal(const SignalDenied& refusal);
+  void tell_overlap();
+  void tell_suspension() const;
+  void on_signals();
+  void on_renewal_events();
+  void on(HeldLock& lock, const Lost& lost);
+  void on(HeldLock& lock, const StopAsked& asked);
+  void on(HeldLock& lock, const Trouble& trouble);
+  void on(HeldLock& lock, const Recovered&);
+  void on(HeldLock& lock, const Reclaimed&);
+  Result<bool> on_job_event();
+  JobOutcome finish();
+
+  Job& job_;
+  SignalReader& signals_;
+  std::vector<HeldLock>& locks_;
+  const std::string& name_;
+  const std::vector<int> hold_fds_;
+  const Settings& settings_;
+  const Teller tell_;
+  std::optional<Suspension> suspension_;  // only if there is a lease to lose
+
+  std::vector<std::atomic<Instant::rep>> deadlines_;  // one for each lock; written by its renewal thread
+  std::vector<std::unique_ptr<Renewer>> renewers_;    // likewise
+  Fd child_signals_;                                  // readable: the guard may have been frozen
+  Instant next_resume_;
+  Instant renewing_from_;                                                    // k_never once the threads run
+  Backoff looks_{std::chrono::milliseconds(100), std::chrono::seconds(30)};  // for what cannot be stopped
+  Instant next_look_ = k_never;
+  bool warned_ = false;
+  bool may_tell_overlap_ = true;
+  JobOutcome end_;
+};
+
+}  // namespace klock

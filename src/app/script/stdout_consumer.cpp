@@ -1,0 +1,157 @@
+// SPDX-License-Identifier: MIT
+#include "app/script/stdout_consumer.hpp"
+
+#include "proc/process_kind.hpp"
+#include "proc/procfs.hpp"
+#include "util/backoff.hpp"
+#include "util/interrupt.hpp"
+
+#include <poll.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+
+namespace klock {
+namespace {
+
+using Ancestors = std::vector<ProcessFacts>;
+using OpenFile = struct stat;  // all zero: unknown
+
+constexpr Duration k_pipeline_time = std::chrono::seconds(5);
+constexpr int k_longest_pipeline = 32;  // named pipes can form a circle
+constexpr char k_our_output[] = "/proc/self/fd/1";
+
+OpenFile file_behind(const std::string& link) {
+  OpenFile file{};
+  return stat(link.c_str(), &file) == 0 ? file : OpenFile{};
+}
+
+bool leads_to(const std::string& link, const OpenFile& file) {
+  const OpenFile other = file_behind(link);
+  return other.st_dev == file.st_dev && other.st_ino == file.st_ino;
+}
+
+bool reads(const ProcessFacts& process, const OpenFile& file) {
+  return any_descriptor(process.pid, [&](const std::string& path) {
+    struct stat link {};
+    // The permissions of the link tell how the descriptor was opened.
+    return lstat(path.c_str(), &link) == 0 && S_ISLNK(link.st_mode) && (link.st_mode & S_IRUSR) != 0 &&
+           leads_to(path, file);
+  });
+}
+
+// The outermost, as mksh and ksh leave the reading end open inside of `$(...)`.
+const ProcessFacts* reading_ancestor(const Ancestors& line, const OpenFile& file) {
+  const auto found =
+      std::find_if(line.rbegin(), line.rend(), [&](const auto& one) { return reads(one, file); });
+  return found == line.rend() ? nullptr : &*found;
+}
+
+// The next command of a pipeline.
+std::optional<ProcessFacts> reading_neighbour(const Ancestors& line, const OpenFile& pipe) {
+  pid_t ours = getpid();
+  for (const ProcessFacts& ancestor : line) {
+    if (is_shell(ancestor))
+      for (const ProcessFacts& child : child_processes(ancestor))
+        if (child.pid != ours && reads(child, pipe)) return child;
+    ours = ancestor.pid;
+  }
+  return std::nullopt;
+}
+
+bool is_at_rest(pid_t pid) {
+  const auto now = facts_of(pid);
+  return !now || now->state == 'S';
+}
+
+// A process with an empty command line is in the middle of an exec.
+bool may_build_pipelines(const ProcessFacts& process) {
+  return is_shell(process) || process.words().empty();
+}
+
+// zsh keeps the reading end until the whole pipeline is started, and sleeps after each command. If that is a
+// subshell, it would be taken for the reader.
+bool has_handed_on(const ProcessFacts& shell, const ProcessFacts& neighbour, const OpenFile& pipe) {
+  return shell.only_forked && leads_to(neighbour.path("fd/0"), pipe) && !leads_to(shell.path("fd/0"), pipe);
+}
+
+struct PipeEnd {
+  const ProcessFacts* ancestor = nullptr;
+  std::optional<ProcessFacts> neighbour = {};
+};
+
+// A shell that builds a pipeline has the reading end until it has started the next command, and that one gets
+// its own output a moment later. So their descriptors count only once both are asleep. The neighbour is
+// looked at first: zsh also waits for it to start.
+PipeEnd end_of_pipe(const Ancestors& line, const OpenFile& pipe, Instant limit) {
+  for (Backoff pauses(std::chrono::milliseconds(1), std::chrono::milliseconds(20));;) {
+    const ProcessFacts* const ancestor = reading_ancestor(line, pipe);
+    if (ancestor && !may_build_pipelines(*ancestor)) return {ancestor};
+    const bool rested = !ancestor || is_at_rest(ancestor->pid);
+    auto neighbour = reading_neighbour(line, pipe);
+    const bool will_close = ancestor && neighbour && has_handed_on(*ancestor, *neighbour, pipe);
+    const bool built = rested && !will_close && (!neighbour || is_at_rest(neighbour->pid)) &&
+                       (!ancestor || (is_at_rest(ancestor->pid) && reads(*ancestor, pipe)));
+    if (built || BootClock::now() >= limit) return {ancestor, std::move(neighbour)};
+    sleep_until(BootClock::now() + pauses.next(), {});
+  }
+}
+
+// ksh93 collects the output of `$(...)` in a file without a name.
+const ProcessFacts* collecting_shell(const Ancestors& line, const OpenFile& file) {
+  if (!S_ISREG(file.st_mode) || file.st_nlink != 0) return nullptr;
+  const ProcessFacts* const reader = reading_ancestor(line, file);
+  return reader && is_shell(*reader) ? reader : nullptr;
+}
+
+// Node.js reads from a pair of sockets, and ksh93 makes pipelines of them. The kernel knows who made the
+// pair.
+const ProcessFacts* socket_reader(const Ancestors& line) {
+  ucred maker{};
+  socklen_t size = sizeof maker;
+  if (getsockopt(STDOUT_FILENO, SOL_SOCKET, SO_PEERCRED, &maker, &size) != 0) return nullptr;
+  for (const ProcessFacts& ancestor : line)
+    if (ancestor.pid == maker.pid && ancestor.name != "systemd")  // that one is the journal
+      return is_shell(ancestor) ? collecting_shell(line, file_behind(ancestor.path("fd/1"))) : &ancestor;
+  return nullptr;
+}
+
+// sudo and su may give us a terminal of their own, and copy from that.
+OpenFile first_output(const Ancestors& line) {
+  std::string link = k_our_output;
+  if (isatty(STDOUT_FILENO) != 0)
+    for (auto at = line.begin(); at != line.end() && (is_wrapper(*at) || only_acquires(*at)); ++at)
+      if (is_wrapper(*at)) link = at->path("fd/1");
+  return file_behind(link);
+}
+
+}  // namespace
+
+OutputReader find_output_reader(const Ancestors& line) {
+  pollfd broken{STDOUT_FILENO, 0, 0};
+  if (poll(&broken, 1, 0) > 0) return {};
+  OpenFile output = first_output(line);
+  if (S_ISSOCK(output.st_mode)) return {socket_reader(line)};
+  const Instant limit = BootClock::now() + k_pipeline_time;
+  bool is_piped = false;
+  for (int step = 0; step < k_longest_pipeline && S_ISFIFO(output.st_mode); ++step) {
+    const PipeEnd end = end_of_pipe(line, output, limit);
+    // As it is now: in `$(cat <(klock acquire NAME))` the subshell may have become cat meanwhile.
+    if (end.ancestor && is_wrapper(facts_of(end.ancestor->pid).value_or(*end.ancestor))) {
+      output = file_behind(end.ancestor->path("fd/1"));
+      continue;
+    }
+    if (end.ancestor || !end.neighbour) return {end.ancestor, true};
+    is_piped = true;
+    output = file_behind(end.neighbour->path("fd/1"));
+  }
+  return {collecting_shell(line, output), is_piped};
+}
+
+bool shares_our_output(const ProcessFacts& process) {
+  return leads_to(process.path("fd/1"), file_behind(k_our_output));
+}
+
+}  // namespace klock

@@ -1,0 +1,177 @@
+// SPDX-License-Identifier: MIT
+#include "app/stop_wait.hpp"
+
+#include "holder/identity.hpp"
+#include "output/escape.hpp"
+#include "output/human_time.hpp"
+#include "util/backoff.hpp"
+
+#include <algorithm>
+#include <map>
+
+namespace klock {
+namespace {
+
+constexpr Duration k_first_stop_look = Milliseconds(20);
+constexpr Duration k_longest_stop_look = Milliseconds(250);
+// A longer wait is explained.
+constexpr Duration k_silent_stop_wait = std::chrono::seconds(2);
+constexpr char k_remove_hint[] = "remove its lock with --now: the command may then overlap with the next one";
+
+class StopWait {
+ public:
+  StopWait(const StopContext& stop_request, std::vector<Holder> asked, Instant seen_at)
+      : stop_request_(stop_request),
+        store_(*stop_request.context.store),
+        settings_(stop_request.context.settings) {
+    for (Holder& holder : asked) {
+      if (holder.held) asked_wall_ms_ = std::min(asked_wall_ms_, holder.since_wall_ms + holder.held->count());
+      holds_.push_back({std::move(holder), seen_at});
+    }
+  }
+
+  Result<bool> run() {
+    const Status waited = wait();
+    const std::map<std::string, Event> ends = waited ? logged_ends() : std::map<std::string, Event>();
+    for (AskedHold& hold : holds_) {
+      if (hold.is_over) {
+        const auto end = ends.find(hold.holder.id);
+        tell_end(hold, end == ends.end() ? nullptr : &end->second);
+      } else if (waited) {
+        tell_timeout(hold);
+      } else {
+        stop_request_.tell(hold.holder,
+                           "cannot see whether the holder has stopped; the request to stop stands", {});
+      }
+    }
+    KLOCK_CHECK(waited);
+    return are_all_over();
+  }
+
+ private:
+  struct AskedHold {
+    Holder holder;    // as last seen
+    Instant seen_at;  // that look began then
+    bool is_over = false;
+    bool may_have_expired = false;
+    bool told_wait = false;
+    bool is_logged = false;
+  };
+
+  bool are_all_over() const {
+    return std::all_of(holds_.begin(), holds_.end(), [](const AskedHold& hold) { return hold.is_over; });
+  }
+
+  Status wait() {
+    const Instant limit = begun_ + settings_.wait.value.value_or(Duration());
+    for (Backoff looks(k_first_stop_look, k_longest_stop_look); !are_all_over();) {
+      const Instant sent = BootClock::now();
+      const auto state = store_.inspect(stop_request_.lock, store_deadline(settings_), {});
+      const bool is_late = BootClock::now() >= limit;
+      if (!state && (is_late || !may_pass(state.error().kind))) return tl::unexpected(state.error());
+      if (state)
+        for (AskedHold& hold : holds_) update(hold, *state, sent);
+      if (is_late || are_all_over()) break;
+      sleep_until(std::min(limit, BootClock::now() + looks.next()), {});
+    }
+    return {};
+  }
+
+  void update(AskedHold& hold, const LockState& state, Instant sent) {
+    if (hold.is_over) return;
+    const Holder& asked = hold.holder;
+    const auto found = std::find_if(state.holders.begin(), state.holders.end(), [&](const Holder& now) {
+      // What was shown may have been a grant, which had no fence yet. A hold that is left to another user's
+      // run has that run's id.
+      return (asked.fence == 0 ? now.id == asked.id : now.fence == asked.fence) && !now.cooldown;
+    });
+    if (found == state.holders.end()) {
+      hold.is_over = true;
+      hold.may_have_expired = asked.expires_in && BootClock::now() >= hold.seen_at + *asked.expires_in;
+      return;
+    }
+    const std::string id = asked.id;
+    hold.holder = *found;
+    hold.holder.id = id;
+    hold.seen_at = sent;
+    tell_wait(hold);
+  }
+
+  void tell_wait(AskedHold& hold) {
+    const Holder& holder = hold.holder;
+    if (holder.unrenewed_for() && !hold.is_logged) {
+      stop_request_.tell(holder, describe_unrenewed(holder),
+                         "its lease ends in " + human_duration(*holder.expires_in) + ", or " + k_remove_hint);
+      hold.told_wait = true;
+      log_request(hold);
+    }
+    if (BootClock::now() - begun_ >= k_silent_stop_wait && !std::exchange(hold.told_wait, true))
+      stop_request_.tell(holder, "asked to stop; waiting for its holder", {});
+  }
+
+  // The last end that the log has for each id since the request. Empty if the log cannot be read.
+  std::map<std::string, Event> logged_ends() const {
+    std::map<std::string, Event> ends;
+    if (asked_wall_ms_ == INT64_MAX) return ends;
+    auto page = store_.events({asked_wall_ms_}, store_deadline(settings_), {});
+    if (!page) return ends;
+    for (const Event& event : page->events)
+      if (ends_hold(event.kind) && event.lock.key == stop_request_.lock.key) ends[event.id] = event;
+    return ends;
+  }
+
+  // A holder stops its work before it releases. If the hold has ended in another way, nobody has seen the
+  // work end. Without the log, a hold that is gone before the end of its lease was released.
+  void tell_end(AskedHold& hold, const Event* end) {
+    const Holder& holder = hold.holder;
+    const bool is_released = end != nullptr
+                                 ? end->kind == EventKind::released || end->kind == EventKind::forced
+                                 : !hold.may_have_expired;
+    if (is_released || provably_dead(holder.who, stop_request_.lock.name, holder.id))
+      return stop_request_.tell(holder, "the hold has ended", {});
+    const bool is_lost = end != nullptr && end->kind == EventKind::lost;
+    stop_request_.tell(holder,
+                       (is_lost ? "its holder has lost the lock (" + escape_text(end->reason) + ")"
+                                : "its lease ran out without an answer from its holder") +
+                           ", and its work may still run",
+                       "check " + describe_process(holder.who));
+    log_request(hold);
+  }
+
+  void tell_timeout(AskedHold& hold) {
+    stop_request_.tell(
+        hold.holder,
+        "its holder has not let go in time, and its work may still run; the request to stop stands",
+        std::string("wait longer with -w, or ") + k_remove_hint);
+    if (settings_.wait.value != Duration::zero()) log_request(hold);
+  }
+
+  // A holder that answers logs the request with its end. Best effort.
+  void log_request(AskedHold& hold) {
+    if (std::exchange(hold.is_logged, true)) return;
+    Event event;
+    event.wall_us = wall_us();
+    event.kind = EventKind::stop_requested;
+    event.lock = stop_request_.lock;
+    event.id = hold.holder.id;
+    event.who = hold.holder.who;
+    event.by = stop_request_.request.by;
+    event.reason = stop_request_.request.reason;
+    static_cast<void>(store_.note(event, store_deadline(settings_), {}));
+  }
+
+  const StopContext& stop_request_;
+  LockStore& store_;
+  const Settings& settings_;
+  const Instant begun_ = BootClock::now();
+  std::int64_t asked_wall_ms_ = INT64_MAX;  // by the store's clock; INT64_MAX: unknown
+  std::vector<AskedHold> holds_;
+};
+
+}  // namespace
+
+Result<bool> await_stop(const StopContext& stop_request, std::vector<Holder> asked, Instant seen_at) {
+  return StopWait(stop_request, std::move(asked), seen_at).run();
+}
+
+}  // namespace klock

@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: MIT
+#pragma once
+
+#include "lease/wait_loop.hpp"
+#include "output/message.hpp"
+
+#include <string>
+
+namespace klock {
+
+// Shows on a terminal whom we wait for: nothing for half a second, then one line that is kept up to date and
+// removed in the end. Without a terminal it prints one line for each holder, and only under -v. If we have to
+// poll, it says so once.
+class WaitProgress {
+ public:
+  WaitProgress(const Messenger& say, std::string name, std::string store, Instant since);
+  ~WaitProgress();
+  WaitProgress(const WaitProgress&) = delete;
+  WaitProgress& operator=(const WaitProgress&) = delete;
+
+  // A WaitObserver.
+  Instant operator()(const Busy& busy);
+
+ private:
+  const Messenger& say_;
+  const std::string name_;
+  const std::string store_;
+  const Instant since_;
+  const bool on_terminal_;
+  bool shown_ = false;
+  bool polling_told_ = false;
+  std::string last_holder_;
+};
+
+}  // namespace klock

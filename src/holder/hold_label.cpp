@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: MIT
+#include "holder/hold_label.hpp"
+
+#include "proc/process_facts.hpp"
+#include "proc/procfs.hpp"
+#include "util/files/file_limit.hpp"
+#include "util/small_file.hpp"
+#include "util/text/join.hpp"
+#include "util/text/split.hpp"
+
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include <array>
+#include <string>
+
+namespace klock {
+namespace {
+
+constexpr char k_shown_variables[] = "klock-variables";
+constexpr std::size_t k_largest_environment = std::size_t{4} << 20;
+
+std::string label_name(std::string_view id) {
+  return "klock-hold-" + std::string(id);
+}
+
+// Its path in /proc; empty: the process has none of that name.
+std::string find_memory_file(pid_t pid, const std::string& name) {
+  const std::string wanted = "/memfd:" + name + " ";  // then "(deleted)"
+  std::string found;
+  any_descriptor(pid, [&](const std::string& path) {
+    std::array<char, 128> target{};
+    if (readlink(path.c_str(), target.data(), target.size() - 1) > 0 &&
+        std::string_view(target.data()).starts_with(wanted))
+      found = path;
+    return !found.empty();
+  });
+  return found;
+}
+
+// Each with a space behind it, the last first.
+std::string values_in(const std::string& environment_path, std::string_view variable) {
+  const std::string start = std::string(variable) + "=";
+  std::string values;
+  for (const std::string& entry : split_at(read_small_file(environment_path, k_largest_environment), '\0'))
+    if (entry.starts_with(start)) values.insert(0, entry.substr(start.size()) + " ");
+  return values;
+}
+
+}  // namespace
+
+Fd label_hold(std::string_view id) {
+  return Fd(memfd_create(label_name(id).c_str(), MFD_CLOEXEC));
+}
+
+bool has_hold_label(pid_t pid, std::string_view id) {
+  return !find_memory_file(pid, label_name(id)).empty();
+}
+
+bool is_under_hold(const std::string& environment, std::string_view id) {
+  if (environment.find("KLOCK_TOKEN=" + std::string(id)) != std::string::npos) return true;
+  const std::size_t held = environment.find("KLOCK_HELD=");
+  if (held == std::string::npos) return false;
+  const std::size_t end = environment.find('\0', held);
+  return environment.substr(held, end - held).find(id) != std::string::npos;
+}
+
+bool runs_under_hold(pid_t pid, std::string_view id) {
+  return is_under_hold(read_small_file(in_proc(pid, "environ"), k_largest_environment), id);
+}
+
+Fd show_variables(const std::vector<std::string>& variables) {
+  const std::string text = join(variables, std::string_view("\0", 1));
+  Fd file(memfd_create(k_shown_variables, MFD_CLOEXEC));
+  const NoFileLimitSignal quiet;
+  if (file && write(file.get(), text.data(), text.size()) != std::ssize(text)) file.reset();
+  return file;
+}
+
+std::string shown_values(pid_t pid, std::string_view variable) {
+  return values_in(find_memory_file(pid, k_shown_variables), variable);
+}
+
+std::string values_among_ancestors(std::string_view variable) {
+  std::string values;
+  // A guard has the environment of its run, which comes next.
+  for (const ProcessFacts& ancestor : ancestor_processes())
+    values.insert(0, ancestor.name == k_guard_name ? shown_values(ancestor.parent, variable)
+                                                   : values_in(ancestor.path("environ"), variable));
+  return values;
+}
+
+}  // namespace klock

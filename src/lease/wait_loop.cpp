@@ -1,0 +1,184 @@
+// SPDX-License-Identifier: MIT
+#include "lease/wait_loop.hpp"
+
+#include "util/backoff.hpp"
+
+#include <algorithm>
+
+namespace klock {
+namespace {
+
+using std::chrono::milliseconds;
+
+// Enough for one round trip to a store nearby.
+constexpr Duration k_least_request_time = milliseconds(150);
+// A request may take this many times as long as the slowest one that was answered.
+constexpr int k_latency_factor = 3;
+// Enough to send the request to a store that does not answer.
+constexpr Duration k_parting_time = milliseconds(20);
+
+constexpr char k_own_hold_reason[] = "its own caller holds the lock";
+
+class Wait {
+ public:
+  Wait(LockSession& session, const WaitPolicy& policy, Interrupt interrupt, const WaitObserver& observer)
+      : session_(session), policy_(policy), interrupt_(interrupt), observer_(observer) {}
+
+  Result<AcquireResult> run() {
+    for (;;) {
+      if (auto end = leave_time_to_reclaim()) return std::move(*end);
+      const Instant sent = BootClock::now();
+      const Instant deadline =
+          busy_ || away_since_ ? policy_.request_deadline(request_time_) : policy_.contact_deadline();
+      auto attempt = session_.attempt(policy_.wait, deadline, interrupt_);
+      if (!attempt) {
+        if (auto end = after_failure(std::move(attempt).error(), deadline)) return std::move(*end);
+        continue;
+      }
+      if (!std::holds_alternative<Interrupted>(*attempt)) on_answer(BootClock::now() - sent);
+      if (const auto* lease = std::get_if<Lease>(&*attempt)) return AcquireResult(*lease);
+      if (std::holds_alternative<Interrupted>(*attempt)) return give_up(Interrupted{});
+      if (auto* done = std::get_if<Completed>(&*attempt)) return give_up(std::move(*done));
+      busy_ = std::get<Busy>(std::move(*attempt));
+      pauses_.restart();
+      const bool overdue = is_overdue();
+      if (!policy_.wait || busy_->full) {
+        is_own();  // for the caller's message
+        return AcquireResult(*busy_);
+      }
+      if (overdue) {
+        session_.explain_end(EventKind::timed_out, is_own() ? k_own_hold_reason : "its holder is overdue");
+        return give_up(*busy_);
+      }
+      if (auto end = sleep()) return std::move(*end);
+    }
+  }
+
+ private:
+  using End = std::optional<Result<AcquireResult>>;
+
+  bool is_own() const { return policy_.is_own && policy_.is_own(*busy_); }
+  bool is_overdue() { return policy_.is_overdue && policy_.is_overdue(*busy_); }
+
+  Result<AcquireResult> give_up(AcquireResult outcome) {
+    session_.withdraw(BootClock::now() + request_time_);
+    return outcome;
+  }
+
+  // The limit is reached: who has it now? This leaves the queue as well.
+  Result<AcquireResult> look_last() {
+    auto last = session_.attempt(false, policy_.request_deadline(request_time_), interrupt_);
+    if (last && std::holds_alternative<Lease>(*last)) return AcquireResult(std::get<Lease>(*last));
+    if (last && std::holds_alternative<Busy>(*last)) {
+      busy_ = std::get<Busy>(*std::move(last));
+      is_overdue();  // for the caller's message
+      return AcquireResult(*busy_);
+    }
+    session_.explain_end(last ? EventKind::gave_up : EventKind::timed_out, {});
+    if (last && std::holds_alternative<Completed>(*last))
+      return give_up(std::get<Completed>(*std::move(last)));
+    return last ? give_up(Interrupted{}) : give_up(*busy_);
+  }
+
+  void is_away(const Error& error) {
+    if (away_since_) return;
+    away_since_ = BootClock::now();
+    if (policy_.on_away) policy_.on_away(error);
+  }
+  void on_answer(Duration latency) {
+    request_time_ = std::max(request_time_, std::min(k_latency_factor * latency, policy_.first_contact));
+    has_failed_ = false;
+    if (!away_since_) return;
+    if (policy_.on_back) policy_.on_back(BootClock::now() - *away_since_);
+    away_since_.reset();
+  }
+
+  End leave_time_to_reclaim() {
+    while (busy_ && away_since_ && policy_.is_free) {
+      const Instant deadline = policy_.request_deadline(request_time_);
+      auto is_free = policy_.is_free(deadline, interrupt_);
+      if (is_free.value_or(false))
+        sleep_until(std::min(policy_.limit, BootClock::now() + policy_.reclaim_time), interrupt_);
+      if (is_raised(interrupt_)) return give_up(Interrupted{});
+      // A user who may not look may still lock.
+      if (is_free || !may_pass(is_free.error().kind)) break;
+      if (auto end = after_failure(std::move(is_free).error(), deadline)) return end;
+    }
+    return std::nullopt;
+  }
+
+  End after_failure(Error error, Instant deadline) {
+    // The limit may have cut this attempt short, so it takes an earlier failure to prove an outage.
+    if (busy_ && !has_failed_ && may_pass(error.kind) && BootClock::now() >= policy_.limit) {
+      session_.explain_end(EventKind::timed_out, {});
+      return give_up(*busy_);
+    }
+    // The earlier error says more than a try that the deadline cut short.
+    const bool silent = BootClock::now() >= deadline;
+    if (!silent || !away_since_) error_ = std::move(error);
+    has_failed_ = true;
+    return after_error(silent ? k_parting_time : request_time_);
+  }
+
+  // A store that never answered is unreachable. A queued waiter keeps trying to reconnect for a while.
+  End after_error(Duration parting) {
+    session_.explain_end(EventKind::gave_up, error_.what);
+    const bool waits = busy_ || (policy_.outlast && policy_.wait);
+    const Instant now = BootClock::now();
+    const bool in_vain = away_since_ && !policy_.outlast && now - *away_since_ >= policy_.reconnect;
+    if (!waits || in_vain || now >= policy_.limit || !may_pass(error_.kind)) {
+      session_.withdraw(now + parting);
+      return Result<AcquireResult>(tl::unexpected(std::move(error_)));
+    }
+    is_away(error_);
+    if (!sleep_until(std::min(policy_.limit, now + pauses_.next()), interrupt_))
+      return give_up(Interrupted{});
+    return std::nullopt;
+  }
+
+  // Until it is time for another attempt.
+  End sleep() {
+    const Instant look = std::min(policy_.limit, busy_->look_again);
+    Instant tell = observer_ ? observer_(*busy_) : k_never;
+    for (Instant ask_own = policy_.ask_own_from;;) {
+      if (BootClock::now() >= ask_own) {
+        ask_own = k_never;
+        if (is_own()) {
+          session_.explain_end(EventKind::gave_up, k_own_hold_reason);
+          return give_up(*busy_);
+        }
+      }
+      auto wake = session_.wait_for_change(std::min({look, tell, ask_own}), interrupt_);
+      if (!wake) {
+        if (BootClock::now() >= policy_.limit) return look_last();
+        error_ = std::move(wake).error();
+        return after_error(request_time_);
+      }
+      if (*wake == Wake::interrupted) return give_up(Interrupted{});
+      const Instant now = BootClock::now();
+      if (now >= policy_.limit) return look_last();
+      if (*wake == Wake::changed || now >= look) return std::nullopt;
+      if (now >= tell) tell = observer_(*busy_);
+    }
+  }
+
+  LockSession& session_;
+  const WaitPolicy& policy_;
+  const Interrupt interrupt_;
+  const WaitObserver& observer_;
+  std::optional<Busy> busy_;  // set once the store has answered
+  std::optional<Instant> away_since_;
+  bool has_failed_ = false;                       // an attempt has failed since the last answer
+  Duration request_time_ = k_least_request_time;  // what a request is given even beyond the limit
+  Error error_{ErrorKind::internal, {}};          // why the store is unreachable
+  Backoff pauses_{milliseconds(50), milliseconds(1000)};
+};
+
+}  // namespace
+
+Result<AcquireResult> acquire(LockSession& session, const WaitPolicy& policy, Interrupt interrupt,
+                              const WaitObserver& observer) {
+  return Wait(session, policy, interrupt, observer).run();
+}
+
+}  // namespace klock

@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: MIT
+#pragma once
+
+#include "lease/lock_store.hpp"
+
+#include <algorithm>
+#include <functional>
+
+namespace klock {
+
+// How long the first request may take even beyond the limit of the wait, so that `-w 10ms` gets an answer
+// from a store that is far away.
+inline constexpr Duration k_least_contact_time = std::chrono::seconds(1);
+
+struct WaitPolicy {
+  bool wait = true;          // false: one attempt (-n)
+  Instant limit = k_never;   // give up at this time (-w)
+  Duration first_contact{};  // a silent server is unreachable after this (--store-timeout)
+  Duration reconnect{};      // how long a queued waiter tries to reconnect
+  bool outlast = false;      // also wait for an unreachable store, even at first contact, until `limit`
+  bool falls_back = false;   // the work goes on without a store that is unreachable
+
+  // The deadline for a request that is sent now. `limit` leaves the request at least `least`.
+  Instant request_deadline(Duration least) const {
+    const Instant now = BootClock::now();
+    return wait ? std::min(std::max(limit, now + least), now + first_contact) : now + first_contact;
+  }
+  // The same for the first request. Before a fallback `limit` does not count, as it is no proof of an outage.
+  Instant contact_deadline() const {
+    return request_deadline(falls_back ? first_contact : k_least_contact_time);
+  }
+
+  // While we wait for the store: called once when it becomes unreachable, and once when it is back, with the
+  // length of the outage.
+  std::function<void(const Error& error)> on_away = {};
+  std::function<void(Duration away)> on_back = {};
+
+  // With --on-gone reclaim: whether the lock is free, asked without taking it. A waiter that finds it so
+  // after an outage waits for `reclaim_time` more, as the store may have forgotten a holder that is about to
+  // come back.
+  std::function<Result<bool>(Instant deadline, Interrupt interrupt)> is_free = {};
+  Duration reclaim_time{};
+
+  // Asked whenever the lock is found busy. True: we would wait for ourselves, and the outcome is Busy at
+  // once. The answer is costly, so a waiter asks only from `ask_own_from` on.
+  std::function<bool(const Busy& busy)> is_own = {};
+  Instant ask_own_from{};
+
+  // Asked whenever the lock is found busy. True: the outcome is Busy at once. It may bring Busy::look_again
+  // forward, to be asked again then.
+  std::function<bool(Busy& busy)> is_overdue = {};
+};
+
+// The result of acquire(). Busy: not acquired in the time given, or the queue is `full`; it describes the
+// holder if known. Completed: the work of Claim::once is done already.
+using AcquireResult = std::variant<Lease, Busy, Completed, Interrupted>;
+
+// Called after each failed attempt. Returns the time of its next call (k_never: after the next attempt).
+using WaitObserver = std::function<Instant(const Busy& busy)>;
+
+// Waits for the lock: makes an attempt, sleeps until there is news, and repeats. Blocks until the lock is
+// held, `policy` is exhausted, or the interrupt is raised. Unless the result is a Lease, the session has left
+// the queue. A request that the limit cuts short is no outage: the result is the last Busy. Errors: the
+// store's, once `policy` allows no further try.
+Result<AcquireResult> acquire(LockSession& session, const WaitPolicy& policy, Interrupt interrupt,
+                              const WaitObserver& observer);
+
+}  // namespace klock

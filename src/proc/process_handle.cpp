@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: MIT
+#include "proc/process_handle.hpp"
+
+#include "proc/process_facts.hpp"
+#include "proc/procfs.hpp"
+#include "util/interrupt.hpp"
+#include "util/small_file.hpp"
+
+#include <poll.h>
+#include <signal.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
+
+#include <cerrno>
+
+extern "C" {  // which the header of glibc 2.36 forgot (bug 29655)
+#include <sys/pidfd.h>
+}
+
+namespace klock {
+namespace {
+
+constexpr Duration k_look_without_pidfd = std::chrono::milliseconds(100);
+
+tl::unexpected<Error> no_process(pid_t pid) {
+  return failure(ErrorKind::usage, "there is no process " + std::to_string(pid));
+}
+
+}  // namespace
+
+Result<ProcessHandle> ProcessHandle::open(pid_t pid) {
+  Fd fd(pidfd_open(pid, 0));
+  if (fd) return ProcessHandle(pid, std::move(fd));
+  // EINVAL, ENOENT: a thread's number.
+  if (errno == ESRCH || errno == EINVAL || errno == ENOENT) return no_process(pid);
+  return open_by_pid(pid);
+}
+
+Result<ProcessHandle> ProcessHandle::open_by_pid(pid_t pid) {
+  ProcessHandle process(pid, Fd(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)));
+  if (!process.fd_) return system_failure("cannot watch process " + std::to_string(pid), errno);
+  process.has_pidfd_ = false;
+  // To kill(2), 0 and less mean many processes.
+  if (pid <= 0 || process.has_ended()) return no_process(pid);
+  if (const auto facts = is_our_proc() ? facts_of(pid) : std::nullopt) process.started_ = facts->started;
+  return process;
+}
+
+Instant ProcessHandle::look() const {
+  if (has_pidfd_) return k_never;
+  if (has_ended()) eventfd_write(fd_.get(), 1);
+  return BootClock::now() + k_look_without_pidfd;
+}
+
+bool ProcessHandle::has_ended() const {
+  if (has_pidfd_) return wait_ready(fd_.get(), POLLIN, BootClock::now(), {}) == Ready::descriptor;
+  if (kill(pid_, 0) != 0 && errno == ESRCH) return true;
+  // If /proc cannot be read just now, the process counts as alive.
+  const auto facts = started_ ? facts_of(pid_) : std::nullopt;
+  return facts && (facts->state == 'Z' || facts->started != started_);
+}
+
+std::string ProcessHandle::program() const {
+  std::string name = read_small_file("/proc/" + std::to_string(pid_) + "/comm", 64);
+  if (name.ends_with('\n')) name.pop_back();
+  return name;
+}
+
+bool ProcessHandle::send(int signal) const {
+  return pidfd_send_signal(fd_.get(), signal, nullptr, 0) == 0 || (!has_ended() && kill(pid_, signal) == 0);
+}
+
+}  // namespace klock

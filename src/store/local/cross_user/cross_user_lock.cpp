@@ -1,0 +1,341 @@
+// SPDX-License-Identifier: MIT
+#include "store/local/cross_user/cross_user_lock.hpp"
+
+#include "store/local/cross_user/holder_tags.hpp"
+#include "store/local/directory/lock_directory.hpp"
+#include "store/local/lockfile/holder_table.hpp"
+#include "util/backoff.hpp"
+#include "util/interrupt.hpp"
+#include "util/random.hpp"
+
+#include <fcntl.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+
+namespace klock {
+namespace {
+
+// Somebody who gets in or tidies up needs microseconds, unless the machine is busy.
+constexpr Duration k_settling = std::chrono::milliseconds(80);
+
+// A permanent refusal. A temporary failure is no reason to run without excluding the others.
+bool is_closed_to_us(int code) {
+  return code == ENOENT || code == EACCES || code == EPERM || code == EROFS || code == ENOTDIR;
+}
+
+tl::unexpected<Error> cross_user_failure(const std::string& path, int code) {
+  if (code != EEXIST) return path_failure("cannot open", path, code);
+  return failure(ErrorKind::refused, path + " is not an empty file that everybody may read",
+                 "ask its owner or root to remove it");
+}
+
+// An order is stored in the file's times, which its owner and root may set. The access time is in 1970, and
+// the modification time in microseconds is the fence of the hold to stop.
+constexpr std::uint64_t k_evicted = 0;  // the file is removed on purpose and must not be restored
+
+timespec time_of(std::uint64_t fence) {
+  return {static_cast<time_t>(fence / 1'000'000), static_cast<long>(fence % 1'000'000 * 1000)};
+}
+
+void put_stop_time(const Fd& file, std::uint64_t fence) {
+  const std::array<timespec, 2> times{timespec{}, time_of(fence)};
+  futimens(file.get(), times.data());
+}
+
+bool has_stop_time(const Fd& file, std::uint64_t fence) {
+  struct stat info {};
+  return fstat(file.get(), &info) == 0 && info.st_atime == 0 &&
+         info.st_mtim.tv_sec == time_of(fence).tv_sec && info.st_mtim.tv_nsec == time_of(fence).tv_nsec;
+}
+
+}  // namespace
+
+PublicHold as_temporary_joiner(PublicHold hold) {
+  hold.id = Token{random_hex128().value_or("0")}.id();
+  hold.joined = true;
+  return hold;
+}
+
+CrossUserLock::CrossUserLock(std::string directory, const std::string& file_name)
+    : directory_path_(std::move(directory)),
+      name_(file_name),
+      stem_(file_name.substr(0, file_name.rfind('.'))),
+      path_(directory_path_.empty() ? "" : directory_path_ + "/" + file_name) {}
+
+// A directory or file that is not available stays closed.
+Status CrossUserLock::open(Want want) {
+  if (path_.empty() || me_) return {};
+  if (want == Want::existing && file_ && leads_to(AT_FDCWD, path_, file_)) return {};
+  file_.reset();
+  directory_ = open_cross_user_directory(AT_FDCWD, directory_path_, want);
+  if (!directory_) return is_closed_to_us(errno) ? Status() : cross_user_failure(directory_path_, errno);
+  file_ = open_cross_user_file(directory_.get(), name_, want);
+  if (want == Want::make) read_only_ = !file_ && errno == EROFS;
+  if (file_ || is_closed_to_us(errno) || (errno == EEXIST && want == Want::existing)) return {};
+  return cross_user_failure(path_, errno);
+}
+
+// Badges first: a process that leaves a reservation makes the link before it removes its badge.
+std::vector<PublicHold> CrossUserLock::look() const {
+  std::vector<PublicHold> all;
+  if (file_) all = all_holder_tags(file_.get());
+  if (directory_)
+    for (PublicHold& reservation : links().read()) all.push_back(std::move(reservation));
+  return all;
+}
+
+Result<std::vector<PublicHold>> CrossUserLock::public_holds() {
+  KLOCK_CHECK(open(Want::existing));
+  return look();
+}
+
+Result<std::vector<std::string>> CrossUserLock::public_hold_ids() {
+  KLOCK_CHECK(open(Want::existing));
+  std::vector<std::string> ids;
+  if (file_) ids = holder_tag_ids(file_.get());
+  if (directory_)
+    for (PublicHold& reservation : links().read()) ids.push_back(std::move(reservation.id));
+  return ids;
+}
+
+Result<std::optional<PublicHold>> CrossUserLock::reservation_of(const std::string& id) {
+  KLOCK_CHECK(open(Want::existing));
+  return directory_ ? links().find(id) : std::nullopt;
+}
+
+// Those that decide whether `me` may get in. An exclusive reservation is the only one of its lock, so any one
+// tells a writer or a reader as much as all.
+std::vector<PublicHold> CrossUserLock::reservations_for(const PublicHold& me) const {
+  return me.mode == Mode::slots ? links().read() : links().read(1);
+}
+
+bool CrossUserLock::is_excluded(const PublicHold& me, const std::vector<PublicHold>& reservations) const {
+  const auto excludes = [&](const PublicHold& other) { return exclude_each_other(me, other); };
+  return std::any_of(reservations.begin(), reservations.end(), excludes) ||
+         (file_ && has_conflicting_tag(file_.get(), me));
+}
+
+// Sets the slot of `me`.
+Result<bool> CrossUserLock::find_room(PublicHold& me, bool lock_slot) {
+  std::vector<PublicHold> others = reservations_for(me);
+  if (me.mode != Mode::slots) return !is_excluded(me, others);
+  if (auto one = any_holder_tag(file_.get(), Mode::slots)) others.push_back(*std::move(one));
+  for (const PublicHold& other : others)
+    if (other.mode == Mode::slots && other.slots != me.slots) return other_slots(other.slots, me.slots);
+  for (me.slot = 0; me.slot < me.slots; ++me.slot) {
+    if (is_excluded(me, others)) continue;
+    if (!lock_slot) return true;
+    // Without the slot's file the badge alone keeps others out.
+    slot_ = open_cross_user_file(directory_.get(), slot_name(me.slot), Want::make);
+    if (!slot_ || flock(slot_.get(), LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK) return true;
+    slot_.reset();
+  }
+  return false;
+}
+
+bool CrossUserLock::lock_file(Mode mode) {
+  return flock(file_.get(), (mode == Mode::exclusive ? LOCK_EX : LOCK_SH) | LOCK_NB) == 0;
+}
+
+Status CrossUserLock::show(const PublicHold& me) {
+  const int code = put_holder_tag(file_.get(), me);
+  return code == 0 ? Status() : path_failure("cannot lock", path_, code);
+}
+
+// The badge last: as long as it is there, others know whom they wait for.
+void CrossUserLock::unlock(std::size_t slot) {
+  if (slot_) {
+    unlinkat(directory_.get(), slot_name(slot).c_str(), 0);
+    flock(slot_.get(), LOCK_UN);
+    slot_.reset();
+  }
+  flock(file_.get(), LOCK_UN);
+  remove_holder_tag(file_.get());
+}
+
+Result<bool> CrossUserLock::has_room(PublicHold me) {
+  KLOCK_CHECK(open(Want::existing));
+  if (!directory_) return true;
+  KLOCK_TRY(room, find_room(me, false));
+  if (!room || !file_) return room;
+  // Another program shows no badge.
+  if (!lock_file(me.mode)) return errno != EWOULDBLOCK;  // take() reports an error
+  flock(file_.get(), LOCK_UN);
+  return true;
+}
+
+Result<CrossUserLock::Try> CrossUserLock::try_take(PublicHold& me) {
+  KLOCK_TRY(room, find_room(me, true));
+  if (!room) return Try::busy;
+  if (!lock_file(me.mode)) {
+    if (errno == EWOULDBLOCK) return Try::unsettled;
+    auto refusal = path_failure("cannot call flock(2) on", path_, errno);
+    refusal.value().hint = "the default store needs it; allow it, or " + std::string(k_choose_another);
+    return refusal;
+  }
+  KLOCK_CHECK(show(me));
+  return is_excluded(me, reservations_for(me)) ? Try::unsettled : Try::in;
+}
+
+Result<CrossUserLock::Try> CrossUserLock::try_enter(PublicHold& me) {
+  // Where a new reader gets in, there is no need to find our hold among all the others.
+  if (me.mode == Mode::shared && try_take(me) == Try::in) return Try::in;
+  const auto is_same_hold = [&](const PublicHold& other) { return other.fence == me.fence; };
+  const std::vector<PublicHold> before = look();
+  const auto has_our_place = [&](const PublicHold& other) {
+    return is_same_hold(other) && other.mode == me.mode;
+  };
+  if (const auto kin = std::find_if(before.begin(), before.end(), has_our_place); kin != before.end()) {
+    me.slot = kin->slot;
+  } else {
+    KLOCK_TRY(room, find_room(me, false));
+    if (!room) return Try::unsettled;  // perhaps a run of the same hold has just come
+  }
+  // Either this or a badge of the same hold keeps the file from being removed.
+  bool file_stays = lock_file(me.mode);
+  KLOCK_CHECK(show(me));
+  for (const PublicHold& other : look()) {
+    if (is_same_hold(other))
+      file_stays |= !other.until;
+    else if (exclude_each_other(me, other))
+      return Try::unsettled;
+  }
+  return file_stays ? Try::in : Try::unsettled;
+}
+
+Result<bool> CrossUserLock::get_in(PublicHold me, Result<Try> (CrossUserLock::*try_once)(PublicHold&)) {
+  const Instant limit = BootClock::now() + k_settling;
+  for (Backoff pauses(std::chrono::microseconds(100), std::chrono::milliseconds(10));;) {
+    const bool last = BootClock::now() >= limit;
+    KLOCK_CHECK(open(Want::make));
+    if (!file_) return directory_ ? find_room(me, false) : true;
+    const auto tried = (this->*try_once)(me);
+    if (tried == Try::in && leads_to(AT_FDCWD, path_, file_)) {
+      me_ = std::move(me);
+      return true;
+    }
+    unlock(me.slot);
+    if (!tried) return tl::unexpected(tried.error());
+    if (tried == Try::busy || last) return false;
+    sleep_until(BootClock::now() + pauses.next(), {});
+  }
+}
+
+Result<bool> CrossUserLock::take(PublicHold me) {
+  return get_in(std::move(me), &CrossUserLock::try_take);
+}
+
+Result<bool> CrossUserLock::enter(PublicHold me) {
+  return get_in(std::move(me), &CrossUserLock::try_enter);
+}
+
+bool CrossUserLock::has_vanished() const {
+  return me_ && !leads_to(AT_FDCWD, path_, file_);
+}
+
+Result<bool> CrossUserLock::restore() {
+  if (!has_vanished()) return true;
+  if (has_stop_time(file_, k_evicted)) return false;
+  CrossUserLock anew(directory_path_, name_);
+  KLOCK_TRY(in, anew.enter(*me_));
+  if (!in) return false;
+  if (!anew.me_) return failure(ErrorKind::refused, path_ + " was removed, and we may not create it again");
+  if (dup3(anew.file_.get(), file_.get(), O_CLOEXEC) < 0) return path_failure("cannot keep", path_, errno);
+  directory_ = std::move(anew.directory_);
+  me_ = std::move(anew.me_);
+  slot_.reset();
+  if (const auto made = reservation_) KLOCK_CHECK(reserve(made->id, *made->until, made->cooldown));
+  return true;
+}
+
+Status CrossUserLock::reserve(const std::string& id, Instant until, bool cooldown) {
+  if (!me_) return {};
+  if (until <= BootClock::now()) {
+    reservation_.reset();
+    links().remove(id);
+    return {};
+  }
+  reservation_ = me_;
+  reservation_->id = id;
+  reservation_->until = until;
+  reservation_->cooldown = cooldown;
+  const int code = links().put(*reservation_);
+  return code == 0 ? Status() : path_failure("cannot leave a reservation beside", path_, code);
+}
+
+void CrossUserLock::leave(const std::function<bool()>& is_wanted) {
+  if (me_) unlock(me_->slot);
+  me_.reset();
+  reservation_.reset();
+  if (is_wanted && is_wanted()) file_.reset();
+  remove_unused(0);
+}
+
+// Join the hold first, so that we do not remove the next holder's link or file. Another program's lock cannot
+// be joined.
+Status CrossUserLock::enter_to_end(const PublicHold& hold) {
+  KLOCK_CHECK(open(Want::existing));
+  if (!hold.id.empty()) KLOCK_CHECK(enter(as_temporary_joiner(hold)));
+  const auto own = links().find(hold.id);
+  for (const PublicHold& reservation : own ? std::vector{*own} : links().read())
+    if (reservation.fence == hold.fence) links().remove(reservation.id);
+  return {};
+}
+
+Status CrossUserLock::ask_stop(const PublicHold& hold) {
+  KLOCK_CHECK(enter_to_end(hold));
+  put_stop_time(file_, hold.fence);
+  leave();
+  return {};
+}
+
+Status CrossUserLock::tell_to_stop(std::uint64_t fence) {
+  KLOCK_CHECK(open(Want::existing));
+  if (file_) put_stop_time(file_, fence);
+  return {};
+}
+
+bool CrossUserLock::is_asked_to_stop() const {
+  return me_ && has_stop_time(file_, me_->fence);
+}
+
+Result<bool> CrossUserLock::evict(const PublicHold& hold) {
+  const auto is_same_hold = [&](const PublicHold& one) { return one.fence == hold.fence; };
+  KLOCK_CHECK(enter_to_end(hold));
+  const std::vector<PublicHold> processes = all_holder_tags(file_.get());
+  bool gone = hold.id.empty() ? !file_ || !processes.empty()
+                              : std::none_of(processes.begin(), processes.end(), is_same_hold);
+  if (!gone && std::all_of(processes.begin(), processes.end(), is_same_hold) &&
+      leads_to(AT_FDCWD, path_, file_)) {
+    put_stop_time(file_, k_evicted);
+    if (hold.mode == Mode::slots) unlinkat(directory_.get(), slot_name(hold.slot).c_str(), 0);
+    gone = unlinkat(directory_.get(), name_.c_str(), 0) == 0 || errno == ENOENT;
+  }
+  leave();
+  return gone;
+}
+
+void CrossUserLock::tidy(std::size_t slots) {
+  if (open(Want::existing)) remove_unused(slots);
+}
+
+// The file stays as long as a reservation, so that there is something to lock for tidying that up.
+void CrossUserLock::remove_unused(std::size_t slots) {
+  const auto has_tag = [&] { return has_conflicting_tag(file_.get(), PublicHold{}); };
+  if (file_ && !has_tag() && lock_file(Mode::exclusive)) {
+    if (!has_tag() && leads_to(directory_.get(), name_, file_)) {
+      for (std::size_t slot = 0; slot < slots; ++slot) unlinkat(directory_.get(), slot_name(slot).c_str(), 0);
+      links().tidy();
+      if (links().read(1).empty()) unlinkat(directory_.get(), name_.c_str(), 0);
+    }
+    flock(file_.get(), LOCK_UN);
+  }
+  file_.reset();
+  directory_.reset();
+}
+
+}  // namespace klock

@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: MIT
+#include "store/local/lockfile/file_ownership.hpp"
+
+#include "store/local/directory/lock_directory.hpp"
+#include "store/local/lockfile/holder_table.hpp"
+
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+namespace klock {
+namespace {
+
+// Records are far apart and each ends with a NUL, so text that another program has added is noticed too.
+bool has_records_alone(const LockFile& file, off_t size, bool made_by_klock) {
+  if (!file.read(size - 1, 1).empty()) return false;
+  if (was_hold_written(file, k_exclusive_index)) return true;
+  if (file.read_bytes(0, 4096).find_first_not_of('\0') != std::string::npos) return false;
+  // Check the locks first: a process that has unlocked has written its record.
+  return made_by_klock || file.is_borrowed() || file.is_in_use().value_or(false) ||
+         was_hold_written(file, k_exclusive_index) || was_hold_written(file, 0) || was_hold_written(file, 1);
+}
+
+bool has_klocks_name(const LockFile& file) {
+  return std::string_view(file.path()).substr(file.path().rfind('/') + 1).starts_with("klock:");
+}
+
+}  // namespace
+
+FileOwnership ownership_of(const LockFile& file) {
+  struct stat info {};
+  if (fstat(file.fd(), &info) != 0) return FileOwnership::foreign;
+  const bool made = (info.st_mode & S_ISVTX) != 0;
+  // No other program writes to these files, so unreadable content is damage.
+  if (made && has_klocks_name(file)) return FileOwnership::klock;
+  if (is_default_directory(file.path().substr(0, file.path().rfind('/') + 1))) return FileOwnership::klock;
+  if (info.st_size == 0) return made ? FileOwnership::klock : FileOwnership::borrowed;
+  if (!has_records_alone(file, info.st_size, made)) return FileOwnership::foreign;
+  return file.is_borrowed() ? FileOwnership::borrowed : FileOwnership::klock;
+}
+
+Status refuse_foreign(const LockFile& file) {
+  // Another klock may empty a borrowed file, or write its first record, while we read it.
+  constexpr int k_looks = 3;
+  for (int look = 0; look < k_looks; ++look)
+    if (ownership_of(file) != FileOwnership::foreign) return {};
+  return failure(ErrorKind::refused, file.path() + " is another program's file, and klock leaves it alone",
+                 "choose another name or directory");
+}
+
+void dispose_of(LockFile& file) {
+  const FileOwnership origin = ownership_of(file);
+  // A program that has come to use our file with flock(2) would lose its lock with it.
+  if (origin == FileOwnership::klock && (has_klocks_name(file) || flock(file.fd(), LOCK_EX | LOCK_NB) == 0)) {
+    (void)file.unlink_now();
+    return;
+  }
+  struct stat info {};
+  if (fstat(file.fd(), &info) == 0 && (info.st_mode & S_ISVTX) != 0) fchmod(file.fd(), info.st_mode & 0777);
+  if (origin == FileOwnership::foreign) return;
+  [[maybe_unused]] const int emptied = ftruncate(file.fd(), 0);
+  futimens(file.fd(), nullptr);  // it may be dated ahead
+}
+
+void tidy_up(const std::string& path) {
+  const auto opened = LockFile::open(path, LockFile::Open::existing);
+  if (!opened || !*opened) return;
+  LockFile& file = **opened;
+  if (file.is_engaged().value_or(true) || !refuse_foreign(file)) return;
+  // `close` before `hold`: a newcomer that meets our hold sees that it is about to pass, and does not call it
+  // busy.
+  if (!file.try_close().value_or(false) || !file.try_hold().value_or(false)) return;
+  if (!file.condition() || !file.is_current().value_or(false)) return;
+  if (file.is_joined().value_or(true) || is_reserved_against(file, Mode::exclusive)) return;
+  dispose_of(file);
+}
+
+}  // namespace klock

@@ -1,0 +1,247 @@
+// SPDX-License-Identifier: MIT
+#include "store/local/lockfile/holder_table.hpp"
+
+#include "lease/lock_store.hpp"
+#include "util/random.hpp"
+#include "util/text/number.hpp"
+
+#include <sched.h>
+#include <time.h>
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
+namespace klock {
+namespace {
+
+constexpr int k_fence_tries = 100;
+
+HolderIndex index_at(Mode mode, HolderIndex number) {
+  return mode == Mode::slots ? 2 * number : 2 * number + 1;
+}
+
+bool is_slot(HolderIndex index) {
+  return index % 2 == 0;
+}
+
+bool is_reserved(const LockFile& file, HolderIndex index) {
+  const auto record = read_hold(file, index);
+  return record && reserved_until(file, *record, index);
+}
+
+// Whether the holder itself has the byte of its seat.
+Result<bool> has_holder(const LockFile& file, HolderIndex index) {
+  if (index != k_exclusive_index) return file.has_holder_in(index, index + 1);
+  KLOCK_TRY(kind, file.hold_kind());
+  return kind == ByteLock::exclusive;
+}
+
+// A reader needs any free seat, not the first: among a thousand it tries fewer than a hundred.
+HolderIndex step_after(Mode mode, HolderIndex number) {
+  if (mode == Mode::slots || number < 16) return 1;
+  return 1 + static_cast<HolderIndex>(random_below(static_cast<std::uint64_t>(number / 4)));
+}
+
+}  // namespace
+
+std::vector<Reservation> shared_reservations(const LockFile& file) {
+  std::vector<Reservation> reserved;
+  for (const HolderIndex index : written_indexes(file)) {
+    auto record = read_hold(file, index);
+    if (!record) continue;
+    if (const auto until = reserved_until(file, *record, index))
+      reserved.push_back({index, *std::move(record), *until});
+  }
+  return reserved;
+}
+
+std::optional<Reservation> reservation(const LockFile& file, Mode mode) {
+  std::optional<Reservation> longest;
+  if (auto record = read_hold(file))
+    if (const auto until = reserved_until(file, *record))
+      longest = {k_exclusive_index, *std::move(record), *until};
+  if (mode != Mode::exclusive) return longest;
+  for (Reservation& one : shared_reservations(file))
+    if (!longest || one.until > longest->until) longest = std::move(one);
+  return longest;
+}
+
+bool is_reserved_against(const LockFile& file, Mode mode, std::optional<HolderIndex> except) {
+  const auto counts = [&](HolderIndex index) { return index != except && is_reserved(file, index); };
+  if (counts(k_exclusive_index)) return true;
+  if (mode != Mode::exclusive) return false;
+  // The last seat first, as holds tend to end from the first seat on.
+  const HolderIndex limit = holder_record_count(file);
+  return limit > 0 && (counts(limit - 1) || std::ranges::any_of(written_indexes(file), counts));
+}
+
+// The --slots number that the other holders use; `ours` if there are none. Nobody locks the cap for slots
+// that are only reserved, or left to joined runs.
+Result<std::size_t> other_count(const LockFile& file, std::size_t ours,
+                                const std::vector<Reservation>& reserved) {
+  KLOCK_TRY(cap, file.other_cap(ours));
+  if (cap) return *cap;
+  for (const Reservation& one : reserved)
+    if (is_slot(one.index)) return one.record.slots;
+  KLOCK_TRY(joined, file.joined_indexes());
+  for (const HolderIndex index : joined)
+    if (const auto record = is_slot(index) ? read_hold(file, index) : std::nullopt;
+        record && record->slots > 0)
+      return record->slots;
+  return ours;
+}
+
+// A process with a different number locks its own cap before it looks for ours, so at least one sees the
+// other.
+Result<std::optional<HolderIndex>> take_index(LockFile& file, Mode mode, std::size_t slots) {
+  HolderIndex limit = LockFile::k_index_limit / 2;
+  std::vector<Reservation> reserved;
+  if (mode == Mode::slots) {
+    reserved = shared_reservations(file);
+    limit = static_cast<HolderIndex>(slots);
+    KLOCK_CHECK(file.try_cap(slots));
+    KLOCK_TRY(other, other_count(file, slots, reserved));
+    if (other != slots) return other_slots(other, slots);
+  }
+  for (HolderIndex number = 0; number < limit; number += step_after(mode, number)) {
+    const HolderIndex index = index_at(mode, number);
+    if ((mode == Mode::shared || !reserved.empty()) && is_reserved(file, index)) continue;
+    KLOCK_TRY(taken, file.try_lock_index(index));
+    if (!taken) continue;
+    // Only after we have the seat: a joining run registers first and then looks for the holder.
+    KLOCK_TRY(joined, note_left(file, index));
+    if (!joined) return index;
+    file.unlock_index(index);
+  }
+  return std::nullopt;
+}
+
+tl::unexpected<Error> other_slots(std::size_t theirs, std::size_t ours) {
+  return failure(ErrorKind::config,
+                 "it is held with " + std::to_string(theirs) + " slots, not " + std::to_string(ours),
+                 "every user of a lock must give the same --slots");
+}
+
+Result<bool> has_free_slot(const LockFile& file, std::size_t slots) {
+  std::vector<HolderIndex> taken;
+  for (const Reservation& one : shared_reservations(file))
+    if (is_slot(one.index)) taken.push_back(one.index);
+  KLOCK_TRY(indexes, kept_indexes(file));
+  std::copy_if(indexes.begin(), indexes.end(), std::back_inserter(taken), is_slot);
+  std::sort(taken.begin(), taken.end());
+  taken.erase(std::unique(taken.begin(), taken.end()), taken.end());
+  return taken.size() < slots;
+}
+
+// Several may count at once: each adds one to what it read under a byte lock. Whoever is frozen while it has
+// that byte does not hold the others up: the clock alone then keeps the order.
+Result<NextFence> next_fence(LockFile& file, Mode mode, std::uint64_t last, const FenceClock& clock) {
+  const auto above = [&] {
+    const std::uint64_t greatest = std::max(last, read_fence(file));
+    const bool restarted = greatest >= k_fence_limit;
+    return NextFence{std::max(clock.now_us(), restarted ? 0 : greatest + 1), restarted};
+  };
+  if (mode == Mode::exclusive) return above();
+  bool locked = false;
+  for (int i = 0; i < k_fence_tries && !locked; ++i) {
+    if (i > 0) sched_yield();
+    KLOCK_TRY(taken, file.try_fence());
+    locked = taken;
+  }
+  const NextFence fence = above();
+  (void)write_fence(file, fence.value);  // on a full disk too the clock alone keeps the order
+  if (locked) file.drop_fence();
+  return fence;
+}
+
+Result<std::optional<FoundHold>> find_hold(const LockFile& file, const Token& token) {
+  const std::string id = token.id();
+  for (const HolderIndex index : indexes_of(file, id)) {
+    auto record = read_hold(file, index);
+    if (!record || record->id != id || record->left || record->proof != proof_of(token)) continue;
+    const auto until = detached_until(file, *record, index);
+    KLOCK_TRY(stands, record->detached ? until.has_value() : has_holder(file, index));
+    if (stands) return FoundHold{index, *std::move(record), until};
+  }
+  return std::nullopt;
+}
+
+Result<std::optional<FoundHold>> find_joined(const LockFile& file, const Token& joiner) {
+  KLOCK_TRY(indexes, file.joined_indexes());
+  const Joiner who = joiner_of(joiner);
+  for (const HolderIndex index : indexes) {
+    KLOCK_TRY(joined, file.is_joined(index, who));
+    auto record = joined ? read_hold(file, index) : std::nullopt;
+    if (!record) continue;
+    const auto until = detached_until(file, *record, index);
+    return FoundHold{index, *std::move(record), until};
+  }
+  return std::nullopt;
+}
+
+Result<bool> note_left(LockFile& file, HolderIndex index) {
+  KLOCK_TRY(joined, file.is_joined(index));
+  if (!joined) return false;
+  auto record = read_hold(file, index);
+  if (record && !std::exchange(record->left, true)) (void)write_hold(file, *record, index);
+  return true;
+}
+
+Result<std::vector<HolderIndex>> kept_indexes(const LockFile& file) {
+  KLOCK_TRY(indexes, file.indexes());
+  KLOCK_TRY(joined, file.joined_indexes());
+  std::vector<HolderIndex> kept;
+  std::set_union(indexes.begin(), indexes.end(), joined.begin(), joined.end(), std::back_inserter(kept));
+  return kept;
+}
+
+std::vector<Reservation> unkept_reservations(const LockFile& file, const std::vector<HolderIndex>& kept) {
+  std::vector<Reservation> reserved = shared_reservations(file);
+  if (auto alone = reservation(file, Mode::shared)) reserved.push_back(*std::move(alone));
+  std::erase_if(reserved, [&](const Reservation& one) {
+    return std::binary_search(kept.begin(), kept.end(), one.index);
+  });
+  return reserved;
+}
+
+std::vector<HolderIndex> indexes_of(const LockFile& file, const std::string& id) {
+  const auto is_at = [&](HolderIndex index) {
+    const auto record = read_hold(file, index);
+    return record && record->id == id;
+  };
+  if (is_at(k_exclusive_index)) return {k_exclusive_index};
+  std::vector<HolderIndex> indexes = written_indexes(file);
+  std::erase_if(indexes,
+                [&](HolderIndex index) { return !is_written_with(file, index, id) || !is_at(index); });
+  if (!indexes.empty()) return indexes;
+  // On a full disk the record is pinned, by a process that keeps the hold.
+  indexes = kept_indexes(file).value_or(indexes);
+  std::erase_if(indexes, [&](HolderIndex index) { return !is_at(index); });
+  return indexes;
+}
+
+std::optional<HolderIndex> index_of(const LockFile& file, const std::string& id) {
+  const std::vector<HolderIndex> indexes = indexes_of(file, id);
+  return indexes.empty() ? std::nullopt : std::optional(indexes.front());
+}
+
+Holder with_index(Holder holder, HolderIndex index) {
+  if (index != k_exclusive_index) holder.fingerprint += "@" + std::to_string(index);
+  return holder;
+}
+
+std::optional<HolderIndex> index_in_fingerprint(const Holder& holder) {
+  const std::size_t at = holder.fingerprint.rfind('@');
+  const auto index =
+      at == std::string::npos ? std::nullopt : to_number<HolderIndex>(holder.fingerprint.substr(at + 1));
+  return index >= 0 && index < LockFile::k_index_limit ? index : std::nullopt;
+}
+
+std::optional<HoldRecord> some_record(const LockFile& file) {
+  for (const HolderIndex index : {k_exclusive_index, HolderIndex{0}, HolderIndex{1}})
+    if (auto record = read_hold(file, index)) return record;
+  return std::nullopt;
+}
+
+}  // namespace klock

@@ -1,0 +1,106 @@
+// SPDX-License-Identifier: MIT
+#include "store/local/lockfile/waiter_timeout.hpp"
+
+#include "proc/procfs.hpp"
+#include "util/small_file.hpp"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <utility>
+
+namespace klock {
+namespace {
+
+// The turn that an older klock gives each waiter ahead of it. It also needs almost that long to notice the
+// free lock.
+constexpr std::chrono::seconds k_legacy_waiter_timeout{2};
+
+constexpr std::chrono::milliseconds k_slice_behind{1500};
+constexpr std::chrono::seconds k_longest_slice{15};
+constexpr std::size_t k_far_behind = 16;
+
+Duration time_to_answer(const WaitRecord& wait, std::size_t tickets_ahead, const std::string& origin) {
+  if (tickets_ahead <= k_near || is_known_to_be_stopped(wait, origin)) return k_waiter_timeout;
+  return far_slice(tickets_ahead) + k_waiter_timeout;
+}
+
+}  // namespace
+
+Duration far_slice(std::size_t tickets_ahead) {
+  const auto far = static_cast<std::int64_t>(tickets_ahead / k_far_behind);
+  return std::clamp<Duration>(k_slice_behind * far, k_slice_behind, k_longest_slice);
+}
+
+bool is_known_to_be_stopped(const WaitRecord& wait, const std::string& origin) {
+  if (wait.who.origin != origin) return false;
+  const std::int64_t pid = wait.process > 0 ? wait.process : wait.who.pid;
+  const std::string status = read_small_file(in_proc(static_cast<pid_t>(pid), "status"), 256);
+  return status.find("\nState:\tT") != std::string::npos;
+}
+
+Offers offer_lock(LockFile& file, const std::vector<Ticket>& waiters, Instant now,
+                  const std::string& origin) {
+  Offers offers{.since = now};
+  bool first = true;
+  for (std::size_t ahead = 0; ahead < waiters.size(); ++ahead) {
+    auto wait = read_wait(file, waiters[ahead]);
+    if (wait && wait->overtaken) continue;
+    const bool is_first = std::exchange(first, false);
+    const bool is_new = wait && wait->offered_ns == 0;
+    if (is_new) wait->offered_ns = now.time_since_epoch().count();
+    if (!wait || (is_new && !write_wait(file, *wait))) {
+      offers.all_written = false;
+      continue;
+    }
+    const Instant offered = std::min(now, Instant(Duration(wait->offered_ns)));
+    offers.answers_due = std::max(offers.answers_due, offered + time_to_answer(*wait, ahead, origin));
+    if (!is_first) continue;
+    offers.since = offered;
+    const bool stopped = is_known_to_be_stopped(*wait, origin);
+    // Wake it, so that it clears this offer if it continues in time and cannot take the lock yet.
+    if (stopped && is_new) file.touch();
+    // In an ordinary hand-over the first waiter is about to take the lock, and the others need no offer.
+    if (!stopped && now < offers.answers_due) break;
+  }
+  return offers;
+}
+
+Duration total_timeout(const LockFile& file, const std::vector<Ticket>& waiters, const std::string& origin) {
+  Duration length{};
+  int turns = 0;
+  for (const Ticket ticket : waiters) {
+    const auto wait = read_wait(file, ticket);
+    if (wait && wait->overtaken) continue;
+    ++turns;
+    // The first in the queue is woken by the kernel, whichever klock it is.
+    const bool slow = wait && !wait->quick && ticket != waiters.front();
+    length = slow && !is_known_to_be_stopped(*wait, origin) ? k_legacy_waiter_timeout * turns
+                                                            : length + k_waiter_timeout;
+  }
+  return length;
+}
+
+void record_overtaken(LockFile& file, const std::vector<Ticket>& waiters) {
+  for (const Ticket ticket : waiters) {
+    auto wait = read_wait(file, ticket);
+    if (!wait || wait->overtaken) continue;
+    wait->overtaken = true;
+    wait->offered_ns = 0;
+    (void)write_wait(file, *wait);
+  }
+  file.touch();  // wakes them if they are running
+}
+
+void show_alive(LockFile& file, Ticket mine) {
+  auto wait = read_wait(file, mine);
+  if (!wait || (!wait->overtaken && wait->offered_ns == 0)) return;
+  wait->overtaken = false;
+  wait->offered_ns = 0;
+  // An older klock leaves these out when it overtakes us.
+  wait->quick = true;
+  wait->process = getpid();
+  (void)write_wait(file, *wait);
+}
+
+}  // namespace klock

@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: MIT
+#include "store/redis/client/cluster_event_buffer.hpp"
+
+#include "store/redis/client/client.hpp"
+#include "store/redis/schema/scripts.hpp"
+
+namespace klock::redis {
+namespace {
+
+constexpr Duration k_time = std::chrono::milliseconds(300);
+constexpr Duration k_rest = std::chrono::seconds(3);
+constexpr std::size_t k_most_kept = 100;
+
+bool is_undone(Cause cause) {
+  return cause == Cause::no_contact || cause == Cause::later || cause == Cause::not_master ||
+         cause == Cause::split;
+}
+
+}  // namespace
+
+ClusterEventBuffer::ClusterEventBuffer(const Topology& topology,
+                                       const std::vector<std::string_view>& common_keys)
+    : keys_(common_keys.begin(), common_keys.end()),
+      client_(std::make_unique<Client>(topology, keys_.front())) {}
+ClusterEventBuffer::~ClusterEventBuffer() {
+  not_before_ = {};
+  write();
+}
+
+void ClusterEventBuffer::keep(std::string packed) {
+  if (kept_.size() == k_most_kept) kept_.pop_front();
+  kept_.push_back(std::move(packed));
+}
+
+void ClusterEventBuffer::write() {
+  const Instant now = BootClock::now();
+  if (kept_.empty() || now < not_before_) return;
+  ScriptCall call{scripts::k_notes, {}, {keys_.begin(), keys_.end()}, {kept_.begin(), kept_.end()}};
+  const auto written = client_->call(call, now + k_time, Interrupt{});
+  if (!written) not_before_ = BootClock::now() + k_rest;
+  // A note that may have been written must not be written twice.
+  if (written || !is_undone(written.error().cause)) kept_.clear();
+}
+
+}  // namespace klock::redis

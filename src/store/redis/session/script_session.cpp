@@ -1,0 +1,390 @@
+// SPDX-License-Identifier: MIT
+#include "store/redis/session/script_session.hpp"
+
+#include "lease/lease_times.hpp"
+#include "store/redis/schema/scripts.hpp"
+#include "store/redis/session/session_support.hpp"
+#include "util/text/number.hpp"
+
+#include <algorithm>
+
+namespace klock::redis {
+namespace {
+
+constexpr auto k_slack = Milliseconds(5);  // past an expiry, before looking
+constexpr auto k_step = Milliseconds(20);  // between the waiters' looks
+constexpr auto k_longest_step = Milliseconds(500);
+constexpr auto k_foreign_poll = Milliseconds(100);  // a foreign release tells nobody
+constexpr auto k_frozen_step = Milliseconds(1000);  // for each one before us, who may be frozen
+constexpr std::size_t k_called = 32;                // this many waiters are told when to look, as in wake.lua
+constexpr auto k_own_poll = Milliseconds(250);      // where we may not subscribe
+constexpr auto k_quiet_start = Milliseconds(1000);  // short holds are not worth a subscription
+constexpr auto k_longest_sleep = Milliseconds(15000);
+constexpr auto k_shortest_life = Milliseconds(30000);  // a waiter's entry must outlive a reconnection
+constexpr std::string_view k_confirm_only = "0";
+constexpr auto k_shortest_watch = Milliseconds(500);
+constexpr auto k_release_try = Milliseconds(10000);
+constexpr auto k_undo_time = Milliseconds(500);
+constexpr auto k_replica_time = Milliseconds(1000);  // Claim::wait_replicas
+
+// queue.lua uses this to compute when a waiter last looked.
+Milliseconds waiter_life(Duration ttl) {
+  return std::max<Milliseconds>(k_shortest_life, whole(ttl)) + whole(ttl) + Milliseconds(1000);
+}
+
+}  // namespace
+
+ScriptSession::ScriptSession(const Topology& topology, const std::string& prefix, Claim claim)
+    : claim_(std::move(claim)),
+      keys_(claim_.lock.key, prefix, group_of(claim_.lock.name, claim_.group)),
+      once_key_(claim_.once ? keys_.once_key(claim_.once->key) : std::string()),
+      mode_(mode_text(claim_.mode, claim_.slots)),
+      details_(details_json(claim_.lock, claim_.who, false, claim_.ttl)),
+      ttl_(text(whole(claim_.ttl))),
+      waiter_life_(text(waiter_life(claim_.ttl))),
+      max_waiters_(claim_.max_waiters ? std::to_string(*claim_.max_waiters) : std::string()),
+      token_(claim_.token.value),
+      hold_mode_(mode_),
+      keep_(claim_.once ? text(whole(claim_.once->keep)) : "0"),
+      always_probes_(role_check(topology, claim_).has_value()),
+      client_(topology, keys_.key, keys_.channel(claim_.token.id()), role_check(topology, claim_)) {}
+
+ScriptCall ScriptSession::acquire_call(How how) {
+  constexpr std::array<const char*, 4> k_words{"enqueue", "once", "claim", "vote"};
+  const bool probe = always_probes_ || how != How::once;
+  const char* word = probe ? k_words.at(static_cast<std::size_t>(how)) : "unprobed";
+  ScriptCall call{scripts::k_acquire,
+                  keys_.own(once_key_),
+                  keys_.common(),
+                  {claim_.token.value, ttl_, word, number_, client_.can_listen() ? "0" : "1", mode_,
+                   waiter_life_, details_, max_waiters_, entry_state(claim_)},
+                  how == How::enqueue};
+  call.probe = probe;
+  for (const Token& ancestor : claim_.ancestors) call.arguments.push_back(ancestor.value);
+  tried_ = true;
+  return call;
+}
+
+void ScriptSession::begin(bool enqueue, Instant deadline, Interrupt interrupt) {
+  begun_ = enqueue ? How::enqueue : How::once;
+  client_.begin(acquire_call(*begun_), deadline, interrupt);
+}
+
+Result<Attempt> ScriptSession::attempt(bool enqueue, Instant deadline, Interrupt interrupt) {
+  if (std::exchange(granted_, false)) {
+    auto claimed = take(How::claim, deadline, interrupt);
+    // A grant that was claimed too late: our number keeps our place.
+    if (!claimed || !std::holds_alternative<Busy>(*claimed)) return claimed;
+  }
+  return take(enqueue ? How::enqueue : How::once, deadline, interrupt);
+}
+
+Result<Attempt> ScriptSession::take(How how, Instant deadline, Interrupt interrupt) {
+  if (begun_ && *begun_ != how) client_.drop_begun();
+  begun_.reset();
+  look_at_ = k_never;
+  for (;;) {
+    const bool could_listen = client_.can_listen();
+    Io<Reply> answer = client_.call(acquire_call(how), deadline, interrupt);
+    if (!answer) {
+      // The request may have run even though it was the wrong server.
+      silent_ = how == How::vote;
+      if (answer.error().cause == Cause::login) withdraw(std::min(deadline, BootClock::now() + k_undo_time));
+      silent_ = false;
+      return outcome_of<Attempt>(std::move(answer).error(), Interrupted{});
+    }
+    if (answer->text_at(0) == "probe" && !std::exchange(always_probes_, true)) continue;
+    KLOCK_TRY(attempt, hear(*answer, how));
+    if (claim_.wait_replicas > 0 && attempt && std::holds_alternative<Lease>(*attempt) && !has_joined())
+      if (auto enough = check_replicas(deadline, interrupt); !enough)
+        return outcome_of<Attempt>(std::move(enough).error(), Interrupted{});
+    // The entry says that we listen, and we found out that we may not: say so.
+    const bool say_so = answer->text_at(0) == "busy" && how == How::enqueue && could_listen;
+    if (attempt && !(say_so && !client_.can_listen())) return *std::move(attempt);
+    if (!attempt && BootClock::now() >= deadline) return tl::unexpected(timeout_fault().value().error);
+  }
+}
+
+// WAIT counts what this connection has written: the hold, or its renewal where it was ours already. Too few:
+// what we have is given back.
+Io<void> ScriptSession::check_replicas(Instant deadline, Interrupt interrupt) {
+  const Milliseconds limit = std::min(k_replica_time, whole(claim_.ttl) / 3);
+  const Instant until = std::max(deadline, BootClock::now() + limit + k_undo_time);
+  auto have = client_.await_replicas(claim_.wait_replicas, limit, until, interrupt);
+  if (have && *have >= static_cast<std::int64_t>(claim_.wait_replicas)) return {};
+  explain_end(EventKind::gave_up, "too few replicas have it");
+  withdraw(BootClock::now() + k_undo_time);
+  if (!have) return tl::unexpected<Fault>(std::move(have).error());
+  return fault(Cause::final, ErrorKind::unsafe,
+               "only " + std::to_string(*have) + " of " + std::to_string(claim_.wait_replicas) +
+                   " replicas have the lock; it is released again",
+               "are they running and in sync? --wait-replicas asks for them");
+}
+
+// nullopt: the answer took so long that too little of the lease is left to start a command. Asking again
+// renews it.
+Result<std::optional<Attempt>> ScriptSession::hear(const Reply& answer, How how) {
+  const std::string_view word = answer.text_at(0);
+  if (word == "held" || word == "joined") {
+    const bool own = word == "held";
+    const Lease lease = own ? held(answer) : joined(answer);
+    if (lease.deadline <= BootClock::now() + (own ? claim_.ttl / 2 : Duration::zero())) return std::nullopt;
+    return Attempt(lease);
+  }
+  if (word == "busy") return Attempt(busy(answer, how));
+  if (word == "completed")
+    return Attempt(Completed{parse_marker(claim_.once->key, answer.text_at(1), answer.number_at(2))});
+  if (word == "upgrade")
+    return asks_for_more(answer.text_at(1) == "shared" ? Mode::shared : Mode::slots, claim_.mode);
+  if (word == "slots")
+    return failure(ErrorKind::config,
+                   "it is held with " + std::to_string(answer.number_at(1)) + " slots, not " +
+                       std::to_string(claim_.slots),
+                   "every user of a lock must give the same --slots");
+  return failure(ErrorKind::protocol, "unexpected reply from the server");
+}
+
+Lease ScriptSession::held(const Reply& answer) {
+  fence_ = answer.text_at(1);
+  holding_ = true;
+  return Lease{.acquired_at = BootClock::now(),
+               .deadline = lease_deadline(client_.sent_at(), claim_.ttl),
+               .fence = static_cast<std::uint64_t>(answer.number_at(1)),
+               .fence_restarted = answer.text_at(2) == "restarted"};
+}
+
+Lease ScriptSession::joined(const Reply& answer) {
+  fence_ = answer.text_at(1);
+  token_ = answer.text_at(3);
+  hold_mode_ = answer.text_at(4);
+  holding_ = true;
+  return Lease{BootClock::now(), lease_deadline(client_.sent_at(), Milliseconds(answer.number_at(2))),
+               static_cast<std::uint64_t>(answer.number_at(1)), true};
+}
+
+Busy ScriptSession::busy(const Reply& answer, How how) {
+  const std::int64_t pttl = answer.number_at(3);
+  Occupant holder = parse_occupant(keys_.key, answer.at(4), pttl);
+  Busy result;
+  result.cooldown = holder.holder.cooldown;
+  result.holder = std::move(holder.holder);
+  result.ahead = static_cast<std::size_t>(std::max<std::int64_t>(answer.number_at(2), 0));
+  result.full = answer.text_at(5) == "full";
+  if (how == How::enqueue && !result.full) number_ = answer.text_at(1);
+  result.look_again = when_to_look(result, holder.lacks_pubsub, pttl);
+  if (const std::int64_t answer_in = std::min<std::int64_t>(answer.number_at(6), 86'400'000); answer_in > 0)
+    result.look_again = std::min(result.look_again, BootClock::now() + Milliseconds(answer_in) + k_slack);
+  if (!client_.can_listen()) result.why_polling = "the server does not let us subscribe";
+  return result;
+}
+
+Instant ScriptSession::when_to_look(const Busy& busy, bool lacks_pubsub, std::int64_t pttl) const {
+  const Instant now = BootClock::now();
+  if (pttl == 0) return now + Milliseconds(2);
+  const bool head = busy.ahead == 0;
+  // Our own entry must be refreshed long before it expires.
+  Milliseconds wait = std::max<Milliseconds>(whole(claim_.ttl), k_longest_sleep);
+  if (pttl > 0) {
+    const auto step =
+        head ? k_slack
+             : std::min<Milliseconds>(k_step * static_cast<int>(std::min<std::size_t>(busy.ahead, 100) + 1),
+                                      k_longest_step);
+    wait = std::min(wait, Milliseconds(std::min<std::int64_t>(pttl, 86'400'000)) + step);
+  }
+  if (client_.may_change())
+    wait = std::min(wait, std::max(whole(renewal_interval(claim_.ttl)), k_shortest_watch));
+  if (busy.holder->foreign || busy.ahead > k_called) {
+    const int ahead = static_cast<int>(std::min<std::size_t>(busy.ahead, 86'400));
+    wait = std::min<Milliseconds>(wait, head ? k_foreign_poll : k_frozen_step * ahead);
+  }
+  if (!client_.can_listen() || lacks_pubsub)
+    wait =
+        std::min<Milliseconds>(wait, k_own_poll * static_cast<int>(std::min<std::size_t>(busy.ahead, 2) + 1));
+  return now + wait;
+}
+
+Result<Wake> ScriptSession::wait_for_change(Instant until, Interrupt interrupt) {
+  if (holding_) return await_as_holder(until, interrupt);
+  if (granted_) return Wake::changed;
+  return listen(until, interrupt);
+}
+
+Result<Wake> ScriptSession::await_as_holder(Instant until, Interrupt interrupt) {
+  if (client_.connected() && !client_.subscribed() && client_.can_listen()) {
+    // A script may release at any time: whoever keeps its hold has to hear of it.
+    const Duration quiet_start = claim_.for_script ? Duration::zero() : Duration(k_quiet_start);
+    const Instant quiet = std::min(until, BootClock::now() + quiet_start);
+    KLOCK_TRY(wake, watch_connection(quiet, interrupt));
+    if (wake != Wake::timeout || quiet == until) return wake;
+    if (auto sent = client_.subscribe(until, interrupt); !sent)
+      return outcome_of<Wake>(std::move(sent).error(), Wake::interrupted);
+  }
+  return listen(until, interrupt);
+}
+
+// Nothing to hear, but the end of the connection is noticed.
+Result<Wake> ScriptSession::watch_connection(Instant until, Interrupt interrupt) {
+  if (!client_.connected()) {
+    const bool interrupted = !sleep_until(until, interrupt);
+    return interrupted ? Wake::interrupted : Wake::timeout;
+  }
+  auto message = client_.next_message(until, interrupt);
+  if (message) return Wake::changed;
+  if (message.error().cause == Cause::timeout) return Wake::timeout;
+  return outcome_of<Wake>(std::move(message).error(), Wake::interrupted);
+}
+
+Result<Wake> ScriptSession::listen(Instant until, Interrupt interrupt) {
+  for (;;) {
+    const Instant bound = std::min(until, look_at_);
+    if (!client_.listening()) {
+      KLOCK_TRY(wake, watch_connection(bound, interrupt));
+      return wake == Wake::timeout && bound < until ? Wake::changed : wake;
+    }
+    auto message = client_.next_message(bound, interrupt);
+    if (!message) {
+      const Cause cause = message.error().cause;
+      if (cause == Cause::timeout) return bound < until ? Wake::changed : Wake::timeout;
+      if (cause == Cause::no_permission) continue;
+      return outcome_of<Wake>(std::move(message).error(), Wake::interrupted);
+    }
+    const std::string_view words = *message;
+    if (words.starts_with("next ")) {
+      const auto wait =
+          std::clamp<std::int64_t>(leading_number<std::int64_t>(words.substr(5)), 0, 86'400'000);
+      look_at_ = std::min<Instant>(look_at_, BootClock::now() + Milliseconds(wait) + k_slack);
+      continue;
+    }
+    granted_ = !holding_ && words == "grant";
+    return Wake::changed;
+  }
+}
+
+// The hold that we deal with: see scripts/release.lua.
+const char* ScriptSession::whose() const {
+  return !tried_ && claim_.by_token ? "other" : "own";
+}
+
+std::string_view ScriptSession::reclaim() const {
+  if (one_of_several_ && !has_joined()) return adds_ ? "3" : "2";
+  return claim_.reclaim ? "1" : "0";
+}
+
+ScriptCall ScriptSession::renew_call(std::string_view ttl) {
+  return {scripts::k_renew,
+          keys_.own(),
+          keys_.common(),
+          {token_, ttl, fence_, reclaim(), hold_mode_, details_,
+           has_joined() ? claim_.token.value : std::string_view(), entry_state(claim_), whose(),
+           result_name(result_)},
+          client_.subscribed(),
+          false,
+          true};
+}
+
+Result<Renewal> ScriptSession::renew(Instant deadline, Interrupt interrupt) {
+  return confirm_or_renew(ttl_, deadline, interrupt);
+}
+
+Result<Renewal> ScriptSession::confirm(Instant deadline, Interrupt interrupt) {
+  return confirm_or_renew(k_confirm_only, deadline, interrupt);
+}
+
+Result<Renewal> ScriptSession::confirm_or_renew(std::string_view ttl, Instant deadline, Interrupt interrupt) {
+  Io<Reply> answer = client_.call(renew_call(ttl), deadline, interrupt);
+  // While the slot is split, the lock's key alone can confirm our hold. Any other answer needs all keys.
+  for (Backoff pauses = store_pauses(); !answer && answer.error().cause == Cause::split;) {
+    const ScriptCall hold_on{scripts::k_hold_on, {keys_.key}, {}, {token_, ttl}, false, false, true};
+    answer = client_.call(hold_on, deadline, interrupt);
+    const Instant again = BootClock::now() + pauses.next();
+    if (answer || answer.error().cause != Cause::split || again >= deadline) break;
+    if (!sleep_until(again, interrupt)) return Renewal(Interrupted{});
+    answer = client_.call(renew_call(ttl), deadline, interrupt);
+  }
+  if (!answer) return outcome_of<Renewal>(std::move(answer).error(), Interrupted{});
+  auto outcome = renewal(*answer);
+  const bool confirmed = outcome && std::holds_alternative<Renewed>(*outcome);
+  if (outcome && !confirmed && ttl != k_confirm_only) loss_told_ = true;
+  return outcome;
+}
+
+Result<Renewal> ScriptSession::renewal(const Reply& answer) {
+  const std::string_view word = answer.text_at(0);
+  std::optional<StopRequest> request;
+  const bool joined = answer.text_at(3) == "joined";  // then the hold has another id than our token
+  if (auto stored = parse_request(answer.text_at(1)); stored && (joined || stored->id == Token{token_}.id()))
+    request = std::move(stored->request);
+  if (word == "renewed" || word == "reclaimed")
+    return Renewal(Renewed{lease_deadline(client_.sent_at(), Milliseconds(answer.number_at(2))),
+                           std::move(request), word == "reclaimed", joined});
+  if (word == "gone") return Renewal(Gone{std::move(request)});
+  if (word == "not_mine")
+    return Renewal(
+        NotMine{parse_occupant(keys_.key, answer.at(3), answer.number_at(2)).holder, std::move(request)});
+  return failure(ErrorKind::protocol, "unexpected reply from the server");
+}
+
+Io<Released> ScriptSession::release_once(Instant deadline, Interrupt interrupt) {
+  const bool retry = std::exchange(release_sent_, true);
+  const ScriptCall call{
+      scripts::k_release,
+      keys_.own(once_key_),
+      keys_.common(),
+      {claim_.token.value, silent_ ? "0" : reclaim(), marker_, keep_, has_joined() ? "joined" : whose(),
+       min_hold_, silent_ ? std::string_view() : event_name(end_kind_), end_reason_, fence_, hold_mode_,
+       details_, entry_state(claim_), result_name(result_)},
+      false};
+  // A frozen master never answers, and a long lease must not delay the search for its successor.
+  const Instant until =
+      client_.may_change() ? std::min(deadline, BootClock::now() + k_release_try) : deadline;
+  KLOCK_TRY(answer, client_.call_in_order(call, until, interrupt));
+  if (answer.text_at(0) == "asked") {
+    const auto stands = [&]() -> Io<bool> {
+      KLOCK_TRY(state, client_.call(renew_call(k_confirm_only), deadline, interrupt));
+      return state.text_at(0) == "renewed";
+    };
+    return await_end(stands, deadline, interrupt);
+  }
+  if (auto stored = parse_request(answer.text_at(1))) stop_at_release_ = std::move(stored->request);
+  // If the answer to a release was lost, we know only that the hold is over.
+  if (retry || client_.sent_again() || answer.text_at(0) == "done") return Released::done;
+  return answer.text_at(0) == "gone" ? Released::gone : Released::not_mine;
+}
+
+Result<Released> ScriptSession::release(Instant deadline, Interrupt interrupt) {
+  holding_ = granted_ = false;
+  auto released = release_with_retry([&] { return release_once(deadline, interrupt); }, deadline, interrupt);
+  if (released && *released != Released::interrupted) release_sent_ = false;
+  return released;
+}
+
+Result<Released> ScriptSession::complete(Instant deadline, Interrupt interrupt) {
+  if (claim_.once) marker_ = marker_json(claim_.who);
+  auto released = release(deadline, interrupt);
+  marker_.clear();
+  return released;
+}
+
+Status ScriptSession::count_min_hold(bool counts) {
+  min_hold_ = counts ? text(whole(claim_.min_hold)) : "0";
+  return {};
+}
+
+void ScriptSession::explain_end(EventKind kind, std::string reason) {
+  end_kind_ = kind;
+  end_reason_ = std::move(reason);
+}
+
+void ScriptSession::note_lost(const std::string& reason) {
+  if ((loss_told_ && !one_of_several_) || has_joined()) return;  // a joined hold's holder logs it
+  explain_end(EventKind::lost, reason);
+  withdraw(BootClock::now() + k_note_time);
+}
+
+void ScriptSession::withdraw(Instant deadline) {
+  holding_ = granted_ = false;
+  static_cast<void>(release_once(deadline, Interrupt{}));
+  release_sent_ = false;
+}
+
+}  // namespace klock::redis

@@ -1,0 +1,113 @@
+// SPDX-License-Identifier: MIT
+#pragma once
+
+#include "lease/lock_store.hpp"
+#include "store/redis/client/client.hpp"
+#include "store/redis/schema/keys.hpp"
+#include "store/redis/schema/record.hpp"
+
+#include <array>
+#include <optional>
+#include <string>
+
+namespace klock::redis {
+
+// LockSession over the Redis server in charge: see scripts/acquire.lua, renew.lua and release.lua for what is
+// atomic. It also serves as one server's part of a Redlock (store/redlock): then the calls of the second
+// group take the place of begin(), attempt() and withdraw().
+class ScriptSession final : public LockSession {
+ public:
+  ScriptSession(const Topology& topology, const std::string& prefix, Claim claim);
+
+  void begin(bool enqueue, Instant deadline, Interrupt interrupt) override;
+  Result<Attempt> attempt(bool enqueue, Instant deadline, Interrupt interrupt) override;
+  Result<Wake> wait_for_change(Instant until, Interrupt interrupt) override;
+  void withdraw(Instant deadline) override;
+  Result<Renewal> renew(Instant deadline, Interrupt interrupt) override;
+  Result<Renewal> confirm(Instant deadline, Interrupt interrupt) override;
+  Result<Released> release(Instant deadline, Interrupt interrupt) override;
+  Result<Released> complete(Instant deadline, Interrupt interrupt) override;
+  Status count_min_hold(bool counts) override;
+  void explain_end(EventKind kind, std::string reason) override;
+  void set_result(RunResult result) override { result_ = claim_.who.has_result ? result : RunResult::none; }
+  void note_lost(const std::string& reason) override;
+  std::optional<StopRequest> stop_at_release() const override { return stop_at_release_; }
+
+  // Once the majority has answered a release, nobody waits for this server to ask for the script.
+  void expect_no_second_try() { client_.expect_no_second_try(); }
+  // This server's vote for us: like attempt() without a place in the queue, and nothing is logged. From then
+  // on a renewal logs no loss, as one server alone does not decide that.
+  Result<Attempt> vote(Instant deadline, Interrupt interrupt);
+  // Call it before renew() and release() of a hold that the majority gave us with this fence, because
+  // settle() may not have reached this server. `adds`: both also add the hold if the server has neither
+  // it nor a later one (Renewed::reclaimed).
+  void hold_as(std::uint64_t fence, bool adds);
+  // The majority has given us the lock: notes its fence and that it was acquired after `waited`. False: this
+  // server has nothing of ours.
+  Result<bool> settle(std::uint64_t fence, Milliseconds waited, Instant deadline, Interrupt interrupt);
+  // Gives back a vote that won no majority, even one that is still in flight. Logs nothing.
+  Result<Released> take_back(Instant deadline, Interrupt interrupt);
+  // Logs what happened to our claim while it waited.
+  Status note(EventKind kind, const std::string& reason, Milliseconds waited, Instant deadline,
+              Interrupt interrupt);
+
+  const Claim& claim() const { return claim_; }
+  // Why scripts are not available, once a call has found that out. That call has changed nothing.
+  const std::optional<Error>& no_scripts() const { return client_.no_scripts(); }
+
+ private:
+  enum class How { enqueue, once, claim, vote };
+
+  ScriptCall acquire_call(How how);
+  ScriptCall renew_call(std::string_view ttl);
+  const char* whose() const;
+  std::string_view reclaim() const;
+  bool has_joined() const { return token_ != claim_.token.value; }
+  Result<Attempt> take(How how, Instant deadline, Interrupt interrupt);
+  Io<void> check_replicas(Instant deadline, Interrupt interrupt);
+  Result<std::optional<Attempt>> hear(const Reply& answer, How how);
+  Lease held(const Reply& answer);
+  Lease joined(const Reply& answer);
+  Busy busy(const Reply& answer, How how);
+  Instant when_to_look(const Busy& busy, bool lacks_pubsub, std::int64_t pttl) const;
+  Result<Renewal> renewal(const Reply& answer);
+  Result<Renewal> confirm_or_renew(std::string_view ttl, Instant deadline, Interrupt interrupt);
+  Io<Released> release_once(Instant deadline, Interrupt interrupt);
+  Result<Wake> await_as_holder(Instant until, Interrupt interrupt);
+  Result<Wake> listen(Instant until, Interrupt interrupt);
+  Result<Wake> watch_connection(Instant until, Interrupt interrupt);
+
+  const Claim claim_;
+  const LockKeys keys_;
+  const std::string once_key_;
+  const std::string mode_;
+  const std::string details_;
+  const std::string ttl_;
+  const std::string waiter_life_;
+  const std::string max_waiters_;
+  std::string token_;         // of the hold: ours, or the ancestor's that we joined
+  std::string hold_mode_;     // likewise
+  std::string marker_;        // to be left at the release; empty: none
+  std::string keep_;          // the marker's lifetime
+  std::string number_ = "0";  // our number in the queue
+  std::string fence_ = "0";
+  std::string min_hold_ = "0";               // as far as it counts
+  EventKind end_kind_ = EventKind::gave_up;  // for the log
+  std::string end_reason_;
+  RunResult result_ = RunResult::none;
+  std::optional<StopRequest> stop_at_release_;
+  bool loss_told_ = false;       // a renewal has logged the loss
+  bool one_of_several_ = false;  // part of a Redlock; see vote()
+  bool adds_ = false;            // renew() adds the hold if the server lacks it
+  bool silent_ = false;          // the release is not logged
+  bool always_probes_;           // false: a single try is one command; the script says if it needs a probe
+  std::optional<How> begun_;
+  bool tried_ = false;    // false: any hold with our token is kept by another process
+  bool granted_ = false;  // we have a grant and have not claimed it yet
+  bool holding_ = false;
+  bool release_sent_ = false;
+  Instant look_at_ = k_never;  // as told by whoever handed the lock to a waiter before us
+  Client client_;
+};
+
+}  // namespace klock::redis

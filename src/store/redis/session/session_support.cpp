@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: MIT
+#include "store/redis/session/session_support.hpp"
+
+#include "store/redis/schema/record.hpp"
+
+#include <algorithm>
+
+namespace klock::redis {
+const char* entry_state(const Claim& claim) {
+  return claim.detached ? k_detached : claim.for_script ? k_script : k_run;
+}
+
+std::optional<RoleCheck> role_check(const Topology& topology, const Claim& claim) {
+  const auto* const sentinel = std::get_if<SentinelUrl>(&topology);
+  const RedisUrl* const server = sentinel != nullptr ? &sentinel->server : std::get_if<RedisUrl>(&topology);
+  if (claim.by_token || (server != nullptr && !server->user.empty())) return RoleCheck{};
+  return std::nullopt;
+}
+
+Result<Released> release_with_retry(const std::function<Io<Released>()>& once, Instant deadline,
+                                    Interrupt interrupt) {
+  for (Backoff pauses = store_pauses();;) {
+    Io<Released> released = once();
+    if (released) return *released;
+    const Fault& fault = released.error();
+    const bool hopeless = fault.cause == Cause::interrupted || !may_pass(fault.error.kind);
+    const Instant again = BootClock::now() + pauses.next();
+    if (hopeless || again >= deadline)
+      return outcome_of<Released>(std::move(released).error(), Released::interrupted);
+    if (!sleep_until(again, interrupt)) return Released::interrupted;
+  }
+}
+
+Io<Released> await_end(const std::function<Io<bool>()>& stands, Instant deadline, Interrupt interrupt) {
+  for (Backoff pauses = store_pauses();;) {
+    const Instant next = std::min(deadline, BootClock::now() + pauses.next());
+    if (!sleep_until(next, interrupt)) return Released::interrupted;
+    KLOCK_TRY(it_stands, stands());
+    if (!it_stands) return Released::done;
+    if (BootClock::now() >= deadline)
+      return fault(Cause::final, ErrorKind::system, "the process that keeps it did not release it in time",
+                   "it will release once its command has stopped");
+  }
+}
+
+}  // namespace klock::redis

@@ -1,0 +1,524 @@
+// SPDX-License-Identifier: MIT
+#include "store/redis/session/transaction_session.hpp"
+
+#include "store/redis/session/session_support.hpp"
+#include "util/random.hpp"
+#include "util/text/number.hpp"
+
+#include <algorithm>
+
+namespace klock::redis {
+namespace {
+
+constexpr auto k_poll = Milliseconds(200);
+constexpr std::uint64_t k_poll_spread = 100;       // ms, so that waiters don't fall into step
+constexpr auto k_after = Milliseconds(3'600'000);  // as in scripts/common.lua
+constexpr const char* k_fence_life = "86400000";
+constexpr auto k_shortest_request = Milliseconds(60'000);
+constexpr auto k_longest_log = Milliseconds(1000);
+constexpr const char* k_last_byte = "4095";  // that is read of a value, which may be another program's
+constexpr const char* k_index_life = "2592000000";
+
+bool is_refused_type(const Reply& reply) {
+  return reply.is_error() && reply.text.starts_with("WRONGTYPE");
+}
+
+// As in scripts/holds.lua. nullopt: it is too large.
+std::optional<std::int64_t> last_fence(const std::string& stored) {
+  if (std::strtod(stored.c_str(), nullptr) >= static_cast<double>(k_fence_limit)) return std::nullopt;
+  return leading_number<std::int64_t>(stored);
+}
+
+}  // namespace
+
+TransactionSession::TransactionSession(const Topology& topology, const std::string& prefix,
+                                       const Claim& claim, Error no_scripts)
+    : topology_(topology),
+      claim_(claim),
+      no_scripts_(std::move(no_scripts)),
+      keys_(claim_.lock.key, prefix, group_of(claim_.lock.name, claim_.group)),
+      once_key_(claim_.once ? keys_.once_key(claim_.once->key) : std::string()),
+      client_(topology, keys_.key, {}, RoleCheck{}),
+      log_(topology_, keys_, client_, std::min<Duration>(claim_.ttl / 6, k_longest_log)) {}
+
+Error TransactionSession::needs_scripts(const std::string& what) const {
+  return {ErrorKind::refused, no_scripts_.what + ", which " + what + " needs", no_scripts_.hint};
+}
+
+Io<TransactionSession::Seen> TransactionSession::seen_in(const std::vector<Reply>& replies) const {
+  enum { time, type, value, pttl, readers, slots, joined, entry, request, fence, queue, marker, marker_pttl };
+  for (std::size_t i = 0; i < replies.size(); ++i) {
+    // TIME may be forbidden, and the key may be another program's.
+    const bool matters = i != time && !(i == value && is_refused_type(replies[i]));
+    if (matters && replies[i].is_error()) return tl::unexpected<Fault>(fault_of(replies[i].text));
+  }
+  Seen seen;
+  seen.now_us = wall_ms() * 1000;
+  if (replies[time].items.size() == 2)
+    seen.now_us = replies[time].number_at(0) * 1'000'000 + replies[time].number_at(1);
+  const std::int64_t now_ms = seen.now_us / 1000;
+  seen.type = replies[type].text;
+  seen.is_taken = seen.type != "none";
+  // Somebody may have deleted the mark. Holders whose lease has not ended still count.
+  for (const auto set : {readers, slots})
+    if (replies[set].number_at(1) > now_ms) {
+      seen.is_taken = true;
+      seen.one = replies[set].text_at(0);
+    }
+  for (std::size_t i = 0; i + 1 < replies[joined].items.size(); i += 2)
+    if (replies[joined].text_at(i).starts_with(claim_.token.value + ":"))
+      seen.joined_until = std::max(seen.joined_until, replies[joined].number_at(i + 1));
+  if (seen.joined_until <= now_ms) seen.joined_until = 0;
+  if (replies[value].type == Reply::Type::string) seen.token = replies[value].text;
+  seen.pttl = replies[pttl].integer;
+  seen.entry = parse_hold_entry(replies[entry].text);
+  seen.request = replies[request].text;
+  seen.fence = replies[fence].text;
+  seen.first_waiter = replies[queue].text_at(0);
+  if (replies.size() > marker && replies[marker].type == Reply::Type::string)
+    seen.marker = parse_marker(claim_.once->key, replies[marker].text, replies[marker_pttl].integer);
+  return seen;
+}
+
+Io<TransactionSession::Done> TransactionSession::look_and_write(const Decide& decide, bool in_order,
+                                                                Instant deadline, Interrupt interrupt) {
+  const std::string id = claim_.token.id();
+  Pipeline look;
+  look.add({"TIME"});
+  look.add({"TYPE", keys_.key});
+  if (may_read_part_)
+    look.add({"GETRANGE", keys_.key, "0", k_last_byte});
+  else
+    look.add({"GET", keys_.key});
+  look.add({"PTTL", keys_.key});
+  look.add({"ZRANGE", keys_.readers, "-1", "-1", "WITHSCORES"});
+  look.add({"ZRANGE", keys_.slots, "-1", "-1", "WITHSCORES"});
+  look.add({"ZRANGE", keys_.joined, "0", "-1", "WITHSCORES"});
+  look.add({"HGET", keys_.holders, claim_.token.value});
+  look.add({"HGET", keys_.requests, id});
+  look.add({"GET", keys_.fence});
+  look.add({"ZRANGE", keys_.queue, "0", "0"});
+  std::vector<std::string_view> watched{keys_.key, keys_.fence, keys_.joined};
+  if (claim_.once) {
+    look.add({"GET", once_key_});
+    look.add({"PTTL", once_key_});
+    watched.push_back(once_key_);
+  }
+  Done done;
+  std::optional<Fault> fault;
+  auto answers = client_.transact(
+      watched, look,
+      [&](const std::vector<Reply>& replies) {
+        auto seen = seen_in(replies);
+        if (!seen) {
+          fault = std::move(seen).error();
+          return Pipeline();
+        }
+        fault.reset();
+        done.seen = *std::move(seen);
+        return decide(done.seen);
+      },
+      in_order, deadline, interrupt);
+  if (!answers) return tl::unexpected<Fault>(std::move(answers).error());
+  // A lock does not need the right to GETRANGE.
+  if (fault && std::exchange(may_read_part_, false))
+    return look_and_write(decide, in_order, deadline, interrupt);
+  if (fault) return tl::unexpected<Fault>(*std::move(fault));
+  done.answers = *std::move(answers);
+  return done;
+}
+
+std::optional<Error> TransactionSession::refusal() const {
+  if (claim_.mode == Mode::shared) return needs_scripts("--shared");
+  if (claim_.mode == Mode::slots) return needs_scripts("--slots");
+  if (claim_.max_waiters) return needs_scripts("--max-waiters");
+  if (claim_.wait_replicas > 0) return needs_scripts("--wait-replicas");
+  return std::nullopt;
+}
+
+// The entry of a new hold. Its waiters are not told when it ends.
+HoldEntry TransactionSession::new_entry(const Seen& seen, const std::string& fence) const {
+  // The fence of a hold that is restored tells when it began.
+  const auto began_us = leading_number<std::int64_t>(fence);
+  const std::int64_t since_us = began_us > 0 ? std::min(began_us, seen.now_us) : seen.now_us;
+  return {since_us / 1000,
+          fence,
+          mode_text(Mode::exclusive, 0),
+          0,
+          entry_state(claim_),
+          details_json(claim_.lock, claim_.who, true, claim_.ttl)};
+}
+
+// Uses every command that a release needs, so that a missing right shows before the job runs. SET comes
+// first, because a full server refuses it.
+Pipeline TransactionSession::writes_of_take(const Seen& seen, const std::string& fence) const {
+  const Milliseconds ttl = whole(claim_.ttl);
+  Pipeline out;
+  if (is_mine(seen))
+    out.add({"PEXPIRE", keys_.key, text(ttl)});
+  else
+    out.add({"SET", keys_.key, claim_.token.value, "NX", "PX", text(ttl)});
+  out.add({"DEL", keys_.holders});
+  out.add({"HDEL", keys_.requests, claim_.token.id()});
+  out.add({"HDEL", keys_.waiters, claim_.token.value});
+  out.add({"SET", keys_.fence, fence, "PX", k_fence_life});
+  out.add({"HSET", keys_.holders, claim_.token.value, hold_entry_text(new_entry(seen, fence))});
+  out.add({"PEXPIRE", keys_.holders, text(ttl + k_after)});
+  return out;
+}
+
+Result<Attempt> TransactionSession::attempt(bool enqueue, Instant deadline, Interrupt interrupt) {
+  if (auto error = refusal()) return tl::unexpected(*std::move(error));
+  tried_ = true;
+  for (;;) {
+    std::string fence;
+    auto done = look_and_write(
+        [&](const Seen& seen) {
+          if (is_mine(seen) && seen.entry) {
+            fence = seen.entry->fence;
+            return writes_of_renewal(seen);
+          }
+          if ((seen.is_taken && !is_mine(seen)) || seen.marker) return Pipeline();
+          fence = std::to_string(std::max(last_fence(seen.fence).value_or(0) + 1, seen.now_us));
+          return writes_of_take(seen, fence);
+        },
+        false, deadline, interrupt);
+    if (!done) {
+      if (Error& error = done.error().error; done.error().cause == Cause::no_permission)
+        error.what = no_scripts_.what + ", and " + error.what;
+      // Something in the midst of the transaction may have been refused.
+      if (done.error().cause != Cause::interrupted)
+        withdraw(std::min(deadline, BootClock::now() + k_note_time));
+      return outcome_of<Attempt>(std::move(done).error(), Interrupted{});
+    }
+    const Seen& seen = done->seen;
+    if (done->answers.empty()) return not_taken(seen, enqueue, deadline, interrupt);
+    // Before Redis 6.0.9, WATCH does not notice that a key has expired.
+    const Reply& first = done->answers[0];
+    const bool is_held = first.type == Reply::Type::integer ? first.integer == 1 : first.text == "OK";
+    const Instant until = lease_deadline(client_.sent_at(), claim_.ttl);
+    if (!is_held || until <= BootClock::now() + claim_.ttl / 2) {
+      if (BootClock::now() >= deadline) return tl::unexpected(timeout_fault().value().error);
+      continue;
+    }
+    fence_ = fence;
+    confirmed_at_ = client_.sent_at();
+    note_in_index(whole(claim_.ttl), deadline, interrupt);
+    log_start(EventKind::acquired, interrupt);
+    return Attempt(Lease{.acquired_at = BootClock::now(),
+                         .deadline = until,
+                         .fence = leading_number<std::uint64_t>(fence),
+                         .fence_restarted = !last_fence(seen.fence)});
+  }
+}
+
+Result<Attempt> TransactionSession::not_taken(const Seen& seen, bool enqueue, Instant deadline,
+                                              Interrupt interrupt) {
+  if (seen.marker) {
+    log_no_lock(EventKind::skipped, interrupt);
+    return Attempt(Completed{*seen.marker});
+  }
+  KLOCK_TRY(attempt, busy(seen, deadline, interrupt));
+  if (!enqueue) {
+    log_no_lock(EventKind::timed_out, interrupt);
+  } else if (!waiting_since_) {
+    waiting_since_ = BootClock::now();
+    log_.write(event(EventKind::waiting), interrupt);
+  }
+  return attempt;
+}
+
+// The holder's details take another look.
+std::optional<Holder> TransactionSession::holder(const Seen& seen, Instant deadline, Interrupt interrupt) {
+  const std::string& token = seen.occupant();
+  Pipeline look;
+  look.add({"HGET", keys_.holders, token});
+  look.add({"HGET", keys_.waiters, token});
+  const auto entries = client_.commands(look, deadline, interrupt);
+  if (!entries) return std::nullopt;
+  KeySnapshot snapshot;
+  snapshot.key = keys_.key;
+  snapshot.type = seen.type;
+  snapshot.value = token;
+  snapshot.pttl = seen.pttl;
+  snapshot.hold_entry = (*entries)[0].text;
+  snapshot.wait_entry = (*entries)[1].text;
+  snapshot.now_ms = seen.now_us / 1000;
+  return occupant(snapshot).holder;
+}
+
+Result<Attempt> TransactionSession::busy(const Seen& seen, Instant deadline, Interrupt interrupt) {
+  for (const Token& ancestor : claim_.ancestors)
+    if (seen.token == ancestor.value)
+      return tl::unexpected(needs_scripts("a run within a run of the same lock"));
+  Busy result;
+  result.holder = holder(seen, deadline, interrupt);
+  result.cooldown = result.holder && result.holder->cooldown;
+  result.why_polling = no_scripts_.what;
+  Milliseconds wait = k_poll + Milliseconds(random_below(k_poll_spread));
+  if (seen.pttl >= 0) wait = std::min(wait, Milliseconds(seen.pttl + 2));
+  result.look_again = BootClock::now() + wait;
+  return Attempt(std::move(result));
+}
+
+Result<Wake> TransactionSession::wait_for_change(Instant until, Interrupt interrupt) {
+  return sleep_until(until, interrupt) ? Wake::timeout : Wake::interrupted;
+}
+
+// A renewal never shortens a lease that somebody relies on; see scripts/renew.lua.
+Milliseconds TransactionSession::renewed_life(const Seen& seen) const {
+  const bool relied_on = !seen.entry || seen.entry->state != k_detached;
+  return relied_on ? std::max(whole(claim_.ttl), Milliseconds(seen.pttl)) : whole(claim_.ttl);
+}
+
+Pipeline TransactionSession::writes_of_renewal(const Seen& seen) const {
+  const Milliseconds life = renewed_life(seen);
+  Pipeline out;
+  out.add({"PEXPIRE", keys_.key, text(life)});
+  if (!seen.entry)
+    out.add({"HSET", keys_.holders, claim_.token.value,
+             hold_entry_text(new_entry(seen, fence_.empty() ? "0" : fence_))});
+  out.add({"PEXPIRE", keys_.holders, text(life + k_after)});
+  return out;
+}
+
+Result<Renewal> TransactionSession::renew(Instant deadline, Interrupt interrupt) {
+  return renew_or_confirm(true, deadline, interrupt);
+}
+
+Result<Renewal> TransactionSession::confirm(Instant deadline, Interrupt interrupt) {
+  return renew_or_confirm(false, deadline, interrupt);
+}
+
+// Whether nobody has acquired the lock since we did; as in scripts/restore.lua.
+bool TransactionSession::is_newest(const Seen& seen) const {
+  const auto last = last_fence(seen.fence);
+  const auto ours = leading_number<std::int64_t>(fence_);
+  if (fence_.empty() || !last || *last > ours) return false;
+  return *last == 0 || *last == ours || seen.now_us >= ours;
+}
+
+// A hold that was removed on purpose stays removed.
+bool TransactionSession::may_restore(const Seen& seen) const {
+  return claim_.reclaim && seen.request.empty() && !is_over(seen) && is_newest(seen) &&
+         (!seen.is_taken || is_older(seen));
+}
+
+// Whether the lock turns out to be taken by a record from before our hold, which a snapshot has brought back.
+// The look has to be repeated then.
+bool TransactionSession::finds_older(const Seen& seen, Instant deadline, Interrupt interrupt) {
+  if (!seen.is_taken || is_mine(seen) || seen.occupant() == older_ || !is_newest(seen)) return false;
+  if (seen.fence == fence_ && !claim_.reclaim) return false;
+  const auto other = holder(seen, deadline, interrupt);
+  if (!other || other->foreign || other->fence >= leading_number<std::uint64_t>(fence_)) return false;
+  older_ = seen.occupant();
+  return true;
+}
+
+Pipeline TransactionSession::writes_of_restore(const Seen& seen) const {
+  Pipeline out;
+  out.add({"DEL", keys_.key, keys_.readers, keys_.slots});
+  out.add(writes_of_take(seen, fence_));
+  return out;
+}
+
+Result<Renewal> TransactionSession::renew_or_confirm(bool extend, Instant deadline, Interrupt interrupt) {
+  bool reclaims = false;
+  auto done = look_and_write(
+      [&](const Seen& seen) {
+        reclaims = false;
+        if (is_mine(seen)) return extend && !is_over(seen) ? writes_of_renewal(seen) : Pipeline();
+        reclaims = extend && may_restore(seen);
+        return reclaims ? writes_of_restore(seen) : Pipeline();
+      },
+      false, deadline, interrupt);
+  if (!done) return outcome_of<Renewal>(std::move(done).error(), Interrupted{});
+  const Seen& seen = done->seen;
+  if (finds_older(seen, deadline, interrupt)) return renew_or_confirm(extend, deadline, interrupt);
+  const std::optional<Reply> first = done->answers.empty() ? std::optional<Reply>() : done->answers[0];
+  if (reclaims) {
+    confirmed_at_ = client_.sent_at();
+    note_in_index(whole(claim_.ttl), deadline, interrupt);
+    log_start(EventKind::reclaimed, interrupt);
+    return Renewal(Renewed{lease_deadline(confirmed_at_, claim_.ttl), std::nullopt, true});
+  }
+  if (!is_mine(seen) || is_over(seen) || (extend && (!first || first->integer != 1))) {
+    auto lost = loss(seen, deadline, interrupt);
+    const bool is_taken = lost && std::holds_alternative<NotMine>(*lost);
+    if (extend && !is_over(seen))
+      log_loss(seen, is_taken ? "somebody else holds it" : "nothing is held with its token");
+    return lost;
+  }
+  const Milliseconds life = extend ? renewed_life(seen) : Milliseconds(seen.pttl);
+  Renewed renewed{lease_deadline(client_.sent_at(), life)};
+  renewed.stop = stop_request(seen);
+  if (extend) {
+    confirmed_at_ = client_.sent_at();
+    note_in_index(life, deadline, interrupt);
+    log_.extend(event(EventKind::acquired), life, seen.entry ? seen.entry->state : k_run, interrupt);
+  }
+  return Renewal(std::move(renewed));
+}
+
+std::optional<StopRequest> TransactionSession::stop_request(const Seen& seen) const {
+  auto stored = parse_request(seen.request);
+  if (!stored || stored->id != claim_.token.id()) return std::nullopt;
+  return std::move(stored->request);
+}
+
+Result<Renewal> TransactionSession::loss(const Seen& seen, Instant deadline, Interrupt interrupt) {
+  if (!seen.is_taken || is_mine(seen) || is_older(seen)) return Renewal(Gone{stop_request(seen)});
+  return Renewal(NotMine{holder(seen, deadline, interrupt), stop_request(seen)});
+}
+
+Pipeline TransactionSession::writes_of_release(const Seen& seen) const {
+  Pipeline out;
+  const std::string id = claim_.token.id();
+  const auto write_marker = [&] {
+    if (!marker_.empty()) out.add({"SET", once_key_, marker_, "PX", text(whole(claim_.once->keep))});
+  };
+  const auto ask = [&] {
+    const std::string request = R"({"released":true,"id":")" + id + "\"}";
+    out.add({"HSET", keys_.requests, id, request});
+    out.add({"PEXPIRE", keys_.requests, text(std::max(k_shortest_request, Milliseconds(seen.pttl)))});
+  };
+  // The name stays taken.
+  const auto stay = [&](const char* state, Milliseconds life) {
+    HoldEntry entry = *seen.entry;
+    entry.state = state;
+    if (min_hold_counts_) entry.min_hold_ms = whole(claim_.min_hold).count();
+    out.add({"PEXPIRE", keys_.key, text(life)});
+    out.add({"HSET", keys_.holders, claim_.token.value, hold_entry_text(entry)});
+    out.add({"PEXPIRE", keys_.holders, text(life + k_after)});
+    write_marker();
+  };
+  if (!is_mine(seen)) return out;
+  // A run stops its command first.
+  if (is_of_another() && seen.entry && seen.entry->state == k_run) {
+    ask();
+    return out;
+  }
+  const Milliseconds now(seen.now_us / 1000);
+  // It stays for those who have joined it; they renew it from now on, and the last one ends it.
+  if (seen.entry && seen.joined_until > 0) {
+    stay(k_left, Milliseconds(seen.joined_until) - now);
+    if (is_of_another()) ask();
+    return out;
+  }
+  if (seen.entry && min_hold_counts_ && seen.request.empty()) {
+    const Milliseconds rest = Milliseconds(seen.entry->since_ms) + whole(claim_.min_hold) - now;
+    if (rest > Milliseconds(0)) {
+      stay(k_cooldown, rest);
+      return out;
+    }
+  }
+  out.add({"DEL", keys_.key});
+  out.add({"HDEL", keys_.holders, claim_.token.value});
+  out.add({"HDEL", keys_.requests, id});
+  write_marker();
+  // A renewal of ours that is still on its way must not take the lock back.
+  if (claim_.reclaim && (!seen.fence.empty() || !fence_.empty()))
+    out.add({"SET", keys_.fence,
+             std::to_string(
+                 std::max(last_fence(seen.fence).value_or(0), leading_number<std::int64_t>(fence_)) + 1),
+             "PX", k_fence_life});
+  if (is_of_another()) ask();
+  return out;
+}
+
+Io<Released> TransactionSession::release_once(Instant deadline, Interrupt interrupt) {
+  const bool retry = std::exchange(release_sent_, true);
+  bool over = false;
+  KLOCK_TRY(done, look_and_write(
+                      [&](const Seen& seen) {
+                        over = is_over(seen);
+                        return over ? Pipeline() : writes_of_release(seen);
+                      },
+                      true, deadline, interrupt));
+  const Seen& seen = done.seen;
+  // The server may have forgotten the hold since its last renewal. It then ends like any other.
+  if (claim_.reclaim && !lost_ && !is_mine(seen) &&
+      (may_restore(seen) || finds_older(seen, deadline, interrupt))) {
+    KLOCK_TRY(again,
+              look_and_write(
+                  [&](const Seen& now) { return may_restore(now) ? writes_of_restore(now) : Pipeline(); },
+                  true, deadline, interrupt));
+    release_sent_ = retry;
+    if (!again.answers.empty()) {
+      log_start(EventKind::reclaimed, interrupt);
+      return release_once(deadline, interrupt);
+    }
+  }
+  if (is_of_another() && over) return Released::gone;
+  if (is_of_another() && is_mine(seen)) publish(claim_.token.value, "stop", deadline);
+  if (is_of_another() && is_mine(seen) && seen.entry && seen.entry->state == k_run) {
+    const auto stands = [&]() -> Io<bool> {
+      KLOCK_TRY(now, look_and_write([](const Seen&) { return Pipeline(); }, false, deadline, interrupt));
+      return is_mine(now.seen);
+    };
+    return await_end(stands, deadline, interrupt);
+  }
+  if (is_mine(seen) && !over && seen.joined_until == 0 && !seen.first_waiter.empty())
+    publish(seen.first_waiter, "look", deadline);
+  stop_at_release_ = stop_request(seen);
+  if (is_mine(seen) && !over && (held_since_ || !tried_))
+    log_release(seen);
+  else if (retry && !lost_ && held_since_ && seen.request.empty() && (over || !seen.entry))
+    log_release(Seen{});  // the answer to our release was lost
+  else
+    log_loss(seen, end_reason_);
+  if (waiting_since_) log_no_lock(end_kind_, interrupt);
+  // If the answer to a release was lost, we know only that the hold is over.
+  if (retry || is_mine(seen)) return Released::done;
+  return seen.is_taken ? Released::not_mine : Released::gone;
+}
+
+Result<Released> TransactionSession::release(Instant deadline, Interrupt interrupt) {
+  auto released = release_with_retry([&] { return release_once(deadline, interrupt); }, deadline, interrupt);
+  if (released && *released != Released::interrupted) release_sent_ = false;
+  return released;
+}
+
+Result<Released> TransactionSession::complete(Instant deadline, Interrupt interrupt) {
+  if (claim_.once) marker_ = marker_json(claim_.who);
+  auto released = release(deadline, interrupt);
+  marker_.clear();
+  return released;
+}
+
+Status TransactionSession::count_min_hold(bool counts) {
+  min_hold_counts_ = counts;
+  return {};
+}
+
+void TransactionSession::withdraw(Instant deadline) {
+  static_cast<void>(release_once(deadline, Interrupt{}));
+  release_sent_ = false;
+}
+
+void TransactionSession::note_lost(const std::string& reason) {
+  end_reason_ = reason;
+  lost_ = true;
+  withdraw(BootClock::now() + k_note_time);
+}
+
+// Best effort: `klock list` looks there. On a Cluster it lies elsewhere.
+void TransactionSession::note_in_index(Milliseconds life, Instant deadline, Interrupt interrupt) {
+  if (client_.splits_keys()) return;
+  const std::string ends = text(Milliseconds(wall_ms()) + life);
+  const std::string past = text(Milliseconds(wall_ms() - 1));
+  Pipeline out;
+  out.add({"ZADD", keys_.index, ends, keys_.key});
+  out.add({"ZREMRANGEBYSCORE", keys_.index, "-inf", past});
+  out.add({"PEXPIRE", keys_.index, k_index_life});
+  static_cast<void>(client_.commands(out, std::min(deadline, BootClock::now() + k_note_time), interrupt));
+}
+
+// Best effort too: to whoever may be listening there.
+void TransactionSession::publish(const std::string& token, const char* message, Instant deadline) {
+  const std::string channel = keys_.channel(Token{token}.id());
+  static_cast<void>(client_.command({"PUBLISH", channel, message},
+                                    std::min(deadline, BootClock::now() + k_note_time), Interrupt{}));
+}
+
+}  // namespace klock::redis

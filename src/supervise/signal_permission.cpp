@@ -1,0 +1,129 @@
+// SPDX-License-Identifier: MIT
+#include "supervise/signal_permission.hpp"
+
+#include "proc/process_facts.hpp"
+#include "proc/procfs.hpp"
+#include "util/fd.hpp"
+#include "util/interrupt.hpp"
+#include "util/small_file.hpp"
+
+#include <linux/capability.h>
+#include <poll.h>
+#include <signal.h>
+#include <sys/prctl.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#include <array>
+#include <cerrno>
+#include <cstdlib>
+#include <vector>
+
+namespace klock {
+namespace {
+
+constexpr int k_most_rounds = 8;  // a command may make orphans without end
+
+std::string proc_path(pid_t pid) {
+  return "/proc/" + std::to_string(pid);
+}
+
+std::vector<long long> numbers_in(const std::string& path) {
+  const std::string text = read_small_file(path, std::size_t{1} << 20);
+  std::vector<long long> numbers;
+  char* end = nullptr;
+  for (const char* at = text.c_str();; at = end) {
+    const long long number = std::strtoll(at, &end, 10);
+    if (end == at) return numbers;
+    numbers.push_back(number);
+  }
+}
+
+// Whether our user namespace knows this user.
+bool is_mapped(uid_t user) {
+  const auto map = numbers_in("/proc/self/uid_map");  // first inside, first outside, count
+  for (std::size_t i = 0; i + 2 < map.size(); i += 3)
+    if (user >= map[i] && user < map[i] + map[i + 2]) return true;
+  return map.empty();
+}
+
+bool refuses_signals(pid_t pid) {
+  return kill(pid, 0) != 0 && errno == EPERM;
+}
+
+// Also true for a zombie, which still refuses signals. A pidfd tells that even where /proc hides other users.
+bool has_died(pid_t pid) {
+  const Fd process(static_cast<int>(syscall(SYS_pidfd_open, pid, 0)));
+  if (process) return wait_ready(process.get(), POLLIN, BootClock::now(), {}) == Ready::descriptor;
+  const auto facts = facts_of(pid);
+  return !facts || facts->state == 'Z';
+}
+
+// With the mount option hidepid.
+bool is_hidden(pid_t pid) {
+  return parent_of(pid) == 0;
+}
+
+bool can_relay(pid_t pid) {
+  struct stat info {};
+  return stat(proc_path(pid).c_str(), &info) == 0 && info.st_uid != geteuid() && !refuses_signals(pid);
+}
+
+struct Descendant {
+  pid_t pid;
+  bool below_member;
+  bool below_relay;
+};
+
+}  // namespace
+
+bool may_signal_all() {
+  __user_cap_header_struct header{_LINUX_CAPABILITY_VERSION_3, 0};
+  std::array<__user_cap_data_struct, _LINUX_CAPABILITY_U32S_3> sets{};
+  return syscall(SYS_capget, &header, sets.data()) == 0 && (sets[0].effective & (1U << CAP_KILL)) != 0;
+}
+
+bool runs_out_of_reach(const std::string& path) {
+  struct stat file {};
+  if (stat(path.c_str(), &file) != 0 || (file.st_mode & S_ISUID) == 0) return false;
+  if (file.st_uid == getuid() || file.st_uid == geteuid() || may_signal_all()) return false;
+  struct statvfs mount {};
+  if (statvfs(path.c_str(), &mount) == 0 && (mount.f_flag & ST_NOSUID) != 0) return false;
+  return prctl(PR_GET_NO_NEW_PRIVS, 0, 0, 0, 0) != 1 && is_mapped(file.st_uid) &&
+         read_small_file(path, 2) != "#!";
+}
+
+std::optional<Unstoppable> UnstoppableSearch::find(pid_t root, const IsMember& is_member, std::size_t most) {
+  if (may_signal_all() || !is_our_proc()) return std::nullopt;
+  ProcessTree family;
+  std::optional<Unstoppable> found;
+  std::set<pid_t> roots_children;
+  std::vector<Descendant> queue;
+  std::size_t next = 0;
+  // A process whose parent dies while we read becomes a child of `root`: so we look there again.
+  for (int round = 0; round < k_most_rounds; ++round) {
+    for (const pid_t pid : family.children_of(root))
+      if (roots_children.insert(pid).second) queue.push_back({pid, false, false});
+    if (next == queue.size()) break;
+    for (; next < queue.size() && next < most; ++next) {
+      const auto [pid, below_member, below_relay] = queue[next];
+      const pid_t group = getpgid(pid);
+      const bool belongs = below_member || is_member(pid) || groups_.contains(group);
+      // Where a hidden one came from cannot be known.
+      if (refuses_signals(pid) && (belongs || is_hidden(pid)) && !has_died(pid)) {
+        groups_.insert({group, pid});  // it may be just about to make a group of its own
+        if (!found || found->pid == 0 || (found->relayed && !below_relay))
+          found = Unstoppable{pid, below_relay};
+      } else if (!found && is_member(pid) && is_hidden(pid) && !has_died(pid)) {
+        found = Unstoppable{0, true};
+      }
+      const bool relays = below_relay || can_relay(pid);
+      for (const pid_t child : family.children_of(pid)) queue.push_back({child, belongs, relays});
+    }
+  }
+  return found;
+}
+
+}  // namespace klock

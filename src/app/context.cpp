@@ -4,12 +4,14 @@
 #include "holder/identity.hpp"
 #include "journal/recording_store.hpp"
 #include "store/open.hpp"
+#include "store/unlocked_store.hpp"
 #include "supervise/signals.hpp"
 #include "util/exit_status.hpp"
 
 #include <unistd.h>
 
 #include <atomic>
+#include <memory>
 #include <utility>
 
 namespace klock {
@@ -29,7 +31,7 @@ std::unique_ptr<LockStore> open_recorded_store(const StoreUrl& url, const Settin
   if (const auto gap = say.verbose() ? gap_of(url) : std::nullopt)
     say.explain(about({}, gap->what, store->describe(), gap->remedy));
   const std::string& file = settings.audit_file.value;
-  if (store->notes_events() && file.empty()) return store;
+  if (store->capabilities().logs_events && file.empty()) return store;
   return record_events(std::move(store),
                        {file, [say](const Error& error) { tell_once(say, about({}, error, {})); },
                         [say](const Error& error) { say.explain(about({}, error, {})); }});
@@ -50,6 +52,10 @@ Result<Context> open_context(const RawValues& flags, std::string_view subcommand
 
 std::unique_ptr<LockStore> open_host_store(const Context& context) {
   return open_recorded_store(LocalUrl{}, context.settings, context.say);
+}
+
+std::unique_ptr<LockStore> open_fallback_store(const Context& context, Fallback fallback) {
+  return fallback == Fallback::local ? open_host_store(context) : open_unlocked_store();
 }
 
 int report_failure(const Messenger& say, const std::string& name, const std::string& store,
@@ -101,6 +107,14 @@ Result<int> stop_signal(const Settings& settings) {
 std::string who_am_i() {
   const ProcessInfo self = describe_self({}, {});
   return self.user + "@" + self.host;
+}
+
+void allow_stale_reads(const Context& context, const std::string& subject) {
+  const auto told = std::make_shared<bool>(false);  // each connection gets a copy of the function
+  context.store->allow_stale_reads(
+      [=, say = context.say, store = context.store->describe()](const Error& doubt) {
+        if (!std::exchange(*told, true)) say.tell(about(subject, doubt, store));
+      });
 }
 
 }  // namespace klock

@@ -3,6 +3,7 @@
 
 #include "app/settings_list.hpp"
 #include "config/settings.hpp"
+#include "holder/hold_environment.hpp"
 #include "lease/lock_store.hpp"
 #include "output/message.hpp"
 
@@ -25,6 +26,9 @@ Result<Context> open_context(const RawValues& flags, std::string_view subcommand
 
 // The local store, with the same event logging as the store of `context`.
 std::unique_ptr<LockStore> open_host_store(const Context& context);
+
+// The store that replaces that of `context`. Precondition: local or unlocked.
+std::unique_ptr<LockStore> open_fallback_store(const Context& context, Fallback fallback);
 
 // Tells what went wrong and returns its exit status. Mistakes of usage and configuration are told even under
 // -q.
@@ -52,5 +56,9 @@ void tell_unwritten(const Context& context, const std::string& name, const std::
 
 // Reports that, and any other flaw of a lease that is still usable.
 void tell_flaws(const Context& context, const std::string& name, const Lease& lease);
+
+// For subcommands that only show what the store has: a server that may be out of date, such as a replica, is
+// read all the same, and the user is told so, once. `subject`: what the message begins with.
+void allow_stale_reads(const Context& context, const std::string& subject);
 
 }  // namespace klock

@@ -24,18 +24,15 @@ Result<std::string> chosen_group(const Setting<std::string>& group) {
 }
 
 // --wait-replicas, where the store has any.
-Result<std::size_t> chosen_replicas(const Setting<std::size_t>& replicas, const StoreUrl& url) {
-  const bool local = std::holds_alternative<LocalUrl>(url);
-  if (replicas.value == 0 || !(local || std::holds_alternative<RedlockUrl>(url))) return replicas.value;
-  return failure(
-      kind_of_mistake(replicas.origin),
-      replicas.where + (local ? ": the store of this host has no replicas"
-                              : ": it does not go with a Redlock, whose servers are not replicas"));
+Result<std::size_t> chosen_replicas(const Setting<std::size_t>& replicas, const Capabilities& store) {
+  if (replicas.value == 0 || store.no_replicas == nullptr) return replicas.value;
+  return failure(kind_of_mistake(replicas.origin), replicas.where + ": " + store.no_replicas);
 }
 
 }  // namespace
 
-Result<Claim> make_claim(const LockRequest& request, const Settings& settings) {
+Result<Claim> make_claim(const LockRequest& request, const Context& context) {
+  const Settings& settings = context.settings;
   KLOCK_TRY(lock, make_lock_name(settings.prefix.value, request.name, request.key));
   if (is_in_quotes(request.key.value_or(request.name)))
     Messenger(settings.verbosity.value)
@@ -44,7 +41,7 @@ Result<Claim> make_claim(const LockRequest& request, const Settings& settings) {
                   "warning: the quotes are part of the lock's name, so it differs from the lock without them",
                   {}, "remove them on all hosts at once"));
   KLOCK_TRY(token, random_hex128());
-  KLOCK_TRY(replicas, chosen_replicas(settings.wait_replicas, settings.url));
+  KLOCK_TRY(replicas, chosen_replicas(settings.wait_replicas, context.store->capabilities()));
   KLOCK_TRY(group, chosen_group(settings.group));
   Claim claim;
   claim.lock = std::move(lock);

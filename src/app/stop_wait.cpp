@@ -69,23 +69,32 @@ class StopWait {
       const auto state = store_.inspect(stop_request_.lock, store_deadline(settings_), {});
       const bool is_late = BootClock::now() >= limit;
       if (!state && (is_late || !may_pass(state.error().kind))) return tl::unexpected(state.error());
-      if (state)
-        for (AskedHold& hold : holds_) update(hold, *state, sent);
+      if (state) update(*state, sent);
       if (is_late || are_all_over()) break;
       sleep_until(std::min(limit, BootClock::now() + looks.next()), {});
     }
     return {};
   }
 
-  void update(AskedHold& hold, const LockState& state, Instant sent) {
-    if (hold.is_over) return;
+  void update(const LockState& state, Instant sent) {
+    std::map<std::uint64_t, const Holder*> by_fence;
+    std::map<std::string, const Holder*> by_id;
+    for (const Holder& now : state.holders) {
+      if (now.cooldown) continue;
+      by_fence.emplace(now.fence, &now);
+      by_id.emplace(now.id, &now);
+    }
+    // What was shown may have been a grant, which had no fence yet. A hold that is left to another user's run
+    // has that run's id.
+    for (AskedHold& hold : holds_)
+      if (!hold.is_over)
+        update(hold, hold.holder.fence == 0 ? by_id[hold.holder.id] : by_fence[hold.holder.fence], sent);
+  }
+
+  // `found`: the hold as it is now; nullptr: it has ended.
+  void update(AskedHold& hold, const Holder* found, Instant sent) {
     const Holder& asked = hold.holder;
-    const auto found = std::find_if(state.holders.begin(), state.holders.end(), [&](const Holder& now) {
-      // What was shown may have been a grant, which had no fence yet. A hold that is left to another user's
-      // run has that run's id.
-      return (asked.fence == 0 ? now.id == asked.id : now.fence == asked.fence) && !now.cooldown;
-    });
-    if (found == state.holders.end()) {
+    if (found == nullptr) {
       hold.is_over = true;
       hold.may_have_expired = asked.expires_in && BootClock::now() >= hold.seen_at + *asked.expires_in;
       return;
@@ -113,7 +122,7 @@ class StopWait {
   std::map<std::string, Event> logged_ends() const {
     std::map<std::string, Event> ends;
     if (asked_wall_ms_ == INT64_MAX) return ends;
-    auto page = store_.events({asked_wall_ms_}, store_deadline(settings_), {});
+    auto page = store_.history().events({asked_wall_ms_}, store_deadline(settings_), {});
     if (!page) return ends;
     for (const Event& event : page->events)
       if (ends_hold(event.kind) && event.lock.key == stop_request_.lock.key) ends[event.id] = event;
@@ -157,7 +166,7 @@ class StopWait {
     event.who = hold.holder.who;
     event.by = stop_request_.request.by;
     event.reason = stop_request_.request.reason;
-    static_cast<void>(store_.note(event, store_deadline(settings_), {}));
+    static_cast<void>(store_.history().record(event, store_deadline(settings_), {}));
   }
 
   const StopContext& stop_request_;

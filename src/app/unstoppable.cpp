@@ -61,13 +61,13 @@ Warning warn_of_denied_signal(const SignalDenied& refusal) {
 }
 
 Status GuardsRenewal::keep(LockStore& store, Claim claim, Instant deadline) {
-  if (!store.has_leases()) return {};
+  if (!store.capabilities().leases) return {};
   claim.reclaim = false;  // that takes the fence, which only klock itself knew
-  sessions_.push_back(store.session(claim));
+  holds_.push_back(store.attach(claim));
   // It may be an ancestor's hold with a shorter lease: as joined it is renewed by the time that is left.
   const Lease lease{.acquired_at = BootClock::now(), .deadline = deadline, .joined = true};
   renewers_.push_back(std::make_unique<Renewer>(
-      *sessions_.back(), lease, claim.ttl, [](Instant) {}, Renewer::WhenAsked::go_on));
+      *holds_.back(), lease, claim.ttl, [](Instant) {}, Renewer::WhenAsked::go_on));
   renewers_.back()->report_ends_only();
   return renewers_.back()->start();
 }

@@ -31,8 +31,8 @@ class GuardsRenewal {
   Status keep(LockStore& store, Claim claim, Instant deadline);
 
  private:
-  std::vector<std::unique_ptr<LockSession>> sessions_;
-  std::vector<std::unique_ptr<Renewer>> renewers_;  // end before their sessions
+  std::vector<std::unique_ptr<Hold>> holds_;
+  std::vector<std::unique_ptr<Renewer>> renewers_;  // end before their holds
 };
 
 }  // namespace klock

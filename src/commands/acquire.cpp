@@ -86,7 +86,7 @@ class ShellAcquisition {
     if (settings_.conflict_exit_code.value == k_exit_ok)
       return failure(ErrorKind::usage, settings_.conflict_exit_code.source() +
                                            " 0 would let the shell continue without the lock");
-    KLOCK_TRY(claim, make_claim(request_, settings_));
+    KLOCK_TRY(claim, make_claim(request_, context()));
     KLOCK_TRY(signal, stop_signal(settings_));
     signal_ = signal;
     claim_ = std::move(claim);
@@ -111,23 +111,13 @@ class ShellAcquisition {
     policy.is_overdue = [&](Busy& busy) { return overdue_.check(context(), claim_, busy, interrupt); };
     WaitProgress line(context().say, request_.name, context().store->describe(), begun);
     const WaitObserver observer = [&](const Busy& busy) { return std::min(line(busy), shell_.look()); };
-    for (;;) {
-      KLOCK_TRY(end, await_legacy_lock(*context().store, claim_, policy, interrupt, observer));
-      if (end) return *std::move(end);
-      KLOCK_TRY(acquisition, take(policy, interrupt, observer));
-      const auto* lease = std::get_if<Lease>(&acquisition);
-      if (lease == nullptr) return acquisition;
-      auto in_the_way = is_legacy_lock_in_the_way(
-          *context().store, claim_, std::min(lease->deadline, store_deadline(settings_)), interrupt);
-      if (in_the_way && !*in_the_way) return acquisition;
-      session_->explain_end(EventKind::gave_up, k_legacy_lock_first);
-      release(*lease);
-      KLOCK_CHECK(in_the_way);
-    }
+    return acquire_with_legacy_keys(
+        *context().store, {&claim_, 1}, policy, interrupt,
+        {[&] { return take(policy, interrupt, observer); },
+         [this](const Lease& lease, const std::string& why) { release(lease, why); }, observer});
   }
 
   Result<AcquireResult> take(const WaitPolicy& policy, Interrupt interrupt, const WaitObserver& observer) {
-    session_ = context().store->session(claim_);
     const std::vector<Token> ours = ancestor_tokens();
     if (policy.wait && !ours.empty()) {
       // Waiting for our own hold would never end.
@@ -135,7 +125,10 @@ class ShellAcquisition {
       own_ = state && is_among(state->holders, ours) && !has_room(*state, claim_);
       if (own_) return Busy{};
     }
-    return klock::acquire(*session_, policy, interrupt, observer);
+    const auto acquisition = context().store->acquire(claim_);
+    KLOCK_TRY(result, klock::acquire(*acquisition, policy, interrupt, observer));
+    if (std::holds_alternative<Lease>(result)) hold_ = acquisition->take_hold();
+    return result;
   }
 
   int busy_status() const { return settings_.conflict_exit_code.value; }
@@ -160,9 +153,9 @@ class ShellAcquisition {
 
   Result<Interruption> hand_over(const Lease& lease) {
     std::unique_ptr<RecoveryProbe> watch;  // the keeper's, not ours
-    auto keeper = ScriptKeeper::start({context(), request_.name, *session_, lease, claim_.token.id(),
-                                       [&] { watch = probe_for_recovery(); }},
-                                      shell_, signal_);
+    auto keeper = ScriptKeeper::start(
+        {context(), request_.name, *hold_, lease, claim_.token.id(), [&] { watch = probe_for_recovery(); }},
+        shell_, signal_);
     if (!keeper) {
       release(lease);
       return tl::unexpected(std::move(keeper).error());
@@ -184,9 +177,9 @@ class ShellAcquisition {
     context().say.tell(about(request_.name, what, context().store->describe(), hint));
   }
 
-  void release(const Lease& lease) {
+  void release(const Lease& lease, const std::string& why = {}) {
     const Instant limit = std::min(lease.deadline, BootClock::now() + k_local_release);
-    static_cast<void>(session_->release(limit, {}));
+    static_cast<void>(hold_->release({EventKind::gave_up, why}, limit, {}));
   }
 
   Status tell_shell(const Lease& lease) {
@@ -272,7 +265,7 @@ class ShellAcquisition {
   FallbackPolicy fallback_policy_;
   int signal_ = SIGTERM;
   Claim claim_;
-  std::unique_ptr<LockSession> session_;
+  std::unique_ptr<Hold> hold_;
   bool own_ = false;  // held by this shell itself, as its token shows
   Overdue overdue_;
   SelfDeadlockCheck without_token_{SelfDeadlockCheck::Purpose::acquire, Interrupt{signals_.fd()}};

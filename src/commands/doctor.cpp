@@ -81,7 +81,7 @@ void add_system_findings(const LockStore& store, std::vector<Finding>& findings)
   };
   if (const auto token = random_hex128(); !token)
     lacks(Severity::danger, token.error().what + ": no lock can be taken", "allow getrandom(2)");
-  if (const int code = store.has_leases() ? ParkedThread().reserve() : 0; code != 0)
+  if (const int code = store.capabilities().leases ? ParkedThread().reserve() : 0; code != 0)
     lacks(Severity::danger,
           std::string("cannot start a thread: ") + std::strerror(code) + ": no lease can be renewed",
           k_thread_hint);
@@ -99,9 +99,9 @@ int doctor(const DoctorRequest& request) {
   const auto context = open_context(request.flags, "doctor");
   if (!context) return report_failure(request.flags, "doctor", context.error());
   const Settings& settings = context->settings;
-  auto findings = context->store->examine(settings.ttl.value, store_deadline(settings), {});
+  auto findings = context->store->diagnostics().examine(settings.ttl.value, store_deadline(settings), {});
   if (!findings) return report_failure(context->say, "doctor", context->store->describe(), findings.error());
-  if (context->store->has_leases()) judge_outages(settings, *findings);
+  if (context->store->capabilities().leases) judge_outages(settings, *findings);
   add_password_warnings(request.flags, *findings);
   add_system_findings(*context->store, *findings);
   const std::string text = request.json ? findings_json(*findings) : findings_text(*findings);

@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: MIT
 #include "app/acquire/fallback.hpp"
 #include "app/acquire/overdue.hpp"
+#include "app/flock/flock_command.hpp"
 #include "app/flock/flock_keeper.hpp"
 #include "app/make_claim.hpp"
 #include "app/nesting/self_deadlock.hpp"
 #include "app/run/plan.hpp"
 #include "app/wait_progress.hpp"
 #include "app/waiting.hpp"
-#include "commands/run.hpp"
+#include "commands/commands.hpp"
 #include "holder/identity.hpp"
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
@@ -95,24 +96,24 @@ class Flock {
 
   Result<Interruption> lock() {
     KLOCK_TRY(signal, stop_signal(context_.settings));
-    FlockInvocation line(request_, context_, file_, signal);
-    KLOCK_TRY(busy, line.lock_file());
+    FlockInvocation invocation(request_, context_, file_, signal);
+    KLOCK_TRY(busy, invocation.lock_file());
     if (busy) return Interruption{*busy};
-    if (!line.needs_store()) {
-      line.on_acquired();
+    if (!invocation.needs_store()) {
+      invocation.on_acquired();
       return Interruption{become_command(request_)};
     }
     KLOCK_TRY(signals, SignalReader::open());
-    if (ready_) return acquire_and_keep(line, signals);
-    const RunOutcome verdict = run_flock_command(line, context_, signals);
+    if (ready_) return acquire_and_keep(invocation, signals);
+    const RunOutcome verdict = run_flock_command(invocation, context_, signals);
     const int status = verdict.report.exit_status;
     const bool not_run =
         verdict.report.outcome == "error" && (status == k_exit_not_found || status == k_exit_cannot_execute);
     return Interruption{not_run ? k_exit_unavailable : status, verdict.die_of};
   }
 
-  Result<Claim> claim_for_shell(const FlockInvocation& line) const {
-    KLOCK_TRY(claim, make_claim(line.store_request(), context_.settings));
+  Result<Claim> claim_for_shell(const FlockInvocation& invocation) const {
+    KLOCK_TRY(claim, make_claim(invocation.store_request(), context_));
     claim.reclaim = context_.settings.on_gone.value == OnGone::reclaim;
     claim.ancestors = ancestor_tokens();
     claim.who = describe_self(shell_.name, {});
@@ -122,39 +123,41 @@ class Flock {
   }
 
   // In the keeper. Returns only if there is no hold to keep.
-  Result<Interruption> acquire_and_keep(FlockInvocation& line, SignalReader& signals) {
-    KLOCK_TRY(claim, claim_for_shell(line));
+  Result<Interruption> acquire_and_keep(FlockInvocation& invocation, SignalReader& signals) {
+    KLOCK_TRY(claim, claim_for_shell(invocation));
     const Interrupt interrupt{signals.fd()};
-    FallbackPolicy outage(context_, !context_.store->has_leases());
+    FallbackPolicy fallback(context_, invocation.is_host_only());
     SelfDeadlockCheck own(SelfDeadlockCheck::Purpose::flock, interrupt);
     Overdue overdue;
-    HeldLock hold{claim.lock.name, nullptr, {}};
+    HeldLock lock{claim.lock.name};
+    std::unique_ptr<Acquisition> attempts;
     const auto take = [&] {
-      const Context& context = outage.context();
+      const Context& context = fallback.context();
       WaitPolicy policy = wait_policy(context.settings, BootClock::now());
       policy.is_own = [&](const Busy& busy) { return own.is_in_the_way(context, claim, busy); };
       policy.is_overdue = [&](Busy& busy) { return overdue.check(context, claim, busy, interrupt); };
-      outage.observe(policy);
-      line.fit(policy);
-      WaitProgress waiting(context.say, hold.name, context.store->describe(), BootClock::now());
-      hold.session = context.store->session(claim);
-      return acquire(*hold.session, policy, interrupt, std::ref(waiting));
+      fallback.observe(policy);
+      invocation.fit(policy);
+      WaitProgress waiting(context.say, lock.name, context.store->describe(), BootClock::now());
+      attempts = context.store->acquire(claim);
+      return acquire(*attempts, policy, interrupt, std::ref(waiting));
     };
-    KLOCK_TRY(acquisition, outage.acquire_or_fall_back({claim}, take));
+    KLOCK_TRY(acquisition, fallback.acquire_or_fall_back({claim}, take));
     if (const auto* busy = std::get_if<Busy>(&acquisition)) {
-      const auto own_status = own.report(context_, hold.name, true, request_.busy_status);
-      if (!own_status && overdue.found()) return Interruption{overdue.report(outage.context(), request_)};
-      line.on_busy(*busy);
+      const auto own_status = own.report(context_, lock.name, true, request_.busy_status);
+      if (!own_status && overdue.found()) return Interruption{overdue.report(fallback.context(), request_)};
+      invocation.on_busy(*busy);
       return Interruption{own_status.value_or(request_.busy_status)};
     }
     if (!std::holds_alternative<Lease>(acquisition)) return interruption(SIGTERM);
-    hold.lease = std::get<Lease>(acquisition);
-    outage.tell_fallback();
-    outage.note_fallback();
-    line.on_acquired();
-    if (!outage.is_locked()) return Interruption{k_exit_ok};
-    Error error = line.become_keeper_of(outage.context(), hold, claim.token, shell_.pid, ready_);
-    static_cast<void>(hold.session->release(store_deadline(context_.settings), {}));
+    lock.hold = attempts->take_hold();
+    lock.lease = std::get<Lease>(acquisition);
+    fallback.tell_fallback();
+    fallback.note_fallback();
+    invocation.on_acquired();
+    if (!fallback.is_locked()) return Interruption{k_exit_ok};
+    Error error = invocation.become_keeper_of(fallback.context(), lock, claim.token, shell_.pid, ready_);
+    static_cast<void>(lock.hold->release({}, store_deadline(context_.settings), {}));
     return tl::unexpected(std::move(error));
   }
 
@@ -177,7 +180,7 @@ int flock_command(const FlockRequest& request) {
   Settings& settings = context->settings;
   settings.conflict_exit_code.value = request.busy_status;
   // There the file's lock excludes, whatever becomes of the record.
-  if (!context->store->has_leases()) settings.on_gone.value = OnGone::reclaim;
+  if (context->store->capabilities().host_only) settings.on_gone.value = OnGone::reclaim;
   const Interruption end = Flock(request, *context, *file).go();
   context->settings_list.show();
   if (end.die_of != 0) die_of(end.die_of);

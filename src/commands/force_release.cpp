@@ -34,18 +34,7 @@ class ForcedRelease {
       no("nothing was done", {});
       return worst_;
     }
-    std::vector<Holder> asked;
-    for (const Holder& holder : holders_) {
-      if (request_.now || request_.stale) {
-        KLOCK_CHECK(remove(holder));
-      } else {
-        KLOCK_TRY(answer, store_.ask_stop(lock_, holder, stop_request_, store_deadline(context_.settings)));
-        if (answer == Eviction::done)
-          asked.push_back(holder);
-        else
-          tell_outcome(answer, holder);
-      }
-    }
+    KLOCK_TRY(asked, evict());
     const auto tell_of = [this](const Holder& holder, const std::string& what, const std::string& hint) {
       tell(of(holder) + what, hint);
     };
@@ -136,22 +125,33 @@ class ForcedRelease {
   // A maintenance hold has no process.
   static bool is_process(const Holder& holder) { return holder.who.pid > 0; }
 
-  Status remove(const Holder& holder) {
-    const auto removed = store_.remove(lock_, holder, stop_request_, store_deadline(context_.settings));
-    if (!removed && removed.error().kind == ErrorKind::system) {
-      // If one holder cannot be removed, still remove the others.
-      tell(of(holder) + removed.error().what, removed.error().hint);
-      worst_ = std::max<int>(worst_, k_exit_system);
-      return {};
+  // Returns the holders that were asked to stop, and have to be waited for.
+  Result<std::vector<Holder>> evict() {
+    using How = EvictionRequest::How;
+    const How how = request_.now || request_.stale ? How::remove : How::ask;
+    const auto results =
+        store_.evict({lock_, stop_request_, how, context_.settings.store_timeout.value}, holders_);
+    std::vector<Holder> asked;
+    for (std::size_t i = 0; i < results.size(); ++i) {
+      const Holder& holder = holders_[i];
+      const Result<EvictionResult>& result = results[i];
+      if (!result && how == How::remove && result.error().kind == ErrorKind::system) {
+        // If one holder cannot be removed, the others still are.
+        tell(of(holder) + result.error().what, result.error().hint);
+        worst_ = std::max<int>(worst_, k_exit_system);
+        continue;
+      }
+      KLOCK_CHECK(result);
+      if (how == How::ask && result->outcome == Eviction::done)
+        asked.push_back(holder);
+      else
+        tell_outcome(result->outcome, holder);
+      if (const Status& woken = result->woken; !woken)
+        context_.say.explain(about(
+            request_.name, "removed, but the other program's waiters were not woken: " + woken.error().what,
+            store_.describe(), woken.error().hint));
     }
-    if (!removed) return tl::unexpected(removed.error());
-    tell_outcome(*removed, holder);
-    if (*removed != Eviction::done || !holder.foreign) return {};
-    if (const auto woken = store_.wake_others(lock_, holder, store_deadline(context_.settings)); !woken)
-      context_.say.explain(about(
-          request_.name, "removed, but the other program's waiters were not woken: " + woken.error().what,
-          store_.describe(), woken.error().hint));
-    return {};
+    return asked;
   }
 
   void tell_outcome(Eviction outcome, const Holder& holder) {

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "app/context.hpp"
 #include "app/lookup/flock_state.hpp"
-#include "app/stale_reads.hpp"
 #include "commands/commands.hpp"
-#include "lease/name_pattern.hpp"
+#include "lease/name.hpp"
 #include "output/event_text.hpp"
 #include "output/stdout.hpp"
 #include "output/timeline.hpp"
@@ -47,7 +46,7 @@ class Log {
 
  private:
   Result<std::vector<Event>> next() {
-    KLOCK_TRY(page, context_.store->events(query_, store_deadline(context_.settings), {}));
+    KLOCK_TRY(page, context_.store->history().events(query_, store_deadline(context_.settings), {}));
     if (page.may_be_cut && read_until_ms_ > 0)
       context_.say.tell(
           about({}, "the log is full, and may have dropped events since " + local_time(read_until_ms_),

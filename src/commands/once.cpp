@@ -2,7 +2,6 @@
 #include "app/compat/legacy_keys.hpp"
 #include "app/context.hpp"
 #include "app/make_claim.hpp"
-#include "app/stale_reads.hpp"
 #include "commands/commands.hpp"
 #include "output/escape.hpp"
 #include "output/state_text.hpp"
@@ -13,7 +12,8 @@ namespace klock {
 namespace {
 
 Result<std::optional<Marker>> find_marker(const Context& context, const LockName& lock, const Once& work) {
-  KLOCK_TRY(marker, context.store->marker(lock, work.key, store_deadline(context.settings)));
+  KLOCK_TRY(markers, context.store->markers());
+  KLOCK_TRY(marker, markers->marker(lock, work.key, store_deadline(context.settings)));
   if (marker) return marker;
   return legacy_marker(*context.store, lock, work, store_deadline(context.settings));
 }
@@ -35,10 +35,10 @@ Result<int> act(const OnceRequest& request, const Context& context) {
   KLOCK_TRY(lock, make_lock_name(context.settings.prefix.value, request.name, request.key));
   const Once work = make_once(request.once, request.key.has_value(), context.settings);
   if (request.what == OnceRequest::What::show) return show(request, context, lock, work);
-  KLOCK_TRY(cleared, context.store->clear_marker(lock, work.key, store_deadline(context.settings)));
+  KLOCK_TRY(markers, context.store->markers());
+  KLOCK_TRY(cleared, markers->clear_marker(lock, work.key, store_deadline(context.settings)));
   if (has_legacy_marker_key(lock, work)) {
-    KLOCK_TRY(old,
-              context.store->clear_marker(legacy_lock(lock), work.typed, store_deadline(context.settings)));
+    KLOCK_TRY(old, markers->clear_marker(legacy_lock(lock), work.typed, store_deadline(context.settings)));
     cleared = cleared || old;
   }
   if (!cleared) tell_nothing_found(context, request.name, request.once + " has no mark to clear");

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "app/context.hpp"
-#include "app/stale_reads.hpp"
 #include "commands/commands.hpp"
-#include "lease/name_pattern.hpp"
+#include "lease/name.hpp"
 #include "output/statistics/statistics.hpp"
 #include "output/stdout.hpp"
 #include "util/exit_status.hpp"
@@ -55,7 +54,7 @@ int stats(const StatsRequest& request) {
   if (!context) return report_failure(request.flags, {}, context.error());
   const std::string store = context->store->describe();
   allow_stale_reads(*context, {});
-  auto groups = context->store->statistics(store_deadline(context->settings), {});
+  auto groups = context->store->history().statistics(store_deadline(context->settings), {});
   if (!groups) return report_failure(context->say, {}, store, groups.error());
   const auto found = std::ranges::find(*groups, k_other_group, &GroupStatistics::group);
   const auto other = found != groups->end() ? std::optional(*found) : std::nullopt;

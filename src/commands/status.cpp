@@ -3,22 +3,15 @@
 #include "app/context.hpp"
 #include "app/lookup/flock_state.hpp"
 #include "app/lookup/resolve_name.hpp"
-#include "app/stale_reads.hpp"
 #include "commands/commands.hpp"
-#include "output/escape.hpp"
 #include "output/state_text.hpp"
 #include "output/stdout.hpp"
 #include "util/exit_status.hpp"
-#include "util/text/unicode.hpp"
-
-#include <unistd.h>
 
 #include <algorithm>
 
 namespace klock {
 namespace {
-
-constexpr std::size_t k_longest_shown = 800;  // only what another program has written is longer
 
 Result<std::vector<LockState>> look_at(const Context& context, const StatusRequest& request) {
   if (request.names.empty()) return context.store->list({}, store_deadline(context.settings), {});
@@ -43,37 +36,6 @@ Result<std::vector<LockState>> look_at(const Context& context, const StatusReque
   return states;
 }
 
-Result<std::vector<LockState>> list_matching(const Context& context, const std::string& pattern) {
-  KLOCK_TRY(states, context.store->list(pattern, store_deadline(context.settings), {}));
-  if (const auto of_files = file_pattern_for(pattern)) {
-    KLOCK_TRY(files, context.store->list(*of_files, store_deadline(context.settings), {}));
-    for (LockState& file : files) states.push_back(std::move(file));
-  }
-  return states;
-}
-
-// Keeps only holds that have lasted for at least `age`, and only locks that have such holds. Returns how many
-// holds were dropped because their age is unknown.
-std::size_t keep_older(std::vector<LockState>& states, Duration age) {
-  std::size_t unknown = 0;
-  for (LockState& state : states)
-    std::erase_if(state.holders, [&](const Holder& holder) {
-      if (holder.cooldown) return true;
-      if (!holder.held) ++unknown;
-      return !holder.held || *holder.held < age;
-    });
-  std::erase_if(states, [](const LockState& state) { return state.holders.empty(); });
-  return unknown;
-}
-
-// Only for people: a script wants just the holds that are known to be old.
-void tell_unknown(const Context& context, std::size_t count) {
-  if (count == 0 || (!context.say.verbose() && isatty(STDERR_FILENO) == 0)) return;
-  const std::string holds = count == 1 ? "1 hold" : std::to_string(count) + " holds";
-  context.say.tell(about("list", holds + " of unknown age left out", context.store->describe(),
-                         "see them with klock list"));
-}
-
 }  // namespace
 
 int status(const StatusRequest& request) {
@@ -92,30 +54,6 @@ int status(const StatusRequest& request) {
   const bool taken = std::any_of(states->begin(), states->end(),
                                  [](const LockState& state) { return state.occupancy != Occupancy::free; });
   return taken ? k_exit_ok : k_exit_no;
-}
-
-int list(const ListRequest& request) {
-  const auto context = open_context(request.flags, "list");
-  if (!context) return report_failure(request.flags, "list", context.error());
-  allow_stale_reads(*context, "list");
-  auto states = list_matching(*context, request.pattern);
-  const std::string where = context->store->describe();
-  if (!states) return report_failure(context->say, "list", where, states.error());
-  if (request.older_than) tell_unknown(*context, keep_older(*states, *request.older_than));
-  if (states->empty() && !request.json && !request.names_only)
-    tell_nothing_found(*context, request.pattern,
-                       request.older_than        ? "no locks have been held for that long"
-                       : request.pattern.empty() ? "no locks are held"
-                                                 : "no locks of this name are held");
-  std::string text;
-  if (request.names_only)
-    for (const LockState& state : *states)
-      text += terminal_safe(first_bytes(state.lock.name, k_longest_shown)) + "\n";
-  else
-    text = request.json ? status_json(*states, where) : list_text(*states);
-  if (const auto written = write_stdout(text); !written)
-    return report_failure(context->say, "list", {}, written.error());
-  return k_exit_ok;
 }
 
 }  // namespace klock

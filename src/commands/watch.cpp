@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: MIT
 #include "app/context.hpp"
-#include "app/stale_reads.hpp"
 #include "app/waiting.hpp"
 #include "commands/commands.hpp"
 #include "output/stdout.hpp"

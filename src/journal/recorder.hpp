@@ -5,8 +5,12 @@
 
 namespace klock {
 
-// Writes events to the store's log and the audit file. Shared by the sessions of one store; safe from several
-// threads.
+inline Milliseconds elapsed_since(Instant then) {
+  return std::chrono::floor<Milliseconds>(BootClock::now() - then);
+}
+
+// Writes events to the store's log and the audit file. Shared by the acquisitions and holds of one store;
+// safe from several threads.
 class Recorder {
  public:
   enum class To { all, audit_file };  // audit_file: somebody else writes the event to the store's log
@@ -16,7 +20,7 @@ class Recorder {
 
   LockStore& store() const { return *store_; }
   // Errors: of the store's log.
-  Status note(const Event& event, To to = To::all) const;
+  Status record(const Event& event, To to = To::all) const;
 
  private:
   const std::unique_ptr<LockStore> store_;

@@ -2,22 +2,30 @@
 #include "journal/recording_store.hpp"
 
 #include "journal/audit_file.hpp"
-#include "journal/recording_session.hpp"
+#include "journal/recording_acquisition.hpp"
 
 #include <utility>
 
 namespace klock {
 namespace {
 
-class RecordingStore final : public LockStore {
+Capabilities with_log(Capabilities capabilities) {
+  capabilities.logs_events = true;
+  return capabilities;
+}
+
+class RecordingStore final : public LockStore, History {
  public:
-  explicit RecordingStore(std::shared_ptr<const Recorder> recorder) : recorder_(std::move(recorder)) {}
+  explicit RecordingStore(std::shared_ptr<const Recorder> recorder)
+      : LockStore(with_log(recorder->store().capabilities())), recorder_(std::move(recorder)) {}
 
   std::string describe() const override { return inner().describe(); }
-  bool has_leases() const override { return inner().has_leases(); }
-  Status accepts(const Claim& claim) const override { return inner().accepts(claim); }
-  std::unique_ptr<LockSession> session(Claim claim) override {
-    return std::make_unique<RecordingSession>(recorder_, with_group(std::move(claim)));
+  std::unique_ptr<Acquisition> acquire(Claim claim) override {
+    return std::make_unique<RecordingAcquisition>(recorder_, with_group(std::move(claim)));
+  }
+  std::unique_ptr<Hold> attach(Claim claim) override {
+    claim = with_group(std::move(claim));
+    return std::make_unique<RecordingHold>(recorder_, claim, inner().attach(claim), std::nullopt);
   }
   void allow_stale_reads(const std::function<void(const Error&)>& on_stale_read) override {
     inner().allow_stale_reads(on_stale_read);
@@ -29,45 +37,36 @@ class RecordingStore final : public LockStore {
                                       Interrupt interrupt) override {
     return inner().list(pattern, deadline, interrupt);
   }
-  Result<Eviction> ask_stop(const LockName& lock, const Holder& shown, const StopRequest& request,
-                            Instant deadline) override;
-  Result<Eviction> remove(const LockName& lock, const Holder& shown, const StopRequest& request,
-                          Instant deadline) override;
-  Result<std::optional<Marker>> marker(const LockName& lock, const std::string& key,
-                                       Instant deadline) override {
-    return inner().marker(lock, key, deadline);
+  std::vector<Result<EvictionResult>> evict(const EvictionRequest& request,
+                                            std::span<const Holder> holders) override;
+  Facets facets() override {
+    Facets facets = inner().facets();
+    facets.history = this;
+    return facets;
   }
-  Result<bool> clear_marker(const LockName& lock, const std::string& key, Instant deadline) override {
-    return inner().clear_marker(lock, key, deadline);
-  }
-  Result<std::vector<Finding>> examine(Duration ttl, Instant deadline, Interrupt interrupt) override {
-    return inner().examine(ttl, deadline, interrupt);
-  }
-  Status wake_others(const LockName& lock, const Holder& removed, Instant deadline) override {
-    return inner().wake_others(lock, removed, deadline);
-  }
-  bool notes_events() const override { return true; }
+
   // For a store that logs events itself, these events are in the audit file already.
-  Status note(const Event& event, Instant deadline, Interrupt interrupt) override {
-    return inner().notes_events() ? inner().note(event, deadline, interrupt) : recorder_->note(event);
+  Status record(const Event& event, Instant deadline, Interrupt interrupt) override {
+    return inner().capabilities().logs_events ? inner().history().record(event, deadline, interrupt)
+                                              : recorder_->record(event);
   }
   Result<EventPage> events(const EventQuery& query, Instant deadline, Interrupt interrupt) override {
-    return inner().events(query, deadline, interrupt);
+    return inner().history().events(query, deadline, interrupt);
   }
   Result<std::vector<GroupStatistics>> statistics(Instant deadline, Interrupt interrupt) override {
-    return inner().statistics(deadline, interrupt);
+    return inner().history().statistics(deadline, interrupt);
   }
 
  private:
   LockStore& inner() const { return recorder_->store(); }
-  void note_forced(const LockName& lock, const Holder& shown, const StopRequest& request,
-                   Recorder::To to) const;
+  void record_forced(const LockName& lock, const Holder& shown, const StopRequest& request,
+                     Recorder::To to) const;
 
   const std::shared_ptr<const Recorder> recorder_;
 };
 
-void RecordingStore::note_forced(const LockName& lock, const Holder& shown, const StopRequest& request,
-                                 Recorder::To to) const {
+void RecordingStore::record_forced(const LockName& lock, const Holder& shown, const StopRequest& request,
+                                   Recorder::To to) const {
   Event event;
   event.wall_us = wall_us();
   event.kind = EventKind::forced;
@@ -82,30 +81,28 @@ void RecordingStore::note_forced(const LockName& lock, const Holder& shown, cons
   if (shown.who.has_result && !shown.cooldown) event.result = RunResult::failed;
   event.by = request.by;
   event.reason = request.reason;
-  static_cast<void>(recorder_->note(event, to));
+  static_cast<void>(recorder_->record(event, to));
 }
 
-// A process that is asked to stop logs the end itself. A hold without a process is removed.
-Result<Eviction> RecordingStore::ask_stop(const LockName& lock, const Holder& shown,
-                                          const StopRequest& request, Instant deadline) {
-  auto eviction = inner().ask_stop(lock, shown, request, deadline);
-  if (eviction && *eviction == Eviction::done)
-    note_forced(lock, shown, request, shown.who.pid == 0 ? Recorder::To::all : Recorder::To::audit_file);
-  return eviction;
-}
-
-Result<Eviction> RecordingStore::remove(const LockName& lock, const Holder& shown, const StopRequest& request,
-                                        Instant deadline) {
-  auto eviction = inner().remove(lock, shown, request, deadline);
-  if (eviction && *eviction == Eviction::done) note_forced(lock, shown, request, Recorder::To::all);
-  return eviction;
+std::vector<Result<EvictionResult>> RecordingStore::evict(const EvictionRequest& request,
+                                                          std::span<const Holder> holders) {
+  auto results = inner().evict(request, holders);
+  for (std::size_t i = 0; i < results.size(); ++i) {
+    if (!results[i] || results[i]->outcome != Eviction::done) continue;
+    // A process that is asked to stop logs the end itself. A hold without a process is removed.
+    const bool holder_logs = request.how == EvictionRequest::How::ask && holders[i].who.pid != 0;
+    record_forced(request.lock, holders[i], request.stop,
+                  holder_logs ? Recorder::To::audit_file : Recorder::To::all);
+  }
+  return results;
 }
 
 }  // namespace
 
-Status Recorder::note(const Event& event, To to) const {
+Status Recorder::record(const Event& event, To to) const {
   Status noted;
-  if (to == To::all && !store_->notes_events()) noted = store_->note(event, k_never, {});
+  if (to == To::all && !store_->capabilities().logs_events)
+    noted = store_->history().record(event, k_never, {});
   if (!noted && journal_.log_failed) journal_.log_failed(noted.error());
   if (journal_.audit_file.empty() || event.result_only) return noted;
   if (const auto written = write_audit(journal_.audit_file, event, store_->describe());

@@ -17,8 +17,8 @@ struct Journal {
   std::function<void(const Error& error)> log_failed;
 };
 
-// Wraps `inner` so that its sessions and removals are logged: in the audit file, and in the store's log
-// unless the store does that itself (LockStore::notes_events). Events that only the store sees (an expired
+// Wraps `inner` so that its holds and removals are logged: in the audit file, and in the store's log
+// unless the store does that itself (Capabilities::logs_events). Events that only the store sees (an expired
 // lease) are missing from the audit file. If a process keeps a hold and another one releases it by token, the
 // first logs the release.
 std::unique_ptr<LockStore> record_events(std::unique_ptr<LockStore> inner, Journal journal);

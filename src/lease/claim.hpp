@@ -68,7 +68,7 @@ struct Claim {
   Mode mode = Mode::exclusive;
   std::size_t slots = 0;  // for Mode::slots: 1 to k_most_slots
   Duration ttl{};
-  // Keep the name taken for at least this long since it was acquired, once LockSession::count_min_hold() says
+  // Keep the name taken for at least this long since it was acquired, once Hold::set_command_started() says
   // so.
   Duration min_hold{};
   bool reclaim = false;  // --on-gone reclaim: restore a missing record if nobody held the lock since

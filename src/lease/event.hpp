@@ -98,4 +98,7 @@ struct EventPage {
   void merge(const std::vector<Event>& more);
 };
 
+// An event for `claim` with this host's current time. The caller adds any further details.
+Event event_of(EventKind kind, const Claim& claim);
+
 }  // namespace klock

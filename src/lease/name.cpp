@@ -3,6 +3,8 @@
 
 #include "util/text/unicode.hpp"
 
+#include <fnmatch.h>
+
 namespace klock {
 namespace {
 
@@ -101,6 +103,11 @@ Result<LockName> make_lock_name(const std::string& prefix, const std::string& na
 std::optional<std::string> plain_name(const std::string& prefix, const std::string& key) {
   if (!key.starts_with(prefix) || !check_lock_name(key.substr(prefix.size()))) return std::nullopt;
   return key.substr(prefix.size());
+}
+
+bool matches(const std::string& name, const std::string& pattern) {
+  if (pattern.empty() || fnmatch(pattern.c_str(), name.c_str(), 0) == 0) return true;
+  return fnmatch(normal_spelling(pattern).c_str(), normal_spelling(name).c_str(), 0) == 0;
 }
 
 }  // namespace klock

@@ -28,13 +28,9 @@ std::string seconds_text(Duration value) {
 
 }  // namespace
 
-Renewer::Renewer(LockSession& session, Lease lease, Duration ttl, std::function<void(Instant)> on_extended,
+Renewer::Renewer(Hold& hold, Lease lease, Duration ttl, std::function<void(Instant)> on_extended,
                  WhenAsked when_asked)
-    : session_(session),
-      lease_(lease),
-      ttl_(ttl),
-      on_extended_(std::move(on_extended)),
-      when_asked_(when_asked) {}
+    : hold_(hold), lease_(lease), ttl_(ttl), on_extended_(std::move(on_extended)), when_asked_(when_asked) {}
 
 Renewer::~Renewer() {
   stop();
@@ -98,7 +94,7 @@ void Renewer::report(RenewalEvent event) {
 bool Renewer::rest(Instant due) {
   const Interrupt interrupt{stop_requested_.get()};
   if (in_trouble_) return sleep_until(due, interrupt);
-  const auto wake = session_.wait_for_change(due, interrupt);
+  const auto wake = hold_.wait_for_change(due, interrupt);
   if (wake) return *wake != Wake::interrupted;
   // Perhaps the connection is gone: find out by renewing, but never in a tight loop.
   const Instant soon = std::min(due, BootClock::now() + k_after_error);
@@ -154,8 +150,8 @@ void Renewer::run() {
 
 // False when there is nothing more to renew.
 bool Renewer::renew_once(Instant now) {
-  auto renewal = session_.renew(std::min(lease_.deadline, now + renewal_timeout(ttl_)),
-                                Interrupt{stop_requested_.get()});
+  auto renewal =
+      hold_.renew(std::min(lease_.deadline, now + renewal_timeout(ttl_)), Interrupt{stop_requested_.get()});
   if (!renewal) {
     own_fault_ = renewal.error().kind == ErrorKind::system ? renewal.error().what : "";
     if (!std::exchange(in_trouble_, true)) report(Trouble{std::move(renewal).error(), lease_.deadline});

@@ -37,7 +37,7 @@ using RenewalEvent = std::variant<Trouble, Recovered, Reclaimed, Lost, StopAsked
 inline constexpr Duration k_start_again = std::chrono::milliseconds(100);
 
 // Keeps a lease alive from its own thread. Renews after renewal_interval() and waits in wait_for_change() in
-// between, so that an order to stop arrives at once. While it exists, nobody else may use the session. A
+// between, so that an order to stop arrives at once. While it exists, nobody else may use the hold. A
 // failed renewal is retried until the deadline. The hold is lost on NotMine, on Gone, and when the deadline
 // passes.
 class Renewer {
@@ -45,7 +45,7 @@ class Renewer {
   enum class WhenAsked { end, go_on };  // what to do when asked to stop
 
   // `on_extended` is called from the thread with each confirmed new deadline; it must not block.
-  Renewer(LockSession& session, Lease lease, Duration ttl, std::function<void(Instant)> on_extended,
+  Renewer(Hold& hold, Lease lease, Duration ttl, std::function<void(Instant)> on_extended,
           WhenAsked when_asked = WhenAsked::end);
   ~Renewer();  // stop()
 
@@ -60,7 +60,7 @@ class Renewer {
   void use_thread(ParkedThread& thread) { thread_ = &thread; }
 
   // Creates the thread in advance, so that start() cannot fail. Call it before anything relies on the lease.
-  // The session is not used until start(). Does nothing for a hold that needs no renewal. Errors: system.
+  // The hold is not used until start(). Does nothing for a hold that needs no renewal. Errors: system.
   Status reserve();
 
   // Starts renewing. Errors: system.
@@ -94,7 +94,7 @@ class Renewer {
   bool renew_once(Instant now);
   void report(RenewalEvent event);
 
-  LockSession& session_;
+  Hold& hold_;
   Lease lease_;
   const Duration ttl_;
   const std::function<void(Instant)> on_extended_;

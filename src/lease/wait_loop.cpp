@@ -21,8 +21,8 @@ constexpr char k_own_hold_reason[] = "its own caller holds the lock";
 
 class Wait {
  public:
-  Wait(LockSession& session, const WaitPolicy& policy, Interrupt interrupt, const WaitObserver& observer)
-      : session_(session), policy_(policy), interrupt_(interrupt), observer_(observer) {}
+  Wait(Acquisition& acquisition, const WaitPolicy& policy, Interrupt interrupt, const WaitObserver& observer)
+      : acquisition_(acquisition), policy_(policy), interrupt_(interrupt), observer_(observer) {}
 
   Result<AcquireResult> run() {
     for (;;) {
@@ -30,7 +30,7 @@ class Wait {
       const Instant sent = BootClock::now();
       const Instant deadline =
           busy_ || away_since_ ? policy_.request_deadline(request_time_) : policy_.contact_deadline();
-      auto attempt = session_.attempt(policy_.wait, deadline, interrupt_);
+      auto attempt = acquisition_.attempt(policy_.wait, deadline, interrupt_);
       if (!attempt) {
         if (auto end = after_failure(std::move(attempt).error(), deadline)) return std::move(*end);
         continue;
@@ -47,7 +47,7 @@ class Wait {
         return AcquireResult(*busy_);
       }
       if (overdue) {
-        session_.explain_end(EventKind::timed_out, is_own() ? k_own_hold_reason : "its holder is overdue");
+        end_ = {EventKind::timed_out, is_own() ? k_own_hold_reason : "its holder is overdue"};
         return give_up(*busy_);
       }
       if (auto end = sleep()) return std::move(*end);
@@ -61,20 +61,20 @@ class Wait {
   bool is_overdue() { return policy_.is_overdue && policy_.is_overdue(*busy_); }
 
   Result<AcquireResult> give_up(AcquireResult outcome) {
-    session_.withdraw(BootClock::now() + request_time_);
+    acquisition_.cancel(end_, BootClock::now() + request_time_);
     return outcome;
   }
 
   // The limit is reached: who has it now? This leaves the queue as well.
   Result<AcquireResult> look_last() {
-    auto last = session_.attempt(false, policy_.request_deadline(request_time_), interrupt_);
+    auto last = acquisition_.attempt(false, policy_.request_deadline(request_time_), interrupt_);
     if (last && std::holds_alternative<Lease>(*last)) return AcquireResult(std::get<Lease>(*last));
     if (last && std::holds_alternative<Busy>(*last)) {
       busy_ = std::get<Busy>(*std::move(last));
       is_overdue();  // for the caller's message
       return AcquireResult(*busy_);
     }
-    session_.explain_end(last ? EventKind::gave_up : EventKind::timed_out, {});
+    end_ = {last ? EventKind::gave_up : EventKind::timed_out, {}};
     if (last && std::holds_alternative<Completed>(*last))
       return give_up(std::get<Completed>(*std::move(last)));
     return last ? give_up(Interrupted{}) : give_up(*busy_);
@@ -110,7 +110,7 @@ class Wait {
   End after_failure(Error error, Instant deadline) {
     // The limit may have cut this attempt short, so it takes an earlier failure to prove an outage.
     if (busy_ && !has_failed_ && may_pass(error.kind) && BootClock::now() >= policy_.limit) {
-      session_.explain_end(EventKind::timed_out, {});
+      end_ = {EventKind::timed_out, {}};
       return give_up(*busy_);
     }
     // The earlier error says more than a try that the deadline cut short.
@@ -122,12 +122,12 @@ class Wait {
 
   // A store that never answered is unreachable. A queued waiter keeps trying to reconnect for a while.
   End after_error(Duration parting) {
-    session_.explain_end(EventKind::gave_up, error_.what);
+    end_ = {EventKind::gave_up, error_.what};
     const bool waits = busy_ || (policy_.outlast && policy_.wait);
     const Instant now = BootClock::now();
     const bool in_vain = away_since_ && !policy_.outlast && now - *away_since_ >= policy_.reconnect;
     if (!waits || in_vain || now >= policy_.limit || !may_pass(error_.kind)) {
-      session_.withdraw(now + parting);
+      acquisition_.cancel(end_, now + parting);
       return Result<AcquireResult>(tl::unexpected(std::move(error_)));
     }
     is_away(error_);
@@ -144,11 +144,11 @@ class Wait {
       if (BootClock::now() >= ask_own) {
         ask_own = k_never;
         if (is_own()) {
-          session_.explain_end(EventKind::gave_up, k_own_hold_reason);
+          end_ = {EventKind::gave_up, k_own_hold_reason};
           return give_up(*busy_);
         }
       }
-      auto wake = session_.wait_for_change(std::min({look, tell, ask_own}), interrupt_);
+      auto wake = acquisition_.wait_for_change(std::min({look, tell, ask_own}), interrupt_);
       if (!wake) {
         if (BootClock::now() >= policy_.limit) return look_last();
         error_ = std::move(wake).error();
@@ -162,10 +162,11 @@ class Wait {
     }
   }
 
-  LockSession& session_;
+  Acquisition& acquisition_;
   const WaitPolicy& policy_;
   const Interrupt interrupt_;
   const WaitObserver& observer_;
+  WaitEnd end_;               // what the log is to say if we leave the queue
   std::optional<Busy> busy_;  // set once the store has answered
   std::optional<Instant> away_since_;
   bool has_failed_ = false;                       // an attempt has failed since the last answer
@@ -176,9 +177,9 @@ class Wait {
 
 }  // namespace
 
-Result<AcquireResult> acquire(LockSession& session, const WaitPolicy& policy, Interrupt interrupt,
+Result<AcquireResult> acquire(Acquisition& acquisition, const WaitPolicy& policy, Interrupt interrupt,
                               const WaitObserver& observer) {
-  return Wait(session, policy, interrupt, observer).run();
+  return Wait(acquisition, policy, interrupt, observer).run();
 }
 
 }  // namespace klock

@@ -59,10 +59,10 @@ using AcquireResult = std::variant<Lease, Busy, Completed, Interrupted>;
 using WaitObserver = std::function<Instant(const Busy& busy)>;
 
 // Waits for the lock: makes an attempt, sleeps until there is news, and repeats. Blocks until the lock is
-// held, `policy` is exhausted, or the interrupt is raised. Unless the result is a Lease, the session has left
-// the queue. A request that the limit cuts short is no outage: the result is the last Busy. Errors: the
+// held, `policy` is exhausted, or the interrupt is raised. Unless the result is a Lease, the acquisition has
+// left the queue. A request that the limit cuts short is no outage: the result is the last Busy. Errors: the
 // store's, once `policy` allows no further try.
-Result<AcquireResult> acquire(LockSession& session, const WaitPolicy& policy, Interrupt interrupt,
+Result<AcquireResult> acquire(Acquisition& acquisition, const WaitPolicy& policy, Interrupt interrupt,
                               const WaitObserver& observer);
 
 }  // namespace klock

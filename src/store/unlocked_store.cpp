@@ -4,35 +4,42 @@
 namespace klock {
 namespace {
 
-class UnlockedSession final : public LockSession {
+class UnlockedHold final : public Hold {
  public:
-  void begin(bool, Instant, Interrupt) override {}
-  Result<Attempt> attempt(bool, Instant, Interrupt) override {
-    granted_ = true;
-    return Lease{.acquired_at = BootClock::now()};
+  // `is_held` is false for an attached hold: a token alone holds nothing here.
+  explicit UnlockedHold(bool is_held) : is_held_(is_held) {}
+
+  Result<Renewal> check(Extend, Instant, Interrupt) override {
+    if (is_held_) return Renewed{};
+    return Gone{};
   }
   Result<Wake> wait_for_change(Instant until, Interrupt interrupt) override {
     return sleep_until(until, interrupt) ? Wake::timeout : Wake::interrupted;
   }
-  void withdraw(Instant) override {}
-  Result<Renewal> renew(Instant, Interrupt) override { return state(); }
-  Result<Renewal> confirm(Instant, Interrupt) override { return state(); }
-  Result<Released> release(Instant, Interrupt) override { return Released::done; }
-  Result<Released> complete(Instant, Interrupt) override { return Released::done; }
-  Status count_min_hold(bool) override { return {}; }
+  Result<ReleaseResult> release(const HoldEnd&, Instant, Interrupt) override { return ReleaseResult{}; }
+  Status set_command_started(bool) override { return {}; }
 
  private:
-  // By the token alone nothing is held.
-  Renewal state() const { return granted_ ? Renewal(Renewed{}) : Renewal(Gone{}); }
+  const bool is_held_;
+};
 
-  bool granted_ = false;
+class UnlockedAcquisition final : public Acquisition {
+ public:
+  Result<Attempt> attempt(bool, Instant, Interrupt) override {
+    return Lease{.acquired_at = BootClock::now()};
+  }
+  Result<Wake> wait_for_change(Instant, Interrupt) override { return Wake::changed; }
+  void cancel(const WaitEnd&, Instant) override {}
+  std::unique_ptr<Hold> take_hold() override { return std::make_unique<UnlockedHold>(true); }
 };
 
 class UnlockedStore final : public LockStore {
  public:
+  UnlockedStore() : LockStore({.leases = false, .host_only = true}) {}
+
   std::string describe() const override { return "without a store"; }
-  bool has_leases() const override { return false; }
-  std::unique_ptr<LockSession> session(Claim) override { return std::make_unique<UnlockedSession>(); }
+  std::unique_ptr<Acquisition> acquire(Claim) override { return std::make_unique<UnlockedAcquisition>(); }
+  std::unique_ptr<Hold> attach(Claim) override { return std::make_unique<UnlockedHold>(false); }
   Result<LockState> inspect(const LockName& lock, Instant, Interrupt) override {
     LockState state;
     state.lock = lock;
@@ -41,23 +48,9 @@ class UnlockedStore final : public LockStore {
   Result<std::vector<LockState>> list(const std::string&, Instant, Interrupt) override {
     return std::vector<LockState>{};
   }
-  Result<Eviction> ask_stop(const LockName&, const Holder&, const StopRequest&, Instant) override {
-    return Eviction::gone;
-  }
-  Result<Eviction> remove(const LockName&, const Holder&, const StopRequest&, Instant) override {
-    return Eviction::gone;
-  }
-  Result<std::optional<Marker>> marker(const LockName&, const std::string&, Instant) override {
-    return std::nullopt;
-  }
-  Result<bool> clear_marker(const LockName&, const std::string&, Instant) override { return false; }
-  Status note(const Event&, Instant, Interrupt) override { return {}; }
-  Result<EventPage> events(const EventQuery&, Instant, Interrupt) override { return EventPage{}; }
-  Result<std::vector<GroupStatistics>> statistics(Instant, Interrupt) override {
-    return std::vector<GroupStatistics>{};
-  }
-  Result<std::vector<Finding>> examine(Duration, Instant, Interrupt) override {
-    return std::vector<Finding>{};
+  std::vector<Result<EvictionResult>> evict(const EvictionRequest&,
+                                            std::span<const Holder> holders) override {
+    return {holders.size(), EvictionResult{Eviction::gone}};
   }
 };
 

@@ -2,6 +2,7 @@
 // Over every store: once-only work, limits of the queue, nested runs, and holds that are known by their token
 // alone.
 #include "store_conformance.hpp"
+#include "support/contender.hpp"
 
 #include <atomic>
 #include <thread>
@@ -17,13 +18,13 @@ class ClaimConformance : public StoreConformance {
     claim.once = Once{key, keep};
     return claim;
   }
-  static bool is_completed(LockSession& session) {
+  static bool is_completed(Contender& session) {
     const auto attempt = session.attempt(true, soon(), {});
     EXPECT_TRUE(attempt) << attempt.error().what;
     return attempt && std::holds_alternative<Completed>(*attempt);
   }
   std::optional<Marker> marker(const std::string& key) {
-    auto found = store_->marker(claim_of("n").lock, key, soon());
+    auto found = store_->markers().value()->marker(claim_of("n").lock, key, soon());
     EXPECT_TRUE(found) << found.error().what;
     return found ? *found : std::nullopt;
   }
@@ -38,12 +39,12 @@ class ClaimConformance : public StoreConformance {
 class FullClaimConformance : public ClaimConformance {};  // with what a Redlock refuses
 
 TEST_P(FullClaimConformance, CompletedWorkIsNotDoneAgain) {
-  auto mine = store_->session(once("2026-11-30"));
+  auto mine = contend(*store_, once("2026-11-30"));
   ASSERT_TRUE(take(*mine));
   EXPECT_EQ(*mine->complete(soon(), {}), Released::done);
   EXPECT_EQ(look().occupancy, Occupancy::free);
 
-  auto again = store_->session(once("2026-11-30"));
+  auto again = contend(*store_, once("2026-11-30"));
   const auto attempt = again->attempt(true, soon(), {});
   ASSERT_TRUE(attempt) << attempt.error().what;
   ASSERT_TRUE(std::holds_alternative<Completed>(*attempt));
@@ -54,18 +55,18 @@ TEST_P(FullClaimConformance, CompletedWorkIsNotDoneAgain) {
   EXPECT_GT(done.since_wall_ms, 0);
   ASSERT_TRUE(done.expires_in);
   EXPECT_GT(*done.expires_in, std::chrono::minutes(59));
-  again->withdraw(soon());
+  again->cancel(soon());
   EXPECT_EQ(look().occupancy, Occupancy::free);
   EXPECT_TRUE(look().waiters.empty());
 
-  auto other = store_->session(once("2026-12-01"));
+  auto other = contend(*store_, once("2026-12-01"));
   EXPECT_TRUE(take(*other)) << "another key";
   EXPECT_EQ(*other->release(soon(), {}), Released::done);
   EXPECT_FALSE(marker("2026-12-01")) << "released, not completed";
   ASSERT_TRUE(marker("2026-11-30"));
   EXPECT_EQ(marker("2026-11-30")->who.program, "conformance");
-  EXPECT_TRUE(*store_->clear_marker(claim_of("n").lock, "2026-11-30", soon()));
-  EXPECT_FALSE(*store_->clear_marker(claim_of("n").lock, "2026-11-30", soon()));
+  EXPECT_TRUE(*store_->markers().value()->clear_marker(claim_of("n").lock, "2026-11-30", soon()));
+  EXPECT_FALSE(*store_->markers().value()->clear_marker(claim_of("n").lock, "2026-11-30", soon()));
   EXPECT_FALSE(marker("2026-11-30"));
   EXPECT_TRUE(take(*again));
 }
@@ -74,7 +75,7 @@ TEST_P(FullClaimConformance, MarkersOfStrangeKeysAreKeptApart) {
   for (const std::string& key :
        std::vector<std::string>{"a/b", "a%2Fb", "../../x", " ", "ä\n", "{t}", std::string(300, 'x')}) {
     EXPECT_FALSE(marker(key)) << key;
-    auto mine = store_->session(once(key));
+    auto mine = contend(*store_, once(key));
     ASSERT_TRUE(take(*mine)) << key;
     EXPECT_EQ(*mine->complete(soon(), {}), Released::done);
     EXPECT_TRUE(marker(key)) << key;
@@ -82,30 +83,30 @@ TEST_P(FullClaimConformance, MarkersOfStrangeKeysAreKeptApart) {
 }
 
 TEST_P(FullClaimConformance, AWaiterLearnsThatTheWorkHasBeenDone) {
-  auto first = store_->session(once("k"));
+  auto first = contend(*store_, once("k"));
   ASSERT_TRUE(take(*first));
-  auto second = store_->session(once("k"));
-  auto third = store_->session(claim_of("n"));
+  auto second = contend(*store_, once("k"));
+  auto third = contend(*store_, claim_of("n"));
   ASSERT_TRUE(is_busy(*second, true));
   ASSERT_TRUE(is_busy(*third, true));
   EXPECT_EQ(*first->complete(soon(), {}), Released::done);
   EXPECT_TRUE(is_completed(*second));
-  second->withdraw(soon());
+  second->cancel(soon());
   EXPECT_TRUE(take(*third)) << "the grant went on";
 }
 
 TEST_P(FullClaimConformance, AMarkerExpires) {
-  auto mine = store_->session(once("k", milliseconds(200)));
+  auto mine = contend(*store_, once("k", milliseconds(200)));
   ASSERT_TRUE(take(*mine));
   EXPECT_EQ(*mine->complete(soon(), {}), Released::done);
   const Instant end = in(seconds(3));
   while (marker("k") && BootClock::now() < end) std::this_thread::sleep_for(milliseconds(10));
-  auto again = store_->session(once("k"));
+  auto again = contend(*store_, once("k"));
   EXPECT_TRUE(take(*again));
 }
 
 TEST_P(FullClaimConformance, ALostHoldLeavesNoMarker) {
-  auto mine = store_->session(once("k"));
+  auto mine = contend(*store_, once("k"));
   ASSERT_TRUE(take(*mine));
   place_->lose_record("klock:n");
   EXPECT_NE(*mine->complete(soon(), {}), Released::done);
@@ -120,13 +121,13 @@ TEST_P(FullClaimConformance, TwentyAtOnceDoItOnce) {
     std::vector<std::thread> threads;
     for (int t = 0; t < 20; ++t)
       threads.emplace_back([&] {
-        auto mine = store_->session(once(key));
+        auto mine = contend(*store_, once(key));
         const Instant end = in(seconds(20));
         while (BootClock::now() < end) {
           const auto attempt = mine->attempt(true, end, {});
           if (!attempt) continue;
           if (std::holds_alternative<Completed>(*attempt)) {
-            mine->withdraw(end);
+            mine->cancel(end);
             ++skipped;
             return;
           }
@@ -149,35 +150,35 @@ TEST_P(FullClaimConformance, AFullQueueIsNotJoined) {
   claim.max_waiters = 1;
   auto holder = session();
   ASSERT_TRUE(take(*holder));
-  auto first = store_->session(claim);
+  auto first = contend(*store_, claim);
   auto attempt = first->attempt(true, soon(), {});
   ASSERT_TRUE(attempt) << attempt.error().what;
   EXPECT_FALSE(std::get<Busy>(*attempt).full) << "nobody waits yet";
   attempt = first->attempt(true, soon(), {});
   EXPECT_FALSE(std::get<Busy>(*attempt).full) << "it is in the queue itself";
   claim.token = Token{*random_hex128()};
-  auto second = store_->session(claim);
+  auto second = contend(*store_, claim);
   attempt = second->attempt(true, soon(), {});
   ASSERT_TRUE(attempt) << attempt.error().what;
   EXPECT_TRUE(std::get<Busy>(*attempt).full);
   EXPECT_EQ(look().waiters.size(), 1U);
-  first->withdraw(soon());
+  first->cancel(soon());
   attempt = second->attempt(true, soon(), {});
   EXPECT_FALSE(std::get<Busy>(*attempt).full);
   claim.max_waiters = 0;
   claim.token = Token{*random_hex128()};
-  auto third = store_->session(claim);
+  auto third = contend(*store_, claim);
   attempt = third->attempt(true, soon(), {});
   EXPECT_TRUE(std::get<Busy>(*attempt).full);
 }
 
 TEST_P(ClaimConformance, AnAncestorsHoldIsJoined) {
   const Claim outer = claim_of("n");
-  auto mine = store_->session(outer);
+  auto mine = contend(*store_, outer);
   const auto lease = take(*mine);
   ASSERT_TRUE(lease);
   for (const Mode mode : {Mode::exclusive, Mode::shared}) {
-    auto nested = store_->session(inside(outer, mode));
+    auto nested = contend(*store_, inside(outer, mode));
     const auto attempt = nested->attempt(true, soon(), {});
     ASSERT_TRUE(attempt) << attempt.error().what;
     ASSERT_TRUE(std::holds_alternative<Lease>(*attempt));
@@ -196,13 +197,13 @@ TEST_P(ClaimConformance, AHoldStaysUntilThoseWhoHaveJoinedItHaveReleased) {
     Claim outer = claim_of("n");
     outer.mode = mode;
     outer.slots = mode == Mode::slots ? 1 : 0;
-    auto mine = store_->session(outer);
+    auto mine = contend(*store_, outer);
     ASSERT_TRUE(take(*mine));
-    std::vector<std::unique_ptr<LockSession>> nested;
+    std::vector<std::unique_ptr<Contender>> nested;
     for (int i = 0; i < 2; ++i) {
       Claim claim = inside(outer, mode);
       claim.slots = outer.slots;
-      nested.push_back(store_->session(claim));
+      nested.push_back(contend(*store_, claim));
       const auto lease = take(*nested.back());
       ASSERT_TRUE(lease);
       EXPECT_TRUE(lease->joined);
@@ -212,7 +213,7 @@ TEST_P(ClaimConformance, AHoldStaysUntilThoseWhoHaveJoinedItHaveReleased) {
     Claim competitor = claim_of("n");
     competitor.mode = mode;
     competitor.slots = outer.slots;
-    auto waiting = store_->session(competitor);
+    auto waiting = contend(*store_, competitor);
     for (auto& one : nested) {
       EXPECT_EQ(look().occupancy, Occupancy::held);
       EXPECT_EQ(look().holders.at(0).id, outer.token.id());
@@ -230,14 +231,15 @@ TEST_P(ClaimConformance, AHoldStaysUntilThoseWhoHaveJoinedItHaveReleased) {
 
 TEST_P(ClaimConformance, AStopReachesThoseWhoHaveJoined) {
   const Claim outer = claim_of("n");
-  auto mine = store_->session(outer);
+  auto mine = contend(*store_, outer);
   ASSERT_TRUE(take(*mine));
-  auto nested = store_->session(inside(outer));
+  auto nested = contend(*store_, inside(outer));
   ASSERT_TRUE(take(*nested));
   EXPECT_EQ(*mine->release(soon(), {}), Released::done);
   mine.reset();
   const LockState state = look();
-  EXPECT_EQ(*store_->ask_stop(state.lock, state.holders.at(0), {"root@here", "why"}, soon()), Eviction::done);
+  EXPECT_EQ(*ask_stop(*store_, state.lock, state.holders.at(0), {"root@here", "why"}, soon()),
+            Eviction::done);
   const auto renewal = nested->renew(soon(), {});
   ASSERT_TRUE(renewal) << renewal.error().what;
   ASSERT_TRUE(std::get<Renewed>(*renewal).stop);
@@ -252,10 +254,10 @@ TEST_P(ClaimConformance, JoiningAndReleasingExcludeEachOther) {
   std::atomic<int> overlaps{0};
   for (int round = 0; round < 60; ++round) {
     const Claim outer = claim_of("n");
-    auto mine = store_->session(outer);
+    auto mine = contend(*store_, outer);
     ASSERT_TRUE(take(*mine));
     const auto visit = [&](const Claim& claim) {
-      auto session = store_->session(claim);
+      auto session = contend(*store_, claim);
       if (!take(*session)) return;
       if (++inside_now != 1) ++overlaps;
       std::this_thread::sleep_for(milliseconds(1));
@@ -278,23 +280,23 @@ TEST_P(FullClaimConformance, SlotsWithinAHoldAreCounted) {
   Claim outer = claim_of("n");
   outer.mode = Mode::slots;
   outer.slots = 3;
-  auto mine = store_->session(outer);
+  auto mine = contend(*store_, outer);
   ASSERT_TRUE(take(*mine));
   for (const std::size_t slots : {std::size_t{1}, std::size_t{5}}) {
     Claim claim = inside(outer, Mode::slots);
     claim.slots = slots;
-    auto nested = store_->session(claim);
+    auto nested = contend(*store_, claim);
     const auto attempt = nested->attempt(true, soon(), {});
     ASSERT_FALSE(attempt) << slots;
     EXPECT_EQ(attempt.error().kind, ErrorKind::config);
   }
   Claim reader = claim_of("n");
   reader.mode = Mode::shared;
-  auto shared = store_->session(reader);
+  auto shared = contend(*store_, reader);
   ASSERT_TRUE(take(*shared));
   Claim within = inside(reader, Mode::slots);
   within.slots = 3;
-  auto nested = store_->session(within);
+  auto nested = contend(*store_, within);
   const auto attempt = nested->attempt(true, soon(), {});
   ASSERT_FALSE(attempt);
   EXPECT_EQ(attempt.error().kind, ErrorKind::config);
@@ -303,34 +305,34 @@ TEST_P(FullClaimConformance, SlotsWithinAHoldAreCounted) {
 TEST_P(ClaimConformance, TheIdOfAHoldIsNotItsToken) {
   Claim claim = claim_of("n");
   claim.detached = true;
-  ASSERT_TRUE(take(*store_->session(claim)));
+  ASSERT_TRUE(take(*contend(*store_, claim)));
   Claim guessed = claim_of("n");
   guessed.token.value = look().holders.at(0).id + std::string(20, '0');
   guessed.by_token = true;
-  const auto confirmed = store_->session(guessed)->confirm(soon(), {});
+  const auto confirmed = contend(*store_, guessed)->confirm(soon(), {});
   ASSERT_TRUE(confirmed) << confirmed.error().what;
   EXPECT_FALSE(std::holds_alternative<Renewed>(*confirmed));
-  const auto renewed = store_->session(guessed)->renew(soon(), {});
+  const auto renewed = contend(*store_, guessed)->renew(soon(), {});
   ASSERT_TRUE(renewed) << renewed.error().what;
   EXPECT_FALSE(std::holds_alternative<Renewed>(*renewed));
-  EXPECT_NE(*store_->session(guessed)->release(soon(), {}), Released::done);
-  auto nested = store_->session(inside(guessed));
+  EXPECT_NE(*contend(*store_, guessed)->release(soon(), {}), Released::done);
+  auto nested = contend(*store_, inside(guessed));
   EXPECT_TRUE(is_busy(*nested));
   EXPECT_EQ(look().occupancy, Occupancy::held);
 }
 
 TEST_P(ClaimConformance, ATokenCountsForNothingAfterTheRelease) {
   const Claim outer = claim_of("n");
-  auto mine = store_->session(outer);
+  auto mine = contend(*store_, outer);
   ASSERT_TRUE(take(*mine));
   EXPECT_EQ(*mine->release(soon(), {}), Released::done);
   auto other = session();
   ASSERT_TRUE(take(*other));
-  auto nested = store_->session(inside(outer));
+  auto nested = contend(*store_, inside(outer));
   EXPECT_TRUE(is_busy(*nested));
   Claim elsewhere = inside(outer);
   elsewhere.lock = claim_of("another").lock;
-  auto fresh = store_->session(elsewhere);
+  auto fresh = contend(*store_, elsewhere);
   const auto lease = take(*fresh);
   ASSERT_TRUE(lease);
   EXPECT_FALSE(lease->joined);
@@ -339,13 +341,13 @@ TEST_P(ClaimConformance, ATokenCountsForNothingAfterTheRelease) {
 TEST_P(FullClaimConformance, ASharedAncestorCannotBecomeExclusive) {
   Claim outer = claim_of("n");
   outer.mode = Mode::shared;
-  auto mine = store_->session(outer);
+  auto mine = contend(*store_, outer);
   ASSERT_TRUE(take(*mine));
-  auto reader = store_->session(inside(outer, Mode::shared));
+  auto reader = contend(*store_, inside(outer, Mode::shared));
   auto queued = session();
   ASSERT_TRUE(is_busy(*queued, true));
   EXPECT_TRUE(take(*reader, seconds(1))) << "past a writer, who waits for our ancestor";
-  auto writer = store_->session(inside(outer));
+  auto writer = contend(*store_, inside(outer));
   const auto attempt = writer->attempt(true, soon(), {});
   ASSERT_FALSE(attempt) << "it would wait for itself";
   EXPECT_EQ(attempt.error().kind, ErrorKind::config);
@@ -353,7 +355,7 @@ TEST_P(FullClaimConformance, ASharedAncestorCannotBecomeExclusive) {
 
 TEST_P(ClaimConformance, ConfirmingExtendsNothing) {
   const Claim claim = claim_of("n");
-  auto mine = store_->session(claim);
+  auto mine = contend(*store_, claim);
   const auto lease = take(*mine);
   ASSERT_TRUE(lease);
   // A server starts the lease at some moment during take(). The clock has to pass the tolerance before we
@@ -362,12 +364,12 @@ TEST_P(ClaimConformance, ConfirmingExtendsNothing) {
   const milliseconds tolerance(50);
   ASSERT_TRUE(eventually([&] { return BootClock::now() > taken + 2 * tolerance; }));
   for (int own = 0; own < 2; ++own) {
-    auto fresh = store_->session(claim);
+    auto fresh = contend(*store_, claim);
     const auto renewal = (own ? *mine : *fresh).confirm(soon(), {});
     ASSERT_TRUE(renewal) << renewal.error().what;
     const auto* renewed = std::get_if<Renewed>(&*renewal);
     ASSERT_NE(renewed, nullptr);
-    if (store_->has_leases()) {
+    if (store_->capabilities().leases) {
       EXPECT_LE(renewed->deadline, lease_deadline(taken, claim.ttl) + tolerance);
     }
   }
@@ -376,7 +378,7 @@ TEST_P(ClaimConformance, ConfirmingExtendsNothing) {
   ASSERT_TRUE(theirs) << theirs.error().what;
   EXPECT_FALSE(std::holds_alternative<Renewed>(*theirs));
   EXPECT_EQ(*mine->release(soon(), {}), Released::done);
-  const auto after = store_->session(claim)->confirm(soon(), {});
+  const auto after = contend(*store_, claim)->confirm(soon(), {});
   ASSERT_TRUE(after) << after.error().what;
   EXPECT_FALSE(std::holds_alternative<Renewed>(*after));
 }
@@ -385,7 +387,7 @@ TEST_P(ClaimConformance, ADetachedHoldNeedsNobodyAndEndsByItsToken) {
   Claim claim = claim_of("n");
   claim.detached = true;
   {
-    auto mine = store_->session(claim);
+    auto mine = contend(*store_, claim);
     ASSERT_TRUE(take(*mine));
   }
   const LockState state = look();
@@ -402,23 +404,23 @@ TEST_P(ClaimConformance, ADetachedHoldNeedsNobodyAndEndsByItsToken) {
   ASSERT_TRUE(std::get<Busy>(*attempt).holder);
   EXPECT_EQ(std::get<Busy>(*attempt).holder->who.message, "message of n");
 
-  auto fresh = store_->session(claim);
+  auto fresh = contend(*store_, claim);
   claim.ttl = seconds(30);
-  const auto renewal = store_->session(claim)->renew(soon(), {});
+  const auto renewal = contend(*store_, claim)->renew(soon(), {});
   ASSERT_TRUE(renewal && std::holds_alternative<Renewed>(*renewal));
   EXPECT_GT(std::get<Renewed>(*renewal).deadline, in(seconds(25)));
   EXPECT_GT(*look().holders.at(0).expires_in, seconds(25));
   ASSERT_TRUE(is_busy(*other, true));
   EXPECT_EQ(*fresh->release(soon(), {}), Released::done);
   EXPECT_TRUE(take(*other)) << "the waiter was woken";
-  EXPECT_NE(*store_->session(claim)->release(soon(), {}), Released::done);
+  EXPECT_NE(*contend(*store_, claim)->release(soon(), {}), Released::done);
 }
 
 TEST_P(ClaimConformance, ADetachedHoldExpires) {
   Claim claim = claim_of("n", stretched(milliseconds(300)));
   claim.detached = true;
   const Instant asked = BootClock::now();  // the store counts from before we have its answer
-  const auto lease = take(*store_->session(claim));
+  const auto lease = take(*contend(*store_, claim));
   ASSERT_TRUE(lease);
   auto other = session();
   const auto next = take(*other);
@@ -429,12 +431,12 @@ TEST_P(ClaimConformance, ADetachedHoldExpires) {
 
 TEST_P(ClaimConformance, AProcessLearnsThatItsHoldWasReleasedByTheToken) {
   const Claim claim = claim_of("n");
-  auto mine = store_->session(claim);
+  auto mine = contend(*store_, claim);
   ASSERT_TRUE(take(*mine));
   std::thread script([&] {
     Claim known = claim;
     known.by_token = true;
-    const auto released = store_->session(known)->release(in(seconds(5)), {});
+    const auto released = contend(*store_, known)->release(in(seconds(5)), {});
     ASSERT_TRUE(released) << released.error().what;
     EXPECT_EQ(*released, Released::done);
   });

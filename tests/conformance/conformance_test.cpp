@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
-// One suite over every store: what LockStore and LockSession promise, checked against the real thing.
+// One suite over every store: what LockStore and Contender promise, checked against the real thing.
 #include "store_conformance.hpp"
+#include "support/contender.hpp"
 
 #include <sys/eventfd.h>
 
@@ -26,7 +27,7 @@ TEST_P(StoreConformance, FreeLockIsTakenAndReleased) {
   const auto& lease = std::get<Lease>(*attempt);
   EXPECT_GT(lease.fence, 0U);
   EXPECT_GE(lease.acquired_at, before);
-  if (store_->has_leases()) {
+  if (store_->capabilities().leases) {
     EXPECT_GT(lease.deadline, before + seconds(9));
     EXPECT_LE(lease.deadline, BootClock::now() + seconds(10));
   } else {
@@ -63,7 +64,7 @@ TEST_P(StoreConformance, HeldLockIsBusyAndTellsWhoHoldsIt) {
 
 TEST_P(StoreConformance, AttemptOfTheHolderKeepsTheHold) {  // a success whose reply was lost
   const Claim claim = claim_of("n");
-  auto mine = store_->session(claim);
+  auto mine = contend(*store_, claim);
   const auto lease = take(*mine);
   ASSERT_TRUE(lease);
   const auto again = mine->attempt(true, soon(), {});
@@ -256,7 +257,7 @@ TEST_P(QueueConformance, ReleaseWakesTheWaiter) {
 TEST_P(QueueConformance, QueueIsInOrderOfArrival) {
   auto mine = session();
   ASSERT_TRUE(take(*mine));
-  std::vector<std::unique_ptr<LockSession>> waiting;
+  std::vector<std::unique_ptr<Contender>> waiting;
   for (std::size_t i = 0; i < 5; ++i) {
     waiting.push_back(session());
     const auto attempt = waiting.back()->attempt(true, soon(), {});
@@ -264,7 +265,7 @@ TEST_P(QueueConformance, QueueIsInOrderOfArrival) {
     EXPECT_EQ(std::get<Busy>(*attempt).ahead, i);
   }
   EXPECT_EQ(look().waiters.size(), 5U);
-  LockSession* holder = mine.get();
+  Contender* holder = mine.get();
   for (auto& next : waiting) {
     EXPECT_EQ(*holder->release(soon(), {}), Released::done);
     auto newcomer = session();
@@ -283,7 +284,7 @@ TEST_P(QueueConformance, WithdrawnWaiterIsOutOfTheQueue) {
   auto second = session();
   ASSERT_TRUE(is_busy(*first, true));
   ASSERT_TRUE(is_busy(*second, true));
-  first->withdraw(soon());
+  first->cancel(soon());
   EXPECT_EQ(look().waiters.size(), 1U);
   EXPECT_EQ(*mine->release(soon(), {}), Released::done);
   EXPECT_TRUE(take(*second, seconds(1)));
@@ -297,16 +298,16 @@ TEST_P(QueueConformance, WithdrawalGivesAGrantOn) {  // granted at the moment of
   ASSERT_TRUE(is_busy(*first, true));
   ASSERT_TRUE(is_busy(*second, true));
   EXPECT_EQ(*mine->release(soon(), {}), Released::done);
-  first->withdraw(soon());
+  first->cancel(soon());
   EXPECT_TRUE(take(*second, seconds(1)));
 }
 
 TEST_P(StoreConformance, FreshSessionReleasesByItsToken) {  // the guard's, after main died
   const Claim claim = claim_of("n");
-  auto mine = store_->session(claim);
+  auto mine = contend(*store_, claim);
   ASSERT_TRUE(take(*mine));
-  if (!store_->has_leases()) mine.reset();  // a kernel lock ends with its descriptor
-  auto fresh = store_->session(claim);
+  if (!store_->capabilities().leases) mine.reset();  // a kernel lock ends with its descriptor
+  auto fresh = contend(*store_, claim);
   ASSERT_TRUE(fresh->release(soon(), {}));
   EXPECT_EQ(look().occupancy, Occupancy::free);
 }
@@ -319,7 +320,7 @@ TEST_P(StoreConformance, StopRequestWakesTheHolderAndShowsAtTheRenewal) {
   const auto state = look();
   ASSERT_EQ(state.holders.size(), 1U);
   std::thread admin([&] {
-    EXPECT_EQ(*store_->ask_stop(state.lock, state.holders[0], {"root@here", "because"}, soon()),
+    EXPECT_EQ(*ask_stop(*store_, state.lock, state.holders[0], {"root@here", "because"}, soon()),
               Eviction::done);
   });
   const Instant before = BootClock::now();
@@ -346,8 +347,8 @@ TEST_P(StoreConformance, StopRequestForAnotherHoldIsNotMine) {
   EXPECT_EQ(*first->release(soon(), {}), Released::done);
   auto second = session();
   ASSERT_TRUE(take(*second));
-  EXPECT_EQ(*store_->ask_stop(claim_of("n").lock, shown, {"root@here", ""}, soon()), Eviction::changed);
-  EXPECT_EQ(*store_->remove(claim_of("n").lock, shown, {"root@here", ""}, soon()), Eviction::changed);
+  EXPECT_EQ(*ask_stop(*store_, claim_of("n").lock, shown, {"root@here", ""}, soon()), Eviction::changed);
+  EXPECT_EQ(*remove_hold(*store_, claim_of("n").lock, shown, {"root@here", ""}, soon()), Eviction::changed);
   const auto renewal = second->renew(soon(), {});
   ASSERT_TRUE(renewal) << renewal.error().what;
   EXPECT_FALSE(std::get<Renewed>(*renewal).stop);
@@ -357,7 +358,8 @@ TEST_P(StoreConformance, RemovalIsLossAndTellsWho) {
   auto mine = session();
   ASSERT_TRUE(take(*mine));
   const auto state = look();
-  ASSERT_EQ(*store_->remove(state.lock, state.holders.at(0), {"root@here", "stuck"}, soon()), Eviction::done);
+  ASSERT_EQ(*remove_hold(*store_, state.lock, state.holders.at(0), {"root@here", "stuck"}, soon()),
+            Eviction::done);
   EXPECT_EQ(look().occupancy, Occupancy::free);
   const auto renewal = mine->renew(soon(), {});
   ASSERT_TRUE(renewal) << renewal.error().what;
@@ -376,7 +378,8 @@ TEST_P(QueueConformance, RemovalGivesTheLockToTheNextWaiter) {
   const auto state = look();
   std::optional<Lease> got;
   std::thread waiter([&] { got = take(*waiting); });
-  EXPECT_EQ(*store_->remove(state.lock, state.holders.at(0), {"root@here", "stuck"}, soon()), Eviction::done);
+  EXPECT_EQ(*remove_hold(*store_, state.lock, state.holders.at(0), {"root@here", "stuck"}, soon()),
+            Eviction::done);
   waiter.join();
   ASSERT_TRUE(got);
   const auto renewal = mine->renew(soon(), {});
@@ -388,8 +391,8 @@ TEST_P(StoreConformance, NothingToAskOrRemove) {
   Holder nobody;
   nobody.id = "0123456789ab";
   nobody.fingerprint = "0123456789ab";
-  EXPECT_EQ(*store_->ask_stop(claim_of("n").lock, nobody, {}, soon()), Eviction::gone);
-  EXPECT_EQ(*store_->remove(claim_of("n").lock, nobody, {}, soon()), Eviction::gone);
+  EXPECT_EQ(*ask_stop(*store_, claim_of("n").lock, nobody, {}, soon()), Eviction::gone);
+  EXPECT_EQ(*remove_hold(*store_, claim_of("n").lock, nobody, {}, soon()), Eviction::gone);
 }
 
 TEST_P(StoreConformance, FenceGrows) {
@@ -405,8 +408,8 @@ TEST_P(StoreConformance, FenceGrows) {
 }
 
 TEST_P(StoreConformance, ListShowsWhatIsHeldByNameAndPattern) {
-  auto b = store_->session(claim_of("b/2"));
-  auto a = store_->session(claim_of("a:1"));
+  auto b = contend(*store_, claim_of("b/2"));
+  auto a = contend(*store_, claim_of("a:1"));
   ASSERT_TRUE(take(*b) && take(*a));
   const auto all = store_->list("", soon(), {});
   ASSERT_TRUE(all) << all.error().what;

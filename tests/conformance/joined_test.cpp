@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 // Over every store: a hold that its holder has left to the runs that have joined it.
 #include "store_conformance.hpp"
+#include "support/contender.hpp"
 
 #include <thread>
 #include <vector>
@@ -26,15 +27,15 @@ class JoinedConformance : public StoreConformance {
     claim.by_token = true;
     return claim;
   }
-  std::unique_ptr<LockSession> joined(const Claim& claim) {
-    auto session = store_->session(claim);
+  std::unique_ptr<Contender> joined(const Claim& claim) {
+    auto session = contend(*store_, claim);
     const auto attempt = session->attempt(false, soon(), {});
     EXPECT_TRUE(attempt) << attempt.error().what;
     const auto* lease = attempt ? std::get_if<Lease>(&*attempt) : nullptr;
     EXPECT_TRUE(lease != nullptr && lease->joined);
     return session;
   }
-  static void expect_undisturbed(LockSession& session) {
+  static void expect_undisturbed(Contender& session) {
     const auto renewal = session.renew(soon(), {});
     ASSERT_TRUE(renewal) << renewal.error().what;
     ASSERT_TRUE(std::holds_alternative<Renewed>(*renewal));
@@ -43,16 +44,16 @@ class JoinedConformance : public StoreConformance {
   }
   // As to the token alone.
   void expect_void(const Claim& claim) {
-    const auto confirmed = store_->session(known(claim))->confirm(soon(), {});
+    const auto confirmed = contend(*store_, known(claim))->confirm(soon(), {});
     ASSERT_TRUE(confirmed) << confirmed.error().what;
     EXPECT_FALSE(std::holds_alternative<Renewed>(*confirmed));
-    const auto renewed = store_->session(known(claim))->renew(soon(), {});
+    const auto renewed = contend(*store_, known(claim))->renew(soon(), {});
     ASSERT_TRUE(renewed) << renewed.error().what;
     EXPECT_FALSE(std::holds_alternative<Renewed>(*renewed));
-    const auto released = store_->session(known(claim))->release(soon(), {});
+    const auto released = contend(*store_, known(claim))->release(soon(), {});
     ASSERT_TRUE(released) << released.error().what;
     EXPECT_NE(*released, Released::done);
-    EXPECT_TRUE(is_busy(*store_->session(inside({claim})))) << "not joined";
+    EXPECT_TRUE(is_busy(*contend(*store_, inside({claim})))) << "not joined";
   }
   void expect_shown(const Claim& claim, std::uint64_t fence) {
     const LockState state = look();
@@ -63,15 +64,15 @@ class JoinedConformance : public StoreConformance {
     EXPECT_EQ(state.holders[0].who.pid, claim.who.pid);
     EXPECT_EQ(state.holders[0].fence, fence);
   }
-  static void release(LockSession& session) {
+  static void release(Contender& session) {
     const auto released = session.release(soon(), {});
     ASSERT_TRUE(released) << released.error().what;
     EXPECT_EQ(*released, Released::done);
   }
 
   // From the release of the holder's on, which `inner` joined as `claim`.
-  void expect_left(const Claim& holder, std::uint64_t fence, const Claim& claim, LockSession& inner) {
-    auto waiting = store_->session(outer(holder.mode));
+  void expect_left(const Claim& holder, std::uint64_t fence, const Claim& claim, Contender& inner) {
+    auto waiting = contend(*store_, outer(holder.mode));
     EXPECT_TRUE(is_busy(*waiting, true));
     for (int again = 0; again < 2; ++again) {
       expect_undisturbed(inner);
@@ -83,7 +84,7 @@ class JoinedConformance : public StoreConformance {
     expect_undisturbed(*deeper);
     expect_shown(holder, fence);
     expect_void(holder);
-    EXPECT_TRUE(is_busy(*store_->session(inside({holder, claim})))) << "that one has released, too";
+    EXPECT_TRUE(is_busy(*contend(*store_, inside({holder, claim})))) << "that one has released, too";
     EXPECT_TRUE(is_busy(*waiting, true));
     release(*deeper);
     ASSERT_TRUE(take(*waiting)) << "the last one hands it over";
@@ -95,7 +96,7 @@ class JoinedConformance : public StoreConformance {
 TEST_P(JoinedConformance, AHoldThatItsHolderHasReleased) {
   for (const Mode mode : {Mode::exclusive, Mode::slots}) {
     const Claim holder = outer(mode);
-    auto mine = store_->session(holder);
+    auto mine = contend(*store_, holder);
     const auto lease = take(*mine);
     ASSERT_TRUE(lease);
     const Claim claim = inside({holder});
@@ -111,23 +112,23 @@ TEST_P(JoinedConformance, ADetachedHoldThatWasReleased) {
     Claim holder = outer(mode);
     holder.detached = true;
     holder.who.pid = 0;
-    const auto lease = take(*store_->session(holder));
+    const auto lease = take(*contend(*store_, holder));
     ASSERT_TRUE(lease);
     const Claim claim = inside({holder});
     auto inner = joined(claim);
-    release(*store_->session(known(holder)));
+    release(*contend(*store_, known(holder)));
     expect_left(holder, lease->fence, claim, *inner);
   }
 }
 
 TEST_P(JoinedConformance, AReleaseByTheTokenIsTheHoldersAlone) {
   const Claim holder = outer();
-  auto mine = store_->session(holder);
+  auto mine = contend(*store_, holder);
   const auto lease = take(*mine);
   ASSERT_TRUE(lease);
   const Claim claim = inside({holder});
   auto inner = joined(claim);
-  std::thread script([&] { release(*store_->session(known(holder))); });
+  std::thread script([&] { release(*contend(*store_, known(holder))); });
   bool told = false;
   const Instant end = in(seconds(5));
   while (!told && BootClock::now() < end) {
@@ -149,12 +150,12 @@ TEST_P(JoinedConformance, AForcedReleaseStopsThoseWhoHaveJoined) {
   for (const bool detached : {false, true}) {
     Claim holder = outer();
     holder.detached = detached;
-    auto mine = store_->session(holder);
+    auto mine = contend(*store_, holder);
     ASSERT_TRUE(take(*mine));
     auto inner = joined(inside({holder}));
-    release(detached ? *store_->session(known(holder)) : *mine);
+    release(detached ? *contend(*store_, known(holder)) : *mine);
     const LockState state = look();
-    EXPECT_EQ(*store_->ask_stop(state.lock, state.holders.at(0), {"root@here", "why"}, soon()),
+    EXPECT_EQ(*ask_stop(*store_, state.lock, state.holders.at(0), {"root@here", "why"}, soon()),
               Eviction::done);
     EXPECT_EQ(*inner->wait_for_change(soon(), {}), Wake::changed);
     const auto renewal = inner->renew(soon(), {});
@@ -170,17 +171,17 @@ TEST_P(JoinedConformance, AForcedReleaseStopsThoseWhoHaveJoined) {
 
 TEST_P(JoinedConformance, TheNextHoldIsJoinedAsAnyOther) {
   const Claim first = outer();
-  auto mine = store_->session(first);
+  auto mine = contend(*store_, first);
   ASSERT_TRUE(take(*mine));
   auto inner = joined(inside({first}));
   const Claim second = outer();
-  auto next = store_->session(second);
+  auto next = contend(*store_, second);
   ASSERT_TRUE(is_busy(*next, true));
   release(*mine);
   release(*inner);
   ASSERT_TRUE(take(*next));
   expect_undisturbed(*next);
-  const auto confirmed = store_->session(known(second))->confirm(soon(), {});
+  const auto confirmed = contend(*store_, known(second))->confirm(soon(), {});
   ASSERT_TRUE(confirmed) << confirmed.error().what;
   EXPECT_TRUE(std::holds_alternative<Renewed>(*confirmed));
   expect_void(first);
@@ -193,13 +194,13 @@ TEST_P(JoinedConformance, JoiningAndReleasingADetachedHoldExcludeEachOther) {
   for (int round = 0; round < 60; ++round) {
     Claim holder = outer();
     holder.detached = true;
-    ASSERT_TRUE(take(*store_->session(holder)));
-    auto inner = store_->session(inside({holder}));
+    ASSERT_TRUE(take(*contend(*store_, holder)));
+    auto inner = contend(*store_, inside({holder}));
     auto other = session();
     bool took = false;
     std::thread joiner([&] { took = take(*inner).has_value(); });
     std::this_thread::sleep_for(std::chrono::microseconds(round * 10));
-    release(*store_->session(known(holder)));
+    release(*contend(*store_, known(holder)));
     joiner.join();
     ASSERT_TRUE(took) << "joined, or got it afterwards";
     ASSERT_EQ(look().holders.size(), 1U);

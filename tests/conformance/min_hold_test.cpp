@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 // Over every store: Claim::min_hold.
 #include "store_conformance.hpp"
+#include "support/contender.hpp"
 
 namespace klock::test {
 namespace {
@@ -19,11 +20,11 @@ class MinHoldConformance : public StoreConformance {
 TEST_P(MinHoldConformance, MinHoldIsACooldown) {
   Claim claim = claim_of("n");
   claim.min_hold = stretched(milliseconds(400));
-  auto mine = store_->session(claim);
+  auto mine = contend(*store_, claim);
   const Instant asked = BootClock::now();  // the store counts from before we have its answer
   const auto lease = take(*mine);
   ASSERT_TRUE(lease);
-  ASSERT_TRUE(mine->count_min_hold(true));
+  ASSERT_TRUE(mine->hold().set_command_started(true));
   EXPECT_EQ(*mine->release(soon(), {}), Released::done);
   EXPECT_EQ(look().occupancy, Occupancy::cooldown);
   auto other = session();
@@ -39,11 +40,11 @@ TEST_P(MinHoldConformance, MinHoldIsACooldown) {
 TEST_P(MinHoldConformance, AHoldThatWasAskedToStopHasNoCooldown) {
   Claim claim = claim_of("n");
   claim.min_hold = std::chrono::hours(1);
-  auto mine = store_->session(claim);
+  auto mine = contend(*store_, claim);
   ASSERT_TRUE(take(*mine));
-  ASSERT_TRUE(mine->count_min_hold(true));
+  ASSERT_TRUE(mine->hold().set_command_started(true));
   const LockState state = look();
-  EXPECT_EQ(*store_->ask_stop(state.lock, state.holders.at(0), {"root@here", ""}, soon()), Eviction::done);
+  EXPECT_EQ(*ask_stop(*store_, state.lock, state.holders.at(0), {"root@here", ""}, soon()), Eviction::done);
   EXPECT_EQ(*mine->release(soon(), {}), Released::done);
   EXPECT_EQ(look().occupancy, Occupancy::free);
 }
@@ -52,11 +53,11 @@ TEST_P(MinHoldConformance, AHoldThatWasAskedToStopHasNoCooldown) {
 TEST_P(MinHoldConformance, CountsForNothingUnlessThatIsSaid) {
   for (const Mode mode : {Mode::exclusive, Mode::shared, Mode::slots})
     for (const bool taken_back : {false, true}) {
-      auto mine = store_->session(lasting(mode));
+      auto mine = contend(*store_, lasting(mode));
       ASSERT_TRUE(take(*mine));
       if (taken_back) {
-        ASSERT_TRUE(mine->count_min_hold(true));
-        ASSERT_TRUE(mine->count_min_hold(false));
+        ASSERT_TRUE(mine->hold().set_command_started(true));
+        ASSERT_TRUE(mine->hold().set_command_started(false));
       }
       auto next = session();
       ASSERT_TRUE(is_busy(*next, true));
@@ -71,12 +72,12 @@ TEST_P(MinHoldConformance, CountsForNothingUnlessThatIsSaid) {
 TEST_P(MinHoldConformance, IsKnownToWhoeverReleasesForADeadProcess) {
   for (const bool started : {false, true}) {
     const Claim claim = lasting();
-    auto mine = store_->session(claim);
+    auto mine = contend(*store_, claim);
     ASSERT_TRUE(take(*mine));
-    ASSERT_TRUE(mine->count_min_hold(started));
+    ASSERT_TRUE(mine->hold().set_command_started(started));
     mine.reset();
-    auto guards = store_->session(claim);
-    ASSERT_TRUE(guards->count_min_hold(started));
+    auto guards = contend(*store_, claim);
+    ASSERT_TRUE(guards->hold().set_command_started(started));
     ASSERT_TRUE(guards->release(soon(), {}));
     EXPECT_EQ(look().occupancy, started ? Occupancy::cooldown : Occupancy::free);
   }
@@ -84,13 +85,13 @@ TEST_P(MinHoldConformance, IsKnownToWhoeverReleasesForADeadProcess) {
 
 TEST_P(MinHoldConformance, OfARunWithinMeansNothing) {
   const Claim outer = claim_of("n");
-  auto mine = store_->session(outer);
+  auto mine = contend(*store_, outer);
   ASSERT_TRUE(take(*mine));
   Claim within = lasting();
   within.ancestors = {outer.token};
-  auto nested = store_->session(within);
+  auto nested = contend(*store_, within);
   ASSERT_TRUE(take(*nested)->joined);
-  ASSERT_TRUE(nested->count_min_hold(true));
+  ASSERT_TRUE(nested->hold().set_command_started(true));
   EXPECT_EQ(*nested->release(soon(), {}), Released::done);
   EXPECT_EQ(look().occupancy, Occupancy::held);
   EXPECT_EQ(*mine->release(soon(), {}), Released::done);
@@ -100,12 +101,12 @@ TEST_P(MinHoldConformance, OfARunWithinMeansNothing) {
 TEST_P(MinHoldConformance, BeginsToKeepTheNameWhenTheLastOfThoseWhoHaveJoinedEnds) {
   for (const bool counts : {false, true}) {
     const Claim outer = lasting();
-    auto mine = store_->session(outer);
+    auto mine = contend(*store_, outer);
     ASSERT_TRUE(take(*mine));
-    ASSERT_TRUE(mine->count_min_hold(counts));
+    ASSERT_TRUE(mine->hold().set_command_started(counts));
     Claim within = claim_of("n");
     within.ancestors = {outer.token};
-    auto nested = store_->session(within);
+    auto nested = contend(*store_, within);
     ASSERT_TRUE(take(*nested)->joined);
     EXPECT_EQ(*mine->release(soon(), {}), Released::done);
     EXPECT_EQ(look().occupancy, Occupancy::held);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 // Readers, writers and slots over every store.
 #include "store_conformance.hpp"
+#include "support/contender.hpp"
 
 #include <atomic>
 #include <random>
@@ -10,7 +11,7 @@
 namespace klock::test {
 namespace {
 
-using Sessions = std::vector<std::unique_ptr<LockSession>>;
+using Sessions = std::vector<std::unique_ptr<Contender>>;
 
 class ModeConformance : public StoreConformance {
  protected:
@@ -25,19 +26,19 @@ class ModeConformance : public StoreConformance {
     claim.slots = slots;
     return claim;
   }
-  std::unique_ptr<LockSession> open(const Claim& claim) { return store_->session(claim); }
-  std::unique_ptr<LockSession> held(const Claim& claim) {
+  std::unique_ptr<Contender> open(const Claim& claim) { return contend(*store_, claim); }
+  std::unique_ptr<Contender> held(const Claim& claim) {
     auto mine = open(claim);
     EXPECT_TRUE(take(*mine));
     return mine;
   }
   // In the queue.
-  std::unique_ptr<LockSession> queued(const Claim& claim) {
+  std::unique_ptr<Contender> queued(const Claim& claim) {
     auto mine = open(claim);
     EXPECT_TRUE(is_busy(*mine, true));
     return mine;
   }
-  static void release(LockSession& session) { EXPECT_EQ(*session.release(soon(), {}), Released::done); }
+  static void release(Contender& session) { EXPECT_EQ(*session.release(soon(), {}), Released::done); }
   // A newcomer that does not wait.
   bool is_open_to(const Claim& claim) {
     auto other = open(claim);
@@ -45,7 +46,7 @@ class ModeConformance : public StoreConformance {
     if (free) release(*other);
     return free;
   }
-  static bool renews(LockSession& session) {
+  static bool renews(Contender& session) {
     const auto renewal = session.renew(soon(), {});
     return renewal && std::holds_alternative<Renewed>(*renewal);
   }
@@ -101,7 +102,7 @@ TEST_P(ModeConformance, ReadersInARowAreServedTogether) {
   EXPECT_EQ(look().waiters[1].mode, Mode::shared);
   std::atomic<int> reading{0};
   std::vector<std::thread> threads;
-  for (LockSession* one : {first.get(), second.get()})
+  for (Contender* one : {first.get(), second.get()})
     threads.emplace_back([&reading, one] { reading += take(*one) ? 1 : 0; });
   release(*writer);
   for (auto& thread : threads) thread.join();
@@ -137,7 +138,7 @@ TEST_P(ModeConformance, AFreeSlotGoesToTheFirstInTheQueue) {
   auto first = queued(slot(2));
   auto second = queued(slot(2));
   for (std::size_t i = 0; i < 2; ++i) {
-    LockSession& next = i == 0 ? *first : *second;
+    Contender& next = i == 0 ? *first : *second;
     release(*holders[i]);
     EXPECT_FALSE(is_open_to(slot(2))) << "it is not a newcomer's";
     EXPECT_TRUE(take(next));
@@ -165,7 +166,7 @@ TEST_P(ModeConformance, AnotherNumberOfSlotsIsToldAtOnce) {
     EXPECT_EQ(attempt.error().kind, ErrorKind::config);
     EXPECT_NE(attempt.error().what.find("3 slots, not 5"), std::string::npos) << attempt.error().what;
   }
-  other->withdraw(soon());
+  other->cancel(soon());
   EXPECT_TRUE(look().waiters.empty());
   release(*mine);
   EXPECT_TRUE(is_open_to(slot(5))) << "nobody holds one any more";
@@ -206,8 +207,8 @@ TEST_P(ModeConformance, EachOfSeveralIsAskedToStop) {
   const LockState state = look();
   ASSERT_EQ(state.holders.size(), 2U);
   for (const Holder& holder : state.holders)
-    EXPECT_EQ(*store_->ask_stop(state.lock, holder, {"root@here", "why"}, soon()), Eviction::done);
-  for (LockSession* mine : {one.get(), two.get()}) {
+    EXPECT_EQ(*ask_stop(*store_, state.lock, holder, {"root@here", "why"}, soon()), Eviction::done);
+  for (Contender* mine : {one.get(), two.get()}) {
     const auto renewal = mine->renew(soon(), {});
     ASSERT_TRUE(renewal) << renewal.error().what;
     ASSERT_TRUE(std::get<Renewed>(*renewal).stop);
@@ -224,7 +225,7 @@ TEST_P(ModeConformance, MinHoldOfAReaderKeepsWritersOutAlone) {
   const Instant asked = BootClock::now();  // the store counts from before we have its answer
   const auto lease = take(*mine);
   ASSERT_TRUE(lease);
-  ASSERT_TRUE(mine->count_min_hold(true));
+  ASSERT_TRUE(mine->hold().set_command_started(true));
   release(*mine);
   EXPECT_EQ(look().occupancy, Occupancy::cooldown);
   EXPECT_TRUE(is_open_to(reader()));
@@ -243,7 +244,7 @@ TEST_P(ModeConformance, MinHoldOfASlotKeepsTheSlot) {
   const Instant asked = BootClock::now();  // the store counts from before we have its answer
   const auto lease = take(*mine);
   ASSERT_TRUE(lease);
-  ASSERT_TRUE(mine->count_min_hold(true));
+  ASSERT_TRUE(mine->hold().set_command_started(true));
   release(*mine);
   auto other = held(slot(2));
   EXPECT_FALSE(is_open_to(slot(2)));
@@ -316,7 +317,7 @@ TEST_P(LeaseModeConformance, OneOfSeveralIsRemoved) {
   auto one = held(reader());
   const Holder first = look().holders.at(0);
   auto two = held(reader());
-  EXPECT_EQ(*store_->remove(claim_of("n").lock, first, {"root@here", "stuck"}, soon()), Eviction::done);
+  EXPECT_EQ(*remove_hold(*store_, claim_of("n").lock, first, {"root@here", "stuck"}, soon()), Eviction::done);
   const auto renewal = one->renew(soon(), {});
   ASSERT_TRUE(renewal && std::holds_alternative<Gone>(*renewal));
   ASSERT_TRUE(std::get<Gone>(*renewal).removed);

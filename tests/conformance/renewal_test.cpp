@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 // Over every store: renewals by those who know a hold's token, beside the process that keeps it.
 #include "store_conformance.hpp"
+#include "support/contender.hpp"
 
 #include <atomic>
 #include <thread>
@@ -18,7 +19,7 @@ class RenewalConformance : public StoreConformance {
   }
 
   // What is left of the lease after the renewal.
-  static Duration renewed(LockSession& session) {
+  static Duration renewed(Contender& session) {
     const auto renewal = session.renew(soon(), {});
     EXPECT_TRUE(renewal && std::holds_alternative<Renewed>(*renewal));
     return renewal ? std::get<Renewed>(*renewal).deadline - BootClock::now() : Duration::zero();
@@ -26,7 +27,7 @@ class RenewalConformance : public StoreConformance {
   Duration renewed_by_token(Claim claim, Duration ttl) {
     claim.by_token = true;
     claim.ttl = ttl;
-    return renewed(*store_->session(claim));
+    return renewed(*contend(*store_, claim));
   }
   Duration shown() {
     const auto left = look().holders.at(0).expires_in;
@@ -41,7 +42,7 @@ class LeaseRenewalConformance : public RenewalConformance {};
 TEST_P(LeaseRenewalConformance, ALeaseThatAProcessReliesOnGetsLongerAlone) {
   for (const Mode mode : {Mode::exclusive, Mode::shared, Mode::slots}) {
     const Claim claim = with_mode(mode, seconds(10));
-    auto mine = store_->session(claim);
+    auto mine = contend(*store_, claim);
     ASSERT_TRUE(take(*mine));
     EXPECT_GT(renewed_by_token(claim, milliseconds(300)), seconds(5));
     EXPECT_GT(shown(), seconds(5));
@@ -59,7 +60,7 @@ TEST_P(LeaseRenewalConformance, ALeaseThatAProcessReliesOnGetsLongerAlone) {
 TEST_P(LeaseRenewalConformance, ALongerLeaseIsRenewedOnceItNearsItsEnd) {
   const Duration ttl = stretched(milliseconds(600));
   const Claim claim = claim_of("n", ttl);
-  auto mine = store_->session(claim);
+  auto mine = contend(*store_, claim);
   ASSERT_TRUE(take(*mine));
   const Instant end = in(5 * ttl);
   EXPECT_GT(renewed_by_token(claim, 4 * ttl), ttl);
@@ -75,7 +76,7 @@ TEST_P(LeaseRenewalConformance, ALongerLeaseIsRenewedOnceItNearsItsEnd) {
 
 TEST_P(LeaseRenewalConformance, TheProcessLearnsOfALongerLeaseAtOnce) {
   const Claim claim = claim_of("n", seconds(60));
-  auto mine = store_->session(claim);
+  auto mine = contend(*store_, claim);
   ASSERT_TRUE(take(*mine));
   std::atomic<bool> woken{false};
   std::thread script([&] {
@@ -95,22 +96,22 @@ TEST_P(RenewalConformance, ALeaseThatNoProcessReliesOnEndsAsAsked) {
   for (const Mode mode : {Mode::exclusive, Mode::shared, Mode::slots}) {
     Claim claim = with_mode(mode, seconds(60));
     claim.detached = true;
-    ASSERT_TRUE(take(*store_->session(claim)));
+    ASSERT_TRUE(take(*contend(*store_, claim)));
     EXPECT_GT(renewed_by_token(claim, seconds(100)), seconds(80));
     EXPECT_LE(renewed_by_token(claim, seconds(5)), seconds(5));
     EXPECT_LE(shown(), seconds(5));
     claim.by_token = true;
-    EXPECT_EQ(*store_->session(claim)->release(soon(), {}), Released::done);
+    EXPECT_EQ(*contend(*store_, claim)->release(soon(), {}), Released::done);
   }
 }
 
 TEST_P(RenewalConformance, ARunThatHasJoinedReliesOnTheLeaseToo) {
   Claim claim = claim_of("n", seconds(60));
   claim.detached = true;
-  ASSERT_TRUE(take(*store_->session(claim)));
+  ASSERT_TRUE(take(*contend(*store_, claim)));
   Claim within = claim_of("n", seconds(1));
   within.ancestors = {claim.token};
-  auto nested = store_->session(within);
+  auto nested = contend(*store_, within);
   const auto lease = take(*nested);
   ASSERT_TRUE(lease && lease->joined);
   EXPECT_GT(renewed_by_token(claim, milliseconds(300)), seconds(50));
@@ -121,16 +122,16 @@ TEST_P(RenewalConformance, ARunThatHasJoinedReliesOnTheLeaseToo) {
 
 // A hold with a process has no lease on the local store: whatever is asked for means nothing.
 TEST_P(RenewalConformance, WithoutALeaseThereIsNothingToExtend) {
-  if (store_->has_leases()) return;
+  if (store_->capabilities().leases) return;
   const Claim claim = claim_of("n", milliseconds(300));
-  auto mine = store_->session(claim);
+  auto mine = contend(*store_, claim);
   ASSERT_TRUE(take(*mine));
   for (const Duration ttl : {Duration(milliseconds(200)), Duration(seconds(60))}) {
     Claim known = claim;
     known.by_token = true;
     known.ttl = ttl;
-    const auto knows = store_->session(known);
-    for (LockSession* session : {mine.get(), knows.get()}) {
+    const auto knows = contend(*store_, known);
+    for (Contender* session : {mine.get(), knows.get()}) {
       const auto renewal = session->renew(soon(), {});
       ASSERT_TRUE(renewal) << renewal.error().what;
       EXPECT_EQ(std::get<Renewed>(*renewal).deadline, k_never);

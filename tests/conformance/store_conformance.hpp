@@ -4,6 +4,7 @@
 #include "holder/identity.hpp"
 #include "lease/lock_store.hpp"
 #include "places.hpp"
+#include "support/contender.hpp"
 #include "support/eventually.hpp"
 #include "util/random.hpp"
 
@@ -38,12 +39,12 @@ class StoreConformance : public testing::TestWithParam<PlaceMaker> {
     store_ = place_->open();
   }
 
-  std::unique_ptr<LockSession> session(Duration ttl = seconds(10)) {
-    return store_->session(claim_of("n", ttl));
+  std::unique_ptr<Contender> session(Duration ttl = seconds(10)) {
+    return contend(*store_, claim_of("n", ttl));
   }
 
   // Attempts until held, as acquire() does; nullopt: not within 5 s.
-  static std::optional<Lease> take(LockSession& session, Duration limit = seconds(5)) {
+  static std::optional<Lease> take(Contender& session, Duration limit = seconds(5)) {
     const Instant end = in(test::stretched(limit));
     while (BootClock::now() < end) {
       const auto attempt = session.attempt(true, end, {});
@@ -57,7 +58,7 @@ class StoreConformance : public testing::TestWithParam<PlaceMaker> {
     return std::nullopt;
   }
 
-  static bool is_busy(LockSession& session, bool enqueue = false) {
+  static bool is_busy(Contender& session, bool enqueue = false) {
     const auto attempt = session.attempt(enqueue, soon(), {});
     return attempt && std::holds_alternative<Busy>(*attempt);
   }

@@ -13,7 +13,7 @@ namespace klock::test {
 
 // A session that answers from scripts: each call takes the next answer, and the last one stays. Calls are
 // logged.
-class FakeSession : public LockSession {
+class FakeSession : public Hold, public Acquisition {
  public:
   template <class T>
   using Script = std::deque<std::function<Result<T>(Instant deadline, Interrupt interrupt)>>;
@@ -40,27 +40,18 @@ class FakeSession : public LockSession {
     log("await");
     return next(wakes, until, interrupt);
   }
-  void withdraw(Instant) override { log("withdraw"); }
-  Result<Renewal> renew(Instant deadline, Interrupt interrupt) override {
-    log("renew");
+  void cancel(const WaitEnd&, Instant) override { log("cancel"); }
+  // A store hands it out inside a SessionAcquisition, which passes it on as the hold.
+  std::unique_ptr<Hold> take_hold() override { return nullptr; }
+  Result<Renewal> check(Extend extend, Instant deadline, Interrupt interrupt) override {
+    log(extend == Extend::yes ? "renew" : "confirm");
     return next(renewals, deadline, interrupt);
   }
-  Result<Renewal> confirm(Instant deadline, Interrupt interrupt) override {
-    log("confirm");
-    return next(renewals, deadline, interrupt);
+  Result<ReleaseResult> release(const HoldEnd& end, Instant, Interrupt) override {
+    log(end.write_marker ? "complete" : "release");
+    return ReleaseResult{};
   }
-  Result<Released> release(Instant, Interrupt) override {
-    log("release");
-    return Released::done;
-  }
-  Result<Released> complete(Instant, Interrupt) override {
-    log("complete");
-    return Released::done;
-  }
-  Status count_min_hold(bool counts) override {
-    log(counts ? "count min_hold" : "do not count min_hold");
-    return {};
-  }
+  Status set_command_started(bool) override { return {}; }
 
  private:
   void log(const char* call) {

@@ -5,6 +5,7 @@
 #include "store/local/local_store.hpp"
 #include "store/local/lockfile/lock_file.hpp"
 #include "store/local/lockfile/records.hpp"
+#include "support/contender.hpp"
 #include "support/eventually.hpp"
 #include "util/fd.hpp"
 
@@ -52,7 +53,7 @@ inline Claim claim_of(const std::string& name, const std::string& token) {
 }
 
 // Attempts until held; false when it takes too long.
-inline bool wait_for_lock(LockSession& session) {
+inline bool wait_for_lock(Contender& session) {
   const Instant deadline = soon();
   while (BootClock::now() < deadline) {
     const auto attempt = session.attempt(true, deadline, {});
@@ -195,7 +196,7 @@ class LocalStoreTest : public testing::Test {
   Child holder(const std::string& name, const std::string& token = "holder") const {
     return Child([&](Line& line) {
       auto locks = store();
-      auto session = locks->session(claim_of(name, token));
+      auto session = contend(*locks, claim_of(name, token));
       EXPECT_TRUE(wait_for_lock(*session));
       line.say('h');
       line.hear();
@@ -222,7 +223,7 @@ class LocalStoreTest : public testing::Test {
   }
   Result<Attempt> attempt_once(const std::string& name) const {
     auto locks = store();
-    return locks->session(claim_of(name, "probe"))->attempt(false, soon(), {});
+    return contend(*locks, claim_of(name, "probe"))->attempt(false, soon(), {});
   }
   // Only one process at a time gets through here without a failure.
   void be_inside(bool yield) const {

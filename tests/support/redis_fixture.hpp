@@ -3,6 +3,7 @@
 
 #include "lease/lock_store.hpp"
 #include "store/redis/redis_store.hpp"
+#include "support/contender.hpp"
 #include "support/eventually.hpp"
 #include "support/redis_server.hpp"
 #include "util/random.hpp"
@@ -41,7 +42,7 @@ inline const Lease& lease_of(const Result<Attempt>& attempt) {
 }
 
 // What acquire() does, without its policies.
-inline bool wait_for_lock(LockSession& session, int limit_ms) {
+inline bool wait_for_lock(Contender& session, int limit_ms) {
   const Instant end = in_ms(limit_ms * slow_factor());
   while (BootClock::now() < end) {
     const auto attempt = session.attempt(true, end, {});
@@ -64,8 +65,8 @@ class RedisTest : public ::testing::Test {
 
   static RedisServer& server() { return *server_; }
   LockStore& store() { return *store_; }
-  std::unique_ptr<LockSession> session(const std::string& name, int ttl_ms = 10000) {
-    return store_->session(make_claim(name, ttl_ms));
+  std::unique_ptr<Contender> session(const std::string& name, int ttl_ms = 10000) {
+    return contend(*store_, make_claim(name, ttl_ms));
   }
   LockState state(const std::string& name) {
     auto result = store_->inspect({name, "klock:" + name}, soon(), {});

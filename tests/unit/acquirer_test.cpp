@@ -49,7 +49,7 @@ TEST(Acquirer, AttemptsAgainOnNews) {
   session.attempts = {k_busy, k_held};
   session.wakes = {[](Instant, Interrupt) -> Result<Wake> { return Wake::changed; }};
   EXPECT_TRUE(std::holds_alternative<Lease>(*acquire(session, patient(), {}, {})));
-  EXPECT_EQ(session.count("withdraw"), 0u);
+  EXPECT_EQ(session.count("cancel"), 0u);
 }
 
 TEST(Acquirer, LooksAgainWithoutNewsWhenTheStoreSaidSo) {
@@ -106,7 +106,7 @@ TEST(Acquirer, AStoreThatIsAwayAtTheLimitIsTakenLeaveOf) {
   const auto got = acquire(session, policy, {}, {});
   ASSERT_TRUE(got);
   EXPECT_TRUE(std::holds_alternative<Busy>(*got));
-  EXPECT_EQ(session.calls().back(), "withdraw");
+  EXPECT_EQ(session.calls().back(), "cancel");
 }
 
 TEST(Acquirer, ARequestThatTheLimitCutsShortIsNoOutage) {
@@ -121,7 +121,7 @@ TEST(Acquirer, ARequestThatTheLimitCutsShortIsNoOutage) {
   const auto got = acquire(session, policy, {}, {});
   ASSERT_TRUE(got);
   EXPECT_EQ(std::get<Busy>(*got).ahead, 2u);
-  EXPECT_EQ(session.calls().back(), "withdraw");
+  EXPECT_EQ(session.calls().back(), "cancel");
 }
 
 TEST(Acquirer, GivesUpWhenInterruptedAndLeavesTheQueue) {
@@ -130,7 +130,7 @@ TEST(Acquirer, GivesUpWhenInterruptedAndLeavesTheQueue) {
   session.attempts = {k_busy};
   session.wakes = {no_news};
   EXPECT_TRUE(std::holds_alternative<Interrupted>(*acquire(session, patient(), {interrupt.get()}, {})));
-  EXPECT_EQ(session.calls().back(), "withdraw");
+  EXPECT_EQ(session.calls().back(), "cancel");
 }
 
 TEST(Acquirer, AStoreThatNeverAnsweredIsUnreachable) {
@@ -147,7 +147,7 @@ TEST(Acquirer, AQueuedWaiterLooksForAVanishedStore) {
   session.attempts = {k_busy, k_away, k_away, k_held};
   session.wakes = {[](Instant, Interrupt) -> Result<Wake> { return failure(ErrorKind::unreachable, "cut"); }};
   EXPECT_TRUE(std::holds_alternative<Lease>(*acquire(session, patient(), {}, {})));
-  EXPECT_EQ(session.count("withdraw"), 0u);
+  EXPECT_EQ(session.count("cancel"), 0u);
 }
 
 TEST(Acquirer, AStoreThatIsToBeOutlastedIsWaitedFor) {
@@ -160,7 +160,7 @@ TEST(Acquirer, AStoreThatIsToBeOutlastedIsWaitedFor) {
   policy.on_back = [&](Duration away) { told.push_back(away >= 100ms ? "back" : "too soon"); };
   EXPECT_TRUE(std::holds_alternative<Lease>(*acquire(session, policy, {}, {})));
   EXPECT_EQ(told, (std::vector<std::string>{"away", "back"}));
-  EXPECT_EQ(session.count("withdraw"), 0u);
+  EXPECT_EQ(session.count("cancel"), 0u);
 }
 
 TEST(Acquirer, ButNotBeyondTheLimitNorWithoutWaitingNorWhenItRefuses) {
@@ -185,7 +185,7 @@ TEST(Acquirer, ButNotBeyondTheLimitNorWithoutWaitingNorWhenItRefuses) {
     const auto got = acquire(session, policy, {}, {});
     ASSERT_FALSE(got);
     EXPECT_EQ(got.error().kind, one.kind);
-    EXPECT_EQ(session.calls().back(), "withdraw");
+    EXPECT_EQ(session.calls().back(), "cancel");
     EXPECT_LT(BootClock::now(), policy.limit + 1s);
   }
 }
@@ -197,7 +197,7 @@ TEST(Acquirer, AnInterruptEndsTheWaitForTheStore) {
   auto policy = patient();
   policy.outlast = true;
   EXPECT_TRUE(std::holds_alternative<Interrupted>(*acquire(session, policy, {interrupt.get()}, {})));
-  EXPECT_EQ(session.calls().back(), "withdraw");
+  EXPECT_EQ(session.calls().back(), "cancel");
 }
 
 TEST(Acquirer, ButNotForEver) {
@@ -217,7 +217,7 @@ TEST(Acquirer, ARefusalIsFinalEvenInTheQueue) {
   const auto got = acquire(session, patient(), {}, {});
   ASSERT_FALSE(got);
   EXPECT_EQ(got.error().kind, ErrorKind::refused);
-  EXPECT_EQ(session.count("withdraw"), 1u);
+  EXPECT_EQ(session.count("cancel"), 1u);
 }
 
 TEST(Acquirer, TellsTheObserverWhenItAsksForIt) {

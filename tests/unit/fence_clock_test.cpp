@@ -2,6 +2,7 @@
 #include "store/local/lockfile/fence_clock.hpp"
 
 #include "proc/procfs.hpp"
+#include "support/contender.hpp"
 #include "support/local_fixture.hpp"
 
 #include <gtest/gtest.h>
@@ -150,7 +151,7 @@ TEST_F(FenceClockTest, WithoutADirectoryItIsTheWallClock) {
 TEST_F(FenceClockTest, EveryKindOfHoldHasItsFenceFromIt) {
   auto locks = store();
   const auto taken = [&](Claim claim) {
-    auto session = locks->session(claim);
+    auto session = contend(*locks, claim);
     const auto attempt = session->attempt(false, soon(), {});
     const std::uint64_t fence = std::get<Lease>(*attempt).fence;
     EXPECT_EQ(session->release(soon(), {}).value(), Released::done);

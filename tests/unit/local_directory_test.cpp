@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+#include "support/contender.hpp"
 #include "support/local_fixture.hpp"
 
 namespace klock::test {
@@ -43,7 +44,7 @@ TEST_F(LocalStoreTest, TheDefaultDirectoryMustBeOursAlone) {
     const std::string directory = root_ + "/klock";
     const auto kind = [] {
       auto locks = open_local_store("", "klock:");
-      auto session = locks->session(claim_of("x", "me"));
+      auto session = contend(*locks, claim_of("x", "me"));
       const auto attempt = session->attempt(false, soon(), {});
       return attempt ? std::optional<ErrorKind>() : attempt.error().kind;
     };

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+#include "support/contender.hpp"
 #include "support/local_fixture.hpp"
 
 namespace klock::test {
@@ -21,7 +22,7 @@ TEST_F(LocalStoreTest, ACopyOfTheDescriptorKeepsTheHold) {
   Child first([&](Line& line) {
     close(keep[1]);
     auto locks = store();
-    auto session = locks->session(claim_of("x", "first"));
+    auto session = contend(*locks, claim_of("x", "first"));
     EXPECT_TRUE(wait_for_lock(*session));
     if (fork() == 0) {  // what the guard does: outlives the holder, has its descriptor
       char c = 0;
@@ -42,11 +43,11 @@ TEST_F(LocalStoreTest, ACopyOfTheDescriptorKeepsTheHold) {
 TEST_F(LocalStoreTest, ReleaseFreesThoughACopyOfTheDescriptorIsOpen) {
   for (const bool with_waiter : {false, true}) {
     auto locks = store();
-    auto session = locks->session(claim_of("x", "me"));
+    auto session = contend(*locks, claim_of("x", "me"));
     ASSERT_TRUE(wait_for_lock(*session));
     std::optional<Child> waiter;
     if (with_waiter) waiter.emplace(queued("x", "waiter"));
-    const Fd copy(fcntl(session->hold_fds().at(0), F_DUPFD_CLOEXEC, 0));
+    const Fd copy(fcntl(session->hold().descriptors().at(0), F_DUPFD_CLOEXEC, 0));
     EXPECT_EQ(session->release(soon(), {}).value(), Released::done);
     if (with_waiter) {
       EXPECT_EQ(waiter->line().hear(), 'h');
@@ -59,7 +60,7 @@ TEST_F(LocalStoreTest, ReleaseFreesThoughACopyOfTheDescriptorIsOpen) {
 TEST_F(LocalStoreTest, TheGuardTidiesUpAfterAKilledHolder) {
   Child first = running_holder("x", "first");
   auto locks = store();
-  auto will = locks->session(claim_of("x", "first"));
+  auto will = contend(*locks, claim_of("x", "first"));
   first.kill();
   EXPECT_EQ(files().size(), 1U);
   EXPECT_EQ(will->release(soon(), {}).value(), Released::done);
@@ -69,7 +70,7 @@ TEST_F(LocalStoreTest, TheGuardTidiesUpAfterAKilledHolder) {
 TEST_F(LocalStoreTest, TheGuardsTidyingLeavesTheNextHolderAlone) {
   Child next = running_holder("x", "next");
   auto locks = store();
-  EXPECT_EQ(locks->session(claim_of("x", "first"))->release(soon(), {}).value(), Released::not_mine);
+  EXPECT_EQ(contend(*locks, claim_of("x", "first"))->release(soon(), {}).value(), Released::not_mine);
   EXPECT_TRUE(is_busy("x"));
   EXPECT_EQ(files().size(), 1U);
   release_and_join(next);
@@ -82,7 +83,7 @@ TEST_F(LocalStoreTest, AKilledHolderLeavesItsHoldToThoseWhoHaveJoined) {
     for (const Claim& one : around) claim.ancestors.push_back(one.token);
     return claim;
   };
-  const auto lease_of = [](LockSession& session) {
+  const auto lease_of = [](Contender& session) {
     const auto attempt = session.attempt(false, soon(), {}).value();
     return std::holds_alternative<Lease>(attempt) ? std::optional(std::get<Lease>(attempt)) : std::nullopt;
   };
@@ -91,18 +92,18 @@ TEST_F(LocalStoreTest, AKilledHolderLeavesItsHoldToThoseWhoHaveJoined) {
   Child first = running_holder("x", "first");
   Child waiter = queued("x", "waiter");
   auto locks = store();
-  auto inner = locks->session(claim);
+  auto inner = contend(*locks, claim);
   ASSERT_TRUE(lease_of(*inner));
   first.kill();
-  EXPECT_EQ(locks->session(outer)->release(soon(), {}).value(), Released::done) << "the guard's release";
+  EXPECT_EQ(contend(*locks, outer)->release(soon(), {}).value(), Released::done) << "the guard's release";
   EXPECT_TRUE(eventually(
-      [&] { return std::holds_alternative<Gone>(locks->session(outer)->confirm(soon(), {}).value()); }));
+      [&] { return std::holds_alternative<Gone>(contend(*locks, outer)->confirm(soon(), {}).value()); }));
   // The waiter takes the byte, finds the run inside, and writes it down: until then one more may join.
   const auto file = LockFile::open(file_of("x"), LockFile::Open::look).value();
   EXPECT_TRUE(eventually([&] { return read_hold(*file).value().left; }));
-  EXPECT_FALSE(lease_of(*locks->session(inside("late", {outer}))));
+  EXPECT_FALSE(lease_of(*contend(*locks, inside("late", {outer}))));
   EXPECT_EQ(state_of("x").holders.at(0).id, outer.token.id());
-  auto deeper = locks->session(inside("deeper", {outer, claim}));
+  auto deeper = contend(*locks, inside("deeper", {outer, claim}));
   ASSERT_TRUE(lease_of(*deeper));
   EXPECT_EQ(inner->release(soon(), {}).value(), Released::done);
   EXPECT_FALSE(waiter.line().heard_anything());
@@ -115,16 +116,16 @@ TEST_F(LocalStoreTest, AKilledHolderLeavesItsHoldToThoseWhoHaveJoined) {
 TEST_F(LocalStoreTest, AReleaseOnTopOfAForcedOneLeavesThatToThoseWhoHaveJoined) {
   Claim outer = claim_of("x", "first");
   auto locks = store();
-  auto mine = locks->session(outer);
+  auto mine = contend(*locks, outer);
   ASSERT_TRUE(wait_for_lock(*mine));
   Claim claim = claim_of("x", "inner");
   claim.ancestors = {outer.token};
-  auto inner = locks->session(claim);
+  auto inner = contend(*locks, claim);
   ASSERT_TRUE(wait_for_lock(*inner));
   const Holder shown = state_of("x").holders.at(0);
-  EXPECT_EQ(locks->ask_stop(lock_named("x"), shown, {"root@here", "r"}, soon()).value(), Eviction::done);
+  EXPECT_EQ(ask_stop(*locks, lock_named("x"), shown, {"root@here", "r"}, soon()).value(), Eviction::done);
   outer.by_token = true;
-  EXPECT_FALSE(locks->session(outer)->release(BootClock::now() + milliseconds(20), {})) << "nobody obeys";
+  EXPECT_FALSE(contend(*locks, outer)->release(BootClock::now() + milliseconds(20), {})) << "nobody obeys";
   const auto told = std::get<Renewed>(mine->renew(soon(), {}).value());
   ASSERT_TRUE(told.stop);
   EXPECT_TRUE(told.stop->released);
@@ -137,7 +138,7 @@ TEST_F(LocalStoreTest, AReleaseOnTopOfAForcedOneLeavesThatToThoseWhoHaveJoined) 
 
 TEST_F(LocalStoreTest, ARemovedFileIsGone) {
   auto locks = store();
-  auto session = locks->session(claim_of("x", "me"));
+  auto session = contend(*locks, claim_of("x", "me"));
   ASSERT_TRUE(wait_for_lock(*session));
   EXPECT_TRUE(std::holds_alternative<Renewed>(session->renew(soon(), {}).value()));
   Child remover([&](Line& line) {
@@ -155,7 +156,7 @@ TEST_F(LocalStoreTest, ARemovedFileIsGone) {
 
 TEST_F(LocalStoreTest, AReplacedFileIsGoneAndLeftAlone) {
   auto locks = store();
-  auto session = locks->session(claim_of("x", "me"));
+  auto session = contend(*locks, claim_of("x", "me"));
   ASSERT_TRUE(wait_for_lock(*session));
   ASSERT_EQ(rename(file_of("x").c_str(), (root_ + "/elsewhere").c_str()), 0);
   Child other = running_holder("x");
@@ -168,19 +169,21 @@ TEST_F(LocalStoreTest, AReplacedFileIsGoneAndLeftAlone) {
 
 TEST_F(LocalStoreTest, AStopReachesTheHolderItIsMeantFor) {
   auto locks = store();
-  auto session = locks->session(claim_of("x", "meant"));
+  auto session = contend(*locks, claim_of("x", "meant"));
   ASSERT_TRUE(wait_for_lock(*session));
   EXPECT_EQ(session->wait_for_change(BootClock::now() + milliseconds(10), {}).value(), Wake::timeout);
   Holder wrong = state_of("x").holders.at(0);
   wrong.id = "somebodyelse";
-  EXPECT_EQ(store()->ask_stop(lock_named("x"), wrong, {"root@here", "r"}, soon()).value(), Eviction::changed);
-  EXPECT_EQ(store()->remove(lock_named("x"), wrong, {"root@here", "r"}, soon()).value(), Eviction::changed);
+  EXPECT_EQ(ask_stop(*store(), lock_named("x"), wrong, {"root@here", "r"}, soon()).value(),
+            Eviction::changed);
+  EXPECT_EQ(remove_hold(*store(), lock_named("x"), wrong, {"root@here", "r"}, soon()).value(),
+            Eviction::changed);
   EXPECT_EQ(session->wait_for_change(BootClock::now() + milliseconds(10), {}).value(), Wake::timeout);
 
   Child admin([&](Line&) {
     const Holder shown = state_of("x").holders.at(0);
     const auto asked =
-        store()->ask_stop(lock_named("x"), shown, {"root@here", "maintenance \"now\"\n"}, soon());
+        ask_stop(*store(), lock_named("x"), shown, {"root@here", "maintenance \"now\"\n"}, soon());
     EXPECT_TRUE(asked && *asked == Eviction::done);
   });
   EXPECT_EQ(session->wait_for_change(soon(), {}).value(), Wake::changed);
@@ -192,13 +195,13 @@ TEST_F(LocalStoreTest, AStopReachesTheHolderItIsMeantFor) {
   EXPECT_EQ(renewed.stop->reason, "maintenance \"now\"\n");
   EXPECT_EQ(session->wait_for_change(BootClock::now() + milliseconds(10), {}).value(), Wake::timeout);
   EXPECT_EQ(session->release(soon(), {}).value(), Released::done);
-  EXPECT_EQ(store()->ask_stop(lock_named("x"), wrong, {}, soon()).value(), Eviction::gone);
-  EXPECT_EQ(store()->remove(lock_named("x"), wrong, {}, soon()).value(), Eviction::gone);
+  EXPECT_EQ(ask_stop(*store(), lock_named("x"), wrong, {}, soon()).value(), Eviction::gone);
+  EXPECT_EQ(remove_hold(*store(), lock_named("x"), wrong, {}, soon()).value(), Eviction::gone);
 }
 
 TEST_F(LocalStoreTest, ArrivingWaitersDoNotWakeTheHolder) {
   auto locks = store();
-  auto session = locks->session(claim_of("x", "me"));
+  auto session = contend(*locks, claim_of("x", "me"));
   ASSERT_TRUE(wait_for_lock(*session));
   EXPECT_EQ(session->wait_for_change(BootClock::now() + milliseconds(10), {}).value(), Wake::timeout);
   Child waiter = queued("x", "waiter");
@@ -208,7 +211,7 @@ TEST_F(LocalStoreTest, ArrivingWaitersDoNotWakeTheHolder) {
 TEST_F(LocalStoreTest, RemovalTellsTheHolderAndWaitersFollowInOrder) {
   Child first([&](Line& line) {
     auto locks = store();
-    auto session = locks->session(claim_of("x", "first"));
+    auto session = contend(*locks, claim_of("x", "first"));
     EXPECT_TRUE(wait_for_lock(*session));
     line.say('h');
     EXPECT_EQ(session->wait_for_change(soon(), {}).value(), Wake::changed);
@@ -223,7 +226,8 @@ TEST_F(LocalStoreTest, RemovalTellsTheHolderAndWaitersFollowInOrder) {
   std::vector<Child> waiters;
   for (int i = 0; i < 4; ++i) waiters.push_back(queued("x", "waiter" + std::to_string(i)));
   const Holder shown = state_of("x").holders.at(0);
-  EXPECT_EQ(store()->remove(lock_named("x"), shown, {"root@here", "stuck"}, soon()).value(), Eviction::done);
+  EXPECT_EQ(remove_hold(*store(), lock_named("x"), shown, {"root@here", "stuck"}, soon()).value(),
+            Eviction::done);
   EXPECT_EQ(first.line().hear(), 'g');
   for (Child& waiter : waiters) {
     ASSERT_EQ(waiter.line().hear(), 'h');
@@ -251,15 +255,15 @@ TEST_F(LocalStoreTest, WaitersFollowAlsoWhenTheRemovedHolderCameFromTheQueue) {
 
 TEST_F(LocalStoreTest, ALockWonInARemovedFileDoesNotCount) {
   auto locks = store();
-  auto first = locks->session(claim_of("x", "first"));
-  auto second = locks->session(claim_of("x", "second"));
+  auto first = contend(*locks, claim_of("x", "first"));
+  auto second = contend(*locks, claim_of("x", "second"));
   ASSERT_TRUE(wait_for_lock(*first));
   ASSERT_TRUE(std::holds_alternative<Busy>(second->attempt(true, soon(), {}).value()));
   EXPECT_EQ(unlink(file_of("x").c_str()), 0);
   EXPECT_EQ(first->release(soon(), {}).value(), Released::gone);
   ASSERT_TRUE(wait_for_lock(*second));
   struct stat info {};
-  ASSERT_EQ(fstat(second->hold_fds().at(0), &info), 0);
+  ASSERT_EQ(fstat(second->hold().descriptors().at(0), &info), 0);
   EXPECT_EQ(info.st_nlink, 1U);
   EXPECT_TRUE(is_busy("x"));
   EXPECT_EQ(second->release(soon(), {}).value(), Released::done);

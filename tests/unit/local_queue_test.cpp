@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "store/local/lockfile/waiter_timeout.hpp"
+#include "support/contender.hpp"
 #include "support/local_fixture.hpp"
 
 #include <sys/resource.h>
@@ -13,11 +14,11 @@ TEST_F(LocalStoreTest, ServesInOrderOfArrival) {
   std::vector<Child> waiters;
   for (int i = 0; i < 20; ++i) waiters.push_back(queued("x", "waiter" + std::to_string(i)));
   auto locks = store();
-  auto last = locks->session(claim_of("x", "last"));
+  auto last = contend(*locks, claim_of("x", "last"));
   const auto attempt = last->attempt(true, soon(), {});
   ASSERT_TRUE(attempt);
   EXPECT_EQ(std::get<Busy>(*attempt).ahead, 20U);
-  last->withdraw(soon());
+  last->cancel(soon());
   EXPECT_EQ(waiters_of("x"), 20U);
 
   release_and_join(first);
@@ -39,7 +40,7 @@ TEST_F(LocalStoreTest, ANewcomerNeverOvertakesAWaiter) {
   release_and_join(first);
   EXPECT_TRUE(is_busy("x"));
   auto locks = store();
-  auto third = locks->session(claim_of("x", "third"));
+  auto third = contend(*locks, claim_of("x", "third"));
   const auto attempt = third->attempt(true, soon(), {});
   ASSERT_TRUE(attempt);
   EXPECT_TRUE(std::holds_alternative<Busy>(*attempt));
@@ -143,7 +144,7 @@ TEST_F(LocalStoreTest, WhoOvertookAStoppedWaiterSleepsWhileItHolds) {
   Child stopped = queued("x", "stopped");
   Child third([&](Line& line) {
     auto locks = store();
-    auto session = locks->session(claim_of("x", "third"));
+    auto session = contend(*locks, claim_of("x", "third"));
     EXPECT_TRUE(std::holds_alternative<Busy>(session->attempt(true, soon(), {}).value()));
     line.say('q');
     EXPECT_TRUE(wait_for_lock(*session));
@@ -204,10 +205,10 @@ TEST_F(LocalStoreTest, WithdrawingLeavesNothing) {
   Child first = running_holder("x");
   auto locks = store();
   {
-    auto session = locks->session(claim_of("x", "me"));
+    auto session = contend(*locks, claim_of("x", "me"));
     ASSERT_TRUE(std::holds_alternative<Busy>(session->attempt(true, soon(), {}).value()));
     EXPECT_EQ(waiters_of("x"), 1U);
-    session->withdraw(soon());
+    session->cancel(soon());
     EXPECT_EQ(waiters_of("x"), 0U);
     ASSERT_TRUE(std::holds_alternative<Busy>(session->attempt(true, soon(), {}).value()));
     EXPECT_EQ(waiters_of("x"), 1U);
@@ -220,13 +221,13 @@ TEST_F(LocalStoreTest, WithdrawingLeavesNothing) {
 TEST_F(LocalStoreTest, WithdrawingGivesAGrantedLockOn) {
   Child first = running_holder("x");
   auto locks = store();
-  auto session = locks->session(claim_of("x", "me"));
+  auto session = contend(*locks, claim_of("x", "me"));
   ASSERT_TRUE(std::holds_alternative<Busy>(session->attempt(true, soon(), {}).value()));
   Child third = queued("x", "third");
   release_and_join(first);
   EXPECT_EQ(session->wait_for_change(soon(), {}).value(), Wake::changed);
   EXPECT_FALSE(third.line().heard_anything());
-  session->withdraw(soon());
+  session->cancel(soon());
   EXPECT_EQ(third.line().hear(), 'h');
   release_and_join(third);
   EXPECT_TRUE(files().empty());
@@ -239,7 +240,7 @@ TEST_F(LocalStoreTest, WaitingEndsAtOnceWhenInterrupted) {
   const Fd reader(raised[0]);
   const Fd writer(raised[1]);
   auto locks = store();
-  auto session = locks->session(claim_of("x", "me"));
+  auto session = contend(*locks, claim_of("x", "me"));
   ASSERT_TRUE(std::holds_alternative<Busy>(session->attempt(true, soon(), {}).value()));
   EXPECT_EQ(session->wait_for_change(BootClock::now() + milliseconds(20), Interrupt{reader.get()}).value(),
             Wake::timeout);

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+#include "support/contender.hpp"
 #include "support/local_fixture.hpp"
 
 namespace klock::test {
@@ -13,7 +14,7 @@ TEST_F(LocalStoreTest, ShortHoldsNeverOverlap) {
     children.emplace_back([&, p](Line& line) {
       auto locks = store();
       for (int i = 0; i < k_holds; ++i) {
-        auto session = locks->session(claim_of("x", "p" + std::to_string(p)));
+        auto session = contend(*locks, claim_of("x", "p" + std::to_string(p)));
         if (!wait_for_lock(*session)) {
           ADD_FAILURE() << "not acquired";
           break;
@@ -34,7 +35,7 @@ TEST_F(LocalStoreTest, RacesForAFreeLockNeverOverlap) {
     children.emplace_back([&](Line& line) {
       auto locks = store();
       for (int i = 0; i < 4000; ++i) {
-        auto session = locks->session(claim_of("x", "me"));
+        auto session = contend(*locks, claim_of("x", "me"));
         const auto attempt = session->attempt(false, soon(), {});
         EXPECT_TRUE(attempt);
         if (!attempt || !std::holds_alternative<Lease>(*attempt)) continue;
@@ -57,14 +58,14 @@ TEST_F(LocalStoreTest, SurvivesKillsAtAnyMoment) {
       const Fd fd(open(inside.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600));
       struct flock lock {};
       for (int i = 0; i < 300; ++i) {
-        auto session = locks->session(claim_of("x", "w"));
+        auto session = contend(*locks, claim_of("x", "w"));
         if (!wait_for_lock(*session)) return;
         lock.l_type = F_WRLCK;
         EXPECT_EQ(fcntl(fd.get(), F_SETLK, &lock), 0) << "overlap";
         lock.l_type = F_UNLCK;
         fcntl(fd.get(), F_SETLK, &lock);
         (void)session->release(soon(), {});
-        if (i % 7 == 0) (void)locks->session(claim_of("x", "n"))->attempt(false, soon(), {});
+        if (i % 7 == 0) (void)contend(*locks, claim_of("x", "n"))->attempt(false, soon(), {});
       }
       line.say('d');
     });

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+#include "support/contender.hpp"
 #include "support/local_fixture.hpp"
 
 namespace klock::test {
@@ -6,17 +7,17 @@ namespace {
 
 TEST_F(LocalStoreTest, LeavesNothingBehind) {
   auto locks = store();
-  auto session = locks->session(claim_of("x", "me"));
+  auto session = contend(*locks, claim_of("x", "me"));
   const auto attempt = session->attempt(true, soon(), {});
   ASSERT_TRUE(attempt) << attempt.error().what;
   ASSERT_TRUE(std::holds_alternative<Lease>(*attempt));
   EXPECT_EQ(std::get<Lease>(*attempt).deadline, k_never);
   EXPECT_GT(std::get<Lease>(*attempt).fence, 0U);
-  EXPECT_GE(session->hold_fds().at(0), 0);
+  EXPECT_GE(session->hold().descriptors().at(0), 0);
   EXPECT_EQ(files().size(), 1U);
   EXPECT_EQ(session->release(soon(), {}).value(), Released::done);
   EXPECT_TRUE(files().empty());
-  EXPECT_TRUE(session->hold_fds().empty());
+  EXPECT_TRUE(session->hold().descriptors().empty());
   EXPECT_TRUE(session->release(soon(), {}));
 }
 
@@ -48,7 +49,7 @@ TEST_F(LocalStoreTest, TheFenceGrows) {
   std::uint64_t last = 0;
   auto locks = store();
   for (int i = 0; i < 50; ++i) {
-    auto session = locks->session(claim_of("x", "me"));
+    auto session = contend(*locks, claim_of("x", "me"));
     const auto attempt = session->attempt(false, soon(), {});
     ASSERT_TRUE(attempt);
     EXPECT_GT(std::get<Lease>(*attempt).fence, last);
@@ -61,10 +62,10 @@ TEST_F(LocalStoreTest, MinHoldKeepsTheNameTaken) {
   auto locks = store();
   Claim claim = claim_of("x", "short");
   claim.min_hold = stretched(milliseconds(700));
-  auto session = locks->session(claim);
+  auto session = contend(*locks, claim);
   const Instant before = BootClock::now();
   ASSERT_TRUE(wait_for_lock(*session));
-  ASSERT_TRUE(session->count_min_hold(true));
+  ASSERT_TRUE(session->hold().set_command_started(true));
   EXPECT_EQ(state_of("x").occupancy, Occupancy::held);
   EXPECT_EQ(session->release(soon(), {}).value(), Released::done);
 
@@ -98,18 +99,18 @@ TEST_F(LocalStoreTest, ACooldownOutlivesAKilledHolderAndEndsByForce) {
     auto locks = store();
     Claim claim = claim_of("x", "first");
     claim.min_hold = std::chrono::hours(1);
-    auto session = locks->session(claim);
-    EXPECT_TRUE(wait_for_lock(*session) && session->count_min_hold(true));
+    auto session = contend(*locks, claim);
+    EXPECT_TRUE(wait_for_lock(*session) && session->hold().set_command_started(true));
     line.say('h');
     line.hear();
   });
   ASSERT_EQ(first.line().hear(), 'h');
   first.kill();
-  EXPECT_TRUE(store()->session(claim_of("x", "first"))->release(soon(), {}));
+  EXPECT_TRUE(contend(*store(), claim_of("x", "first"))->release(soon(), {}));
   const LockState state = state_of("x");
   ASSERT_EQ(state.occupancy, Occupancy::cooldown);
   Child waiter = queued("x", "waiter");
-  EXPECT_EQ(store()->ask_stop(lock_named("x"), state.holders.at(0), {"root@here", ""}, soon()).value(),
+  EXPECT_EQ(ask_stop(*store(), lock_named("x"), state.holders.at(0), {"root@here", ""}, soon()).value(),
             Eviction::done);
   EXPECT_EQ(waiter.line().hear(), 'h');
   release_and_join(waiter);
@@ -123,9 +124,9 @@ TEST_F(LocalStoreTest, ACooldownEndsByForceAlsoWhileSomebodyLooks) {
   Claim claim = claim_of("x", "first");
   claim.min_hold = std::chrono::hours(1);
   {
-    auto session = locks->session(claim);
+    auto session = contend(*locks, claim);
     ASSERT_TRUE(wait_for_lock(*session));
-    ASSERT_TRUE(session->count_min_hold(true));
+    ASSERT_TRUE(session->hold().set_command_started(true));
     ASSERT_EQ(session->release(soon(), {}).value(), Released::done);
   }
   const LockState state = state_of("x");
@@ -134,7 +135,7 @@ TEST_F(LocalStoreTest, ACooldownEndsByForceAlsoWhileSomebodyLooks) {
   auto looker = LockFile::open(directory_ + "/" + files().at(0), LockFile::Open::existing);
   ASSERT_TRUE(looker && *looker);
   ASSERT_TRUE(eventually([&] { return (*looker)->try_hold().value(); }));
-  EXPECT_EQ(locks->ask_stop(lock_named("x"), state.holders.at(0), {"root@here", ""}, soon()).value(),
+  EXPECT_EQ(ask_stop(*locks, lock_named("x"), state.holders.at(0), {"root@here", ""}, soon()).value(),
             Eviction::done);
   (*looker)->drop_hold();
   EXPECT_EQ(waiter.line().hear(), 'h');
@@ -156,9 +157,9 @@ TEST_F(LocalStoreTest, NamesAreKeptApart) {
                                        std::string(199, '%') + "a",
                                        std::string(199, '%') + "b"};
   auto locks = store();
-  std::vector<std::unique_ptr<LockSession>> sessions;
+  std::vector<std::unique_ptr<Contender>> sessions;
   for (const std::string& name : names) {
-    sessions.push_back(locks->session(claim_of(name, "me")));
+    sessions.push_back(contend(*locks, claim_of(name, "me")));
     const auto attempt = sessions.back()->attempt(false, soon(), {});
     ASSERT_TRUE(attempt) << name << attempt.error().what;
     EXPECT_TRUE(std::holds_alternative<Lease>(*attempt)) << name;
@@ -184,7 +185,7 @@ TEST_F(LocalStoreTest, AHugeAndHostileMessageIsCut) {
   Claim claim = claim_of("x", "me");
   claim.who.message = "\x01\"\\\xff" + std::string(100000, '\x02');
   claim.who.program = std::string(100000, 'p');
-  auto session = locks->session(claim);
+  auto session = contend(*locks, claim);
   ASSERT_TRUE(wait_for_lock(*session));
   const Holder holder = state_of("x").holders.at(0);
   EXPECT_EQ(holder.id, "me0000000000");

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "app/acquire/lock_set.hpp"
+#include "support/contender.hpp"
 #include "support/fake_session.hpp"
 
 #include <gtest/gtest.h>
@@ -25,9 +26,13 @@ class FakeStore : public LockStore {
  public:
   using Prepare = std::function<void(FakeSession&, int made)>;  // `made`: how many there were before
 
+  FakeStore() : LockStore({}) {}
   std::string describe() const override { return "fake:"; }
-  bool has_leases() const override { return true; }
-  std::unique_ptr<LockSession> session(Claim claim) override {
+  std::unique_ptr<Acquisition> acquire(Claim claim) override {
+    return std::make_unique<SessionAcquisition<FakeSession>>(make_session(claim));
+  }
+  std::unique_ptr<Hold> attach(Claim claim) override { return make_session(claim); }
+  std::unique_ptr<FakeSession> make_session(const Claim& claim) {
     auto session = std::make_unique<FakeSession>();
     session->wakes = {test::no_news};
     session->renewals = {
@@ -44,23 +49,8 @@ class FakeStore : public LockStore {
   Result<std::vector<LockState>> list(const std::string&, Instant, Interrupt) override {
     return std::vector<LockState>{};
   }
-  Result<Eviction> ask_stop(const LockName&, const Holder&, const StopRequest&, Instant) override {
-    return Eviction::gone;
-  }
-  Result<std::optional<Marker>> marker(const LockName&, const std::string&, Instant) override {
-    return std::nullopt;
-  }
-  Result<bool> clear_marker(const LockName&, const std::string&, Instant) override { return false; }
-  Result<Eviction> remove(const LockName&, const Holder&, const StopRequest&, Instant) override {
-    return Eviction::gone;
-  }
-  Result<std::vector<GroupStatistics>> statistics(Instant, Interrupt) override {
-    return std::vector<GroupStatistics>{};
-  }
-  Status note(const Event&, Instant, Interrupt) override { return {}; }
-  Result<EventPage> events(const EventQuery&, Instant, Interrupt) override { return EventPage{}; }
-  Result<std::vector<Finding>> examine(Duration, Instant, Interrupt) override {
-    return std::vector<Finding>{};
+  std::vector<Result<EvictionResult>> evict(const EvictionRequest&, std::span<const Holder>) override {
+    return {};
   }
 
   std::map<std::string, Prepare> prepare;
@@ -198,7 +188,7 @@ TEST_F(LocksTest, TroubleWithWhatIsHeldIsNoReasonToLeaveTheQueue) {
   LockSet locks = make({"a", "b"});
   const auto got = acquire(locks);
   ASSERT_TRUE(got && std::holds_alternative<Lease>(*got));
-  EXPECT_EQ(waiting->count("withdraw"), 0u);
+  EXPECT_EQ(waiting->count("cancel"), 0u);
 }
 
 TEST_F(LocksTest, ALossOnAndOnEndsAtTheLimit) {

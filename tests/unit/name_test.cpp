@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "lease/name.hpp"
 
-#include "lease/name_pattern.hpp"
-
 #include <gtest/gtest.h>
 
 namespace klock {

@@ -2,6 +2,7 @@
 // What is noted of a session of a store that keeps no log itself.
 #include "journal/recording_store.hpp"
 
+#include "support/contender.hpp"
 #include "support/fake_session.hpp"
 
 #include <gtest/gtest.h>
@@ -17,11 +18,15 @@ using namespace std::chrono_literals;
 using test::FakeSession;
 
 // Its sessions get what `prepare` gives them.
-class NotingStore final : public LockStore {
+class NotingStore final : public LockStore, History {
  public:
+  NotingStore() : LockStore({.logs_events = false}) {}
   std::string describe() const override { return "fake:"; }
-  bool has_leases() const override { return true; }
-  std::unique_ptr<LockSession> session(Claim) override {
+  std::unique_ptr<Acquisition> acquire(Claim claim) override {
+    return std::make_unique<SessionAcquisition<FakeSession>>(make_session(claim));
+  }
+  std::unique_ptr<Hold> attach(Claim claim) override { return make_session(claim); }
+  std::unique_ptr<FakeSession> make_session(const Claim&) {
     auto session = std::make_unique<FakeSession>();
     session->wakes = {[](Instant, Interrupt) { return Wake::timeout; }};
     session->attempts = attempts;
@@ -32,18 +37,13 @@ class NotingStore final : public LockStore {
   Result<std::vector<LockState>> list(const std::string&, Instant, Interrupt) override {
     return std::vector<LockState>{};
   }
-  Result<Eviction> ask_stop(const LockName&, const Holder&, const StopRequest&, Instant) override {
-    return Eviction::done;
+  std::vector<Result<EvictionResult>> evict(const EvictionRequest& request,
+                                            std::span<const Holder> holders) override {
+    return {holders.size(),
+            EvictionResult{request.how == EvictionRequest::How::ask ? Eviction::done : eviction}};
   }
-  Result<Eviction> remove(const LockName&, const Holder&, const StopRequest&, Instant) override {
-    return eviction;
-  }
-  Result<std::optional<Marker>> marker(const LockName&, const std::string&, Instant) override {
-    return std::nullopt;
-  }
-  Result<bool> clear_marker(const LockName&, const std::string&, Instant) override { return false; }
-  bool notes_events() const override { return false; }
-  Status note(const Event& event, Instant, Interrupt) override {
+  Facets facets() override { return {.history = this}; }
+  Status record(const Event& event, Instant, Interrupt) override {
     noted.push_back(event);
     return {};
   }
@@ -51,9 +51,6 @@ class NotingStore final : public LockStore {
     return std::vector<GroupStatistics>{};
   }
   Result<EventPage> events(const EventQuery&, Instant, Interrupt) override { return EventPage{noted, {}}; }
-  Result<std::vector<Finding>> examine(Duration, Instant, Interrupt) override {
-    return std::vector<Finding>{};
-  }
 
   FakeSession::Script<Attempt> attempts;
   FakeSession::Script<Renewal> renewals;
@@ -83,7 +80,7 @@ class RecordingStoreTest : public testing::Test {
     for (const Event& event : inner_->noted) found.emplace_back(event_name(event.kind));
     return found;
   }
-  Attempt attempt(LockSession& session, bool enqueue = true) {
+  Attempt attempt(test::Contender& session, bool enqueue = true) {
     return session.attempt(enqueue, BootClock::now(), {}).value();
   }
 
@@ -95,10 +92,9 @@ class RecordingStoreTest : public testing::Test {
 
 TEST_F(RecordingStoreTest, AWaitAHoldAndItsEnd) {
   inner_->attempts = {busy, busy, held};
-  const auto session = store_->session(claim_);
+  const auto session = test::contend(*store_, claim_);
   for (int i = 0; i < 3; ++i) attempt(*session);
-  session->explain_end(EventKind::gave_up, "exit 0");
-  EXPECT_TRUE(session->release(BootClock::now(), {}));
+  EXPECT_TRUE(session->release(BootClock::now(), {}, {EventKind::gave_up, "exit 0"}));
   EXPECT_TRUE(session->release(BootClock::now(), {}));
   EXPECT_EQ(kinds(), (Kinds{"waiting", "acquired", "released"}));
   EXPECT_EQ(inner_->noted[1].fence, 7U);
@@ -113,11 +109,11 @@ TEST_F(RecordingStoreTest, AWaitAHoldAndItsEnd) {
 
 TEST_F(RecordingStoreTest, TheCommandComesBeforeTheNoteOfItsHold) {
   inner_->attempts = {held};
-  const auto session = store_->session(claim_);
+  const auto session = test::contend(*store_, claim_);
   attempt(*session);
   EXPECT_EQ(kinds(), Kinds{});
-  session->on_command_started();
-  session->on_command_started();
+  session->hold().do_deferred_work();
+  session->hold().do_deferred_work();
   EXPECT_EQ(kinds(), Kinds{"acquired"});
   EXPECT_TRUE(session->release(BootClock::now(), {}));
   EXPECT_EQ(kinds(), (Kinds{"acquired", "released"}));
@@ -126,34 +122,33 @@ TEST_F(RecordingStoreTest, TheCommandComesBeforeTheNoteOfItsHold) {
 TEST_F(RecordingStoreTest, AScriptsHoldIsNotedAtOnce) {
   inner_->attempts = {held};
   claim_.for_script = true;
-  attempt(*store_->session(claim_));
+  attempt(*test::contend(*store_, claim_));
   EXPECT_EQ(kinds(), Kinds{"acquired"});
 }
 
 TEST_F(RecordingStoreTest, AWaiterThatLeaves) {
   inner_->attempts = {busy};
-  const auto first = store_->session(claim_);
+  const auto first = test::contend(*store_, claim_);
   attempt(*first);
-  first->withdraw(BootClock::now());
-  first->withdraw(BootClock::now());
-  const auto second = store_->session(claim_);
+  first->cancel(BootClock::now());
+  first->cancel(BootClock::now());
+  const auto second = test::contend(*store_, claim_);
   attempt(*second);
-  second->explain_end(EventKind::timed_out, {});
-  second->withdraw(BootClock::now());
-  attempt(*store_->session(claim_), false);
-  store_->session(claim_)->withdraw(BootClock::now());
+  second->cancel(BootClock::now(), {EventKind::timed_out});
+  attempt(*test::contend(*store_, claim_), false);
+  test::contend(*store_, claim_)->cancel(BootClock::now());
   EXPECT_EQ(kinds(), (Kinds{"waiting", "gave_up", "waiting", "timed_out", "timed_out"}));
 }
 
 TEST_F(RecordingStoreTest, SkippedWork) {
   inner_->attempts = {[](Instant, Interrupt) { return Completed{}; }};
-  attempt(*store_->session(claim_));
+  attempt(*test::contend(*store_, claim_));
   EXPECT_EQ(kinds(), Kinds{"skipped"});
 }
 
 TEST_F(RecordingStoreTest, AJoinedHoldIsItsHoldersAffair) {
   inner_->attempts = {[](Instant, Interrupt) { return Lease{BootClock::now(), k_never, 7, true}; }};
-  const auto session = store_->session(claim_);
+  const auto session = test::contend(*store_, claim_);
   attempt(*session);
   EXPECT_TRUE(session->release(BootClock::now(), {}));
   EXPECT_EQ(kinds(), Kinds{});
@@ -162,28 +157,28 @@ TEST_F(RecordingStoreTest, AJoinedHoldIsItsHoldersAffair) {
 TEST_F(RecordingStoreTest, ALossIsToldOnce) {
   inner_->attempts = {held};
   inner_->renewals = {renewed, [](Instant, Interrupt) { return Gone{}; }};
-  const auto session = store_->session(claim_);
+  const auto session = test::contend(*store_, claim_);
   attempt(*session);
   for (int i = 0; i < 3; ++i) EXPECT_TRUE(session->renew(BootClock::now(), {}));
-  session->note_lost("again");
+  session->hold().release_as_lost("again");
   EXPECT_EQ(kinds(), (Kinds{"acquired", "lost"}));
 }
 
 TEST_F(RecordingStoreTest, WhoRemovesItTells) {
   inner_->attempts = {held};
   inner_->renewals = {[](Instant, Interrupt) { return Gone{StopRequest{"bob@db2", "stuck"}}; }};
-  const auto session = store_->session(claim_);
+  const auto session = test::contend(*store_, claim_);
   attempt(*session);
   EXPECT_TRUE(session->renew(BootClock::now(), {}));
   EXPECT_EQ(kinds(), Kinds{"acquired"}) << "not the holder";
   Holder shown;
   shown.id = "0123456789ab";
   shown.who.pid = 7;
-  EXPECT_TRUE(store_->remove(claim_.lock, shown, {"bob@db2", "stuck"}, BootClock::now()));
+  EXPECT_TRUE(test::remove_hold(*store_, claim_.lock, shown, {"bob@db2", "stuck"}, BootClock::now()));
   EXPECT_EQ(kinds(), (Kinds{"acquired", "forced"}));
   EXPECT_EQ(inner_->noted[1].by, "bob@db2");
   inner_->eviction = Eviction::changed;
-  EXPECT_TRUE(store_->remove(claim_.lock, shown, {}, BootClock::now()));
+  EXPECT_TRUE(test::remove_hold(*store_, claim_.lock, shown, {}, BootClock::now()));
   EXPECT_EQ(inner_->noted.size(), 2U);
 }
 
@@ -192,7 +187,7 @@ TEST_F(RecordingStoreTest, AnOrderThatIsObeyed) {
   inner_->renewals = {[](Instant, Interrupt) {
     return Renewed{.deadline = BootClock::now() + 10s, .stop = StopRequest{"bob@db2", "stuck"}};
   }};
-  const auto session = store_->session(claim_);
+  const auto session = test::contend(*store_, claim_);
   attempt(*session);
   EXPECT_TRUE(session->renew(BootClock::now(), {}));
   EXPECT_TRUE(session->release(BootClock::now(), {}));
@@ -202,9 +197,8 @@ TEST_F(RecordingStoreTest, AnOrderThatIsObeyed) {
 
 TEST_F(RecordingStoreTest, TheLastWillOfTheGuard) {
   const auto release_by_guard = [&] {
-    const auto session = store_->session(claim_);
-    session->explain_end(EventKind::gave_up, "klock was killed");
-    EXPECT_TRUE(session->release(BootClock::now(), {}));
+    const auto session = test::contend(*store_, claim_);
+    EXPECT_TRUE(session->release(BootClock::now(), {}, {EventKind::gave_up, "klock was killed"}));
   };
   release_by_guard();
   EXPECT_EQ(kinds(), Kinds{}) << "main was killed before it told of the hold";
@@ -220,10 +214,10 @@ TEST_F(RecordingStoreTest, TheLastWillOfTheGuard) {
 TEST_F(RecordingStoreTest, AReleaseByTokenIsToldByTheProcessThatKeepsIt) {
   claim_.by_token = true;
   inner_->renewals = {[](Instant, Interrupt) { return Renewed{}; }};
-  EXPECT_TRUE(store_->session(claim_)->release(BootClock::now(), {}));
+  EXPECT_TRUE(test::contend(*store_, claim_)->release(BootClock::now(), {}));
   EXPECT_EQ(kinds(), Kinds{});
   inner_->renewals = {renewed};
-  EXPECT_TRUE(store_->session(claim_)->release(BootClock::now(), {}));
+  EXPECT_TRUE(test::contend(*store_, claim_)->release(BootClock::now(), {}));
   EXPECT_EQ(kinds(), Kinds{"released"});
 }
 

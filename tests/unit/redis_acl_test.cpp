@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+#include "support/contender.hpp"
 #include "support/redis_fixture.hpp"
 
 #include <thread>
@@ -20,7 +21,7 @@ class RedisAcl : public RedisTest {
 
   void expect_refused(LockStore& store) {
     for (const bool enqueue : {false, true}) {
-      const auto attempt = store.session(make_claim("a"))->attempt(enqueue, in_ms(1000), {});
+      const auto attempt = contend(store, make_claim("a"))->attempt(enqueue, in_ms(1000), {});
       ASSERT_FALSE(attempt);
       EXPECT_EQ(attempt.error().kind, ErrorKind::refused) << attempt.error().what;
       EXPECT_EQ((attempt.error().what + attempt.error().hint).find("geheim"), std::string::npos);
@@ -31,9 +32,9 @@ class RedisAcl : public RedisTest {
 
 TEST_F(RedisAcl, UserWithRightsOnTheLockAlone) {
   auto store = store_as({"~klock:a", "~{klock:a}:*", "&{klock:a}:*", "+@all", "-client"});
-  auto mine = store->session(make_claim("a"));
+  auto mine = contend(*store, make_claim("a"));
   ASSERT_TRUE(is_held(mine->attempt(true, in_ms(1000), {})));
-  auto waiter = store->session(make_claim("a"));
+  auto waiter = contend(*store, make_claim("a"));
   ASSERT_TRUE(is_busy(waiter->attempt(true, in_ms(1000), {})));
   const auto renewal = mine->renew(in_ms(1000), {});
   ASSERT_TRUE(renewal && std::holds_alternative<Renewed>(*renewal));
@@ -41,7 +42,7 @@ TEST_F(RedisAcl, UserWithRightsOnTheLockAlone) {
   const Instant start = BootClock::now();
   EXPECT_TRUE(wait_for_lock(*waiter, 2000));
   EXPECT_LT(ms_since(start), 100 * slow_factor());
-  auto guard = store->session(make_claim("a"));
+  auto guard = contend(*store, make_claim("a"));
   EXPECT_EQ(guard->release(in_ms(1000), {}), Released::not_mine);
   EXPECT_EQ(waiter->release(in_ms(1000), {}), Released::done);
   EXPECT_EQ(keys_left(), "");
@@ -52,9 +53,9 @@ TEST_F(RedisAcl, UserWithoutChannelsPolls) {
   for (const std::string missing : {"+@all", "-multi", "-exec", "-subscribe"}) {
     auto store = store_as({"~*", "+@all", missing});
     if (missing == "-multi" || missing == "-exec") store = store_as({"~*", "&*", "+@all", missing});
-    auto mine = store->session(make_claim("a"));
+    auto mine = contend(*store, make_claim("a"));
     ASSERT_TRUE(is_held(mine->attempt(true, in_ms(1000), {}))) << missing;
-    auto waiter = store->session(make_claim("a"));
+    auto waiter = contend(*store, make_claim("a"));
     const auto busy = waiter->attempt(true, in_ms(1000), {});
     ASSERT_TRUE(is_busy(busy)) << missing;
     EXPECT_LT(busy_of(busy).look_again, in_ms(260));
@@ -76,7 +77,7 @@ TEST_F(RedisAcl, WhoWaitsForOneWhoMayNotPublishLooksAgain) {
   for (const char* rights : {"-publish", "-@scripting"}) {
     server().command({"FLUSHALL"});
     auto store = store_as({"~*", "&*", "+@all", rights});
-    auto lacks_pubsub = store->session(make_claim("a", 60000));
+    auto lacks_pubsub = contend(*store, make_claim("a", 60000));
     ASSERT_TRUE(is_held(lacks_pubsub->attempt(true, in_ms(1000), {}))) << rights;
     auto waiter = session("a", 60000);
     const auto busy = waiter->attempt(true, in_ms(1000), {});
@@ -101,7 +102,7 @@ TEST_F(RedisAcl, AMissingCommandLeavesNothingHeld) {
     auto store = store_as({"~*", "&*", "+@all", missing});
     Claim claim = make_claim("a");
     claim.min_hold = Milliseconds(300);
-    const auto attempt = store->session(claim)->attempt(false, in_ms(1000), {});
+    const auto attempt = contend(*store, claim)->attempt(false, in_ms(1000), {});
     ASSERT_FALSE(attempt) << missing;
     EXPECT_EQ(attempt.error().kind, ErrorKind::refused) << missing;
     EXPECT_TRUE(eventually([] { return server().command({"EXISTS", "klock:a"}) == "0"; }, 500)) << missing;
@@ -125,7 +126,7 @@ TEST_F(RedisAcl, WrongOrMissingOrNeedlessPasswordIsRefused) {
   expect_refused(*open_redis_store(url, "klock:"));
   url.password = Secret("geheim");
   EXPECT_TRUE(
-      is_held(open_redis_store(url, "klock:")->session(make_claim("a"))->attempt(true, in_ms(1000), {})));
+      is_held(contend(*open_redis_store(url, "klock:"), make_claim("a"))->attempt(true, in_ms(1000), {})));
 }
 
 // A server that refuses AUTH or SELECT executes what follows, as the default user or in database 0.
@@ -134,7 +135,7 @@ TEST_F(RedisAcl, WhatIsSentWithARefusedLoginTakesNoEffect) {
   auto mine = session("held");
   ASSERT_TRUE(is_held(mine->attempt(true, in_ms(1000), {})));
   const Holder shown = state("held").holders.at(0);
-  ASSERT_EQ(store().ask_stop({"held", "klock:held"}, shown, {"bob", ""}, in_ms(1000)), Eviction::done);
+  ASSERT_EQ(ask_stop(store(), {"held", "klock:held"}, shown, {"bob", ""}, in_ms(1000)), Eviction::done);
   ASSERT_EQ(server().command({"DEL", "{klock:held}:requests"}), "1");
   RedisUrl wrong = server().redis_url();
   wrong.password = Secret("x");
@@ -143,15 +144,15 @@ TEST_F(RedisAcl, WhatIsSentWithARefusedLoginTakesNoEffect) {
   for (const RedisUrl& url : {wrong, missing}) {
     auto elsewhere = open_redis_store(url, "klock:");
     for (const bool enqueue : {false, true}) {
-      EXPECT_FALSE(elsewhere->session(make_claim("a"))->attempt(enqueue, in_ms(1000), {}));
+      EXPECT_FALSE(contend(*elsewhere, make_claim("a"))->attempt(enqueue, in_ms(1000), {}));
       EXPECT_EQ(server().command({"EXISTS", "klock:a", "{klock:a}:holders"}), "0");
-      EXPECT_FALSE(elsewhere->session(make_claim("held"))->attempt(enqueue, in_ms(1000), {}));
+      EXPECT_FALSE(contend(*elsewhere, make_claim("held"))->attempt(enqueue, in_ms(1000), {}));
       EXPECT_EQ(server().command({"EXISTS", "{klock:held}:queue", "{klock:held}:waiters"}), "0");
     }
-    EXPECT_FALSE(elsewhere->ask_stop({"held", "klock:held"}, shown, {"bob", ""}, in_ms(1000)));
-    EXPECT_FALSE(elsewhere->remove({"held", "klock:held"}, shown, {"bob", ""}, in_ms(1000)));
+    EXPECT_FALSE(ask_stop(*elsewhere, {"held", "klock:held"}, shown, {"bob", ""}, in_ms(1000)));
+    EXPECT_FALSE(remove_hold(*elsewhere, {"held", "klock:held"}, shown, {"bob", ""}, in_ms(1000)));
     server().command({"SET", "{klock:held}:once:k", "{}"});
-    EXPECT_FALSE(elsewhere->clear_marker({"held", "klock:held"}, "k", in_ms(1000)));
+    EXPECT_FALSE(elsewhere->markers().value()->clear_marker({"held", "klock:held"}, "k", in_ms(1000)));
     EXPECT_EQ(server().command({"DEL", "{klock:held}:once:k"}), "1");
     EXPECT_EQ(server().command({"EXISTS", "klock:held", "{klock:held}:requests"}), "1");
   }
@@ -178,7 +179,7 @@ TEST_F(RedisAcl, ReadersMayLook) {
   const auto all = store->list("", in_ms(1000), {});
   ASSERT_TRUE(all) << all.error().what;
   EXPECT_EQ(all->size(), 1u);
-  const auto attempt = store->session(make_claim("a"))->attempt(false, in_ms(1000), {});
+  const auto attempt = contend(*store, make_claim("a"))->attempt(false, in_ms(1000), {});
   ASSERT_FALSE(attempt);
   EXPECT_EQ(attempt.error().kind, ErrorKind::refused);
 }

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+#include "support/contender.hpp"
 #include "support/fake_server.hpp"
 #include "support/redis_fixture.hpp"
 
@@ -26,7 +27,7 @@ std::unique_ptr<LockStore> store_at(std::uint16_t port) {
 
 Error error_of(std::uint16_t port, bool enqueue = false, int deadline_ms = 300) {
   const Instant deadline = in_ms(stretched(deadline_ms));
-  const auto attempt = store_at(port)->session(make_claim("a"))->attempt(enqueue, deadline, {});
+  const auto attempt = contend(*store_at(port), make_claim("a"))->attempt(enqueue, deadline, {});
   return attempt ? Error{ErrorKind::internal, "no error"} : attempt.error();
 }
 
@@ -45,11 +46,11 @@ TEST(RedisContact, RefusedConnectionIsAnErrorAtOnce) {
 TEST(RedisContact, MissingSocketAndLongPath) {
   RedisUrl url;
   url.socket_path = "/nonexistent/redis.sock";
-  auto attempt = open_redis_store(url, "")->session(make_claim("a"))->attempt(false, in_ms(500), {});
+  auto attempt = contend(*open_redis_store(url, ""), make_claim("a"))->attempt(false, in_ms(500), {});
   ASSERT_FALSE(attempt);
   EXPECT_EQ(attempt.error().kind, ErrorKind::unreachable);
   url.socket_path = "/" + std::string(200, 'x');
-  attempt = open_redis_store(url, "")->session(make_claim("a"))->attempt(false, in_ms(500), {});
+  attempt = contend(*open_redis_store(url, ""), make_claim("a"))->attempt(false, in_ms(500), {});
   ASSERT_FALSE(attempt);
   EXPECT_EQ(attempt.error().kind, ErrorKind::config);
 }
@@ -58,7 +59,7 @@ TEST(RedisContact, UnknownHostIsUnreachableByTheDeadline) {
   RedisUrl url;
   url.host = "no-such-host.invalid";
   const Instant start = BootClock::now();
-  const auto attempt = open_redis_store(url, "")->session(make_claim("a"))->attempt(false, in_ms(1000), {});
+  const auto attempt = contend(*open_redis_store(url, ""), make_claim("a"))->attempt(false, in_ms(1000), {});
   ASSERT_FALSE(attempt);
   EXPECT_EQ(attempt.error().kind, ErrorKind::unreachable);
   EXPECT_NE(attempt.error().what.find("no-such-host.invalid"), std::string::npos);
@@ -78,7 +79,7 @@ TEST(RedisContact, AReleaseWhoseReplyIsLostIsNoLoss) {
     receive_some(fd);  // the release: done, but nobody hears of it
   });
   const auto locks = store_at(server.port());
-  const auto session = locks->session(make_claim("a"));
+  const auto session = contend(*locks, make_claim("a"));
   ASSERT_TRUE(std::holds_alternative<Lease>(*session->attempt(false, in_ms(1000), {})));
   const auto released = session->release(soon(), {});
   ASSERT_TRUE(released) << released.error().what;
@@ -93,7 +94,7 @@ TEST(RedisContact, AnAcquisitionWhoseReplyIsLostIsAskedForAgain) {
     if (connection++ > 0) send_text(fd, "+OK\r\n" + array_of("held", "7"));
   });
   const auto locks = store_at(server.port());
-  const auto attempt = locks->session(make_claim("a"))->attempt(false, in_ms(1000), {});
+  const auto attempt = contend(*locks, make_claim("a"))->attempt(false, in_ms(1000), {});
   ASSERT_TRUE(attempt) << attempt.error().what;
   EXPECT_TRUE(std::holds_alternative<Lease>(*attempt));
 }
@@ -155,7 +156,7 @@ TEST_F(RedisFault, LostReplyOfTheAcquisitionLeavesNothing) {
     const auto attempt = mine->attempt(enqueue, in_ms(150), {});
     ASSERT_FALSE(attempt);
     EXPECT_EQ(attempt.error().kind, ErrorKind::unreachable);
-    mine->withdraw(soon());
+    mine->cancel(soon());
     EXPECT_EQ(keys_left(), "");
   }
 }
@@ -239,7 +240,7 @@ TEST_F(RedisFault, FullServerRefusesNewHoldsButLetsOldOnesGo) {
   const auto renewal = mine->renew(in_ms(1000), {});
   ASSERT_TRUE(renewal) << renewal.error().what;
   ASSERT_TRUE(std::holds_alternative<Renewed>(*renewal));
-  EXPECT_EQ(store().ask_stop({"a", "klock:a"}, state("a").holders.at(0), {"bob", ""}, in_ms(1000)),
+  EXPECT_EQ(ask_stop(store(), {"a", "klock:a"}, state("a").holders.at(0), {"bob", ""}, in_ms(1000)),
             Eviction::done);
   ASSERT_EQ(mine->release(in_ms(1000), {}), Released::done);
   EXPECT_EQ(waiter->wait_for_change(in_ms(1000), {}), Wake::changed);
@@ -264,10 +265,10 @@ TEST_F(RedisFault, MissingReplicasAndReadOnlyReplica) {
 TEST(RedisRestart, WithoutPersistenceTheHoldIsGone) {
   RedisServer server;
   auto store = store_at(server.port());
-  auto mine = store->session(make_claim("a"));
+  auto mine = contend(*store, make_claim("a"));
   const auto held = mine->attempt(true, soon(), {});
   ASSERT_TRUE(is_held(held));
-  auto waiter = store->session(make_claim("a"));
+  auto waiter = contend(*store, make_claim("a"));
   ASSERT_TRUE(is_busy(waiter->attempt(true, soon(), {})));
   server.kill();
   const Instant start = BootClock::now();
@@ -288,7 +289,7 @@ TEST(RedisRestart, WithoutPersistenceTheHoldIsGone) {
 TEST(RedisRestart, WithPersistenceTheHoldGoesOn) {
   RedisServer server({"--appendonly", "yes"});
   auto store = store_at(server.port());
-  auto mine = store->session(make_claim("a"));
+  auto mine = contend(*store, make_claim("a"));
   ASSERT_TRUE(is_held(mine->attempt(true, soon(), {})));
   server.kill();
   server.start();
@@ -300,7 +301,7 @@ TEST(RedisRestart, WithPersistenceTheHoldGoesOn) {
 TEST(RedisRestart, ReleaseTriesAgainUntilTheServerIsBack) {
   RedisServer server({"--appendonly", "yes"});
   auto store = store_at(server.port());
-  auto mine = store->session(make_claim("a"));
+  auto mine = contend(*store, make_claim("a"));
   ASSERT_TRUE(is_held(mine->attempt(true, soon(), {})));
   server.kill();
   const Instant start = BootClock::now();

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 // Exclusive locks of a user who may not run scripts, together with those of users who may.
+#include "support/contender.hpp"
 #include "support/eventually.hpp"
 #include "support/redis_fixture.hpp"
 
@@ -28,10 +29,10 @@ class RedisPlain : public RedisTest {
   }
 
   LockStore& plain() { return *plain_; }
-  std::unique_ptr<LockSession> plain_session(int ttl_ms = 10000) {
-    return plain().session(make_claim("a", ttl_ms));
+  std::unique_ptr<Contender> plain_session(int ttl_ms = 10000) {
+    return contend(plain(), make_claim("a", ttl_ms));
   }
-  static Result<Attempt> once(LockSession& session) { return session.attempt(false, soon(), {}); }
+  static Result<Attempt> once(Contender& session) { return session.attempt(false, soon(), {}); }
   static bool is_renewed(const Result<Renewal>& renewal) {
     return renewal && std::holds_alternative<Renewed>(*renewal);
   }
@@ -71,7 +72,7 @@ TEST_F(RedisPlain, ALockIsTakenRenewedAndReleased) {
 TEST_F(RedisPlain, AServerThatHasNoScripts) {
   RedisServer bare({"--rename-command", "EVAL", "", "--rename-command", "EVALSHA", ""});
   auto store = open_redis_store(bare.redis_url(), "klock:");
-  auto mine = store->session(make_claim("a"));
+  auto mine = contend(*store, make_claim("a"));
   ASSERT_TRUE(is_held(once(*mine)));
   EXPECT_EQ(mine->release(soon(), {}), Released::done);
 }
@@ -81,12 +82,12 @@ TEST_F(RedisPlain, BothWaysExcludeEachOtherAndTheFenceGrows) {
   for (int i = 0; i < 3; ++i) {
     for (LockStore* const mine : {&store(), &plain()}) {
       LockStore& other = mine == &store() ? plain() : store();
-      auto holder = mine->session(make_claim("a"));
+      auto holder = contend(*mine, make_claim("a"));
       const auto attempt = once(*holder);
       ASSERT_TRUE(is_held(attempt));
       EXPECT_GT(lease_of(attempt).fence, last);
       last = lease_of(attempt).fence;
-      EXPECT_TRUE(is_busy(once(*other.session(make_claim("a")))));
+      EXPECT_TRUE(is_busy(once(*contend(other, make_claim("a")))));
       EXPECT_EQ(holder->release(soon(), {}), Released::done);
     }
   }
@@ -95,7 +96,7 @@ TEST_F(RedisPlain, BothWaysExcludeEachOtherAndTheFenceGrows) {
 TEST_F(RedisPlain, ReadersWhoseMarkIsGoneAreNotPassedOver) {
   Claim claim = make_claim("a");
   claim.mode = Mode::shared;
-  auto reader = store().session(claim);
+  auto reader = contend(store(), claim);
   ASSERT_TRUE(is_held(once(*reader)));
   server().command({"DEL", "klock:a"});
   EXPECT_TRUE(is_busy(once(*plain_session())));
@@ -104,11 +105,11 @@ TEST_F(RedisPlain, ReadersWhoseMarkIsGoneAreNotPassedOver) {
 TEST_F(RedisPlain, ReadersWhoseLeaseHasEndedAreNotInTheWay) {
   Claim claim = make_claim("a", 200);
   claim.mode = Mode::shared;
-  auto expired = store().session(claim);
+  auto expired = contend(store(), claim);
   ASSERT_TRUE(is_held(once(*expired)));
   claim = make_claim("a", 60000);
   claim.mode = Mode::shared;
-  auto reader = store().session(claim);
+  auto reader = contend(store(), claim);
   ASSERT_TRUE(is_held(once(*reader)));
   EXPECT_EQ(reader->release(soon(), {}), Released::done);
   EXPECT_TRUE(eventually([] { return server().command({"EXISTS", "klock:a"}) == "0"; }));
@@ -119,11 +120,11 @@ TEST_F(RedisPlain, ReadersWhoseLeaseHasEndedAreNotInTheWay) {
 // Of a run within whose user may run scripts.
 TEST_F(RedisPlain, AHoldStaysForThoseWhoHaveJoinedIt) {
   const Claim outer = make_claim("a");
-  auto holder = plain().session(outer);
+  auto holder = contend(plain(), outer);
   ASSERT_TRUE(is_held(once(*holder)));
   Claim inner = make_claim("a");
   inner.ancestors = {outer.token};
-  auto within = store().session(inner);
+  auto within = contend(store(), inner);
   const auto joined = once(*within);
   ASSERT_TRUE(is_held(joined));
   EXPECT_TRUE(lease_of(joined).joined);
@@ -147,7 +148,7 @@ TEST_F(RedisPlain, AGrantIsTakenAsAFreeLockIs) {
     auto first = session("a");
     const auto held = once(*first);
     ASSERT_TRUE(is_held(held));
-    auto waiter = both->session(claim);
+    auto waiter = contend(*both, claim);
     ASSERT_TRUE(is_busy(waiter->attempt(true, soon(), {})));
     server().command({"ACL", "SETUSER", "ann", "-@scripting"});
     if (is_completed) server().command({"SET", "{klock:a}:once:k", "{}", "PX", "60000"});
@@ -157,7 +158,7 @@ TEST_F(RedisPlain, AGrantIsTakenAsAFreeLockIs) {
     ASSERT_TRUE(attempt);
     if (is_completed) {
       EXPECT_TRUE(std::holds_alternative<Completed>(*attempt));
-      waiter->withdraw(soon());
+      waiter->cancel(soon());
       EXPECT_EQ(server().command({"EXISTS", "klock:a"}), "0");
       continue;
     }
@@ -212,7 +213,7 @@ TEST_F(RedisPlain, LossIsTold) {
 TEST_F(RedisPlain, AVanishedRecordIsTakenBackIfNobodyWasInBetween) {
   Claim claim = make_claim("a");
   claim.reclaim = true;
-  auto mine = plain().session(claim);
+  auto mine = contend(plain(), claim);
   const auto attempt = once(*mine);
   ASSERT_TRUE(is_held(attempt));
   server().command({"DEL", "klock:a"});
@@ -233,11 +234,11 @@ TEST_F(RedisPlain, AnAdministratorsOrderIsObeyed) {
   auto mine = plain_session();
   ASSERT_TRUE(is_held(once(*mine)));
   const Holder shown = state("a").holders.at(0);
-  ASSERT_EQ(store().ask_stop({"a", "klock:a"}, shown, {"bob", "why"}, soon()), Eviction::done);
+  ASSERT_EQ(ask_stop(store(), {"a", "klock:a"}, shown, {"bob", "why"}, soon()), Eviction::done);
   auto renewal = mine->renew(soon(), {});
   ASSERT_TRUE(is_renewed(renewal));
   EXPECT_EQ(std::get<Renewed>(*renewal).stop.value().by, "bob");
-  ASSERT_EQ(store().remove({"a", "klock:a"}, shown, {"bob", "now"}, soon()), Eviction::done);
+  ASSERT_EQ(remove_hold(store(), {"a", "klock:a"}, shown, {"bob", "now"}, soon()), Eviction::done);
   renewal = mine->renew(soon(), {});
   ASSERT_TRUE(renewal && std::holds_alternative<Gone>(*renewal));
   EXPECT_EQ(std::get<Gone>(*renewal).removed.value().reason, "now");
@@ -246,12 +247,12 @@ TEST_F(RedisPlain, AnAdministratorsOrderIsObeyed) {
 TEST_F(RedisPlain, CompletedWorkIsNotDoneAgain) {
   Claim claim = make_claim("a");
   claim.once = Once{"k", Milliseconds(60000)};
-  auto mine = plain().session(claim);
+  auto mine = contend(plain(), claim);
   ASSERT_TRUE(is_held(once(*mine)));
   EXPECT_EQ(mine->complete(soon(), {}), Released::done);
   for (LockStore* const store : {&plain(), &this->store()}) {
     claim.token = make_claim("a").token;
-    const auto attempt = once(*store->session(claim));
+    const auto attempt = once(*contend(*store, claim));
     ASSERT_TRUE(attempt);
     ASSERT_TRUE(std::holds_alternative<Completed>(*attempt));
     EXPECT_EQ(std::get<Completed>(*attempt).marker.who.host, "alpha");
@@ -262,13 +263,13 @@ TEST_F(RedisPlain, CompletedWorkIsNotDoneAgain) {
 TEST_F(RedisPlain, MinHoldKeepsTheNameTaken) {
   Claim claim = make_claim("a");
   claim.min_hold = Milliseconds(60000);
-  auto mine = plain().session(claim);
+  auto mine = contend(plain(), claim);
   ASSERT_TRUE(is_held(once(*mine)));
-  ASSERT_TRUE(mine->count_min_hold(true));
+  ASSERT_TRUE(mine->hold().set_command_started(true));
   EXPECT_EQ(mine->release(soon(), {}), Released::done);
   EXPECT_EQ(state("a").occupancy, Occupancy::cooldown);
   for (LockStore* const store : {&plain(), &this->store()}) {
-    const auto attempt = once(*store->session(make_claim("a")));
+    const auto attempt = once(*contend(*store, make_claim("a")));
     ASSERT_TRUE(is_busy(attempt));
     EXPECT_TRUE(busy_of(attempt).cooldown);
   }
@@ -280,12 +281,12 @@ TEST_F(RedisPlain, MinHoldKeepsTheNameTaken) {
 TEST_F(RedisPlain, TheTokenReleasesAScriptsHoldAndTellsWhoeverKeepsIt) {
   Claim claim = make_claim("a");
   claim.for_script = true;
-  auto keeper = plain().session(claim);
+  auto keeper = contend(plain(), claim);
   ASSERT_TRUE(is_held(once(*keeper)));
   Claim known = claim;
   known.by_token = true;
-  EXPECT_TRUE(is_renewed(plain().session(known)->confirm(soon(), {})));
-  EXPECT_EQ(plain().session(known)->release(soon(), {}), Released::done);
+  EXPECT_TRUE(is_renewed(contend(plain(), known)->confirm(soon(), {})));
+  EXPECT_EQ(contend(plain(), known)->release(soon(), {}), Released::done);
   const auto renewal = keeper->renew(soon(), {});
   ASSERT_TRUE(renewal && std::holds_alternative<Gone>(*renewal));
   EXPECT_TRUE(std::get<Gone>(*renewal).removed.value().released);
@@ -293,7 +294,7 @@ TEST_F(RedisPlain, TheTokenReleasesAScriptsHoldAndTellsWhoeverKeepsIt) {
 
 TEST_F(RedisPlain, TheTokenAsksARunToEndFirst) {
   const Claim claim = make_claim("a");
-  auto mine = plain().session(claim);
+  auto mine = contend(plain(), claim);
   ASSERT_TRUE(is_held(once(*mine)));
   Claim known = claim;
   known.by_token = true;
@@ -306,24 +307,24 @@ TEST_F(RedisPlain, TheTokenAsksARunToEndFirst) {
         10000));
     EXPECT_EQ(mine->release(soon(), {}), Released::done);
   });
-  EXPECT_EQ(plain().session(known)->release(in_ms(20000), {}), Released::done);
+  EXPECT_EQ(contend(plain(), known)->release(in_ms(20000), {}), Released::done);
   run.join();
 }
 
 TEST_F(RedisPlain, TheGuardReleasesByTheTokenAlone) {
   const Claim claim = make_claim("a");
-  auto mine = plain().session(claim);
+  auto mine = contend(plain(), claim);
   ASSERT_TRUE(is_held(once(*mine)));
-  EXPECT_EQ(plain().session(claim)->release(soon(), {}), Released::done);
+  EXPECT_EQ(contend(plain(), claim)->release(soon(), {}), Released::done);
   EXPECT_EQ(keys_left(), "");
 }
 
 TEST_F(RedisPlain, ADetachedHoldGetsShorterWhenThatIsAsked) {
   Claim claim = make_claim("a", 60000);
   claim.detached = true;
-  ASSERT_TRUE(is_held(once(*plain().session(claim))));
+  ASSERT_TRUE(is_held(once(*contend(plain(), claim))));
   claim.ttl = Milliseconds(5000);
-  const auto renewal = plain().session(claim)->renew(soon(), {});
+  const auto renewal = contend(plain(), claim)->renew(soon(), {});
   ASSERT_TRUE(is_renewed(renewal));
   EXPECT_LT(std::get<Renewed>(*renewal).deadline, in_ms(5100));
   EXPECT_LE(server().number({"PTTL", "klock:a"}), 5000);
@@ -331,7 +332,7 @@ TEST_F(RedisPlain, ADetachedHoldGetsShorterWhenThatIsAsked) {
 
 TEST_F(RedisPlain, WhatNeedsScriptsIsRefused) {
   const auto refused = [&](const Claim& claim) {
-    const auto attempt = once(*plain().session(claim));
+    const auto attempt = once(*contend(plain(), claim));
     return !attempt && attempt.error().kind == ErrorKind::refused;
   };
   Claim shared = make_claim("a");
@@ -346,7 +347,7 @@ TEST_F(RedisPlain, WhatNeedsScriptsIsRefused) {
   for (const Claim& claim : {shared, slots, hurried, copied}) EXPECT_TRUE(refused(claim));
   auto mine = plain_session();
   const Claim outer = make_claim("a");
-  ASSERT_TRUE(is_held(once(*plain().session(outer))));
+  ASSERT_TRUE(is_held(once(*contend(plain(), outer))));
   Claim nested = make_claim("a");
   nested.ancestors = {outer.token};
   EXPECT_TRUE(refused(nested));
@@ -385,7 +386,7 @@ TEST_F(RedisPlain, AReleaseComesAfterWhatWasSentBefore) {
     std::this_thread::sleep_for(Milliseconds(200));
     server().thaw();
   });
-  late->withdraw(in_ms(5000));
+  late->cancel(in_ms(5000));
   thaw.join();
   EXPECT_EQ(keys_left(), "");
 }

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+#include "support/contender.hpp"
 #include "support/redis_fixture.hpp"
 #include "util/fd.hpp"
 
@@ -13,12 +14,12 @@ namespace {
 
 class RedisQueue : public RedisTest {
  protected:
-  std::unique_ptr<LockSession> holder(const std::string& name = "a", int ttl_ms = 10000) {
+  std::unique_ptr<Contender> holder(const std::string& name = "a", int ttl_ms = 10000) {
     auto mine = session(name, ttl_ms);
     EXPECT_TRUE(is_held(mine->attempt(false, soon(), {})));
     return mine;
   }
-  std::unique_ptr<LockSession> waiter(const std::string& name = "a", int ttl_ms = 10000) {
+  std::unique_ptr<Contender> waiter(const std::string& name = "a", int ttl_ms = 10000) {
     auto mine = session(name, ttl_ms);
     EXPECT_TRUE(is_busy(mine->attempt(true, soon(), {})));
     return mine;
@@ -37,7 +38,7 @@ TEST_F(RedisQueue, ReleaseBetweenTheAttemptAndTheWaitIsNotMissed) {
 
 TEST_F(RedisQueue, NobodyOvertakes) {
   auto mine = holder();
-  std::vector<std::unique_ptr<LockSession>> waiters;
+  std::vector<std::unique_ptr<Contender>> waiters;
   for (std::size_t i = 0; i < 20; ++i) {
     waiters.push_back(session("a"));
     const auto attempt = waiters.back()->attempt(true, soon(), {});
@@ -100,7 +101,7 @@ TEST_F(RedisQueue, AFrozenWaiterCostsOneGrantLife) {
 
 TEST_F(RedisQueue, FrozenWaitersUseTheirTurnsUpTogetherAndKeepTheirPlaces) {
   auto mine = holder("a", 120000);
-  std::vector<std::unique_ptr<LockSession>> frozen;
+  std::vector<std::unique_ptr<Contender>> frozen;
   for (int i = 0; i < 30; ++i) frozen.push_back(waiter("a", 120000));
   auto next = waiter("a", 120000);
   ASSERT_EQ(mine->release(soon(), {}), Released::done);
@@ -114,7 +115,7 @@ TEST_F(RedisQueue, FrozenWaitersUseTheirTurnsUpTogetherAndKeepTheirPlaces) {
 
 TEST_F(RedisQueue, FarBehindAWaiterLooksAfterASecondForEachBeforeIt) {
   auto mine = holder("a", 3'600'000);
-  std::vector<std::unique_ptr<LockSession>> waiters(41);
+  std::vector<std::unique_ptr<Contender>> waiters(41);
   for (auto& one : waiters) one = waiter("a", 3'600'000);
   const Instant look = busy_of(waiters.back()->attempt(true, soon(), {})).look_again;
   EXPECT_LE(look - BootClock::now(), std::chrono::seconds(41));
@@ -140,12 +141,12 @@ TEST_F(RedisQueue, AMissedGrantKeepsThePlace) {
 // again, waits for them, and is granted the lock.
 TEST_F(RedisQueue, TheFenceOfAHoldThatHasEndedDoesNotComeBackWithAGrant) {
   const Claim late = make_claim("a", 200);
-  ASSERT_TRUE(is_held(store().session(late)->attempt(true, soon(), {})));
-  std::vector<std::unique_ptr<LockSession>> readers;
+  ASSERT_TRUE(is_held(contend(store(), late)->attempt(true, soon(), {})));
+  std::vector<std::unique_ptr<Contender>> readers;
   for (int i = 0; i < 2; ++i) {
     Claim claim = make_claim("a");
     claim.mode = Mode::shared;
-    readers.push_back(store().session(claim));
+    readers.push_back(contend(store(), claim));
     ASSERT_TRUE(is_busy(readers.back()->attempt(true, soon(), {})));
   }
   ASSERT_TRUE(eventually([] { return server().command({"EXISTS", "klock:a"}) == "0"; }));
@@ -157,7 +158,7 @@ TEST_F(RedisQueue, TheFenceOfAHoldThatHasEndedDoesNotComeBackWithAGrant) {
     ASSERT_TRUE(is_held(attempt));
     highest = std::max(highest, lease_of(attempt).fence);
   }
-  const auto again = store().session(late);
+  const auto again = contend(store(), late);
   ASSERT_TRUE(is_busy(again->attempt(true, soon(), {})));
   for (const auto& reader : readers) ASSERT_EQ(reader->release(soon(), {}), Released::done);
   ASSERT_EQ(again->wait_for_change(soon(), {}), Wake::changed);
@@ -185,10 +186,10 @@ TEST_F(RedisQueue, WithdrawnWaiterLeavesNothingAndPassesTheGrantOn) {
   auto first = waiter();
   auto second = waiter();
   auto third = waiter();
-  second->withdraw(in_ms(1000));
+  second->cancel(in_ms(1000));
   EXPECT_EQ(state("a").waiters.size(), 2u);
   ASSERT_EQ(mine->release(soon(), {}), Released::done);
-  first->withdraw(in_ms(1000));
+  first->cancel(in_ms(1000));
   const Instant start = BootClock::now();
   ASSERT_TRUE(wait_for_lock(*third, 5000));
   EXPECT_LT(ms_since(start), 200 * slow_factor());
@@ -203,7 +204,7 @@ TEST_F(RedisQueue, AnInterruptedAttemptLeavesNothingEvenIfItSucceeded) {
     mine->begin(enqueue, soon(), {});
     const auto attempt = mine->attempt(enqueue, soon(), Interrupt{raised.get()});
     ASSERT_TRUE(attempt && std::holds_alternative<Interrupted>(*attempt));
-    mine->withdraw(in_ms(1000));
+    mine->cancel(in_ms(1000));
     EXPECT_EQ(keys_left(), "");
   }
 }
@@ -224,7 +225,7 @@ TEST_F(RedisQueue, WaitersAreInterruptible) {
 
 TEST_F(RedisQueue, AHandOverCostsFewCommandsHoweverManyWait) {
   auto mine = holder();
-  std::vector<std::unique_ptr<LockSession>> waiters;
+  std::vector<std::unique_ptr<Contender>> waiters;
   for (int i = 0; i < 50; ++i) waiters.push_back(waiter());
   for (std::size_t i = 0; i < 5; ++i) {
     server().command({"CONFIG", "RESETSTAT"});
@@ -258,7 +259,7 @@ TEST_F(RedisQueue, ALongHoldIsToldToStopAtOnceThoughItNeverWaited) {
   std::thread thread([&] {
     std::this_thread::sleep_for(std::chrono::milliseconds(1500));
     auto admin = open_redis_store(server().redis_url(), "klock:");
-    EXPECT_EQ(admin->ask_stop({"a", "klock:a"}, shown, {"bob@beta", "test"}, soon()), Eviction::done);
+    EXPECT_EQ(ask_stop(*admin, {"a", "klock:a"}, shown, {"bob@beta", "test"}, soon()), Eviction::done);
   });
   const Instant start = BootClock::now();
   bool asked = false;
@@ -286,7 +287,7 @@ TEST_F(RedisQueue, ContendersTakeTurns) {
     threads.emplace_back([&] {
       auto mine_store = open_redis_store(server().redis_url(), "klock:");
       for (int round = 0; round < k_rounds; ++round) {
-        auto mine = mine_store->session(make_claim("a", 5000));
+        auto mine = contend(*mine_store, make_claim("a", 5000));
         if (!wait_for_lock(*mine, 10000)) {
           ++failures;
           continue;

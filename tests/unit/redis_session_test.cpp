@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "journal/recording_store.hpp"
+#include "support/contender.hpp"
 #include "support/redis_fixture.hpp"
 #include "util/fd.hpp"
 
@@ -66,10 +67,10 @@ TEST_F(RedisSession, BusyTellsTheHolderAndLeavesNothingBehindWithoutEnqueue) {
 
 TEST_F(RedisSession, SuccessWhoseReplyWasLostIsRecognised) {
   const Claim claim = make_claim("a");
-  auto first = store().session(claim);
+  auto first = contend(store(), claim);
   const auto held = first->attempt(true, soon(), {});
   ASSERT_TRUE(is_held(held));
-  auto again = store().session(claim);
+  auto again = contend(store(), claim);
   const auto attempt = again->attempt(true, soon(), {});
   ASSERT_TRUE(is_held(attempt));
   EXPECT_EQ(lease_of(attempt).fence, lease_of(held).fence);
@@ -111,10 +112,10 @@ TEST_F(RedisSession, ALossWhoseAnswerIsLateIsToldOnce) {
     ASSERT_TRUE(Fd(mkstemp(audit)));
     const auto locks = record_events(open_redis_store(server().redis_url(), "klock:"), {audit, {}, {}});
     const auto losses = [&] {
-      const auto page = locks->events({}, soon(), {});
+      const auto page = locks->history().events({}, soon(), {});
       return page ? std::count_if(page->events.begin(), page->events.end(), is_loss) : -1;
     };
-    auto mine = locks->session(make_claim("a"));
+    auto mine = contend(*locks, make_claim("a"));
     ASSERT_TRUE(is_held(mine->attempt(true, soon(), {})));
     ASSERT_TRUE(mine->renew(soon(), {}));  // the server knows the script now
     server().command({"DEL", "klock:a"});
@@ -126,7 +127,7 @@ TEST_F(RedisSession, ALossWhoseAnswerIsLateIsToldOnce) {
       const auto renewal = mine->renew(soon(), {});
       EXPECT_TRUE(renewal && std::holds_alternative<Gone>(*renewal));
     }
-    mine->note_lost("it could not be renewed in time");
+    mine->hold().release_as_lost("it could not be renewed in time");
     EXPECT_EQ(losses(), 1) << renews_again;
     std::ifstream file(audit);
     const std::string text{std::istreambuf_iterator<char>(file), {}};
@@ -141,11 +142,11 @@ TEST_F(RedisSession, EachLossOfARunWithSeveralLocksIsTold) {
   Claim claim = make_claim("a");
   for (const char* name : {"a", "b"}) {
     claim.lock = {name, std::string("klock:") + name};
-    auto mine = store().session(claim);
+    auto mine = contend(store(), claim);
     ASSERT_TRUE(is_held(mine->attempt(true, soon(), {})));
     server().command({"DEL", claim.lock.key, "{" + claim.lock.key + "}:holders"});
     EXPECT_TRUE(mine->renew(soon(), {}));
-    const auto page = store().events({}, soon(), {});
+    const auto page = store().history().events({}, soon(), {});
     ASSERT_TRUE(page && !page->events.empty());
     EXPECT_EQ(page->events.back().kind, EventKind::lost);
     EXPECT_EQ(page->events.back().lock.name, name);
@@ -155,7 +156,7 @@ TEST_F(RedisSession, EachLossOfARunWithSeveralLocksIsTold) {
 TEST_F(RedisSession, ReclaimTakesBackOnlyWhatNobodyHadInBetween) {
   Claim claim = make_claim("a");
   claim.reclaim = true;
-  auto mine = store().session(claim);
+  auto mine = contend(store(), claim);
   ASSERT_TRUE(is_held(mine->attempt(true, soon(), {})));
   server().command({"FLUSHALL"});
   auto renewal = mine->renew(soon(), {});
@@ -175,9 +176,9 @@ TEST_F(RedisSession, ReclaimTakesBackOnlyWhatNobodyHadInBetween) {
 TEST_F(RedisSession, ALateRenewalCannotTakeAReleasedLockBack) {
   Claim claim = make_claim("a");
   claim.reclaim = true;
-  auto mine = store().session(claim);
+  auto mine = contend(store(), claim);
   ASSERT_TRUE(is_held(mine->attempt(true, soon(), {})));
-  auto guard = store().session(claim);
+  auto guard = contend(store(), claim);
   ASSERT_EQ(guard->release(soon(), {}), Released::done);
   const auto renewal = mine->renew(soon(), {});
   EXPECT_TRUE(renewal && std::holds_alternative<Gone>(*renewal));
@@ -186,9 +187,9 @@ TEST_F(RedisSession, ALateRenewalCannotTakeAReleasedLockBack) {
 
 TEST_F(RedisSession, ReleaseByTheTokenAloneIsIdempotent) {
   const Claim claim = make_claim("a");
-  auto mine = store().session(claim);
+  auto mine = contend(store(), claim);
   ASSERT_TRUE(is_held(mine->attempt(true, soon(), {})));
-  auto guard = store().session(claim);
+  auto guard = contend(store(), claim);
   EXPECT_EQ(guard->release(soon(), {}), Released::done);
   EXPECT_EQ(guard->release(soon(), {}), Released::gone);
   EXPECT_EQ(keys_left(), "");
@@ -214,10 +215,10 @@ TEST_F(RedisSession, FenceGrowsEvenAfterTheServerLostEverything) {
 TEST_F(RedisSession, MinHoldKeepsTheNameTaken) {
   Claim claim = make_claim("a", 5000);
   claim.min_hold = stretched(Milliseconds(400));
-  auto mine = store().session(claim);
+  auto mine = contend(store(), claim);
   const Instant start = BootClock::now();
   ASSERT_TRUE(is_held(mine->attempt(false, soon(), {})));
-  ASSERT_TRUE(mine->count_min_hold(true));
+  ASSERT_TRUE(mine->hold().set_command_started(true));
   ASSERT_EQ(mine->release(soon(), {}), Released::done);
   ASSERT_EQ(mine->release(soon(), {}), Released::done);
   EXPECT_EQ(state("a").occupancy, Occupancy::cooldown);
@@ -234,10 +235,10 @@ TEST_F(RedisSession, MinHoldKeepsTheNameTaken) {
 TEST_F(RedisSession, ARenewalFindsAHoldThatWasReleasedUnderMinHoldGone) {
   Claim claim = make_claim("a");
   claim.min_hold = Milliseconds(5000);
-  auto mine = store().session(claim);
+  auto mine = contend(store(), claim);
   ASSERT_TRUE(is_held(mine->attempt(true, soon(), {})));
-  auto guard = store().session(claim);
-  ASSERT_TRUE(guard->count_min_hold(true));
+  auto guard = contend(store(), claim);
+  ASSERT_TRUE(guard->hold().set_command_started(true));
   ASSERT_EQ(guard->release(soon(), {}), Released::done);
   const auto renewal = mine->renew(soon(), {});
   EXPECT_TRUE(renewal && std::holds_alternative<Gone>(*renewal));
@@ -327,12 +328,12 @@ TEST_F(RedisSession, UnixSocketAndDatabase) {
   url.database = 3;
   auto store = open_redis_store(url, "klock:");
   EXPECT_EQ(store->describe(), "unix://" + server().socket_path() + "?db=3");
-  auto mine = store->session(make_claim("a"));
+  auto mine = contend(*store, make_claim("a"));
   ASSERT_TRUE(is_held(mine->attempt(true, soon(), {})));
   EXPECT_EQ(server().command({"EXISTS", "klock:a"}), "0");
   EXPECT_EQ(mine->release(soon(), {}), Released::done);
   url.database = 99;
-  auto missing = open_redis_store(url, "klock:")->session(make_claim("a"))->attempt(true, soon(), {});
+  auto missing = contend(*open_redis_store(url, "klock:"), make_claim("a"))->attempt(true, soon(), {});
   ASSERT_FALSE(missing);
   EXPECT_EQ(missing.error().kind, ErrorKind::config);
 }
@@ -340,7 +341,8 @@ TEST_F(RedisSession, UnixSocketAndDatabase) {
 TEST_F(RedisSession, LocalhostNeedsNoLookUp) {
   RedisUrl url = server().redis_url();
   url.host = "localhost";
-  EXPECT_TRUE(is_held(open_redis_store(url, "klock:")->session(make_claim("a"))->attempt(false, soon(), {})));
+  EXPECT_TRUE(
+      is_held(contend(*open_redis_store(url, "klock:"), make_claim("a"))->attempt(false, soon(), {})));
 }
 
 TEST_F(RedisSession, OneWriteAcquiresAndOneReleases) {

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+#include "support/contender.hpp"
 #include "support/redis_fixture.hpp"
 
 #include <atomic>
@@ -13,8 +14,10 @@ class RedisStore : public RedisTest {
   const LockName lock_{"a", "klock:a"};
   const StopRequest request_{"bob@beta", "stuck"};
 
-  Result<Eviction> ask(const Holder& shown) { return store().ask_stop(lock_, shown, request_, soon()); }
-  Result<Eviction> remove(const Holder& shown) { return store().remove(lock_, shown, request_, soon()); }
+  Result<Eviction> ask(const Holder& shown) { return ask_stop(store(), lock_, shown, request_, soon()); }
+  Result<Eviction> remove(const Holder& shown) {
+    return remove_hold(store(), lock_, shown, request_, soon());
+  }
 };
 
 TEST_F(RedisStore, DescribesItselfWithoutThePassword) {
@@ -33,7 +36,7 @@ TEST_F(RedisStore, InspectShowsHolderAndWaitersInOrder) {
   ASSERT_TRUE(is_held(mine->attempt(true, soon(), {})));
   Claim second = make_claim("a");
   second.who.user = "ben";
-  auto first_waiter = store().session(second);
+  auto first_waiter = contend(store(), second);
   ASSERT_TRUE(is_busy(first_waiter->attempt(true, soon(), {})));
   auto second_waiter = session("a");
   ASSERT_TRUE(is_busy(second_waiter->attempt(true, soon(), {})));
@@ -202,7 +205,7 @@ TEST_F(RedisStore, RemovedHolderHearsAtOnceAndTheNextWaiterHolds) {
 TEST_F(RedisStore, ARemovedHoldIsNotReclaimed) {
   Claim claim = make_claim("a");
   claim.reclaim = true;
-  auto mine = store().session(claim);
+  auto mine = contend(store(), claim);
   ASSERT_TRUE(is_held(mine->attempt(true, soon(), {})));
   ASSERT_EQ(remove(state("a").holders.at(0)), Eviction::done);
   const auto renewal = mine->renew(soon(), {});
@@ -227,9 +230,9 @@ TEST_F(RedisStore, EvictionOfSomebodyElseOrNobodyIsRefused) {
 TEST_F(RedisStore, CooldownCanBeRemovedButNotAsked) {
   Claim claim = make_claim("a");
   claim.min_hold = Milliseconds(60000);
-  auto mine = store().session(claim);
+  auto mine = contend(store(), claim);
   ASSERT_TRUE(is_held(mine->attempt(true, soon(), {})));
-  ASSERT_TRUE(mine->count_min_hold(true));
+  ASSERT_TRUE(mine->hold().set_command_started(true));
   ASSERT_EQ(mine->release(soon(), {}), Released::done);
   const Holder shown = state("a").holders.at(0);
   EXPECT_EQ(ask(shown), Eviction::gone);
@@ -244,7 +247,7 @@ TEST_F(RedisStore, ListKnowsOnlyThisPrefixAndMatchesNames) {
   two->attempt(false, soon(), {});
   Claim keyed = make_claim("renamed");
   keyed.lock.key = "elsewhere";
-  auto three = store().session(keyed);
+  auto three = contend(store(), keyed);
   three->attempt(false, soon(), {});
   server().command({"SET", "klock:not-ours", "x"});
   auto released = session("gone");

@@ -62,7 +62,7 @@ TEST_F(RedlockSessionTest, AServerThatAcceptsAndIsSilentDelaysNothing) {
   ASSERT_TRUE(std::holds_alternative<Lease>(*attempt));
   EXPECT_LE(std::get<Lease>(*attempt).deadline, lease_deadline(BootClock::now(), seconds(60)));
   ASSERT_TRUE(mine->renew(in(seconds(30)), {}));
-  EXPECT_EQ(*mine->release(in(seconds(30)), {}), Released::done);
+  EXPECT_EQ(mine->release({}, in(seconds(30)), {})->status, Released::done);
   mine.reset();
   EXPECT_LT(BootClock::now() - before, seconds(10));
 }
@@ -75,7 +75,7 @@ TEST_F(RedlockSessionTest, NonsenseFromOneServerIsAFailureOfThatOne) {
   const auto attempt = mine->attempt(false, in(seconds(10)), {});
   ASSERT_TRUE(attempt) << attempt.error().what;
   EXPECT_TRUE(std::holds_alternative<Lease>(*attempt));
-  EXPECT_EQ(*mine->release(in(seconds(10)), {}), Released::done);
+  EXPECT_EQ(mine->release({}, in(seconds(10)), {})->status, Released::done);
 }
 
 TEST_F(RedlockSessionTest, AMinorityIsGivenBackBeforeTheAttemptEnds) {
@@ -139,7 +139,7 @@ TEST_F(RedlockSessionTest, ARenewalIsDoubtWithoutAMajorityAndLossWhenItSaysNo) {
   const auto lost = mine->renew(in(seconds(5)), {});
   ASSERT_TRUE(lost) << lost.error().what;
   EXPECT_TRUE(std::holds_alternative<Gone>(*lost));
-  mine->note_lost("it is gone");
+  mine->release_as_lost("it is gone");
   EXPECT_TRUE(test::eventually([this] { return second_.command({"EXISTS", "klock:n"}) == "0"; }, 10000));
 }
 
@@ -166,7 +166,7 @@ TEST_F(RedlockSessionTest, ARenewalAfterTheReleaseAddsNothing) {
   auto mine = session(third.port());
   ASSERT_TRUE(mine->attempt(false, in(seconds(5)), {}));
   ASSERT_TRUE(mine->renew(in(seconds(5)), {}));
-  EXPECT_EQ(*mine->release(in(seconds(5)), {}), Released::done);
+  EXPECT_EQ(mine->release({}, in(seconds(5)), {})->status, Released::done);
   const auto late = mine->renew(in(seconds(5)), {});
   ASSERT_TRUE(late) << late.error().what;
   EXPECT_FALSE(std::holds_alternative<Renewed>(*late));

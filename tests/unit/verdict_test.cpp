@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: MIT
 #include "app/run/run_outcome.hpp"
-#include "app/run/unless.hpp"
 #include "util/exit_status.hpp"
 
 #include <gtest/gtest.h>

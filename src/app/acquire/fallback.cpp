@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "app/acquire/fallback.hpp"
 
-#include "lease/claim_event.hpp"
+#include "lease/event.hpp"
 #include "output/human_time.hpp"
-#include "store/unlocked_store.hpp"
 
 #include <algorithm>
 
@@ -21,10 +20,6 @@ Event event_of(EventKind kind, const Claim& claim, std::string reason) {
 }
 
 }  // namespace
-
-std::unique_ptr<LockStore> open_fallback_store(const Context& context, Fallback fallback) {
-  return fallback == Fallback::local ? open_host_store(context) : open_unlocked_store();
-}
 
 Result<AcquireResult> FallbackPolicy::acquire_or_fall_back(
     std::vector<Claim> claims, const std::function<Result<AcquireResult>()>& acquire) {
@@ -45,12 +40,12 @@ Status FallbackPolicy::note(EventKind kind, const Claim& claim, const std::strin
   if (!host_) host_ = open_host_store(context_);
   Event event = event_of(kind, claim, reason);
   if (away) event.late = whole(*away);
-  return host_->note(event, k_never, {});
+  return host_->history().record(event, k_never, {});
 }
 
 void FallbackPolicy::observe(WaitPolicy& policy) {
   policy.falls_back = fallback_ == Fallback::none && wants_fallback();
-  if (context_.settings.on_gone.value == OnGone::reclaim && context().store->has_leases()) {
+  if (context_.settings.on_gone.value == OnGone::reclaim && context().store->capabilities().leases) {
     policy.reclaim_time = time_to_reconnect(context_.settings.ttl.value);
     policy.is_free = [this](Instant deadline, Interrupt interrupt) -> Result<bool> {
       for (const Claim& claim : claims_) {
@@ -148,17 +143,17 @@ bool FallbackPolicy::note_return(Interrupt interrupt) {
   const Instant deadline = store_deadline(context_.settings);
   // The store may have granted our request after it recovered, so release it by its token.
   for (const Claim& claim : claims_) {
-    const auto late = store.session(claim);
-    late->explain_end(EventKind::gave_up, "granted when klock had gone on without the store");
-    if (!late->release(deadline, interrupt)) return false;
+    const HoldEnd late{EventKind::gave_up, "granted when klock had gone on without the store"};
+    if (!store.attach(claim)->release(late, deadline, interrupt)) return false;
   }
   const auto state = store.inspect(first().lock, deadline, interrupt);
   if (!state) return false;
   const Duration away = BootClock::now() - since_;
   const std::string time = human_duration(whole(away));
   for (; noted_ < claims_.size(); ++noted_)
-    if (!store.note(event_of(EventKind::degraded, claims_[noted_], "for " + time + ": " + told(error_)),
-                    deadline, interrupt))
+    if (!store.history().record(
+            event_of(EventKind::degraded, claims_[noted_], "for " + time + ": " + told(error_)), deadline,
+            interrupt))
       return false;
   const Holder* const holder = state->holders.empty() ? nullptr : &state->holders.front();
   const std::string held = holder ? "; held meanwhile by " + (holder->foreign ? describe_client(*holder)

@@ -14,9 +14,6 @@
 
 namespace klock {
 
-// The store that replaces that of `context`. Precondition: local or unlocked.
-std::unique_ptr<LockStore> open_fallback_store(const Context& context, Fallback fallback);
-
 // Handles a store that is unreachable at the start (--if-unavailable): chooses the fallback, tells the user,
 // and writes to this host's log and the audit file. Used by one thread at a time; while the thread of
 // probe_for_recovery() runs, only by that thread.

@@ -41,7 +41,7 @@ class InterimRenewal {
   void keep(std::size_t count) {
     while (renewers_.size() < count) {
       HeldLock& lock = locks_[renewers_.size()];
-      auto renewer = std::make_unique<Renewer>(*lock.session, lock.lease, ttl_, [](Instant) {});
+      auto renewer = std::make_unique<Renewer>(*lock.hold, lock.lease, ttl_, [](Instant) {});
       renewer->report_ends_only();
       if (!renewer->start() || !news_.add(renewer->event_fd())) return;
       renewers_.push_back(std::move(renewer));
@@ -90,17 +90,18 @@ LockSet::LockSet(LockStore& store, std::vector<Claim> claims) : store_(store), c
             [](const Claim& a, const Claim& b) { return a.lock.key < b.lock.key; });
   for (const Claim& claim : claims_) {
     if (claim.lock.key == first) first_ = locks_.size();
-    locks_.push_back({claim.lock.as_typed(), store_.session(claim), {}});
+    locks_.push_back({claim.lock.as_typed()});
+    acquisitions_.push_back(store_.acquire(claim));
   }
   last_name_ = locks_.front().name;
 }
 
 void LockSet::begin(bool enqueue, Instant deadline, Interrupt interrupt) {
-  locks_.front().session->begin(enqueue, deadline, interrupt);
+  acquisitions_.front()->begin(enqueue, deadline, interrupt);
 }
 
-void LockSet::withdraw(Instant deadline) {
-  locks_.front().session->withdraw(deadline);
+void LockSet::cancel(Instant deadline) {
+  acquisitions_.front()->cancel({}, deadline);
 }
 
 Result<AcquireResult> LockSet::acquire(const WaitPolicy& policy, Interrupt interrupt,
@@ -112,12 +113,17 @@ Result<AcquireResult> LockSet::acquire(const WaitPolicy& policy, Interrupt inter
       if (BootClock::now() >= policy.limit) return Busy{};
     }
   }
-  HeldLock& only = locks_.front();
-  auto acquisition = klock::acquire(*only.session, policy, interrupt,
-                                    [&](const Busy& busy) { return observer(only.name, busy); });
-  if (acquisition)
-    if (const auto* lease = std::get_if<Lease>(&*acquisition)) only.lease = *lease;
-  return acquisition;
+  return take(0, policy, interrupt, [&](const Busy& busy) { return observer(locks_.front().name, busy); });
+}
+
+Result<AcquireResult> LockSet::take(std::size_t index, const WaitPolicy& policy, Interrupt interrupt,
+                                    const WaitObserver& observer) {
+  KLOCK_TRY(result, klock::acquire(*acquisitions_[index], policy, interrupt, observer));
+  if (const auto* lease = std::get_if<Lease>(&result)) {
+    locks_[index].lease = *lease;
+    locks_[index].hold = acquisitions_[index]->take_hold();
+  }
+  return result;
 }
 
 // One round. `again`: a lock that we had was lost while we waited for another one, in the last round and in
@@ -133,12 +139,11 @@ Result<AcquireResult> LockSet::take_all(const WaitPolicy& policy, Interrupt inte
     if (keep_at_once) renewal.keep(count);
     HeldLock& next = locks_[count];
     last_name_ = next.name;
-    got = klock::acquire(*next.session, policy, renewal.interrupt(), [&](const Busy& busy) {
+    got = take(count, policy, renewal.interrupt(), [&](const Busy& busy) {
       renewal.keep(count);
       return observer(next.name, busy);
     });
     if (got && std::holds_alternative<Lease>(*got)) {
-      next.lease = std::get<Lease>(*got);
       ++count;
     } else if (!got || !std::holds_alternative<Interrupted>(*got) || renewal.signalled() ||
                renewal.has_ended()) {
@@ -167,28 +172,24 @@ Instant LockSet::deadline() const {
   return earliest;
 }
 
-std::vector<int> LockSet::hold_fds() const {
+std::vector<int> LockSet::descriptors() const {
   std::vector<int> fds;
   for (const HeldLock& lock : locks_)
-    for (const int fd : lock.session->hold_fds())
+    for (const int fd : lock.hold->descriptors())
       if (fd >= 0) fds.push_back(fd);
   if (other_fd_ >= 0) fds.push_back(other_fd_);
   return fds;
 }
 
-Status LockSet::count_min_hold(bool counts) {
+Status LockSet::set_command_started(bool started) {
   Status all;
   for (const HeldLock& lock : locks_)
-    if (auto counted = lock.session->count_min_hold(counts); !counted) all = std::move(counted);
+    if (auto counted = lock.hold->set_command_started(started); !counted) all = std::move(counted);
   return all;
 }
 
-void LockSet::on_command_started() {
-  for (const HeldLock& lock : locks_) lock.session->on_command_started();
-}
-
-void LockSet::set_result(RunResult result) {
-  for (const HeldLock& lock : locks_) lock.session->set_result(result);
+void LockSet::do_deferred_work() {
+  for (const HeldLock& lock : locks_) lock.hold->do_deferred_work();
 }
 
 void LockSet::give_up(const std::string& why) {
@@ -196,16 +197,19 @@ void LockSet::give_up(const std::string& why) {
 }
 
 void LockSet::release_first(std::size_t count, Instant limit, const std::string& why) {
-  std::vector<LockSession*> sessions(count);
-  for (std::size_t i = 0; i < count; ++i) sessions[i] = locks_[i].session.get();
-  release_unused(sessions, limit, why);
+  std::vector<Hold*> holds(count);
+  for (std::size_t i = 0; i < count; ++i) holds[i] = locks_[i].hold.get();
+  release_unused(holds, limit, why);
 }
 
 // Gives back the first `count` locks, which can then be asked for anew.
 void LockSet::start_over(std::size_t count) {
   release_first(count, BootClock::now() + k_start_over_time,
                 "given back: " + last_name_ + " could not be had");
-  for (std::size_t i = 0; i < count; ++i) locks_[i].session = store_.session(claims_[i]);
+  for (std::size_t i = 0; i < count; ++i) {
+    locks_[i].hold.reset();
+    acquisitions_[i] = store_.acquire(claims_[i]);
+  }
 }
 
 }  // namespace klock

@@ -15,9 +15,10 @@ namespace klock {
 
 struct HeldLock {
   std::string name;
-  std::unique_ptr<LockSession> session;
-  Lease lease;        // its deadline is the last confirmed one
-  bool lost = false;  // nothing of ours is left to release
+  std::unique_ptr<Hold> hold = {};
+  Lease lease = {};        // its deadline is the last confirmed one
+  bool lost = false;       // nothing of ours is left to release
+  bool succeeded = false;  // for a keeper that takes the hold over; see HoldEnd
   std::unique_ptr<ParkedThread> thread = std::make_unique<ParkedThread>();  // for the renewals
 };
 
@@ -31,9 +32,9 @@ class LockSet {
   // `claims`: NAME's first; one for each key. All have the same token, ttl and mode.
   LockSet(LockStore& store, std::vector<Claim> claims);
 
-  // See LockSession::begin() and withdraw().
+  // See Acquisition::begin() and cancel().
   void begin(bool enqueue, Instant deadline, Interrupt interrupt);
-  void withdraw(Instant deadline);
+  void cancel(Instant deadline);
 
   // Waits for all of them. A Lease is NAME's. Those that are held already are renewed while we wait for
   // another one; when one of them is lost, all are released and the wait starts over; when its holder (we) is
@@ -53,23 +54,27 @@ class LockSet {
   HeldLock& first() { return locks_[first_]; }  // NAME
   bool is_first(const HeldLock& lock) const { return &lock == &locks_[first_]; }
   const Lease& lease() const { return locks_[first_].lease; }
-  Instant deadline() const;  // of the lease that ends first
-  std::vector<int> hold_fds() const;
-  void add_hold_fd(int fd) { other_fd_ = fd; }  // of a kernel lock outside the store
-  Status count_min_hold(bool counts);           // see LockSession
-  void on_command_started();
-  void set_result(RunResult result);  // likewise
+  Instant deadline() const;                        // of the lease that ends first
+  void add_descriptor(int fd) { other_fd_ = fd; }  // of a kernel lock outside the store
+
+  // These call the functions of the same names for each Hold.
+  std::vector<int> descriptors() const;
+  Status set_command_started(bool started);
+  void do_deferred_work();
 
  private:
   Result<AcquireResult> take_all(const WaitPolicy& policy, Interrupt interrupt, const Observer& observer,
                                  bool& again);
+  Result<AcquireResult> take(std::size_t index, const WaitPolicy& policy, Interrupt interrupt,
+                             const WaitObserver& observer);
   void release_first(std::size_t count, Instant limit, const std::string& why);
   void start_over(std::size_t count);
 
   LockStore& store_;
-  std::vector<Claim> claims_;    // sorted by key
-  std::vector<HeldLock> locks_;  // likewise
-  std::size_t first_ = 0;        // NAME
+  std::vector<Claim> claims_;                               // sorted by key
+  std::vector<std::unique_ptr<Acquisition>> acquisitions_;  // in the same order
+  std::vector<HeldLock> locks_;                             // likewise
+  std::size_t first_ = 0;                                   // NAME
   std::string last_name_;
   int other_fd_ = -1;
 };

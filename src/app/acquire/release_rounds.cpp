@@ -18,15 +18,15 @@ void release_in_rounds(std::size_t count, Instant limit,
     }
 }
 
-bool needs_another_round(const Result<Released>& released, Instant until, Instant limit) {
+bool needs_another_round(const Result<ReleaseResult>& released, Instant until, Instant limit) {
   return !released && until < limit && (may_pass(released.error().kind) || BootClock::now() >= until);
 }
 
-void release_unused(const std::vector<LockSession*>& sessions, Instant limit, const std::string& why) {
-  release_in_rounds(sessions.size(), limit, [&](std::size_t index, Instant until) {
-    LockSession& session = *sessions[sessions.size() - 1 - index];
-    session.explain_end(EventKind::gave_up, why);
-    return !needs_another_round(session.release(std::min(until, limit), {}), until, limit);
+void release_unused(const std::vector<Hold*>& holds, Instant limit, const std::string& why) {
+  release_in_rounds(holds.size(), limit, [&](std::size_t index, Instant until) {
+    Hold& hold = *holds[holds.size() - 1 - index];
+    return !needs_another_round(hold.release({EventKind::gave_up, why}, std::min(until, limit), {}), until,
+                                limit);
   });
 }
 

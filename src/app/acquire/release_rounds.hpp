@@ -17,10 +17,10 @@ void release_in_rounds(std::size_t count, Instant limit,
                        const std::function<bool(std::size_t index, Instant until)>& release);
 
 // Whether a release with this result, in a turn that ends at `until`, may still succeed before `limit`.
-bool needs_another_round(const Result<Released>& released, Instant until, Instant limit);
+bool needs_another_round(const Result<ReleaseResult>& released, Instant until, Instant limit);
 
 // Releases unused holds, the last one first; `why` is for the log. Blocks until `limit` at most. Best effort:
 // a hold that can't be released ends with its lease.
-void release_unused(const std::vector<LockSession*>& sessions, Instant limit, const std::string& why);
+void release_unused(const std::vector<Hold*>& holds, Instant limit, const std::string& why);
 
 }  // namespace klock

@@ -28,7 +28,7 @@ Claim legacy_claim(Claim claim) {
 
 // Lets acquire() wait for an old lock, with its usual handling of time limits and outages. Its Lease only
 // says that the way is free.
-class LegacyLockWatch final : public LockSession {
+class LegacyLockWatch final : public Acquisition {
  public:
   LegacyLockWatch(LockStore& store, Claim& claim) : store_(store), claim_(claim) {}
 
@@ -49,13 +49,8 @@ class LegacyLockWatch final : public LockSession {
   }
 
   // It holds nothing.
-  void begin(bool, Instant, Interrupt) override {}
-  void withdraw(Instant) override {}
-  Result<Renewal> renew(Instant, Interrupt) override { return Gone{}; }
-  Result<Renewal> confirm(Instant, Interrupt) override { return Gone{}; }
-  Result<Released> release(Instant, Interrupt) override { return Released::gone; }
-  Result<Released> complete(Instant, Interrupt) override { return Released::gone; }
-  Status count_min_hold(bool) override { return {}; }
+  void cancel(const WaitEnd&, Instant) override {}
+  std::unique_ptr<Hold> take_hold() override { return nullptr; }
 
  private:
   Result<Attempt> look(Instant deadline, Interrupt interrupt) {
@@ -85,8 +80,8 @@ class LegacyLockWatch final : public LockSession {
     trial.token = Token{std::move(token)};
     trial.ttl = std::min(trial.ttl, k_longest_trial);
     if (trial.mode == Mode::slots) trial.mode = Mode::exclusive;  // a free slot will not do, see look()
-    const auto session = store_.session(std::move(trial));
-    auto attempt = session->attempt(false, deadline, interrupt);
+    const auto acquisition = store_.acquire(std::move(trial));
+    auto attempt = acquisition->attempt(false, deadline, interrupt);
     if (!attempt && attempt.error().kind == ErrorKind::config) {  // an ancestor has it, in another mode
       claim_ = legacy_claim(claim_);
       return Lease{};
@@ -94,9 +89,9 @@ class LegacyLockWatch final : public LockSession {
     const auto* lease = attempt ? std::get_if<Lease>(&*attempt) : nullptr;
     if (lease && lease->joined) claim_ = legacy_claim(claim_);
     if (lease)
-      KLOCK_CHECK(session->release(deadline, {}));
+      KLOCK_CHECK(acquisition->take_hold()->release({}, deadline, {}));
     else if (!attempt || std::holds_alternative<Interrupted>(*attempt))
-      session->withdraw(BootClock::now() + k_one_attempt);
+      acquisition->cancel({}, BootClock::now() + k_one_attempt);
     return attempt;
   }
 
@@ -104,6 +99,18 @@ class LegacyLockWatch final : public LockSession {
   Claim& claim_;
   Backoff pauses_{Milliseconds(50), Milliseconds(1000)};
 };
+
+// Also true when interrupted.
+Result<bool> is_legacy_lock_in_the_way(LockStore& store, std::span<const Claim> claims, Instant deadline,
+                                       Interrupt interrupt) {
+  for (const Claim& claim : claims) {
+    if (!has_legacy_key(claim)) continue;
+    Claim copy = claim;  // the watch may change it
+    KLOCK_TRY(seen, LegacyLockWatch(store, copy).attempt(false, deadline, interrupt));
+    if (!std::holds_alternative<Lease>(seen)) return true;
+  }
+  return false;
+}
 
 }  // namespace
 
@@ -133,27 +140,35 @@ bool has_legacy_marker_key(const LockName& lock, const Once& once) {
 Result<std::optional<Marker>> legacy_marker(LockStore& store, const LockName& lock, const Once& once,
                                             Instant deadline) {
   if (!has_legacy_marker_key(lock, once)) return std::nullopt;
-  auto marker = store.marker(legacy_lock(lock), once.typed, deadline);
+  KLOCK_TRY(markers, store.markers());
+  auto marker = markers->marker(legacy_lock(lock), once.typed, deadline);
   if (!marker && marker.error().kind == ErrorKind::refused) return std::nullopt;
   return marker;
 }
 
-Result<std::optional<AcquireResult>> await_legacy_lock(LockStore& store, Claim& claim,
-                                                       const WaitPolicy& policy, Interrupt interrupt,
-                                                       const WaitObserver& observer) {
-  if (!has_legacy_key(claim)) return std::nullopt;
-  LegacyLockWatch watch(store, claim);
-  KLOCK_TRY(end, acquire(watch, policy, interrupt, observer));
-  if (!std::holds_alternative<Lease>(end)) return end;
-  return std::nullopt;
-}
-
-Result<bool> is_legacy_lock_in_the_way(LockStore& store, const Claim& claim, Instant deadline,
-                                       Interrupt interrupt) {
-  if (!has_legacy_key(claim)) return false;
-  Claim copy = claim;  // the watch may change it
-  KLOCK_TRY(seen, LegacyLockWatch(store, copy).attempt(false, deadline, interrupt));
-  return !std::holds_alternative<Lease>(seen);
+Result<AcquireResult> acquire_with_legacy_keys(LockStore& store, std::span<Claim> claims,
+                                               const WaitPolicy& policy, Interrupt interrupt,
+                                               const AcquisitionSteps& steps) {
+  for (;;) {
+    // All legacy locks are awaited before any lock is taken, as an older klock takes several in another
+    // order.
+    for (Claim& claim : claims) {
+      if (!has_legacy_key(claim)) continue;
+      if (steps.on_wait) steps.on_wait(claim);
+      LegacyLockWatch watch(store, claim);
+      KLOCK_TRY(end, acquire(watch, policy, interrupt, steps.observer));
+      if (!std::holds_alternative<Lease>(end)) return end;
+    }
+    KLOCK_TRY(result, steps.acquire());
+    const auto* lease = std::get_if<Lease>(&result);
+    if (lease == nullptr) return result;
+    // An older klock may have come, or done the work, while we waited.
+    const auto in_the_way = is_legacy_lock_in_the_way(
+        store, claims, std::min(lease->deadline, BootClock::now() + policy.first_contact), interrupt);
+    if (in_the_way && !*in_the_way) return result;
+    steps.release(*lease, "given back: an older klock may have come first");
+    KLOCK_CHECK(in_the_way);
+  }
 }
 
 }  // namespace klock

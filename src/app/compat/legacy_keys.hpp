@@ -27,20 +27,19 @@ bool has_legacy_marker_key(const LockName& lock, const Once& once);
 Result<std::optional<Marker>> legacy_marker(LockStore& store, const LockName& lock, const Once& once,
                                             Instant deadline);
 
-// To be called before anything is acquired. Blocks like acquire() while the old lock of `claim` is in the
-// way, and keeps nothing. nullopt: go on; else how the
-// acquisition ends, never with a Lease. Where an ancestor holds the old lock, the claim becomes one for that
-// lock, so that we do not wait for ourselves.
-Result<std::optional<AcquireResult>> await_legacy_lock(LockStore& store, Claim& claim,
-                                                       const WaitPolicy& policy, Interrupt interrupt,
-                                                       const WaitObserver& observer);
+// How a caller takes and releases the locks under their normal keys.
+struct AcquisitionSteps {
+  std::function<Result<AcquireResult>()> acquire;
+  std::function<void(const Lease& lease, const std::string& why)> release;
+  WaitObserver observer;                           // while a legacy lock is busy
+  std::function<void(const Claim&)> on_wait = {};  // called before the legacy lock of a claim is looked at
+};
 
-// To be called once all is acquired, as an older klock may have come, or done the work, while we waited.
-// True, also when interrupted: give everything back, and await_legacy_lock() again.
-Result<bool> is_legacy_lock_in_the_way(LockStore& store, const Claim& claim, Instant deadline,
-                                       Interrupt interrupt);
-
-// The reason that is logged for such a release.
-inline constexpr char k_legacy_lock_first[] = "given back: an older klock may have come first";
+// Runs `steps.acquire` so that it also excludes an older klock. Blocks like acquire() while the legacy lock
+// of a claim is in the way, and never holds a legacy lock for that. If an ancestor holds the legacy lock, the
+// claim is changed to that lock, so that we do not wait for ourselves.
+Result<AcquireResult> acquire_with_legacy_keys(LockStore& store, std::span<Claim> claims,
+                                               const WaitPolicy& policy, Interrupt interrupt,
+                                               const AcquisitionSteps& steps);
 
 }  // namespace klock

@@ -162,7 +162,7 @@ Result<std::optional<int>> FlockInvocation::lock_file() {
   if (busy) return busy;
   if (request_.close) file_.hide_from_command();
   if (!lock_ && file_.is_inherited()) {
-    if (!context_.store->has_leases()) return std::nullopt;
+    if (is_host_only()) return std::nullopt;
     return failure(ErrorKind::system, "/proc does not show the file's lock, so its end would go unnoticed",
                    "use klock flock FILE COMMAND");
   }
@@ -192,11 +192,11 @@ RunRequest FlockInvocation::store_request() const {
 }
 
 void FlockInvocation::fit(WaitPolicy& policy) const {
-  policy.wait = BootClock::now() < limit_ && context_.store->has_leases();
+  policy.wait = BootClock::now() < limit_ && !is_host_only();
   policy.limit = limit_;
   if (!policy.wait || limit_ != k_never) policy.is_own = nullptr;
   // There the file's lock excludes, and we have it.
-  if (!context_.store->has_leases()) policy.is_overdue = nullptr;
+  if (is_host_only()) policy.is_overdue = nullptr;
 }
 
 void FlockInvocation::on_busy(const Busy& busy) const {
@@ -218,11 +218,11 @@ void FlockInvocation::on_acquired() {
   static_cast<void>(write_stdout(text));
 }
 
-Error FlockInvocation::become_keeper_of(const Context& context, HeldLock& hold, const Token& token,
+Error FlockInvocation::become_keeper_of(const Context& context, HeldLock& lock, const Token& token,
                                         pid_t shell, const Fd& ready) {
   LockWatch watch(file_.proc_path(), {shell, fd(), lock_.value_or(FileLock{})});
   KeeperSocket socket(name_, watch.lock(), place(), token.id());
-  if (shell != 0 && context.store->has_leases() && kill(shell, 0) != 0 && errno == EPERM)
+  if (shell != 0 && context.store->capabilities().leases && kill(shell, 0) != 0 && errno == EPERM)
     context.say.tell(about(
         request_.name,
         "klock cannot stop pid " + std::to_string(shell) + " if the lease is lost: it runs as another user",
@@ -236,7 +236,7 @@ Error FlockInvocation::become_keeper_of(const Context& context, HeldLock& hold, 
   file_.close();
   if (file_.is_inherited()) fcntl(fd(), F_SETFD, 0);  // so that it is closed with the caller's others
   give_back_ = true;                                  // should we get past the next line
-  return keep_hold({context, hold.name, *hold.session, hold.lease, token.id()}, work, ready);
+  return keep_hold({context, lock.name, *lock.hold, lock.lease, token.id(), {}, lock.succeeded}, work, ready);
 }
 
 bool FlockInvocation::is_left_to_others() {
@@ -248,38 +248,38 @@ bool FlockInvocation::is_left_to_others() {
   siginfo_t child{};
   if (is_subreaper == 0 || waitid(P_ALL, 0, &child, WEXITED | WNOHANG | WNOWAIT) == 0) return true;
   // The command may also have sent the descriptor over a socket, as ssh and tmux do with theirs.
-  return context_.store->has_leases() && file_.reopen_and_check_for_copies(is_shared());
+  return !is_host_only() && file_.reopen_and_check_for_copies(is_shared());
 }
 
-bool FlockInvocation::start_keeper(const Context& context, HeldLock& hold, const Token& token) {
-  hold.thread->join();
-  hold.session->prepare_fork();
+bool FlockInvocation::start_keeper(const Context& context, HeldLock& lock, const Token& token) {
+  lock.thread->join();
+  lock.hold->prepare_fork();
   auto keeper = KeeperFork::make();
   if (keeper && keeper->pid == 0) {
-    become_keeper_of(context, hold, token, caller_, keeper->line);
+    become_keeper_of(context, lock, token, caller_, keeper->line);
     _exit(k_exit_system);
   }
   return keeper && !keeper->await();
 }
 
 bool FlockInvocation::hand_over_in_guard(const Context& context, const Claim& claim) {
-  if (!context.store->has_leases() || !file_.is_inherited() || lock_of_descriptor(0, fd()) != lock_)
+  if (!context.store->capabilities().leases || !file_.is_inherited() || lock_of_descriptor(0, fd()) != lock_)
     return false;
   Claim kept = claim;
   kept.reclaim = false;  // that takes the fence, which only the main process knew
-  HeldLock hold{claim.lock.name, context.store->session(kept), {}};
-  const auto renewal = hold.session->renew(store_deadline(context.settings), {});
+  HeldLock lock{claim.lock.name, context.store->attach(kept)};
+  const auto renewal = lock.hold->renew(store_deadline(context.settings), {});
   const auto* renewed = renewal ? std::get_if<Renewed>(&*renewal) : nullptr;
   if (renewed != nullptr) {
-    hold.lease = {.acquired_at = BootClock::now(), .deadline = renewed->deadline};
-    hold.session->set_result(RunResult::failed);
-    if (start_keeper(context, hold, claim.token)) return true;
+    lock.lease = {.acquired_at = BootClock::now(), .deadline = renewed->deadline};
+    static_cast<void>(lock.hold->set_command_started(true));
+    if (start_keeper(context, lock, claim.token)) return true;
   }
   file_.unlock();
   return false;
 }
 
-bool FlockInvocation::hand_over(const Context& context, HeldLock& hold, const Token& token,
+bool FlockInvocation::hand_over(const Context& context, HeldLock& lock, const Token& token,
                                 const JobOutcome& end) {
   const bool has_lock = lock_of_descriptor(0, fd()) == lock_;
   if (!is_left_to_others()) return false;
@@ -290,11 +290,11 @@ bool FlockInvocation::hand_over(const Context& context, HeldLock& hold, const To
   };
   if (!lock_) {
     file_.close();
-    const bool is_locked = context.store->has_leases() && LockProbe(path_).is_locked(true) != false;
+    const bool is_locked = context.store->capabilities().leases && LockProbe(path_).is_locked(true) != false;
     return is_locked && warn("the command has left a process behind, and a keeper needs /proc");
   }
   if (end.stopped != StopCause::none || end.stop_request) {
-    stop_left_behind(hold.lease.deadline);
+    stop_left_behind(lock.lease.deadline);
     give_back_ = file_.is_inherited();
     // A process whose descriptors are hidden may still have the file. A keeper finds that out.
     const std::vector<ProcessFacts> left = all_children(getpid());
@@ -303,8 +303,8 @@ bool FlockInvocation::hand_over(const Context& context, HeldLock& hold, const To
     };
     if (give_back_ || std::none_of(left.begin(), left.end(), is_hidden)) return false;
   }
-  if (hold.lost || !has_lock) return false;
-  if (!start_keeper(context, hold, token)) return warn("cannot start the keeper");
+  if (lock.lost || !has_lock) return false;
+  if (!start_keeper(context, lock, token)) return warn("cannot start the keeper");
   // If those processes do not have the file after all, the store is free before we end.
   file_.close();
   if (!file_.is_inherited()) await_keeper_of(*lock_);

@@ -28,6 +28,8 @@ class FlockInvocation {
   bool needs_store() const { return !name_.empty(); }
   RunRequest store_request() const;
   int fd() const { return file_.fd(); }
+  // Then the file's lock alone excludes, and the store only shows the hold.
+  bool is_host_only() const { return context_.store->capabilities().host_only; }
   bool is_inherited() const { return file_.is_inherited(); }
 
   // Leaves the store what is left of -w.
@@ -37,13 +39,13 @@ class FlockInvocation {
   void on_acquired();
 
   // Instead of a command: see keep_hold(). `shell` has the descriptor too.
-  Error become_keeper_of(const Context& context, HeldLock& hold, const Token& token, pid_t shell,
+  Error become_keeper_of(const Context& context, HeldLock& lock, const Token& token, pid_t shell,
                          const Fd& ready);
 
   // After the command. True: other processes still have the file's lock, and a keeper has taken `hold` over.
   // If klock has stopped the command, they are stopped too; that blocks for kill-after. Precondition: the
   // guard has been reaped.
-  bool hand_over(const Context& context, HeldLock& hold, const Token& token, const JobOutcome& end);
+  bool hand_over(const Context& context, HeldLock& lock, const Token& token, const JobOutcome& end);
 
   // In the guard, once klock and the command are dead. True: the caller's descriptor is still locked, and a
   // keeper has taken the hold over. If no keeper can, the descriptor is unlocked.
@@ -62,7 +64,7 @@ class FlockInvocation {
   void adopt_holds_of_callers(const Keepers& keepers) const;
   bool has_overdue_holder();
   bool is_left_to_others();
-  bool start_keeper(const Context& context, HeldLock& hold, const Token& token);
+  bool start_keeper(const Context& context, HeldLock& lock, const Token& token);
   int report_busy_file() const;
 
   const FlockRequest& request_;

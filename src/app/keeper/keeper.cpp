@@ -37,7 +37,7 @@ class Keeper {
         work_(work),
         deadline_(options.lease.deadline),
         renewer_(
-            options.session, options.lease, settings_.ttl.value,
+            options.hold, options.lease, settings_.ttl.value,
             [this](Instant deadline) { deadline_.store(deadline); }, Renewer::WhenAsked::go_on) {}
 
   Status prepare() {
@@ -120,7 +120,7 @@ class Keeper {
   }
   void on(const Recovered&) { tell("the lease is renewed again", {}); }
   void on(const Reclaimed&) {
-    if (options_.context.store->has_leases()) tell(k_reclaimed_text, {});
+    if (options_.context.store->capabilities().leases) tell(k_reclaimed_text, {});
   }
   void on(const StopAsked& asked) {
     if (asked.request.released && work_.may_release()) return on_release("klock release");
@@ -182,13 +182,12 @@ class Keeper {
     renewer_.stop();
     const Instant now = BootClock::now();
     const Instant limit = std::min(deadline_.load(), now + k_release_time);
-    options_.session.explain_end(EventKind::released, why);
     if (lost_ || expired_ || is_blind_)
-      options_.session.note_lost(why);
+      options_.hold.release_as_lost(why);
     else if (now >= limit)
-      options_.session.note_lost("the lease ended by itself before the release");
+      options_.hold.release_as_lost("the lease ended by itself before the release");
     else
-      static_cast<void>(options_.session.release(limit, {}));
+      static_cast<void>(options_.hold.release({EventKind::released, why, options_.succeeded}, limit, {}));
     work_.close();
     _exit(0);
   }

@@ -50,11 +50,12 @@ class KeptWork {
 
 struct KeeperOptions {
   const Context& context;
-  std::string name;      // of the lock, for messages
-  LockSession& session;  // holds the lock; only the keeper uses it from now on
+  std::string name;  // of the lock, for messages
+  Hold& hold;        // only the keeper uses it from now on
   Lease lease;
   std::string id;                    // of the hold
   std::function<void()> begin = {};  // called in the keeper, once it is on its own
+  bool succeeded = false;            // of the command that has left the work behind; see HoldEnd
 };
 
 // Turns this process into the keeper: it renews the lease until `work` has ended, releases, and exits. It is

@@ -80,6 +80,13 @@ void inherit_for_names(const std::vector<std::string>& names, RawValues& flags,
   }
 }
 
+// nullopt: the settings are not valid.
+std::optional<bool> is_host_only(const RawValues& flags) {
+  const auto settings = load_settings(flags);
+  if (!settings) return std::nullopt;
+  return open_store(settings->url, settings->prefix.value)->capabilities().host_only;
+}
+
 // For run and acquire. They may mean another lock of the same name, and must not run beside its holder. So
 // our hold is not used if an option says where the lock is, or if ours is local and the configured store is
 // not.
@@ -92,10 +99,9 @@ void inherit_for_acquisition(const std::vector<std::string>& names, LockRequest&
     return flags.contains(option) && !request.flags.contains(option);
   };
   if (request.flags.contains("url") && (is_inherited("prefix") || key != request.key)) return;
-  if (is_inherited("url") && flags["url"].value.starts_with("local:"))
-    if (const auto usual = load_settings(request.flags);
-        usual && !std::holds_alternative<LocalUrl>(usual->url))
-      return;
+  if (is_inherited("url") && is_host_only(flags).value_or(false) &&
+      !is_host_only(request.flags).value_or(true))
+    return;
   request.flags = std::move(flags);
   request.key = std::move(key);
 }

@@ -57,7 +57,7 @@ Result<bool> is_held_with(LockStore& store, const LockName& lock, const Token& t
   claim.token = token;
   claim.by_token = true;
   for (claim.lock = lock;; claim.lock = legacy_lock(lock)) {
-    KLOCK_TRY(renewal, store.session(claim)->confirm(deadline, interrupt));
+    KLOCK_TRY(renewal, store.attach(claim)->confirm(deadline, interrupt));
     if (std::holds_alternative<Renewed>(renewal)) return true;
     if (claim.lock.legacy_key.empty()) return false;
   }

@@ -32,8 +32,9 @@ std::string command_line(const std::vector<std::string>& argv) {
 }
 
 // NAME's first.
-Result<std::vector<Claim>> make_claims(const RunRequest& request, const Settings& settings) {
-  KLOCK_TRY(claim, make_claim(request, settings));
+Result<std::vector<Claim>> make_claims(const RunRequest& request, const Context& context) {
+  const Settings& settings = context.settings;
+  KLOCK_TRY(claim, make_claim(request, context));
   claim.min_hold = settings.min_hold.value;
   claim.reclaim = settings.on_gone.value == OnGone::reclaim;
   claim.ancestors = ancestor_tokens();
@@ -88,9 +89,10 @@ std::vector<std::string> command_of(const RunRequest& request) {
   return request.shell_command ? shell_command(*request.shell_command) : request.command;
 }
 
-Result<Plan> make_plan(const RunRequest& request, const Settings& settings) {
+Result<Plan> make_plan(const RunRequest& request, const Context& context) {
+  const Settings& settings = context.settings;
   Plan plan;
-  KLOCK_TRY(claims, make_claims(request, settings));
+  KLOCK_TRY(claims, make_claims(request, context));
   KLOCK_TRY(job, make_job_options(request, settings));
   plan.claims = std::move(claims);
   plan.job = std::move(job);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #pragma once
 
+#include "app/context.hpp"
 #include "app/requests.hpp"
 #include "config/settings.hpp"
 #include "lease/claim.hpp"
@@ -26,7 +27,7 @@ struct Plan {
 };
 
 // Errors: usage and config; system (no random numbers).
-Result<Plan> make_plan(const RunRequest& request, const Settings& settings);
+Result<Plan> make_plan(const RunRequest& request, const Context& context);
 
 // Its argv; for -c that of the shell.
 std::vector<std::string> command_of(const RunRequest& request);

@@ -175,4 +175,19 @@ void RunOutcome::decide_check(const JobOutcome& end, Answer answer, const Settin
   not_run(check + " can't be run, status " + std::to_string(code), code, hint, tell);
 }
 
+Answer answer_of(const JobOutcome& check) {
+  const bool undisturbed = check.stopped == StopCause::none && check.lost.empty() && !check.stop_request &&
+                           check.asked_to_end == 0;
+  if (!undisturbed || !check.wait_status || !WIFEXITED(*check.wait_status)) return Answer::none;
+  switch (WEXITSTATUS(*check.wait_status)) {
+    case 0:
+      return Answer::work_is_done;
+    case k_exit_cannot_execute:
+    case k_exit_not_found:
+      return Answer::none;
+    default:
+      return Answer::not_done;
+  }
+}
+
 }  // namespace klock

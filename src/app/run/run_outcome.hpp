@@ -2,7 +2,6 @@
 #pragma once
 
 #include "app/run/supervisor.hpp"
-#include "app/run/unless.hpp"
 #include "app/waiting.hpp"
 #include "output/run_report.hpp"
 
@@ -10,6 +9,15 @@
 #include <string>
 
 namespace klock {
+
+// What the check of --unless says once the lock is held.
+enum class Answer {
+  work_is_done,  // skip the command
+  not_done,      // run it
+  none           // it could not be run, or the hold ended meanwhile: the command must not run
+};
+
+Answer answer_of(const JobOutcome& check);
 
 // What ended the command, for the log: "exit 3", "signal TERM", "max-hold", why the lease was lost, ...
 std::string describe_end(const JobOutcome& end);

@@ -41,7 +41,7 @@ Supervisor::Supervisor(Job& job, LockSet& locks, SignalReader& signals, const Se
       signals_(signals),
       locks_(locks.held()),
       name_(locks.first().name),
-      hold_fds_(locks.hold_fds()),
+      hold_fds_(locks.descriptors()),
       settings_(settings),
       tell_(std::move(tell)),
       deadlines_(locks_.size()),
@@ -52,7 +52,7 @@ Supervisor::Supervisor(Job& job, LockSet& locks, SignalReader& signals, const Se
     deadlines_[i] = lock.lease.deadline.time_since_epoch().count();
     // Also after an order to stop: the command may be one that has to be waited for.
     renewers_.push_back(std::make_unique<Renewer>(
-        *lock.session, lock.lease, settings.ttl.value, [this, i](Instant deadline) { extend(i, deadline); },
+        *lock.hold, lock.lease, settings.ttl.value, [this, i](Instant deadline) { extend(i, deadline); },
         Renewer::WhenAsked::go_on));
     renewers_[i]->use_thread(*lock.thread);
     renewing_from_ =

@@ -126,7 +126,7 @@ class Script final : public KeptWork {
 
 Result<ScriptKeeper> ScriptKeeper::start(const KeeperOptions& options, const ProcessHandle& shell,
                                          int signal) {
-  options.session.prepare_fork();
+  options.hold.prepare_fork();
   KLOCK_TRY(child, KeeperFork::make());
   if (child.pid == 0) {
     Script script(options, shell, signal, child.line);

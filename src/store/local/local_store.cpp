@@ -2,7 +2,7 @@
 #include "store/local/local_store.hpp"
 
 #include "holder/identity.hpp"
-#include "lease/name_pattern.hpp"
+#include "lease/name.hpp"
 #include "proc/process_facts.hpp"
 #include "store/local/admin/directory_doctor.hpp"
 #include "store/local/admin/eviction.hpp"
@@ -12,7 +12,8 @@
 #include "store/local/history/event_file.hpp"
 #include "store/local/history/markers.hpp"
 #include "store/local/history/statistics_file.hpp"
-#include "store/local/session/local_session.hpp"
+#include "store/local/session/local_acquisition.hpp"
+#include "store/local/session/token_hold.hpp"
 
 #include <unistd.h>
 
@@ -33,34 +34,37 @@ bool is_live_klock(pid_t pid) {
          process->name == facts_of(getpid()).value_or(ProcessFacts{}).name;
 }
 
-class LocalStore final : public LockStore {
+constexpr Capabilities k_capabilities{.leases = false,
+                                      .host_only = true,
+                                      .logs_events = false,
+                                      .no_replicas = "the store of this host has no replicas"};
+
+class LocalStore final : public LockStore, MarkerStore, History, Diagnostics {
  public:
   LocalStore(const std::string& directory, std::string prefix, const std::string& cross_user)
-      : directory_(std::make_shared<const LockDirectory>(directory, cross_user)),
+      : LockStore(k_capabilities),
+        directory_(std::make_shared<const LockDirectory>(directory, cross_user)),
         markers_(directory),
         events_(directory),
         statistics_(directory),
         prefix_(std::move(prefix)) {}
 
   std::string describe() const override { return "local:" + directory_->path(); }
-  bool has_leases() const override { return false; }
-
-  std::unique_ptr<LockSession> session(Claim claim) override {
-    return std::make_unique<LocalSession>(directory_, markers_, events_, prefix_, std::move(claim));
+  std::unique_ptr<Acquisition> acquire(Claim claim) override {
+    return std::make_unique<LocalAcquisition>(local_claim(std::move(claim)));
   }
-
+  std::unique_ptr<Hold> attach(Claim claim) override {
+    return std::make_unique<TokenHold>(local_claim(std::move(claim)));
+  }
   Result<LockState> inspect(const LockName& lock, Instant, Interrupt) override;
   Result<std::vector<LockState>> list(const std::string& pattern, Instant deadline,
                                       Interrupt interrupt) override;
+  std::vector<Result<EvictionResult>> evict(const EvictionRequest& request,
+                                            std::span<const Holder> holders) override {
+    return evict_local(*directory_, request, holders);
+  }
+  Facets facets() override { return {this, this, this}; }
 
-  Result<Eviction> ask_stop(const LockName& lock, const Holder& shown, const StopRequest& request,
-                            Instant deadline) override {
-    return end_by_force(Force::ask, *directory_, lock, shown, request, deadline);
-  }
-  Result<Eviction> remove(const LockName& lock, const Holder& shown, const StopRequest& request,
-                          Instant deadline) override {
-    return end_by_force(Force::remove, *directory_, lock, shown, request, deadline);
-  }
   Result<std::optional<Marker>> marker(const LockName& lock, const std::string& key, Instant) override {
     return markers_.find(lock.key, key);
   }
@@ -81,8 +85,7 @@ class LocalStore final : public LockStore {
     add_to_groups(groups, unlogged);
     return groups;
   }
-  bool notes_events() const override { return false; }
-  Status note(const Event& event, Instant, Interrupt) override {
+  Status record(const Event& event, Instant, Interrupt) override {
     auto logged = events_.append(event);
     if (event.kind == EventKind::stop_requested) return logged;
     auto counted = statistics_.add(group_of(event.lock.name, event.group), event);
@@ -97,6 +100,9 @@ class LocalStore final : public LockStore {
   }
 
  private:
+  std::shared_ptr<const LocalClaim> local_claim(Claim claim) const {
+    return std::make_shared<const LocalClaim>(directory_, markers_, events_, prefix_, std::move(claim));
+  }
   std::vector<Event> find_expired(const std::function<bool(const Event&)>& is_wanted);
   std::vector<Event> log_expired(const std::set<std::string>& known);
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "store/redis/redis_store.hpp"
 
-#include "lease/name_pattern.hpp"
+#include "lease/name.hpp"
 #include "store/redis/client/client.hpp"
 #include "store/redis/doctor/doctor.hpp"
 #include "store/redis/query/event_log.hpp"
@@ -27,42 +27,41 @@ Error plain_error(Fault&& fault) {
   return std::move(fault.error);
 }
 
-class Store final : public LockStore {
+class Store final : public LockStore, MarkerStore, History, Diagnostics {
  public:
-  Store(Topology topology, const std::string& prefix) : topology_(std::move(topology)), prefix_(prefix) {}
+  Store(Topology topology, const std::string& prefix)
+      : LockStore({}), topology_(std::move(topology)), prefix_(prefix) {}
 
   std::string describe() const override { return redis::describe(topology_); }
-  bool has_leases() const override { return true; }
-  std::unique_ptr<LockSession> session(Claim claim) override {
-    return std::make_unique<FallbackSession>(topology_, prefix_, with_group(std::move(claim)));
+  std::unique_ptr<Acquisition> acquire(Claim claim) override {
+    return std::make_unique<SessionAcquisition<FallbackSession>>(session_for(std::move(claim)));
   }
+  std::unique_ptr<Hold> attach(Claim claim) override { return session_for(std::move(claim)); }
   void allow_stale_reads(const std::function<void(const Error&)>& on_stale_read) override {
     role_check_.on_stale_read = on_stale_read;
   }
   Result<LockState> inspect(const LockName& lock, Instant deadline, Interrupt interrupt) override;
   Result<std::vector<LockState>> list(const std::string& pattern, Instant deadline,
                                       Interrupt interrupt) override;
-  Result<Eviction> ask_stop(const LockName& lock, const Holder& shown, const StopRequest& request,
-                            Instant deadline) override {
-    return evict(scripts::k_ask, lock, shown, request, deadline);
-  }
-  Result<Eviction> remove(const LockName& lock, const Holder& shown, const StopRequest& request,
-                          Instant deadline) override {
-    return evict(scripts::k_remove, lock, shown, request, deadline);
-  }
-  Status wake_others(const LockName& lock, const Holder& removed, Instant deadline) override;
+  std::vector<Result<EvictionResult>> evict(const EvictionRequest& request,
+                                            std::span<const Holder> holders) override;
+  Facets facets() override { return {this, this, this}; }
+
   Result<std::optional<Marker>> marker(const LockName& lock, const std::string& key,
                                        Instant deadline) override;
   Result<bool> clear_marker(const LockName& lock, const std::string& key, Instant deadline) override;
-  Status note(const Event& event, Instant deadline, Interrupt interrupt) override;
+  Status record(const Event& event, Instant deadline, Interrupt interrupt) override;
   Result<EventPage> events(const EventQuery& query, Instant deadline, Interrupt interrupt) override;
   Result<std::vector<GroupStatistics>> statistics(Instant deadline, Interrupt interrupt) override;
   Result<std::vector<Finding>> examine(Duration ttl, Instant deadline, Interrupt interrupt) override;
 
  private:
   Io<std::vector<LockName>> known_locks(Client& client, Instant deadline, Interrupt interrupt);
-  Result<Eviction> evict(const Script& script, const LockName& lock, const Holder& shown,
-                         const StopRequest& request, Instant deadline);
+  std::unique_ptr<FallbackSession> session_for(Claim claim) const {
+    return std::make_unique<FallbackSession>(topology_, prefix_, with_group(std::move(claim)));
+  }
+  Result<Eviction> evict_one(const EvictionRequest& request, const Holder& shown, Instant deadline);
+  Status wake_others(const LockName& lock, const Holder& removed, Instant deadline);
   // For the keys of the prefix.
   Client common_client() const { return Client(topology_, index_key(prefix_), {}, role_check_); }
 
@@ -159,7 +158,7 @@ Result<std::vector<Finding>> Store::examine(Duration ttl, Instant deadline, Inte
   return *std::move(findings);
 }
 
-Status Store::note(const Event& event, Instant deadline, Interrupt interrupt) {
+Status Store::record(const Event& event, Instant deadline, Interrupt interrupt) {
   const LockKeys keys(event.lock.key, prefix_, group_of(event.lock.name, event.group));
   const std::string reason = event.kind == EventKind::stop_requested
                                  ? request_json({event.by, event.reason}, event.id)
@@ -203,10 +202,20 @@ Result<std::vector<GroupStatistics>> Store::statistics(Instant deadline, Interru
   return std::move(counted->groups);
 }
 
-Result<Eviction> Store::evict(const Script& script, const LockName& lock, const Holder& shown,
-                              const StopRequest& request, Instant deadline) {
+std::vector<Result<EvictionResult>> Store::evict(const EvictionRequest& request,
+                                                 std::span<const Holder> holders) {
+  return evict_each(request, holders, [&](const Holder& holder, Instant deadline) -> Result<EvictionResult> {
+    KLOCK_TRY(outcome, evict_one(request, holder, deadline));
+    if (outcome != Eviction::done || !holder.foreign) return EvictionResult{outcome};
+    return EvictionResult{outcome, wake_others(request.lock, holder, BootClock::now() + request.timeout)};
+  });
+}
+
+Result<Eviction> Store::evict_one(const EvictionRequest& request, const Holder& shown, Instant deadline) {
+  const Script& script = request.how == EvictionRequest::How::ask ? scripts::k_ask : scripts::k_remove;
+  const LockName& lock = request.lock;
   const LockKeys keys(lock.key, prefix_, group_of(lock.name, shown.who.group));
-  const std::string json = request_json(request, shown.id);
+  const std::string json = request_json(request.stop, shown.id);
   Client client(topology_, keys.key, {}, RoleCheck{});
   // Check the server first: a wrong one would run a script that is sent together with the check.
   if (auto pong = client.command({"ECHO", "klock"}, deadline, Interrupt{}); !pong) {
@@ -224,6 +233,7 @@ Result<Eviction> Store::evict(const Script& script, const LockName& lock, const 
   return failure(ErrorKind::protocol, "unexpected reply from the server");
 }
 
+// Wakes the waiters of another client, as its own release would have done.
 Status Store::wake_others(const LockName& lock, const Holder& removed, Instant deadline) {
   if (const auto list = signal_list_of(lock.key)) {
     Client client(topology_, *list);

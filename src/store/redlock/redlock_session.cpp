@@ -71,8 +71,6 @@ RedlockSession::RedlockSession(const RedlockUrl& url, const std::string& prefix,
       lacking_(names_.size()),
       pauses_(k_first_pause, k_longest_pause) {}
 
-void RedlockSession::begin(bool, Instant, Interrupt) {}
-
 Result<Attempt> RedlockSession::attempt(bool enqueue, Instant deadline, Interrupt interrupt) {
   for (int tries = 1;; ++tries) {
     auto outcome = try_once(deadline, interrupt);
@@ -241,10 +239,10 @@ Instant RedlockSession::return_votes(Instant deadline) {
   return until;
 }
 
-void RedlockSession::withdraw(Instant deadline) {
+void RedlockSession::cancel(const WaitEnd& end, Instant deadline) {
   if (std::exchange(asked_, false)) return_votes(deadline);
   if (!waiting_since_) return;
-  note(end_kind_.value_or(EventKind::gave_up), end_reason_, deadline);
+  note(end.kind, end.reason, deadline);
   waiting_since_.reset();
 }
 
@@ -269,15 +267,8 @@ void RedlockSession::note(EventKind kind, const std::string& reason, Instant dea
       Interrupt{}, interrupted);
 }
 
-Result<Renewal> RedlockSession::renew(Instant deadline, Interrupt interrupt) {
-  return confirm_or_renew(true, deadline, interrupt);
-}
-
-Result<Renewal> RedlockSession::confirm(Instant deadline, Interrupt interrupt) {
-  return confirm_or_renew(false, deadline, interrupt);
-}
-
-Result<Renewal> RedlockSession::confirm_or_renew(bool extends, Instant deadline, Interrupt interrupt) {
+Result<Renewal> RedlockSession::check(Extend extend, Instant deadline, Interrupt interrupt) {
+  const bool extends = extend == Extend::yes;
   servers_.interrupt();
   const auto judge = [this](const Answers<Renewal>& answers) {
     return judge_renewal(answers, lacking_, claim_.reclaim);
@@ -325,68 +316,58 @@ Enough RedlockSession::with_all_of_ours(const std::vector<bool>& answered) const
   return all ? Enough::yes : Enough::nearly;
 }
 
-Result<Released> RedlockSession::release(Instant deadline, Interrupt interrupt) {
+Result<ReleaseResult> RedlockSession::release(const HoldEnd& end, Instant deadline, Interrupt interrupt) {
   servers_.interrupt();
+  if (end.kind == EventKind::lost) {
+    release_lost(end, deadline);
+    return ReleaseResult{Released::gone};
+  }
   bool interrupted = false;
-  // Each server's thread writes its own, which is read only once it has answered.
-  const auto orders = std::make_shared<std::vector<std::optional<StopRequest>>>(servers_.size());
+  // Each server's thread writes its own element, which is read only once that server has answered.
+  const auto stops = std::make_shared<std::vector<std::optional<StopRequest>>>(servers_.size());
   const auto answers = servers_.ask<Released>(
-      [deadline, orders, settled = settled_fence(), kind = end_kind_, reason = end_reason_,
-       counts = min_hold_counts_, result = result_, reclaim = claim_.reclaim](
+      [deadline, stops, end, settled = settled_fence(), started = command_started_, reclaim = claim_.reclaim](
           redis::ScriptSession& session, std::size_t index, Interrupt over) -> Result<Released> {
         if (settled) session.hold_as(*settled, reclaim);
-        KLOCK_CHECK(session.count_min_hold(counts));
-        if (kind) session.explain_end(*kind, reason);
-        session.set_result(result);
-        auto answer = session.release(deadline, over);
-        (*orders)[index] = session.stop_at_release();
-        return answer;
+        KLOCK_CHECK(session.set_command_started(started));
+        KLOCK_TRY(answer, session.release(end, deadline, over));
+        (*stops)[index] = std::move(answer.stop);
+        return answer.status;
       },
       [this](const Answers<Released>& some) {
         const Enough enough = enough_of(some);
         return enough == Enough::yes ? with_all_of_ours(has_answered(some)) : enough;
       },
       {deadline, k_grace, true}, interrupt, interrupted);
-  if (interrupted) return Released::interrupted;
+  if (interrupted) return ReleaseResult{Released::interrupted};
+  std::optional<StopRequest> stop;
   for (std::size_t i = 0; i < answers.size(); ++i)
-    if (answers[i] && (*orders)[i]) stop_at_release_ = (*orders)[i];
+    if (answers[i] && (*stops)[i]) stop = (*stops)[i];
   const auto released = judge_release(answers);
   if (!released) return no_quorum_of(names_, answers);
   ours_.assign(names_.size(), false);
   unheard_ = ours_;
   holding_ = joined_ = asked_ = false;
-  return *released;
+  return ReleaseResult{*released, std::move(stop)};
 }
 
-// There are no marks here (LockStore::accepts).
-Result<Released> RedlockSession::complete(Instant deadline, Interrupt interrupt) {
-  return release(deadline, interrupt);
-}
-
-Status RedlockSession::count_min_hold(bool counts) {
-  min_hold_counts_ = counts;
+Status RedlockSession::set_command_started(bool started) {
+  command_started_ = started;
   return {};
 }
 
-void RedlockSession::explain_end(EventKind kind, std::string reason) {
-  end_kind_ = kind;
-  end_reason_ = std::move(reason);
-}
-
-void RedlockSession::note_lost(const std::string& reason) {
-  servers_.interrupt();
-  const Instant until = BootClock::now() + redis::k_note_time;
+void RedlockSession::release_lost(const HoldEnd& end, Instant deadline) {
   bool interrupted = false;
   servers_.ask<bool>(
-      [reason, settled = settled_fence(), result = result_](redis::ScriptSession& session, std::size_t,
-                                                            Interrupt) -> Result<bool> {
+      [end, settled = settled_fence(), started = command_started_](redis::ScriptSession& session, std::size_t,
+                                                                   Interrupt) -> Result<bool> {
         if (settled) session.hold_as(*settled, false);
-        session.set_result(result);
-        session.note_lost(reason);
+        KLOCK_CHECK(session.set_command_started(started));
+        session.release_as_lost(end.reason);
         return true;
       },
       [this](const Answers<bool>& answers) { return with_all_of_ours(has_answered(answers)); },
-      {until, redis::k_note_time, true}, Interrupt{}, interrupted);
+      {deadline, redis::k_note_time, true}, Interrupt{}, interrupted);
 }
 
 }  // namespace klock::redlock

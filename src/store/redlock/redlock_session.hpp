@@ -14,30 +14,25 @@
 
 namespace klock::redlock {
 
-// LockSession over several independent servers: a majority of the configured servers decides. There is no
-// queue: whoever waits tries again after pauses of random length. The lock is held only once a majority has
-// stored its fence (the greatest that they proposed); otherwise the votes are given back at once. The lease
-// is counted from before the first server was asked. Source: "Distributed Locks with Redis" (the Redlock
-// algorithm), redis.io.
-class RedlockSession final : public LockSession {
+// A waiter and then a holder, on several independent servers: a majority of the configured servers decides.
+// There is no queue: whoever waits tries again after pauses of random length. The lock is held only once a
+// majority has stored its fence (the greatest that they proposed); otherwise the votes are given back at
+// once. The lease is counted from before the first server was asked. Source: "Distributed Locks with Redis"
+// (the Redlock algorithm), redis.io.
+class RedlockSession final : public Hold {
  public:
   RedlockSession(const RedlockUrl& url, const std::string& prefix, Claim claim);
 
-  // Does nothing: whoever calls it may fork before attempt(), and there must be no threads then.
-  void begin(bool enqueue, Instant deadline, Interrupt interrupt) override;
-  Result<Attempt> attempt(bool enqueue, Instant deadline, Interrupt interrupt) override;
+  // For SessionAcquisition.
+  void begin(bool, Instant, Interrupt) {}  // votes need threads, and the caller may still fork
+  Result<Attempt> attempt(bool enqueue, Instant deadline, Interrupt interrupt);
+  void cancel(const WaitEnd& end, Instant deadline);
+
   Result<Wake> wait_for_change(Instant until, Interrupt interrupt) override;
-  void withdraw(Instant deadline) override;
-  Result<Renewal> renew(Instant deadline, Interrupt interrupt) override;
-  Result<Renewal> confirm(Instant deadline, Interrupt interrupt) override;
-  Result<Released> release(Instant deadline, Interrupt interrupt) override;
-  Result<Released> complete(Instant deadline, Interrupt interrupt) override;
-  Status count_min_hold(bool counts) override;
+  Result<Renewal> check(Extend extend, Instant deadline, Interrupt interrupt) override;
+  Result<ReleaseResult> release(const HoldEnd& end, Instant deadline, Interrupt interrupt) override;
+  Status set_command_started(bool started) override;
   void prepare_fork() override { servers_.stop(); }
-  void explain_end(EventKind kind, std::string reason) override;
-  void set_result(RunResult result) override { result_ = result; }
-  void note_lost(const std::string& reason) override;
-  std::optional<StopRequest> stop_at_release() const override { return stop_at_release_; }
 
  private:
   // The result of one try. nullopt: no result for the caller yet; another try may do better.
@@ -51,7 +46,7 @@ class RedlockSession final : public LockSession {
   Result<Attempt> busy(bool enqueue, Instant deadline);
   Instant return_votes(Instant deadline);
   void note(EventKind kind, const std::string& reason, Instant deadline);
-  Result<Renewal> confirm_or_renew(bool extends, Instant deadline, Interrupt interrupt);
+  void release_lost(const HoldEnd& end, Instant deadline);
   Milliseconds waited() const;
   std::optional<std::uint64_t> settled_fence() const;  // of a hold of our own
   Enough with_all_of_ours(const std::vector<bool>& answered) const;
@@ -74,11 +69,7 @@ class RedlockSession final : public LockSession {
   bool asked_ = false;       // we have asked for votes, so there may be some to give back
   std::optional<Instant> waiting_since_;
   Backoff pauses_;
-  std::optional<EventKind> end_kind_;
-  std::string end_reason_;
-  RunResult result_ = RunResult::none;
-  std::optional<StopRequest> stop_at_release_;
-  bool min_hold_counts_ = false;
+  bool command_started_ = false;
 };
 
 }  // namespace klock::redlock

@@ -20,40 +20,41 @@ constexpr Duration k_server_time = Milliseconds(2000);  // the time limit for on
 constexpr Duration k_examination = Milliseconds(4000);  // the same for the doctor
 constexpr Duration k_query_grace = Milliseconds(200);   // for the others once a majority has answered
 
-class Store final : public LockStore {
+constexpr Capabilities k_capabilities{
+    .name = "a Redlock",
+    .no_shared = "each server would admit readers and writers in a different order",
+    .no_slots = "independent servers cannot count slots together",
+    .no_queue = "there is no queue that could be counted",
+    .no_markers = "a mark must survive server restarts, which a Redlock does not guarantee",
+    .no_replicas = "it does not go with a Redlock, whose servers are not replicas"};
+
+class Store final : public LockStore, History, Diagnostics {
  public:
-  Store(const RedlockUrl& url, const std::string& prefix) : url_(url), prefix_(prefix) {
+  Store(const RedlockUrl& url, const std::string& prefix)
+      : LockStore(k_capabilities), url_(url), prefix_(prefix) {
     for (const RedisUrl& server : url_.servers) names_.push_back(redis::describe_endpoint(server));
   }
 
   std::string describe() const override;
-  bool has_leases() const override { return true; }
-  Status accepts(const Claim& claim) const override;
-  std::unique_ptr<LockSession> session(Claim claim) override {
-    return std::make_unique<RedlockSession>(url_, prefix_, with_group(std::move(claim)));
+  std::unique_ptr<Acquisition> acquire(Claim claim) override {
+    return std::make_unique<SessionAcquisition<RedlockSession>>(session_for(std::move(claim)));
   }
+  std::unique_ptr<Hold> attach(Claim claim) override { return session_for(std::move(claim)); }
   Result<LockState> inspect(const LockName& lock, Instant deadline, Interrupt interrupt) override;
   Result<std::vector<LockState>> list(const std::string& pattern, Instant deadline,
                                       Interrupt interrupt) override;
-  Result<Eviction> ask_stop(const LockName& lock, const Holder& shown, const StopRequest& request,
-                            Instant deadline) override;
-  Result<Eviction> remove(const LockName& lock, const Holder& shown, const StopRequest& request,
-                          Instant deadline) override;
-  Status wake_others(const LockName& lock, const Holder& removed, Instant deadline) override;
-  Result<std::optional<Marker>> marker(const LockName&, const std::string&, Instant) override {
-    return tl::unexpected(no_marks());
-  }
-  Result<bool> clear_marker(const LockName&, const std::string&, Instant) override {
-    return tl::unexpected(no_marks());
-  }
-  Status note(const Event& event, Instant deadline, Interrupt interrupt) override;
+  std::vector<Result<EvictionResult>> evict(const EvictionRequest& request,
+                                            std::span<const Holder> holders) override;
+  Facets facets() override { return {nullptr, this, this}; }
+
+  Status record(const Event& event, Instant deadline, Interrupt interrupt) override;
   Result<EventPage> events(const EventQuery& query, Instant deadline, Interrupt interrupt) override;
   Result<std::vector<GroupStatistics>> statistics(Instant deadline, Interrupt interrupt) override;
   Result<std::vector<Finding>> examine(Duration ttl, Instant deadline, Interrupt interrupt) override;
 
  private:
-  static Error no_marks() {
-    return {ErrorKind::usage, "a Redlock keeps no marks of --once", "use redis:// or redis-sentinel://"};
+  std::unique_ptr<RedlockSession> session_for(Claim claim) const {
+    return std::make_unique<RedlockSession>(url_, prefix_, with_group(std::move(claim)));
   }
 
   // Every server's answer, as far as it comes in time. `call(store, index, until, interrupt)`. Errors: no
@@ -110,21 +111,6 @@ std::string Store::describe() const {
   return text + (first.database == 0 ? "" : "/" + std::to_string(first.database));
 }
 
-Status Store::accepts(const Claim& claim) const {
-  const auto refuse = [](const std::string& what, const std::string& why) {
-    return failure(ErrorKind::usage, what + " does not go with a Redlock: " + why,
-                   "use redis:// or redis-sentinel:// for that");
-  };
-  if (claim.mode == Mode::shared)
-    return refuse("--shared", "each server would admit readers and writers in a different order");
-  if (claim.mode == Mode::slots) return refuse("--slots", "independent servers cannot count slots together");
-  if (claim.max_waiters) return refuse("--max-waiters", "there is no queue that could be counted");
-  if (claim.wait_replicas > 0) return refuse("--wait-replicas", "it counts the replicas of one server");
-  if (claim.once)
-    return refuse("--once", "a mark must survive server restarts, which a Redlock does not guarantee");
-  return {};
-}
-
 Result<LockState> Store::inspect(const LockName& lock, Instant deadline, Interrupt interrupt) {
   KLOCK_TRY(answers, ask<LockState>([lock](LockStore& store, std::size_t, Instant until,
                                            Interrupt over) { return store.inspect(lock, until, over); },
@@ -143,34 +129,31 @@ Result<std::vector<LockState>> Store::list(const std::string& pattern, Instant d
 }
 
 // What was shown has the same fingerprint everywhere: the same token is stored.
-Result<Eviction> Store::ask_stop(const LockName& lock, const Holder& shown, const StopRequest& request,
-                                 Instant deadline) {
-  KLOCK_TRY(answers, ask<Eviction>([=](LockStore& store, std::size_t, Instant until,
-                                       Interrupt) { return store.ask_stop(lock, shown, request, until); },
-                                   deadline, {}));
-  return *judge_eviction(answers);
+std::vector<Result<EvictionResult>> Store::evict(const EvictionRequest& request,
+                                                 std::span<const Holder> holders) {
+  return evict_each(request, holders, [&](const Holder& holder, Instant deadline) -> Result<EvictionResult> {
+    const auto evict_there = [request, holder](LockStore& store, std::size_t, Instant until, Interrupt) {
+      EvictionRequest own = request;
+      own.timeout = until - BootClock::now();
+      return store.evict(own, {&holder, 1}).front();
+    };
+    KLOCK_TRY(answers, ask<EvictionResult>(evict_there, deadline, {}));
+    Answers<Eviction> outcomes(answers.size());
+    Answers<bool> woken(answers.size());
+    for (std::size_t i = 0; i < answers.size(); ++i) {
+      if (!answers[i]) continue;
+      outcomes[i] = answers[i]->map([](const EvictionResult& one) { return one.outcome; });
+      woken[i] = answers[i]->and_then([](const EvictionResult& one) { return answer_of(one.woken); });
+    }
+    return EvictionResult{*judge_eviction(outcomes),
+                          is_quorate(woken) ? Status() : no_quorum_of(names_, woken)};
+  });
 }
 
-Result<Eviction> Store::remove(const LockName& lock, const Holder& shown, const StopRequest& request,
-                               Instant deadline) {
-  KLOCK_TRY(answers, ask<Eviction>([=](LockStore& store, std::size_t, Instant until,
-                                       Interrupt) { return store.remove(lock, shown, request, until); },
-                                   deadline, {}));
-  return *judge_eviction(answers);
-}
-
-Status Store::wake_others(const LockName& lock, const Holder& removed, Instant deadline) {
-  const auto answers =
-      ask<bool>([=](LockStore& store, std::size_t, Instant until,
-                    Interrupt) { return answer_of(store.wake_others(lock, removed, until)); },
-                deadline, {});
-  return status_of(answers);
-}
-
-Status Store::note(const Event& event, Instant deadline, Interrupt interrupt) {
+Status Store::record(const Event& event, Instant deadline, Interrupt interrupt) {
   const auto answers =
       ask<bool>([event](LockStore& store, std::size_t, Instant until,
-                        Interrupt over) { return answer_of(store.note(event, until, over)); },
+                        Interrupt over) { return answer_of(store.history().record(event, until, over)); },
                 deadline, interrupt);
   return status_of(answers);
 }
@@ -181,7 +164,7 @@ Result<EventPage> Store::events(const EventQuery& query, Instant deadline, Inter
                          [=](LockStore& store, std::size_t i, Instant until, Interrupt over) {
                            EventQuery own = query;
                            own.position = positions[i];
-                           return store.events(own, until, over);
+                           return store.history().events(own, until, over);
                          },
                          deadline, interrupt));
   if (query.position.empty()) events_ = {};
@@ -198,18 +181,20 @@ Result<EventPage> Store::events(const EventQuery& query, Instant deadline, Inter
 }
 
 Result<std::vector<GroupStatistics>> Store::statistics(Instant deadline, Interrupt interrupt) {
-  KLOCK_TRY(answers,
-            ask<std::vector<GroupStatistics>>([](LockStore& store, std::size_t, Instant until,
-                                                 Interrupt over) { return store.statistics(until, over); },
-                                              deadline, interrupt));
+  KLOCK_TRY(answers, ask<std::vector<GroupStatistics>>(
+                         [](LockStore& store, std::size_t, Instant until, Interrupt over) {
+                           return store.history().statistics(until, over);
+                         },
+                         deadline, interrupt));
   return merge_statistics(values_of(std::move(answers)));
 }
 
 Result<std::vector<Finding>> Store::examine(Duration ttl, Instant deadline, Interrupt interrupt) {
-  KLOCK_TRY(answers,
-            ask<std::vector<Finding>>([ttl](LockStore& store, std::size_t, Instant until,
-                                            Interrupt over) { return store.examine(ttl, until, over); },
-                                      deadline, interrupt, k_examination, k_examination));
+  KLOCK_TRY(answers, ask<std::vector<Finding>>(
+                         [ttl](LockStore& store, std::size_t, Instant until, Interrupt over) {
+                           return store.diagnostics().examine(ttl, until, over);
+                         },
+                         deadline, interrupt, k_examination, k_examination));
   std::vector<redis::ServerFindings> servers;
   std::vector<std::string> missing;
   for (std::size_t i = 0; i < answers.size(); ++i) {

@@ -9,6 +9,8 @@
 #include <sys/fsuid.h>
 
 #include <algorithm>
+#include <map>
+#include <set>
 
 namespace klock {
 namespace {
@@ -150,17 +152,6 @@ class AsUser {
   AsUser& operator=(const AsUser&) = delete;
 };
 
-Result<std::optional<PublicHold>> find_cross_user(CrossUserLock& cross_user, const Holder& shown) {
-  if (shown.shares) {
-    KLOCK_TRY(reserved, cross_user.reservation_of(shown.id));
-    if (reserved && reserved->fence == shown.fence) return reserved;
-  }
-  KLOCK_TRY(holds, holds_of(cross_user));
-  for (PublicHold& hold : holds)
-    if (hold.fence == shown.fence && (hold.fence != 0 || hold.pid == shown.who.pid)) return std::move(hold);
-  return std::nullopt;
-}
-
 Result<Eviction> evict_cross_user(CrossUserLock& cross_user, const PublicHold& hold, Instant deadline) {
   for (;;) {
     KLOCK_TRY(gone, cross_user.evict(hold));
@@ -172,36 +163,145 @@ Result<Eviction> evict_cross_user(CrossUserLock& cross_user, const PublicHold& h
   }
 }
 
+using EvictionResults = std::vector<Result<EvictionResult>>;
+
+// Tells the processes of several holds at once that they are removed, and returns the ids of those holds.
+// Told one by one, each would be waited for alone, and may need a second to notice.
+std::set<std::string> announce_removal(const LockDirectory& directory, const EvictionRequest& request,
+                                       std::span<const Holder> holders) {
+  std::set<std::string> told;
+  if (request.how != EvictionRequest::How::remove || holders.size() < 2 || !directory.check().value_or(false))
+    return told;
+  const auto file = open_edited(directory.file_path(request.lock.key), BootClock::now() + request.timeout)
+                        .value_or(nullptr);
+  if (!file) return told;
+  for (const Holder& holder : holders) {
+    const auto index = index_in_fingerprint(holder);
+    const auto record = index ? read_hold(*file, *index) : std::nullopt;
+    if (!record || record->id != holder.id || !file->is_kept(*index, *index + 1).value_or(false)) continue;
+    put_stop(*file, {holder.id, request.stop, true}, *index);
+    told.insert(holder.id);
+  }
+  file->touch();
+  return told;
+}
+
+// Ends the holds that have their records in `directory`.
+EvictionResults evict_in(const LockDirectory& directory, const EvictionRequest& request,
+                         std::span<const Holder> holders) {
+  const auto end_in = request.how == EvictionRequest::How::ask ? ask_in : remove_in;
+  const std::set<std::string> told = announce_removal(directory, request, holders);
+  return evict_each(request, holders, [&](const Holder& holder, Instant deadline) -> Result<EvictionResult> {
+    KLOCK_TRY(outcome, end_in(directory, request.lock, holder, request.stop, deadline));
+    return EvictionResult{told.contains(holder.id) ? Eviction::done : outcome};
+  });
+}
+
+// The second half of an eviction: the holds as all users of the host see them.
+class CrossUserEviction {
+ public:
+  CrossUserEviction(const LockDirectory& directory, const EvictionRequest& request)
+      : request_(request),
+        file_name_(lock_file_name(request.lock.key)),
+        lock_(directory.cross_user(), file_name_) {}
+
+  // `results` are those of evict_in() for our own directory, and are brought up to date.
+  void run(std::span<const Holder> holders, EvictionResults& results) {
+    for (std::size_t i = 0; i < results.size(); ++i)
+      if (results[i] && results[i]->outcome != Eviction::foreign)
+        if (auto added = add(holders[i], results[i]); !added)
+          results[i] = tl::unexpected(std::move(added).error());
+    for (const auto& [owner, targets] : by_directory_) evict_as(owner.first, owner.second, targets);
+    for (const Target& target : targets_)
+      if (*target.result) *target.result = finish(*target.hold);
+  }
+
+ private:
+  struct Target {
+    const PublicHold* hold;
+    Result<EvictionResult>* result;
+  };
+
+  bool only_asks() const { return request_.how == EvictionRequest::How::ask; }
+
+  Status add(const Holder& shown, Result<EvictionResult>& result) {
+    const bool told = result->outcome == Eviction::done;
+    // A reader that has been told needs no search among all the others, unless it has a link to remove.
+    if (only_asks() && told && index_in_fingerprint(shown)) {
+      KLOCK_TRY(reserved, lock_.reservation_of(shown.id));
+      if (!reserved) return lock_.tell_to_stop(shown.fence);
+    }
+    KLOCK_TRY(hold, find(shown));
+    if (hold == nullptr) return {};
+    if (!told && geteuid() != 0 && geteuid() != hold->uid)
+      return failure(ErrorKind::refused, "the hold is another user's",
+                     "repeat this as that user, or as root");
+    targets_.push_back({hold, &result});
+    if (told) return {};
+    if (!hold->until && !process_directories_.contains(hold->uid))
+      process_directories_[hold->uid] = directories_of(*hold, file_name_);
+    for (const std::string& path : hold->until ? std::set{hold->directory} : process_directories_[hold->uid])
+      by_directory_[{hold->uid, path}].emplace(hold->fence, &result);
+    return {};
+  }
+
+  // nullptr: the hold has ended. Another program's lock has no fence, and is known by its pid.
+  Result<const PublicHold*> find(const Holder& shown) {
+    const auto key = [](std::uint64_t fence, pid_t pid) { return std::pair(fence, fence == 0 ? pid : 0); };
+    if (!holds_) {
+      KLOCK_TRY(all, holds_of(lock_));
+      holds_.emplace();
+      for (const PublicHold& hold : all) holds_->emplace(key(hold.fence, hold.pid), hold);
+    }
+    const auto found = holds_->find(key(shown.fence, shown.who.pid));
+    return found != holds_->end() ? &found->second : nullptr;
+  }
+
+  using ResultsByFence = std::map<std::uint64_t, Result<EvictionResult>*>;
+
+  // Ends the holds in the directory of the user who has taken them.
+  void evict_as(uid_t uid, const std::string& path, const ResultsByFence& wanted) const {
+    const AsUser user(uid);
+    const LockDirectory theirs(path);
+    std::vector<Holder> holders = inspect_lock(theirs, request_.lock).value_or(LockState{}).holders;
+    // A holder without an id has a damaged record, and may be any of them.
+    std::erase_if(holders,
+                  [&](const Holder& holder) { return !holder.id.empty() && !wanted.contains(holder.fence); });
+    const EvictionResults results = evict_in(theirs, request_, holders);
+    for (std::size_t i = 0; i < results.size(); ++i) {
+      if (results[i]) continue;
+      const auto found = wanted.find(holders[i].fence);
+      *(found != wanted.end() ? found : wanted.begin())->second = results[i];
+    }
+  }
+
+  Result<EvictionResult> finish(const PublicHold& hold) {
+    if (!only_asks()) {
+      KLOCK_TRY(outcome, evict_cross_user(lock_, hold, BootClock::now() + request_.timeout));
+      return EvictionResult{outcome};
+    }
+    if (hold.id.empty()) return EvictionResult{Eviction::foreign};
+    KLOCK_CHECK(lock_.ask_stop(hold));  // for runs of other users that have joined the hold
+    return EvictionResult{Eviction::done};
+  }
+
+  const EvictionRequest& request_;
+  const std::string file_name_;
+  CrossUserLock lock_;
+  std::optional<std::map<std::pair<std::uint64_t, pid_t>, PublicHold>> holds_;  // read when first needed
+  std::vector<Target> targets_;
+  std::map<uid_t, std::set<std::string>> process_directories_;
+  std::map<std::pair<uid_t, std::string>, ResultsByFence> by_directory_;
+};
+
 }  // namespace
 
-Result<Eviction> end_by_force(Force force, const LockDirectory& directory, const LockName& lock,
-                              const Holder& shown, const StopRequest& request, Instant deadline) {
-  const auto end_in = force == Force::ask ? ask_in : remove_in;
-  const std::string file_name = lock_file_name(lock.key);
-  CrossUserLock cross_user(directory.cross_user(), file_name);
-  KLOCK_TRY(ours, end_in(directory, lock, shown, request, deadline));
-  // A reader that has been told needs no search among all the others, unless it has a link to remove.
-  if (force == Force::ask && ours == Eviction::done && index_in_fingerprint(shown)) {
-    KLOCK_TRY(reserved, cross_user.reservation_of(shown.id));
-    if (!reserved) return cross_user.tell_to_stop(shown.fence).map([] { return Eviction::done; });
-  }
-  KLOCK_TRY(hold, find_cross_user(cross_user, shown));
-  if (!hold || ours == Eviction::foreign) return ours;
-  const bool told = ours == Eviction::done;
-  if (!told && geteuid() != 0 && geteuid() != hold->uid)
-    return failure(ErrorKind::refused, "the hold is another user's", "repeat this as that user, or as root");
-  for (const std::string& path : told ? std::set<std::string>() : directories_of(*hold, file_name)) {
-    const AsUser user(hold->uid);
-    const LockDirectory theirs(path);
-    for (const Holder& holder : inspect_lock(theirs, lock).value_or(LockState{}).holders)
-      // Without an id: its record is damaged.
-      if (holder.fence == hold->fence || holder.id.empty())
-        KLOCK_CHECK(end_in(theirs, lock, holder, request, deadline));
-  }
-  if (force == Force::remove) return evict_cross_user(cross_user, *hold, deadline);
-  if (hold->id.empty()) return Eviction::foreign;
-  KLOCK_CHECK(cross_user.ask_stop(*hold));  // for runs of other users that have joined it
-  return Eviction::done;
+std::vector<Result<EvictionResult>> evict_local(const LockDirectory& directory,
+                                                const EvictionRequest& request,
+                                                std::span<const Holder> holders) {
+  EvictionResults results = evict_in(directory, request, holders);
+  CrossUserEviction(directory, request).run(holders, results);
+  return results;
 }
 
 }  // namespace klock

@@ -6,10 +6,10 @@
 
 namespace klock {
 
-enum class Force { ask, remove };
-
-// LockStore::ask_stop and LockStore::remove. Only root may end the holds of other users.
-Result<Eviction> end_by_force(Force force, const LockDirectory& directory, const LockName& lock,
-                              const Holder& shown, const StopRequest& request, Instant deadline);
+// LockStore::evict(). Only root may end the holds of other users. The number of system calls grows in
+// proportion to the holders.
+std::vector<Result<EvictionResult>> evict_local(const LockDirectory& directory,
+                                                const EvictionRequest& request,
+                                                std::span<const Holder> holders);
 
 }  // namespace klock

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "store/local/admin/inspect.hpp"
 
-#include "lease/name_pattern.hpp"
+#include "lease/name.hpp"
 #include "store/local/cross_user/cross_user_lock.hpp"
 #include "store/local/directory/incremental_gc.hpp"
 #include "store/local/lockfile/file_ownership.hpp"

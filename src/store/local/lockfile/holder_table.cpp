@@ -238,6 +238,13 @@ std::optional<HolderIndex> index_in_fingerprint(const Holder& holder) {
   return index >= 0 && index < LockFile::k_index_limit ? index : std::nullopt;
 }
 
+bool is_reclaiming(const LockFile& file, HolderIndex index) {
+  const auto record = read_hold(file, index);
+  if (!record || !record->reclaims) return false;
+  const auto stop = read_stop(file, record->id, index);
+  return !stop || !stop->removed;
+}
+
 std::optional<HoldRecord> some_record(const LockFile& file) {
   for (const HolderIndex index : {k_exclusive_index, HolderIndex{0}, HolderIndex{1}})
     if (auto record = read_hold(file, index)) return record;

@@ -90,6 +90,11 @@ std::optional<HolderIndex> index_of(const LockFile& file, const std::string& id)
 Holder with_index(Holder holder, HolderIndex index);
 std::optional<HolderIndex> index_in_fingerprint(const Holder& holder);
 
+// Whether the holder at `index` takes its hold back if the file is removed (Claim::reclaim).
+bool is_reclaiming(const LockFile& file, HolderIndex index);
+// How long others wait for such a holder to come back. It may check only once a second, or be frozen.
+inline constexpr Duration k_reclaim_time = std::chrono::seconds(2);
+
 // The record that tells whose lock this file is.
 std::optional<HoldRecord> some_record(const LockFile& file);
 

@@ -11,9 +11,7 @@ auto FallbackSession::with_fallback(const Call& call) {
     if (!scripted_.no_scripts()) return outcome;
     plain_ =
         std::make_unique<TransactionSession>(topology_, prefix_, scripted_.claim(), *scripted_.no_scripts());
-    static_cast<void>(plain_->count_min_hold(min_hold_counts_));
-    plain_->explain_end(end_kind_, end_reason_);
-    plain_->set_result(result_);
+    static_cast<void>(plain_->set_command_started(command_started_));
   }
   return call(*plain_);
 }
@@ -30,44 +28,21 @@ Result<Wake> FallbackSession::wait_for_change(Instant until, Interrupt interrupt
   return with_fallback([&](auto& session) { return session.wait_for_change(until, interrupt); });
 }
 
-void FallbackSession::withdraw(Instant deadline) {
-  with_fallback([&](auto& session) { return session.withdraw(deadline), true; });
+void FallbackSession::cancel(const WaitEnd& end, Instant deadline) {
+  with_fallback([&](auto& session) { return session.cancel(end, deadline), true; });
 }
 
-Result<Renewal> FallbackSession::renew(Instant deadline, Interrupt interrupt) {
-  return with_fallback([&](auto& session) { return session.renew(deadline, interrupt); });
+Result<Renewal> FallbackSession::check(Extend extend, Instant deadline, Interrupt interrupt) {
+  return with_fallback([&](auto& session) { return session.check(extend, deadline, interrupt); });
 }
 
-Result<Renewal> FallbackSession::confirm(Instant deadline, Interrupt interrupt) {
-  return with_fallback([&](auto& session) { return session.confirm(deadline, interrupt); });
+Result<ReleaseResult> FallbackSession::release(const HoldEnd& end, Instant deadline, Interrupt interrupt) {
+  return with_fallback([&](auto& session) { return session.release(end, deadline, interrupt); });
 }
 
-Result<Released> FallbackSession::release(Instant deadline, Interrupt interrupt) {
-  return with_fallback([&](auto& session) { return session.release(deadline, interrupt); });
-}
-
-Result<Released> FallbackSession::complete(Instant deadline, Interrupt interrupt) {
-  return with_fallback([&](auto& session) { return session.complete(deadline, interrupt); });
-}
-
-Status FallbackSession::count_min_hold(bool counts) {
-  min_hold_counts_ = counts;
-  return with_fallback([&](auto& session) { return session.count_min_hold(counts); });
-}
-
-void FallbackSession::explain_end(EventKind kind, std::string reason) {
-  end_kind_ = kind;
-  end_reason_ = std::move(reason);
-  with_fallback([&](auto& session) { return session.explain_end(kind, end_reason_), true; });
-}
-
-void FallbackSession::set_result(RunResult result) {
-  result_ = result;
-  with_fallback([&](auto& session) { return session.set_result(result), true; });
-}
-
-void FallbackSession::note_lost(const std::string& reason) {
-  with_fallback([&](auto& session) { return session.note_lost(reason), true; });
+Status FallbackSession::set_command_started(bool started) {
+  command_started_ = started;
+  return with_fallback([&](auto& session) { return session.set_command_started(started); });
 }
 
 }  // namespace klock::redis

@@ -11,27 +11,22 @@
 
 namespace klock::redis {
 
-// LockSession by scripts, or by plain commands as soon as the server says that this user may not run any.
-class FallbackSession final : public LockSession {
+// A waiter and then a holder: by scripts, or by plain commands as soon as the server says that this user may
+// not run any.
+class FallbackSession final : public Hold {
  public:
   FallbackSession(const Topology& topology, const std::string& prefix, Claim claim)
       : topology_(topology), prefix_(prefix), scripted_(topology, prefix, std::move(claim)) {}
 
-  void begin(bool enqueue, Instant deadline, Interrupt interrupt) override;
-  Result<Attempt> attempt(bool enqueue, Instant deadline, Interrupt interrupt) override;
+  // For SessionAcquisition.
+  void begin(bool enqueue, Instant deadline, Interrupt interrupt);
+  Result<Attempt> attempt(bool enqueue, Instant deadline, Interrupt interrupt);
+  void cancel(const WaitEnd& end, Instant deadline);
+
   Result<Wake> wait_for_change(Instant until, Interrupt interrupt) override;
-  void withdraw(Instant deadline) override;
-  Result<Renewal> renew(Instant deadline, Interrupt interrupt) override;
-  Result<Renewal> confirm(Instant deadline, Interrupt interrupt) override;
-  Result<Released> release(Instant deadline, Interrupt interrupt) override;
-  Result<Released> complete(Instant deadline, Interrupt interrupt) override;
-  Status count_min_hold(bool counts) override;
-  void explain_end(EventKind kind, std::string reason) override;
-  void set_result(RunResult result) override;
-  void note_lost(const std::string& reason) override;
-  std::optional<StopRequest> stop_at_release() const override {
-    return plain_ ? plain_->stop_at_release() : scripted_.stop_at_release();
-  }
+  Result<Renewal> check(Extend extend, Instant deadline, Interrupt interrupt) override;
+  Result<ReleaseResult> release(const HoldEnd& end, Instant deadline, Interrupt interrupt) override;
+  Status set_command_started(bool started) override;
 
  private:
   template <class Call>
@@ -41,11 +36,7 @@ class FallbackSession final : public LockSession {
   const std::string prefix_;
   ScriptSession scripted_;
   std::unique_ptr<TransactionSession> plain_;
-  // What a plain session has to be told when it takes over.
-  bool min_hold_counts_ = false;
-  EventKind end_kind_ = EventKind::gave_up;
-  std::string end_reason_;
-  RunResult result_ = RunResult::none;
+  bool command_started_ = false;  // for a TransactionSession that takes over
 };
 
 }  // namespace klock::redis

@@ -89,7 +89,8 @@ Result<Attempt> ScriptSession::take(How how, Instant deadline, Interrupt interru
     if (!answer) {
       // The request may have run even though it was the wrong server.
       silent_ = how == How::vote;
-      if (answer.error().cause == Cause::login) withdraw(std::min(deadline, BootClock::now() + k_undo_time));
+      if (answer.error().cause == Cause::login)
+        try_release({}, std::min(deadline, BootClock::now() + k_undo_time));
       silent_ = false;
       return outcome_of<Attempt>(std::move(answer).error(), Interrupted{});
     }
@@ -112,8 +113,7 @@ Io<void> ScriptSession::check_replicas(Instant deadline, Interrupt interrupt) {
   const Instant until = std::max(deadline, BootClock::now() + limit + k_undo_time);
   auto have = client_.await_replicas(claim_.wait_replicas, limit, until, interrupt);
   if (have && *have >= static_cast<std::int64_t>(claim_.wait_replicas)) return {};
-  explain_end(EventKind::gave_up, "too few replicas have it");
-  withdraw(BootClock::now() + k_undo_time);
+  try_release({EventKind::gave_up, "too few replicas have it"}, BootClock::now() + k_undo_time);
   if (!have) return tl::unexpected<Fault>(std::move(have).error());
   return fault(Cause::final, ErrorKind::unsafe,
                "only " + std::to_string(*have) + " of " + std::to_string(claim_.wait_replicas) +
@@ -276,21 +276,14 @@ ScriptCall ScriptSession::renew_call(std::string_view ttl) {
           keys_.common(),
           {token_, ttl, fence_, reclaim(), hold_mode_, details_,
            has_joined() ? claim_.token.value : std::string_view(), entry_state(claim_), whose(),
-           result_name(result_)},
+           result_name(result_of(claim_, command_started_, false))},
           client_.subscribed(),
           false,
           true};
 }
 
-Result<Renewal> ScriptSession::renew(Instant deadline, Interrupt interrupt) {
-  return confirm_or_renew(ttl_, deadline, interrupt);
-}
-
-Result<Renewal> ScriptSession::confirm(Instant deadline, Interrupt interrupt) {
-  return confirm_or_renew(k_confirm_only, deadline, interrupt);
-}
-
-Result<Renewal> ScriptSession::confirm_or_renew(std::string_view ttl, Instant deadline, Interrupt interrupt) {
+Result<Renewal> ScriptSession::check(Extend extend, Instant deadline, Interrupt interrupt) {
+  const std::string_view ttl = extend == Extend::yes ? std::string_view(ttl_) : k_confirm_only;
   Io<Reply> answer = client_.call(renew_call(ttl), deadline, interrupt);
   // While the slot is split, the lock's key alone can confirm our hold. Any other answer needs all keys.
   for (Backoff pauses = store_pauses(); !answer && answer.error().cause == Cause::split;) {
@@ -324,15 +317,17 @@ Result<Renewal> ScriptSession::renewal(const Reply& answer) {
   return failure(ErrorKind::protocol, "unexpected reply from the server");
 }
 
-Io<Released> ScriptSession::release_once(Instant deadline, Interrupt interrupt) {
+Io<ReleaseResult> ScriptSession::release_once(const HoldEnd& end, Instant deadline, Interrupt interrupt) {
   const bool retry = std::exchange(release_sent_, true);
+  const std::string marker = end.write_marker && claim_.once ? marker_json(claim_.who) : "";
+  const std::string min_hold = command_started_ ? text(whole(claim_.min_hold)) : "0";
   const ScriptCall call{
       scripts::k_release,
       keys_.own(once_key_),
       keys_.common(),
-      {claim_.token.value, silent_ ? "0" : reclaim(), marker_, keep_, has_joined() ? "joined" : whose(),
-       min_hold_, silent_ ? std::string_view() : event_name(end_kind_), end_reason_, fence_, hold_mode_,
-       details_, entry_state(claim_), result_name(result_)},
+      {claim_.token.value, silent_ ? "0" : reclaim(), marker, keep_, has_joined() ? "joined" : whose(),
+       min_hold, silent_ ? std::string_view() : event_name(end.kind), end.reason, fence_, hold_mode_,
+       details_, entry_state(claim_), result_name(result_of(claim_, command_started_, end.succeeded))},
       false};
   // A frozen master never answers, and a long lease must not delay the search for its successor.
   const Instant until =
@@ -345,45 +340,40 @@ Io<Released> ScriptSession::release_once(Instant deadline, Interrupt interrupt) 
     };
     return await_end(stands, deadline, interrupt);
   }
-  if (auto stored = parse_request(answer.text_at(1))) stop_at_release_ = std::move(stored->request);
+  ReleaseResult result;
+  if (auto stored = parse_request(answer.text_at(1))) result.stop = std::move(stored->request);
   // If the answer to a release was lost, we know only that the hold is over.
-  if (retry || client_.sent_again() || answer.text_at(0) == "done") return Released::done;
-  return answer.text_at(0) == "gone" ? Released::gone : Released::not_mine;
+  if (!retry && !client_.sent_again() && answer.text_at(0) != "done")
+    result.status = answer.text_at(0) == "gone" ? Released::gone : Released::not_mine;
+  return result;
 }
 
-Result<Released> ScriptSession::release(Instant deadline, Interrupt interrupt) {
+Result<ReleaseResult> ScriptSession::release(const HoldEnd& end, Instant deadline, Interrupt interrupt) {
+  if (end.kind == EventKind::lost) {
+    // A renewal may have logged the loss already. The loss of a joined hold is logged by its holder.
+    if ((!loss_told_ || one_of_several_) && !has_joined()) try_release(end, deadline);
+    return ReleaseResult{Released::gone};
+  }
   holding_ = granted_ = false;
-  auto released = release_with_retry([&] { return release_once(deadline, interrupt); }, deadline, interrupt);
-  if (released && *released != Released::interrupted) release_sent_ = false;
+  auto released =
+      release_with_retry([&] { return release_once(end, deadline, interrupt); }, deadline, interrupt);
+  if (released && released->status != Released::interrupted) release_sent_ = false;
   return released;
 }
 
-Result<Released> ScriptSession::complete(Instant deadline, Interrupt interrupt) {
-  if (claim_.once) marker_ = marker_json(claim_.who);
-  auto released = release(deadline, interrupt);
-  marker_.clear();
-  return released;
-}
-
-Status ScriptSession::count_min_hold(bool counts) {
-  min_hold_ = counts ? text(whole(claim_.min_hold)) : "0";
+Status ScriptSession::set_command_started(bool started) {
+  command_started_ = started;
   return {};
 }
 
-void ScriptSession::explain_end(EventKind kind, std::string reason) {
-  end_kind_ = kind;
-  end_reason_ = std::move(reason);
+void ScriptSession::cancel(const WaitEnd& end, Instant deadline) {
+  try_release({end.kind, end.reason}, deadline);
 }
 
-void ScriptSession::note_lost(const std::string& reason) {
-  if ((loss_told_ && !one_of_several_) || has_joined()) return;  // a joined hold's holder logs it
-  explain_end(EventKind::lost, reason);
-  withdraw(BootClock::now() + k_note_time);
-}
-
-void ScriptSession::withdraw(Instant deadline) {
+// Sends the release once. The same script also takes a waiter out of the queue.
+void ScriptSession::try_release(const HoldEnd& end, Instant deadline) {
   holding_ = granted_ = false;
-  static_cast<void>(release_once(deadline, Interrupt{}));
+  static_cast<void>(release_once(end, deadline, Interrupt{}));
   release_sent_ = false;
 }
 

@@ -12,26 +12,22 @@
 
 namespace klock::redis {
 
-// LockSession over the Redis server in charge: see scripts/acquire.lua, renew.lua and release.lua for what is
-// atomic. It also serves as one server's part of a Redlock (store/redlock): then the calls of the second
-// group take the place of begin(), attempt() and withdraw().
-class ScriptSession final : public LockSession {
+// A waiter and then a holder, by Lua scripts on the Redis server in charge: see scripts/acquire.lua,
+// renew.lua and release.lua for what is atomic. It also serves as one server's part of a Redlock
+// (store/redlock): then the calls of the second group take the place of begin(), attempt() and cancel().
+class ScriptSession final : public Hold {
  public:
   ScriptSession(const Topology& topology, const std::string& prefix, Claim claim);
 
-  void begin(bool enqueue, Instant deadline, Interrupt interrupt) override;
-  Result<Attempt> attempt(bool enqueue, Instant deadline, Interrupt interrupt) override;
+  // For SessionAcquisition.
+  void begin(bool enqueue, Instant deadline, Interrupt interrupt);
+  Result<Attempt> attempt(bool enqueue, Instant deadline, Interrupt interrupt);
+  void cancel(const WaitEnd& end, Instant deadline);
+
   Result<Wake> wait_for_change(Instant until, Interrupt interrupt) override;
-  void withdraw(Instant deadline) override;
-  Result<Renewal> renew(Instant deadline, Interrupt interrupt) override;
-  Result<Renewal> confirm(Instant deadline, Interrupt interrupt) override;
-  Result<Released> release(Instant deadline, Interrupt interrupt) override;
-  Result<Released> complete(Instant deadline, Interrupt interrupt) override;
-  Status count_min_hold(bool counts) override;
-  void explain_end(EventKind kind, std::string reason) override;
-  void set_result(RunResult result) override { result_ = claim_.who.has_result ? result : RunResult::none; }
-  void note_lost(const std::string& reason) override;
-  std::optional<StopRequest> stop_at_release() const override { return stop_at_release_; }
+  Result<Renewal> check(Extend extend, Instant deadline, Interrupt interrupt) override;
+  Result<ReleaseResult> release(const HoldEnd& end, Instant deadline, Interrupt interrupt) override;
+  Status set_command_started(bool started) override;
 
   // Once the majority has answered a release, nobody waits for this server to ask for the script.
   void expect_no_second_try() { client_.expect_no_second_try(); }
@@ -71,8 +67,8 @@ class ScriptSession final : public LockSession {
   Busy busy(const Reply& answer, How how);
   Instant when_to_look(const Busy& busy, bool lacks_pubsub, std::int64_t pttl) const;
   Result<Renewal> renewal(const Reply& answer);
-  Result<Renewal> confirm_or_renew(std::string_view ttl, Instant deadline, Interrupt interrupt);
-  Io<Released> release_once(Instant deadline, Interrupt interrupt);
+  Io<ReleaseResult> release_once(const HoldEnd& end, Instant deadline, Interrupt interrupt);
+  void try_release(const HoldEnd& end, Instant deadline);
   Result<Wake> await_as_holder(Instant until, Interrupt interrupt);
   Result<Wake> listen(Instant until, Interrupt interrupt);
   Result<Wake> watch_connection(Instant until, Interrupt interrupt);
@@ -87,15 +83,10 @@ class ScriptSession final : public LockSession {
   const std::string max_waiters_;
   std::string token_;         // of the hold: ours, or the ancestor's that we joined
   std::string hold_mode_;     // likewise
-  std::string marker_;        // to be left at the release; empty: none
   std::string keep_;          // the marker's lifetime
   std::string number_ = "0";  // our number in the queue
   std::string fence_ = "0";
-  std::string min_hold_ = "0";               // as far as it counts
-  EventKind end_kind_ = EventKind::gave_up;  // for the log
-  std::string end_reason_;
-  RunResult result_ = RunResult::none;
-  std::optional<StopRequest> stop_at_release_;
+  bool command_started_ = false;
   bool loss_told_ = false;       // a renewal has logged the loss
   bool one_of_several_ = false;  // part of a Redlock; see vote()
   bool adds_ = false;            // renew() adds the hold if the server lacks it

@@ -40,12 +40,12 @@ Result<bool> ScriptSession::settle(std::uint64_t fence, Milliseconds waited, Ins
 
 Result<Released> ScriptSession::take_back(Instant deadline, Interrupt interrupt) {
   silent_ = true;
-  auto released = release(deadline, interrupt);
+  const auto released = release({}, deadline, interrupt);
   silent_ = false;
   release_sent_ = false;  // even without an answer: the next release is that of another vote
   token_ = claim_.token.value;
   hold_mode_ = mode_;
-  return released;
+  return released.map([](const ReleaseResult& result) { return result.status; });
 }
 
 Status ScriptSession::note(EventKind kind, const std::string& reason, Milliseconds waited, Instant deadline,

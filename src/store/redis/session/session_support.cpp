@@ -17,26 +17,26 @@ std::optional<RoleCheck> role_check(const Topology& topology, const Claim& claim
   return std::nullopt;
 }
 
-Result<Released> release_with_retry(const std::function<Io<Released>()>& once, Instant deadline,
-                                    Interrupt interrupt) {
+Result<ReleaseResult> release_with_retry(const std::function<Io<ReleaseResult>()>& once, Instant deadline,
+                                         Interrupt interrupt) {
   for (Backoff pauses = store_pauses();;) {
-    Io<Released> released = once();
+    Io<ReleaseResult> released = once();
     if (released) return *released;
     const Fault& fault = released.error();
     const bool hopeless = fault.cause == Cause::interrupted || !may_pass(fault.error.kind);
     const Instant again = BootClock::now() + pauses.next();
     if (hopeless || again >= deadline)
-      return outcome_of<Released>(std::move(released).error(), Released::interrupted);
-    if (!sleep_until(again, interrupt)) return Released::interrupted;
+      return outcome_of<ReleaseResult>(std::move(released).error(), ReleaseResult{Released::interrupted});
+    if (!sleep_until(again, interrupt)) return ReleaseResult{Released::interrupted};
   }
 }
 
-Io<Released> await_end(const std::function<Io<bool>()>& stands, Instant deadline, Interrupt interrupt) {
+Io<ReleaseResult> await_end(const std::function<Io<bool>()>& stands, Instant deadline, Interrupt interrupt) {
   for (Backoff pauses = store_pauses();;) {
     const Instant next = std::min(deadline, BootClock::now() + pauses.next());
-    if (!sleep_until(next, interrupt)) return Released::interrupted;
+    if (!sleep_until(next, interrupt)) return ReleaseResult{Released::interrupted};
     KLOCK_TRY(it_stands, stands());
-    if (!it_stands) return Released::done;
+    if (!it_stands) return ReleaseResult{Released::done};
     if (BootClock::now() >= deadline)
       return fault(Cause::final, ErrorKind::system, "the process that keeps it did not release it in time",
                    "it will release once its command has stopped");

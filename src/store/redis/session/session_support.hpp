@@ -37,11 +37,11 @@ Result<Outcome> outcome_of(Fault&& fault, Value interrupted) {
 }
 
 // Tries again until it is known that the hold is over, with pauses, until the deadline.
-Result<Released> release_with_retry(const std::function<Io<Released>()>& once, Instant deadline,
-                                    Interrupt interrupt);
+Result<ReleaseResult> release_with_retry(const std::function<Io<ReleaseResult>()>& once, Instant deadline,
+                                         Interrupt interrupt);
 
 // Waits for the end of a hold whose run was asked to release it, which it does once its command has ended.
 // Polls `stands`. A fault (system) if the hold still exists at the deadline.
-Io<Released> await_end(const std::function<Io<bool>()>& stands, Instant deadline, Interrupt interrupt);
+Io<ReleaseResult> await_end(const std::function<Io<bool>()>& stands, Instant deadline, Interrupt interrupt);
 
 }  // namespace klock::redis

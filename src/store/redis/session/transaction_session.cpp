@@ -188,7 +188,7 @@ Result<Attempt> TransactionSession::attempt(bool enqueue, Instant deadline, Inte
         error.what = no_scripts_.what + ", and " + error.what;
       // Something in the midst of the transaction may have been refused.
       if (done.error().cause != Cause::interrupted)
-        withdraw(std::min(deadline, BootClock::now() + k_note_time));
+        try_release(std::min(deadline, BootClock::now() + k_note_time));
       return outcome_of<Attempt>(std::move(done).error(), Interrupted{});
     }
     const Seen& seen = done->seen;
@@ -282,14 +282,6 @@ Pipeline TransactionSession::writes_of_renewal(const Seen& seen) const {
   return out;
 }
 
-Result<Renewal> TransactionSession::renew(Instant deadline, Interrupt interrupt) {
-  return renew_or_confirm(true, deadline, interrupt);
-}
-
-Result<Renewal> TransactionSession::confirm(Instant deadline, Interrupt interrupt) {
-  return renew_or_confirm(false, deadline, interrupt);
-}
-
 // Whether nobody has acquired the lock since we did; as in scripts/restore.lua.
 bool TransactionSession::is_newest(const Seen& seen) const {
   const auto last = last_fence(seen.fence);
@@ -322,7 +314,8 @@ Pipeline TransactionSession::writes_of_restore(const Seen& seen) const {
   return out;
 }
 
-Result<Renewal> TransactionSession::renew_or_confirm(bool extend, Instant deadline, Interrupt interrupt) {
+Result<Renewal> TransactionSession::check(Extend extension, Instant deadline, Interrupt interrupt) {
+  const bool extend = extension == Extend::yes;
   bool reclaims = false;
   auto done = look_and_write(
       [&](const Seen& seen) {
@@ -334,7 +327,7 @@ Result<Renewal> TransactionSession::renew_or_confirm(bool extend, Instant deadli
       false, deadline, interrupt);
   if (!done) return outcome_of<Renewal>(std::move(done).error(), Interrupted{});
   const Seen& seen = done->seen;
-  if (finds_older(seen, deadline, interrupt)) return renew_or_confirm(extend, deadline, interrupt);
+  if (finds_older(seen, deadline, interrupt)) return check(extension, deadline, interrupt);
   const std::optional<Reply> first = done->answers.empty() ? std::optional<Reply>() : done->answers[0];
   if (reclaims) {
     confirmed_at_ = client_.sent_at();
@@ -375,7 +368,8 @@ Pipeline TransactionSession::writes_of_release(const Seen& seen) const {
   Pipeline out;
   const std::string id = claim_.token.id();
   const auto write_marker = [&] {
-    if (!marker_.empty()) out.add({"SET", once_key_, marker_, "PX", text(whole(claim_.once->keep))});
+    if (end_.write_marker && claim_.once)
+      out.add({"SET", once_key_, marker_json(claim_.who), "PX", text(whole(claim_.once->keep))});
   };
   const auto ask = [&] {
     const std::string request = R"({"released":true,"id":")" + id + "\"}";
@@ -386,7 +380,7 @@ Pipeline TransactionSession::writes_of_release(const Seen& seen) const {
   const auto stay = [&](const char* state, Milliseconds life) {
     HoldEntry entry = *seen.entry;
     entry.state = state;
-    if (min_hold_counts_) entry.min_hold_ms = whole(claim_.min_hold).count();
+    if (command_started_) entry.min_hold_ms = whole(claim_.min_hold).count();
     out.add({"PEXPIRE", keys_.key, text(life)});
     out.add({"HSET", keys_.holders, claim_.token.value, hold_entry_text(entry)});
     out.add({"PEXPIRE", keys_.holders, text(life + k_after)});
@@ -405,7 +399,7 @@ Pipeline TransactionSession::writes_of_release(const Seen& seen) const {
     if (is_of_another()) ask();
     return out;
   }
-  if (seen.entry && min_hold_counts_ && seen.request.empty()) {
+  if (seen.entry && command_started_ && seen.request.empty()) {
     const Milliseconds rest = Milliseconds(seen.entry->since_ms) + whole(claim_.min_hold) - now;
     if (rest > Milliseconds(0)) {
       stay(k_cooldown, rest);
@@ -426,7 +420,7 @@ Pipeline TransactionSession::writes_of_release(const Seen& seen) const {
   return out;
 }
 
-Io<Released> TransactionSession::release_once(Instant deadline, Interrupt interrupt) {
+Io<ReleaseResult> TransactionSession::release_once(Instant deadline, Interrupt interrupt) {
   const bool retry = std::exchange(release_sent_, true);
   bool over = false;
   KLOCK_TRY(done, look_and_write(
@@ -449,7 +443,7 @@ Io<Released> TransactionSession::release_once(Instant deadline, Interrupt interr
       return release_once(deadline, interrupt);
     }
   }
-  if (is_of_another() && over) return Released::gone;
+  if (is_of_another() && over) return ReleaseResult{Released::gone};
   if (is_of_another() && is_mine(seen)) publish(claim_.token.value, "stop", deadline);
   if (is_of_another() && is_mine(seen) && seen.entry && seen.entry->state == k_run) {
     const auto stands = [&]() -> Io<bool> {
@@ -460,46 +454,44 @@ Io<Released> TransactionSession::release_once(Instant deadline, Interrupt interr
   }
   if (is_mine(seen) && !over && seen.joined_until == 0 && !seen.first_waiter.empty())
     publish(seen.first_waiter, "look", deadline);
-  stop_at_release_ = stop_request(seen);
   if (is_mine(seen) && !over && (held_since_ || !tried_))
     log_release(seen);
   else if (retry && !lost_ && held_since_ && seen.request.empty() && (over || !seen.entry))
     log_release(Seen{});  // the answer to our release was lost
   else
-    log_loss(seen, end_reason_);
-  if (waiting_since_) log_no_lock(end_kind_, interrupt);
+    log_loss(seen, end_.reason);
+  if (waiting_since_) log_no_lock(end_.kind, interrupt);
   // If the answer to a release was lost, we know only that the hold is over.
-  if (retry || is_mine(seen)) return Released::done;
-  return seen.is_taken ? Released::not_mine : Released::gone;
+  if (retry || is_mine(seen)) return ReleaseResult{Released::done, stop_request(seen)};
+  return ReleaseResult{seen.is_taken ? Released::not_mine : Released::gone, stop_request(seen)};
 }
 
-Result<Released> TransactionSession::release(Instant deadline, Interrupt interrupt) {
+Result<ReleaseResult> TransactionSession::release(const HoldEnd& end, Instant deadline, Interrupt interrupt) {
+  end_ = end;
+  if (end.kind == EventKind::lost) {
+    lost_ = true;
+    try_release(deadline);
+    return ReleaseResult{Released::gone};
+  }
   auto released = release_with_retry([&] { return release_once(deadline, interrupt); }, deadline, interrupt);
-  if (released && *released != Released::interrupted) release_sent_ = false;
+  if (released && released->status != Released::interrupted) release_sent_ = false;
   return released;
 }
 
-Result<Released> TransactionSession::complete(Instant deadline, Interrupt interrupt) {
-  if (claim_.once) marker_ = marker_json(claim_.who);
-  auto released = release(deadline, interrupt);
-  marker_.clear();
-  return released;
-}
-
-Status TransactionSession::count_min_hold(bool counts) {
-  min_hold_counts_ = counts;
+Status TransactionSession::set_command_started(bool started) {
+  command_started_ = started;
   return {};
 }
 
-void TransactionSession::withdraw(Instant deadline) {
-  static_cast<void>(release_once(deadline, Interrupt{}));
-  release_sent_ = false;
+void TransactionSession::cancel(const WaitEnd& end, Instant deadline) {
+  end_ = {end.kind, end.reason};
+  try_release(deadline);
 }
 
-void TransactionSession::note_lost(const std::string& reason) {
-  end_reason_ = reason;
-  lost_ = true;
-  withdraw(BootClock::now() + k_note_time);
+// Sends the release once.
+void TransactionSession::try_release(Instant deadline) {
+  static_cast<void>(release_once(deadline, Interrupt{}));
+  release_sent_ = false;
 }
 
 // Best effort: `klock list` looks there. On a Cluster it lies elsewhere.

@@ -14,31 +14,27 @@
 
 namespace klock::redis {
 
-// LockSession for a user who may not run scripts: exclusive locks by SET NX PX, with WATCH, MULTI and EXEC
-// around whatever depends on what is there ("Distributed Locks with Redis"; "Transactions", Optimistic
-// locking). The same keys and entries as the scripts use, so that both see each other. There is no queue:
-// waiters poll, and the first one after a release gets the lock. A grant to our token, from when we could
-// still run scripts, counts as a free lock. TransactionLog writes the log and the statistics. These need
-// scripts and are refused: other modes, Claim::max_waiters, wait_replicas, and joining an ancestor's hold.
-class TransactionSession final : public LockSession {
+// A waiter and then a holder, for a user who may not run scripts: exclusive locks by SET NX PX, with WATCH,
+// MULTI and EXEC around whatever depends on what is there ("Distributed Locks with Redis"; "Transactions",
+// Optimistic locking). The same keys and entries as the scripts use, so that both see each other. There is no
+// queue: waiters poll, and the first one after a release gets the lock. A grant to our token, from when we
+// could still run scripts, counts as a free lock. TransactionLog writes the log and the statistics. These
+// need scripts and are refused: other modes, Claim::max_waiters, wait_replicas, and joining an ancestor's
+// hold.
+class TransactionSession final : public Hold {
  public:
   // `no_scripts`: why scripts are not available.
   TransactionSession(const Topology& topology, const std::string& prefix, const Claim& claim,
                      Error no_scripts);
 
-  void begin(bool, Instant, Interrupt) override {}
-  Result<Attempt> attempt(bool enqueue, Instant deadline, Interrupt interrupt) override;
+  // As in Acquisition.
+  Result<Attempt> attempt(bool enqueue, Instant deadline, Interrupt interrupt);
+  void cancel(const WaitEnd& end, Instant deadline);
+
   Result<Wake> wait_for_change(Instant until, Interrupt interrupt) override;
-  void withdraw(Instant deadline) override;
-  Result<Renewal> renew(Instant deadline, Interrupt interrupt) override;
-  Result<Renewal> confirm(Instant deadline, Interrupt interrupt) override;
-  Result<Released> release(Instant deadline, Interrupt interrupt) override;
-  Result<Released> complete(Instant deadline, Interrupt interrupt) override;
-  Status count_min_hold(bool counts) override;
-  void explain_end(EventKind kind, std::string reason) override;
-  void set_result(RunResult result) override { result_ = claim_.who.has_result ? result : RunResult::none; }
-  void note_lost(const std::string& reason) override;
-  std::optional<StopRequest> stop_at_release() const override { return stop_at_release_; }
+  Result<Renewal> check(Extend extend, Instant deadline, Interrupt interrupt) override;
+  Result<ReleaseResult> release(const HoldEnd& end, Instant deadline, Interrupt interrupt) override;
+  Status set_command_started(bool started) override;
 
  private:
   // A snapshot of the lock's keys.
@@ -86,14 +82,15 @@ class TransactionSession final : public LockSession {
   Pipeline writes_of_release(const Seen& seen) const;
   Result<Attempt> not_taken(const Seen& seen, bool enqueue, Instant deadline, Interrupt interrupt);
   Result<Attempt> busy(const Seen& seen, Instant deadline, Interrupt interrupt);
-  Result<Renewal> renew_or_confirm(bool extend, Instant deadline, Interrupt interrupt);
   bool is_newest(const Seen& seen) const;
   bool is_older(const Seen& seen) const { return !older_.empty() && seen.occupant() == older_; }
   bool may_restore(const Seen& seen) const;
   bool finds_older(const Seen& seen, Instant deadline, Interrupt interrupt);
   Pipeline writes_of_restore(const Seen& seen) const;
   Result<Renewal> loss(const Seen& seen, Instant deadline, Interrupt interrupt);
-  Io<Released> release_once(Instant deadline, Interrupt interrupt);
+  Io<ReleaseResult> release_once(Instant deadline, Interrupt interrupt);
+  void try_release(Instant deadline);
+  RunResult result() const { return result_of(claim_, command_started_, end_.succeeded); }
   std::optional<Holder> holder(const Seen& seen, Instant deadline, Interrupt interrupt);
   Event event(EventKind kind) const;
   void log_start(EventKind kind, Interrupt interrupt);
@@ -108,11 +105,9 @@ class TransactionSession final : public LockSession {
   const Error no_scripts_;
   const LockKeys keys_;
   const std::string once_key_;
-  std::string marker_;  // to be left at the release; empty: none
-  bool min_hold_counts_ = false;
+  bool command_started_ = false;
   bool may_read_part_ = true;  // of the lock's value
   bool tried_ = false;         // false: any hold with our token is kept by another process
-  std::optional<StopRequest> stop_at_release_;
   bool lost_ = false;          // so a release must not restore the hold
   bool release_sent_ = false;  // and the answer was lost
   std::string fence_;          // of our hold
@@ -123,9 +118,7 @@ class TransactionSession final : public LockSession {
   std::optional<Instant> waiting_since_;
   std::optional<Instant> held_since_;  // of our own hold, until its end is logged
   Instant confirmed_at_{};             // the lease counts from then
-  EventKind end_kind_ = EventKind::gave_up;
-  std::string end_reason_;
-  RunResult result_ = RunResult::none;
+  HoldEnd end_;                        // of the release or cancellation that is under way
 };
 
 }  // namespace klock::redis

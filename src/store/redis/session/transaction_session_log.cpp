@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 // The part of TransactionSession that decides what is logged.
-#include "lease/claim_event.hpp"
+#include "lease/event.hpp"
 #include "store/redis/session/session_support.hpp"
 #include "store/redis/session/transaction_session.hpp"
 #include "util/text/number.hpp"
@@ -16,11 +16,6 @@ Milliseconds time_since(const std::optional<Instant>& then) {
 }
 
 }  // namespace
-
-void TransactionSession::explain_end(EventKind kind, std::string reason) {
-  end_kind_ = kind;
-  end_reason_ = std::move(reason);
-}
 
 Event TransactionSession::event(EventKind kind) const {
   Event event = event_of(kind, claim_);
@@ -43,7 +38,7 @@ void TransactionSession::log_start(EventKind kind, Interrupt interrupt) {
 void TransactionSession::log_no_lock(EventKind kind, Interrupt interrupt) {
   Event end = event(kind);
   end.waited = time_since(std::exchange(waiting_since_, std::nullopt));
-  if (kind != EventKind::skipped) end.reason = end_reason_;
+  if (kind != EventKind::skipped) end.reason = end_.reason;
   log_.write(end, interrupt);
 }
 
@@ -52,9 +47,9 @@ void TransactionSession::log_release(const Seen& seen) {
   const auto order = stop_request(seen);
   const bool forced = order && !order->released;
   Event end = event(lost_ ? EventKind::lost : forced ? EventKind::forced : EventKind::released);
-  end.reason = forced && !lost_ ? order->reason : end_reason_;
+  end.reason = forced && !lost_ ? order->reason : end_.reason;
   if (forced) end.by = order->by;
-  end.result = counted_result(result_, end.kind);
+  end.result = counted_result(result(), end.kind);
   if (seen.entry) {
     end.who = parse_details(seen.entry->details).who;
     end.fence = leading_number<std::uint64_t>(seen.entry->fence);
@@ -74,7 +69,7 @@ void TransactionSession::log_loss(const Seen& seen, const std::string& reason) {
   Event end = event(EventKind::lost);
   end.held = time_since(since);
   end.reason = reason;
-  end.result = counted_result(result_, end.kind);
+  end.result = counted_result(result(), end.kind);
   log_.write(end, {}, !is_newest(seen) && time_since(confirmed_at_) >= claim_.ttl);
 }
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
-// The part of a session that tells who is in its way.
-#include "store/local/session/local_session.hpp"
+// The part of LocalAcquisition that finds out who is in its way.
+#include "store/local/cross_user/other_users.hpp"
+#include "store/local/session/local_acquisition.hpp"
 
 #include <algorithm>
 
@@ -17,12 +18,12 @@ void name_reserved_slot(const LockFile& file, Busy& busy) {
 
 }  // namespace
 
-Result<Busy> LocalSession::describe_busy(LockFile& file) {
+Result<Busy> LocalAcquisition::describe_busy(LockFile& file) {
   Busy busy;
   KLOCK_TRY(kind, file.hold_kind());
   if (kind == ByteLock::exclusive) {
     if (const auto record = read_hold(file)) busy.holder = to_holder(record);
-  } else if (const auto reserved = reservation(file, claim_.mode)) {
+  } else if (const auto reserved = reservation(file, local_->claim.mode)) {
     busy.holder = to_holder(reserved->record, reserved->until);
     busy.cooldown = !kind && !reserved->record.detached;
     busy.look_again = reserved->until;
@@ -32,7 +33,7 @@ Result<Busy> LocalSession::describe_busy(LockFile& file) {
     busy.cooldown = false;
     if (const auto record = read_hold(file, kept.front())) busy.holder = to_holder(record);
   }
-  if (!busy.holder && claim_.mode == Mode::slots) name_reserved_slot(file, busy);
+  if (!busy.holder && local_->claim.mode == Mode::slots) name_reserved_slot(file, busy);
   if (!busy.holder) name_other_user(busy);
   const Ticket mine = place_.ticket.value_or(LockFile::k_ticket_limit);
   KLOCK_TRY(before, file.tickets_before(mine));
@@ -41,8 +42,19 @@ Result<Busy> LocalSession::describe_busy(LockFile& file) {
   if (holder && std::binary_search(before.begin(), before.end(), *holder)) --busy.ahead;
   place_.ahead = before.size();
   place_.behind_holder = place_.ahead > 0 && busy.ahead == 0;
-  if (place_.file) post_lookout(before);
+  if (place_.file) place_.watch_front(before);
   return busy;
+}
+
+void LocalAcquisition::name_other_user(Busy& busy) {
+  const auto holds = holds_of(cross_user());
+  if (!holds || holds->empty()) return;
+  const auto runs =
+      std::find_if(holds->begin(), holds->end(), [](const PublicHold& one) { return !one.cooldown; });
+  const PublicHold& shown = runs != holds->end() ? *runs : holds->front();
+  busy.holder = as_holder(shown);
+  busy.cooldown = shown.cooldown;
+  busy.look_again = shown.until.value_or(k_never);
 }
 
 }  // namespace klock

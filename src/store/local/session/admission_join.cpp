@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
-// The part of a session that joins the hold of an outer run.
-#include "store/local/session/local_session.hpp"
+// The part of Admission that joins the hold of an outer run.
+#include "store/local/session/admission.hpp"
 
 namespace klock {
 namespace {
@@ -23,9 +23,8 @@ Result<bool> goes_beside(const Claim& claim, Mode mode, std::size_t slots) {
 
 }  // namespace
 
-// A hold that covers an ancestor covers us, unless ours asks for more. busy: there is none.
-Result<LocalSession::Step> LocalSession::join(LockFile& file) {
-  for (const Token& ancestor : claim_.ancestors) {
+Result<Step> Admission::join(LockFile& file) {
+  for (const Token& ancestor : local_->claim.ancestors) {
     KLOCK_TRY(step, join(file, ancestor));
     if (step != Step::busy) return step;
   }
@@ -34,12 +33,12 @@ Result<LocalSession::Step> LocalSession::join(LockFile& file) {
 
 // A reader gets its own hold beside a non-exclusive one. It skips the queue, whose waiters may be waiting for
 // our ancestor. Other claims register as joined, so that the hold lasts for them.
-Result<LocalSession::Step> LocalSession::join(LockFile& file, const Token& ancestor) {
+Result<Step> Admission::join(LockFile& file, const Token& ancestor) {
   KLOCK_TRY(hold, find_covering(file, ancestor));
   if (!hold) return Step::busy;
   const HoldRecord& record = hold->record;
-  KLOCK_TRY(beside, goes_beside(claim_, record.mode, record.slots));
-  KLOCK_TRY(noted, beside ? file.try_share() : file.try_join(hold->index, joiner_of(claim_.token)));
+  KLOCK_TRY(beside, goes_beside(local_->claim, record.mode, record.slots));
+  KLOCK_TRY(noted, beside ? file.try_share() : file.try_join(hold->index, joiner_of(local_->claim.token)));
   if (!noted) return Step::again;  // someone just looks whether all who have joined are gone
   // Only now: see holder_table.hpp.
   KLOCK_TRY(closing, file.is_closing());
@@ -50,43 +49,44 @@ Result<LocalSession::Step> LocalSession::join(LockFile& file, const Token& ances
     return Step::again;
   }
   if (beside) {
-    KLOCK_TRY(step, confirm(file, std::nullopt, true));
+    KLOCK_TRY(step, admit(file, std::nullopt, true));
     return step == Step::held ? step : Step::busy;
   }
   return become_part_of(file, *still);
 }
 
-Result<LocalSession::Step> LocalSession::become_part_of(LockFile& file, const FoundHold& hold) {
-  KLOCK_TRY(entered, enter_common(hold.record.mode, hold.record.fence));
+Result<Step> Admission::become_part_of(LockFile& file, const FoundHold& hold) {
+  KLOCK_TRY(entered, enter_cross_user(hold.record.mode, hold.record.fence));
   if (!entered) {
     file.drop_all();
     return Step::busy;
   }
   keep_pinned(file, hold.index);
-  index_ = hold.index;
-  joined_ = hold.record.id;
-  lease_ = Lease{BootClock::now(), hold.until.value_or(k_never), hold.record.fence, true, hold.record.id};
+  state_.index = hold.index;
+  state_.joined = hold.record.id;
+  state_.lease =
+      Lease{BootClock::now(), hold.until.value_or(k_never), hold.record.fence, true, hold.record.id};
   return Step::held;
 }
 
 // The hold is another user's. We take nothing in our own file: whoever waits there waits for our ancestor.
-Result<LocalSession::Step> LocalSession::join_as_guest() {
-  KLOCK_TRY(hold, find_elsewhere(claim_.ancestors));
+Result<Step> Admission::join_as_guest() {
+  KLOCK_TRY(hold, local_->find_elsewhere(*state_.cross_user, local_->claim.ancestors));
   if (!hold) return Step::busy;
-  KLOCK_TRY(beside, goes_beside(claim_, hold->mode, hold->slots));
-  KLOCK_TRY(entered, enter_common(beside ? Mode::shared : hold->mode, hold->fence));
+  KLOCK_TRY(beside, goes_beside(local_->claim, hold->mode, hold->slots));
+  KLOCK_TRY(entered, enter_cross_user(beside ? Mode::shared : hold->mode, hold->fence));
   if (!entered) return Step::busy;
-  guest_ = true;
-  joined_ = hold->id;
-  lease_ = Lease{BootClock::now(), k_never, hold->fence, true};
+  state_.guest = true;
+  state_.joined = hold->id;
+  state_.lease = Lease{BootClock::now(), k_never, hold->fence, true};
   return Step::held;
 }
 
-Result<bool> LocalSession::enter_common(Mode mode, std::uint64_t fence) {
-  PublicHold me = as_public_hold(fence);
+Result<bool> Admission::enter_cross_user(Mode mode, std::uint64_t fence) {
+  PublicHold me = local_->as_public_hold(fence);
   me.mode = mode;
   me.joined = true;
-  return cross_user_.enter(std::move(me));
+  return state_.cross_user->enter(std::move(me));
 }
 
 }  // namespace klock

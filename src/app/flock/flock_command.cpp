@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: MIT
+#include "app/flock/flock_command.hpp"
+
+#include "app/run/run.hpp"
+
+namespace klock {
+namespace {
+
+// In the guard, once klock and the command are dead.
+void end_in_guard(Run& run, FlockInvocation& invocation, bool started) {
+  if (started) invocation.stop_left_behind(BootClock::now());
+  run.guards_renewal.reset();
+  if (started && run.fallback.is_locked() &&
+      invocation.hand_over_in_guard(run.context(), run.plan.claims.front()))
+    return;
+  release_in_guard(run, started);
+}
+
+// True: other processes still have the file, and a keeper has taken the hold over.
+bool hand_over(Run& run, FlockInvocation& invocation, const Work& work) {
+  if (!run.fallback.is_locked()) return false;
+  run.job.reset();
+  HeldLock& lock = run.locks->first();
+  lock.succeeded = result_of(work.end) == RunResult::succeeded;
+  return invocation.hand_over(run.context(), lock, run.plan.claims.front().token, work.end);
+}
+
+Status flock_steps(Run& run, FlockInvocation& invocation) {
+  KLOCK_TRY(can_start, plan_run(run));
+  if (!can_start) return {};
+  if (invocation.is_inherited()) run.plan.job.kept_fd = invocation.fd();
+  run.plan.job.on_main_gone = [&](bool started) { end_in_guard(run, invocation, started); };
+
+  const AcquireOptions options{.purpose = SelfDeadlockCheck::Purpose::flock,
+                               .descriptor = invocation.fd(),
+                               .adjust_policy = [&](WaitPolicy& policy) { invocation.fit(policy); },
+                               .on_busy = [&](const Busy& busy) { invocation.on_busy(busy); }};
+  KLOCK_TRY(acquired, acquire_locks(run, options));
+  if (!acquired) return {};
+  invocation.on_acquired();
+  run.locks->first().lease.gap.reset();  // the file's lock excludes all users
+
+  KLOCK_TRY(work, supervise_work(run, run.context().store->capabilities().leases));
+  if (!hand_over(run, invocation, work)) release_locks(run, work);
+  report_work(run, work);
+  if (work.end.asked_to_end == 0) run.outcome.die_of = 0;  // flock(1) exits with 128 + the command's signal
+  return {};
+}
+
+}  // namespace
+
+RunOutcome run_flock_command(FlockInvocation& invocation, const Context& context, SignalReader& signals) {
+  const RunRequest request = invocation.store_request();
+  return perform_run(
+      request, context, signals, [&](Run& run) { return flock_steps(run, invocation); },
+      invocation.is_host_only());
+}
+
+}  // namespace klock

@@ -1,0 +1,143 @@
+// SPDX-License-Identifier: MIT
+#include "app/nesting/script_hold.hpp"
+
+#include "app/compat/legacy_keys.hpp"
+#include "app/nesting/hold_advice.hpp"
+#include "app/nesting/tokens.hpp"
+#include "holder/identity.hpp"
+#include "util/exit_status.hpp"
+
+namespace klock {
+namespace {
+
+std::string removed_by(const std::optional<StopRequest>& stop_request) {
+  if (!stop_request || stop_request->released) return {};
+  return ", removed " + describe_stop_request(*stop_request);
+}
+
+// Finds the store that a token belongs to.
+class Stores {
+ public:
+  explicit Stores(const Context& context) : context_(context) {}
+
+  LockStore& of(Fallback fallback) {
+    if (fallback == Fallback::none) return *context_.store;
+    auto& other = fallback == Fallback::local ? local_ : unlocked_;
+    if (!other) other = open_fallback_store(context_, fallback);
+    return *other;
+  }
+
+ private:
+  const Context& context_;
+  std::unique_ptr<LockStore> local_;
+  std::unique_ptr<LockStore> unlocked_;
+};
+
+// Chooses the token that holds the lock, else one that has joined the hold (the original holder may be gone),
+// else the first. Local holds are found even if the store is unreachable.
+Result<KnownToken> choose(const Context& context, Stores& stores, Claim claim,
+                          const std::vector<KnownToken>& tokens) {
+  if (tokens.size() == 1) return tokens.front();
+  const KnownToken* joined = nullptr;
+  std::optional<Error> away;
+  for (const KnownToken& known : tokens) {
+    if (away && known.fallback == Fallback::none) continue;
+    claim.token = known.token;
+    auto renewal = stores.of(known.fallback).attach(claim)->confirm(store_deadline(context.settings), {});
+    if (!renewal && known.fallback != Fallback::none) return tl::unexpected(std::move(renewal).error());
+    if (!renewal) {
+      away = std::move(renewal).error();
+      continue;
+    }
+    const auto* renewed = std::get_if<Renewed>(&*renewal);
+    if (renewed && !renewed->joined) return known;
+    if (renewed && !joined) joined = &known;
+  }
+  if (joined) return *joined;
+  if (away) return tl::unexpected(*std::move(away));
+  return tokens.front();
+}
+
+// Whether one of the tokens holds the lock under its old spelling. Store errors are reported by the next
+// step.
+bool holds_legacy_lock(const Context& context, Stores& stores, Claim claim,
+                       const std::vector<KnownToken>& tokens) {
+  if (claim.lock.legacy_key.empty()) return false;
+  claim.lock = legacy_lock(claim.lock);
+  const auto known = choose(context, stores, claim, tokens);
+  if (!known) return false;
+  claim.token = known->token;
+  const auto renewal =
+      stores.of(known->fallback).attach(claim)->confirm(store_deadline(context.settings), {});
+  return renewal && std::holds_alternative<Renewed>(*renewal);
+}
+
+// Someone who has no token at all probably means a hold that is not theirs.
+Result<std::vector<KnownToken>> tokens_or_advice(const HoldingRequest& request, const Context& context,
+                                                 const LockName& lock) {
+  auto tokens = find_tokens(request.token, request.token_file);
+  if (tokens || request.token || request.token_file || tokens.error().kind != ErrorKind::usage) return tokens;
+  const Error& error = tokens.error();
+  const HoldAdvice advice = advise_without_token(context, request, lock);
+  if (advice.holder.empty()) return failure(error.kind, error.what, error.hint + "; " + advice.hint);
+  return failure(error.kind, "held by " + advice.holder + "; " + error.what,
+                 "if you have the token, use --token-file FILE; " + advice.hint);
+}
+
+Result<int> find_and_act(const HoldingRequest& request, const Context& context,
+                         const std::function<Result<int>(const ScriptHold&)>& act) {
+  Claim claim;
+  KLOCK_TRY(lock, make_lock_name(context.settings.prefix.value, request.name, request.key));
+  KLOCK_TRY(tokens, tokens_or_advice(request, context, lock));
+  claim.lock = std::move(lock);
+  claim.ttl = context.settings.ttl.value;
+  claim.who = describe_self("klock", {});
+  claim.by_token = true;
+  Stores stores(context);
+  if (holds_legacy_lock(context, stores, claim, tokens)) claim.lock = legacy_lock(claim.lock);
+  KLOCK_TRY(known, choose(context, stores, claim, tokens));
+  claim.token = known.token;
+  LockStore& store = stores.of(known.fallback);
+  return act({request, context, store, known, claim.lock, store.attach(claim)});
+}
+
+}  // namespace
+
+std::string ScriptHold::message(const std::string& what, const std::string& hint) const {
+  return about(request.name, what, store.describe(), hint);
+}
+
+int ScriptHold::refuse(const std::string& what, const std::string& hint) const {
+  context.say.tell(message(what, hint));
+  return k_exit_no;
+}
+
+int ScriptHold::refuse_quietly(const std::string& what) const {
+  context.say.explain(message(what, {}));
+  return k_exit_no;
+}
+
+int with_script_hold(const HoldingRequest& request, const char* subcommand,
+                     const std::function<Result<int>(const ScriptHold&)>& act) {
+  const auto context = open_context(request.flags, subcommand);
+  if (!context) return report_failure(request.flags, request.name, context.error());
+  const auto status = find_and_act(request, *context, act);
+  if (status) return *status;
+  return report_failure(context->say, request.name, context->store->describe(), status.error());
+}
+
+std::string describe_stop(const StopRequest& request) {
+  return "a stop was requested " + describe_stop_request(request);
+}
+
+std::string why_over(const Renewal& renewal) {
+  if (const auto* other = std::get_if<NotMine>(&renewal)) {
+    std::string text = "the lock is not held with this token";
+    if (other->holder) text += ", but by " + describe_holder(*other->holder);
+    return text + removed_by(other->removed);
+  }
+  const auto* gone = std::get_if<Gone>(&renewal);
+  return "nothing is held with this token" + removed_by(gone != nullptr ? gone->removed : std::nullopt);
+}
+
+}  // namespace klock

@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: MIT
+// Finds the hold that a script means by its tokens, for `klock renew`, `klock check` and `klock release`.
+#pragma once
+
+#include "app/context.hpp"
+#include "app/requests.hpp"
+#include "holder/hold_environment.hpp"
+
+#include <functional>
+#include <memory>
+#include <string>
+
+namespace klock {
+
+// The hold may have ended, or may never have existed: only a call to `hold` tells.
+struct ScriptHold {
+  const HoldingRequest& request;
+  const Context& context;
+  const LockStore& store;  // that the token belongs to
+  KnownToken token;
+  LockName lock;
+  std::unique_ptr<Hold> hold;
+
+  // A message about this lock.
+  std::string message(const std::string& what, const std::string& hint) const;
+  // Both return the exit status for "no". The second one prints only with -v.
+  int refuse(const std::string& what, const std::string& hint) const;
+  int refuse_quietly(const std::string& what) const;
+};
+
+// Loads the settings of `subcommand`, finds the hold, and returns the exit status of `act`. Reports all
+// errors. Blocks for a request to the store for each token, if there are several.
+int with_script_hold(const HoldingRequest& request, const char* subcommand,
+                     const std::function<Result<int>(const ScriptHold&)>& act);
+
+// "a stop was requested by ..."
+std::string describe_stop(const StopRequest& request);
+// Why a renewal or confirmation says that the hold has ended.
+std::string why_over(const Renewal& renewal);
+
+}  // namespace klock

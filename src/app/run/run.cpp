@@ -1,0 +1,105 @@
+// SPDX-License-Identifier: MIT
+#include "app/run/run.hpp"
+
+#include "app/acquire/release_rounds.hpp"
+#include "app/run/start_hint.hpp"
+#include "util/text/join.hpp"
+
+namespace klock {
+namespace {
+
+constexpr Duration k_guard_release = std::chrono::seconds(10);
+
+// In the guard, once klock is dead and the command cannot be stopped.
+void renew_in_guard(Run& run, const SignalDenied& denied, Instant deadline) {
+  run.guards_renewal.emplace();
+  for (const Claim& claim : run.plan.claims)
+    if (const auto kept = run.guards_renewal->keep(*run.context().store, claim, deadline); !kept)
+      run.tell(claim.lock.as_typed(), kept.error().what, "the lock ends with its lease");
+  run.warn(warn_of_denied_signal(denied));
+}
+
+}  // namespace
+
+const std::string& Run::failed_name() const {
+  if (outcome.report.acquired) return request.name;
+  return locks ? locks->last_name() : asked_name;
+}
+
+void Run::tell(const std::string& name, const std::string& what, const std::string& hint) const {
+  context().say.tell(about(name, what, context().store->describe(), hint));
+}
+
+void Run::explain(const std::string& name, const std::string& what) const {
+  if (context().say.verbose()) context().say.explain(about(name, what, context().store->describe(), {}));
+}
+
+RunOutcome::Teller Run::teller(const std::string& name) const {
+  return [this, name](auto& what, auto& hint) { tell(name, what, hint); };
+}
+
+bool Run::warn(const std::optional<Warning>& warning) const {
+  if (warning) tell(request.name, warning->what, warning->hint);
+  return warning.has_value();
+}
+
+RunOutcome perform_run(const RunRequest& request, const Context& context, SignalReader& signals,
+                       const std::function<Status(Run&)>& steps, bool only_shows) {
+  Run run{request, context.settings, signals, FallbackPolicy(context, only_shows)};
+  const Status ended = steps(run);
+  run.job.reset();
+  if (!ended)
+    run.outcome.failed(ended.error(), report_failure(run.context().say, run.failed_name(),
+                                                     run.context().store->describe(), ended.error()));
+  if (run.fallback.fallback() != Fallback::none)
+    run.outcome.report.degraded = run.fallback.is_locked() ? "local" : "run";
+  if (run.locks)
+    for (HeldLock& lock : run.locks->held()) lock.thread->abandon();
+  return std::move(run.outcome);
+}
+
+Result<bool> plan_run(Run& run) {
+  KLOCK_TRY(plan, make_plan(run.request, run.context()));
+  run.plan = std::move(plan);
+  for (const Claim& claim : run.plan.claims) KLOCK_CHECK(run.context().store->accepts(claim));
+  if (const auto& missing = run.plan.missing) {
+    std::vector<std::string> hints{mistaken_name_hint(run.request.name),
+                                   missing_program_hint(missing->program), "nothing was acquired"};
+    std::erase(hints, "");
+    run.outcome.cannot_run(missing->program, missing->error, join(hints, "; "), run.teller(run.request.name));
+    return false;
+  }
+  JobOptions& job = run.plan.job;
+  job.original_mask = run.signals.original_mask();
+  job.ignore_chld = run.signals.chld_was_ignored();
+  job.on_main_gone = [&run](bool started) { release_in_guard(run, started); };
+  job.on_outlived = [&run](auto& denied, Instant deadline) { renew_in_guard(run, denied, deadline); };
+  return true;
+}
+
+// The guard attaches to the holds anew, because the replies on the old connections belonged to klock.
+void release_in_guard(Run& run, bool started) {
+  run.guards_renewal.reset();
+  std::vector<std::unique_ptr<Hold>> attached;
+  std::vector<Hold*> holds;
+  for (const Claim& claim : run.plan.claims) {
+    holds.push_back(attached.emplace_back(run.context().store->attach(claim)).get());
+    static_cast<void>(holds.back()->set_command_started(started));
+  }
+  release_unused(holds, BootClock::now() + k_guard_release, "klock was killed");
+}
+
+void report_work(Run& run, const Work& work) {
+  RunOutcome& outcome = run.outcome;
+  const auto tell = run.teller(work.end.lock.empty() ? run.request.name : work.end.lock);
+  if (work.answer)
+    outcome.decide_check(work.end, *work.answer, run.settings, tell);
+  else
+    outcome.decide(work.end, run.settings, run.plan.job.argv[0], tell);
+  if (work.answer && outcome.report.outcome == "skipped")
+    run.explain(run.request.name, "skipped: the check of --unless says that the work is done");
+  outcome.report.held_ms =
+      std::chrono::floor<Milliseconds>(BootClock::now() - run.locks->lease().acquired_at).count();
+}
+
+}  // namespace klock

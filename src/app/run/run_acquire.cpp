@@ -1,0 +1,137 @@
+// SPDX-License-Identifier: MIT
+// The step of a run that waits for its locks.
+#include "app/acquire/overdue.hpp"
+#include "app/compat/legacy_keys.hpp"
+#include "app/run/run.hpp"
+#include "app/wait_progress.hpp"
+#include "app/waiting.hpp"
+
+#include <algorithm>
+
+namespace klock {
+namespace {
+
+class LockWait {
+ public:
+  LockWait(Run& run, const AcquireOptions& options) : run_(run), options_(options) {}
+
+  // In the store of Run::context().
+  Result<AcquireResult> acquire() {
+    const WaitPolicy policy = make_policy();
+    const AcquisitionSteps steps{
+        .acquire = [&] { return take_locks(policy); },
+        .release = [this](const Lease&, const std::string& why) { run_.locks->give_up(why); },
+        .observer = [this](const Busy& busy) { return show_progress(run_.asked_name, busy); },
+        .on_wait =
+            [this](const Claim& claim) {
+              drop_locks();
+              run_.asked_name = claim.lock.as_typed();
+            }};
+    for (;;) {
+      auto result =
+          acquire_with_legacy_keys(*run_.context().store, run_.plan.claims, policy, interrupt_, steps);
+      progress_.reset();
+      run_.outcome.report.waited_ms = std::chrono::floor<Milliseconds>(BootClock::now() - run_.begun).count();
+      // With the token of a caller, which our environment had lost, the next attempt joins its hold.
+      if (!result || !self_deadlock_.adopt(run_.plan.claims)) return result;
+    }
+  }
+
+  void report_busy_lock(const Busy& busy) {
+    const Context& context = run_.context();
+    const bool waits = run_.settings.wait.value != Duration::zero();
+    const int status = run_.settings.conflict_exit_code.value;
+    const auto own = self_deadlock_.report(context, run_.failed_name(), waits, status);
+    if (!own && overdue_.found())
+      return run_.outcome.settle("overdue", overdue_.report(context, run_.request));
+    if (options_.on_busy)
+      options_.on_busy(busy);
+    else if (!own)
+      report_busy(context, run_.failed_name(), busy, waits, status);
+    run_.outcome.settle("busy", own.value_or(status));
+  }
+
+ private:
+  WaitPolicy make_policy() {
+    WaitPolicy policy = wait_policy(run_.settings, run_.begun);
+    run_.fallback.observe(policy);
+    policy.is_own = [this](const Busy& busy) {
+      return self_deadlock_.is_in_the_way(run_.context(), asked_claim(), busy);
+    };
+    policy.is_overdue = [this](Busy& busy) {
+      return overdue_.check(run_.context(), asked_claim(), busy, interrupt_);
+    };
+    if (options_.adjust_policy) options_.adjust_policy(policy);
+    return policy;
+  }
+
+  // The guard of an earlier attempt may know another store, or other claims.
+  void drop_locks() {
+    run_.job.reset();
+    run_.locks.reset();
+  }
+
+  // Asks for the locks, forks the guard meanwhile, and waits.
+  Result<AcquireResult> take_locks(const WaitPolicy& policy) {
+    drop_locks();
+    progress_.reset();
+    LockStore& store = *run_.context().store;
+    LockSet& locks = run_.locks.emplace(store, run_.plan.claims);
+    locks.add_descriptor(options_.descriptor);
+    locks.begin(policy.wait, store_deadline(run_.settings), interrupt_);
+    auto job = Job::prepare(run_.plan.job);
+    if (!job) {
+      locks.cancel(store_deadline(run_.settings));  // the store may have granted the first lock
+      return tl::unexpected(std::move(job).error());
+    }
+    run_.job = *std::move(job);
+    // The thread is made while the store answers, not between the grant and the start. A failure shows in
+    // Supervisor::prepare().
+    if (store.capabilities().leases) locks.first().thread->reserve();
+    return locks.acquire(policy, interrupt_,
+                         [this](auto& name, auto& busy) { return show_progress(name, busy); });
+  }
+
+  Instant show_progress(const std::string& name, const Busy& busy) {
+    if (!progress_ || progress_name_ != name)
+      progress_.emplace(run_.context().say, name, run_.context().store->describe(), run_.begun);
+    progress_name_ = name;
+    return (*progress_)(busy);
+  }
+
+  const Claim& asked_claim() const {
+    const std::vector<Claim>& claims = run_.plan.claims;
+    return *std::find_if(claims.begin(), claims.end() - 1,
+                         [this](const Claim& claim) { return claim.lock.as_typed() == run_.failed_name(); });
+  }
+
+  Run& run_;
+  const AcquireOptions& options_;
+  const Interrupt interrupt_{run_.signals.fd()};
+  SelfDeadlockCheck self_deadlock_{options_.purpose, interrupt_};
+  Overdue overdue_;
+  std::optional<WaitProgress> progress_;
+  std::string progress_name_;
+};
+
+}  // namespace
+
+Result<bool> acquire_locks(Run& run, const AcquireOptions& options) {
+  LockWait wait(run, options);
+  KLOCK_TRY(result, run.fallback.acquire_or_fall_back(run.plan.claims, [&] { return wait.acquire(); }));
+  if (const auto* lease = std::get_if<Lease>(&result)) {
+    if (run.fallback.is_locked()) run.outcome.acquired(lease->fence);
+    return true;
+  }
+  if (const auto* busy = std::get_if<Busy>(&result)) {
+    wait.report_busy_lock(*busy);
+  } else if (const auto* done = std::get_if<Completed>(&result)) {
+    run.explain(run.request.name, "skipped: " + *run.request.once + " was " + describe_marker(done->marker));
+    run.outcome.settle("skipped", run.settings.skip_exit_code.value);
+  } else {
+    run.outcome.interrupted(report_interruption(run.context(), run.request.name, run.signals));
+  }
+  return false;
+}
+
+}  // namespace klock

@@ -1,0 +1,134 @@
+// SPDX-License-Identifier: MIT
+// The step of a run that releases its locks.
+#include "app/acquire/release_rounds.hpp"
+#include "app/run/run.hpp"
+
+#include <algorithm>
+#include <map>
+
+namespace klock {
+namespace {
+
+constexpr Duration k_unleased_time = std::chrono::seconds(5);
+
+// Releases the locks of a run, after its processes have ended.
+class Release {
+ public:
+  Release(const Context& context, SignalReader& signals) : context_(context), signals_(signals) {}
+
+  enum class End {
+    free,     // for others, except for a cooldown
+    kept,     // by the run or shell whose hold we had joined
+    unknown,  // lost, or it will end by itself
+    not_ours  // the lock was lost before the release
+  };
+
+  // Releases `lock`, and adds a stop request that it finds to `job`. An unconfirmed
+  // release is reported. nullopt: its turn ended at `until`; call again (release_rounds.hpp).
+  std::optional<End> release(HeldLock& lock, const HoldEnd& how, JobOutcome& job, Instant until);
+
+ private:
+  End unconfirmed(const HeldLock& lock, bool complete, const std::string& why) const;
+  bool gives_up();
+
+  const Context& context_;
+  SignalReader& signals_;
+  std::map<const HeldLock*, std::string> failures_;  // what went wrong in the last turn
+  bool given_up_ = false;                            // by a signal: no lock gets a second turn
+};
+
+std::optional<Release::End> Release::release(HeldLock& lock, const HoldEnd& how, JobOutcome& job,
+                                             Instant until) {
+  const bool complete = how.write_marker;
+  const auto ends = [&](End end, const char* what) {
+    if (context_.say.verbose()) context_.say.explain(about(lock.name, what, context_.store->describe(), {}));
+    return end;
+  };
+  if (lock.lost) {
+    lock.hold->release_as_lost(how.reason);
+    return End::unknown;
+  }
+  const Instant now = BootClock::now();
+  std::string& trouble = failures_[&lock];
+  if (!trouble.empty() && (given_up_ || now >= lock.lease.deadline))
+    return unconfirmed(lock, complete, trouble);
+  if (now >= lock.lease.deadline) {
+    constexpr char k_ended[] = "the lease ended by itself before the release";
+    lock.hold->release_as_lost(k_ended);
+    return complete ? unconfirmed(lock, complete, k_ended) : ends(End::unknown, k_ended);
+  }
+  const Instant limit = lock.lease.deadline == k_never ? now + k_unleased_time : lock.lease.deadline;
+  const Instant deadline = std::min(until, limit);
+  for (;;) {
+    const Interrupt interrupt{signals_.fd()};
+    auto released = lock.hold->release(how, deadline, interrupt);
+    if (!released) {
+      trouble = "the release could not be confirmed: " + released.error().what;
+      if (needs_another_round(released, until, limit)) return std::nullopt;
+      return unconfirmed(lock, complete, trouble);
+    }
+    if (const Status& marked = released->marker; !marked)
+      context_.say.tell(
+          about(lock.name, "the command succeeded, but the mark of --once is missing: " + marked.error().what,
+                context_.store->describe(), "the next run will do the work again"));
+    if (released->stop) job.record_stop_request(lock.name, *released->stop);
+    // An earlier turn may have ended the hold: that is no loss.
+    if (!trouble.empty() && released->status != Released::interrupted) released->status = Released::done;
+    if (released->status == Released::done && lock.lease.joined) return ends(End::kept, "left to its holder");
+    if (released->status == Released::done) return ends(End::free, "released");
+    if (released->status != Released::interrupted) return ends(End::not_ours, "not released");
+    if (gives_up()) return unconfirmed(lock, complete, "interrupted before the release was confirmed");
+  }
+}
+
+Release::End Release::unconfirmed(const HeldLock& lock, bool complete, const std::string& why) const {
+  std::string hint = lock.lease.deadline == k_never ? "" : "the lease ends by itself";
+  if (complete)
+    hint += std::string(hint.empty() ? "" : ", but ") +
+            "the mark of --once may be missing: see 'klock once show'";
+  context_.say.tell(about(lock.name, why, context_.store->describe(), hint));
+  return End::unknown;
+}
+
+bool Release::gives_up() {
+  bool give_up = false;
+  while (const auto signal = signals_.take()) give_up |= ends_waiting(static_cast<int>(signal->ssi_signo));
+  given_up_ |= give_up;
+  return give_up;
+}
+
+}  // namespace
+
+void release_locks(Run& run, Work& work) {
+  if (!run.fallback.is_locked()) return;
+  LockSet& locks = *run.locks;
+  JobOutcome& job = work.end;
+  const bool completed =
+      !work.answer && job.wait_status == 0 && job.stopped == StopCause::none && job.lost.empty();
+  const std::string reason = work.answer == Answer::work_is_done
+                                 ? "the check of --unless says that the work is done"
+                                 : describe_end(job);
+  // NAME comes last: its marker must not be written if another lock turns out to be lost.
+  std::vector<HeldLock*> order{&locks.first()};
+  for (HeldLock& lock : locks.held())
+    if (!locks.is_first(lock)) order.insert(order.begin(), &lock);
+  Release release(run.context(), run.signals);
+  bool any_lost = false;
+  bool all_free = true;
+  release_in_rounds(order.size(), locks.deadline(), [&](std::size_t index, Instant until) {
+    HeldLock& lock = *order[index];
+    const HoldEnd how{.kind = EventKind::released,
+                      .reason = reason,
+                      .succeeded = !any_lost && result_of(job) == RunResult::succeeded,
+                      .write_marker = !any_lost && completed && run.request.once && locks.is_first(lock)};
+    const auto end = release.release(lock, how, job, until);
+    if (!end) return false;
+    all_free &= end == Release::End::free;
+    any_lost |= end == Release::End::not_ours;
+    return true;
+  });
+  if (any_lost) run.outcome.found_lost_at_release();
+  if (all_free) run.outcome.found_free();
+}
+
+}  // namespace klock

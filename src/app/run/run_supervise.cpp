@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: MIT
+// The step of a run that starts the command and waits for its end.
+#include "app/nesting/hold_places.hpp"
+#include "app/run/run.hpp"
+#include "app/run/supervisor.hpp"
+#include "holder/hold_label.hpp"
+
+#include <algorithm>
+
+namespace klock {
+namespace {
+
+void report_acquisition(Run& run) {
+  for (const HeldLock& lock : run.locks->held())
+    if (run.fallback.is_locked())
+      run.explain(lock.name, lock.lease.joined ? "joins the hold of an ancestor"
+                                               : "acquired, fence " + std::to_string(lock.lease.fence));
+  for (const HeldLock& lock : run.locks->held()) tell_flaws(run.context(), lock.name, lock.lease);
+  run.fallback.tell_fallback();
+}
+
+// Starts the next program of the job: the check of --unless, or the command itself.
+Result<std::unique_ptr<Supervisor>> start_program(Run& run) {
+  LockSet& locks = *run.locks;
+  auto supervisor = std::make_unique<Supervisor>(
+      *run.job, locks, run.signals, run.settings,
+      [&run](auto& name, auto& what, auto& hint) { run.tell(name, what, hint); });
+  KLOCK_CHECK(supervisor->prepare());
+  std::vector<std::string> environment;
+  for (const auto& [name, value] : variables_with_place(run.request, run.settings, run.plan.claims,
+                                                        run.fallback.fallback(), locks.lease().fence))
+    environment.push_back(name + "=" + value);
+  run.shown_variables = show_variables(environment);
+  // An ancestor may have a shorter lease than we asked for.
+  if (std::ranges::any_of(locks.held(), [](const HeldLock& lock) { return lock.lease.joined; }))
+    run.job->bound_kill_after((locks.deadline() - BootClock::now()) / 3);
+  KLOCK_CHECK(run.job->start(environment, locks.deadline(), locks.descriptors()));
+  locks.do_deferred_work();
+  return supervisor;
+}
+
+Result<JobOutcome> run_check(Run& run) {
+  const bool warned = run.warn(warn_of_program(run.plan.job.check_program, run.request.unless));
+  KLOCK_TRY(supervisor, start_program(run));
+  return supervisor->run(warned);
+}
+
+Result<JobOutcome> run_command(Run& run, bool can_lose_lock) {
+  const bool warned =
+      !can_lose_lock || run.warn(warn_of_program(run.plan.job.program, run.request.shell_command));
+  // This comes before the start: on the local store the guard cannot add the cooldown if we are killed.
+  const Status counted = run.locks->set_command_started(true);
+  auto started = start_program(run);
+  if (!started) static_cast<void>(run.locks->set_command_started(false));
+  KLOCK_TRY(supervisor, std::move(started));
+  run.fallback.note_fallback();
+  if (!counted) tell_unwritten(run.context(), run.request.name, counted.error().what);
+  auto probe = run.fallback.probe_for_recovery();
+  KLOCK_TRY(end, supervisor->run(warned));
+  probe.reset();
+  if (!end.wait_status) {  // it was not started after all
+    static_cast<void>(run.locks->set_command_started(false));
+    run.fallback.note_failure(describe_end(end));
+  }
+  return end;
+}
+
+Result<Work> run_check_and_command(Run& run, bool can_lose_lock) {
+  if (run.request.unless) {
+    KLOCK_TRY(check, run_check(run));
+    const Answer answer = answer_of(check);
+    if (answer != Answer::not_done) return Work{std::move(check), answer};
+    run.explain(run.request.name, "the check of --unless says that the work is not done");
+  }
+  KLOCK_TRY(end, run_command(run, can_lose_lock));
+  return Work{std::move(end)};
+}
+
+}  // namespace
+
+Result<Work> supervise_work(Run& run, bool can_lose_lock) {
+  run.signals.watch_all();
+  report_acquisition(run);
+  auto work = run_check_and_command(run, can_lose_lock);
+  if (!work) {
+    // Stop, wait, release: the job's destructor returns when the guard has stopped all that it has started.
+    run.job.reset();
+    run.locks->give_up(work.error().what);
+  }
+  return work;
+}
+
+}  // namespace klock

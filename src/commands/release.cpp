@@ -1,0 +1,60 @@
+// SPDX-License-Identifier: MIT
+// `klock release`: ends a script's hold.
+#include "app/nesting/hold_advice.hpp"
+#include "app/nesting/script_hold.hpp"
+#include "app/script/script_keeper.hpp"
+#include "commands/commands.hpp"
+#include "util/exit_status.hpp"
+
+#include <poll.h>
+
+#include <algorithm>
+
+namespace klock {
+namespace {
+
+// During a forced release a trap may call us while the step that it has interrupted still runs. The keeper
+// knows when that step has ended. False: no stop is under way, or the keeper is not on this host.
+bool release_through_keeper(const ScriptHold& held, const Renewal& renewal) {
+  const auto* state = std::get_if<Renewed>(&renewal);
+  if (state == nullptr || !state->stop || state->stop->released) return false;
+  const std::vector<ProcessHandle> keepers = end_keepers(held.token.token.id());
+  if (keepers.empty()) return false;
+  const ProcessHandle& keeper = keepers.front();
+  const Instant limit = store_deadline(held.context.settings) + held.context.settings.kill_after.value;
+  while (!keeper.has_ended() && BootClock::now() < limit)
+    wait_ready(keeper.fd(), POLLIN, std::min(limit, keeper.look()), {});
+  if (!keeper.has_ended())
+    held.context.say.tell(
+        held.message("a step of the script still runs", "the lock is released when that step has ended"));
+  return true;
+}
+
+Result<int> release_hold(const ScriptHold& held) {
+  if (held.token.fallback == Fallback::unlocked) end_keepers(held.token.token.id());
+  // One deadline for both requests. If the first fails, the release says why.
+  const Instant deadline = store_deadline(held.context.settings);
+  if (const auto state = held.hold->confirm(deadline, {}); state && release_through_keeper(held, *state))
+    return k_exit_ok;
+  KLOCK_TRY(released, held.hold->release({EventKind::gave_up, "klock release"}, deadline, {}));
+  if (released.status == Released::done) return k_exit_ok;
+  if (const auto still = held.hold->confirm(store_deadline(held.context.settings), {});
+      still && std::holds_alternative<Renewed>(*still))
+    return held.refuse("this token belongs to a run that has joined the hold",
+                       "that run leaves the hold when its command ends");
+  if (held.token.fallback == Fallback::none)
+    if (const HoldAdvice advice = advise_without_token(held.context, held.request, held.lock);
+        !advice.holder.empty())
+      return held.refuse("the lock is not held with this token, but by " + advice.holder, advice.hint);
+  return held.refuse(released.status == Released::gone ? "nothing is held with this token"
+                                                       : "the lock is not held with this token",
+                     "for another hold, give its token with --token or --token-file");
+}
+
+}  // namespace
+
+int release(const HoldingRequest& request) {
+  return with_script_hold(request, "release", release_hold);
+}
+
+}  // namespace klock

@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: MIT
+#include "journal/recording_acquisition.hpp"
+
+#include <utility>
+
+namespace klock {
+
+// Returns how long the wait has lasted.
+Milliseconds RecordingAcquisition::end_wait() {
+  return waiting_since_ ? elapsed_since(*std::exchange(waiting_since_, std::nullopt)) : Milliseconds(0);
+}
+
+void RecordingAcquisition::record_no_lock(const WaitEnd& end) {
+  Event event = event_of(end.kind, claim_);
+  event.waited = end_wait();
+  event.reason = end.reason;
+  static_cast<void>(recorder_->record(event));
+}
+
+void RecordingAcquisition::on_lease(const Lease& lease) {
+  grant_ = {lease, std::nullopt};
+  if (lease.joined) return;
+  Event start = event_of(EventKind::acquired, claim_);
+  start.fence = lease.fence;
+  if (recorder_->store().capabilities().leases || claim_.detached)
+    start.ttl = std::chrono::floor<Milliseconds>(claim_.ttl);
+  start.waited = end_wait();
+  // A run starts its command first. For a script there is nothing to start.
+  if (claim_.for_script)
+    static_cast<void>(recorder_->record(start));
+  else
+    grant_->start = std::move(start);
+}
+
+Result<Attempt> RecordingAcquisition::attempt(bool enqueue, Instant deadline, Interrupt interrupt) {
+  auto attempt = inner_->attempt(enqueue, deadline, interrupt);
+  if (!attempt || grant_) return attempt;
+  if (const auto* lease = std::get_if<Lease>(&*attempt)) {
+    on_lease(*lease);
+  } else if (std::holds_alternative<Completed>(*attempt)) {
+    record_no_lock({EventKind::skipped});
+  } else if (const auto* busy = std::get_if<Busy>(&*attempt)) {
+    if (!enqueue || busy->full) {
+      record_no_lock({EventKind::timed_out});
+    } else if (!waiting_since_) {
+      waiting_since_ = BootClock::now();
+      static_cast<void>(recorder_->record(event_of(EventKind::waiting, claim_)));
+    }
+  }
+  return attempt;
+}
+
+void RecordingAcquisition::cancel(const WaitEnd& end, Instant deadline) {
+  inner_->cancel(end, deadline);
+  if (waiting_since_) record_no_lock(end);
+}
+
+std::unique_ptr<Hold> RecordingAcquisition::take_hold() {
+  return std::make_unique<RecordingHold>(recorder_, claim_, inner_->take_hold(), std::move(grant_));
+}
+
+}  // namespace klock

@@ -1,0 +1,207 @@
+// SPDX-License-Identifier: MIT
+#include "journal/recording_hold.hpp"
+
+#include <algorithm>
+#include <utility>
+
+namespace klock {
+
+RecordingHold::RecordingHold(std::shared_ptr<const Recorder> recorder, Claim claim,
+                             std::unique_ptr<Hold> inner, std::optional<Grant> grant)
+    : recorder_(std::move(recorder)),
+      claim_(std::move(claim)),
+      inner_(std::move(inner)),
+      is_attached_(!grant) {
+  if (!grant) return;
+  joined_id_ = grant->lease.joined_id;
+  if (!grant->lease.joined) lease_ = std::move(grant->lease);
+  start_ = std::move(grant->start);
+}
+
+Event RecordingHold::event(EventKind kind) const {
+  Event event = event_of(kind, claim_);
+  if (ends_at_us_ != 0) event.wall_us = ends_at_us_;
+  event.fence = lease_ ? lease_->fence : 0;
+  return event;
+}
+
+// Must come before any other event of the hold.
+void RecordingHold::record_start() {
+  if (start_) static_cast<void>(recorder_->record(*start_));
+  start_.reset();
+}
+
+void RecordingHold::do_deferred_work() {
+  record_start();
+  inner_->do_deferred_work();
+}
+
+Status RecordingHold::set_command_started(bool started) {
+  command_started_ = started;
+  return inner_->set_command_started(started);
+}
+
+Result<Wake> RecordingHold::wait_for_change(Instant until, Interrupt interrupt) {
+  record_start();
+  return inner_->wait_for_change(until, interrupt);
+}
+
+// Our run has ended, and its hold stays for those who have joined it.
+void RecordingHold::record_result() {
+  if (result() == RunResult::none || !(lease_ || is_guards_release())) return;
+  Event counted = event(EventKind::acquired);
+  counted.who.has_result = false;
+  counted.result = counted_result(result(), stop_request_ ? EventKind::forced : EventKind::released);
+  counted.result_only = true;
+  static_cast<void>(recorder_->record(counted));
+}
+
+void RecordingHold::record_end(EventKind kind, Recorder::To to) {
+  if (!lease_) return;
+  record_start();
+  Event end = event(kind);
+  end.held = elapsed_since(lease_->acquired_at);
+  end.result = counted_result(result(), kind);
+  end.reason = reason_;
+  if (stop_request_ && kind == EventKind::forced) {
+    end.by = stop_request_->by;
+    if (!stop_request_->released) end.reason = stop_request_->reason;
+  }
+  lease_.reset();
+  static_cast<void>(recorder_->record(end, to));
+}
+
+// A removal is already in the store's log: the remover wrote it.
+void RecordingHold::record_loss(std::optional<StopRequest> stop_request, std::string reason) {
+  stop_request_ = std::move(stop_request);
+  reason_ = std::move(reason);
+  if (stop_request_) return record_end(EventKind::forced, Recorder::To::audit_file);
+  record_end(EventKind::lost);
+}
+
+void RecordingHold::record_renewal(const Renewal& renewal) {
+  if (const auto* asked = std::get_if<Renewed>(&renewal); asked && asked->stop && !asked->stop->released)
+    stop_request_ = asked->stop;
+  if (!lease_) return;
+  if (const auto* other = std::get_if<NotMine>(&renewal))
+    record_loss(other->removed, "somebody else holds it");
+  if (const auto* gone = std::get_if<Gone>(&renewal))
+    record_loss(gone->removed, "nothing is held with its token");
+  const auto* renewed = std::get_if<Renewed>(&renewal);
+  if (renewed == nullptr) return;
+  const Instant now = BootClock::now();
+  const Duration gap = now - std::exchange(confirmed_at_, now);
+  const bool late = recorder_->store().capabilities().leases && gap > claim_.ttl / 2;
+  if (!renewed->reclaimed && !late) return;
+  Event trouble = event(renewed->reclaimed ? EventKind::reclaimed : EventKind::renewed_late);
+  trouble.late = std::chrono::floor<Milliseconds>(gap);
+  static_cast<void>(recorder_->record(trouble));
+}
+
+Result<Renewal> RecordingHold::check(Extend extend, Instant deadline, Interrupt interrupt) {
+  if (extend == Extend::no) return inner_->confirm(deadline, interrupt);
+  record_start();
+  auto renewal = inner_->renew(deadline, interrupt);
+  if (renewal) record_renewal(*renewal);
+  return renewal;
+}
+
+// Whether the hold with our token has no process that would log its end. (A store that logs events itself
+// need not be asked.)
+bool RecordingHold::is_unattended(Instant deadline, Interrupt interrupt) {
+  if (!is_attached_) return false;
+  if (is_guards_release()) return true;
+  if (recorder_->store().capabilities().logs_events) return false;
+  const auto renewal = inner_->confirm(deadline, interrupt);
+  const auto* found = renewal ? std::get_if<Renewed>(&*renewal) : nullptr;
+  if (found == nullptr || found->joined || found->deadline == k_never) return false;
+  since_ = found->since;
+  return true;
+}
+
+// Whether the log has the start of our hold and not its end: a killed process may have logged neither, and a
+// remover logs the end. Only recent events matter. If the log cannot be read, the end is logged.
+bool RecordingHold::lacks_end(Instant deadline, Interrupt interrupt) const {
+  if (recorder_->store().capabilities().logs_events) return true;
+  const auto page = recorder_->store().history().events({}, deadline, interrupt);
+  if (!page) return true;
+  const std::string id = claim_.token.id();
+  bool has_start = false;
+  for (const Event& event : page->events) {
+    if (event.id != id || event.lock.key != claim_.lock.key) continue;
+    if (ends_hold(event.kind)) return false;
+    has_start |= event.kind == EventKind::acquired;
+  }
+  return has_start;
+}
+
+// The hold that we have joined, as long as it is there, in a store that does not note events itself.
+std::optional<Holder> RecordingHold::joined_hold(Instant deadline, Interrupt interrupt) const {
+  if (joined_id_.empty() || recorder_->store().capabilities().logs_events) return std::nullopt;
+  auto state = recorder_->store().inspect(claim_.lock, deadline, interrupt);
+  if (!state) return std::nullopt;
+  for (Holder& holder : state->holders)
+    if (holder.id == joined_id_) return std::move(holder);
+  return std::nullopt;
+}
+
+// The holder has left, and we were the last run that had joined its hold.
+void RecordingHold::record_end_of_joined(const Holder& hold) const {
+  if (stop_request_ && hold.who.pid == 0) return;  // logged by the process that forced it
+  Event end = event(EventKind::released);
+  end.id = hold.id;
+  end.fence = hold.fence;
+  end.who = hold.who;
+  end.held = hold.held;
+  end.reason = "the last run that had joined it ended";
+  if (stop_request_) {
+    end.kind = EventKind::forced;
+    end.by = stop_request_->by;
+    end.reason = stop_request_->reason;
+  }
+  static_cast<void>(recorder_->record(end));
+}
+
+void RecordingHold::record_release(const ReleaseResult& released, bool unattended, Instant deadline,
+                                   Interrupt interrupt) {
+  if (released.status == Released::interrupted) return;
+  if (released.kept_by_joined) {
+    record_result();
+    return lease_.reset();
+  }
+  // A hold of the kernel's is over before the guard gets here, so the next holder may have taken its record.
+  const bool ended_with_main =
+      is_guards_release() && command_started_ && !recorder_->store().capabilities().logs_events;
+  if (released.status != Released::done && !ended_with_main) return record_loss(stop_request_, reason_);
+  if (lease_) return record_end(stop_request_ ? EventKind::forced : EventKind::released);
+  // Read the log only for a hold that has ended: with many killed waiters, reading would delay the live ones.
+  if (!unattended || (is_guards_release() && !lacks_end(deadline, interrupt))) return;
+  Event end = event(EventKind::released);
+  if (since_) end.held = elapsed_since(*since_);
+  end.unrenewed = claim_.by_token;
+  end.result = result();
+  end.reason = reason_;
+  static_cast<void>(recorder_->record(end));
+}
+
+Result<ReleaseResult> RecordingHold::release(const HoldEnd& end, Instant deadline, Interrupt interrupt) {
+  reason_ = end.reason;
+  succeeded_ = end.succeeded;
+  if (end.kind == EventKind::lost) {
+    auto released = inner_->release(end, deadline, interrupt);
+    stop_request_.reset();
+    record_end(EventKind::lost);
+    return released;
+  }
+  record_start();
+  const bool unattended = is_unattended(deadline, interrupt);
+  const auto joined = joined_hold(deadline, interrupt);
+  ends_at_us_ = wall_us();
+  KLOCK_TRY(released, inner_->release(end, deadline, interrupt));
+  if (released.stop && !released.stop->released) stop_request_ = released.stop;
+  if (joined && !joined_hold(deadline, interrupt)) record_end_of_joined(*joined);
+  record_release(released, unattended, deadline, interrupt);
+  return released;
+}
+
+}  // namespace klock

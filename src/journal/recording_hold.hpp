@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: MIT
+// Logs what happens to a hold, up to its end. See record_events().
+#pragma once
+
+#include "journal/recorder.hpp"
+
+#include <memory>
+#include <optional>
+#include <string>
+
+namespace klock {
+
+class RecordingHold final : public Hold {
+ public:
+  // What this process has learnt while it acquired the hold.
+  struct Grant {
+    Lease lease;
+    std::optional<Event> start;  // the event `acquired`, unless it is logged already or the hold is joined
+  };
+
+  // Without `grant` the hold is an attached one.
+  RecordingHold(std::shared_ptr<const Recorder> recorder, Claim claim, std::unique_ptr<Hold> inner,
+                std::optional<Grant> grant);
+
+  Result<Renewal> check(Extend extend, Instant deadline, Interrupt interrupt) override;
+  Result<Wake> wait_for_change(Instant until, Interrupt interrupt) override;
+  Result<ReleaseResult> release(const HoldEnd& end, Instant deadline, Interrupt interrupt) override;
+  Status set_command_started(bool started) override;
+  void do_deferred_work() override;
+  void prepare_fork() override { inner_->prepare_fork(); }
+  std::vector<int> descriptors() const override { return inner_->descriptors(); }
+
+ private:
+  Event event(EventKind kind) const;
+  RunResult result() const { return result_of(claim_, command_started_, succeeded_); }
+  void record_start();
+  void record_end(EventKind kind, Recorder::To to = Recorder::To::all);
+  void record_result();
+  void record_renewal(const Renewal& renewal);
+  void record_loss(std::optional<StopRequest> stop_request, std::string reason);
+  bool is_unattended(Instant deadline, Interrupt interrupt);
+  // Whether the guard releases because its main process is gone.
+  bool is_guards_release() const { return is_attached_ && !claim_.by_token; }
+  bool lacks_end(Instant deadline, Interrupt interrupt) const;
+  std::optional<Holder> joined_hold(Instant deadline, Interrupt interrupt) const;
+  void record_end_of_joined(const Holder& hold) const;
+  void record_release(const ReleaseResult& released, bool unattended, Instant deadline, Interrupt interrupt);
+
+  const std::shared_ptr<const Recorder> recorder_;
+  const Claim claim_;
+  const std::unique_ptr<Hold> inner_;
+  const bool is_attached_;
+  bool command_started_ = false;
+  std::optional<Lease> lease_;  // of our own hold, until its end is logged
+  std::optional<Event> start_;  // not logged yet, as the command comes first
+  Instant confirmed_at_ = BootClock::now();
+  std::string joined_id_;         // of the hold that we have joined
+  std::int64_t ends_at_us_ = 0;   // the next hold may begin before we log this end; 0: not ended yet
+  std::optional<Instant> since_;  // the start of an attached hold
+  std::optional<StopRequest> stop_request_;
+  std::string reason_;
+  bool succeeded_ = false;
+};
+
+}  // namespace klock

@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: MIT
+// The parts of a store that locking does not need: the markers of --once, the history, and the checks of
+// `klock doctor`. LockStore hands them out. Every call returns by its deadline.
+#pragma once
+
+#include "lease/diagnosis.hpp"
+#include "lease/event.hpp"
+#include "lease/lock_state.hpp"
+#include "lease/statistics.hpp"
+#include "util/interrupt.hpp"
+#include "util/result.hpp"
+
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace klock {
+
+// The markers of completed work (Claim::once). Hold::release() writes them.
+class MarkerStore {
+ public:
+  virtual ~MarkerStore() = default;
+
+  // nullopt: there is no such marker.
+  virtual Result<std::optional<Marker>> marker(const LockName& lock, const std::string& key,
+                                               Instant deadline) = 0;
+  // False: there was no such marker.
+  virtual Result<bool> clear_marker(const LockName& lock, const std::string& key, Instant deadline) = 0;
+};
+
+// The log of events and the statistics. Errors: unreachable, refused, system.
+class History {
+ public:
+  virtual ~History() = default;
+
+  // Adds an event that the store does not log by itself.
+  virtual Status record(const Event& event, Instant deadline, Interrupt interrupt) = 0;
+
+  // Reads the log. Its length is limited, so old events are gone.
+  virtual Result<EventPage> events(const EventQuery& query, Instant deadline, Interrupt interrupt) = 0;
+
+  // All statistics since the store began to count, sorted by group. They include the holds that
+  // EventQuery::find_expired finds.
+  virtual Result<std::vector<GroupStatistics>> statistics(Instant deadline, Interrupt interrupt) = 0;
+};
+
+class Diagnostics {
+ public:
+  virtual ~Diagnostics() = default;
+
+  // Checks whether locks with this lease are safe here: the store's settings, our rights and its response
+  // time. Changes and creates nothing. A check that may not read its facts gives Severity::unknown. Errors:
+  // unreachable, refused (the login).
+  virtual Result<std::vector<Finding>> examine(Duration ttl, Instant deadline, Interrupt interrupt) = 0;
+};
+
+// Each pointer lives as long as its store. nullptr: the store lacks that facet.
+struct Facets {
+  MarkerStore* markers = nullptr;
+  History* history = nullptr;
+  Diagnostics* diagnostics = nullptr;
+};
+
+}  // namespace klock

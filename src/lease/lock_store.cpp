@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: MIT
+#include "lease/lock_store.hpp"
+
+namespace klock {
+namespace {
+
+class EmptyFacets final : public History, public Diagnostics {
+ public:
+  Status record(const Event&, Instant, Interrupt) override { return {}; }
+  Result<EventPage> events(const EventQuery&, Instant, Interrupt) override { return EventPage{}; }
+  Result<std::vector<GroupStatistics>> statistics(Instant, Interrupt) override {
+    return std::vector<GroupStatistics>{};
+  }
+  Result<std::vector<Finding>> examine(Duration, Instant, Interrupt) override {
+    return std::vector<Finding>{};
+  }
+};
+
+EmptyFacets& empty_facets() {
+  static EmptyFacets facets;
+  return facets;
+}
+
+}  // namespace
+
+Status LockStore::accepts(const Claim& claim) const {
+  const Capabilities& can = capabilities_;
+  const auto refuse = [&](const std::string& option, const char* why) {
+    return failure(ErrorKind::usage, option + " does not go with " + can.name + ": " + why,
+                   "use redis:// or redis-sentinel:// for that");
+  };
+  if (claim.mode == Mode::shared && can.no_shared) return refuse("--shared", can.no_shared);
+  if (claim.mode == Mode::slots && can.no_slots) return refuse("--slots", can.no_slots);
+  if (claim.max_waiters && can.no_queue) return refuse("--max-waiters", can.no_queue);
+  if (claim.wait_replicas > 0 && can.no_replicas) return refuse("--wait-replicas", can.no_replicas);
+  if (claim.once && can.no_markers) return refuse("--once", can.no_markers);
+  return {};
+}
+
+Result<MarkerStore*> LockStore::markers() {
+  if (MarkerStore* const markers = facets().markers) return markers;
+  return failure(ErrorKind::usage, std::string(capabilities_.name) + " keeps no marks of --once",
+                 "use redis:// or redis-sentinel://");
+}
+
+History& LockStore::history() {
+  History* const history = facets().history;
+  return history != nullptr ? *history : empty_facets();
+}
+
+Diagnostics& LockStore::diagnostics() {
+  Diagnostics* const diagnostics = facets().diagnostics;
+  return diagnostics != nullptr ? *diagnostics : empty_facets();
+}
+
+std::vector<Result<EvictionResult>> evict_each(
+    const EvictionRequest& request, std::span<const Holder> holders,
+    const std::function<Result<EvictionResult>(const Holder&, Instant)>& evict_one) {
+  std::vector<Result<EvictionResult>> results;
+  for (const Holder& holder : holders) {
+    const auto& result = results.emplace_back(evict_one(holder, BootClock::now() + request.timeout));
+    if (!result && result.error().kind != ErrorKind::system) break;
+  }
+  return results;
+}
+
+}  // namespace klock

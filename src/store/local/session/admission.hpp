@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: MIT
+// The steps from "the kernel has given us the byte `hold`" to a lease, and from a caller's token to a joined
+// hold. The queue is not its business: see local_acquisition.hpp.
+#pragma once
+
+#include "lease/acquisition.hpp"
+#include "store/local/lockfile/fence_clock.hpp"
+#include "store/local/lockfile/holder_table.hpp"
+#include "store/local/session/local_claim.hpp"
+
+namespace klock {
+
+// The result of one step towards the lock. With no_room, cooldown and joined the byte `hold` itself was free.
+enum class Step {
+  held,
+  busy,
+  no_room,    // all slots are taken, or another user holds the lock
+  cooldown,   // a reservation keeps the lock taken
+  joined,     // runs that have joined the last hold still keep the lock
+  completed,  // the work of Claim::once is done already
+  again,      // the file is just being changed or removed
+  must_poll   // the lock is busy, and there is no thread or descriptor to wake us
+};
+
+// For one thread. No function blocks for more than a tenth of a second.
+class Admission {
+ public:
+  explicit Admission(std::shared_ptr<const LocalClaim> local);
+
+  // Turns the byte `hold`, which the caller has locked, into a lease. Any result but Step::held unlocks the
+  // byte. `ticket` is our place in the queue, which a reader or slot holder gives up here. `skips_queue`:
+  // waiters are no obstacle although we have no ticket.
+  Result<Step> admit(LockFile& file, std::optional<Ticket> ticket, bool skips_queue = false);
+
+  // Joins the hold of one of Claim::ancestors. Step::busy: there is no such hold. Errors: also config, if the
+  // claim asks for more than that hold has.
+  Result<Step> join(LockFile& file);
+
+  // Looks for the marker of Claim::once; completed() then has it.
+  Result<bool> is_completed();
+  const std::optional<Marker>& completed() const { return completed_; }
+
+  HoldState& state() { return state_; }
+
+ private:
+  Result<Step> try_admit(LockFile& file, std::optional<Ticket> ticket, bool skips_queue);
+  Result<Step> choose_index(LockFile& file);
+  Status write_record(LockFile& file, const std::optional<HoldRecord>& last);
+  Result<Step> recheck(const LockFile& file, bool skips_queue);
+  Result<bool> is_joined(const LockFile& file) const;
+  Result<Step> exclude_other_users();
+
+  // admission_join.cpp
+  Result<Step> join(LockFile& file, const Token& ancestor);
+  Result<Step> become_part_of(LockFile& file, const FoundHold& hold);
+  Result<Step> join_as_guest();
+  Result<bool> enter_cross_user(Mode mode, std::uint64_t fence);
+
+  const std::shared_ptr<const LocalClaim> local_;
+  const FenceClock fence_clock_;
+  HoldState state_;
+  std::optional<Marker> completed_;
+};
+
+}  // namespace klock

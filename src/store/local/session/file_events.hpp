@@ -1,0 +1,43 @@
+// SPDX-License-Identifier: MIT
+// Wakes a waiter or holder when its lock file is removed, renamed or touched, by inotify(7).
+#pragma once
+
+#include "util/fd.hpp"
+
+#include <sys/inotify.h>
+
+#include <chrono>
+#include <cstdint>
+#include <string>
+
+namespace klock {
+
+// How often a process looks at its lock file if nothing can wake it.
+inline constexpr std::chrono::seconds k_unwatched_interval{1};
+// How often it looks otherwise. A holder then only keeps the file's date fresh.
+inline constexpr std::chrono::minutes k_watched_interval{10};
+
+// A user has only a few inotify instances, so every caller must also work without one. Closing an instance
+// takes milliseconds. No function blocks.
+class FileEvents {
+ public:
+  // IN_MODIFY is left out, as each new waiter writes to the file. A stop request touches the file's times,
+  // which is IN_ATTRIB, like an unlink.
+  static constexpr std::uint32_t k_changes = IN_ATTRIB | IN_DELETE_SELF | IN_MOVE_SELF;
+
+  // Starts to watch the lock file, unless that is done already. False: there is no instance.
+  bool open(const std::string& lock_file);
+  // Also watches `path`. False: that is not possible.
+  bool add(const std::string& path, std::uint32_t kinds);
+  void close() { fd_.reset(); }
+
+  int fd() const { return fd_.get(); }  // -1: nothing is watched
+  std::chrono::seconds look_interval() const { return fd_ ? k_watched_interval : k_unwatched_interval; }
+  // The kinds of all events that have come since the last call.
+  std::uint32_t drain() const;
+
+ private:
+  Fd fd_;
+};
+
+}  // namespace klock

@@ -1,0 +1,194 @@
+// SPDX-License-Identifier: MIT
+#include "store/local/session/kernel_hold.hpp"
+
+#include "store/local/admin/inspect.hpp"
+#include "store/local/lockfile/file_ownership.hpp"
+#include "store/local/session/token_hold.hpp"
+#include "util/system_calls.hpp"
+
+#include <poll.h>
+
+#include <algorithm>
+#include <array>
+
+namespace klock {
+namespace {
+
+// A stop request to one reader wakes all readers. After a change that was not for us, we ignore further
+// changes for this long at first, and for up to k_unwatched_interval while they keep coming.
+constexpr std::chrono::milliseconds k_quiet_time{50};
+
+}  // namespace
+
+std::vector<int> KernelHold::descriptors() const {
+  if (!state_.lease) return {};
+  return {file_->fd(), state_.cross_user->fd()};
+}
+
+Result<Renewal> KernelHold::check(Extend extend, Instant deadline, Interrupt interrupt) {
+  return state_.lease ? check_files() : TokenHold(local_).check(extend, deadline, interrupt);
+}
+
+// A guest holds nothing in this file, so its removal does not matter.
+Result<bool> KernelHold::is_file_current() {
+  return state_.guest ? true : file_->is_current();
+}
+
+Result<Renewal> KernelHold::check_files() {
+  KLOCK_TRY(current, is_file_current());
+  auto stop = read_stop_request();
+  if (stop && stop->removed) return Gone{std::move(stop->request)};
+  if (!current && !reclaim()) return Gone{};
+  KLOCK_TRY(kept, state_.cross_user->restore());
+  if (!kept) return local_->lost_to_others();
+  Renewed renewed;
+  renewed.reclaimed = !current && !state_.joined;
+  if (state_.joined) {
+    const auto record = read_hold(*file_, state_.index);
+    if (record && record->id == *state_.joined)
+      renewed.deadline = detached_until(*file_, *record, state_.index).value_or(k_never);
+  }
+  if (stop) {
+    (stop->request.released ? release_reported_ : stop_reported_) = true;
+    renewed.stop = std::move(stop->request);
+  }
+  return renewed;
+}
+
+// The order that is meant for us.
+std::optional<StopRecord> KernelHold::read_stop_request() const {
+  // In this order: the sender first writes the record, which has more details.
+  const bool asked = state_.cross_user->is_asked_to_stop();
+  auto order = read_written_stop();
+  if (!order && asked) order = StopRecord{{}, {"another user", {}}};
+  return order;
+}
+
+std::optional<StopRecord> KernelHold::read_written_stop() const {
+  if (state_.joined) return read_stop_for_joined(*file_, *state_.joined, state_.index);
+  auto stop = read_stop(*file_, local_->claim.token.id(), state_.index);
+  if (stop && stop->request.released) stop->request = {{}, {}, true};
+  return stop;
+}
+
+void KernelHold::watch_files() {
+  if (!events_.open(local_->path) || state_.cross_user->fd() < 0) return;
+  // The cross-user file is added each time, as it may be another file by now.
+  if (!events_.add(state_.cross_user->path(), FileEvents::k_changes) ||
+      !events_.add(local_->directory->cross_user(), IN_MOVE_SELF))
+    events_.close();
+}
+
+// Whether check() would report something new.
+Result<bool> KernelHold::has_changed() {
+  KLOCK_TRY(current, is_file_current());
+  if (!current || state_.cross_user->has_vanished()) return true;
+  file_->keep_fresh(BootClock::now() + k_watched_interval);
+  if (stop_reported_ && release_reported_) return false;
+  const auto stop = read_stop_request();
+  return stop && !(stop->request.released ? release_reported_ : stop_reported_);
+}
+
+Result<Wake> KernelHold::wait_for_change(Instant until, Interrupt interrupt) {
+  if (!state_.lease) return TokenHold(local_).wait_for_change(until, interrupt);
+  watch_files();
+  Instant listen_from{};
+  Duration quiet_time = k_quiet_time;
+  // The first look comes after the watches are set, or a change just before them would be missed.
+  for (bool look = true;;) {
+    if (std::exchange(look, false)) {
+      KLOCK_TRY(changed, has_changed());
+      if (changed) return Wake::changed;
+    }
+    const bool listens = BootClock::now() >= listen_from;
+    const Instant slice = std::min(
+        {until, Instant(BootClock::now() + events_.look_interval()), listens ? k_never : listen_from});
+    std::array<pollfd, 2> fds{pollfd{interrupt.fd, POLLIN, 0},
+                              pollfd{listens ? events_.fd() : -1, POLLIN, 0}};
+    if (poll_or_exit(fds, poll_timeout(slice)) > 0) {
+      if (fds[0].revents != 0) return Wake::interrupted;
+      look = events_.drain() != 0;
+    }
+    const Instant now = BootClock::now();
+    if (look && !local_->is_exclusive()) {
+      quiet_time = now < listen_from + quiet_time ? std::min<Duration>(4 * quiet_time, k_unwatched_interval)
+                                                  : k_quiet_time;
+      listen_from = now + quiet_time;
+    }
+    if (until != k_never && now >= until) return Wake::timeout;
+    look |= listens && now >= slice;
+  }
+}
+
+// The cooldown of Claim::min_hold goes into the record at once, because it may outlive this process.
+Status KernelHold::set_command_started(bool started) {
+  if (!state_.lease || state_.joined || local_->claim.min_hold == Duration::zero()) return {};
+  const Instant until = started ? state_.lease->acquired_at + local_->claim.min_hold : Instant{};
+  reserve(state_.record, until);
+  auto linked = state_.cross_user->reserve(state_.record.id, until, true);
+  KLOCK_CHECK(write_hold(*file_, state_.record, state_.index));
+  return linked;
+}
+
+Result<ReleaseResult> KernelHold::release(const HoldEnd& end, Instant deadline, Interrupt interrupt) {
+  // A kernel lock ends with the processes that keep it, so a lost hold leaves nothing to do.
+  if (!state_.lease || end.kind == EventKind::lost)
+    return TokenHold(local_).release(end, deadline, interrupt);
+  const Claim& claim = local_->claim;
+  Status marker;
+  if (end.write_marker && claim.once) {
+    KLOCK_TRY(renewal, check_files());
+    if (std::holds_alternative<Renewed>(renewal))
+      marker = local_->markers.put(claim.lock.key, *claim.once, claim.who);
+  }
+  ReleaseResult result = end_hold();
+  result.marker = std::move(marker);
+  return result;
+}
+
+void KernelHold::unlock_file() {
+  file_->drop_all();
+  events_.close();
+}
+
+ReleaseResult KernelHold::end_hold() {
+  ReleaseResult result;
+  const std::shared_ptr<LockFile> file = file_;
+  const bool in_place = is_file_current().value_or(false);  // first: a remover writes its order before
+  const auto order = read_stop_request();
+  if (order) result.stop = order->request;
+  const bool removed = order && order->removed;
+  const bool current = in_place || (!removed && reclaim());
+  bool cooling = !state_.joined && reserved_until(*file, state_.record, state_.index);
+  // The command may have made room on the disk.
+  if (cooling && !state_.lease->unwritten.empty()) cooling = set_command_started(true).has_value();
+  const bool undisturbed = current && !removed && state_.cross_user->restore().value_or(true);
+  if (state_.record.reserved_until_ns != 0 && !(current && cooling))
+    (void)state_.cross_user->reserve(state_.record.id, {}, true);
+  // First, or the next of our own queue would find it taken.
+  state_.cross_user->leave([&] { return current && file->is_contested().value_or(false); });
+  state_.guest = false;
+  bool closing = false;
+  if (current && local_->is_exclusive() && !state_.joined) {
+    const bool closed = !cooling && file->try_close().value_or(false);
+    // For a slot, its next holder does that: nobody else touches its byte.
+    const bool kept = note_left(*file, k_exclusive_index).value_or(true);
+    closing = closed && !kept;
+    result.kept_by_joined = kept;
+  } else if (current && !state_.joined) {
+    result.kept_by_joined = file->is_joined(state_.index).value_or(false);
+  }
+  if (closing) dispose_of(*file);
+  state_.lease.reset();
+  state_.joined.reset();
+  unlock_file();
+  file_.reset();
+  if (local_->claim.mode == Mode::slots) file->touch();
+  if (current && !cooling && !closing) tidy_up(local_->path);
+  // Our own file stays for the cooldown. Earlier runs have probably left such files too, so clean up.
+  if (cooling) collect_some_garbage(*local_->directory);
+  result.status = undisturbed ? Released::done : Released::gone;
+  return result;
+}
+
+}  // namespace klock

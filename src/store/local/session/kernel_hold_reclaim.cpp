@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: MIT
+// The part of KernelHold that takes a hold back after its file was removed (Claim::reclaim).
+#include "store/local/lockfile/file_ownership.hpp"
+#include "store/local/lockfile/holder_table.hpp"
+#include "store/local/session/kernel_hold.hpp"
+
+#include <algorithm>
+
+namespace klock {
+namespace {
+
+// How long to wait for a newcomer that only tries the new file.
+constexpr Duration k_newcomer_time = std::chrono::milliseconds(100);
+
+}  // namespace
+
+// Only the log shows a holder that came and went. Readers may hold beside us at any time.
+bool KernelHold::may_have_had_rival() const {
+  if (!local_->events.takes_events()) return true;
+  const std::vector<Event> events = local_->events.read({}).value_or(EventPage{}).events;
+  const auto is_rival = [&](const Event& event) {
+    return event.kind == EventKind::acquired && event.lock.key == local_->claim.lock.key &&
+           event.fence > state_.record.fence && (local_->is_exclusive() || event.mode == Mode::exclusive);
+  };
+  return std::any_of(events.begin(), events.end(), is_rival);
+}
+
+// Skips the queue and keeps our old fence.
+Result<std::optional<HolderIndex>> KernelHold::hold_again(LockFile& file) {
+  KLOCK_TRY(taken, local_->try_hold_byte(file));
+  KLOCK_TRY(joined, local_->is_exclusive() ? file.is_joined() : file.is_joined(k_exclusive_index));
+  if (!taken || joined || is_reserved_against(file, local_->claim.mode) || may_have_had_rival())
+    return std::nullopt;
+  KLOCK_TRY(index, local_->is_exclusive() ? std::optional(k_exclusive_index)
+                                          : take_index(file, local_->claim.mode, local_->claim.slots));
+  if (index && !write_hold(file, state_.record, *index)) pin_hold(file, state_.record, *index);
+  return index;
+}
+
+Result<std::optional<HolderIndex>> KernelHold::join_again(LockFile& file) {
+  const auto index = index_of(file, *state_.joined);
+  if (!index) return std::nullopt;
+  KLOCK_TRY(noted, file.try_join(*index, joiner_of(local_->claim.token)));
+  KLOCK_TRY(closing, file.is_closing());
+  return noted && !closing && index_of(file, *state_.joined) == index ? index : std::nullopt;
+}
+
+Result<bool> KernelHold::reclaim_once() {
+  KLOCK_CHECK(local_->directory->prepare());
+  KLOCK_TRY(file, LockFile::open(local_->path, LockFile::Open::create, local_->directory->access()));
+  if (!file) return false;
+  KLOCK_CHECK(file->condition());
+  KLOCK_CHECK(refuse_foreign(*file));
+  KLOCK_TRY(index, state_.joined ? join_again(*file) : hold_again(*file));
+  // As in Admission::recheck().
+  if (!index || file->is_edited().value_or(true) || !file->is_current().value_or(false)) return false;
+  if (const auto stop = state_.joined ? std::nullopt : read_stop(*file_, state_.record.id, state_.index))
+    put_stop(*file, *stop, *index);
+  unlock_file();  // the waiters in the old file follow us now
+  KLOCK_CHECK(file_->become(*file));
+  state_.index = *index;
+  return true;
+}
+
+// False: the hold is lost. A run that has joined it follows its holder.
+bool KernelHold::reclaim() {
+  if (!(state_.joined ? is_reclaiming(*file_, state_.index) : local_->claim.reclaim)) return false;
+  const Instant limit = BootClock::now() + (state_.joined ? k_reclaim_time : k_newcomer_time);
+  for (bool last = false; !last; sleep_until(BootClock::now() + std::chrono::milliseconds(5), {})) {
+    // A holder unlocks the old file once it has the new one, or has lost the hold.
+    last = BootClock::now() >= limit || (state_.joined && !file_->is_held().value_or(false));
+    if (reclaim_once().value_or(false)) return true;
+  }
+  tidy_up(local_->path);
+  return false;
+}
+
+}  // namespace klock

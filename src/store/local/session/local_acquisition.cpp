@@ -1,0 +1,267 @@
+// SPDX-License-Identifier: MIT
+#include "store/local/session/local_acquisition.hpp"
+
+#include "store/local/admin/inspect.hpp"
+#include "store/local/lockfile/file_ownership.hpp"
+#include "store/local/lockfile/waiter_timeout.hpp"
+#include "store/local/session/kernel_hold.hpp"
+#include "store/local/session/token_hold.hpp"
+
+#include <sched.h>
+#include <unistd.h>
+
+#include <algorithm>
+
+namespace klock {
+namespace {
+
+using std::chrono::milliseconds;
+
+// When neither a thread nor a descriptor is left to wait with.
+constexpr milliseconds k_poll{50};
+// How long a newcomer goes on looking while others close or remove the file.
+constexpr int k_yields = 8;
+constexpr int k_rounds = 40;
+constexpr milliseconds k_pause{2};
+// The end of a slot or of another user's hold wakes us, but not if its holder and its guard were both killed.
+constexpr milliseconds k_room_poll{250};
+
+// False: interrupted.
+bool pause_round(int round, Instant deadline, Interrupt interrupt) {
+  if (round < k_yields) {
+    sched_yield();
+    return true;
+  }
+  const Instant until = std::min(deadline, BootClock::now() + k_pause);
+  return sleep_until(until, interrupt);
+}
+
+}  // namespace
+
+LocalAcquisition::~LocalAcquisition() {
+  if (!lease()) place_.leave();
+}
+
+std::unique_ptr<Hold> LocalAcquisition::take_hold() {
+  if (!lease()) return std::make_unique<TokenHold>(local_);
+  place_.abandon_watches();
+  return std::make_unique<KernelHold>(local_, std::move(place_.file), std::move(place_.events),
+                                      std::move(admission_.state()));
+}
+
+Result<Attempt> LocalAcquisition::attempt(bool enqueue, Instant deadline, Interrupt interrupt) {
+  if (lease()) return *lease();
+  KLOCK_TRY(completed, admission_.is_completed());
+  if (completed) return outcome();
+  Result<Attempt> result = place_.ticket ? advance(deadline, interrupt) : enter(enqueue, deadline, interrupt);
+  if (!enqueue && !lease() && place_.ticket) cancel({}, deadline);
+  return result;
+}
+
+// Of Step::held or Step::completed.
+Attempt LocalAcquisition::outcome() {
+  if (admission_.completed()) return Completed{*admission_.completed()};
+  const Lease granted = *lease();
+  if (local_->claim.detached && !granted.joined) detach();
+  return granted;
+}
+
+// The record keeps the lock from now on.
+void LocalAcquisition::detach() {
+  lease().reset();
+  cross_user().leave();
+  place_.leave();
+  // Otherwise the files of expired holds might never be removed.
+  collect_some_garbage(*local_->directory);
+}
+
+// From outside: takes the lock, or a place in the queue.
+Result<Attempt> LocalAcquisition::enter(bool enqueue, Instant deadline, Interrupt interrupt) {
+  for (int round = 0; round < k_rounds; ++round) {
+    if (round > 0 && !pause_round(round, deadline, interrupt)) return Interrupted{};
+    KLOCK_TRY(attempt, enter_once(enqueue, deadline, interrupt));
+    if (attempt) return *std::move(attempt);
+  }
+  Busy unsettled;
+  unsettled.look_again = BootClock::now() + k_poll;
+  return unsettled;
+}
+
+// nullopt: the file or its directory is just going away.
+Result<std::optional<Attempt>> LocalAcquisition::enter_once(bool enqueue, Instant deadline,
+                                                            Interrupt interrupt) {
+  KLOCK_CHECK(local_->directory->prepare());
+  KLOCK_TRY(file, LockFile::open(local_->path, LockFile::Open::create, local_->directory->access()));
+  if (!file) return std::nullopt;
+  KLOCK_CHECK(refuse_foreign(*file));
+  auto step = admission_.join(*file);
+  if (step && *step == Step::busy) step = try_newcomer(*file, enqueue);
+  if (!step) {
+    file.reset();
+    tidy_up(local_->path);
+    return tl::unexpected(std::move(step).error());
+  }
+  return after_newcomer_step(std::move(file), *step, enqueue, deadline, interrupt);
+}
+
+// Takes the lock if nobody holds it or waits for it, except waiters whose turns are over.
+Result<Step> LocalAcquisition::try_newcomer(LockFile& file, bool enqueue) {
+  KLOCK_TRY(engaged, file.is_engaged());
+  if (engaged) {
+    KLOCK_TRY(closing, file.is_closing());
+    if (closing) return Step::again;
+    KLOCK_TRY(frozen, is_queue_frozen(*local_, cross_user(), file));
+    // A claim that may queue overtakes from inside the queue: the end of its ticket wakes the next waiter.
+    if (!frozen || enqueue) return Step::busy;
+  }
+  KLOCK_TRY(held, local_->try_hold_byte(file));
+  if (held) return admission_.admit(file, std::nullopt, engaged);
+  KLOCK_TRY(kind, file.hold_kind());
+  return kind == ByteLock::shared ? Step::busy : Step::again;
+}
+
+// After a newcomer's step.
+Result<std::optional<Attempt>> LocalAcquisition::after_newcomer_step(std::shared_ptr<LockFile> file,
+                                                                     Step step, bool enqueue,
+                                                                     Instant deadline, Interrupt interrupt) {
+  if (step == Step::again) return std::nullopt;
+  if (step == Step::held) {
+    place_.file = std::move(file);
+    return outcome();
+  }
+  if (step == Step::completed) {
+    file.reset();
+    tidy_up(local_->path);
+    return outcome();
+  }
+  if (!enqueue) {
+    KLOCK_TRY(busy, describe_busy(*file));
+    if (step == Step::no_room) tidy_up(local_->path);  // another user has it: we may have made the file
+    return Attempt(std::move(busy));
+  }
+  KLOCK_TRY(full, queue_up(std::move(file)));
+  if (full) return Attempt(*std::move(full));
+  if (!place_.ticket) return std::nullopt;
+  KLOCK_TRY(attempt, advance(deadline, interrupt));
+  return std::optional<Attempt>(std::move(attempt));
+}
+
+// Busy: there is a queue, and it is full. Nothing, and no ticket: the file is about to go, or gone.
+Result<std::optional<Busy>> LocalAcquisition::queue_up(std::shared_ptr<LockFile> file) {
+  KLOCK_TRY(ticket, file->take_ticket());
+  if (!ticket) return std::nullopt;
+  const auto condition = file->condition();
+  if (!condition || !condition->linked) {
+    file->drop_all();
+    if (!condition) return tl::unexpected(condition.error());
+    return std::nullopt;
+  }
+  place_ = QueuePlace{};
+  if (local_->claim.max_waiters) {
+    // Count after taking a ticket, so that two that come at once have a clear order.
+    place_.ticket = *ticket;
+    auto busy = describe_busy(*file);
+    place_ = QueuePlace{};
+    if (!busy || busy->ahead >= *local_->claim.max_waiters) {
+      file->drop_all();
+      tidy_up(local_->path);
+      if (!busy) return tl::unexpected(std::move(busy).error());
+      busy->full = true;
+      return *std::move(busy);
+    }
+  }
+  place_.file = std::move(file);
+  place_.ticket = *ticket;
+  // A full disk must not keep us from waiting.
+  (void)write_wait(*place_.file, {.ticket = *ticket,
+                                  .who = local_->claim.who,
+                                  .mode = local_->claim.mode,
+                                  .since_ns = BootClock::now().time_since_epoch().count(),
+                                  .process = getpid()});
+  return std::nullopt;
+}
+
+// In the queue: takes the lock if it is our turn, else goes to sleep on whoever is before us.
+Result<Attempt> LocalAcquisition::advance(Instant deadline, Interrupt interrupt) {
+  KLOCK_TRY(step, try_as_waiter());
+  if (step == Step::held || step == Step::completed) return outcome();
+  KLOCK_TRY(moving, place_.must_move());
+  if (moving) return move(deadline, interrupt);
+  KLOCK_TRY(busy, describe_busy(*place_.file));
+  const Instant now = BootClock::now();
+  place_.cooldown = step == Step::cooldown;
+  place_.no_room = step == Step::no_room;
+  if (place_.watch) {
+    busy.look_again = k_never;
+  } else if (step == Step::must_poll) {
+    busy.look_again = std::min(busy.look_again, now + k_poll);
+  } else if (place_.no_room) {
+    busy.look_again = std::min(busy.look_again, now + k_room_poll);
+  } else if (!place_.cooldown) {
+    busy.look_again = now + k_pause;
+  }
+  return busy;
+}
+
+Result<Step> LocalAcquisition::try_as_waiter() {
+  LockFile& file = *place_.file;
+  bool mine = false;
+  if (std::exchange(place_.overtake, false)) {
+    KLOCK_TRY(taken, local_->try_hold_byte(file));
+    mine = taken;
+    if (mine) record_overtaken(file, place_.idle);
+  }
+  if (mine && place_.watch) {
+    place_.watch->abandon();  // it sleeps on another's ticket: no byte of ours
+    place_.watch.reset();
+  }
+  if (place_.watch) {
+    if (!place_.watch->finished()) return Step::busy;
+    mine = place_.watch->took_byte();
+    const bool failed = place_.watch->failed();
+    place_.watch.reset();
+    if (failed) return Step::must_poll;
+  }
+  if (!mine) {
+    KLOCK_TRY(before, file.last_ticket_before(*place_.ticket));
+    if (before) {
+      return sleep_on(LockFile::ticket_byte(*before), ByteWatch::For::learn);
+    }
+    // While another user holds the lock we come here often. If we were frozen with `hold`, our whole queue
+    // would stop.
+    if (place_.no_room && !local_->others_leave_room(cross_user(), local_->claim.mode)) return Step::no_room;
+    KLOCK_TRY(taken, local_->try_hold_byte(file));
+    if (!taken)
+      return sleep_on(LockFile::hold_byte(),
+                      local_->is_exclusive() ? ByteWatch::For::take : ByteWatch::For::share);
+  }
+  KLOCK_TRY(step, admission_.admit(file, place_.ticket));
+  if (step == Step::held && !local_->is_exclusive()) place_.ticket.reset();
+  if (step == Step::joined) return sleep_on(LockFile::join_bytes(), ByteWatch::For::learn);
+  return step;
+}
+
+Step LocalAcquisition::sleep_on(ByteRange byte, ByteWatch::For what) {
+  place_.watch = ByteWatch::start(place_.file, byte, what);
+  return place_.watch ? Step::busy : Step::must_poll;
+}
+
+// 1. queue up in the new file  2. leave the old one: that wakes the next, who comes after us. This keeps the
+// order.
+Result<Attempt> LocalAcquisition::move(Instant deadline, Interrupt interrupt) {
+  QueuePlace old = std::exchange(place_, QueuePlace{});
+  Result<Attempt> result = enter(true, deadline, interrupt);
+  old.leave();
+  return result;
+}
+
+void LocalAcquisition::cancel(const WaitEnd&, Instant) {
+  if (lease() || !place_.file) return;
+  const std::shared_ptr<LockFile> file = place_.file;
+  place_.leave();
+  // The holder may have given up removing the file because of our ticket: the last to leave removes it.
+  tidy_up(local_->path);
+  cross_user().tidy();
+}
+
+}  // namespace klock

@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: MIT
+// A claim on the local store, with what its acquisition and its hold both need.
+#pragma once
+
+#include "lease/hold.hpp"
+#include "store/local/cross_user/cross_user_lock.hpp"
+#include "store/local/directory/lock_directory.hpp"
+#include "store/local/history/event_file.hpp"
+#include "store/local/history/markers.hpp"
+#include "store/local/lockfile/records.hpp"
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace klock {
+
+// It never changes, and no function blocks.
+struct LocalClaim {
+  LocalClaim(std::shared_ptr<const LockDirectory> in, Markers its_markers, EventFile its_events,
+             std::string key_prefix, Claim wanted)
+      : directory(std::move(in)),
+        markers(std::move(its_markers)),
+        events(std::move(its_events)),
+        prefix(std::move(key_prefix)),
+        claim(std::move(wanted)) {}
+
+  const std::shared_ptr<const LockDirectory> directory;
+  const Markers markers;
+  const EventFile events;
+  const std::string prefix;
+  const Claim claim;
+  const std::string path = directory->file_path(claim.lock.key);  // of the lock file
+
+  bool is_exclusive() const { return claim.mode == Mode::exclusive; }
+  // Locks the byte `hold` of the lock file in the claim's mode. False: another process is in the way.
+  Result<bool> try_hold_byte(LockFile& file) const {
+    return is_exclusive() ? file.try_hold() : file.try_share();
+  }
+
+  // The same lock in the directory of all users. The new object holds nothing.
+  std::unique_ptr<CrossUserLock> open_cross_user() const;
+  // Our hold as other users see it. An attached hold knows only its token, and takes the rest from the
+  // record.
+  PublicHold as_public_hold(std::uint64_t fence) const;
+  PublicHold as_public_hold(const HoldRecord& record) const;
+  // Whether the other users are likely to let a holder of `mode` in. True after an error, which the attempt
+  // that follows will report.
+  bool others_leave_room(CrossUserLock& cross_user, Mode mode) const;
+  // A hold with one of these tokens whose record is in another directory than ours.
+  Result<std::optional<PublicHold>> find_elsewhere(CrossUserLock& cross_user,
+                                                   const std::vector<Token>& tokens) const;
+  // The result of a renewal that finds the cross-user lock gone for good.
+  Renewal lost_to_others() const;
+};
+
+// What a process has once it is admitted to the lock. Admission fills it in, and KernelHold takes it over.
+struct HoldState {
+  std::unique_ptr<CrossUserLock> cross_user;
+  std::optional<Lease> lease = {};  // nullopt: nothing is held
+  HolderIndex index = k_exclusive_index;
+  std::optional<std::string> joined = {};  // the id of the hold that we have joined
+  bool guest = false;      // the joined hold is another user's, so we hold nothing in our own file
+  HoldRecord record = {};  // of a hold of our own
+};
+
+}  // namespace klock

@@ -1,0 +1,189 @@
+// SPDX-License-Identifier: MIT
+#include "store/local/session/queue_place.hpp"
+
+#include "store/local/lockfile/holder_table.hpp"
+#include "store/local/lockfile/waiter_timeout.hpp"
+#include "util/system_calls.hpp"
+
+#include <poll.h>
+
+#include <algorithm>
+#include <array>
+#include <utility>
+
+namespace klock {
+namespace {
+
+// Whether the holders and the waiters ahead leave room for us, so that only a frozen waiter blocks us.
+Result<bool> is_open_to_us(const LocalClaim& local, CrossUserLock& cross_user, const LockFile& file,
+                           Ticket ours) {
+  KLOCK_TRY(kind, file.hold_kind());
+  if (kind && (kind == ByteLock::exclusive || local.is_exclusive())) return false;
+  if (is_reserved_against(file, local.claim.mode)) return false;
+  KLOCK_TRY(joined, local.is_exclusive() ? file.is_joined() : file.is_joined(k_exclusive_index));
+  if (joined) return false;
+  if (local.claim.mode == Mode::slots) {
+    KLOCK_TRY(room, has_free_slot(file, local.claim.slots));
+    if (!room) return false;
+  }
+  if (!local.others_leave_room(cross_user, local.claim.mode)) return false;
+  if (local.is_exclusive()) return true;
+  KLOCK_TRY(before, file.tickets_before(ours));
+  for (const Ticket other : before) {
+    const auto wait = read_wait(file, other);
+    if (wait && (wait->mode != Mode::exclusive || wait->overtaken)) continue;
+    // A writer ahead of us gets its turn only when nobody has the lock at all.
+    KLOCK_TRY(kept, file.is_joined());
+    if (!kind && !kept && !is_reserved_against(file, Mode::exclusive) &&
+        local.others_leave_room(cross_user, Mode::exclusive))
+      break;
+    // Until then it sleeps, so only the kernel knows whether it is frozen.
+    if (!wait || !is_known_to_be_stopped(*wait, local.claim.who.origin)) return false;
+  }
+  return true;
+}
+
+}  // namespace
+
+void QueuePlace::leave() {
+  abandon_watches();
+  if (file) file->drop_all();
+  *this = QueuePlace{};
+}
+
+void QueuePlace::abandon_watches() {
+  if (watch) watch->abandon();
+  if (front_watch) front_watch->abandon();
+}
+
+void QueuePlace::watch_front(const std::vector<Ticket>& before) {
+  if (front_watch || before.size() <= k_near) return;
+  const Ticket last_far = before[before.size() - k_near - 1];
+  front_watch = ByteWatch::start(file, LockFile::ticket_byte(last_far), ByteWatch::For::learn);
+}
+
+// The waiter that `front_watch` slept on has been served, or has given up.
+Status QueuePlace::move_up() {
+  const bool failed = std::exchange(front_watch, nullptr)->failed();
+  if (failed) return {};
+  KLOCK_TRY(before, file->tickets_before(*ticket));
+  ahead = before.size();
+  watch_front(before);
+  return {};
+}
+
+Result<bool> QueuePlace::must_move() {
+  KLOCK_TRY(current, file->is_current());
+  if (current || awaits_reclaim()) return false;
+  KLOCK_TRY(before, file->last_ticket_before(*ticket));
+  if (!before) return true;
+  KLOCK_TRY(holder, file->holder_ticket());
+  return holder == before;
+}
+
+// A waiter that moved to the new file first would take the lock from the holder.
+bool QueuePlace::awaits_reclaim() {
+  std::vector<HolderIndex> indexes = file->indexes().value_or(std::vector<HolderIndex>());
+  if (file->hold_kind().value_or(std::nullopt) == ByteLock::exclusive) indexes.push_back(k_exclusive_index);
+  const Instant now = BootClock::now();
+  move_at = std::min(move_at, now + k_reclaim_time);
+  return now < move_at && std::any_of(indexes.begin(), indexes.end(),
+                                      [&](HolderIndex index) { return is_reclaiming(*file, index); });
+}
+
+// When to look at the file though nothing wakes us. While we sleep, all waiters ahead of us may leave except
+// a frozen one. So we check often near the front, and less often the further back we are.
+Instant QueuePlace::next_look() const {
+  const Instant now = BootClock::now();
+  if (move_at != k_never) return now + k_near_slice;
+  if (ahead == 0) return now + events.look_interval();
+  if (ahead <= k_near && !behind_holder) return std::min(now + k_near_slice, overtake_at);
+  return std::min(now + far_slice(ahead), overtake_at);
+}
+
+// Waiters behind a frozen one take the lock in their own order: see waiter_timeout.hpp.
+Result<bool> QueuePlace::may_overtake(const LocalClaim& local, CrossUserLock& cross_user) {
+  overtake_at = k_never;
+  if (!ticket) return false;
+  show_alive(*file, *ticket);
+  const Instant now = BootClock::now();
+  const Instant last_look = std::exchange(looked_at, now);
+  // We are first, and wait for something that has no byte to sleep on.
+  if (cooldown && !is_reserved_against(*file, local.claim.mode)) return true;
+  KLOCK_TRY(open, is_open_to_us(local, cross_user, *file, *ticket));
+  if (!open) {
+    idle.clear();
+    return false;
+  }
+  if (no_room) return true;
+  KLOCK_TRY(before, file->tickets_before(*ticket));
+  const Offers offers = offer_lock(*file, before, now, local.claim.who.origin);
+  if (before != idle) {
+    idle = std::move(before);
+    // A time before our last check was recorded by a waiter that could take the lock then; we could not.
+    idle_since = std::max(last_look, offers.since);
+  }
+  if (idle.empty()) return false;
+  const Duration turns = total_timeout(*file, idle, local.claim.who.origin);
+  overtake_at = std::max(idle_since + turns, offers.answers_due);
+  overtake = now >= overtake_at;
+  return overtake;
+}
+
+Result<bool> is_queue_frozen(const LocalClaim& local, CrossUserLock& cross_user, LockFile& file) {
+  KLOCK_TRY(open, is_open_to_us(local, cross_user, file, LockFile::k_ticket_limit));
+  if (!open) return false;
+  KLOCK_TRY(waiters, file.tickets_before(LockFile::k_ticket_limit));
+  const Instant now = BootClock::now();
+  const Offers offers = offer_lock(file, waiters, now, local.claim.who.origin);
+  if (waiters.empty() || !offers.all_written || now < offers.answers_due) return false;
+  if (now < offers.since + total_timeout(file, waiters, local.claim.who.origin)) return false;
+  record_overtaken(file, waiters);
+  return true;
+}
+
+Result<Wake> QueuePlace::wait_for_change(const LocalClaim& local, CrossUserLock& cross_user, Instant until,
+                                         Interrupt interrupt) {
+  // Only the first two waiters get an inotify instance. The second may become the first without waking.
+  if (ticket && ahead <= 1) {
+    if (watch && BootClock::now() < watch_from) {
+      KLOCK_TRY(wake, sleep(local, cross_user, std::min(until, watch_from), interrupt));
+      if (wake != Wake::timeout || until <= watch_from) return wake;
+    }
+    // The cross-user file is added each time, as it may be another file by now.
+    if (events.open(local.path) && no_room)
+      events.add(cross_user.path(), FileEvents::k_changes | IN_CLOSE_NOWRITE);
+  }
+  return sleep(local, cross_user, until, interrupt);
+}
+
+Result<Wake> QueuePlace::sleep(const LocalClaim& local, CrossUserLock& cross_user, Instant until,
+                               Interrupt interrupt) {
+  // The first look comes after the watches are set, or a change just before them would be missed.
+  for (bool look = file != nullptr;;) {
+    if (std::exchange(look, false)) {
+      KLOCK_TRY(moving, must_move());
+      KLOCK_TRY(may_go, moving ? Result<bool>(true) : may_overtake(local, cross_user));
+      if (may_go) return Wake::changed;
+    }
+    const Instant slice = std::min(until, file ? next_look() : k_never);
+    std::array<pollfd, 4> fds{
+        pollfd{interrupt.fd, POLLIN, 0}, pollfd{watch ? watch->event_fd() : -1, POLLIN, 0},
+        pollfd{events.fd(), POLLIN, 0}, pollfd{front_watch ? front_watch->event_fd() : -1, POLLIN, 0}};
+    if (poll_or_exit(fds, poll_timeout(slice)) > 0) {
+      if (fds[0].revents != 0) return Wake::interrupted;
+      if (fds[1].revents != 0) return Wake::changed;
+      const std::uint32_t changes = events.drain();
+      // The hold may end earlier than announced. A close alone is only a reason to look, because every reader
+      // of the cross-user file causes one.
+      if ((changes & ~std::uint32_t{IN_CLOSE_NOWRITE}) != 0) return Wake::changed;
+      look = changes != 0;
+      if (fds[3].revents != 0) KLOCK_CHECK(move_up());
+    }
+    const Instant now = BootClock::now();
+    if (until != k_never && now >= until) return Wake::timeout;
+    look |= file && now >= slice;
+  }
+}
+
+}  // namespace klock

@@ -8,6 +8,7 @@
 #include <CLI/Formatter.hpp>
 
 #include <map>
+#include <utility>
 
 // CLI11 includes <iostream>, which sets up the standard streams and a locale before main() begins: 2 % of a
 // start, for streams that klock never uses. In the static build the linker replaces that setup and its
@@ -21,40 +22,66 @@ void klock_no_stream_flush() {}
 namespace klock {
 namespace {
 
-// CLI11's layout, but with our own usage line first.
-class HelpFormatter : public CLI::Formatter {
- public:
-  explicit HelpFormatter(const Syntax& syntax) : syntax_(syntax) { column_width(30); }
+constexpr std::size_t k_help_width = 80;
 
-  std::string make_description(const CLI::App*) const override { return {}; }
+// "-w, --wait D"
+std::string label_of(const Option& option) {
+  std::string label = option.written();
+  if (option.letter != 0 && !option.name.empty()) label.insert(0, {'-', option.letter, ',', ' '});
+  return option.is_switch() ? label : label + ' ' + option.value.placeholder();
+}
 
-  std::string make_usage(const CLI::App*, std::string) const override {
-    std::string usage = "Usage: klock ";
-    if (!syntax_.command.empty()) usage.append(syntax_.command) += ' ';
-    usage.append(syntax_.usage) += '\n';
-    return syntax_.command.empty() ? usage.append(syntax_.summary) + '\n' : usage;
+// A line of --help in two columns; two lines if `label` is too long for its column.
+std::string help_row(std::string_view label, std::string_view text) {
+  constexpr std::size_t k_column = 30;
+  std::string row = "  " + std::string(label);
+  if (row.size() + 2 > k_column)
+    row.append("\n").append(k_column, ' ');
+  else
+    row.resize(k_column, ' ');
+  return row.append(text) + '\n';
+}
+
+// The options that `klock --help` explains are only named in the help of a subcommand.
+bool is_only_named(const Syntax& syntax, const Option& option) {
+  if (syntax.command.empty() || !use_in(*find_syntax({}), option)) return false;
+  return option.name != "json" || !has_item(option.offered_in, syntax.command);
+}
+
+std::string explained_options(const Syntax& syntax) {
+  std::map<Heading, std::string> rows;
+  for (const Option* option : options_of(syntax)) {
+    if (is_only_named(syntax, *option)) continue;
+    const OptionUse& use = *use_in(syntax, *option);
+    const bool is_own_json = option->name == "json" && !syntax.command.empty();
+    rows[is_own_json ? Heading::output : use.heading] +=
+        help_row((option->letter == 0 ? "    " : "") + label_of(*option),
+                 is_own_json ? std::string(use.alone) : option->help(use));
   }
+  std::string text;
+  for (const auto& [heading, lines] : rows) text.append("\n").append(title_of(heading)) += ":\n" + lines;
+  return text;
+}
 
-  std::string make_option_name(const CLI::Option* option, bool) const override {
-    const auto& letters = option->get_snames();
-    const auto& names = option->get_lnames();
-    std::string text = letters.empty() ? "    " : "-" + letters[0];
-    if (!letters.empty() && !names.empty()) text += ", ";
-    return names.empty() ? text : text + "--" + names[0];
+std::string named_options(const Syntax& syntax) {
+  std::string text;
+  std::string line;
+  for (const Option* option : options_of(syntax)) {
+    if (!is_only_named(syntax, *option)) continue;
+    const std::string label = "  " + label_of(*option);
+    if (line.size() + label.size() > k_help_width) text += std::exchange(line, {}) + '\n';
+    line += label;
   }
-
- private:
-  const Syntax& syntax_;
-};
+  return line.empty() ? line : "\nCommon options ('klock --help' explains them):\n" + text + line + '\n';
+}
 
 // The settings' environment variables, as many per line as fit.
 std::string variable_lines() {
-  constexpr std::size_t k_width = 80;
   std::string lines;
   std::string line;
   std::string remark = "  like the matching options";
   for (const std::string_view variable : setting_variables()) {
-    if (line.size() + 2 + variable.size() + remark.size() > k_width) {
+    if (line.size() + 2 + variable.size() + remark.size() > k_help_width) {
       lines += line + remark + '\n';
       line.clear();
       remark = "   the same";
@@ -148,21 +175,17 @@ Result<OptionWord> parse_option_word(const Syntax& syntax, const std::string& wo
 }
 
 std::string help_text(const Syntax& syntax) {
-  CLI::App app;
-  app.set_help_flag();
-  app.formatter(std::make_shared<HelpFormatter>(syntax));
-  for (const Option* option : options_of(syntax)) {
-    const OptionUse& use = *use_in(syntax, *option);
-    add(app, *option)
-        ->type_name(option->value.placeholder())
-        ->description(option->help(use))
-        ->group(std::string(title_of(use.heading)));
+  std::string text = "Usage: klock ";
+  if (!syntax.command.empty()) text.append(syntax.command) += ' ';
+  text.append(syntax.usage) += '\n';
+  if (syntax.command.empty()) text.append(syntax.summary) += '\n';
+  text.append("\nExamples:\n").append(syntax.examples);
+  if (syntax.command.empty()) {
+    text += "\nCommands:\n";
+    for (const Syntax& command : subcommands()) text += help_row(command.command, command.summary);
   }
-  if (syntax.command.empty())
-    for (const Syntax& command : subcommands())
-      app.add_subcommand(std::string(command.command), std::string(command.summary))->group("Commands");
-  app.footer(filled(syntax.notes, variable_lines()));
-  return app.help();
+  text += explained_options(syntax) + named_options(syntax);
+  return syntax.notes.empty() ? text : text + '\n' + filled(syntax.notes, variable_lines());
 }
 
 }  // namespace klock

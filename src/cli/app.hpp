@@ -31,7 +31,7 @@ struct OptionWord {
 // word it is at. Errors (usage): a value that is missing or not wanted.
 Result<OptionWord> parse_option_word(const Syntax& syntax, const std::string& word, const std::string* next);
 
-// What `--help` prints: usage, options by heading, notes.
+// What `--help` prints: usage, examples, own options by heading, the names of the common options, notes.
 std::string help_text(const Syntax& syntax);
 
 }  // namespace klock

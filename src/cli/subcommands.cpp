@@ -14,12 +14,7 @@ namespace klock {
 namespace {
 
 constexpr std::string_view k_main_notes =
-    R"(Examples:
-  klock run nightly -- ./job.sh           wait for the lock, then run the job
-  klock run -n -E 0 nightly -- ./job.sh   skip silently if the lock is held
-  klock status nightly                    show who holds it and who waits
-
-Name the store with --url, KLOCK_URL, or url = "..." in klock.toml (in
+    R"(Name the store with --url, KLOCK_URL, or url = "..." in klock.toml (in
 ~/.config/klock or /etc/klock):
   local:                                  this host only (the default)
   redis://HOST:6379/0                     Redis or Valkey
@@ -62,10 +57,6 @@ constexpr std::string_view k_flock_notes =
 excludes all hosts, not only this one; with --url local: only this one.
 Options end at FILE. Here --verbose prints what flock(1) prints.
 
-Examples:
-  klock flock -n /var/lock/report.lock ./report.sh
-  ( klock flock -n 9 || exit 1; ./report.sh ) 9>/var/lock/report.lock
-
 Exit status:
   N         the command's own status; 128+S if it died of signal S
   1         busy (-E changes it)
@@ -78,11 +69,7 @@ Exit status:
 )";
 
 constexpr std::string_view k_acquire_notes =
-    R"=(In a script:
-  lock=$(klock acquire NAME) && eval "$lock" || exit
-In fish:
-  set lock (klock acquire --shell fish NAME); and eval $lock; or exit
-It prints assignments of KLOCK_NAME, KLOCK_TOKEN, KLOCK_FENCE, KLOCK_MODE,
+    R"=(It prints assignments of KLOCK_NAME, KLOCK_TOKEN, KLOCK_FENCE, KLOCK_MODE,
 KLOCK_HELD and KLOCK_PLACES. If it fails, it prints a command that fails with
 the same exit status.
 A small process keeps the lock until the shell that reads this ends, or until
@@ -231,9 +218,6 @@ Exit status:
   77, 78    store refused us, configuration wrong
 )";
 
-constexpr std::string_view k_completion_notes = R"(For example, in ~/.bashrc: source <(klock completion bash)
-)";
-
 template <auto make_request, auto command>
 Result<int> perform(const ParsedWords& words) {
   KLOCK_TRY(request, make_request(words));
@@ -243,6 +227,10 @@ Result<int> perform(const ParsedWords& words) {
 
 constexpr Syntax k_main{.usage = "COMMAND ...",
                         .summary = "Runs commands under named locks that hold across machines.",
+                        .examples =
+                            "  klock run nightly -- ./job.sh           wait for the lock, then run the job\n"
+                            "  klock run -n -E 0 nightly -- ./job.sh   skip silently if the lock is held\n"
+                            "  klock status nightly                    show who holds it and who waits\n",
                         .notes = k_main_notes,
                         .words = Words::subcommand};
 
@@ -250,6 +238,9 @@ constexpr Syntax k_subcommands[] = {
     {.command = "run",
      .usage = "[OPTIONS] NAME [--] COMMAND [ARG...]\n       klock run [OPTIONS] NAME -c 'SHELL COMMAND'",
      .summary = "run a command while holding a lock",
+     .examples = "  klock run nightly -- ./job.sh           wait for the lock, then run the job\n"
+                 "  klock run -n -E 0 nightly -- ./job.sh   skip silently if the lock is held\n"
+                 "  klock run -w 10m nightly -- ./job.sh    wait at most ten minutes\n",
      .notes = k_run_notes,
      .words = Words::name_and_command,
      .operands = {a_lock(), {.noun = "command", .offer = Offer::command}},
@@ -260,6 +251,8 @@ constexpr Syntax k_subcommands[] = {
               "       klock flock [OPTIONS] FD\n"
               "       klock flock [OPTIONS] --fd FD COMMAND [ARG...]",
      .summary = "flock(1), but for all hosts",
+     .examples = "  klock flock -n /var/lock/job.lock ./job.sh\n"
+                 "  ( klock flock -n 9 || exit 1; ./job.sh ) 9>/var/lock/job.lock\n",
      .notes = k_flock_notes,
      .words = Words::flock,
      .operands = {a_file(), {.noun = "command", .offer = Offer::command}},
@@ -267,36 +260,43 @@ constexpr Syntax k_subcommands[] = {
     {.command = "acquire",
      .usage = "[OPTIONS] NAME",
      .summary = "take a lock for a shell script",
+     .examples = "  lock=$(klock acquire nightly) && eval \"$lock\" || exit\n"
+                 "  set lock (klock acquire --shell fish nightly); and eval $lock; or exit  # fish\n",
      .notes = k_acquire_notes,
      .operands = {a_lock()},
      .perform = perform<acquire_request, acquire>},
     {.command = "renew",
      .usage = "[OPTIONS] NAME",
      .summary = "extend the lease of a hold",
+     .examples = "  klock renew --ttl 10m nightly           let the lease last ten minutes\n",
      .notes = k_holding_notes,
      .operands = {a_lock()},
      .perform = perform<holding_request, renew>},
     {.command = "check",
      .usage = "[OPTIONS] NAME",
      .summary = "check that a hold is still valid",
+     .examples = "  klock check --left 5s nightly || exit   go on only with 5 seconds to spare\n",
      .notes = k_holding_notes,
      .operands = {a_lock()},
      .perform = perform<holding_request, check>},
     {.command = "release",
      .usage = "[OPTIONS] NAME",
      .summary = "end a hold",
+     .examples = "  klock release nightly                   end the hold of this script\n",
      .notes = k_holding_notes,
      .operands = {a_lock()},
      .perform = perform<holding_request, release>},
     {.command = "wait",
      .usage = "[OPTIONS] NAME",
      .summary = "wait until a lock is free",
+     .examples = "  klock wait -w 10m nightly               wait at most ten minutes\n",
      .notes = k_wait_notes,
      .operands = {a_lock()},
      .perform = perform<wait_request, wait_until_free>},
     {.command = "status",
      .usage = "[OPTIONS] [NAME...]",
      .summary = "show who holds a lock and who waits",
+     .examples = "  klock status nightly                    show who holds it and who waits\n",
      .notes = k_status_notes,
      .operands = {a_lock()},
      .operand_repeats = true,
@@ -304,48 +304,59 @@ constexpr Syntax k_subcommands[] = {
     {.command = "list",
      .usage = "[OPTIONS] [PATTERN]",
      .summary = "list the locks that are held or waited for",
+     .examples = "  klock list                              all locks\n"
+                 "  klock list --older-than 1h              locks held for an hour or more\n",
      .notes = k_list_notes,
      .operands = {a_lock("pattern")},
      .perform = perform<list_request, list>},
     {.command = "watch",
      .usage = "[OPTIONS] [PATTERN]",
      .summary = "show the locks on a live screen",
+     .examples = "  klock watch --sort age                  all locks, by the age of the hold\n",
      .notes = k_watch_notes,
      .operands = {a_lock("pattern")},
      .perform = perform<watch_request, watch>},
     {.command = "force-release",
      .usage = "[OPTIONS] NAME",
      .summary = "end somebody else's hold",
+     .examples = "  klock force-release nightly             ask, stop the job, free the lock\n",
      .notes = k_force_notes,
      .operands = {a_lock()},
      .perform = perform<force_release_request, force_release>},
     {.command = "log",
      .usage = "[OPTIONS] [NAME]",
      .summary = "show what happened to locks",
+     .examples = "  klock log --since yesterday nightly     the recent events of one lock\n"
+                 "  klock log --timeline                    a chart of all locks\n",
      .notes = k_log_notes,
      .operands = {a_lock()},
      .perform = perform<log_request, log>},
     {.command = "stats",
      .usage = "[OPTIONS] [GROUP]",
      .summary = "show how locks are used, with advice",
+     .examples = "  klock stats                             all groups\n"
+                 "  klock stats --expect 26h nightly        fail without a success in 26 hours\n",
      .notes = k_stats_notes,
      .operands = {a_text("GROUP", "group")},
      .perform = perform<stats_request, stats>},
     {.command = "once",
      .usage = "[OPTIONS] show|clear NAME KEY",
      .summary = "show or clear the mark of once-only work",
+     .examples = "  klock once show nightly 2026-12-25      who did the work, and when\n"
+                 "  klock once clear nightly 2026-12-25     let the work be done again\n",
      .notes = k_once_notes,
      .operands = {a_choice("show, clear"), a_lock(), a_text("KEY", "key")},
      .perform = perform<once_request, once>},
     {.command = "doctor",
      .usage = "[OPTIONS]",
      .summary = "check the store for unsafe settings",
+     .examples = "  klock doctor                            check the configured store\n",
      .notes = k_doctor_notes,
      .perform = perform<doctor_request, doctor>},
     {.command = "completion",
      .usage = "bash|zsh|fish",
      .summary = "print a shell's completion script",
-     .notes = k_completion_notes,
+     .examples = "  source <(klock completion bash)         in ~/.bashrc\n",
      .operands = {a_choice("bash, zsh, fish", {}, "shell")},
      .has_store = false,
      .perform = perform<completion_request, print_text>}};

@@ -25,7 +25,8 @@ struct Syntax {
   std::string_view command = {};  // empty: klock itself
   std::string_view usage;         // after "klock COMMAND"
   std::string_view summary;
-  std::string_view notes;  // the end of --help; {}: the variables that are settings
+  std::string_view examples;    // the start of --help: whole lines, indented
+  std::string_view notes = {};  // the end of --help; {}: the variables that are settings
   Words words = Words::operands;
   ShortList<ValueForm, 3> operands = {};  // for completions
   bool operand_repeats = false;           // the only operand may be repeated

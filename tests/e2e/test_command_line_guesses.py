@@ -113,8 +113,30 @@ def test_the_examples_of_help_work_and_are_in_the_manual(on_local):
     pathlib.Path(on_local.directory, "job.sh").symlink_to("/bin/sh")
     examples = re.findall(r"^  klock (.*?)  ", on_local.run("--help").out, re.M)
     assert [on_local.run(*example.split()).status for example in examples] == [0, 0, 1]
-    manual = (pathlib.Path(__file__).parents[2] / "man/klock.1").read_text()
-    assert all(f".Dl klock {example}\n" in manual for example in examples)
+    manual = (pathlib.Path(__file__).parents[2] / "man/klock.1.md").read_text()
+    assert all(f"```sh\nklock {example}\n" in manual for example in examples)
+
+
+def test_the_help_of_a_subcommand_leads_with_examples_that_work(on_local):
+    pathlib.Path(on_local.directory, "job.sh").symlink_to("/bin/true")
+    env = {"PATH": f"{pathlib.Path(on_local.path).parent}:{on_local.env['PATH']}"}
+    held = 'lock=$(klock acquire nightly) && eval "$lock" || exit; '
+    before = {"renew": held, "check": held, "release": held, "once": "klock run --once 2026-12-25 nightly true; "}
+    after = {"watch": " --once", "force-release": " --yes"}  # they want a terminal
+    says_no = {"status", "force-release"}  # the lock is free
+    subcommands = re.findall(r"^  ([a-z-]+)  ", on_local.run("--help").out, re.M)
+    assert len(subcommands) > 10
+    for subcommand in subcommands:
+        _, examples, *rest = on_local.run(subcommand, "--help").out.split("\n\n")
+        assert examples.startswith("Examples:\n")
+        options = [part for part in rest if re.search(r"^ +-", part, re.M)]
+        assert options[-1].startswith("Common options") and options[-1].count("\n") <= 5
+        for line in examples.splitlines()[1:]:
+            example = line.strip().split("  ")[0].replace("/var/lock/", "./")
+            assert f"klock {subcommand}" in example
+            script = before.get(subcommand, "") + example + after.get(subcommand, "")
+            done = on_local.start_program("fish" if "fish" in example else "bash", "-c", script, env=env)
+            assert done.wait() == int(subcommand in says_no), (example, done.err)
 
 
 @pytest.mark.parametrize("words, status, advice", [

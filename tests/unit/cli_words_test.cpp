@@ -5,6 +5,7 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <random>
 
 namespace klock {
@@ -307,10 +308,12 @@ TEST(Help, FitsATerminalAndNamesEveryOption) {
       EXPECT_LE(end - start, 80U) << text.substr(start, end - start);
       start = end + 1;
     }
+    std::string words = text;
+    std::replace(words.begin(), words.end(), '\n', ' ');
     for (const Option* option : options_of(syntax)) {
       const std::string written =
           " " + option->written() + " " + (option->name.empty() ? option->value.placeholder() : "");
-      EXPECT_TRUE(has_words(text, written)) << written;
+      EXPECT_TRUE(has_words(words, written)) << written;
     }
   }
 }

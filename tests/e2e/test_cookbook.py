@@ -1,55 +1,17 @@
 # SPDX-License-Identifier: MIT
 """The recipes of klock-cookbook(7), taken from the page and run as they stand there."""
+import http.server
 import os
 import pathlib
 import re
+import threading
 
 import pytest
 from support import shells
+from support.cookbook import BLOCK, Kitchen, blocks, cron_command, inline_commands, klock_commands, sections
 from support.proc import wait_until
 
-PAGE = pathlib.Path(__file__).parents[2] / "man/klock-cookbook.7"
-
-
-def recipes():
-    """{heading: [code, ...]}"""
-    found = {}
-    for heading, text in re.findall(r"^\.Sh ([^\n]*)$(.*?)(?=^\.Sh |\Z)", PAGE.read_text(), re.M | re.S):
-        blocks = re.findall(r"^\.Bd -literal -offset indent\n(.*?)^\.Ed$", text, re.M | re.S)
-        if blocks:
-            found[heading] = [block.replace("\\e", "\\") for block in blocks]
-    return found
-
-
-class Kitchen:
-    """A directory of programs: klock, the recipes, and what they call."""
-
-    def __init__(self, klock, directory):
-        self.klock, self.directory = klock, directory
-        directory.mkdir()
-        (directory / "klock").symlink_to(klock.path)
-        self.log = directory / "log"
-
-    def program(self, name, text):
-        path = self.directory / name
-        path.write_text(text if text.startswith("#!") else "#!/bin/sh\n" + text)
-        path.chmod(0o755)
-
-    def logs(self, name, then=""):
-        """A program that writes its name and its words to the log."""
-        self.program(name, f'echo {name} "$@" >>{self.log}\n{then}')
-
-    def start(self, *argv, **env):
-        path = f"{self.directory}:{self.klock.env['PATH']}"
-        return self.klock.start_program(*argv, env={"PATH": path, **env})
-
-    def run(self, *argv, **env):
-        started = self.start(*argv, **env)
-        started.wait()
-        return started
-
-    def logged(self):
-        return self.log.read_text().splitlines() if self.log.exists() else []
+UNTIL_GO = "until test -e go; do sleep 0.02; done"
 
 
 @pytest.fixture
@@ -63,13 +25,30 @@ def redis_kitchen(on_redis, tmp_path):
 
 
 def test_every_recipe_is_tested():
+    """A test unpacks all blocks of its recipe, and ends by asking which calls of klock it has left out."""
     source = "".join(path.read_text() for path in pathlib.Path(__file__).parent.glob("test_cookbook*.py"))
-    untested = [heading for heading in recipes() if f'recipes()["{heading}"]' not in source]
-    assert not untested and len(recipes()) == 10
+    with_blocks = {heading for heading, text in sections().items() if BLOCK.search(text)}
+    with_klock = {heading for heading, text in sections().items() if klock_commands(text)}
+    assert set(re.findall(r'[\w)] = blocks\("(.*?)"\)$', source, re.M)) == with_blocks
+    assert set(re.findall(r'^    assert not \w+\.left_out\("(.*?)"\)$', source, re.M)) == with_klock
+    assert len(with_klock) == 18 and with_blocks - with_klock == {"DESCRIPTION"}
+
+
+def test_a_command_that_is_left_out_is_found(on_local, tmp_path):
+    kitchen = Kitchen(on_local, tmp_path / "kitchen")
+    kitchen.shell("klock acquire -w 1 --ttl 1 backup; klock check backup")
+    assert kitchen.left_out("A script of several steps") == {("check", frozenset({"--left"})), ("release", frozenset())}
+
+
+def test_settings(make_klock, redis, tmp_path):
+    (settings,) = blocks("DESCRIPTION")
+    (tmp_path / "klock.toml").write_text(settings.replace("redis://redis.example.com", redis.url))
+    report = make_klock().run("doctor", "--config", str(tmp_path / "klock.toml")).out
+    assert "survives 100s" in report and "survives 100 seconds" in sections()["DESCRIPTION"]
 
 
 def test_cache(kitchen, tmp_path):
-    (code,) = recipes()["REBUILD A CACHE ENTRY ONCE"]
+    (code,) = blocks("Rebuild a cache entry once")
     kitchen.program("page", code)
     kitchen.logs("build-page", "sleep 0.2; echo page of $1")
     cache = tmp_path / "cache"
@@ -84,10 +63,11 @@ def test_cache(kitchen, tmp_path):
     kitchen.program("build-page", "exit 5")
     os.utime(cache / "home", (1, 1))
     assert kitchen.run("page", "home", CACHE_DIRECTORY=str(cache)).status == 5
+    assert not kitchen.left_out("Rebuild a cache entry once")
 
 
 def test_at_most_once(kitchen):
-    (code,) = recipes()["PAY OR SEND AT MOST ONCE"]
+    (code,) = blocks("Pay or send at most once")
     kitchen.program("pay", code)
     kitchen.program("charge", "exit 3")
     assert kitchen.run("pay", "4711").status == 3
@@ -97,13 +77,14 @@ def test_at_most_once(kitchen):
     (charged,) = kitchen.logged()
     assert re.fullmatch(r"charge --order 4711 --fence \d+", charged)
     assert kitchen.run("pay", "4712").status == 0 and len(kitchen.logged()) == 2
-    assert kitchen.run("klock", "once", "show", "order:4711", "paid").status == 0
-    assert kitchen.run("klock", "once", "clear", "order:4711", "paid").status == 0
+    show, clear = inline_commands(sections()["Pay or send at most once"])
+    assert kitchen.shell(show).status == 0 and kitchen.shell(clear).status == 0
     assert kitchen.run("pay", "4711").status == 0 and len(kitchen.logged()) == 3
+    assert not kitchen.left_out("Pay or send at most once")
 
 
 def test_document(redis_kitchen, redis, client):
-    (code,) = recipes()["READ, CHANGE AND WRITE A DOCUMENT"]
+    (code,) = blocks("Change a document")
     redis_kitchen.program("add-item", code)
     redis_kitchen.program("redis-cli", f'exec /usr/bin/redis-cli -p {redis.port} "$@"')
     for adding in [redis_kitchen.start("add-item", "s1", str(number)) for number in range(10)]:
@@ -112,39 +93,125 @@ def test_document(redis_kitchen, redis, client):
     client.hset("shop:s1", "fence", 9 * 10**15)
     assert redis_kitchen.run("add-item", "s1", "late").status == 1
     assert "late" not in client.hget("shop:s1", "items")
+    assert not redis_kitchen.left_out("Change a document")
 
 
-def crontab_command(line):
-    return re.fullmatch(r"15 3 \* \* \* (.*)\n", line)[1].replace("\\%", "%")
-
-
-@pytest.mark.parametrize("number", range(5))
-def test_flock(kitchen, number):
-    assert len(recipes()["COMING FROM FLOCK"]) == 5
-    code = recipes()["COMING FROM FLOCK"][number].removeprefix("15 3 * * * ")
-    kitchen.program("job", code.replace("/var/lock/", "./").replace("local:", f"local:{kitchen.directory}/locks"))
+def test_flock(kitchen):
+    everywhere, here, part, rest, itself = blocks("Crontab lines and scripts")
     for name in ("backup-this-host", "nightly-report"):
         kitchen.program(name, "klock list --names | grep -c ^flock:; env -u FLOCKER job; echo second: $?")
-    for _ in range(2):
-        done = kitchen.run("job")
-        assert (done.status, done.out, done.err) == (0, f"{int('--url' not in code)}\nsecond: 1\n", "")
+    for code in cron_command(everywhere), cron_command(here), part, rest, itself:
+        kitchen.program("job", code.replace("/var/lock/", "./").replace("local:", f"local:{kitchen.directory}/locks"))
+        for _ in range(2):
+            done = kitchen.run("job")
+            assert (done.status, done.out, done.err) == (0, f"{int('--url' not in code)}\nsecond: 1\n", ""), code
+        wait_until(lambda: not kitchen.klock.run("list", "--names").out, what="the lock is released")
+    assert not kitchen.left_out("Crontab lines and scripts")
+
+
+def test_host_by_host(redis_kitchen):
+    doctor, status, listing = inline_commands(sections()["Host by host"])
+    assert redis_kitchen.shell(doctor).status in (0, 1)  # a server that has just started gets a warning
+    redis_kitchen.program("nightly-report", f"{status.replace('/var/lock/', './')} && {listing}")
+    done = redis_kitchen.shell(cron_command(blocks("Crontab lines and scripts")[0]).replace("/var/lock/", "./"))
+    assert done.status == 0 and "held by" in done.out and done.out.count("/report.lock") >= 2, done.out
+    assert not redis_kitchen.left_out("Host by host")
 
 
 def test_cron(kitchen):
-    first, second = recipes()["ONE OF SEVERAL HOSTS RUNS THE CRON JOB"]
+    first, second = blocks("A cron job on one host")
     kitchen.logs("nightly-report")
-    for host in [kitchen.start("sh", "-c", crontab_command(first)) for _ in range(4)]:
+    for host in [kitchen.start("sh", "-c", cron_command(first)) for _ in range(4)]:
         assert host.wait() == 0 and host.out == "" and (host.err == "" or "busy" in host.err)
-    assert kitchen.run("sh", "-c", crontab_command(first)).status == 0
+    assert kitchen.run("sh", "-c", cron_command(first)).status == 0
     assert kitchen.logged() == ["nightly-report"]
-    again = crontab_command(second).replace(" report ", " other ")
+    again = cron_command(second).replace(" report ", " other ")
     for host in [kitchen.start("sh", "-c", again) for _ in range(4)]:
         assert host.wait() == 0 and host.out + host.err == ""
     assert kitchen.logged() == ["nightly-report"] * 2
+    assert not kitchen.left_out("A cron job on one host")
+
+
+def test_every_n_hours(kitchen):
+    after_success, after_start = blocks("Every N hours")
+    kitchen.logs("fetch-feeds", "exit 3")
+    assert [kitchen.shell(cron_command(after_success)).status for _ in range(2)] == [3, 3]
+    assert [kitchen.shell(cron_command(after_start), KLOCK_PREFIX="second:").status for _ in range(2)] == [3, 0]
+    kitchen.logs("fetch-feeds")
+    assert [kitchen.shell(cron_command(after_success)).status for _ in range(2)] == [0, 0]
+    assert len(kitchen.logged()) == 4
+    soon = cron_command(after_success).replace("6h", "200ms")
+    wait_until(lambda: kitchen.shell(soon, KLOCK_PREFIX="third:") and len(kitchen.logged()) == 6, what="the mark expires")
+    assert not kitchen.left_out("Every N hours")
+
+
+def test_once_more_afterwards(kitchen):
+    (line,) = blocks("Run once more afterwards")
+    kitchen.logs("build-site", UNTIL_GO)
+    first = kitchen.start("sh", "-c", line)
+    wait_until(kitchen.logged, what="the first build")
+    second = kitchen.start("sh", "-c", line)
+    wait_until(lambda: kitchen.klock.waiters("site"), what="the second call waits")
+    for further in [kitchen.start("sh", "-c", line) for _ in range(4)]:
+        assert (further.wait(), further.err) == (0, "")
+    assert len(kitchen.logged()) == 1
+    kitchen.klock.let("go")
+    assert (first.wait(), second.wait(), len(kitchen.logged())) == (0, 0, 2)
+    assert not kitchen.left_out("Run once more afterwards")
+
+
+def test_ssh(kitchen):
+    (line,) = blocks("A job over ssh")
+    # As with sshd, the words go to a shell in another session that is no child of the client.
+    kitchen.program("ssh", """shift
+        setsid -f sh -c 'sh -c "$0"; echo $? >status.$1' "$*" $$
+        until test -s status.$$; do sleep 0.02; done; exit "$(cat status.$$)" """)
+    kitchen.logs("dump-database", "exit 4")
+    assert kitchen.shell(line).status == 4
+    kitchen.logs("dump-database", UNTIL_GO)
+    client = kitchen.start("sh", "-c", "exec " + line)
+    wait_until(lambda: len(kitchen.logged()) == 2, what="the job runs")
+    client.popen.kill()
+    client.wait()
+    assert kitchen.shell(line).status == 75
+    kitchen.klock.let("go")
+    wait_until(lambda: kitchen.klock.is_free("dump"), what="the job ends")
+    assert not kitchen.left_out("A job over ssh")
+
+
+@pytest.fixture
+def monitor():
+    """A web server; `paths` are the requests that it has had."""
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            server.paths.append(self.path)
+            self.send_response(server.answer)
+            self.end_headers()
+
+    with http.server.HTTPServer(("127.0.0.1", 0), Handler) as server:
+        server.paths, server.answer = [], 200
+        threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
+        yield server
+        server.shutdown()
+
+
+def test_pings(kitchen, monitor):
+    script, line = blocks("Ping a monitoring service")
+    kitchen.program("pinged", script)
+    kitchen.logs("nightly-report", "exit 3")
+    command = cron_command(line).replace("https://monitor.example.com", f"http://127.0.0.1:{monitor.server_port}")
+    assert [kitchen.shell(command).status for _ in range(2)] == [3, 0]
+    assert monitor.paths == ["/report/start", "/report/3"]
+    monitor.answer = 503
+    kitchen.logs("nightly-report")
+    assert kitchen.shell(command, KLOCK_PREFIX="next:").status == 0 and len(kitchen.logged()) == 2
+    assert monitor.paths[2:] == ["/report/start", "/report/0"]
+    assert not kitchen.left_out("Ping a monitoring service")
 
 
 def test_import(kitchen):
-    (code,) = recipes()["A LONG IMPORT"]
+    (code,) = blocks("A long import")
     kitchen.program("import", code)
     kitchen.logs("load-orders", "exit 4")
     assert kitchen.run("import", "today").status == 4 and kitchen.logged() == ["load-orders today"]
@@ -155,10 +222,11 @@ def test_import(kitchen):
     kitchen.klock.hold("import")
     busy = kitchen.run("import", "today")
     assert busy.status == 75 and "left for later" in busy.err
+    assert not kitchen.left_out("A long import")
 
 
 def test_mirror(kitchen, tmp_path):
-    mirror, read = recipes()["MIRROR WITH RSYNC"]
+    mirror, read = blocks("A mirror and its readers")
     kitchen.logs("rsync", 'mkdir -p "$4" && echo mirrored >"$4/file"')
     env = {"UPSTREAM": "host::data/", "MIRROR": str(tmp_path / "mirror"), "ARCHIVE": str(tmp_path / "tar")}
     assert kitchen.run("sh", "-c", mirror, **env).status == 0
@@ -170,24 +238,11 @@ def test_mirror(kitchen, tmp_path):
     skipped = kitchen.run("sh", "-c", mirror, **env)
     assert skipped.status == 0 and len(kitchen.logged()) == 1
     assert kitchen.run("sh", "-c", read, **env).status == 0
-
-
-def test_timer(kitchen):
-    unit, sandbox = recipes()["SYSTEMD TIMER"]
-    hardened = (PAGE.parents[1] / "packaging/examples/klock-hardened.service").read_text()
-    assert {line.split("=")[0] for line in sandbox.splitlines()} <= {line.split("=")[0] for line in hardened.splitlines()}
-    words = re.search("^ExecStart=(.*)$", unit, re.M)[1]
-    assert words.startswith("/usr/bin/klock ") and "/usr/local/bin/nightly-report" in words
-    kitchen.logs("nightly-report")
-    command = words.replace("/usr/bin/", "").replace("/usr/local/bin/", "")
-    assert kitchen.run("sh", "-c", command).status == 0 and kitchen.logged() == ["nightly-report"]
-    kitchen.klock.hold("report")
-    assert kitchen.run("sh", "-c", command).status == int(re.search("^SuccessExitStatus=(.*)$", unit, re.M)[1])
-    assert kitchen.logged() == ["nightly-report"]
+    assert not kitchen.left_out("A mirror and its readers")
 
 
 def test_script(kitchen):
-    (code,) = recipes()["A SCRIPT OF SEVERAL STEPS"]
+    (code,) = blocks("A script of several steps")
     kitchen.program("backup", code)
     for name in ("make-snapshot", "publish-snapshot", "clean-up"):
         kitchen.logs(name)
@@ -200,10 +255,11 @@ def test_script(kitchen):
     assert lost.wait() in (1, 79)
     assert [line.split()[0] for line in kitchen.logged()] == ["make-snapshot"]
     wait_until(lambda: not shells.keepers(kitchen.klock), what="the keeper ends")
+    assert not kitchen.left_out("A script of several steps")
 
 
 def test_script_that_is_told(kitchen):
-    (code,) = recipes()["A SCRIPT OF SEVERAL STEPS"]
+    (code,) = blocks("A script of several steps")
     kitchen.program("backup", code)
     kitchen.logs("make-snapshot", 'kill -s TERM "$PPID"')
     done = kitchen.run("backup")

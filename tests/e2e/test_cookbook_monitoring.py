@@ -1,16 +1,16 @@
 # SPDX-License-Identifier: MIT
-"""The section MONITORING of klock-cookbook(7): its cron lines are run, and promtool judges its alert rules."""
+"""The alerts of klock-cookbook(7): their cron lines are run, and promtool judges their rules."""
 import json
 import subprocess
 import time
 
-from test_cookbook import Kitchen, recipes
+from support.cookbook import Kitchen, blocks, cron_command
 
-PROBE, EXPORT, RULES = recipes()["MONITORING"]
+PROBE, EXPORT, RULES = blocks("Alert on a missed job")
 
 
 def cron(kitchen, line):
-    return kitchen.run("sh", "-c", line.split(None, 5)[5])
+    return kitchen.shell(cron_command(line))
 
 
 def promtool(*words, **more):
@@ -33,7 +33,9 @@ def test_the_rules_fire_on_the_exported_metrics(on_redis, tmp_path):
     on_redis.run("run", "broken", "false")
     on_redis.hold("busy")
     on_redis.queue("busy", 4)
-    done = cron(Kitchen(on_redis, tmp_path / "kitchen"), EXPORT.replace("/var/lib/prometheus/node-exporter", str(tmp_path)))
+    kitchen = Kitchen(on_redis, tmp_path / "kitchen")
+    assert cron(kitchen, PROBE).status == 0
+    done = cron(kitchen, EXPORT.replace("/var/lib/prometheus/node-exporter", str(tmp_path)))
     assert (done.status, done.out, done.err) == (0, "", "")
     metrics = (tmp_path / "klock.prom").read_text()
     promtool("check", "metrics", input=metrics)
@@ -63,3 +65,4 @@ def test_the_rules_fire_on_the_exported_metrics(on_redis, tmp_path):
              {"interval": "5m", "input_series": [], "promql_expr_test": [firing("30m", missed)]}]
     (tmp_path / "tests.yml").write_text(json.dumps({"rule_files": ["rules.yml"], "evaluation_interval": "5m", "tests": tests}))
     promtool("test", "rules", "tests.yml", cwd=tmp_path)
+    assert not kitchen.left_out("Alert on a missed job")

@@ -22,16 +22,26 @@ file(CONFIGURE OUTPUT ${packed}/changelog.Debian CONTENT "klock (@PROJECT_VERSIO
 " @ONLY)
 
 file(MAKE_DIRECTORY ${packed})
+find_program(KLOCK_LOWDOWN lowdown NO_CMAKE_FIND_ROOT_PATH)
+if(KLOCK_LOWDOWN)
+  file(GLOB pages CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/man/*.[0-9].md)
+else()
+  message(WARNING "lowdown was not found: klock is built and installed without its manual pages")
+endif()
 # A page with several names is a file under the first, and one that refers to it under each of the others.
-file(GLOB pages CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/man/*.[0-9])
 foreach(page ${pages})
   set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${page})
-  get_filename_component(file ${page} NAME)
+  get_filename_component(file ${page} NAME_WLE)
   string(REGEX MATCH "[0-9]$" section ${file})
-  klock_packed(${page} ${file}.gz)
+  add_custom_command(OUTPUT ${packed}/${file}
+                     COMMAND ${CMAKE_COMMAND} -E env LOWDOWN=${KLOCK_LOWDOWN} ${packaging}/man-page ${page} > ${packed}/${file}
+                     DEPENDS ${page} ${packaging}/man-page ${packaging}/man-page.awk ${PROJECT_SOURCE_DIR}/CHANGELOG.md VERBATIM)
+  klock_packed(${packed}/${file} ${file}.gz)
   list(APPEND pages_of_${section} ${packed}/${file}.gz)
-  file(STRINGS ${page} names REGEX "^\\.Nm klock-")
-  list(TRANSFORM names REPLACE "^\\.Nm (klock-[a-z-]+).*" "\\1.${section}")
+  file(STRINGS ${page} names REGEX "^klock[a-z, -]* - " LIMIT_COUNT 1)  # the line under NAME
+  string(REGEX REPLACE " - .*" "" names "${names}")
+  string(REPLACE ", " ";" names "${names}")
+  list(TRANSFORM names APPEND .${section})
   list(REMOVE_ITEM names ${file})
   foreach(name ${names})
     file(CONFIGURE OUTPUT ${packed}/${name} CONTENT ".so man${section}/${file}\n")
@@ -43,8 +53,11 @@ klock_packed(${PROJECT_SOURCE_DIR}/CHANGELOG.md changelog.gz)
 klock_packed(${packed}/changelog.Debian changelog.Debian.gz)
 add_custom_target(packed ALL DEPENDS ${packed_files})
 
-install(FILES ${pages_of_1} DESTINATION ${CMAKE_INSTALL_MANDIR}/man1)
-install(FILES ${pages_of_7} DESTINATION ${CMAKE_INSTALL_MANDIR}/man7)
+foreach(section 1 5 7)
+  if(pages_of_${section})
+    install(FILES ${pages_of_${section}} DESTINATION ${CMAKE_INSTALL_MANDIR}/man${section})
+  endif()
+endforeach()
 install(DIRECTORY ${packaging}/examples DESTINATION ${CMAKE_INSTALL_DATADIR}/doc/klock)
 install(FILES ${packaging}/copyright ${packed}/changelog.gz DESTINATION ${CMAKE_INSTALL_DATADIR}/doc/klock)
 install(FILES ${packaging}/klock.toml DESTINATION /etc/klock COMPONENT system EXCLUDE_FROM_ALL)
@@ -92,7 +105,7 @@ set(CPACK_RPM_SPEC_MORE_DEFINE "%define _build_id_links none")
 set(CPACK_RPM_USER_FILELIST "%config(noreplace) /etc/klock/klock.toml" "%attr(644,root,root) /usr/lib/tmpfiles.d/klock.conf")
 set(CPACK_RPM_POST_INSTALL_SCRIPT_FILE ${packaging}/rpm-post)
 set(CPACK_RPM_EXCLUDE_FROM_AUTO_FILELIST_ADDITION /etc /usr/lib/tmpfiles.d /usr/share/man /usr/share/man/man1
-    /usr/share/man/man7 /usr/share/bash-completion
+    /usr/share/man/man5 /usr/share/man/man7 /usr/share/bash-completion
     /usr/share/bash-completion/completions /usr/share/fish /usr/share/fish/vendor_completions.d /usr/share/zsh
     /usr/share/zsh/site-functions)
 include(CPack)

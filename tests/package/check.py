@@ -56,10 +56,12 @@ def check_pages(root):
     files = root.file("/usr/share/man").glob("man?/klock*")
     texts = {f"{path.parent.name}/{path.name}": gzip.decompress(path.read_bytes()).decode() for path in files}
     assert {"man1/klock.1.gz", "man1/klock-run.1.gz", "man7/klock-cookbook.7.gz", "man7/klock-stores.7.gz"} <= set(texts)
-    assert texts["man1/klock-renew.1.gz"] == ".so man1/klock-acquire.1\n"
+    assert {f"man{page.stem[-1]}/{page.stem}.gz" for page in (packages.TOP / "man").iterdir()} <= set(texts)
+    for page, aliases in ("acquire", "renew check release wait"), ("status", "list watch"), ("log", "stats"):
+        assert {texts[f"man1/klock-{alias}.1.gz"] for alias in aliases.split()} == {f".so man1/klock-{page}.1\n"}
     for text in texts.values():
         page = texts[text.split()[1] + ".gz"] if text.startswith(".so ") else text
-        assert page.startswith('.\\" SPDX'), text
+        assert page.startswith('\'\\" t\n.\\" SPDX'), text
 
 
 def check_files(root):
@@ -163,6 +165,7 @@ def main():
         packages.check_deb(built["DEB"])
         packages.check_rpm(built["RPM"], built["DEB"])
         packages.check_tarball(built["TGZ"], directory)
+        packages.check_installation_from_source(directory / "prefix")
         with debian_root.DebianRoot() as root:
             root.run("useradd", "--create-home", "--uid", "1000", "worker")
             before = all_paths(root)

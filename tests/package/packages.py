@@ -79,3 +79,11 @@ def check_tarball(tarball, directory):
     assert said_by(klock, "run", "--url", f"local:{directory}", "tarball", "--", "echo", "hi") == "hi\n"
     assert os.path.exists(top / "share/zsh/site-functions/_klock")
     assert os.path.exists(top / "share/man/man1/klock-run.1.gz") and not os.path.exists(top / "etc")
+
+
+def check_installation_from_source(prefix):
+    """As the README says, but into `prefix`."""
+    assert said_by("packaging/quickstart").endswith("$ echo $?\n75\n")
+    said_by("cmake", "--install", "build/release", "--prefix", prefix)
+    assert said_by(prefix / "bin/klock", "--version").startswith("klock ")
+    assert said_by("env", f"MANPATH={prefix}/share/man", "man", "klock").startswith("KLOCK(1)")

@@ -15,8 +15,8 @@ bool is_wrapper(std::string_view name);
 // The message for a wrapper in the place of the lock's name.
 std::string no_name_given(const std::string& name);
 
-// For the words of `run`, which must have a name. klock(1), "A forgotten name", has the rule. May print a
-// warning. Errors: usage.
+// For the words of `run`, which must have a name. klock-syntax(7), "A forgotten name", has the rule. May
+// print a warning. Errors: usage.
 Status check_name_is_given(const ParsedWords& words);
 
 }  // namespace klock

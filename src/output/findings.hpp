@@ -11,7 +11,7 @@ namespace klock {
 // `klock doctor` for people: a line for each, in columns, with what a server wrote escaped.
 std::string findings_text(const std::vector<Finding>& findings);
 
-// The documented JSON array of `klock doctor --json` (klock-doctor(1), JSON), ending in a newline. Invalid
+// The documented JSON array of `klock doctor --json` (see klock-json(5)), ending in a newline. Invalid
 // UTF-8 is replaced.
 std::string findings_json(const std::vector<Finding>& findings);
 

@@ -1,12 +1,12 @@
 # SPDX-License-Identifier: MIT
-"""The table of limits in klock(1): a value at the limit works, and one far beyond it is refused with little memory."""
+"""The table of limits in klock-limits(7): a value at the limit works, and one far beyond it is refused with little memory."""
 import pathlib
 import re
 
 import pytest
 from support.mounts import after_mounts
 
-PAGE = pathlib.Path(__file__).parents[2] / "man/klock.1"
+PAGE = pathlib.Path(__file__).parents[2] / "man/klock-limits.7.md"
 
 
 def also(count):
@@ -34,7 +34,7 @@ def bounded(on_local):
 
 
 def test_each_refusal_of_the_table_is_tried():
-    assert set(re.findall(r"^\.It (.*) Ta .* Ta refused$", PAGE.read_text(), re.M)) == {*REFUSED, *FILES, "lease"}
+    assert set(re.findall(r"^\| (.*) \| .* \| refused \|$", PAGE.read_text().replace("`", ""), re.M)) == {*REFUSED, *FILES, "lease"}
 
 
 @pytest.mark.parametrize("row", REFUSED)

@@ -144,8 +144,8 @@ def test_a_server_without_a_configuration_file(make_klock, redis, client):
 
 
 def run_from_manual(name, port, **replacements):
-    script = re.search(rf'^\.\\" remedy: {name}\n\.Bd .*\n((?:.*\n)+?)\.Ed', (MANUALS / "klock-doctor.1").read_text(), re.M)[1]
-    script = script.replace("\\e", "\\").replace("redis-cli", f"redis-cli -p {port}")
+    script = re.search(rf"^```sh remedy:{name}\n((?:.*\n)+?)```", (MANUALS / "klock-doctor.1.md").read_text(), re.M)[1]
+    script = script.replace("redis-cli", f"redis-cli -p {port}")
     for old, new in replacements.items():
         script = script.replace(old, new)
     assert set(subprocess.run(["sh", "-ec", script], capture_output=True, text=True, check=True).stdout.split()) == {"OK"}

@@ -11,13 +11,13 @@ import pytest
 from support import shells
 from support.proc import wait_until
 
-MANUAL = pathlib.Path(__file__).parents[2] / "man" / "klock-stores.7"
+MANUAL = pathlib.Path(__file__).parents[2] / "man" / "klock-stores.7.md"
 KEYS = ["~klock:*", "~{klock:*", "&{klock:*"]
 
 
 def rights(*names):
     """Those of the blocks of these names in the manual."""
-    blocks = dict(re.findall(r'^\.\\" rights: (\w+)\n\.Bd .*\n((?:\+.*\n)+)\.Ed', MANUAL.read_text(), re.M))
+    blocks = dict(re.findall(r"^```text rights:(\w+)\n((?:\+.*\n)+)```", MANUAL.read_text(), re.M))
     return [right for name in names for right in blocks[name].split()]
 
 

@@ -1,9 +1,10 @@
 # SPDX-License-Identifier: MIT
 # The rules of the house.
-foreach(rule include_direction docs_compare script_keys bench_table file_calls readme_commands)
+foreach(rule include_direction docs_compare doc_links man_pages script_keys bench_table file_calls readme_commands)
   klock_test(house.${rule} COMMAND ${KLOCK_PYTHON} ${rule}.py)
   klock_test(house.${rule}_finds_faults COMMAND ${KLOCK_PYTHON} ${rule}.py --self-test)
 endforeach()
+klock_test(house.readme_picture COMMAND ${KLOCK_PYTHON} readme_picture.py)
 klock_test(house.completions COST 20 COMMAND ${KLOCK_PYTHON} completions.py)
 klock_test(house.new_setting COST 20 COMMAND ${KLOCK_PYTHON} new_setting.py)
 klock_test(house.lint COST 20 COMMAND ${KLOCK_PYTHON} lint.py)

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
-"""--help, the manual pages, README.md and the sample configuration agree on options, exit statuses and keys; and what the
-pages refer to is there. The README and the sample may leave out options, but name none that does not exist.
+"""--help, the manual pages, README.md and the sample configuration agree on options, exit statuses and keys. The README and
+the sample may leave out options, but name none that does not exist.
 
 --self-test: the comparison finds a difference in each direction."""
 
@@ -44,6 +44,9 @@ def compare_help_with_man(helps, pages):
     for subcommand, options in helps.items():
         if subcommand is None:
             continue
+        if subcommand != "completion":  # which has no store
+            common = {option: value for option, value in options.items() if option in helps[None]}
+            found += differences(common, f"klock {subcommand} --help", helps[None], "klock --help")
         own = {option: value for option, value in options.items() if option not in helps[None]}
         described = options_of(pages, subcommand)
         found += differences(own, f"klock {subcommand} --help", described, f"klock-{subcommand}(1)")
@@ -62,26 +65,12 @@ def compare_statuses(man):
 def compare_subcommands(top_help, pages):
     """klock(1) lists all; each has a page, or is described there."""
     in_help = set(re.findall(r"^  ([a-z-]+)  ", top_help, re.M))
-    listed = set(re.findall(r"^\.It Xr klock-([a-z-]+) 1$", pages["klock(1)"], re.M))
-    described = set(re.findall(r"^\.Nm\n\.Cm ([a-z-]+)$", pages["klock(1)"], re.M))
+    listed = set(re.findall(r"^\| \[klock-([a-z-]+)\(1\)\]", pages["klock(1)"], re.M))
+    described = set(re.findall(r"^`klock ([a-z-]+)` [a-z]", pages["klock(1)"], re.M))
     named = {name[len("klock-"):-len("(1)")] for name in pages if re.fullmatch(r"klock-.*\(1\)", name)}
     return differences(in_help, "klock --help", listed | described, "klock(1)") + differences(
         listed, "klock(1)", named, "the names of the pages"
     )
-
-
-def broken_references(pages):
-    found = set()
-    for source in pages.values():
-        title = re.search(r"^\.Dt (.*)$", source, re.M).group(1)
-        headings = re.findall(r"^\.S[hs] (.*)$", source, re.M)
-        for heading in re.findall(r"^\..*\bSx (.*?)(?: [.,:;])*$", source, re.M):
-            if heading not in headings:
-                found.add(f"{title}: there is no {heading}")
-        for name, section in re.findall(r"^\..*\bXr (klock\S*) (\d)", source, re.M):
-            if f"{name}({section})" not in pages:
-                found.add(f"{title}: there is no {name}({section})")
-    return sorted(found)
 
 
 def sample_configuration(text):
@@ -111,7 +100,7 @@ def check_configuration(helps, man):
     names.add("password-file")  # the only key that is not an option
     known = {name for name in names if "unknown key" not in list_with(f"{name} = []").stderr}
     section = surfaces.man_section(man, "CONFIGURATION")
-    described = set(re.findall(r"[a-z-]+", " ".join(re.findall(r"^\.Li (.*)$", section, re.M))))
+    described = {key for _, keys in surfaces.table_rows(section) for key in re.findall(r"`([^`]+)`", keys)}
     found = differences(known, "the keys that klock knows", described, "klock(1), CONFIGURATION")
     lines, keys = sample_configuration((surfaces.ROOT / "packaging/klock.toml").read_text())
     found += inventions(keys, "packaging/klock.toml", known, "the keys that klock knows")
@@ -126,9 +115,8 @@ def check_configuration(helps, man):
 def compare_keys():
     """The parts of a lock in Redis: those in the code, and those in klock-protocol(7)."""
     code = (surfaces.ROOT / "src/store/redis/schema/keys.cpp").read_text()
-    page = (surfaces.ROOT / "man/klock-protocol.7").read_text()
-    section = re.search(r"^\.Ss The other keys$(.*?)^\.El", page, re.M | re.S).group(1)
-    described = {name.split(":")[0] for line in re.findall(r"^\.It Li (.*)$", section, re.M) for name in line.split(" , ")}
+    section = surfaces.man_section((surfaces.ROOT / "man/klock-protocol.7.md").read_text(), "The other keys", "###")
+    described = {name.split(":")[0] for row in surfaces.table_rows(section) for name in re.findall(r"`([^`]+)`", row[0])}
     return differences(set(re.findall(r'base \+ "(\w+)', code)), "keys.cpp", described, "klock-protocol(7)")
 
 
@@ -142,7 +130,6 @@ def compare_all():
         + compare_readme(helps, readme)
         + compare_statuses(pages["klock(1)"])
         + compare_subcommands(texts[None], pages)
-        + broken_references(pages)
         + check_configuration(helps, pages["klock(1)"])
         + compare_keys()
     )
@@ -152,6 +139,8 @@ def self_test():
     pages = surfaces.man_pages()
     top = surfaces.help_options("  -q, --quiet   less\n      --url URL   the store\n")
     assert top == {"-q": False, "--quiet": False, "--url": True}, top
+    common = surfaces.help_options("Lock:\n  -x   not  -y\n\nCommon options:\n  --url URL  -q, --quiet\n")
+    assert common == {"-x": False, **top}, common
     assert options_of(pages, "run")["--wait"] is True
     assert options_of(pages, "run")["-n"] is False
     assert set(options_of(pages, "check")) == {"--left", "--token", "--token-file"}
@@ -168,7 +157,8 @@ def self_test():
     del helps["run"]["--ttl"]
     helps["list"]["--new"] = False
     helps["completion"]["--new"] = False
-    assert len(compare_help_with_man(helps, pages)) == 3
+    del helps["status"]["--url"]
+    assert len(compare_help_with_man(helps, pages)) == 4
     top_help = "".join(f"  {subcommand}  x\n" for subcommand in surfaces.SUBCOMMANDS)
     assert not compare_subcommands(top_help, pages)
     assert len(compare_subcommands(top_help + "  new  x\n", pages)) == 1
@@ -176,9 +166,6 @@ def self_test():
     assert len(compare_subcommands(top_help, {name: pages[name] for name in pages if name != "klock-list(1)"})) == 1
     statuses = surfaces.man_statuses(pages["klock(1)"])
     assert len(differences(statuses - {79}, "l", statuses, "r")) == 1
-    page = ".Dt X 1\n.Sh A B\n.Pq Sx A B ;\n.Xr klock-x 1 ,\n"
-    assert not broken_references({"klock-x(1)": page})
-    assert len(broken_references({"klock-x(1)": page + ".Sx C .\n.Xr klock-x 7\n"})) == 2
 
 
 def main():

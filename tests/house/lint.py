@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""mandoc on the manual pages, shellcheck on the scripts, pyflakes on Python."""
+"""shellcheck on the scripts, pyflakes on Python."""
 
 import subprocess
 import sys
@@ -17,8 +17,7 @@ def written_in(suffix, *interpreters):
 def main():
     scripts, python = written_in(".bash", b"bash", b"bin/sh"), written_in(".py", b"python3")
     assert surfaces.ROOT / "tests/run" in scripts and surfaces.ROOT / "tests/package/clean_root" in python
-    checks = [["mandoc", "-T", "lint", "-W", "warning", page] for page in sorted((surfaces.ROOT / "man").iterdir())]
-    checks += [["shellcheck", "--shell=bash", "--external-sources", f"--source-path={surfaces.ROOT}", path] for path in scripts]
+    checks = [["shellcheck", "--shell=bash", "--external-sources", f"--source-path={surfaces.ROOT}", path] for path in scripts]
     checks += [[sys.executable, "-m", "pyflakes", *python]]
     failed = False
     for check in checks:

@@ -28,41 +28,51 @@ def parse_spec(spec):
 
 
 def help_options(text):
+    """Those that are explained, one in a line, and the common ones, several in a line."""
     options = {}
-    for line in text.splitlines():
-        if re.match(r"\s+-", line):
-            options.update(parse_spec(re.split(r"\s{2,}", line.strip())[0]))
+    for paragraph in text.split("\n\n"):
+        for line in re.findall(r"^ +(-.*)", paragraph, re.M):
+            specs = re.split(r"\s{2,}", line)
+            for spec in specs if paragraph.startswith("Common options") else specs[:1]:
+                options.update(parse_spec(spec))
     return options
+
+
+def page_files():
+    return sorted((ROOT / "man").iterdir())
 
 
 def man_pages():
     """{"klock-renew(1)": source}: a page is there under each of its names."""
     pages = {}
-    for path in sorted((ROOT / "man").iterdir()):
+    for path in page_files():
         source = path.read_text()
-        for name in re.findall(r"^\.Nm (\S+)", man_section(source, "NAME"), re.M):
-            pages[f"{name}({path.suffix[1:]})"] = source
+        for name in man_section(source, "NAME").strip().split(" - ")[0].split(", "):
+            pages[f"{name}({path.suffixes[0][1:]})"] = source
     return pages
 
 
-def man_section(source, heading):
-    """The text of `.Sh HEADING`; empty if there is none."""
-    found = re.search(rf"^\.Sh {heading}$(.*?)(^\.Sh |\Z)", source, re.M | re.S)
+def man_section(source, heading, level="##"):
+    """The text under a heading, with its sub-sections; empty if there is none."""
+    found = re.search(rf"^{level} {heading}$(.*?)(^#{{2,{len(level)}}} |\Z)", source, re.M | re.S)
     return found.group(1) if found else ""
 
 
 def man_options(source, subcommand=None):
-    """Those under OPTIONS; of a page for several subcommands those under `.Ss klock SUBCOMMAND` there."""
+    """Those under OPTIONS; of a page for several subcommands those under `### klock SUBCOMMAND` there."""
     part = man_section(source, "OPTIONS")
-    if re.search(r"^\.Ss ", part, re.M):
-        found = re.search(rf"^\.Ss klock {subcommand}$(.*?)(^\.Ss |\Z)", part, re.M | re.S)
-        part = found.group(1) if found else ""
+    if re.search(r"^### klock ", part, re.M):
+        part = man_section(part, f"klock {subcommand}", "###")
     options = {}
-    for item in re.findall(r"^\.It (Fl .*)$", part, re.M):
-        spec = re.sub(r"\b(Ar|Cm)\b", "", item)
-        spec = re.sub(r"\bFl (-?[A-Za-z][\w-]*)", r"-\1", spec)
-        options.update(parse_spec(spec))
+    for item in re.findall(r"^- (`-.*?[`*]):\s", part, re.M):
+        options.update(parse_spec(re.sub(r"[`*]", "", item)))
     return options
+
+
+def table_rows(text):
+    """The cells of each row of its tables, without the heads."""
+    tables = re.findall(r"^\|[-:| ]+\|\n((?:\|.*\n)+)", text, re.M)
+    return [[cell.strip() for cell in re.split(r"(?<!\\)\|", row)[1:-1]] for table in tables for row in table.splitlines()]
 
 
 def readme_options(text):
@@ -77,5 +87,5 @@ def header_statuses():
 
 
 def man_statuses(source):
-    items = re.findall(r"^\.It (\d+(?:, \d+)*)", man_section(source, "EXIT STATUS"), re.M)
-    return {int(value) for item in items for value in item.split(", ")}
+    cells = [row[0] for row in table_rows(man_section(source, "EXIT STATUS"))]
+    return {int(value) for cell in cells for value in re.findall(r"\d+", cell)}

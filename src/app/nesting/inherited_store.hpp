@@ -6,7 +6,7 @@
 namespace klock {
 
 // A command or shell that has a hold finds it with the plain name: these add the store, the prefix and the
-// key of that hold to a request. See "Where a held lock is looked for" in klock(1).
+// key of that hold to a request. See "Where a hold is found" in klock-nesting(7).
 //
 // Without a hold of that name they touch nothing. If the hold is elsewhere than the settings say, they may
 // block to ask its store whether it still stands. They never fail: the command will meet the same error and

@@ -12,8 +12,8 @@
 namespace klock {
 
 // Finds out whether a busy lock is held by our own caller, so that we do not wait for ourselves, even where
-// KLOCK_HELD got lost: see "Waiting for oneself" in klock(1). It costs nothing until a lock is busy. For the
-// main thread only.
+// KLOCK_HELD got lost: see "Waiting for oneself" in klock-nesting(7). It costs nothing until a lock is busy.
+// For the main thread only.
 class SelfDeadlockCheck {
  public:
   enum class Purpose { run, acquire, wait, flock };

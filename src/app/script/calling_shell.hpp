@@ -5,8 +5,8 @@
 
 namespace klock {
 
-// The process that evaluates our output. A script's hold ends with it: see "Whose hold it is" in
-// klock-acquire(1). Blocks like find_output_reader(). Errors: usage if there is none, or it cannot be seen
+// The process that evaluates our output. A script's hold ends with it: see "Which shell owns a hold" in
+// klock-nesting(7). Blocks like find_output_reader(). Errors: usage if there is none, or it cannot be seen
 // from here; else system.
 Result<ProcessHandle> calling_shell();
 

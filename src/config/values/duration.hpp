@@ -11,8 +11,8 @@ namespace klock {
 
 inline constexpr Duration k_longest_duration = std::chrono::hours(365 * 24);
 
-// A duration as klock(1), "Durations", describes it: "15", "1.5h", "1h 30min", "PT5M", "00:05:00". No sign,
-// no exponent. nullopt: not a duration, or longer than `limit`, which may be up to 100 years.
+// A duration as klock-syntax(7), "Durations", describes it: "15", "1.5h", "1h 30min", "PT5M", "00:05:00". No
+// sign, no exponent. nullopt: not a duration, or longer than `limit`, which may be up to 100 years.
 std::optional<Duration> parse_duration(std::string_view text, Duration limit = k_longest_duration);
 
 // The shortest exact form ("15s", "1.5s", "200ms"), for messages.

@@ -14,9 +14,9 @@ struct Moment {
   std::int64_t last_ms;
 };
 
-// Parses a time as klock-log(1), "Times", describes it. A time of day without a date is the latest one up to
-// `now_ms`; but it is today's if yesterday's would not be after `after_ms`. nullopt: not a time.
-// Blocking: reads the time zone's file.
+// Parses a time as klock-syntax(7), "Times", describes it. A time of day without a date is the latest one up
+// to `now_ms`; but it is today's if yesterday's would not be after `after_ms`. nullopt: not a time. Blocking:
+// reads the time zone's file.
 std::optional<Moment> parse_moment(std::string_view typed, std::int64_t now_ms, std::int64_t after_ms = 0);
 
 }  // namespace klock

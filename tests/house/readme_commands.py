@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: MIT
 """The README is short and links every manual page; its klock commands work, and print what it shows. The commands that
-build and install are run by tests/package.
+build and install are run by other tests, and no command is left out.
 
---self-test: a wrong command and a wrong output are found."""
+--self-test: a wrong command, a wrong output and a command that nothing runs are found."""
 
 import os
 import pathlib
@@ -21,6 +21,15 @@ MOST_LINES = 120
 VARYING = {r"redis://[\w.:]+": "URL", r"(uid )?[\w.-]+@[\w.-]+": "WHO", r"id [0-9a-f]{12}\b": "ID",
            r"(\d+(ms|[smhd]))+\b": "TIME", r"\d+": "N"}
 
+# Commands that take too long for this test: the file that runs each, and its words there.
+ELSEWHERE = {
+    "packaging/quickstart": ("tests/package/packages.py", 'said_by("packaging/quickstart")'),
+    "sudo cmake --install build/release": ("tests/package/packages.py", '"cmake", "--install", "build/release"'),
+    "packaging/make-packages build/packages": ("tests/package/packages.py", 'said_by(TOP / "packaging/make-packages"'),
+    "man klock": ("tests/package/packages.py", '"man", "klock"'),
+    "tests/run": (".ci/run", "\ntests/run\n"),
+}
+
 
 def shape(output):
     for pattern, word in VARYING.items():
@@ -28,11 +37,25 @@ def shape(output):
     return output
 
 
+def bare(line):
+    """A command without its prompt, schedule, comment, backslashes and what puts it into the background."""
+    return re.sub(r"^(\$ |([\d*/]+ ){5}|exec (?=klock))| +#.*|\\", "", line).rstrip(" &")
+
+
+def commands(text):
+    """All that the README has: each line of a block except output and settings, and what calls klock in backquotes."""
+    lines = []
+    for block in re.findall(r"(?<=\n\n)(?:    .*\n)+|(?<=\n```sh\n)(?:[^`].*\n)+", text):
+        lines += re.findall(r"^ *(\$ .*)" if block.lstrip().startswith("$") else r"^ *(?!\w+=\S*$|#)(\S.*)", block, re.M)
+    lines += [span for span in re.findall(r"`([^`\n]+)`", text) if re.search(r"(?<![\w/])klock |^man ", span)]
+    return set(map(bare, lines)) - {"klock flock"}  # the name of a subcommand
+
+
 class Reader:
     """Types the README's lines, with /etc/klock and /var/lock in a directory of its own."""
 
     def __init__(self, directory, url):
-        self.directory, self.url, self.jobs = directory, url, []
+        self.directory, self.url, self.jobs, self.typed = directory, url, [], set()
         self.env = {"PATH": f"{os.path.dirname(os.environ['KLOCK'])}:/usr/bin:/bin", "HOME": str(directory),
                     "KLOCK_CONFIG": f"{directory}/etc/klock.toml"}
         for name in ("import", "sync", "report", "job"):
@@ -41,6 +64,7 @@ class Reader:
             script.chmod(0o755)
 
     def start(self, line):
+        self.typed.add(bare(line))
         for shown, ours in (("sudo ", ""), ("/etc/klock", "etc"), ("/var/lock", "."), ("redis://redis.example.com", self.url)):
             line = line.replace(shown, ours)
         self.jobs.append(subprocess.Popen(["sh", "-c", line], cwd=self.directory, env=self.env, text=True,
@@ -84,6 +108,19 @@ def silent_lines(reader, text):
         yield f"the jobs ran {runs} times"
 
 
+def in_sentences(reader, text):
+    for line in re.findall(r"`((?:sudo )?klock [a-z]+ [^`]*)`", re.sub(r"(?m)^\|.*", "", text)):
+        output, status = reader.run(line)
+        if status != int("status" in line):  # that lock is free
+            yield f"{line}: {output}"
+
+
+def left_out(reader, text):
+    elsewhere = {line for line, (file, words) in ELSEWHERE.items() if words in (surfaces.ROOT / file).read_text()}
+    for line in sorted(commands(text) - reader.typed - elsewhere):
+        yield f"no test runs: {line}"
+
+
 def faults(text):
     found = [f"{page.name} is not linked" for page in (surfaces.ROOT / "man").iterdir() if f"(man/{page.name})" not in text]
     if text.count("\n") > MOST_LINES:
@@ -92,7 +129,8 @@ def faults(text):
         server = RedisServer(pathlib.Path(scratch))
         reader = Reader(pathlib.Path(scratch), server.url)
         try:
-            return [*found, *set_up(reader, text), *terminal(reader, text), *silent_lines(reader, text)]
+            return [*found, *set_up(reader, text), *terminal(reader, text), *silent_lines(reader, text),
+                    *in_sentences(reader, text), *left_out(reader, text)]
         finally:
             for job in reader.jobs:
                 job.terminate()
@@ -104,7 +142,7 @@ def main():
     text = (surfaces.ROOT / "README.md").read_text()
     if "--self-test" in sys.argv:
         wrong = text.replace("has ended", "is over").replace("acquire -n", "acquire -N") + "\n" * MOST_LINES
-        return len(faults(wrong)) != 3
+        return len(faults(wrong + "    make install\n\nor `klock watch`\n")) != 5
     found = faults(text)
     print("\n".join(found))
     return bool(found)

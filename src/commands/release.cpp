@@ -4,20 +4,33 @@
 #include "app/nesting/script_hold.hpp"
 #include "app/script/script_keeper.hpp"
 #include "commands/commands.hpp"
+#include "proc/process_kind.hpp"
+#include "proc/procfs.hpp"
 #include "util/exit_status.hpp"
 
 #include <poll.h>
+#include <unistd.h>
 
 #include <algorithm>
 
 namespace klock {
 namespace {
 
-// During a forced release a trap may call us while the step that it has interrupted still runs. The keeper
-// knows when that step has ended. False: no stop is under way, or the keeper is not on this host.
+// Whether our shell has another child that it has not put into the background.
+bool has_foreground_sibling() {
+  const auto shell = is_our_proc() ? facts_of(getppid()) : std::nullopt;
+  return shell && is_shell(*shell) && !is_interactive_shell(*shell) &&
+         std::ranges::any_of(child_processes(*shell), [](const ProcessFacts& child) {
+           return child.pid != getpid() && child.state != 'Z' && !looks_like_background(child);
+         });
+}
+
+// A trap may call us while the step that it has interrupted still runs: during a forced release, or after a
+// signal to the shell. The keeper knows that step, and releases when it has ended. False: there is no such
+// step, or the keeper is not on this host.
 bool release_through_keeper(const ScriptHold& held, const Renewal& renewal) {
   const auto* state = std::get_if<Renewed>(&renewal);
-  if (state == nullptr || !state->stop || state->stop->released) return false;
+  if (state == nullptr || !(state->stop ? !state->stop->released : has_foreground_sibling())) return false;
   const std::vector<ProcessHandle> keepers = end_keepers(held.token.token.id());
   if (keepers.empty()) return false;
   const ProcessHandle& keeper = keepers.front();

@@ -26,9 +26,16 @@ struct ShellCall {
   bool has(char letter) const { return letters.find(letter) != std::string::npos; }
 };
 
+// The command line, without "busybox" in front of an applet.
+std::vector<std::string> program_words(const ProcessFacts& process) {
+  std::vector<std::string> words = process.words();
+  if (!words.empty() && words[0].ends_with("busybox")) words.erase(words.begin());
+  return words;
+}
+
 ShellCall call_of(const ProcessFacts& shell) {
   ShellCall call;
-  const std::vector<std::string> words = shell.words();
+  const std::vector<std::string> words = program_words(shell);
   for (std::size_t i = 1; i < words.size() && call.operand.empty(); ++i) {
     const std::string& word = words[i];
     if (is_any_of(word, {"-o", "+o", "-O", "+O", "--rcfile", "--init-file"}))
@@ -45,7 +52,7 @@ ShellCall call_of(const ProcessFacts& shell) {
 
 bool is_shell(const ProcessFacts& process) {
   // Not by its name, which may be that of a script.
-  const std::vector<std::string> words = process.words();
+  const std::vector<std::string> words = program_words(process);
   if (words.empty()) return false;
   std::string_view program = std::string_view(words[0]).substr(words[0].rfind('/') + 1);
   if (program.starts_with('-')) program.remove_prefix(1);              // a login shell
@@ -75,6 +82,19 @@ bool waits_for_a_child(const ProcessFacts& process) {
   const std::string place = read_small_file(process.path("wchan"), 64);
   return process.threads == 1 &&
          (place.starts_with("do_wait") || (place.starts_with("sigsuspend") && is_shell(process)));
+}
+
+bool captures_output_of(const ProcessFacts& shell, const ProcessFacts& child) {
+  const auto pipe_at = [](const std::string& path) {
+    struct stat info {};
+    return stat(path.c_str(), &info) == 0 && S_ISFIFO(info.st_mode) ? info.st_ino : 0;
+  };
+  if (read_small_file(shell.path("wchan"), 64).find("pipe_") == std::string::npos) return false;
+  // A shell that reads the pipe as its standard input may leave its loop before the child has ended.
+  const ino_t output = pipe_at(child.path("fd/1"));
+  if (output == 0 || output == pipe_at(shell.path("fd/0")) || output == pipe_at(shell.path("fd/1")))
+    return false;
+  return any_descriptor(shell.pid, [&](const std::string& path) { return pipe_at(path) == output; });
 }
 
 bool changes_user(const ProcessFacts& process) {

@@ -21,6 +21,10 @@ bool is_klock(const ProcessFacts& process);
 // Whether it sleeps until one of its children ends. False if /proc does not tell.
 bool waits_for_a_child(const ProcessFacts& process);
 
+// Whether `shell` sleeps until `child` has written all its output, as in `out=$(step)`. False if /proc does
+// not tell.
+bool captures_output_of(const ProcessFacts& shell, const ProcessFacts& child);
+
 // sudo, su and their like.
 bool changes_user(const ProcessFacts& process);
 

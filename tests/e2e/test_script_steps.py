@@ -113,6 +113,34 @@ def test_the_step_of_a_shell_that_is_killed_is_stopped_before_the_release(store,
     assert (waiter.wait(), waiter.out) == (0, "") and "the shell has ended during a step" in script.err
 
 
+@pytest.mark.parametrize("shell, text", [
+    ("bash", "out=$({})"), ("dash", "out=$({})"), ("bash", "trap 'klock release n' EXIT; {}"),
+    ("bash", "trap 'sleep 1.5' EXIT; {}")])
+def test_a_captured_or_interrupted_step_is_stopped_before_the_release(store, shell, text):
+    script = start(store, text.format(write_step(store)), shell=shell)
+    waiter = next_holder_sees(store, pid_in(store, "step.pid"))
+    assert holds_for(lambda: waiter.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
+    script.send(signal.SIGTERM)
+    assert (waiter.wait(), waiter.out) == (0, "") and "stopped" in script.err
+
+
+@pytest.mark.parametrize("text", ["exec 3> >(cat); sleep 0.3; klock release n", "sh -c 'sleep 0.3; klock release n; true'",
+                                  "sleep 0.3; klock release n | cat"])
+def test_a_release_beside_other_children_stops_nothing(store, text):
+    script = start(store, f"{text} && klock run -n n true || exit")
+    assert (script.wait(), script.out, script.err) == (0, "next\n", "")
+    wait_until(lambda: "klock release" in store.run("log", "n").out, what="the log has the reason")
+
+
+@pytest.mark.parametrize("wrapper", ["sh lock.sh >lock.env && . ./lock.env", "exec busybox sh -c '. ./function.sh'"])
+def test_a_hold_that_has_ended_with_its_wrapper_is_noticed(on_local, wrapper):
+    directory = pathlib.Path(on_local.directory)
+    (directory / "lock.sh").write_text("klock acquire n\nexit $?\n")
+    (directory / "function.sh").write_text('f() { l=$(klock acquire n) || exit; echo "$l"; }; lock=$(f) && eval "$lock"\n')
+    done = shells.run(on_local, wrapper)
+    assert done.status == 64 and "the hold has ended" in done.err
+
+
 @pytest.mark.parametrize("last", ["sleep 0.3", "read -t 0.3 line"])
 def test_what_a_shell_leaves_behind_at_its_end_goes_on(store, last):
     script = start(store, f"{write_step(store)} & {last}")

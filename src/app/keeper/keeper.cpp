@@ -7,11 +7,13 @@
 #include "app/unstoppable.hpp"
 #include "holder/hold_label.hpp"
 #include "lease/renewer.hpp"
+#include "proc/process_kind.hpp"
 #include "util/exit_status.hpp"
 #include "util/files/descriptors.hpp"
 #include "util/system_calls.hpp"
 
 #include <poll.h>
+#include <sys/signalfd.h>
 #include <sys/socket.h>
 #include <sys/timerfd.h>
 #include <sys/wait.h>
@@ -101,15 +103,21 @@ class Keeper {
   Instant kill_limit() const { return before_deadline({}); }
 
   void on_terminate() {
+    signalfd_siginfo signal{};
+    const bool is_read = read(terminate_.get(), &signal, sizeof signal) == sizeof signal;
+    const auto sender = is_read ? facts_of(static_cast<pid_t>(signal.ssi_pid)) : std::nullopt;
     terminate_.reset();
     if (!work_.may_release()) return stop("the keeper was sent TERM");
-    on_release("the keeper was ended by TERM");
+    on_release(sender && is_klock(*sender) ? "klock release" : "the keeper was ended by TERM");
   }
 
   // A trap may release while the step that we are stopping still runs.
   void on_release(const char* why) {
-    if (!stop_) release_and_exit(why);
-    stop_->spare_shell();
+    if (!stop_ && !work_.prepare_release()) release_and_exit(why);
+    if (!stop_)
+      stop(why);
+    else
+      stop_->spare_shell();
     ended_ = why;
   }
 

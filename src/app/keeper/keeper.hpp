@@ -31,6 +31,10 @@ class KeptWork {
   // After end(): whether the work was cut short, and has left processes behind that have to be stopped.
   virtual bool was_cut_short() const { return false; }
 
+  // Called when SIGTERM or a release by token ends the hold. True: stop_plan() now names processes that have
+  // to be stopped first.
+  virtual bool prepare_release() { return false; }
+
   // Whether the work may go on without the lock when SIGTERM or a release by token ends the hold.
   virtual bool may_release() const = 0;
   virtual StopPlan stop_plan() const = 0;

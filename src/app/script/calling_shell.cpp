@@ -86,7 +86,9 @@ bool may_pass_text_on(pid_t shell) {
   struct stat output {};
   // Another user's output cannot be seen: it may be a pipe.
   const bool piped = stat(facts->path("fd/1").c_str(), &output) != 0 || S_ISFIFO(output.st_mode);
-  return facts->only_forked || (parent && is_shell(*parent) && piped);
+  // A wrapper script may also leave the text in a file for its caller.
+  const bool passes_on = piped || (S_ISREG(output.st_mode) && shares_our_output(*facts));
+  return facts->only_forked || (parent && is_shell(*parent) && passes_on);
 }
 
 }  // namespace klock

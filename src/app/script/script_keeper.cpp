@@ -38,7 +38,8 @@ class Script final : public KeptWork {
     if (shell_.has_ended()) {
       // A shell that ends by itself has seen at least one of the children end that it waited for.
       if (std::any_of(awaited_.begin(), awaited_.end(), has_ended)) awaited_.clear();
-      std::erase_if(awaited_, [this](auto& child) { return is_earlier(child) || child.ignores(SIGHUP); });
+      awaited_.insert(awaited_.end(), interrupted_.begin(), interrupted_.end());
+      std::erase_if(awaited_, [this](auto& child) { return may_outlive_hold(child) || has_ended(child); });
       return was_cut_short() ? "the shell has ended during a step" : "the shell has ended";
     }
     if (BootClock::now() >= next_look_) note_awaited();
@@ -50,11 +51,17 @@ class Script final : public KeptWork {
   }
 
   bool was_cut_short() const override { return shell_.has_ended() && !awaited_.empty(); }
+  bool prepare_release() override {
+    find_interrupted(children());
+    std::erase_if(interrupted_, has_ended);
+    return is_releasing_ = !interrupted_.empty();
+  }
   bool may_release() const override { return true; }
 
   StopPlan stop_plan() const override {
     const Settings& settings = options_.context.settings;
     const Duration grace = kill_after_within_lease(settings);
+    if (is_releasing_) return {.find = [this](bool) { return steps(); }, .grace = grace};
     // Only a shell that may have a trap needs more time than its steps.
     const auto shell = facts_of(shell_.pid());
     const bool may_trap = shell && !shell->ignores(shell_signal()) && !is_interactive_shell(*shell);
@@ -70,6 +77,7 @@ class Script final : public KeptWork {
   }
 
   std::string describe_stop() const override {
+    if (is_releasing_) return "a step that still runs is stopped first";
     if (shell_.has_ended()) return "its steps are stopped";
     return "this shell is sent SIG" + signal_name(shell_signal()) + ", and its steps are stopped";
   }
@@ -96,8 +104,30 @@ class Script final : public KeptWork {
                        [&](const ProcessFacts& earlier) { return is_same_process(earlier, child); });
   }
 
+  bool may_outlive_hold(const ProcessFacts& child) const {
+    return is_earlier(child) || child.ignores(SIGHUP);
+  }
+
+  // A shell starts nothing new while it waits for a step. If it has done so and the step still runs, then the
+  // shell is in a trap for a fatal signal, and will never come back to that step.
+  void find_interrupted(const std::vector<ProcessFacts>& now) {
+    const auto was_awaited = [this](const ProcessFacts& child) {
+      return std::ranges::any_of(all_at_last_wait_,
+                                 [&](auto& known) { return is_same_process(known, child); });
+    };
+    if (awaited_.empty() || std::ranges::all_of(now, was_awaited) || std::ranges::any_of(awaited_, has_ended))
+      return;
+    const auto shell = facts_of(shell_.pid());
+    if (!shell || !is_shell(*shell) || is_interactive_shell(*shell)) return;
+    for (const ProcessFacts& step : awaited_)
+      if (!may_outlive_hold(step) && !looks_like_background(step)) interrupted_.push_back(step);
+    awaited_.clear();
+  }
+
   std::vector<ProcessFacts> steps() const {
-    std::vector<ProcessFacts> found = shell_.has_ended() ? awaited_ : children();
+    std::vector<ProcessFacts> found = is_releasing_        ? interrupted_
+                                      : shell_.has_ended() ? awaited_
+                                                           : children();
     std::erase_if(found, [this](const ProcessFacts& child) { return is_earlier(child) || has_ended(child); });
     return found;
   }
@@ -106,18 +136,27 @@ class Script final : public KeptWork {
   void note_awaited() {
     next_look_ = BootClock::now() + looks_.next();
     std::vector<ProcessFacts> before = children();
+    find_interrupted(before);
     const auto shell = before.empty() ? std::nullopt : facts_of(shell_.pid());
-    const bool waits =
-        shell && waits_for_a_child(*shell) && std::ranges::equal(before, children(), is_same_process);
-    if (!shell_.has_ended()) awaited_ = waits ? std::move(before) : std::vector<ProcessFacts>();
+    std::vector<ProcessFacts> awaited = before;
+    if (!shell || !waits_for_a_child(*shell))
+      std::erase_if(awaited,
+                    [&](const ProcessFacts& child) { return !shell || !captures_output_of(*shell, child); });
+    if (!std::ranges::equal(before, children(), is_same_process)) awaited.clear();
+    if (shell_.has_ended()) return;
+    awaited_ = std::move(awaited);
+    all_at_last_wait_ = std::move(before);
   }
 
   const KeeperOptions& options_;
   const ProcessHandle& shell_;
   const int signal_;
   Fd& line_;
-  const std::vector<ProcessFacts> earlier_;  // the shell's children from before the hold
-  std::vector<ProcessFacts> awaited_;        // all its children at the last look, if it was waiting for them
+  const std::vector<ProcessFacts> earlier_;     // the shell's children from before the hold
+  std::vector<ProcessFacts> awaited_;           // the children that it was waiting for at the last look
+  std::vector<ProcessFacts> all_at_last_wait_;  // all its children at that time, awaited or not
+  std::vector<ProcessFacts> interrupted_;       // steps that the shell has stopped waiting for
+  bool is_releasing_ = false;  // only `interrupted_` is to be stopped, as the shell has asked for the release
   Backoff looks_{std::chrono::milliseconds(10), std::chrono::seconds(1)};
   Instant next_look_ = BootClock::now() + looks_.next();
 };

@@ -76,3 +76,10 @@ def test_the_server_is_down(on_redis, redis):
     done = shells.run(on_redis, """klock flock -E 0 f echo no; echo $?; exec 9>f; klock flock 9; echo $?; flock -n f echo free
         klock flock --if-unavailable run 9 && ! flock -n f true""")
     assert (done.status, done.out.split()) == (0, ["69", "69", "free"])
+
+
+def test_a_loss_that_only_the_release_finds_is_told(on_redis, client):
+    script = script_up(on_redis, "exec 9>f; klock flock --ttl 2m 9; echo up; read -r line; klock flock -u 9")
+    assert client.delete(f"klock:{name_of(on_redis)}") == 1
+    shells.finish(script)
+    assert "lost" in script.err

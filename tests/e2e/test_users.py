@@ -346,3 +346,11 @@ def test_only_the_default_directories_take_part(host):
 def test_a_hold_that_ends_with_a_script_of_another_user_does_not_let_the_shell_go_on(host):
     acquire = "setpriv --reuid=1 --regid=1 --clear-groups klock acquire n"
     assert host.root.start_program("bash", "-c", f'eval "$(sh -c "{acquire}; :")"').wait() == 64
+
+
+def test_a_keeper_writes_to_a_pipe_that_root_has_made(host):
+    script = 'eval "$(klock acquire n)"; echo up; exec sleep 1000'
+    cron = host.root.start_program("sh", "-c", f"{AS_NOBODY} env HOME=/var/lib/work/home{NOBODY} sh -c '{script}' 2>&1 | cat")
+    wait_until(lambda: "up" in cron.out, what="held")
+    assert host.root.run("force-release", "--yes", "-m", "stuck", "n").status == 0
+    assert cron.wait() == 0 and "stuck" in cron.out

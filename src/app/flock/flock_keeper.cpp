@@ -67,6 +67,7 @@ StopPlan LockedFile::stop_plan() const {
 std::vector<pid_t> LockedFile::listeners() const {
   std::vector<pid_t> processes;
   for (const FileLockUser& user : users_of(watch_.lock())) processes.push_back(user.pid);
+  if (taker_ && !taker_->has_ended()) processes.push_back(taker_->pid());
   return processes;
 }
 

@@ -68,7 +68,8 @@ CallerStderr::CallerStderr() {
   const int flags = fcntl(STDERR_FILENO, F_GETFL);
   if (fstat(STDERR_FILENO, &info) != 0 || (flags & O_ACCMODE) == O_RDONLY) return;
   if (S_ISREG(info.st_mode)) fcntl(STDERR_FILENO, F_SETFL, flags | O_APPEND);
-  if (S_ISSOCK(info.st_mode) || (S_ISREG(info.st_mode) && access("/proc/self/fd/2", W_OK) != 0))
+  if (S_ISSOCK(info.st_mode) ||
+      (access("/proc/self/fd/2", W_OK) != 0 && (S_ISREG(info.st_mode) || errno == EACCES)))
     inherited_ = std::make_shared<const Fd>(fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1));
 }
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
-// Lets a keeper write to the standard error of another process, long after its own was closed. No pipe is
-// kept open meanwhile, as its reader waits for the end.
+// Lets a keeper write to the standard error of another process, long after its own was closed. A pipe is
+// not kept open if it can be opened anew, as its reader waits for the end.
 #pragma once
 
 #include "util/clock.hpp"
@@ -33,7 +33,7 @@ class CallerStderr {
  private:
   using Shared = std::shared_ptr<const Fd>;
 
-  Shared inherited_;  // only what cannot be opened anew: a socket, or a file that we have no right to
+  Shared inherited_;  // only what cannot be opened anew: a socket, or a file or pipe that we have no right to
   Shared kept_;
 };
 

@@ -186,6 +186,16 @@ class Keeper {
     stderr_.write(work_.listeners(), write, !why_.empty(), timer_.get(), BootClock::now() + time);
   }
 
+  void release(const std::string& why, Instant limit) {
+    const auto released = options_.hold.release({EventKind::released, why, options_.succeeded}, limit, {});
+    const bool was_gone =
+        released && (released->status == Released::gone || released->status == Released::not_mine);
+    // A stop request explains the end: somebody has released or removed the hold on purpose.
+    if (was_gone && !released->stop && !stop_ && options_.context.store->capabilities().leases)
+      tell("the lock turned out to be lost before its release",
+           "another holder may have run at the same time");
+  }
+
   [[noreturn]] void release_and_exit(const std::string& why) {
     renewer_.stop();
     const Instant now = BootClock::now();
@@ -195,7 +205,7 @@ class Keeper {
     else if (now >= limit)
       options_.hold.release_as_lost("the lease ended by itself before the release");
     else
-      static_cast<void>(options_.hold.release({EventKind::released, why, options_.succeeded}, limit, {}));
+      release(why, limit);
     work_.close();
     _exit(0);
   }

@@ -14,6 +14,8 @@ class LockProbe {
   // Opens the file anew, if it is a regular file or a directory.
   explicit LockProbe(const std::string& path);
 
+  bool is_possible() const { return bool(file_); }  // false: the file could not be opened
+
   // Whether the file has an exclusive lock, or with `shared_too` any lock. nullopt: the kernel cannot be
   // asked. Does not block. A free file is locked for a microsecond, in which somebody's `flock -n` would
   // fail.

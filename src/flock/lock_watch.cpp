@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "flock/lock_watch.hpp"
 
+#include "flock/lock_probe.hpp"
 #include "proc/procfs.hpp"
 
 #include <sys/inotify.h>
@@ -45,13 +46,15 @@ bool hides_descriptors() {
 
 }  // namespace
 
-LockWatch::LockWatch(const std::string& link, const FileLockUser& likely_user)
+LockWatch::LockWatch(const std::string& link, const std::string& path, const FileLockUser& likely_user)
     : lock_(likely_user.lock),
       user_(likely_user),
-      probe_(link),
+      file_(link, path),
       closes_(inotify_init1(IN_CLOEXEC | IN_NONBLOCK)) {
   // Without it the regular looks have to do.
   if (inotify_add_watch(closes_.get(), link.c_str(), IN_CLOSE) < 0) closes_.reset();
+  if (still_uses(user_, lock_))
+    if (auto process = ProcessHandle::open(user_.pid)) first_user_.emplace(*std::move(process));
 }
 
 bool LockWatch::was_closed() {
@@ -72,6 +75,7 @@ LockWatch::Seen LockWatch::look_if_due() {
   else if (BootClock::now() < next_look_)
     return Seen::held;
   const Seen seen = look();
+  was_closed();  // the probe closes the file too
   next_look_ = BootClock::now() + looks_.next();
   return seen;
 }
@@ -81,7 +85,7 @@ LockWatch::Seen LockWatch::look() {
     user_seen_at_ = now;
     return Seen::held;
   }
-  const std::optional<bool> is_locked = probe_.is_locked(lock_.shared);
+  const std::optional<bool> is_locked = LockProbe(file_.current_path()).is_locked(lock_.shared);
   if (is_locked == false) return Seen::ended;
   const Seen seen = look_in_proc();
   if (seen != Seen::locked_unseen || is_locked) return seen;
@@ -92,6 +96,8 @@ LockWatch::Seen LockWatch::look() {
 
 std::optional<ProcessFacts> LockWatch::hidden_user() const {
   auto process = user_.pid != 0 && is_our_proc() ? facts_of(user_.pid) : std::nullopt;
+  if (!process && first_user_ && first_user_->pid() == user_.pid && !first_user_->has_ended())
+    return ProcessFacts{.pid = user_.pid, .name = {}};  // hidepid hides the whole process
   // A younger process has got the pid of one that has ended.
   if (process && (process->started > user_seen_at_ || process->state == 'Z' || !process->is_hidden()))
     process.reset();

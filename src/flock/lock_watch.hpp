@@ -2,9 +2,10 @@
 // Tells when a flock(2) lock has ended, without having its descriptor: a copy would keep the lock alive.
 #pragma once
 
-#include "flock/lock_probe.hpp"
+#include "flock/file_reference.hpp"
 #include "proc/file_locks.hpp"
 #include "proc/process_facts.hpp"
+#include "proc/process_handle.hpp"
 #include "util/backoff.hpp"
 #include "util/fd.hpp"
 
@@ -21,9 +22,9 @@ class LockWatch {
     locked_unseen  // the file is locked, but /proc does not show by whom
   };
 
-  // `link` leads to the file. `likely_user` has the lock and probably keeps it; without its pid, such a
-  // process is searched for.
-  LockWatch(const std::string& link, const FileLockUser& likely_user);
+  // `link` leads to the file, and `path` is its real name. `likely_user` has the lock and probably keeps it;
+  // without its pid, such a process is searched for.
+  LockWatch(const std::string& link, const std::string& path, const FileLockUser& likely_user);
 
   // To sleep on: when either is due, call look_if_due().
   int fd() const { return closes_.get(); }
@@ -37,6 +38,7 @@ class LockWatch {
   // The process of user(), if it has run a program since that hides its descriptors.
   std::optional<ProcessFacts> hidden_user() const;
 
+  const FileReference& file() const { return file_; }
   const FileLock& lock() const { return lock_; }
   pid_t user() const { return user_.pid; }  // the process that was last seen to have the lock; 0: none
 
@@ -52,8 +54,9 @@ class LockWatch {
   bool may_find_user_ = true;
   const pid_t session_ = getsid(0);  // the caller's, as a keeper leaves it only later
   const Instant begun_ = facts_of(getpid()).value_or(ProcessFacts{}).started;
-  const LockProbe probe_;
-  Fd closes_;  // inotify
+  const FileReference file_;
+  std::optional<ProcessHandle> first_user_;  // known by its pidfd, even if /proc hides it later
+  Fd closes_;                                // inotify
   Backoff looks_{std::chrono::milliseconds(4), std::chrono::milliseconds(500)};
   Instant next_look_{};
 };

@@ -171,3 +171,33 @@ def test_a_file_that_a_hidden_process_has_locked_is_not_free(make_klock, redis, 
         assert holds_for(lambda: waiter.status is None, 0.3)
     assert waiter.wait() == 0
     assert service.run("status", "./f").status == 1
+
+
+@pytest.mark.parametrize("use", ["exec 9>m/f; klock flock 9; klock flock -u 9; exec 9>&-", "( klock flock 9; sleep 0.05 ) 9>m/f"])
+def test_the_keeper_does_not_keep_the_file_system_busy(on_redis, use):
+    on_redis.through = after_mounts("mkdir m")
+    done = shells.run(on_redis, f"for i in 1 2 3 4 5; do mount -t tmpfs none m; {use}; umount m || exit; done", timeout=30)
+    assert (done.status, done.err) == (0, "")
+
+
+@pytest.fixture
+def invisible(make_klock, redis, klock_path):
+    """Starts a script of root's with klock in PATH for everybody, where /proc hides the processes of others."""
+    klock = make_klock(redis.url)
+    klock.through = after_mounts(f"mount -t proc -o hidepid=2,subset=pid none /proc && mount -t tmpfs none /run/lock && "
+                                 f"cp {klock_path} /run/lock && cp /bin/sleep /run/lock && chmod 711 /run/lock/sleep && "
+                                 "cd /run/lock")
+    return lambda text: klock.start_program("sh", "-c", text, env={"PATH": "/run/lock:/usr/bin:/bin", "KLOCK_CONFIG": "/dev/null"})
+
+
+def test_a_keeper_that_can_see_nothing_says_so(invisible):
+    script = invisible(f"install -m 600 /dev/null f; exec 9<f; {OTHER_USER} klock flock 9; true")
+    assert script.wait() == 0 and "may end early" in script.err
+
+
+def test_a_holder_that_becomes_invisible_is_stopped_when_its_lease_is_lost(invisible, client):
+    script = invisible(f"touch f; exec {OTHER_USER} sh -c 'exec 9<f; klock flock --ttl 2s 9; echo up; exec sleep 1000'")
+    wait_until(lambda: "up" in script.out, what="held")
+    assert client.delete("klock:flock:/run/lock/f") == 1
+    script.wait()
+    assert not alive(script.pid)

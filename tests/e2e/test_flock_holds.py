@@ -208,3 +208,10 @@ def test_users_exclude_each_other(host):
     assert host.root.run("flock", "-n", "f", "true").status == host.daemon.run("flock", "-n", "f", "true").status == 1
     assert [holder["user"] for holder in host.daemon.state("./f")["holders"]] == ["nobody"]
     assert host.root.run("force-release", "--yes", "./f").status == 0 and script.wait() == 143
+
+
+def test_a_script_that_locks_in_a_subshell_keeps_the_hold_of_a_removed_file(on_redis):
+    script = script_up(on_redis, "exec 9>f; err=$(klock flock -n 9 2>&1; true); rm f; echo up; cat")
+    assert holds_for(lambda: in_store(on_redis) == [name_of(on_redis)], 1)
+    shells.finish(script)
+    await_free(on_redis)

@@ -6,6 +6,7 @@
 #include "app/run/plan.hpp"
 #include "app/waiting.hpp"
 #include "flock/file_name.hpp"
+#include "flock/lock_probe.hpp"
 #include "flock/own_lock.hpp"
 #include "holder/hold_environment.hpp"
 #include "holder/hold_label.hpp"
@@ -37,6 +38,15 @@ constexpr char k_taker_variable[] = "KLOCK_TAKER";
 
 bool is_our_caller(pid_t pid) {
   return std::ranges::any_of(ancestor_processes(), [pid](const ProcessFacts& one) { return one.pid == pid; });
+}
+
+// A subshell or wrapper may have called us for a script that has opened the descriptor.
+pid_t outermost_user(pid_t shell, int fd) {
+  const auto lock = shell != 0 ? lock_of_descriptor(shell, fd) : std::nullopt;
+  for (pid_t parent = lock ? parent_of(shell) : 0; parent != 0 && lock_of_descriptor(parent, fd) == lock;
+       parent = parent_of(shell))
+    shell = parent;
+  return shell;
 }
 
 // Whether a klock beside us has locked this very descriptor, and has no keeper for it yet.
@@ -220,7 +230,7 @@ void FlockInvocation::on_acquired() {
 
 Error FlockInvocation::become_keeper_of(const Context& context, HeldLock& lock, const Token& token,
                                         pid_t shell, const Fd& ready) {
-  LockWatch watch(file_.proc_path(), {shell, fd(), lock_.value_or(FileLock{})});
+  LockWatch watch(file_.proc_path(), path_, {shell, fd(), lock_.value_or(FileLock{})});
   KeeperSocket socket(name_, watch.lock(), place(), token.id());
   if (shell != 0 && context.store->capabilities().leases && kill(shell, 0) != 0 && errno == EPERM)
     context.say.tell(about(
@@ -228,7 +238,12 @@ Error FlockInvocation::become_keeper_of(const Context& context, HeldLock& lock, 
         "klock cannot stop pid " + std::to_string(shell) + " if the lease is lost: it runs as another user",
         context.store->describe(), "run klock as that user"));
   const bool is_unknown = shell == 0 && file_.is_inherited();
-  LockedFile work({watch, socket, file_.proc_path(), path_, is_unknown ? std::nullopt : std::optional(shell),
+  if (is_unknown && context.store->capabilities().leases && !LockProbe(file_.proc_path()).is_possible())
+    context.say.tell(
+        about(request_.name,
+              "klock can neither see its caller nor open the file, so the lock may end early for other hosts",
+              context.store->describe(), "make the file readable for this user"));
+  LockedFile work({watch, socket, is_unknown ? std::nullopt : std::optional(outermost_user(shell, fd())),
                    stop_signal_, kill_after_within_lease(context.settings)});
   // For adopt_holds_of_callers().
   const Fd shown = show_variables(

@@ -1,10 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "app/flock/flock_keeper.hpp"
 
-#include <fcntl.h>
-
-#include <cerrno>
-
 namespace klock {
 
 StopPlan stop_plan_for_file(const FileLock& lock, int signal, Duration grace) {
@@ -19,13 +15,8 @@ StopPlan stop_plan_for_file(const FileLock& lock, int signal, Duration grace) {
 }
 
 LockedFile::LockedFile(const Options& options)
-    : watch_(options.watch),
-      socket_(options.socket),
-      path_(options.path),
-      file_(open(options.link.c_str(), O_PATH | O_CLOEXEC)),
-      signal_(options.signal),
-      grace_(options.grace) {
-  if (!options.taker || !file_) return;
+    : watch_(options.watch), socket_(options.socket), signal_(options.signal), grace_(options.grace) {
+  if (!options.taker) return;
   knows_taker_ = true;
   if (*options.taker == 0) return;
   if (auto taker = ProcessHandle::open(*options.taker))
@@ -37,11 +28,7 @@ LockedFile::LockedFile(const Options& options)
 // A script may remove its lock file at its end, so that a service which has inherited the descriptor does not
 // keep the next run out.
 bool LockedFile::is_abandoned() const {
-  if (!knows_taker_ || (taker_ && !taker_->has_ended())) return false;
-  struct stat named {};
-  if (stat(path_.c_str(), &named) != 0) return errno == ENOENT;
-  struct stat locked {};
-  return fstat(file_.get(), &locked) == 0 && (named.st_dev != locked.st_dev || named.st_ino != locked.st_ino);
+  return knows_taker_ && (!taker_ || taker_->has_ended()) && watch_.file().has_lost_name();
 }
 
 const char* LockedFile::end(bool is_stopping) {

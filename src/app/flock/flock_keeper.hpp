@@ -7,8 +7,6 @@
 #include "flock/lock_watch.hpp"
 #include "proc/procfs.hpp"
 
-#include <sys/stat.h>
-
 namespace klock {
 
 // How to stop the processes that work under `lock`: those that have its descriptor, and their descendants in
@@ -22,8 +20,6 @@ class LockedFile final : public KeptWork {
   struct Options {
     LockWatch& watch;
     KeeperSocket& socket;
-    std::string link;  // leads to the file
-    std::string path;  // that the store's lock is named after
     // The process that has had the file locked. 0: it has ended; nullopt: it is unknown.
     std::optional<pid_t> taker;
     int signal;  // for a stop
@@ -48,8 +44,6 @@ class LockedFile final : public KeptWork {
 
   LockWatch& watch_;
   KeeperSocket& socket_;
-  const std::string path_;
-  const Fd file_;  // O_PATH. The inode number is no identity: overlayfs may change it on the first write.
   std::optional<ProcessHandle> taker_;
   bool knows_taker_ = false;  // then no `taker_` means that it has ended
   const int signal_;

@@ -100,6 +100,8 @@ struct Job::Impl {
 Job::Job(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
 
 Result<std::unique_ptr<Job>> Job::prepare(JobOptions options) {
+  if (options.tree && prctl(PR_SET_CHILD_SUBREAPER, 1) != 0)
+    return system_failure("--tree needs prctl(PR_SET_CHILD_SUBREAPER)", errno);
   KLOCK_CHECK(check_calls_for_waiting());
   std::array<int, 2> ends{};
   if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, ends.data()) != 0)

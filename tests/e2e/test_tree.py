@@ -196,3 +196,17 @@ def test_a_hup_that_the_command_lives_through_spares_these_groups(on_local):
     wait_until(lambda: "reload" in holder.out)
     on_local.let("go")
     assert holder.wait() == 0 and "done" in holder.out
+
+
+def test_without_prctl_it_is_refused(on_local, deny):
+    done = on_local.start_program(deny("prctl"), on_local.path, "run", "--tree", "n", "--", "echo", "ran")
+    assert (done.wait(), done.out) == (71, "") and "prctl" in done.err and on_local.is_free("n")
+
+
+def test_setsid_as_the_command_keeps_the_lock_and_the_status(store):
+    assert store.run("run", "n", "setsid", "sh", "-c", "sleep 0.1; exit 3").status == 3
+    job = store.start("run", "n", "setsid", "sh", "-c", "echo $$; exec sleep 1000")
+    pid = int(wait_until(lambda: job.out, what="the job runs"))
+    assert not store.is_free("n")
+    assert store.run("force-release", "--yes", "n").status == 0
+    assert job.wait() == 79 and not alive(pid)

@@ -9,6 +9,8 @@
 #include "output/shell_quote.hpp"
 #include "supervise/program.hpp"
 
+#include <sys/stat.h>
+
 #include <algorithm>
 #include <cstdlib>
 #include <set>
@@ -83,6 +85,17 @@ std::optional<Plan::Missing> find(const std::vector<std::string>& argv, std::str
   return std::nullopt;
 }
 
+// Without a terminal the command leads a process group, so setsid(1) would fork and return at once, and the
+// job would run without the lock. Only --tree reaches a job in another session.
+void wait_for_setsid(JobOptions& job) {
+  if (base_name(job.program) != "setsid" || job.argv.size() < 2 || job.argv[1].starts_with('-')) return;
+  job.tree = true;
+  struct stat info {};
+  // A link is probably busybox, whose setsid has no -w.
+  if (lstat(job.program.c_str(), &info) == 0 && S_ISREG(info.st_mode))
+    job.argv.insert(job.argv.begin() + 1, "-w");
+}
+
 }  // namespace
 
 std::vector<std::string> command_of(const RunRequest& request) {
@@ -106,6 +119,7 @@ Result<Plan> make_plan(const RunRequest& request, const Context& context) {
     claim.who = who;
     claim.who.has_result = groups.insert(group_of(claim.lock.name, claim.group)).second;
   }
+  wait_for_setsid(plan.job);
   return plan;
 }
 

@@ -30,7 +30,7 @@ Status add_once(const ParsedWords& words, RunRequest& request) {
     KLOCK_CHECK(check_once_key(*request.once));
   else if (is_given(words, "once-ttl"))
     return usage_error("--once-ttl needs --once");
-  if (request.unless && request.unless->empty())
+  if (request.unless && request.unless->find_first_not_of(" \t\n") == std::string::npos)
     return usage_error("--unless: the check is empty; is a shell variable unset?");
   return {};
 }

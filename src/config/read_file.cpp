@@ -20,17 +20,18 @@ namespace {
 
 constexpr Duration k_pipe_time = std::chrono::seconds(5);
 
-tl::expected<std::string, int> read_to_end(const Fd& file) {
+tl::expected<std::string, int> read_to_end(const Fd& file, Extent extent = Extent::whole) {
   constexpr std::size_t k_most = 1 << 20;
   const Instant deadline = BootClock::now() + k_pipe_time;
   std::string text;
   std::array<char, 4096> part;
   for (;;) {
-    const ssize_t count = ::read(file.get(), part.data(), part.size());
+    const ssize_t count = ::read(file.get(), part.data(), extent == Extent::whole ? part.size() : 1);
     if (count == 0) return text;
     if (count > 0) {
       text.append(part.data(), static_cast<std::size_t>(count));
       if (text.size() > k_most) return tl::unexpected<int>(EFBIG);
+      if (extent == Extent::first_line && text.back() == '\n') return text;
     } else if (errno == EAGAIN) {
       if (wait_ready(file.get(), POLLIN, deadline, {}) != Ready::descriptor)
         return tl::unexpected<int>(ETIMEDOUT);
@@ -42,7 +43,7 @@ tl::expected<std::string, int> read_to_end(const Fd& file) {
 
 }  // namespace
 
-tl::expected<std::string, int> read_config_text(const std::string& path) {
+tl::expected<std::string, int> read_config_text(const std::string& path, Extent extent) {
   // O_NONBLOCK: open() would hang on a pipe that nobody writes to.
   const Fd file(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY));
   if (!file) return tl::unexpected<int>(errno);
@@ -54,7 +55,8 @@ tl::expected<std::string, int> read_config_text(const std::string& path) {
   if (!of_pipes.contains(key) &&
       wait_ready(file.get(), POLLIN, BootClock::now() + k_pipe_time, {}) != Ready::descriptor)
     return tl::unexpected<int>(ETIMEDOUT);
-  auto text = read_to_end(file);
+  if (extent == Extent::first_line && of_pipes.contains(key)) return of_pipes[key];
+  auto text = read_to_end(file, extent);
   if (!text) return text;
   std::string& last = of_pipes[key];
   if (!text->empty()) last = *text;

@@ -63,16 +63,6 @@ bool has_lease(const Settings& settings) {
   return !std::holds_alternative<LocalUrl>(settings.url);
 }
 
-// What a shell would have removed or replaced, while cron and `docker --env-file` pass it on.
-std::string accident_in(std::string_view text) {
-  if (std::string stray = stray_character(text); !stray.empty()) return stray;
-  if (looks_like_an_option(text)) return "looks like an option (is a variable empty?)";
-  if (text.find(" #") != std::string_view::npos) return "contains a comment";
-  const std::size_t dollar = text.find('$');
-  const char next = dollar != std::string_view::npos && dollar + 1 < text.size() ? text[dollar + 1] : ' ';
-  return next == '{' || (next >= 'A' && next <= 'Z') ? "contains a variable that was not expanded" : "";
-}
-
 // The value stays as it is: other hosts may have the same one, and must go on excluding us.
 void warn_of_accident(const Setting<std::string>& setting, const std::string& name, Settings& settings) {
   if (!setting.given() || setting.origin == Origin::hold) return;
@@ -113,6 +103,10 @@ Result<Settings> load_settings(const RawValues& flags, std::string_view subcomma
   KLOCK_CHECK(take_url(settings, values));
   warn_of_accident(settings.url_text, "URL", settings);
   warn_of_accident(settings.prefix, "prefix", settings);
+  // Reading the file now would move the locks of an existing service to another store.
+  if (const std::string file = overlooked_user_file(flags); !file.empty() && !settings.url_text.given())
+    settings.warnings.push_back("warning: HOME is not set, so " + file +
+                                " is not read; set HOME or KLOCK_CONFIG");
   fit_waiting(settings, subcommand);
   fit_kill_after(settings);
   return settings;

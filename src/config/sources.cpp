@@ -5,6 +5,7 @@
 #include "config/read_file.hpp"
 #include "config/setting_table.hpp"
 #include "config/values/stray_character.hpp"
+#include "util/account.hpp"
 
 #include <sys/stat.h>
 
@@ -83,7 +84,7 @@ Status add_usual_files(RawValues& values) {
 
 // The first line of the file at `path`. `source` is the variable or key that names it.
 Result<Secret> read_password(const std::string& source, const std::string& path) {
-  const auto text = read_config_text(path);
+  const auto text = read_config_text(path, Extent::first_line);
   if (!text)
     return failure(kind_of(text.error(), ErrorKind::config),
                    source + ": cannot read " + path + ": " + std::strerror(text.error()));
@@ -226,6 +227,12 @@ std::vector<std::string> config_paths(const RawValues& flags) {
   if (flags.contains("config")) return {flags.at("config").value};
   if (const char* const named = environment("KLOCK_CONFIG")) return {named};
   return {k_system_file, user_file()};
+}
+
+std::string overlooked_user_file(const RawValues& flags) {
+  if (!user_file().empty() || flags.contains("config") || environment("KLOCK_CONFIG")) return {};
+  const std::string path = account_of(geteuid()).home + "/.config/klock/klock.toml";
+  return access(path.c_str(), F_OK) == 0 ? path : "";
 }
 
 tl::unexpected<Error> password_in_flag() {

@@ -12,6 +12,9 @@ Result<RawValues> collect_values(const RawValues& flags);
 // The configuration files that collect_values() looks for.
 std::vector<std::string> config_paths(const RawValues& flags);
 
+// The file in the home directory of /etc/passwd that is not read only because HOME is not set; else empty.
+std::string overlooked_user_file(const RawValues& flags);
+
 // The error for a --url that contains a password.
 tl::unexpected<Error> password_in_flag();
 

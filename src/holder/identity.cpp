@@ -3,6 +3,7 @@
 
 #include "holder/hold_label.hpp"
 #include "proc/procfs.hpp"
+#include "util/account.hpp"
 #include "util/fd.hpp"
 #include "util/small_file.hpp"
 #include "util/text/unicode.hpp"
@@ -51,20 +52,9 @@ bool is_orphaned_guard(pid_t pid, const std::string& name) {
 
 }  // namespace
 
-// Without the name service: its modules cost more than the rest of a start.
 std::string user_name(uid_t uid) {
   if (uid == 0) return "root";
-  const std::string wanted = ":" + std::to_string(uid) + ":";
-  const std::string accounts = read_small_file("/etc/passwd", std::size_t{1} << 20);
-  for (std::size_t at = 0; at < accounts.size();) {
-    const std::size_t end = std::min(accounts.find('\n', at), accounts.size());
-    const std::string_view line = std::string_view(accounts).substr(at, end - at);
-    const std::size_t name_end = line.find(':');
-    const std::size_t uid_at = name_end == line.npos ? line.npos : line.find(':', name_end + 1);
-    if (uid_at != line.npos && line.substr(uid_at, wanted.size()) == wanted)
-      return std::string(line.substr(0, name_end));
-    at = end + 1;
-  }
+  if (std::string name = account_of(uid).name; !name.empty()) return name;
   const char* login = uid == geteuid() ? std::getenv("LOGNAME") : nullptr;
   return login != nullptr && *login != '\0' ? login : "uid " + std::to_string(uid);
 }

@@ -136,3 +136,22 @@ def test_a_configuration_that_is_a_dangling_link_is_an_error(on_local, tmp_path,
 def test_a_named_pipe_is_read_when_its_writer_comes(on_local):
     done = shells.run(on_local, """mkfifo pipe; (sleep 0.3; echo 'prefix = "late:"' >pipe) & klock --config pipe status --json n""")
     assert json.loads(done.out)[0]["key"] == "late:n"
+
+
+@pytest.mark.parametrize("words, warning", [
+    (["--also", "a,b"], "as one name"), (["--also", "-n"], "looks like an option"), (["-m", "-n"], "looks like an option"),
+    (["--once", "${TODAY}"], "not expanded")])
+def test_a_slip_in_an_option_gets_a_warning(on_local, words, warning):
+    done = on_local.run("run", *words, "n", "--", "echo", "ran")
+    assert (done.status, done.out) == (0, "ran\n") and warning in done.err
+
+
+def test_a_blank_check_is_refused(on_local):
+    assert on_local.run("run", "--unless", " ", "n", "--", "true").status == 64
+
+
+def test_a_password_on_standard_input_leaves_the_rest_to_the_command(make_redis, make_klock):
+    klock = make_klock(make_redis("--requirepass", "s3cret").url)
+    done = klock.start_program("sh", "-c", 'printf "s3cret\\ndata\\n" | "$0" run n cat', klock.path,
+                               env={"KLOCK_PASSWORD_FILE": "/dev/stdin"})
+    assert (done.wait(), done.out, done.err) == (0, "data\n", "")

@@ -354,3 +354,13 @@ def test_a_keeper_writes_to_a_pipe_that_root_has_made(host):
     wait_until(lambda: "up" in cron.out, what="held")
     assert host.root.run("force-release", "--yes", "-m", "stuck", "n").status == 0
     assert cron.wait() == 0 and "stuck" in cron.out
+
+
+def test_a_file_that_is_skipped_for_want_of_home_is_named(host):
+    shell(host.root, "echo 'nobody:x:65534:65534::/var/lib/work:/bin/sh' >passwd; mount --bind passwd /etc/passwd")
+    without_home = ["env", "-u", "HOME", "klock", "run", "n", "true"]
+    quiet = host.nobody.start_program(*without_home)
+    assert (quiet.wait(), quiet.err) == (0, "")
+    shell(host.root, "mkdir -p .config/klock; touch .config/klock/klock.toml")
+    told = host.nobody.start_program(*without_home)
+    assert told.wait() == 0 and "/var/lib/work/.config/klock/klock.toml is not read" in told.err

@@ -33,6 +33,27 @@ std::string command_line(const std::vector<std::string>& argv) {
   return line;
 }
 
+// These values are valid, but almost surely not what the user has meant.
+void warn_of_slips(const RunRequest& request, const Context& context) {
+  const auto warn = [&](const std::string& what, const char* hint) {
+    context.say.tell(about(request.name, "warning: " + what, {}, hint));
+  };
+  const auto check = [&](const std::string& subject, const std::string& value) {
+    if (looks_like_an_option(value))
+      warn(subject + " is '" + value + "', which looks like an option", "is a variable empty?");
+    else if (const std::string accident = accident_in(value); !accident.empty())
+      warn(subject + " '" + value + "' " + accident, "it is taken as it stands");
+  };
+  if (request.once) check("the key of --once", *request.once);
+  for (const std::string& name : request.also) {
+    check("the name of --also", name);
+    if (name.find(',') != std::string::npos)
+      warn("--also takes '" + name + "' as one name", "repeat --also for each lock");
+  }
+  const std::string& message = context.settings.message.value;
+  if (looks_like_an_option(message) && message.find(' ') == std::string::npos) check("the message", message);
+}
+
 // NAME's first.
 Result<std::vector<Claim>> make_claims(const RunRequest& request, const Context& context) {
   const Settings& settings = context.settings;
@@ -50,11 +71,7 @@ Result<std::vector<Claim>> make_claims(const RunRequest& request, const Context&
   if (claims.size() > k_most_holds)
     return failure(ErrorKind::usage,
                    "at most " + std::to_string(k_most_holds) + " locks are allowed in one run");
-  if (request.once && looks_like_an_option(*request.once))
-    Messenger(settings.verbosity.value)
-        .tell(about(request.name,
-                    "warning: the key of --once is '" + *request.once + "', which looks like an option", {},
-                    "is a variable empty?"));
+  warn_of_slips(request, context);
   if (request.once) claims.front().once = make_once(*request.once, request.key.has_value(), settings);
   return claims;
 }

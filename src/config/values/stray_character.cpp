@@ -80,4 +80,13 @@ bool is_utf16(std::string_view text) {
           (text[2] == '\0') != (text[3] == '\0'));
 }
 
+std::string accident_in(std::string_view text) {
+  if (std::string stray = stray_character(text); !stray.empty()) return stray;
+  if (looks_like_an_option(text)) return "looks like an option (is a variable empty?)";
+  if (text.find(" #") != std::string_view::npos) return "contains a comment";
+  const std::size_t dollar = text.find('$');
+  const char next = dollar != std::string_view::npos && dollar + 1 < text.size() ? text[dollar + 1] : ' ';
+  return next == '{' || (next >= 'A' && next <= 'Z') ? "contains a variable that was not expanded" : "";
+}
+
 }  // namespace klock

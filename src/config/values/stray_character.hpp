@@ -17,6 +17,10 @@ std::string describe_look_alike(char32_t code);
 // `text` is almost surely an accident.
 std::string stray_character(std::string_view text);
 
+// Like stray_character(), and also finds what a shell would have removed or replaced, while cron and
+// `docker --env-file` pass it on: a comment, a variable, or an option in the place of an empty variable.
+std::string accident_in(std::string_view text);
+
 // Whether `text` begins and ends with a quote, straight or typographic.
 bool is_in_quotes(std::string_view text);
 

@@ -57,10 +57,10 @@ function(klock_test name)
                                           ENVIRONMENT "${test_ENVIRONMENT}")
 endfunction()
 
-# klock_cpp_tests(TARGET DIRECTORY FILTER): one executable for DIRECTORY/*_test.cpp; each of its tests that FILTER lets through
-# is one of ctest's.
+# klock_cpp_tests(TARGET DIRECTORY FILTER): one executable for every *_test.cpp below DIRECTORY; each of its tests that
+# FILTER lets through is one of ctest's.
 function(klock_cpp_tests target directory filter)
-  file(GLOB sources CONFIGURE_DEPENDS ${directory}/*_test.cpp)
+  file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${directory}/*_test.cpp)
   add_executable(${target} ${sources})
   target_link_libraries(${target} PRIVATE klock_test_support GTest::gtest_main)
   add_dependencies(${target} klock job_driver)
@@ -111,16 +111,17 @@ foreach(server IN LISTS servers)
   foreach(store IN LISTS stores)
     klock_test(conformance.${name}.${store} ${there} COMMAND klock_conformance --gtest_brief=1 --gtest_filter=*/${store})
   endforeach()
-  klock_e2e_test(errors_${name} ${there} PYTEST e2e/test_server_errors.py)
+  klock_e2e_test(errors_${name} ${there} PYTEST e2e/redis_store/test_server_errors.py)
   if(name STREQUAL valkey-9)
-    klock_e2e_test(cluster_databases ${there} PYTEST e2e/cluster_databases.py)
+    klock_e2e_test(cluster_databases ${there} PYTEST e2e/redis_setups/cluster_databases.py)
   endif()
   # These set their servers up in the words of Redis 7.0.
   if(NOT name MATCHES "^redis-6")
     klock_test(unit.${name} ${there} COMMAND klock_unit_tests --gtest_brief=1 --gtest_filter=Redis*-${races})
     klock_test(unit.races_${name} ${there} ALONE COMMAND klock_unit_tests --gtest_brief=1
                --gtest_filter=Redis*.ContendersTakeTurns)
-    klock_e2e_test(doctor_${name} ${there} PYTEST e2e/test_doctor.py e2e/test_replicas.py e2e/test_wrong_servers.py)
+    klock_e2e_test(doctor_${name} ${there} PYTEST e2e/admin/test_doctor.py e2e/redis_setups/test_replicas.py
+                   e2e/redis_setups/test_wrong_servers.py)
   endif()
 endforeach()
 
@@ -129,7 +130,7 @@ file(GLOB hiredis_1 CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/build/tools/hiredis-
 if(hiredis_1)
   set(subjects schema/foreign schema/keys schema/record wire/protocol wire/reply)
   list(TRANSFORM subjects REPLACE ".+" "${PROJECT_SOURCE_DIR}/src/store/redis/\\0.cpp")
-  add_executable(klock_hiredis_1 unit/redis_reply_test.cpp ${subjects})
+  add_executable(klock_hiredis_1 unit/store/redis/reply_test.cpp ${subjects})
   target_include_directories(klock_hiredis_1 SYSTEM BEFORE PRIVATE ${PROJECT_SOURCE_DIR}/build/tools/hiredis-1/root/usr/include)
   target_link_libraries(klock_hiredis_1 PRIVATE ${hiredis_1} klock_lease klock_net GTest::gtest_main)
   klock_test(unit.hiredis-1 DEEP COMMAND klock_hiredis_1 --gtest_brief=1 --gtest_filter=RedisReply.*)

@@ -4,8 +4,8 @@ import bisect
 from collections import Counter
 from typing import NamedTuple
 
-import excuses
-from excuses import MSEC, PROMPT, stalled
+import tolerances
+from tolerances import MSEC, PROMPT, stalled
 from idle import waits_in_vain
 from plan import SLOT_COUNT
 
@@ -56,7 +56,7 @@ def compatible(a, b):
 def check_exclusion(journal, holds, verdict):
     """Who shows life after another one's begin ran beside it."""
     def stands(a, b):
-        reason = excuses.overlap(journal, a, b)
+        reason = tolerances.overlap(journal, a, b)
         if reason:
             verdict.excused[reason] += 1
         return not reason
@@ -87,7 +87,7 @@ def check_fences(journal, holds, verdict):
             report(seen[b.fence], b, "has the fence of")
         seen[b.fence] = b
         a = highest if b.mode == "exclusive" else highest_exclusive
-        if a and a.fence > b.fence and not excuses.fence(journal, a, b):
+        if a and a.fence > b.fence and not tolerances.fence(journal, a, b):
             report(a, b, "came after")
         if not highest or b.fence > highest.fence:
             highest = b
@@ -98,13 +98,13 @@ def check_fences(journal, holds, verdict):
 def check_order(journal, holds, verdict):
     """Who waited before the other one was started is served before it, where they exclude each other."""
     begins = [hold.begin for hold in holds]
-    queued = excuses.queued(journal)
+    queued = tolerances.queued(journal)
     for a in holds:
         first = bisect.bisect_left(begins, a.start + queued)
         for b in holds[first:bisect.bisect_left(begins, a.begin)]:
             if b.start < a.start + queued or compatible(a, b):
                 continue
-            if excuses.overtaking(journal, a, b):
+            if tolerances.overtaking(journal, a, b):
                 verdict.excused["overtaken"] += 1
                 continue
             verdict.violations.append(Violation("order", b.begin, f"{b} overtook {a}, who had waited "
@@ -123,7 +123,7 @@ def check_outages(journal, verdict):
         unlocked = hold.begin is not None and not hold.fence
         if not unlocked and hold.status != UNAVAILABLE:
             continue
-        if excuses.outage(journal, hold):
+        if tolerances.outage(journal, hold):
             verdict.excused["outage"] += 1
             continue
         text = "ran without the lock" if unlocked else f"ended with {UNAVAILABLE}"

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The ways to one server, one for each host, through a proxy (proxy.py)."""
+"""The proxies in front of one server: each host has a port of its own, whose traffic can be disturbed (proxy.py)."""
 import pathlib
 import subprocess
 import sys
@@ -10,7 +10,7 @@ from support.ports import free_port
 PROGRAM = pathlib.Path(__file__).with_name("proxy.py")
 
 
-class Ways:
+class HostProxies:
     def __init__(self, server_port):
         self.ports = [free_port() for _ in range(HOSTS)]  # by host
         self._proxy = subprocess.Popen([sys.executable, PROGRAM, str(server_port), *map(str, self.ports)],

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Law 5: "who is gone, frozen or cut off delays nobody for longer than a second". Finds the times at which a lock lay free for
 longer than that explains, while somebody waited for it who was well."""
-from excuses import MSEC, NETWORK_FAULTS, PROMPT, STORE_FAULTS, stalled
+from tolerances import MSEC, NETWORK_FAULTS, PROMPT, STORE_FAULTS, stalled
 
 TURN = 1000 * MSEC
 # After a fault of the store or the network: until requests have timed out and all have found the server again.

@@ -8,14 +8,14 @@ import pathlib
 from stores import DURABLE, SLOW_MS, Servers
 from support.independent import Independent
 from support.proc import wait_until
-from ways import Ways
+from host_proxies import HostProxies
 
 SERVERS = 3
 MAJORITY = range(SERVERS // 2 + 1)
 
 
 class Redlock(Servers):
-    """What befalls the ways of a host befalls in turn those to one server, to the next, and to a majority."""
+    """A host's successive network faults hit its connections to one server, then to the next, then to a majority."""
     weights = {"cut": 6, "blackhole": 5, "delay": 5, "restart": 3, "freeze_server": 3, "freeze_majority": 2,
                "lose_answers": 4, "lose_scripts": 8}
     lengths = {"cut": (0, 300), "blackhole": (200, 3000), "delay": (500, 3000), "freeze_server": (100, 3000),
@@ -27,17 +27,17 @@ class Redlock(Servers):
     def __init__(self, directory):
         self._site = Independent(pathlib.Path(directory), SERVERS, *DURABLE)
         self.servers = self._site.servers
-        self._ways = [Ways(server.port) for server in self.servers]
+        self._proxies = [HostProxies(server.port) for server in self.servers]
         self._next = itertools.cycle(range(SERVERS))
-        self._next_ways = itertools.cycle([*([server] for server in range(SERVERS)), MAJORITY])
+        self._next_proxies = itertools.cycle([*([server] for server in range(SERVERS)), MAJORITY])
 
     def url(self, host):
-        return "redlock://" + ",".join(f"127.0.0.1:{ways.ports[host]}" for ways in self._ways)
+        return "redlock://" + ",".join(f"127.0.0.1:{proxies.ports[host]}" for proxies in self._proxies)
 
     def _disturb(self, host, *words):
         undo = contextlib.ExitStack()
-        for server in next(self._next_ways):
-            undo.callback(self._ways[server].disturb(host, *words))
+        for server in next(self._next_proxies):
+            undo.callback(self._proxies[server].disturb(host, *words))
         return undo.close
 
     def begin_cut(self, host):
@@ -84,6 +84,6 @@ class Redlock(Servers):
         return left()
 
     def end(self):
-        for ways in self._ways:
-            ways.end()
+        for proxies in self._proxies:
+            proxies.end()
         self._site.end()

@@ -13,7 +13,7 @@ import plan
 import redis
 from support.runner import lock_files
 from support.servers import RedisServer
-from ways import Ways
+from host_proxies import HostProxies
 
 DURABLE = ("--appendonly", "yes", "--appendfsync", "always", "--auto-aof-rewrite-percentage", "0")
 # What lasts, and is bounded: the last fence of each name, the log, statistics, and the index of names; for a minute the
@@ -107,19 +107,19 @@ class Direct(Servers):
         place.mkdir()
         self._server = RedisServer(place, *DURABLE)
         self.servers = (self._server,)
-        self._ways = Ways(self._server.port)
+        self._proxies = HostProxies(self._server.port)
 
     def url(self, host):
-        return f"redis://127.0.0.1:{self._ways.ports[host]}"
+        return f"redis://127.0.0.1:{self._proxies.ports[host]}"
 
     def begin_cut(self, host):
-        return self._ways.disturb(host, "cut")
+        return self._proxies.disturb(host, "cut")
 
     def begin_blackhole(self, host):
-        return self._ways.disturb(host, "blackhole")
+        return self._proxies.disturb(host, "blackhole")
 
     def begin_lose_answers(self, host):
-        return self._ways.disturb(host, "deaf")
+        return self._proxies.disturb(host, "deaf")
 
     def begin_lose_scripts(self, host):
         """The answer that the script is unknown is lost too."""
@@ -128,7 +128,7 @@ class Direct(Servers):
         return undo
 
     def begin_delay(self, host, msec=SLOW_MS):
-        return self._ways.disturb(host, "delay", msec)
+        return self._proxies.disturb(host, "delay", msec)
 
     def begin_restart(self):
         self._server.kill()
@@ -160,7 +160,7 @@ class Direct(Servers):
         return end
 
     def end(self):
-        self._ways.end()
+        self._proxies.end()
         self._server.thaw()
         self._server.kill()
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""A source file that makes, changes or removes files is named in the tables of e2e/test_files.py."""
+"""A source file that makes, changes or removes files is named in the tables of e2e/hardening/test_files.py."""
 import pathlib
 import re
 import sys
@@ -19,9 +19,9 @@ def main():
         sources = [("a.cpp", "unlinkat(d, n, 0);"), ("b.cpp", "// unlink(2)"), ("aa.cpp", "O_CREAT")]
         return missing(sources, "aa.cpp") != ["a.cpp"]
     sources = [(path.name, path.read_text()) for path in (ROOT / "src").rglob("*.[ch]pp")]
-    names = missing(sources, (ROOT / "tests/e2e/test_files.py").read_text())
+    names = missing(sources, (ROOT / "tests/e2e/hardening/test_files.py").read_text())
     for name in names:
-        print(f"{name} changes files: give it a row in tests/e2e/test_files.py")
+        print(f"{name} changes files: give it a row in tests/e2e/hardening/test_files.py")
     return bool(names)
 
 

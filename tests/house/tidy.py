@@ -28,7 +28,7 @@ def batches(build):
         if files:
             found.append((files, [word for word in shlex.split(entry["command"]) if word.startswith(("-I", "-D", "-std"))]))
     # The fuzz tests belong to another build.
-    of_tests = next(options for files, options in found if files[0].parent.name == "unit")
+    of_tests = next(options for files, options in found if surfaces.ROOT / "tests/unit" in files[0].parents)
     return found + [([path], of_tests) for path in sorted(left)]
 
 

@@ -18,7 +18,7 @@ from support.sentinels import Sentinels
 from support.servers import RedisServer
 from test_doctor import examine, severities
 
-MANUALS = pathlib.Path(__file__).parents[2] / "man"
+MANUALS = pathlib.Path(__file__).parents[3] / "man"
 APPLICATION = "user app on >app ~app:* &app:* +@read +@write +@pubsub"
 
 

@@ -21,7 +21,7 @@ SCHEMES = {"local": "local:", "redis": "redis://127.0.0.1:", "unix": "unix://", 
            "redlock": "redlock://127.0.0.1:"}
 
 everywhere = pytest.mark.parametrize("kind", SCHEMES)
-# That a Redlock refuses these is shown in test_redlock.py.
+# That a Redlock refuses these is shown in redis_setups/test_redlock.py.
 but_on_redlock = pytest.mark.parametrize("kind", [kind for kind in SCHEMES if kind != "redlock"])
 
 
@@ -47,7 +47,7 @@ def store(kind, environments, on_local):
     """The tests share the servers; each has a prefix of its own."""
     if kind != "local":
         on_local.env.update(environments[kind], KLOCK_PREFIX=f"{uuid.uuid4().hex}:")
-    on_local.patience = 40  # see test_redlock.py
+    on_local.patience = 40  # see redis_setups/test_redlock.py
     return on_local
 
 

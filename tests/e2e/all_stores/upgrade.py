@@ -12,7 +12,7 @@ from support.loops import Loops
 from support.proc import wait_until, wipe_out
 
 RELEASED = "2e3c62f"
-TOP = pathlib.Path(__file__).parents[2]
+TOP = pathlib.Path(__file__).parents[3]
 
 
 @pytest.fixture(scope="session")

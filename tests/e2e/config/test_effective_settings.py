@@ -8,7 +8,7 @@ import time
 import pexpect
 import pytest
 
-SAMPLE = pathlib.Path(__file__).parents[2] / "packaging/klock.toml"
+SAMPLE = pathlib.Path(__file__).parents[3] / "packaging/klock.toml"
 
 
 @pytest.fixture

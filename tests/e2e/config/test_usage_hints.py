@@ -113,7 +113,7 @@ def test_the_examples_of_help_work_and_are_in_the_manual(on_local):
     pathlib.Path(on_local.directory, "job.sh").symlink_to("/bin/sh")
     examples = re.findall(r"^  klock (.*?)  ", on_local.run("--help").out, re.M)
     assert [on_local.run(*example.split()).status for example in examples] == [0, 0, 1]
-    manual = (pathlib.Path(__file__).parents[2] / "man/klock.1.md").read_text()
+    manual = (pathlib.Path(__file__).parents[3] / "man/klock.1.md").read_text()
     assert all(f"```sh\nklock {example}\n" in manual for example in examples)
 
 

@@ -6,7 +6,7 @@ import re
 import pytest
 from support.mounts import after_mounts
 
-PAGE = pathlib.Path(__file__).parents[2] / "man/klock-limits.7.md"
+PAGE = pathlib.Path(__file__).parents[3] / "man/klock-limits.7.md"
 
 
 def also(count):

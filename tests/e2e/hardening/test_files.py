@@ -66,7 +66,7 @@ IN_THE_WAY = {
     "lock_file.cpp file_ownership.cpp": [("here/klock:n.lock", f"! {HERE} n true")],
     "outcome_file.cpp": [("here/o.abcdef", "klock run --outcome-file here/o n true")],
     "cross_user_lock.cpp reservation_links.cpp": [(f"{ALL}/notes", "klock run --min-hold 1ms n true; klock list")],
-    "caller_stderr.cpp": [],  # it has no path: see test_keeper_messages.py
+    "caller_stderr.cpp": [],  # it has no path: see scripts/test_keeper_messages.py
 }
 
 KINDS = {

@@ -4,7 +4,7 @@ counted, as times depend on the machine."""
 import os
 
 import pytest
-from test_users import reserve
+from test_cross_user_locks import reserve
 
 FEW, MANY = 10, 100
 

@@ -8,9 +8,9 @@ import pathlib
 import pytest
 from support.hosts import become
 from support.runner import NOBODY
-from test_users import end, gets, shell
+from test_cross_user_locks import end, gets, shell
 
-UNIT = pathlib.Path(__file__).parents[2] / "packaging/examples/klock-hardened.service"
+UNIT = pathlib.Path(__file__).parents[3] / "packaging/examples/klock-hardened.service"
 COMMON = "/run/lock/klock.all"
 DYNAMIC = 61234  # in systemd's range for such users, who have no name and no home
 

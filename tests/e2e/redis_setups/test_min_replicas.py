@@ -7,7 +7,7 @@ import pytest
 from support.proc import wait_until
 from support.servers import FalseServer, Proxy, commands
 from test_doctor import examine
-from test_rights import KEYS, rights
+from test_acl_rights import KEYS, rights
 
 
 def master(version, good):

@@ -8,7 +8,7 @@ import pytest
 from support.clusters import Cluster, slot_of
 from support.proc import SLOW, wait_until
 from support.servers import FalseServer
-from test_rights import KEYS, rights
+from test_acl_rights import KEYS, rights
 
 SHOWING = {("status", "n"): 1, ("status",): 1, ("list",): 0, ("watch", "--once"): 0, ("log",): 0, ("stats",): 0,
            ("once", "show", "n", "k"): 1}

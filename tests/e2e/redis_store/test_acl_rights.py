@@ -11,7 +11,7 @@ import pytest
 from support import shells
 from support.proc import wait_until
 
-MANUAL = pathlib.Path(__file__).parents[2] / "man" / "klock-stores.7.md"
+MANUAL = pathlib.Path(__file__).parents[3] / "man" / "klock-stores.7.md"
 KEYS = ["~klock:*", "~{klock:*", "&{klock:*"]
 
 
@@ -63,7 +63,7 @@ def take_part(klock):
 
 def test_who_may_not_look_finds_holds_and_marks_in_an_old_spelling(user):
     klock, name = user(*rights("lock")), "cafe\u0301"
-    old = ("--key", "klock:" + name)  # see test_names.py
+    old = ("--key", "klock:" + name)  # see run/test_names.py
     assert klock.run("run", *old, name, "--", klock.path, "run", "-n", name, "true").status == 0
     holder = klock.hold(name, *old, "--once", "k", command="read x; true", stdin=subprocess.PIPE)
     assert klock.run("run", "-n", name, "true").status == 75

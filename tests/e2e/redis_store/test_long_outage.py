@@ -8,7 +8,7 @@ import pytest
 from support import shells
 from support.proc import holds_for, wait_until
 
-README = pathlib.Path(__file__).parents[2] / "README.md"
+README = pathlib.Path(__file__).parents[3] / "README.md"
 
 STEP = "echo up; until test -e go; do sleep 1; done"
 WORK = {"run": f"klock run n -c '{STEP}'", "acquire": f'lock=$(klock acquire s) && eval "$lock" || exit; {STEP}',

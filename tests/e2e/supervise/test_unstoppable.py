@@ -21,7 +21,7 @@ REMEDY = "sudo klock run"
 @pytest.fixture(scope="module")
 def compiled(tmp_path_factory):
     program = tmp_path_factory.mktemp("become") / "become"
-    subprocess.run(["cc", "-Wall", "-o", program, pathlib.Path(__file__).parent / "support/become.c"], check=True)
+    subprocess.run(["cc", "-Wall", "-o", program, pathlib.Path(__file__).parents[1] / "support/become.c"], check=True)
     return program
 
 

@@ -21,7 +21,7 @@ void replace(const std::string& path, const std::string& source) {
   fs::rename(path + ".new", path);
 }
 
-void write(const std::string& path, const std::string& text) {
+void write_pem(const std::string& path, const std::string& text) {
   std::ofstream(path, std::ios::trunc) << text;
 }
 
@@ -48,9 +48,9 @@ TEST(TlsContext, WhatIsWrongWithTheFiles) {
   const SelfSigned own;
   const SelfSigned other;
   const std::string empty = own.directory() + "/empty";
-  write(empty, "");
+  write_pem(empty, "");
   const std::string broken = own.directory() + "/broken";
-  write(broken, "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n");
+  write_pem(broken, "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n");
   const std::string half = own.directory() + "/half";
   fs::copy_file(own.certificate(), half);
   std::ofstream(half, std::ios::app) << "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
@@ -118,8 +118,7 @@ TEST(TlsStream, CarriesMoreThanABufferHoldsBothWays) {
 Fault fault_at(std::uint16_t port, int milliseconds, Interrupt interrupt = {}) {
   auto connection =
       redis::Connection::open(tls_url(port, ""), redis::Login::plain, in_ms(milliseconds), interrupt);
-  return connection ? Fault{Cause::final, {ErrorKind::internal, "no fault"}}
-                    : connection.error();
+  return connection ? Fault{Cause::final, {ErrorKind::internal, "no fault"}} : connection.error();
 }
 
 TEST(TlsStream, ASilentServerCostsNoMoreThanTheDeadline) {

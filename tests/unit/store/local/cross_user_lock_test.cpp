@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
-// What the users of a host share. Here a directory stands for a user; tests/e2e/test_users.py has real ones.
+// What the users of a host share. Here a directory stands for a user;
+// tests/e2e/local_store/test_cross_user_locks.py has real ones.
 #include "proc/procfs.hpp"
 #include "store/local/cross_user/cross_user_lock.hpp"
 #include "store/local/cross_user/holder_tags.hpp"

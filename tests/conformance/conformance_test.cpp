@@ -164,7 +164,7 @@ TEST_P(LeaseConformance, AnUnansweredAttemptDoesNotHideALaterLoss) {
   EXPECT_NE(*mine->release(soon(), {}), Released::done);
 }
 
-TEST_P(LeaseConformance, StalledStoreIsDoubtByTheDeadlineAndNeverLoss) {
+TEST_P(LeaseConformance, StalledStoreIsAnErrorByTheDeadlineAndNeverLoss) {
   auto mine = session();
   ASSERT_TRUE(take(*mine));
   auto waiting = session();
@@ -226,7 +226,7 @@ TEST_P(LeaseConformance, InterruptEndsACallToAStalledStoreAtOnce) {
   close(fd);
 }
 
-TEST_P(StoreConformance, AwaitNewsTimesOut) {
+TEST_P(StoreConformance, WaitForChangeTimesOut) {
   auto mine = session();
   ASSERT_TRUE(take(*mine));
   auto waiting = session();

@@ -135,7 +135,7 @@ def test_request_that_came_while_frozen_is_heard_afterwards(store):
     assert holder.wait() == 79 and "earlier" in holder.err
 
 
-def test_order_is_there_until_a_holder_that_hears_nothing_looks(on_redis, client):
+def test_a_stop_request_stays_until_a_frozen_holder_reads_it(on_redis, client):
     holder = on_redis.hold("n", "--ttl", "10m")
     os.kill(holder.pid, signal.SIGSTOP)
     assert on_redis.run("force-release", "--yes", "-w", "100ms", "n").status == 75
@@ -146,7 +146,7 @@ def test_order_is_there_until_a_holder_that_hears_nothing_looks(on_redis, client
     assert holder.wait() == 79
 
 
-def test_look_that_fails_does_not_end_the_wait_for_the_holder(on_redis, redis):
+def test_a_failed_query_does_not_end_the_wait_for_the_holder(on_redis, redis):
     holder = on_redis.hold("n", "--ttl", "60s", "-k", "3s", command="trap '' TERM; while :; do sleep 1; done")
     release = on_redis.start("force-release", "--yes", "--store-timeout", "500ms", "n")
     wait_until(lambda: redis.client().hlen("{klock:n}:requests"), what="it is asked")

@@ -32,7 +32,7 @@ def test_log_and_audit_file(klock, tmp_path, kept, words, reason):
     assert reasons(audit.read_text()) == [reason]
 
 
-def test_the_order_lasts_as_long_as_the_hold(on_redis, client):
+def test_the_stop_request_lasts_as_long_as_the_hold(on_redis, client):
     holder = on_redis.hold("n", "--ttl", "1h", "-k", "10m", command="trap 'echo asked' TERM; until test -e go; do sleep 0.05; done")
     assert on_redis.run("force-release", "-y", "-w", "0", "n").status == 75
     wait_until(lambda: "asked" in holder.out, 10)

@@ -160,6 +160,6 @@ def test_older_than_counts_what_is_of_unknown_age(on_redis, client):
 
 
 @pytest.mark.parametrize("age", ["", "x", "-1", "400d", "1 2"])
-def test_older_than_what(store, age):
+def test_older_than_needs_a_valid_duration(store, age):
     done = store.run("list", "--older-than", age)
     assert done.status == 64 and done.out == "" and "--older-than" in done.err

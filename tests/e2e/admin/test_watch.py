@@ -220,7 +220,7 @@ def test_store_that_goes_and_comes_back(on_redis, redis, scripted_watch):
     ended_with(terminal, 0)
 
 
-def test_frozen_store_holds_no_key_up(on_redis, redis, scripted_watch):
+def test_a_frozen_store_does_not_block_the_keyboard(on_redis, redis, scripted_watch):
     on_redis.start("acquire", "--for", "1h", "n").wait()
     terminal = scripted_watch(on_redis, "--store-timeout", "2s")
     terminal.wait_for("^n ")
@@ -244,7 +244,7 @@ def has_socket(pid):
     return False
 
 
-def test_a_look_that_lasts_ends_with_the_key(on_redis, redis, watch):
+def test_a_key_press_interrupts_a_slow_query(on_redis, redis, watch):
     terminal = watch(on_redis, "--store-timeout", "1h")
     redis.freeze()
     wait_until(lambda: holds_for(lambda: has_socket(terminal.pid), 0.3), what="a look at the store that lasts")
@@ -360,7 +360,7 @@ def test_terminal_that_goes_away_ends_it_without_a_signal_too(store, screen):
 
 
 @pytest.mark.parametrize("end, status", [(signal.SIGTERM, 143), (None, 0)], ids=["TERM", "q"])
-def test_terminal_that_takes_no_more_holds_nothing_up(store, scripted_watch, end, status):
+def test_a_full_terminal_does_not_block_klock(store, scripted_watch, end, status):
     terminal = scripted_watch(store)
     klock = terminal.klock_pid
     slave = terminal.open_slave()

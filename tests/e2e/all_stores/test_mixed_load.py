@@ -36,7 +36,7 @@ class Crowd(Loops):
 
 
 @sizes("holds", 300, 3000)
-def test_nobody_runs_beside_whom_he_must_not(store, child, tmp_path, holds):
+def test_conflicting_holds_never_overlap(store, child, tmp_path, holds):
     chance = random.Random(4)
     crowd = Crowd(store, child, tmp_path / "log")
 
@@ -50,7 +50,7 @@ def test_nobody_runs_beside_whom_he_must_not(store, child, tmp_path, holds):
 
 
 @sizes("holds", 300, 3000)
-def test_nobody_runs_beside_whom_he_must_not_while_the_server_restarts(make_klock, make_redis, child, tmp_path, holds):
+def test_conflicting_holds_never_overlap_while_the_server_restarts(make_klock, make_redis, child, tmp_path, holds):
     server = make_redis("--appendonly", "yes", "--appendfsync", "always")
     chance = random.Random(5)
     crowd = Crowd(make_klock(server.url), child, tmp_path / "log")

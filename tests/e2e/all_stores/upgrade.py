@@ -46,7 +46,7 @@ def test_they_exclude_each_other(both, held, wanted):
     assert other.run("run", "-n", *wanted, "n", "true").status == 0
 
 
-def test_waiters_of_both_get_their_turn_in_order(both, sections):
+def test_waiters_of_both_versions_are_served_in_order(both, sections):
     holder, waiters = both[0].hold("n"), []
     for number, which in enumerate([1, 0, 0, 1, 1, 0]):
         waiters.append(both[which].start("run", "n", "--", *sections.command(str(number))))

@@ -60,12 +60,12 @@ def test_unknown_option_of_run(on_local, option, word):
     ("run ls -a", "'-a'; 'ls' was taken as the lock's name"),
     ("version", "--version"), ("once n true", "run --once"), ("acquire n true", "klock run"),
     ("redis://:s3cret@ list", "--url"), ("doctor redis://:s3cret@", "--url")])
-def test_other_guesses(on_local, line, word):
+def test_a_wrong_command_line_is_told_the_right_word(on_local, line, word):
     assert word in refusal(on_local, line)
 
 
 @pytest.mark.parametrize("line", ["help help", "help --help", "-help", "run -nqx -mmax n -ctrue"])
-def test_no_mistake(on_local, line):
+def test_unusual_but_valid_command_lines_work(on_local, line):
     assert on_local.run(*line.split()).status == 0
 
 

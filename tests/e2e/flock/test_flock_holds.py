@@ -58,7 +58,7 @@ def test_the_shell_lets_go_and_goes_on(store, end):
 
 
 @pytest.mark.parametrize("shell", ["bash", "dash", "zsh"])
-def test_a_loop_never_meets_its_last_turn(on_redis, shell):
+def test_a_loop_is_not_blocked_by_its_previous_iteration(on_redis, shell):
     done = shells.run(on_redis, """turn() { klock flock -n $1 9 && echo had; }
         for i in 1 2 3 4 5; do ( turn -s ) 9>f; turn -x 9>f; rm f; klock flock -n f echo had; done""", shell, timeout=30)
     assert (done.out, done.err) == ("had\n" * 15, "")
@@ -148,7 +148,7 @@ def test_any_path(store, path):
 
 @pytest.mark.parametrize("line", ["klock flock f klock flock f true", "flock -o f klock flock f true",
                                   "exec 9>f; klock flock 9; klock flock -E 0 f true; exit"])
-def test_nobody_waits_for_himself(store, line):
+def test_waiting_for_ones_own_hold_is_refused(store, line):
     done = shells.run(store, line)
     assert done.status == 1 and "holds it already" in done.err
 
@@ -193,7 +193,7 @@ def test_a_name_and_a_file_are_two_locks(store):
 
 
 @pytest.mark.parametrize("line", ["exec flock f sh -c 'echo up; cat'", "exec 9>f; flock 9; echo up; read -r line"])
-def test_an_untouched_line_is_shown_but_not_ended(store, line):
+def test_a_lock_of_plain_flock_is_shown_but_cannot_be_forced(store, line):
     script = script_up(store, line)
     assert [holder["pid"] for holder in store.state("f")["holders"]] == [script.pid]
     forced = store.run("force-release", "--yes", "--now", "./f")

@@ -44,7 +44,7 @@ def test_a_local_hold_hears_of_a_forced_release(on_local, start, script, status,
     assert run.wait() == status and "forced the release" in run.err
 
 
-def test_a_local_waiter_gets_its_turn(on_local, start):
+def test_a_local_waiter_gets_the_lock(on_local, start):
     holder = on_local.hold("n")
     waiter = start(on_local, "klock run n echo ran")
     wait_until(lambda: on_local.waiters("n"), 10)
@@ -52,6 +52,6 @@ def test_a_local_waiter_gets_its_turn(on_local, start):
     assert (waiter.wait(), waiter.out) == (0, "ran\n")
 
 
-def test_it_is_told_that_nobody_looks_for_the_store(make_klock, start):
+def test_a_recovery_probe_that_cannot_start_is_reported(make_klock, start):
     run = start(make_klock(f"redis://127.0.0.1:{free_port()}"), "klock run --if-unavailable run n echo ran")
     assert (run.wait(30), run.out) == (0, "ran\n") and "cannot start the thread that looks" in run.err

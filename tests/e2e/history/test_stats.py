@@ -127,7 +127,7 @@ def test_prometheus(store):
     assert len(done.out.splitlines()) == len(set(done.out.splitlines()))
 
 
-def test_no_more_than_all_find_it_busy(store):
+def test_conflicts_never_exceed_attempts(store):
     holder = store.hold("n", "--once", "k", command="while ! test -e go; do sleep 0.02; done")
     waiters = store.queue("n", 3, options=("--once", "k"))
     store.let("go")

@@ -66,7 +66,7 @@ def test_a_run_takes_its_files_away(host, options):
     assert gets(host.nobody, *options) and host.entries() == []
 
 
-def test_others_see_who_holds_but_not_his_message(host):
+def test_other_users_see_the_holder_but_not_its_message(host):
     holder = host.root.hold("n", "-m", "a secret")
     (own,), (seen,) = host.root.state("n")["holders"], host.nobody.state("n")["holders"]
     assert (seen["user"], seen["pid"], seen["id"]) == ("root", holder.pid, own["id"])
@@ -148,7 +148,7 @@ def test_a_run_that_has_joined_keeps_others_out(host, inner, mode):
     wait_until(lambda: gets(host.daemon, *mode))
 
 
-def test_another_user_joins_past_his_own_queue(host):
+def test_another_user_joins_past_that_users_own_queue(host):
     job = "sh -c 'echo $KLOCK_FENCE'"
     holder = host.root.hold("n", command=f"{UNTIL_LET}; {job}; {AS_NOBODY} klock run n -- {job}")
     (waiter,) = host.nobody.queue("n", 1)
@@ -158,7 +158,7 @@ def test_another_user_joins_past_his_own_queue(host):
     assert outer == inner
 
 
-def test_another_user_does_not_wait_for_his_parent(host):
+def test_a_run_of_another_user_does_not_wait_for_its_parent(host):
     lost = host.root.run("run", "n", "--", *become(NOBODY), "env", "-i", host.root.path, "run", "n", "true")
     assert lost.status != 0 and "--preserve-env=KLOCK_HELD" in lost.err
     assert host.root.run("run", "-s", "n", "--", *become(NOBODY), "klock", "run", "n", "true").status == 78
@@ -204,7 +204,7 @@ def test_the_hold_is_lost_if_somebody_was_faster(host):
     assert holder.wait() == 79 and "root@" in holder.err
 
 
-def test_root_ends_the_holds_of_others_and_they_not_his(host):
+def test_root_ends_the_holds_of_others_but_not_the_reverse(host):
     holder = host.nobody.hold("n", "--min-hold", "1h", env={"XDG_RUNTIME_DIR": "/var/lib/work/runtime"})
     refused = host.daemon.run("force-release", "--yes", "--now", "n")
     assert refused.status == 77 and "as root" in refused.err and not gets(host.daemon)

@@ -29,7 +29,7 @@ def interrupt_the_turns(host, row):
 
 
 @pytest.mark.parametrize("options", [["-n"], []])
-def test_a_newcomer_does_not_pass_it(host, options):
+def test_a_newcomer_does_not_pass_a_running_waiter(host, options):
     row = line_up(host, "XXXx")
     assert host.nobody.run("run", "-n", "n", "--", "true").status == 75  # this starts the turns
     interrupt_the_turns(host, row)
@@ -39,7 +39,7 @@ def test_a_newcomer_does_not_pass_it(host, options):
     row.thaw()
 
 
-def test_a_waiter_that_has_missed_the_other_user_does_not_pass_it(host):
+def test_a_waiter_that_missed_the_other_user_does_not_pass_a_running_waiter(host):
     row = line_up(host, "XXXxx")
     assert holds_for(lambda: not row.served(), TURN)  # both count the turns by now
     freeze(row.waiters[4])

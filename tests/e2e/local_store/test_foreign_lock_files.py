@@ -60,7 +60,7 @@ def test_an_empty_file_serves_and_is_left_as_it_was(on_local, local_directory, m
     assert identity(path) == before
 
 
-def test_many_take_turns_in_a_borrowed_file(on_local, local_directory, sections):
+def test_many_contenders_use_a_borrowed_file_one_by_one(on_local, local_directory, sections):
     path = local_directory / "Cargo.lock"
     path.touch()
     before = identity(path)

@@ -20,7 +20,7 @@ def klock(request, host):
 
 
 @MODES
-def test_it_holds_excludes_and_says_so_once(host, klock, mode):
+def test_a_hold_on_a_full_disk_excludes_and_warns_once(host, klock, mode):
     fill(host)
     holder = klock.hold("n", "--also", "m", *mode)
     assert klock.run("run", "-n", "n", "--", "true").status == 75

@@ -47,6 +47,6 @@ def test_timers_fire_on_time(shifted, on_local, redis, offset):
     assert waited.status == 1 and waited.seconds >= 0.5
 
 
-def test_nobody_waits_for_himself(shifted):
+def test_waiting_for_ones_own_hold_is_refused(shifted):
     script = shells.run(shifted(86400), "klock run n -- env -u KLOCK_HELD -u KLOCK_TOKEN klock wait n")
     assert script.status == 75 and "holds it already" in script.err

@@ -43,7 +43,7 @@ def test_without_getent_each_line_of_a_name_counts(with_getent, tmp_path):
     assert klock.run("run", "n", "/bin/echo", "ran").out == "ran\n"
 
 
-def test_a_no_of_getent_is_final(with_getent):
+def test_a_host_that_getent_does_not_find_is_unknown(with_getent):
     done = with_getent(ALPINES, "redis.klock.test").run("run", "n", "/bin/true")
     assert done.status == 69 and "there is no host redis.klock.test" in done.err
 

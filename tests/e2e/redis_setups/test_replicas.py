@@ -112,7 +112,7 @@ def test_a_master_with_too_few_replicas(make_klock, make_redis, on_redis, redis,
 
 
 @pytest.mark.parametrize("trouble", ["full", "cannot save"])
-def test_other_refusals_to_write_leave_no_doubt(on_redis, redis, client, trouble):
+def test_other_refusals_to_write_do_not_make_reads_stale(on_redis, redis, client, trouble):
     if trouble == "full":
         client.config_set("maxmemory", 1)
     else:

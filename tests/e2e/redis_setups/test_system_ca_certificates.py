@@ -32,7 +32,7 @@ def system_with(make_klock, make_redis, tmp_path):
 
 
 @pytest.mark.parametrize("path", BUNDLES + [f"{directory}/own.pem" for directory in DIRECTORIES])
-def test_they_are_found(system_with, path):
+def test_the_system_certificates_are_found(system_with, path):
     done = system_with(path).run("run", "n", "echo", "ran")
     assert (done.status, done.out, done.err) == (0, "ran\n", "")
 

@@ -61,7 +61,7 @@ def take_part(klock):
     return holder, waiters
 
 
-def test_who_may_not_look_finds_holds_and_marks_in_an_old_spelling(user):
+def test_minimal_rights_find_holds_and_marks_in_an_old_spelling(user):
     klock, name = user(*rights("lock")), "cafe\u0301"
     old = ("--key", "klock:" + name)  # see run/test_names.py
     assert klock.run("run", *old, name, "--", klock.path, "run", "-n", name, "true").status == 0
@@ -90,7 +90,7 @@ def test_locks(user, on_redis, redis):
     assert set(needless) <= {"+zrevrange", "+zrangebyscore", "+zcard", "+zrank", "+xrevrange", "+eval"}, needless
 
 
-def test_without_channels_whoever_waits_is_told_once_that_he_looks_again(user):
+def test_without_channels_a_waiter_is_told_once_that_it_polls(user):
     klock = user(*rights("lock"))
     holder, waiters = take_part(klock)
     assert holder.err == ""

@@ -18,7 +18,7 @@ class NoList(Proxy):
             target.shutdown(socket.SHUT_WR)
 
 
-def test_a_failed_list_is_no_all_clear(on_redis, redis):
+def test_a_name_is_not_reported_free_when_the_list_fails(on_redis, redis):
     on_redis.hold("n", "--key", "app:lock")
     with NoList(redis) as proxy:
         asked = [on_redis.start(*words, "--url", proxy.url, "n")

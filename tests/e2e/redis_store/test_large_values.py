@@ -23,7 +23,7 @@ def run_in_500_mb(klock, *words):
 
 
 @pytest.mark.parametrize("value", FILLS)
-def test_no_look_reads_a_large_value(make_redis, make_klock, value):
+def test_no_query_reads_a_large_value(make_redis, make_klock, value):
     server = make_redis(*WITHOUT_SCRIPTS)
     klock = make_klock(server.url)
     FILLS[value](server.client())

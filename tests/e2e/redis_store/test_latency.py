@@ -54,7 +54,7 @@ def test_only_the_store_timeout_leads_to_a_fallback(make_klock, redis, client):
     assert (done.status, done.out) == (75, "")
 
 
-def test_a_lock_that_is_granted_to_the_last_look_is_not_left_behind(make_klock, redis, client):
+def test_a_lock_granted_to_the_last_attempt_is_not_left_behind(make_klock, redis, client):
     client.set("klock:n", "other")
     with Proxy(redis, 0.3) as proxy:
         klock = make_klock(proxy.url)

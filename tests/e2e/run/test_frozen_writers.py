@@ -12,7 +12,7 @@ def reader_gets_in(klock):
 
 
 @pytest.mark.parametrize("held, letters, comes", [("s", "X", "s"), ("s", "XX", "p"), ("p", "P", "s")])
-def test_each_costs_a_second(store, held, letters, comes):
+def test_each_frozen_writer_delays_a_newcomer_by_a_second(store, held, letters, comes):
     holder = store.hold("n", *MODES[held], *LEASE)
     row = Row(store, letters)
     late = store.start("run", *MODES[comes], *LEASE, "n", "--", "true")
@@ -22,7 +22,7 @@ def test_each_costs_a_second(store, held, letters, comes):
     row.thaw()
 
 
-def test_a_slot_becomes_free_behind_him(store):
+def test_a_waiter_behind_a_frozen_writer_gets_a_freed_slot(store):
     store.hold("n", "--shared", *LEASE)
     slot = store.hold("n", *MODES["p"], *LEASE)
     row = Row(store, "Xp")
@@ -30,7 +30,7 @@ def test_a_slot_becomes_free_behind_him(store):
     assert row.await_running() == row.running
 
 
-def test_he_waits_for_a_script(store):
+def test_a_reader_passes_a_frozen_klock_acquire(store):
     store.hold("n", "--shared", *LEASE)
     writer = store.start("acquire", *LEASE, "n")
     wait_until(lambda: store.waiters("n") == 1, timeout=10, what="it is queued")
@@ -39,7 +39,7 @@ def test_he_waits_for_a_script(store):
     writer.send(signal.SIGKILL)  # thawed he might get the lock, for as long as pytest lives
 
 
-def test_thawed_he_has_his_place(store):
+def test_a_thawed_writer_keeps_its_place_in_the_queue(store):
     holder = store.hold("n", "--shared", *LEASE)
     row = Row(store, "X")
     wait_until(lambda: reader_gets_in(store), timeout=3, what="a reader passes", pause=0.1)
@@ -51,7 +51,7 @@ def test_thawed_he_has_his_place(store):
     assert late.wait() == 0
 
 
-def test_a_writer_who_runs_is_not_passed_with_him(store):
+def test_a_running_writer_behind_a_frozen_one_is_not_passed(store):
     store.hold("n", "--shared", *LEASE)
     row = Row(store, "Xxs")
     assert holds_for(lambda: not reader_gets_in(store) and not row.served(), 3)
@@ -63,7 +63,7 @@ def test_a_waiter_for_a_slot_is_not_taken_for_frozen(store):
     assert holds_for(lambda: not row.served(), 2)
 
 
-def test_asking_does_not_go_on_and_on(on_redis, client):
+def test_waiters_stop_probing_a_writer_that_runs(on_redis, client):
     def are_quiet():
         entries = client.hgetall("{klock:n}:waiters")  # each look changes one
         return len(entries) == 2 and holds_for(lambda: client.hgetall("{klock:n}:waiters") == entries, 4)

@@ -205,7 +205,7 @@ def test_a_store_that_says_no_is_obeyed(store, down, name, way, number):
 
 
 @pytest.mark.parametrize("way", WAYS)
-def test_what_is_no_redis_is_no_store_that_is_away(make_klock, name, way):
+def test_a_server_that_is_not_redis_is_no_outage(make_klock, name, way):
     listener = socket.create_server(("127.0.0.1", 0))
 
     def answer():

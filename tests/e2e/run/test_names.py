@@ -42,7 +42,7 @@ def test_every_spelling_is_the_same_lock(store):
     assert store.is_free(NORMAL)
 
 
-def test_nobody_waits_for_his_own_other_spelling(store):
+def test_nobody_waits_for_an_own_hold_in_another_spelling(store):
     done = store.run("run", "--also", OTHER, "--unless", f"! {store.path} check {OTHER}", NORMAL, "--",
                      store.path, "run", PASTED, "printenv", "KLOCK_NAME")
     assert (done.status, done.out, done.err) == (0, PASTED + "\n", "")

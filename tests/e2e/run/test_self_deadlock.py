@@ -81,14 +81,14 @@ def test_wait_does_not_wait_for_its_caller(store, before):
     f"klock run n -c '{DROPPED} setsid klock run -v n echo second & WORK'",
     '(until test -e held; do sleep 0.02; done; env --default-signal klock run -v n echo second) &'
     ' eval "$(klock acquire n)"; touch held; WORK'])
-def test_a_contender_in_the_background_waits_for_its_turn(store, text):
+def test_a_contender_in_the_background_waits_for_the_lock(store, text):
     script = shells.start(store, text.replace("WORK", UNTIL_GO + "; echo first"), "dash", preexec_fn=in_the_foreground)
     wait_until(lambda: "waiting for" in script.err, what="it waits")
     store.let("go")
     wait_until(lambda: script.out == "first\nsecond\n", what="one after the other")
 
 
-def test_who_drops_the_tokens_can_ask_as_a_stranger_but_does_not_hang(store):
+def test_a_nested_run_without_tokens_finds_it_busy_but_does_not_hang(store):
     assert shells.run(store, f"klock run n -- {DROPPED} klock run -n n true").status == 75
     assert shells.run(store, f"klock run n -- {DROPPED} klock run n true").status == 0
 

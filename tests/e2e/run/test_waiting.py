@@ -212,7 +212,7 @@ def test_lost_bookkeeping_is_repaired(on_redis, redis, client, sections):  # R31
 
 
 @pytest.mark.parametrize("count", [2, 5])
-def test_released_name_is_taken_in_turn_over_and_over(store, sections, count):
+def test_released_name_is_handed_over_again_and_again(store, sections, count):
     loop = 'i=0; while [ $i -lt 15 ]; do "$0" run n -- "$@" || exit 1; i=$((i+1)); done'
     loops = [store.start_program("sh", "-c", loop, store.path, *sections.command(f"l{i}", 0)) for i in range(count)]
     assert [running.wait(30) for running in loops] == [0] * count

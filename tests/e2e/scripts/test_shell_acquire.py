@@ -116,7 +116,7 @@ def test_mistakes_do_not_go_on_without_the_lock(on_local, words, status):
 
 
 @pytest.mark.parametrize("words", ["aquire n", "--bogus acquire n", "--url redis://x:y@h/0 acquire n"])
-def test_mistakes_before_the_subcommand_neither(on_local, words):
+def test_mistakes_before_the_subcommand_do_not_go_on_without_the_lock(on_local, words):
     script = shells.run(on_local, f'eval "$(klock {words})" || exit; echo not reached')
     assert (script.status, script.out) == (64, "")
 
@@ -211,7 +211,7 @@ def test_run_within_the_shell_joins_its_holds(store):
     assert (script.status, script.out, script.err) == (0, "one\ntwo\nthree\nstill\n", "")
 
 
-def test_waits_for_its_turn(store):
+def test_waits_until_the_lock_is_free(store):
     holder = store.hold("n")
     script = shells.start(store, shells.HOLD.format(words="n"))
     wait_until(lambda: store.waiters("n") == 1, what="queued")

@@ -153,7 +153,7 @@ def test_vanished_server_is_a_loss_before_the_lease_ends(on_redis, redis):
     redis.thaw()
 
 
-def test_short_trouble_is_none(on_redis, redis):
+def test_a_short_outage_is_no_loss(on_redis, redis):
     script = shells.hold(on_redis, "--ttl 3s n")
     redis.freeze()
     assert holds_for(lambda: script.status is None, 1.2)

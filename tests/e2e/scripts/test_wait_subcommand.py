@@ -54,7 +54,7 @@ def test_interrupted(store, number):
     assert waiter.wait() == 128 + number and waiter.out == ""
 
 
-def test_files_say_nothing_about_it(on_local):
+def test_nonblock_and_conflict_exit_code_of_the_configuration_do_not_apply(on_local):
     holder = on_local.hold("n")
     with open(os.path.join(on_local.directory, "waiting.toml"), "w", encoding="utf-8") as file:
         file.write("nonblock = true\nconflict-exit-code = 0\n")

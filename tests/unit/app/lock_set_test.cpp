@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "app/acquire/lock_set.hpp"
+
 #include "support/contender.hpp"
 #include "support/fake_session.hpp"
 
@@ -74,9 +75,9 @@ void is_free_when(FakeSession& session, const std::function<bool()>& ready) {
   }};
 }
 
-class LocksTest : public testing::Test {
+class LockSetTest : public testing::Test {
  protected:
-  ~LocksTest() override { close(signals); }
+  ~LockSetTest() override { close(signals); }
 
   LockSet make(const std::vector<std::string>& keys) {
     std::vector<Claim> claims;
@@ -103,7 +104,7 @@ class LocksTest : public testing::Test {
   const int signals = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 };
 
-TEST_F(LocksTest, AreTakenInTheOrderOfTheirKeys) {
+TEST_F(LockSetTest, AreTakenInTheOrderOfTheirKeys) {
   LockSet locks = make({"m", "z", "a"});
   EXPECT_EQ(store.order, (std::vector<std::string>{"a", "m", "z"}));
   const auto got = acquire(locks);
@@ -113,7 +114,7 @@ TEST_F(LocksTest, AreTakenInTheOrderOfTheirKeys) {
   EXPECT_EQ(locks.deadline(), locks.held()[0].lease.deadline);
 }
 
-TEST_F(LocksTest, ABusyOneGivesTheOthersBack) {
+TEST_F(LockSetTest, ABusyOneGivesTheOthersBack) {
   store.prepare["b"] = [](FakeSession& session, int) { session.attempts = {busy}; };
   LockSet locks = make({"b", "a", "c"});
   const auto got = acquire(locks, 700ms);
@@ -124,7 +125,7 @@ TEST_F(LocksTest, ABusyOneGivesTheOthersBack) {
   EXPECT_EQ(store.made["c"], 1);
 }
 
-TEST_F(LocksTest, WhatIsHeldIsRenewedWhileWeWait) {
+TEST_F(LockSetTest, WhatIsHeldIsRenewedWhileWeWait) {
   std::atomic<int> renewed = 0;
   store.prepare["a"] = [&](FakeSession& session, int) {
     session.renewals = {[&](Instant, Interrupt) {
@@ -142,7 +143,7 @@ TEST_F(LocksTest, WhatIsHeldIsRenewedWhileWeWait) {
   EXPECT_GT(locks.held()[0].lease.deadline, BootClock::now());
 }
 
-TEST_F(LocksTest, ALossWhileWeWaitStartsOver) {
+TEST_F(LockSetTest, ALossWhileWeWaitStartsOver) {
   store.prepare["a"] = [](FakeSession& session, int made) {
     if (made == 0) session.renewals = {[](Instant, Interrupt) { return Gone{}; }};
   };
@@ -158,7 +159,7 @@ TEST_F(LocksTest, ALossWhileWeWaitStartsOver) {
   EXPECT_EQ(store.made["a"], 2);
 }
 
-TEST_F(LocksTest, ALeaseThatEndsWhileTheStoreIsSlowStartsOver) {
+TEST_F(LockSetTest, ALeaseThatEndsWhileTheStoreIsSlowStartsOver) {
   store.prepare["b"] = [](FakeSession& session, int made) {
     if (made > 0) return;
     session.attempts = {[](Instant, Interrupt) {
@@ -172,7 +173,7 @@ TEST_F(LocksTest, ALeaseThatEndsWhileTheStoreIsSlowStartsOver) {
   EXPECT_GE(store.made["a"], 2);
 }
 
-TEST_F(LocksTest, TroubleWithWhatIsHeldIsNoReasonToLeaveTheQueue) {
+TEST_F(LockSetTest, TroubleWithWhatIsHeldIsNoReasonToLeaveTheQueue) {
   std::atomic<int> renewed = 0;
   store.prepare["a"] = [&](FakeSession& session, int) {
     session.renewals = {[&](Instant, Interrupt) -> Result<Renewal> {
@@ -191,7 +192,7 @@ TEST_F(LocksTest, TroubleWithWhatIsHeldIsNoReasonToLeaveTheQueue) {
   EXPECT_EQ(waiting->count("cancel"), 0u);
 }
 
-TEST_F(LocksTest, ALossOnAndOnEndsAtTheLimit) {
+TEST_F(LockSetTest, ALossOnAndOnEndsAtTheLimit) {
   store.prepare["a"] = [](FakeSession& session, int) {
     session.renewals = {[](Instant, Interrupt) { return Gone{}; }};
   };
@@ -202,7 +203,7 @@ TEST_F(LocksTest, ALossOnAndOnEndsAtTheLimit) {
   EXPECT_GT(store.made["a"], 2);
 }
 
-TEST_F(LocksTest, ASignalEndsTheWait) {
+TEST_F(LockSetTest, ASignalEndsTheWait) {
   store.prepare["b"] = [](FakeSession& session, int) { session.attempts = {busy}; };
   LockSet locks = make({"a", "b"});
   eventfd_write(signals, 1);
@@ -210,7 +211,7 @@ TEST_F(LocksTest, ASignalEndsTheWait) {
   ASSERT_TRUE(got && std::holds_alternative<Interrupted>(*got));
 }
 
-TEST_F(LocksTest, AnErrorIsToldOfItsLock) {
+TEST_F(LockSetTest, AnErrorIsToldOfItsLock) {
   store.prepare["b"] = [](FakeSession& session, int) {
     session.attempts = {
         [](Instant, Interrupt) -> Result<Attempt> { return failure(ErrorKind::refused, "no"); }};

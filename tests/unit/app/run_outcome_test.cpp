@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "app/run/run_outcome.hpp"
+
 #include "util/exit_status.hpp"
 
 #include <gtest/gtest.h>
@@ -17,7 +18,7 @@ constexpr int killed_by(int signal) {
   return signal;
 }
 
-class VerdictTest : public testing::Test {
+class RunOutcomeTest : public testing::Test {
  protected:
   RunOutcome decide(const JobOutcome& end, bool lost_at_release = false) {
     RunOutcome verdict("demo");
@@ -38,12 +39,12 @@ class VerdictTest : public testing::Test {
   std::string told;
 };
 
-TEST_F(VerdictTest, PassesEveryExitStatusOnSilently) {
+TEST_F(RunOutcomeTest, PassesEveryExitStatusOnSilently) {
   for (int code = 0; code < 256; ++code) EXPECT_EQ(decide(end_with(exited(code))).report.exit_status, code);
   EXPECT_EQ(told, "");
 }
 
-TEST_F(VerdictTest, WhatWasNotStartedWasNotStoppedEither) {
+TEST_F(RunOutcomeTest, WhatWasNotStartedWasNotStoppedEither) {
   JobOutcome end;
   end.stopped = StopCause::deadline;
   end.lost = "klock was suspended";
@@ -56,7 +57,7 @@ TEST_F(VerdictTest, WhatWasNotStartedWasNotStoppedEither) {
   EXPECT_EQ(verdict.die_of, 0);
 }
 
-TEST_F(VerdictTest, AnOrderCountsThoughItStoppedNothingButAReleaseDoesNot) {
+TEST_F(RunOutcomeTest, AStopRequestCountsThoughItStoppedNothingButAReleaseDoesNot) {
   JobOutcome end = end_with(exited(3));
   end.stop_request = StopRequest{"root@a", "why"};
   EXPECT_EQ(decide(end).report.outcome, "forced");
@@ -64,7 +65,7 @@ TEST_F(VerdictTest, AnOrderCountsThoughItStoppedNothingButAReleaseDoesNot) {
   EXPECT_EQ(decide(end).report.outcome, "completed");
 }
 
-class CheckVerdictTest : public VerdictTest {
+class CheckOutcomeTest : public RunOutcomeTest {
  protected:
   RunOutcome decide(const JobOutcome& end, bool lost_at_release = false) {
     RunOutcome verdict("demo");
@@ -76,7 +77,7 @@ class CheckVerdictTest : public VerdictTest {
   }
 };
 
-TEST_F(CheckVerdictTest, DoneIsSkippedInSilence) {
+TEST_F(CheckOutcomeTest, DoneIsSkippedInSilence) {
   settings.skip_exit_code.value = 9;
   const RunOutcome verdict = decide(end_with(exited(0)));
   EXPECT_EQ(verdict.report.outcome, "skipped");
@@ -85,7 +86,7 @@ TEST_F(CheckVerdictTest, DoneIsSkippedInSilence) {
   EXPECT_EQ(told, "");
 }
 
-TEST_F(CheckVerdictTest, WhatCannotBeRunGivesNoAnswer) {
+TEST_F(CheckOutcomeTest, WhatCannotBeRunGivesNoAnswer) {
   for (const int status : {126, 127}) {
     EXPECT_EQ(decide(end_with(exited(status))).report.exit_status, status);
     EXPECT_NE(told, "");
@@ -101,7 +102,7 @@ TEST_F(CheckVerdictTest, WhatCannotBeRunGivesNoAnswer) {
   EXPECT_EQ(killed.report.outcome, "error");
 }
 
-TEST_F(CheckVerdictTest, ASignalToKlockEndsTheRun) {
+TEST_F(CheckOutcomeTest, ASignalToKlockEndsTheRun) {
   for (const int wait_status : {exited(0), exited(1), killed_by(SIGTERM)}) {
     JobOutcome end = end_with(wait_status);
     end.asked_to_end = SIGTERM;
@@ -112,7 +113,7 @@ TEST_F(CheckVerdictTest, ASignalToKlockEndsTheRun) {
   }
 }
 
-TEST_F(CheckVerdictTest, ALossOrAnOrderWinsHoweverLateItCame) {
+TEST_F(CheckOutcomeTest, ALossOrAStopRequestWinsHoweverLateItCame) {
   JobOutcome lost = end_with(exited(0));
   lost.lost = "its record is gone";
   EXPECT_EQ(decide(lost).report.outcome, "lost");
@@ -150,7 +151,7 @@ TEST(AnswerOfACheck, IsClearOnlyIfItEndedUndisturbed) {
   EXPECT_EQ(answer_of(JobOutcome{}), Answer::none);
 }
 
-TEST_F(VerdictTest, DiesOfWhatTheShellMustSee) {
+TEST_F(RunOutcomeTest, DiesOfWhatTheShellMustSee) {
   for (const int signal : {SIGINT, SIGQUIT, SIGTERM}) {
     const auto verdict = decide(end_with(killed_by(signal)));
     EXPECT_EQ(verdict.report.exit_status, 128 + signal);
@@ -162,7 +163,7 @@ TEST_F(VerdictTest, DiesOfWhatTheShellMustSee) {
   EXPECT_EQ(killed.report.command_signal, "KILL");
 }
 
-TEST_F(VerdictTest, ALostLeaseWinsOverTheCommandsSuccess) {
+TEST_F(RunOutcomeTest, ALostLeaseWinsOverTheCommandsSuccess) {
   JobOutcome end = end_with(exited(0), StopCause::lost);
   end.lost = "its record is gone";
   const auto verdict = decide(end);
@@ -172,11 +173,11 @@ TEST_F(VerdictTest, ALostLeaseWinsOverTheCommandsSuccess) {
   EXPECT_NE(told.find("its record is gone"), std::string::npos);
 }
 
-TEST_F(VerdictTest, LostAtTheReleaseIsLostToo) {
+TEST_F(RunOutcomeTest, LostAtTheReleaseIsLostToo) {
   EXPECT_EQ(decide(end_with(exited(0)), true).report.exit_status, k_exit_lost);
 }
 
-TEST_F(VerdictTest, AForcedReleaseNamesWhoAndWhy) {
+TEST_F(RunOutcomeTest, AForcedReleaseNamesWhoAndWhy) {
   JobOutcome end = end_with(killed_by(SIGTERM), StopCause::forced);
   end.stop_request = StopRequest{"root@admin", "stuck"};
   const auto verdict = decide(end);
@@ -186,7 +187,7 @@ TEST_F(VerdictTest, AForcedReleaseNamesWhoAndWhy) {
   EXPECT_NE(told.find("root@admin forced the release, reason: stuck"), std::string::npos);
 }
 
-TEST_F(VerdictTest, LossWinsOverMaxHold) {
+TEST_F(RunOutcomeTest, LossWinsOverMaxHold) {
   settings.max_hold.value = std::chrono::seconds(5);
   EXPECT_EQ(decide(end_with(killed_by(SIGTERM), StopCause::max_hold)).report.exit_status, k_exit_max_hold);
   JobOutcome end = end_with(killed_by(SIGTERM), StopCause::max_hold);
@@ -194,7 +195,7 @@ TEST_F(VerdictTest, LossWinsOverMaxHold) {
   EXPECT_EQ(decide(end).report.exit_status, k_exit_lost);
 }
 
-TEST_F(VerdictTest, AProgramThatCannotRunIs126Or127) {
+TEST_F(RunOutcomeTest, AProgramThatCannotRunIs126Or127) {
   JobOutcome end;
   end.exec_error = ENOENT;
   EXPECT_EQ(decide(end).report.exit_status, k_exit_not_found);
@@ -205,7 +206,7 @@ TEST_F(VerdictTest, AProgramThatCannotRunIs126Or127) {
   EXPECT_FALSE(verdict.report.command_exit);
 }
 
-TEST_F(VerdictTest, TheLockIsCalledReleasedOnlyIfItWas) {
+TEST_F(RunOutcomeTest, TheLockIsCalledReleasedOnlyIfItWas) {
   JobOutcome missing;
   missing.exec_error = ENOENT;
   for (const JobOutcome& end : {missing, end_with(exited(127)), end_with(killed_by(SIGKILL))})
@@ -224,7 +225,7 @@ TEST_F(VerdictTest, TheLockIsCalledReleasedOnlyIfItWas) {
       }
 }
 
-TEST_F(VerdictTest, ErrorsMapToTheirStatus) {
+TEST_F(RunOutcomeTest, ErrorsMapToTheirStatus) {
   RunOutcome verdict("demo");
   verdict.failed({ErrorKind::unreachable, "no answer"}, exit_status(ErrorKind::unreachable));
   EXPECT_EQ(verdict.report.outcome, "unavailable");

@@ -13,7 +13,7 @@ std::string token(int number) {
   return std::string(32 - digits.size(), '0') + digits;
 }
 
-class AncestorsTest : public testing::Test {
+class HoldEnvironmentTest : public testing::Test {
  protected:
   void SetUp() override {
     ::unsetenv("KLOCK_HELD");
@@ -28,12 +28,12 @@ class AncestorsTest : public testing::Test {
   }
 };
 
-TEST_F(AncestorsTest, NoneByDefault) {
+TEST_F(HoldEnvironmentTest, NoneByDefault) {
   EXPECT_TRUE(found().empty());
   EXPECT_EQ(held_tokens({Token{token(1)}}), token(1));
 }
 
-TEST_F(AncestorsTest, HeldThenTheTokenEachOnce) {
+TEST_F(HoldEnvironmentTest, HeldThenTheTokenEachOnce) {
   ::setenv("KLOCK_HELD", (token(1) + " " + token(2)).c_str(), 1);
   ::setenv("KLOCK_TOKEN", token(2).c_str(), 1);
   EXPECT_EQ(found(), (std::vector{token(1), token(2)}));
@@ -42,7 +42,7 @@ TEST_F(AncestorsTest, HeldThenTheTokenEachOnce) {
   EXPECT_EQ(held_tokens({Token{token(4)}}), token(1) + " " + token(2) + " " + token(3) + " " + token(4));
 }
 
-TEST_F(AncestorsTest, WhatIsNoTokenIsLeftOut) {
+TEST_F(HoldEnvironmentTest, WhatIsNoTokenIsLeftOut) {
   const std::string upper(32, 'A');
   for (const std::string& text : {std::string("  "), std::string("x"), upper, token(1) + "0",
                                   std::string("\n\x1b[2J"), std::string(99999, ' ')}) {
@@ -52,7 +52,7 @@ TEST_F(AncestorsTest, WhatIsNoTokenIsLeftOut) {
   }
 }
 
-TEST_F(AncestorsTest, ATokenTellsWhereItsHoldIs) {
+TEST_F(HoldEnvironmentTest, ATokenTellsWhereItsHoldIs) {
   const KnownToken own{Token{token(3)}, Fallback::local};
   EXPECT_EQ(token_text(own), "local:" + token(3));
   ::setenv("KLOCK_HELD", (token(1) + " none:" + token(2)).c_str(), 1);
@@ -66,7 +66,7 @@ TEST_F(AncestorsTest, ATokenTellsWhereItsHoldIs) {
     EXPECT_FALSE(parse_token(text)) << text;
 }
 
-TEST_F(AncestorsTest, WhatACommandIsToldOfItsHold) {
+TEST_F(HoldEnvironmentTest, WhatACommandIsToldOfItsHold) {
   ::setenv("KLOCK_HELD", token(1).c_str(), 1);
   Claim claim;
   claim.lock = {"nightly", "klock:nightly"};
@@ -81,7 +81,7 @@ TEST_F(AncestorsTest, WhatACommandIsToldOfItsHold) {
   EXPECT_EQ(hold_variables(claim, Fallback::local, 7), expected);
 }
 
-TEST_F(AncestorsTest, AtMost64TheOldestAndTheNewest) {
+TEST_F(HoldEnvironmentTest, AtMost64TheOldestAndTheNewest) {
   std::string held;
   for (int i = 0; i < 100; ++i) held += token(i) + " ";
   ::setenv("KLOCK_HELD", held.c_str(), 1);

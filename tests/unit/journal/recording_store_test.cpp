@@ -164,7 +164,7 @@ TEST_F(RecordingStoreTest, ALossIsToldOnce) {
   EXPECT_EQ(kinds(), (Kinds{"acquired", "lost"}));
 }
 
-TEST_F(RecordingStoreTest, WhoRemovesItTells) {
+TEST_F(RecordingStoreTest, TheRemoverRecordsAForcedRelease) {
   inner_->attempts = {held};
   inner_->renewals = {[](Instant, Interrupt) { return Gone{StopRequest{"bob@db2", "stuck"}}; }};
   const auto session = test::contend(*store_, claim_);

@@ -98,7 +98,7 @@ TEST_F(RenewerTest, SendsNothingAfterStop) {
   EXPECT_EQ(session.calls().size(), before);
 }
 
-TEST_F(RenewerTest, TroubleIsDoubtAndTheLeaseSurvivesIt) {
+TEST_F(RenewerTest, AFailedRenewalIsNoLoss) {
   session.renewals = {away, away, renewed};
   const auto renewer = start();
   const auto events = events_until<Recovered>(*renewer);
@@ -159,7 +159,7 @@ TEST_F(RenewerTest, ASuspensionLongerThanTheLeaseIsNoticedBeforeAnythingIsSent) 
   EXPECT_EQ(session.count("renew"), 0u);
 }
 
-TEST_F(RenewerTest, BrokenNewsDoNotMakeItSpin) {
+TEST_F(RenewerTest, FailingWaitsDoNotMakeItSpin) {
   session.wakes = {[](Instant, Interrupt) -> Result<Wake> { return failure(ErrorKind::unreachable, "cut"); }};
   session.renewals = {renewed};
   const auto renewer = start();

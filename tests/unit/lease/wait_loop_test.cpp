@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "lease/wait_loop.hpp"
+
 #include "support/fake_session.hpp"
 #include "util/fd.hpp"
 
@@ -24,7 +25,7 @@ WaitPolicy patient() {
   return {.first_contact = 1s, .reconnect = 200ms};
 }
 
-TEST(Acquirer, TakesAFreeLockAtOnce) {
+TEST(WaitLoop, TakesAFreeLockAtOnce) {
   FakeSession session;
   session.attempts = {k_held};
   const auto got = acquire(session, patient(), {}, {});
@@ -33,7 +34,7 @@ TEST(Acquirer, TakesAFreeLockAtOnce) {
   EXPECT_EQ(session.calls(), std::vector<std::string>{"attempt"});
 }
 
-TEST(Acquirer, DoesNotWaitOrQueueWhenToldNotTo) {
+TEST(WaitLoop, DoesNotWaitOrQueueWhenToldNotTo) {
   FakeSession session;
   session.attempts = {k_busy};
   auto policy = patient();
@@ -44,7 +45,7 @@ TEST(Acquirer, DoesNotWaitOrQueueWhenToldNotTo) {
   EXPECT_EQ(session.calls(), std::vector<std::string>{"attempt once"});
 }
 
-TEST(Acquirer, AttemptsAgainOnNews) {
+TEST(WaitLoop, AttemptsAgainOnAChange) {
   FakeSession session;
   session.attempts = {k_busy, k_held};
   session.wakes = {[](Instant, Interrupt) -> Result<Wake> { return Wake::changed; }};
@@ -52,7 +53,7 @@ TEST(Acquirer, AttemptsAgainOnNews) {
   EXPECT_EQ(session.count("cancel"), 0u);
 }
 
-TEST(Acquirer, LooksAgainWithoutNewsWhenTheStoreSaidSo) {
+TEST(WaitLoop, PollsWithoutAChangeWhenTheStoreSaidSo) {
   FakeSession session;
   session.attempts = {
       [](Instant, Interrupt) -> Result<Attempt> { return Busy{.look_again = BootClock::now() + 10ms}; },
@@ -61,7 +62,7 @@ TEST(Acquirer, LooksAgainWithoutNewsWhenTheStoreSaidSo) {
   EXPECT_TRUE(std::holds_alternative<Lease>(*acquire(session, patient(), {}, {})));
 }
 
-TEST(Acquirer, KeepsTheWaitLimitAndLeavesTheQueue) {
+TEST(WaitLoop, KeepsTheWaitLimitAndLeavesTheQueue) {
   FakeSession session;
   session.attempts = {k_busy};
   session.wakes = {no_news};
@@ -75,7 +76,7 @@ TEST(Acquirer, KeepsTheWaitLimitAndLeavesTheQueue) {
   EXPECT_EQ(session.calls().back(), "attempt once");
 }
 
-TEST(Acquirer, AtTheLimitTellsWhoHasItThenOrTakesItThen) {
+TEST(WaitLoop, AtTheLimitTellsWhoHasItThenOrTakesItThen) {
   for (const bool becomes_free : {false, true}) {
     FakeSession session;
     session.attempts = {k_busy};
@@ -97,7 +98,7 @@ TEST(Acquirer, AtTheLimitTellsWhoHasItThenOrTakesItThen) {
   }
 }
 
-TEST(Acquirer, AStoreThatIsAwayAtTheLimitIsTakenLeaveOf) {
+TEST(WaitLoop, WithdrawsFromAStoreThatIsAwayAtTheLimit) {
   FakeSession session;
   session.attempts = {k_busy, k_away};
   session.wakes = {no_news};
@@ -109,7 +110,7 @@ TEST(Acquirer, AStoreThatIsAwayAtTheLimitIsTakenLeaveOf) {
   EXPECT_EQ(session.calls().back(), "cancel");
 }
 
-TEST(Acquirer, ARequestThatTheLimitCutsShortIsNoOutage) {
+TEST(WaitLoop, ARequestThatTheLimitCutsShortIsNoOutage) {
   FakeSession session;
   session.attempts = {k_busy, [](Instant deadline, Interrupt) -> Result<Attempt> {
                         sleep_until(deadline, {});
@@ -124,7 +125,7 @@ TEST(Acquirer, ARequestThatTheLimitCutsShortIsNoOutage) {
   EXPECT_EQ(session.calls().back(), "cancel");
 }
 
-TEST(Acquirer, GivesUpWhenInterruptedAndLeavesTheQueue) {
+TEST(WaitLoop, GivesUpWhenInterruptedAndLeavesTheQueue) {
   const Fd interrupt(eventfd(1, EFD_CLOEXEC));
   FakeSession session;
   session.attempts = {k_busy};
@@ -133,7 +134,7 @@ TEST(Acquirer, GivesUpWhenInterruptedAndLeavesTheQueue) {
   EXPECT_EQ(session.calls().back(), "cancel");
 }
 
-TEST(Acquirer, AStoreThatNeverAnsweredIsUnreachable) {
+TEST(WaitLoop, AStoreThatNeverAnsweredIsUnreachable) {
   FakeSession session;
   session.attempts = {k_away};
   const auto got = acquire(session, patient(), {}, {});
@@ -142,7 +143,7 @@ TEST(Acquirer, AStoreThatNeverAnsweredIsUnreachable) {
   EXPECT_EQ(session.count("attempt"), 1u);
 }
 
-TEST(Acquirer, AQueuedWaiterLooksForAVanishedStore) {
+TEST(WaitLoop, AQueuedWaiterLooksForAVanishedStore) {
   FakeSession session;
   session.attempts = {k_busy, k_away, k_away, k_held};
   session.wakes = {[](Instant, Interrupt) -> Result<Wake> { return failure(ErrorKind::unreachable, "cut"); }};
@@ -150,7 +151,7 @@ TEST(Acquirer, AQueuedWaiterLooksForAVanishedStore) {
   EXPECT_EQ(session.count("cancel"), 0u);
 }
 
-TEST(Acquirer, AStoreThatIsToBeOutlastedIsWaitedFor) {
+TEST(WaitLoop, WaitsOutAnOutageWhenToldTo) {
   FakeSession session;
   session.attempts = {k_away, k_away, k_held};
   auto policy = patient();
@@ -163,7 +164,7 @@ TEST(Acquirer, AStoreThatIsToBeOutlastedIsWaitedFor) {
   EXPECT_EQ(session.count("cancel"), 0u);
 }
 
-TEST(Acquirer, ButNotBeyondTheLimitNorWithoutWaitingNorWhenItRefuses) {
+TEST(WaitLoop, TheLimitNonblockOrARefusalEndsTheWaitForTheStore) {
   const auto refused = [](Instant, Interrupt) -> Result<Attempt> {
     return failure(ErrorKind::refused, "no");
   };
@@ -190,7 +191,7 @@ TEST(Acquirer, ButNotBeyondTheLimitNorWithoutWaitingNorWhenItRefuses) {
   }
 }
 
-TEST(Acquirer, AnInterruptEndsTheWaitForTheStore) {
+TEST(WaitLoop, AnInterruptEndsTheWaitForTheStore) {
   const Fd interrupt(eventfd(1, EFD_CLOEXEC));
   FakeSession session;
   session.attempts = {k_away};
@@ -200,7 +201,7 @@ TEST(Acquirer, AnInterruptEndsTheWaitForTheStore) {
   EXPECT_EQ(session.calls().back(), "cancel");
 }
 
-TEST(Acquirer, ButNotForEver) {
+TEST(WaitLoop, AQueuedWaiterGivesUpOnAStoreThatStaysAway) {
   FakeSession session;
   session.attempts = {k_busy, k_away};
   session.wakes = {[](Instant, Interrupt) -> Result<Wake> { return Wake::changed; }};
@@ -209,7 +210,7 @@ TEST(Acquirer, ButNotForEver) {
   EXPECT_GE(BootClock::now() - start, 200ms);
 }
 
-TEST(Acquirer, ARefusalIsFinalEvenInTheQueue) {
+TEST(WaitLoop, ARefusalIsFinalEvenInTheQueue) {
   FakeSession session;
   session.attempts = {
       k_busy, [](Instant, Interrupt) -> Result<Attempt> { return failure(ErrorKind::refused, "no"); }};
@@ -220,7 +221,7 @@ TEST(Acquirer, ARefusalIsFinalEvenInTheQueue) {
   EXPECT_EQ(session.count("cancel"), 1u);
 }
 
-TEST(Acquirer, TellsTheObserverWhenItAsksForIt) {
+TEST(WaitLoop, TellsTheObserverWhenItAsksForIt) {
   FakeSession session;
   session.attempts = {k_busy};
   session.wakes = {no_news};

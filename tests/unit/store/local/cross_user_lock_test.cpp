@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: MIT
 // What the users of a host share. Here a directory stands for a user;
 // tests/e2e/local_store/test_cross_user_locks.py has real ones.
-#include "proc/procfs.hpp"
 #include "store/local/cross_user/cross_user_lock.hpp"
+
+#include "proc/procfs.hpp"
 #include "store/local/cross_user/holder_tags.hpp"
 #include "store/local/cross_user/reservation_links.hpp"
 #include "support/local_fixture.hpp"
@@ -18,7 +19,7 @@
 namespace klock::test {
 namespace {
 
-class CommonLockTest : public testing::Test {
+class CrossUserLockTest : public testing::Test {
  protected:
   void SetUp() override { ASSERT_NE(mkdtemp(directory_.data()), nullptr); }
   void TearDown() override { std::filesystem::remove_all(directory_); }
@@ -49,7 +50,7 @@ class CommonLockTest : public testing::Test {
   std::string directory_ = testing::TempDir() + "klock-common-XXXXXX";
 };
 
-TEST_F(CommonLockTest, BadgesAreReadAsTheyWereShown) {
+TEST_F(CrossUserLockTest, HolderTagsAreReadAsTheyWereWritten) {
   const auto facts = [](const PublicHold& one) {
     return std::tuple(one.id, one.mode, one.slot, one.slots, one.fence, one.uid, one.pid, one.pid_namespace,
                       one.joined);
@@ -74,7 +75,7 @@ TEST_F(CommonLockTest, BadgesAreReadAsTheyWereShown) {
   EXPECT_TRUE(all_holder_tags(file().get()).empty());
 }
 
-TEST_F(CommonLockTest, ADamagedLinkIsNoReservationOrASaneOne) {
+TEST_F(CrossUserLockTest, ADamagedLinkIsNoReservationOrASaneOne) {
   CrossUserLock first = lock();
   ASSERT_TRUE(first.take(public_hold(1, Mode::slots)).value());
   ASSERT_TRUE(first.reserve(public_hold(1).id, BootClock::now() + std::chrono::hours(1), false));
@@ -99,7 +100,7 @@ TEST_F(CommonLockTest, ADamagedLinkIsNoReservationOrASaneOne) {
   EXPECT_LT(believed, 1000);
 }
 
-TEST_F(CommonLockTest, WithoutABootIdAStartInTheFutureIsOfAnEarlierBoot) {
+TEST_F(CrossUserLockTest, WithoutABootIdAStartInTheFutureIsOfAnEarlierBoot) {
   const auto is_believed = [&](const std::string& boot, Duration begins_in) {
     const Instant since = BootClock::now() + begins_in;
     JsonText text;
@@ -119,7 +120,7 @@ TEST_F(CommonLockTest, WithoutABootIdAStartInTheFutureIsOfAnEarlierBoot) {
   EXPECT_TRUE(is_believed(boot_id(), std::chrono::hours(1)));
 }
 
-TEST_F(CommonLockTest, NobodyGetsInBesideAHoldThatExcludesHim) {
+TEST_F(CrossUserLockTest, NobodyIsAdmittedBesideAConflictingHold) {
   constexpr std::uint64_t k_holds = 1500;
   std::array<std::atomic<int>, 3> inside{};  // by mode
   std::atomic<std::uint64_t> fences{0};

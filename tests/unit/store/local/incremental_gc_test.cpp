@@ -9,7 +9,7 @@
 namespace klock::test {
 namespace {
 
-class SweepSome : public ::testing::Test {
+class IncrementalGcTest : public ::testing::Test {
  protected:
   static constexpr int k_files = 1000;
 
@@ -34,11 +34,11 @@ class SweepSome : public ::testing::Test {
   std::string directory_ = ::testing::TempDir() + "klock-sweep-XXXXXX";
 };
 
-TEST_F(SweepSome, GoesOnWhileItFindsExpiredFiles) {
+TEST_F(IncrementalGcTest, GoesOnWhileItFindsExpiredFiles) {
   EXPECT_EQ(collect_garbage(true), k_files);
 }
 
-TEST_F(SweepSome, MostlyLooksAtAFewButSometimesAtAll) {
+TEST_F(IncrementalGcTest, MostlyLooksAtAFewButSometimesAtAll) {
   int few = 0;
   for (int i = 0; i < 100; ++i) few += collect_garbage(false) <= 8 ? 1 : 0;
   EXPECT_GT(few, 50);

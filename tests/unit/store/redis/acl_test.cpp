@@ -73,7 +73,7 @@ TEST_F(RedisAcl, UserWithoutChannelsPolls) {
 }
 
 // Who may not publish wakes nobody: those who wait for him know.
-TEST_F(RedisAcl, WhoWaitsForOneWhoMayNotPublishLooksAgain) {
+TEST_F(RedisAcl, AWaiterPollsIfTheHolderMayNotPublish) {
   for (const char* rights : {"-publish", "-@scripting"}) {
     server().command({"FLUSHALL"});
     auto store = store_as({"~*", "&*", "+@all", rights});

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
-#include "store/redis/client/client.hpp"
 #include "store/redis/client/cluster.hpp"
+
+#include "store/redis/client/client.hpp"
 #include "store/redis/doctor/doctor.hpp"
 #include "support/fake_server.hpp"
 #include "support/redis_fixture.hpp"
@@ -49,7 +50,7 @@ TEST(SlotOf, IsThatOfTheHashTag) {
   EXPECT_EQ(slot_of("klock:a"), slot_of("{klock:a}:queue"));
 }
 
-TEST(SlotMap, WhoHasWhat) {
+TEST(SlotMap, MapsSlotsToServers) {
   const SlotMap map = slots({range(0, 8000, {{"a", 1}, {"b", 2}}), range(8001, 16000, {{"", 3}}),
                              range(16001, 16383, {{"a", 1}, {"b", 2}})});
   ASSERT_NE(map.master_of(8000), nullptr);

@@ -99,7 +99,7 @@ TEST_F(RedisQueue, AFrozenWaiterCostsOneGrantLife) {
   EXPECT_LT(ms_since(start), 1300 * slow_factor());
 }
 
-TEST_F(RedisQueue, FrozenWaitersUseTheirTurnsUpTogetherAndKeepTheirPlaces) {
+TEST_F(RedisQueue, FrozenWaitersTimeOutTogetherAndKeepTheirPlaces) {
   auto mine = holder("a", 120000);
   std::vector<std::unique_ptr<Contender>> frozen;
   for (int i = 0; i < 30; ++i) frozen.push_back(waiter("a", 120000));

@@ -184,7 +184,7 @@ TEST_F(RedisFault, AnIdleConnectionThatWasClosedIsReplaced) {
   }
 }
 
-TEST_F(RedisFault, FrozenServerIsDoubtAndThawedItRenews) {
+TEST_F(RedisFault, AFrozenServerFailsARenewalAndRenewsWhenThawed) {
   auto mine = session("a");
   ASSERT_TRUE(is_held(mine->attempt(true, soon(), {})));
   server().freeze();

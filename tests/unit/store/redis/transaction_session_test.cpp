@@ -11,7 +11,7 @@
 namespace klock::test {
 namespace {
 
-class RedisPlain : public RedisTest {
+class RedisTransactionSession : public RedisTest {
  protected:
   void SetUp() override {
     RedisTest::SetUp();
@@ -41,7 +41,7 @@ class RedisPlain : public RedisTest {
   std::unique_ptr<LockStore> plain_;
 };
 
-TEST_F(RedisPlain, ALockIsTakenRenewedAndReleased) {
+TEST_F(RedisTransactionSession, ALockIsTakenRenewedAndReleased) {
   auto mine = plain_session();
   const auto attempt = once(*mine);
   ASSERT_TRUE(is_held(attempt)) << attempt.error().what;
@@ -69,7 +69,7 @@ TEST_F(RedisPlain, ALockIsTakenRenewedAndReleased) {
   EXPECT_EQ(keys_left(), "");
 }
 
-TEST_F(RedisPlain, AServerThatHasNoScripts) {
+TEST_F(RedisTransactionSession, AServerThatHasNoScripts) {
   RedisServer bare({"--rename-command", "EVAL", "", "--rename-command", "EVALSHA", ""});
   auto store = open_redis_store(bare.redis_url(), "klock:");
   auto mine = contend(*store, make_claim("a"));
@@ -77,7 +77,7 @@ TEST_F(RedisPlain, AServerThatHasNoScripts) {
   EXPECT_EQ(mine->release(soon(), {}), Released::done);
 }
 
-TEST_F(RedisPlain, BothWaysExcludeEachOtherAndTheFenceGrows) {
+TEST_F(RedisTransactionSession, BothWaysExcludeEachOtherAndTheFenceGrows) {
   std::uint64_t last = 0;
   for (int i = 0; i < 3; ++i) {
     for (LockStore* const mine : {&store(), &plain()}) {
@@ -93,7 +93,7 @@ TEST_F(RedisPlain, BothWaysExcludeEachOtherAndTheFenceGrows) {
   }
 }
 
-TEST_F(RedisPlain, ReadersWhoseMarkIsGoneAreNotPassedOver) {
+TEST_F(RedisTransactionSession, ReadersWhoseMarkIsGoneAreNotPassedOver) {
   Claim claim = make_claim("a");
   claim.mode = Mode::shared;
   auto reader = contend(store(), claim);
@@ -102,7 +102,7 @@ TEST_F(RedisPlain, ReadersWhoseMarkIsGoneAreNotPassedOver) {
   EXPECT_TRUE(is_busy(once(*plain_session())));
 }
 
-TEST_F(RedisPlain, ReadersWhoseLeaseHasEndedAreNotInTheWay) {
+TEST_F(RedisTransactionSession, ReadersWhoseLeaseHasEndedAreNotInTheWay) {
   Claim claim = make_claim("a", 200);
   claim.mode = Mode::shared;
   auto expired = contend(store(), claim);
@@ -118,7 +118,7 @@ TEST_F(RedisPlain, ReadersWhoseLeaseHasEndedAreNotInTheWay) {
 }
 
 // Of a run within whose user may run scripts.
-TEST_F(RedisPlain, AHoldStaysForThoseWhoHaveJoinedIt) {
+TEST_F(RedisTransactionSession, AHoldStaysForThoseWhoHaveJoinedIt) {
   const Claim outer = make_claim("a");
   auto holder = contend(plain(), outer);
   ASSERT_TRUE(is_held(once(*holder)));
@@ -139,7 +139,7 @@ TEST_F(RedisPlain, AHoldStaysForThoseWhoHaveJoinedIt) {
 }
 
 // It was in the queue while its user could still run scripts.
-TEST_F(RedisPlain, AGrantIsTakenAsAFreeLockIs) {
+TEST_F(RedisTransactionSession, AGrantIsTakenAsAFreeLockIs) {
   for (const bool is_completed : {false, true}) {
     SetUp();
     auto both = store_without("-info");
@@ -171,7 +171,7 @@ TEST_F(RedisPlain, AGrantIsTakenAsAFreeLockIs) {
   }
 }
 
-TEST_F(RedisPlain, AnotherProgramsLockIsBusy) {
+TEST_F(RedisTransactionSession, AnotherProgramsLockIsBusy) {
   server().command({"HSET", "klock:a", "uuid:1", "1"});
   const auto attempt = once(*plain_session());
   ASSERT_TRUE(is_busy(attempt));
@@ -179,7 +179,7 @@ TEST_F(RedisPlain, AnotherProgramsLockIsBusy) {
   EXPECT_EQ(server().command({"TYPE", "klock:a"}), "hash");
 }
 
-TEST_F(RedisPlain, AReleaseWakesTheFirstWhoWaitsInTheQueue) {
+TEST_F(RedisTransactionSession, AReleaseWakesTheFirstWhoWaitsInTheQueue) {
   auto mine = plain_session(60000);
   ASSERT_TRUE(is_held(once(*mine)));
   auto waiter = session("a");
@@ -188,7 +188,7 @@ TEST_F(RedisPlain, AReleaseWakesTheFirstWhoWaitsInTheQueue) {
   EXPECT_TRUE(wait_for_lock(*waiter, 10000));
 }
 
-TEST_F(RedisPlain, AWaiterGetsItAfterARelease) {
+TEST_F(RedisTransactionSession, AWaiterGetsItAfterARelease) {
   auto mine = session("a", 60000);
   ASSERT_TRUE(is_held(once(*mine)));
   auto waiter = plain_session();
@@ -197,7 +197,7 @@ TEST_F(RedisPlain, AWaiterGetsItAfterARelease) {
   EXPECT_TRUE(wait_for_lock(*waiter, 10000));
 }
 
-TEST_F(RedisPlain, LossIsTold) {
+TEST_F(RedisTransactionSession, LossIsTold) {
   auto mine = plain_session();
   ASSERT_TRUE(is_held(once(*mine)));
   server().command({"DEL", "klock:a"});
@@ -210,7 +210,7 @@ TEST_F(RedisPlain, LossIsTold) {
   EXPECT_EQ(server().command({"GET", "klock:a"}), "somebody");
 }
 
-TEST_F(RedisPlain, AVanishedRecordIsTakenBackIfNobodyWasInBetween) {
+TEST_F(RedisTransactionSession, AVanishedRecordIsTakenBackIfNobodyWasInBetween) {
   Claim claim = make_claim("a");
   claim.reclaim = true;
   auto mine = contend(plain(), claim);
@@ -230,7 +230,7 @@ TEST_F(RedisPlain, AVanishedRecordIsTakenBackIfNobodyWasInBetween) {
   EXPECT_TRUE(renewal && std::holds_alternative<Gone>(*renewal));
 }
 
-TEST_F(RedisPlain, AnAdministratorsOrderIsObeyed) {
+TEST_F(RedisTransactionSession, AnAdministratorsStopRequestIsObeyed) {
   auto mine = plain_session();
   ASSERT_TRUE(is_held(once(*mine)));
   const Holder shown = state("a").holders.at(0);
@@ -244,7 +244,7 @@ TEST_F(RedisPlain, AnAdministratorsOrderIsObeyed) {
   EXPECT_EQ(std::get<Gone>(*renewal).removed.value().reason, "now");
 }
 
-TEST_F(RedisPlain, CompletedWorkIsNotDoneAgain) {
+TEST_F(RedisTransactionSession, CompletedWorkIsNotDoneAgain) {
   Claim claim = make_claim("a");
   claim.once = Once{"k", Milliseconds(60000)};
   auto mine = contend(plain(), claim);
@@ -260,7 +260,7 @@ TEST_F(RedisPlain, CompletedWorkIsNotDoneAgain) {
   EXPECT_EQ(immortal_keys(), "");
 }
 
-TEST_F(RedisPlain, MinHoldKeepsTheNameTaken) {
+TEST_F(RedisTransactionSession, MinHoldKeepsTheNameTaken) {
   Claim claim = make_claim("a");
   claim.min_hold = Milliseconds(60000);
   auto mine = contend(plain(), claim);
@@ -278,7 +278,7 @@ TEST_F(RedisPlain, MinHoldKeepsTheNameTaken) {
 }
 
 // By a session that only has the token.
-TEST_F(RedisPlain, TheTokenReleasesAScriptsHoldAndTellsWhoeverKeepsIt) {
+TEST_F(RedisTransactionSession, TheTokenReleasesAScriptsHoldAndTellsWhoeverKeepsIt) {
   Claim claim = make_claim("a");
   claim.for_script = true;
   auto keeper = contend(plain(), claim);
@@ -292,7 +292,7 @@ TEST_F(RedisPlain, TheTokenReleasesAScriptsHoldAndTellsWhoeverKeepsIt) {
   EXPECT_TRUE(std::get<Gone>(*renewal).removed.value().released);
 }
 
-TEST_F(RedisPlain, TheTokenAsksARunToEndFirst) {
+TEST_F(RedisTransactionSession, TheTokenAsksARunToEndFirst) {
   const Claim claim = make_claim("a");
   auto mine = contend(plain(), claim);
   ASSERT_TRUE(is_held(once(*mine)));
@@ -311,7 +311,7 @@ TEST_F(RedisPlain, TheTokenAsksARunToEndFirst) {
   run.join();
 }
 
-TEST_F(RedisPlain, TheGuardReleasesByTheTokenAlone) {
+TEST_F(RedisTransactionSession, TheGuardReleasesByTheTokenAlone) {
   const Claim claim = make_claim("a");
   auto mine = contend(plain(), claim);
   ASSERT_TRUE(is_held(once(*mine)));
@@ -319,7 +319,7 @@ TEST_F(RedisPlain, TheGuardReleasesByTheTokenAlone) {
   EXPECT_EQ(keys_left(), "");
 }
 
-TEST_F(RedisPlain, ADetachedHoldGetsShorterWhenThatIsAsked) {
+TEST_F(RedisTransactionSession, ADetachedHoldGetsShorterWhenThatIsAsked) {
   Claim claim = make_claim("a", 60000);
   claim.detached = true;
   ASSERT_TRUE(is_held(once(*contend(plain(), claim))));
@@ -330,7 +330,7 @@ TEST_F(RedisPlain, ADetachedHoldGetsShorterWhenThatIsAsked) {
   EXPECT_LE(server().number({"PTTL", "klock:a"}), 5000);
 }
 
-TEST_F(RedisPlain, WhatNeedsScriptsIsRefused) {
+TEST_F(RedisTransactionSession, WhatNeedsScriptsIsRefused) {
   const auto refused = [&](const Claim& claim) {
     const auto attempt = once(*contend(plain(), claim));
     return !attempt && attempt.error().kind == ErrorKind::refused;
@@ -353,7 +353,7 @@ TEST_F(RedisPlain, WhatNeedsScriptsIsRefused) {
   EXPECT_TRUE(refused(nested));
 }
 
-TEST_F(RedisPlain, WithoutTransactionsNothingIsTaken) {
+TEST_F(RedisTransactionSession, WithoutTransactionsNothingIsTaken) {
   for (const char* missing : {"-watch", "-multi", "-exec", "-set", "-hset", "-del", "-hdel", "-pexpire"}) {
     ASSERT_EQ(server().command({"ACL", "SETUSER", "ann", "reset", "on", ">geheim", "~*", "&*", "+@all",
                                 "-@scripting", missing}),
@@ -365,7 +365,7 @@ TEST_F(RedisPlain, WithoutTransactionsNothingIsTaken) {
   }
 }
 
-TEST_F(RedisPlain, ATypeThatIsInTheWayLeavesNothingHeld) {
+TEST_F(RedisTransactionSession, ATypeThatIsInTheWayLeavesNothingHeld) {
   for (const char* key : {"{klock:a}:holders", "{klock:a}:fence"}) {
     server().command({"RPUSH", key, "x"});
     const auto attempt = once(*plain_session());
@@ -376,7 +376,7 @@ TEST_F(RedisPlain, ATypeThatIsInTheWayLeavesNothingHeld) {
   }
 }
 
-TEST_F(RedisPlain, AReleaseComesAfterWhatWasSentBefore) {
+TEST_F(RedisTransactionSession, AReleaseComesAfterWhatWasSentBefore) {
   auto late = plain_session(60000);
   const auto nothing = late->confirm(soon(), {});  // connected by now
   ASSERT_TRUE(nothing && std::holds_alternative<Gone>(*nothing));
@@ -391,7 +391,7 @@ TEST_F(RedisPlain, AReleaseComesAfterWhatWasSentBefore) {
   EXPECT_EQ(keys_left(), "");
 }
 
-TEST_F(RedisPlain, ContendersOfBothKindsNeverOverlap) {
+TEST_F(RedisTransactionSession, ContendersOfBothKindsNeverOverlap) {
   constexpr int k_rounds = 25;
   std::atomic<int> inside{0};
   std::atomic<int> overlaps{0};

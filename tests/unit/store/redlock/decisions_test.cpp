@@ -105,7 +105,7 @@ TEST(RenewalBallot, LastsAsLongAsAMajorityHasIt) {
   EXPECT_EQ(std::get<Renewed>(*judged.outcome).deadline, k_soon);
 }
 
-TEST(RenewalBallot, IsDoubtUntilAMajoritySaysNo) {
+TEST(RenewalBallot, IsUnconfirmedUntilAMajoritySaysNo) {
   EXPECT_FALSE(judge_renewal({renewed(k_later), renewed(k_later), not_mine(), gone(), failed<Renewal>()},
                              k_none_lacks, false)
                    .outcome);

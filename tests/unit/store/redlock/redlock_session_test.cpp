@@ -116,7 +116,7 @@ TEST_F(RedlockSessionTest, AVoteLeavesNoTraceOfAFence) {
   EXPECT_EQ(second_.command({"XLEN", "{klock:}:events"}), "1") << "that we wait, and no more";
 }
 
-TEST_F(RedlockSessionTest, ARenewalIsDoubtWithoutAMajorityAndLossWhenItSaysNo) {
+TEST_F(RedlockSessionTest, ARenewalIsUnconfirmedWithoutAMajorityAndLostWhenItSaysNo) {
   RedisServer third;
   auto mine = session(third.port());
   ASSERT_TRUE(mine->attempt(false, in(seconds(5)), {}));

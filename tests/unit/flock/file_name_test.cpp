@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "flock/file_name.hpp"
+
 #include "lease/name.hpp"
 #include "proc/file_locks.hpp"
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 // The command is started, sees what it would see without klock, and its end is told as it was.
 #include "supervise/job.hpp"
+
 #include "support/driven_job.hpp"
 
 #include <gtest/gtest.h>

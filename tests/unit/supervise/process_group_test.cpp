@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "supervise/process_group.hpp"
+
 #include "support/driven_job.hpp"
 
 #include <gtest/gtest.h>

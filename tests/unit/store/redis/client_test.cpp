@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "store/redis/client/client.hpp"
+
 #include "support/fake_server.hpp"
 #include "support/redis_fixture.hpp"
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "store/redis/doctor/doctor.hpp"
+
 #include "store/redis/doctor/permissions.hpp"
 #include "store/redis/facts/server_facts.hpp"
 #include "store/redis/schema/scripts.hpp"

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: MIT
+#include "store/redis/wire/reply.hpp"
+
 #include "store/redis/schema/keys.hpp"
 #include "store/redis/schema/record.hpp"
 #include "store/redis/wire/protocol.hpp"
-#include "store/redis/wire/reply.hpp"
 
 #include <gtest/gtest.h>
 

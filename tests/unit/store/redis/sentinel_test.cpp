@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "store/redis/client/sentinel.hpp"
+
 #include "support/fake_server.hpp"
 #include "support/redis_server.hpp"
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
-#include "store/redlock/doctor.hpp"
 #include "store/redlock/merge.hpp"
+
+#include "store/redlock/doctor.hpp"
 
 #include <gtest/gtest.h>
 

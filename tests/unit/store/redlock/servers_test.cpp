@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "store/redlock/servers.hpp"
+
 #include "support/eventually.hpp"
 
 #include <gtest/gtest.h>

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// The entry point of klock: runs the command line, and reports an uncaught exception as an internal error.
 #include "cli/parser.hpp"
 #include "util/exit_status.hpp"
 
@@ -10,8 +11,8 @@
 
 int main(int argc, char** argv) {
 #ifdef M_ARENA_MAX
-  mallopt(M_ARENA_MAX,
-          1);  // our threads allocate next to nothing, and an arena for each costs time and memory
+  // Use one malloc arena: klock's threads allocate very little, and an arena for each costs time and memory.
+  mallopt(M_ARENA_MAX, 1);
 #endif
   try {
     return klock::run_cli(argc, argv);

@@ -10,10 +10,10 @@
 #include <map>
 #include <utility>
 
-// CLI11 includes <iostream>, which sets up the standard streams and a locale before main() begins: 2 % of a
-// start, for streams that klock never uses. In the static build the linker replaces that setup and its
-// cleanup with empty functions (--wrap in CMakeLists.txt), so nothing of CLI11 that prints may be called,
-// such as App::exit().
+// CLI11 includes <iostream>, which sets up the standard streams and a locale before main() begins. That costs
+// 2 % of klock's start-up time, for streams that klock never uses. In the static build the linker replaces
+// the setup and its cleanup with these empty functions (--wrap in src/CMakeLists.txt). So klock must never
+// call a function of CLI11 that prints, such as App::exit().
 void klock_no_stream_setup() __asm__("__wrap__ZNSt8ios_base4InitC1Ev");
 void klock_no_stream_setup() {}
 void klock_no_stream_flush() __asm__("__wrap__ZNSt8ios_base4InitD1Ev");
@@ -24,7 +24,7 @@ namespace {
 
 constexpr std::size_t k_help_width = 80;
 
-// "-w, --wait D"
+// The option's label in --help, such as "-w, --wait D".
 std::string label_of(const Option& option) {
   std::string label = option.written();
   if (option.letter != 0 && !option.name.empty()) label.insert(0, {'-', option.letter, ',', ' '});
@@ -42,7 +42,7 @@ std::string help_row(std::string_view label, std::string_view text) {
   return row.append(text) + '\n';
 }
 
-// The options that `klock --help` explains are only named in the help of a subcommand.
+// Whether the help of a subcommand lists `option` by name only, because `klock --help` explains it.
 bool is_only_named(const Syntax& syntax, const Option& option) {
   if (syntax.command.empty() || !use_in(*find_syntax({}), option)) return false;
   return option.name != "json" || !has_item(option.offered_in, syntax.command);
@@ -98,18 +98,18 @@ CLI::Option* add(CLI::App& app, const Option& option) {
   return option.is_switch() ? app.add_flag(names) : app.add_option(names);
 }
 
-// CLI11 compares each new option with all earlier ones, which slows down the start. So we register only the
-// options that `word` may contain.
+// CLI11 compares each new option with all earlier options, which slows down klock's start. So only the
+// options that `word` may contain are registered.
 bool may_be_in(std::string_view word, const Option& option) {
   if (word.starts_with("--")) return !option.name.empty() && word.substr(2).starts_with(option.name);
   return option.letter != 0 && word.find(option.letter) != std::string_view::npos;
 }
 
-// A placeholder for the next word: CLI11 would parse the real one even if it is not a value. No real word has
-// a NUL.
+// CLI11 gets this placeholder instead of the next word, because it would parse the real word even if no
+// option takes it as a value. No real word contains a NUL, so the placeholder is unmistakable.
 constexpr std::string_view k_next_word("\0", 1);
 
-// What CLI11 finds in `word`, up to the first thing that it does not know.
+// The options that CLI11 finds in `word`, up to the first option that it does not know.
 std::vector<GivenOption> options_in(const Syntax& syntax, const std::string& word) {
   CLI::App app;
   app.set_help_flag();
@@ -117,7 +117,7 @@ std::vector<GivenOption> options_in(const Syntax& syntax, const std::string& wor
   std::map<const CLI::Option*, const Option*> ours;
   for (const Option* option : all_options())
     if (may_be_in(word, *option) && use_in(syntax, *option)) ours[add(app, *option)] = option;
-  app.parse(std::vector<std::string>{std::string(k_next_word), word});  // it reads from the back
+  app.parse(std::vector<std::string>{std::string(k_next_word), word});  // CLI11 reads from the back
   std::vector<GivenOption> found;
   for (const CLI::Option* parsed : app.parse_order()) {
     const Option* const option = ours.at(parsed);
@@ -127,8 +127,9 @@ std::vector<GivenOption> options_in(const Syntax& syntax, const std::string& wor
   return found;
 }
 
-// CLI11 lets a switch have a value, and takes the next word for the value of `--name=`.
-Status mend_long(const std::string& word, OptionWord& parsed) {
+// Corrects CLI11's result for a long option. CLI11 accepts a value for a switch, and takes the next word as
+// the value of `--name=`; klock refuses the former, and reads the latter as an empty value.
+Status correct_long_option(const std::string& word, OptionWord& parsed) {
   const std::size_t equals = word.find('=');
   if (parsed.options.empty()) {
     parsed.unknown = word.substr(0, equals);
@@ -140,8 +141,9 @@ Status mend_long(const std::string& word, OptionWord& parsed) {
   return {};
 }
 
-// CLI11 keeps parsing after -h, and reads `-n-wait` as `-n --wait`.
-void mend_letters(std::string_view letters, OptionWord& parsed) {
+// Corrects CLI11's result for a group of letters. CLI11 keeps parsing after -h, and reads `-n-wait` as `-n
+// --wait`; klock stops at -h, and reports the inner dash as an unknown option.
+void correct_letters(std::string_view letters, OptionWord& parsed) {
   for (std::size_t i = 0; i < letters.size(); ++i) {
     if (i == parsed.options.size() || letters[i] == '-') {
       parsed.unknown = {'-', letters[i]};
@@ -161,9 +163,9 @@ Result<OptionWord> parse_option_word(const Syntax& syntax, const std::string& wo
   OptionWord parsed;
   parsed.options = options_in(syntax, word);
   if (word.starts_with("--"))
-    KLOCK_CHECK(mend_long(word, parsed));
+    KLOCK_CHECK(correct_long_option(word, parsed));
   else
-    mend_letters(std::string_view(word).substr(1), parsed);
+    correct_letters(std::string_view(word).substr(1), parsed);
   if (!parsed.unknown.empty() || parsed.options.back().value != k_next_word) return parsed;
   GivenOption& last = parsed.options.back();
   if (!next)

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
-// What CLI11 does for us. Only app.cpp includes it: it takes long to compile.
+// Parses single option words with the CLI11 library, and formats --help. Only app.cpp includes CLI11, because
+// CLI11 takes long to compile.
 #pragma once
 
 #include "cli/options.hpp"
@@ -15,20 +16,20 @@ struct GivenOption {
   std::string value;  // empty for a switch
   bool by_letter = false;
 
-  // As it was typed: "-w" or "--wait".
+  // The option as it was typed: "-w" or "--wait".
   std::string written() const { return by_letter ? std::string{'-', option->letter} : option->written(); }
 };
 
 struct OptionWord {
-  std::vector<GivenOption> options;  // in the order given; none after --help or --version
-  bool took_next = false;            // as the value of the last one
-  std::string unknown;               // "--tt" or "-Z", if it has an option that `syntax` lacks
+  std::vector<GivenOption> options;  // in the order given; letters after -h or -V are dropped
+  bool took_next = false;            // the last option has taken the next word as its value
+  std::string unknown;               // an option in the word that `syntax` lacks, such as "--tt" or "-Z"
 };
 
 // Parses a word that begins with a dash and is neither `-` nor `--`: `--ttl`, `--ttl=5s`, `-w5`, `-nq`.
-// `next` is the word after it, or nullptr. If the option needs a value, it takes `next`, whatever it looks
-// like. One word at a time, because CLI11 neither stops at --help or at an unknown option nor tells which
-// word it is at. Errors (usage): a value that is missing or not wanted.
+// `next` is the following word, or nullptr. An option that needs a value takes `next`, whatever `next` looks
+// like. CLI11 gets one word at a time, because it does not stop at --help or at an unknown option, and does
+// not tell which word it has reached. Errors (usage): a value that is missing or not wanted.
 Result<OptionWord> parse_option_word(const Syntax& syntax, const std::string& word, const std::string* next);
 
 // What `--help` prints: usage, examples, own options by heading, the names of the common options, notes.

@@ -65,7 +65,7 @@ std::string line_of(const TableRow& row) {
   std::vector<std::string_view> fields{row.kind, row.where,           row.names,  offer,   value.noun,
                                        choices,  word_for(row.trait), row.rivals, row.help};
   for (std::string_view& field : fields)
-    if (field.empty()) field = "-";  // `read` takes two tabs for one
+    if (field.empty()) field = "-";  // the shell's `read` would skip an empty field between two tabs
   return join(fields, "\t") + '\n';
 }
 

@@ -39,7 +39,7 @@ std::string without_padding(const std::string& number) {
   return number.substr(start);
 }
 
-// In the order given: the last of -s, -x and -u wins.
+// Call this for the options in the order given, so that the last of -s, -x and -u wins.
 Status take_flock_option(const GivenOption& given, FlockRequest& request) {
   const char letter = given.option->letter;
   if (letter == 's' || letter == 'x' || letter == 'e' || letter == 'u') {

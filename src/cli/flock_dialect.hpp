@@ -1,15 +1,17 @@
 // SPDX-License-Identifier: MIT
+// The parts of the command line in which `klock flock` follows flock(1) instead of klock's own rules.
 #pragma once
 
 #include "cli/words.hpp"
 
 namespace klock {
 
-// The long options of flock(1) may be shortened: "--nonb" gives "--nonblocking". Other words stay as they
-// are. Errors (usage): it is ambiguous, or asks for a byte-range lock.
+// Expands an abbreviated long option, as flock(1) does: "--nonb" gives "--nonblocking". Other words are
+// returned unchanged. Errors (usage): the abbreviation is ambiguous, or the option asks for a byte-range
+// lock.
 Result<std::string> unabbreviate_for_flock(const std::string& word);
 
-// After `flock`, --verbose is that of flock(1), and -v is still klock's own.
+// In `klock flock`, --verbose has the meaning that it has in flock(1), while -v keeps klock's own meaning.
 inline constexpr Option k_flock_verbose{.name = "verbose"};
 
 }  // namespace klock

@@ -13,7 +13,8 @@
 namespace klock {
 namespace {
 
-// "/usr/bin/sudo" is sudo, but "/var/lock/sudo" is a name like any other.
+// Strips a bin or sbin directory: "/usr/bin/sudo" becomes "sudo". "/var/lock/sudo" is an ordinary lock name
+// and stays unchanged.
 std::string_view without_bin_directory(std::string_view name) {
   const std::string_view directory = name.substr(0, name.rfind('/') + 1);
   const bool is_bin =
@@ -30,14 +31,14 @@ bool is_interpreter(std::string_view name) {
   return has_item("python, python3, perl, ruby, node, php, java", without_bin_directory(name));
 }
 
-// "./job.sh" or "/opt/bin/job", but not a lock file.
+// Whether `name` is the path of an executable file, such as "./job.sh". A lock file is not executable.
 bool is_script(const std::string& name) {
   struct stat info {};
   return name.find('/') != std::string::npos && stat(name.c_str(), &info) == 0 && S_ISREG(info.st_mode) &&
          (info.st_mode & S_IXUSR) != 0;
 }
 
-// "10", or "5m" as timeout(1) takes it.
+// Whether `word` is a number or a duration, such as the "5m" of `timeout 5m job`.
 bool is_amount(std::string_view word) {
   return parse_duration(word).has_value();
 }
@@ -49,7 +50,8 @@ bool is_assignment(std::string_view word) {
                      [](unsigned char c) { return std::isalnum(c) != 0 || c == '_'; });
 }
 
-// Whether the command begins with an argument for a wrapper. In `ionice -c 3 job` our -c has taken it.
+// Whether the command begins with what looks like a wrapper's argument: a number, a duration or VAR=value. In
+// `klock run ionice -c 3 job`, klock's own -c has taken that argument, so the value of -c is checked too.
 bool begins_with_argument(const ParsedWords& words) {
   if (words.command.empty()) return false;
   const std::string& first = words.command.front();
@@ -76,7 +78,7 @@ Status check_name_is_given(const ParsedWords& words) {
   const std::string& name = words.operands.front();
   if (!words.has_double_dash && (changes_user(name) || (begins_with_argument(words) && is_wrapper(name))))
     return usage_error(no_name_given(name));
-  // `klock run $UNSET -- sudo job`. It is also a valid way to write that name, so it is not refused.
+  // This catches `klock run $UNSET -- sudo job`. It only warns, because a name after `--` is valid syntax.
   if (words.name_after_double_dash && (is_wrapper(name) || is_interpreter(name) || is_script(name)))
     Messenger(0).usage(no_name_given(name));
   return {};

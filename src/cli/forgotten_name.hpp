@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
-// `klock run sudo -n id` would take "sudo" as the lock's name and run `id` without sudo.
+// Detects a `klock run` whose lock name was forgotten. Without this check, `klock run sudo -n id` would take
+// "sudo" as the lock's name and run `id` without sudo.
 #pragma once
 
 #include "cli/words.hpp"
@@ -12,11 +13,11 @@ namespace klock {
 // Whether `name` is a well-known program that runs another one: sudo, sh, /usr/bin/env, timeout ...
 bool is_wrapper(std::string_view name);
 
-// The message for a wrapper in the place of the lock's name.
+// The message for a lock name that is probably the start of the command, such as "sudo".
 std::string no_name_given(const std::string& name);
 
-// For the words of `run`, which must have a name. klock-syntax(7), "A forgotten name", has the rule. May
-// print a warning. Errors: usage.
+// Checks whether the first operand of `klock run` is a program rather than a lock name; `words` must have
+// that operand. The rule is in klock-syntax(7), "A forgotten name". May print a warning. Errors: usage.
 Status check_name_is_given(const ParsedWords& words);
 
 }  // namespace klock

@@ -64,7 +64,7 @@ Result<std::optional<std::string>> key_of(const ParsedWords& words) {
 Status check_nonblock(const ParsedWords& words) {
   const auto wait = value_of(words, "wait");
   if (!wait || !is_given(words, "nonblock")) return {};
-  const std::optional<Duration> limit = parse_duration(*wait);  // load_settings() reports a bad one
+  const std::optional<Duration> limit = parse_duration(*wait);  // load_settings() reports an invalid value
   if (!limit || *limit == Duration::zero()) return {};
   return usage_error(find_given(words, "nonblock")->written() + " and " +
                      find_given(words, "wait")->written() + " " + *wait + " contradict each other");

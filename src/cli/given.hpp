@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Looks up the options that the user has given, and checks them, for the functions that build requests.
 #pragma once
 
 #include "cli/requests.hpp"
@@ -11,34 +12,34 @@
 
 namespace klock {
 
-// Helpers for building requests: they look up the given options by name.
-
 tl::unexpected<Error> usage_error(std::string what);
 
-// By its long name, or by its letter if that is given; the last one wins. nullptr: not given.
+// Finds the last occurrence of an option: by `letter` if that is not 0, and otherwise by its long `name`.
+// Returns nullptr if the option was not given.
 const GivenOption* find_given(const ParsedWords& words, std::string_view name, char letter = 0);
 bool is_given(const ParsedWords& words, std::string_view name);
 std::optional<std::string> value_of(const ParsedWords& words, std::string_view name, char letter = 0);
 
-// nullopt: not given. Errors: usage, if the value is not a duration.
+// Returns nullopt if the option was not given. Errors: usage, if the value is not a duration.
 Result<std::optional<Duration>> duration_of(const ParsedWords& words, std::string_view name);
 
-// For load_settings(). Of -q and -v the last one wins; -w wins over -n.
+// The given options that are settings, in the form that load_settings() takes. If both -q and -v are given,
+// the later one wins. -w always wins over -n.
 RawValues flags_of(const ParsedWords& words);
 
-// -n is a wait of 0; a longer wait contradicts it. Errors: usage.
+// Refuses -n together with a --wait longer than 0, since -n means a wait of 0. Errors: usage.
 Status check_nonblock(const ParsedWords& words);
 
-// --key. Errors: usage.
+// The value of --key, or nullopt if it was not given. Errors: usage, if the value is empty.
 Result<std::optional<std::string>> key_of(const ParsedWords& words);
 
-// From -x, -s and --slots, which exclude each other. Errors: usage.
+// Sets the request's mode from -x, -s or --slots, which exclude each other. Errors: usage.
 Status add_mode(const ParsedWords& words, LockRequest& request);
 
 // Errors: usage, if both options were given.
 Status check_not_both(const ParsedWords& words, std::string_view one, std::string_view other);
 
-// The parts common to all requests for one lock: flags, name and key. Errors: usage.
+// Makes a request with the parts that all requests for one lock share: flags, name and key. Errors: usage.
 template <class Request>
 Result<Request> request_for_a_lock(const ParsedWords& words) {
   if (words.operands.size() != 1)

@@ -20,7 +20,7 @@ constexpr Option k_options[] = {
     {.name = "slots", .value = a_number(), .one_of = "mode",
      .uses = {{"run, acquire", Heading::lock, 3, "allow up to N holders at once",
                "allow up to this many holders at once"}}},
-    // Not for acquire: a shell has one keeper for each lock.
+    // `klock acquire` has no --also, because a shell has a separate keeper for each lock.
     {.name = "also", .value = a_lock(), .trait = Trait::repeats,
      .uses = {{"run", Heading::lock, 4, "hold this lock too (may be repeated)"}}},
     {.name = "once", .value = a_text("KEY", "key"),
@@ -33,7 +33,8 @@ constexpr Option k_options[] = {
      .uses = {{"run", Heading::command, 1, "run STRING with $SHELL -c, else /bin/sh -c",
                "run this with the shell"}}},
 
-    // The dialect of flock(1). Its -n, -w and -E are not settings: a file must not change what its lines mean.
+    // The options of flock(1). Here -n, -w and -E are not settings, because a configuration file must not
+    // change what a flock invocation means.
     {.letter = 'e', .one_of = "mode", .uses = {{"flock", Heading::lock, 1, "the same as -x"}}},
     {.name = "unlock", .letter = 'u', .one_of = "mode",
      .uses = {{"flock", Heading::lock, 3, "unlock the descriptor"}}},

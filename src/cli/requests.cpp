@@ -56,7 +56,7 @@ Result<WatchSort> sort_of(const ParsedWords& words) {
   return usage_error("--sort: '" + text + "' is not name, age, left or waiters");
 }
 
-// The only operand, or empty if there is none. `what`: its name in the usage line.
+// Returns the only operand, or "" if there is none. `what` names the operand in the error message.
 Result<std::string> pattern_of(const ParsedWords& words, const std::string& what) {
   if (words.operands.size() > 1)
     return usage_error(std::string(words.syntax->command) + " takes one " + what +
@@ -76,7 +76,8 @@ Status add_period(const ParsedWords& words, LogRequest& request) {
     if (!text) continue;
     const auto moment = parse_moment(*text, now, request.since_ms);
     if (!moment) return usage_error("--" + name + ": " + a_time().refusal(*text));
-    // Without quotes the time of day would become the NAME, and the log would seem to be empty.
+    // Catch `--since 2026-12-23 22:00` without quotes: the time of day would become the lock's NAME, and the
+    // log would seem to be empty.
     if (const std::string both = *text + " " + request.pattern; parse_moment(both, now)) {
       const std::string advice = "put date and time in quotes: --" + name + " '" + both + "'";
       // In `--since 2 hours` the last word may really be the name of a lock.

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Turns the parsed words of each subcommand into that subcommand's request. All errors are usage errors.
 #pragma once
 
 #include "cli/words.hpp"
@@ -9,7 +10,6 @@
 
 namespace klock {
 
-// These turn the words of a subcommand into its request. Errors: usage.
 Result<RunRequest> run_request(const ParsedWords& words);
 Result<FlockRequest> flock_request(const ParsedWords& words);
 Result<OnceRequest> once_request(const ParsedWords& words);
@@ -18,15 +18,15 @@ Result<ListRequest> list_request(const ParsedWords& words);
 Result<WatchRequest> watch_request(const ParsedWords& words);
 Result<ForceReleaseRequest> force_release_request(const ParsedWords& words);
 Result<AcquireRequest> acquire_request(const ParsedWords& words);
-// For renew, check or release.
+// The request of `klock renew`, `klock check` or `klock release`.
 Result<HoldingRequest> holding_request(const ParsedWords& words);
 Result<WaitRequest> wait_request(const ParsedWords& words);
 Result<LogRequest> log_request(const ParsedWords& words);
 Result<StatsRequest> stats_request(const ParsedWords& words);
 Result<DoctorRequest> doctor_request(const ParsedWords& words);
-Result<std::string> completion_request(const ParsedWords& words);  // what to print
+Result<std::string> completion_request(const ParsedWords& words);  // returns the text to print
 
-// For a command line of `acquire` that is not understood: the shell that will evaluate the answer.
+// Guesses which shell will evaluate the output of `klock acquire`, when its command line cannot be parsed.
 Shell guess_shell(std::span<const std::string> words);
 
 }  // namespace klock

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
-// The subcommands for shell scripts.
+// Builds the requests of the subcommands for shell scripts: acquire, renew, check, release and wait. The
+// functions are declared in cli/requests.hpp.
 #include "cli/given.hpp"
 #include "config/values/duration.hpp"
 #include "util/text/number.hpp"
@@ -40,7 +41,7 @@ Result<Shell> shell_of(const ParsedWords& words) {
   return usage_error("--shell: '" + *shell + "' is neither sh (also bash, dash, zsh, ksh) nor fish");
 }
 
-// `klock renew NAME 30s`
+// Refuses a duration given as an operand, as in `klock renew NAME 30s`, and tells the user to write `option`.
 Status refuse_bare_duration(const ParsedWords& words, const std::string& option) {
   if (words.operands.size() != 2 || !parse_duration(words.operands[1])) return {};
   return usage_error(std::string(words.syntax->command) + " takes exactly one NAME; for the time write " +

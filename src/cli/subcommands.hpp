@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// The table of subcommands: the syntax and help text of each, and the function that runs it.
 #pragma once
 
 #include "config/values/option.hpp"
@@ -14,28 +15,28 @@ struct ParsedWords;
 
 // How a subcommand treats the words that are not options.
 enum class Words {
-  subcommand,       // klock itself: its options end at the first word
-  operands,         // options and words in any order
-  flock,            // options end at the first other word, as in flock(1)
-  name_and_command  // `run`: the first word is NAME, then comes a command whose words are not ours
+  subcommand,       // klock itself: its options end at the first word that is not an option
+  operands,         // options and operands may come in any order
+  flock,            // options end at the first word that is not an option, as in flock(1)
+  name_and_command  // `run`: the first word is NAME; a command follows, which klock does not parse
 };
 
 // A subcommand. Its options are not listed here: each option names its subcommands (cli/options.hpp).
 struct Syntax {
   std::string_view command = {};  // empty: klock itself
-  std::string_view usage;         // after "klock COMMAND"
+  std::string_view usage;         // the text after "klock COMMAND" in the usage line
   std::string_view summary;
   std::string_view examples;    // the start of --help: whole lines, indented
-  std::string_view notes = {};  // the end of --help; {}: the variables that are settings
+  std::string_view notes = {};  // the end of --help; {} is replaced by the settings' variables
   Words words = Words::operands;
-  ShortList<ValueForm, 3> operands = {};  // for completions
+  ShortList<ValueForm, 3> operands = {};  // what shell completion offers for each operand
   bool operand_repeats = false;           // the only operand may be repeated
   bool has_store = true;
-  // Does the whole job and returns the exit status. Errors: usage, before anything is done.
+  // Runs the subcommand and returns its exit status. Errors: usage, and only before anything has been done.
   Result<int> (*perform)(const ParsedWords&) = nullptr;
 };
 
-// nullptr: `command` is not a subcommand. Empty: klock itself.
+// Returns nullptr if `command` is not a subcommand. An empty `command` gives the syntax of klock itself.
 const Syntax* find_syntax(std::string_view command);
 std::span<const Syntax> subcommands();
 

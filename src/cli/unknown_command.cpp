@@ -11,7 +11,7 @@ namespace klock {
 namespace {
 
 struct CommandHabit {
-  std::string_view typed;  // a list
+  std::string_view typed;  // a comma-separated list of words that users try as subcommands
   std::string_view advice;
 };
 
@@ -65,7 +65,8 @@ std::string unknown_command(std::span<const std::string> words) {
   const std::string& next = words[1];
   if (advice.empty() && !next.empty() && find_syntax(next))
     return text + "; the subcommand comes first: klock " + next + " " + word;
-  // A lock's name may look like a subcommand: `klock test ./job.sh`.
+  // The word may also be a lock name that only resembles a subcommand, as in `klock test ./job.sh`. If a
+  // command seems to follow, suggest `klock run` as well.
   if (!advice.empty() && next != "--" && next.find('/') == std::string::npos) return text;
   return followed_by(text, "to run a command under this lock: klock run " + word + " COMMAND");
 }

@@ -8,11 +8,11 @@
 
 namespace klock {
 
-// The subcommand that `word` is, or is a misspelling of. Empty: none.
+// Returns the subcommand that `word` is, abbreviates or misspells, or "" if there is none.
 std::string_view nearest_subcommand(std::string_view word);
 
-// "unknown command 'lsit', did you mean 'list'?" for the first of `words`, which are the rest of the command
-// line and not empty. Hides the password in a URL.
+// The message for an unknown subcommand, such as "unknown command 'lsit', did you mean 'list'?". `words` is
+// the command line from the unknown word on, and must not be empty. A password in a URL is hidden.
 std::string unknown_command(std::span<const std::string> words);
 
 }  // namespace klock

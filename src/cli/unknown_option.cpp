@@ -10,11 +10,12 @@
 namespace klock {
 namespace {
 
-// Options of flock, consul lock, etcdctl, GNU sem, timeout, redis-cli, journalctl, and common guesses.
+// Advice for options that users know from other programs (flock, consul lock, etcdctl, GNU sem, timeout,
+// redis-cli, journalctl) or often guess.
 struct OptionHabit {
-  std::string_view typed;        // a list, without dashes
+  std::string_view typed;        // a comma-separated list of option names, without dashes
   std::string_view ours;         // the row applies to the subcommands that have this option
-  std::string_view advice = {};  // empty: "did you mean" `ours`
+  std::string_view advice = {};  // if empty, the advice is "did you mean" with the option `ours`
 };
 
 // The first row that applies is used.
@@ -70,7 +71,7 @@ constexpr OptionHabit k_option_habits[] = {
     {"V", "version"},
     {"?, usage", "help"}};
 
-// `name`: a long name or a letter, without dashes.
+// Whether the subcommand has the option `name`, which is a long name or a letter, without dashes.
 bool has_option(const Syntax& syntax, std::string_view name) {
   for (const Option* option : all_options())
     if ((name.size() == 1 ? option->letter == name[0] : option->name == name) && use_in(syntax, *option))
@@ -89,7 +90,7 @@ std::string did_you_mean(std::string_view name) {
   return (name.size() == 1 ? ", did you mean '-" : ", did you mean '--") + std::string(name) + "'?";
 }
 
-// What follows "unknown option 'X'"; may be empty.
+// Returns the advice to append to "unknown option 'X'", or "" if there is none.
 std::string option_advice(const Syntax& syntax, std::string_view name) {
   if (has_option(syntax, name)) return did_you_mean(name);  // the number of dashes was wrong
   std::vector<std::string_view> known;
@@ -107,7 +108,8 @@ std::string option_advice(const Syntax& syntax, std::string_view name) {
   return close.empty() ? std::string() : option_advice(syntax, close);
 }
 
-// The subcommand after some options, each of which may have a value. nullptr: there is none.
+// Finds the subcommand in `words` by skipping the leading options and their possible values. Returns nullptr
+// if there is no subcommand.
 const Syntax* subcommand_among(std::span<const std::string> words) {
   for (std::size_t i = 1; i < words.size(); ++i) {
     if (const Syntax* const syntax = words[i].empty() ? nullptr : find_syntax(words[i])) return syntax;
@@ -118,8 +120,8 @@ const Syntax* subcommand_among(std::span<const std::string> words) {
 
 std::string advice_before_subcommand(const std::string& option, std::string_view name,
                                      std::span<const std::string> words) {
-  const Syntax& main = *find_syntax({});
-  if (has_option(main, name)) return did_you_mean(name);
+  const Syntax& top_level = *find_syntax({});
+  if (has_option(top_level, name)) return did_you_mean(name);
   if (const Syntax* const meant = subcommand_among(words)) {
     if (!has_option(*meant, name)) return option_advice(*meant, name);
     return "; put it after the subcommand: klock " + std::string(meant->command) + " " + option + " ...";
@@ -130,7 +132,7 @@ std::string advice_before_subcommand(const std::string& option, std::string_view
     return "; the subcommand is missing: 'klock run [OPTIONS] NAME COMMAND', or 'klock flock " + option +
            " ...' for a line written for flock(1)";
   if (!name.empty() && find_syntax(name)) return ", did you mean 'klock " + std::string(name) + "'?";
-  return option_advice(main, name);
+  return option_advice(top_level, name);
 }
 
 }  // namespace

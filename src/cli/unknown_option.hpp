@@ -10,15 +10,16 @@
 
 namespace klock {
 
-// Whether `word` is a long option with one dash, as consul has them: `-timeout=5s`, `-wait`.
+// Whether `word` is a long option written with one dash, in the style of consul: `-timeout=5s`, `-wait`.
 bool is_long_with_one_dash(std::string_view word);
 
-// "unknown option '--wiat', did you mean '--wait'?". `option` is the unknown part of the first of `words`,
-// which are the rest of the command line. Never shows the option's value: it may be a password.
+// The message for an unknown option, such as "unknown option '--wiat', did you mean '--wait'?". `words` is
+// the command line from the faulty word on, and `option` is the unknown part of that word. A value that could
+// be a password is not shown: the next word, the text after '=', or the text attached to -a, -p or -u.
 std::string unknown_option(const Syntax& syntax, const std::string& option,
                            std::span<const std::string> words);
 
-// Two parts of a message with "; " between them, or a space after a question. `second` may be empty.
+// Joins two parts of a message with "; ", or with a space if `first` is a question. `second` may be empty.
 std::string followed_by(std::string first, std::string_view second);
 
 }  // namespace klock

@@ -91,7 +91,8 @@ class Splitter {
   tl::unexpected<Error> unknown(const std::string& option) const {
     std::string what = unknown_option(syntax_, option, words_.subspan(at_ - 1));
     if (!has_command() || split_.operands.empty()) return failure(ErrorKind::usage, what);
-    // After the name, a letter is most likely the command's own, as in `klock run rsync -a`.
+    // After the lock's name, an unknown letter most likely belongs to the command, as in `klock run rsync
+    // -a`. So leave out the advice about klock's options.
     if (option.size() == 2) what = "unknown option '" + option + "'";
     const std::string& name = split_.operands.front();
     if (is_wrapper(name)) return failure(ErrorKind::usage, followed_by(what, no_name_given(name)));

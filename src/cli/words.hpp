@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Splits a command line into options, operands and the command to run.
 #pragma once
 
 #include "cli/app.hpp"
@@ -14,24 +15,26 @@ namespace klock {
 struct ParsedWords {
   const Syntax* syntax = nullptr;
   std::vector<GivenOption> options;     // in the order given
-  std::vector<std::string> operands;    // subcommand: none; name_and_command: NAME or nothing
-  std::vector<std::string> command;     // byte for byte; flock: all words after the options
-  bool name_after_double_dash = false;  // and no second one follows it
-  std::size_t used = 0;                 // how many words were looked at: for `subcommand` all before its name
+  std::vector<std::string> operands;    // none for Words::subcommand; at most NAME for `klock run`
+  std::vector<std::string> command;     // unchanged; for `klock flock`, all words after the options
+  bool name_after_double_dash = false;  // NAME came after a `--`, and no second `--` follows NAME
+  std::size_t used = 0;                 // words consumed; Words::subcommand stops before the subcommand
   bool has_double_dash = false;         // a `--` ended the options
 
-  // Whether it ended at --help or --version.
+  // Whether parsing has stopped at --help or --version.
   bool asks_about_klock() const {
     return !options.empty() && options.back().option->trait == Trait::ends_line;
   }
 };
 
-// Decides which words are ours by the rules of `syntax`, and hands the options among them to CLI11. `-` alone
-// is not an option. `--` ends the options. name_and_command: after NAME our own options are still ours; the
-// first other word, or everything after the first `--`, is the command. A `--` before NAME ends the options
-// for good: the word after NAME starts the command (one more `--` there is skipped). What comes after --help
-// or --version is not looked at. Pure. Errors (usage): an unknown option, with advice; a value that is
-// missing or not wanted.
+// Splits `words` by the rules of `syntax`, and has CLI11 parse the options. `-` alone is not an option, and
+// `--` ends the options. Words after --help or --version are ignored. Does no I/O.
+//
+// With Words::name_and_command, klock's options may also follow NAME. The command begins at the first word
+// after NAME that is not an option, or after the first `--`. If `--` comes before NAME, the command begins
+// directly after NAME (a second `--` there is skipped).
+//
+// Errors (usage): an unknown option, with advice; a value that is missing or not wanted.
 Result<ParsedWords> parse_words(const Syntax& syntax, std::span<const std::string> words);
 
 }  // namespace klock

@@ -5,7 +5,8 @@
 #include "config/setting_table.hpp"
 #include "config/toml_text.hpp"
 
-// Some assertions in toml++ fail on invalid input such as "[^". Without them it still rejects that input.
+// Some assertions in toml++ fail on invalid input such as "[^", so they are switched off. toml++ still
+// rejects that input with an ordinary error.
 #define TOML_ASSERT(expr) static_assert(true)
 #define TOML_EXCEPTIONS 0
 #define TOML_HEADER_ONLY 1
@@ -21,7 +22,8 @@
 namespace klock {
 namespace {
 
-// The value as one would write it on the command line; "1" and "0" for a switch. nullopt: wrong type.
+// Returns the value as a user would write it on the command line; a switch is "1" or "0". Returns nullopt if
+// the node has the wrong type.
 std::optional<std::string> value_text(const toml::node& node, TomlType type) {
   if (type == TomlType::on_off) {
     const auto* const flag = node.as_boolean();
@@ -61,11 +63,12 @@ std::string syntax_mistake(std::string_view text, const toml::parse_error& error
   if (std::string cause = hidden_cause(text, error.source().begin.line); !cause.empty()) return cause;
   for (auto number = error.source().begin.line; number > 1; --number) text.remove_prefix(text.find('\n') + 1);
   const std::string_view line = text.substr(0, text.find('\n'));
-  // A line that is valid by itself has another fault, such as a repeated key.
+  // Give no advice on the syntax of a line that parses by itself. Such a line has a different fault, such as
+  // a repeated key.
   if (std::string advice = line_advice(line);
       !advice.empty() && (line_of_too_many_dots(line) != 0 || !toml::parse(line)))
     return advice;
-  // The parser quotes what it has read, which may be part of a password.
+  // The parser's message quotes what it has read. Cut the quote off, as it may be part of a password.
   const std::string_view why = error.description();
   return std::string(why.substr(0, std::min(why.find(", saw"), why.find(" '\\"))));
 }
@@ -80,7 +83,8 @@ Status put(RawValues& values, const Option& key, std::string_view value, Origin 
   return {};
 }
 
-// A switch that stands for a value. `false` undoes a `true` from a file of lower priority.
+// Stores a switch that is short for a value of another setting (nonblock means wait = 0). `false` undoes a
+// `true` from a file of lower priority.
 Status put_switch(RawValues& values, const Option& key, bool is_on, Origin origin, const std::string& where) {
   const auto& [setting, on] = key.stands_for;
   if (is_on) return put(values, key, on, origin, where);
@@ -90,8 +94,8 @@ Status put_switch(RawValues& values, const Option& key, bool is_on, Origin origi
   return {};
 }
 
-// For the password-file of the file just read. Notes its store now, before a stronger source replaces the
-// URL.
+// If the file just read has a password-file, makes that path absolute and records which URL the password is
+// meant for. The URL must be recorded now, before a source of higher priority replaces it.
 void bind_password_file(const std::string& config_path, Origin origin, RawValues& values) {
   const auto file = values.find("password-file");
   if (file == values.end() || file->second.origin != origin) return;

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Reads the settings in one configuration file (klock.toml).
 #pragma once
 
 #include "config/settings.hpp"
@@ -8,10 +9,11 @@
 
 namespace klock {
 
-// Puts the values of the TOML `text`, the content of `path`, over those in `values`; each value's `where` is
-// "PATH:LINE". The switches nonblock, quiet and verbose become values of "wait" and "verbosity". A
-// password-file is made absolute and sets k_password_url. Errors: config (not TOML, unknown key, wrong type,
-// contradiction), with path and line.
+// Parses `text`, the content of the TOML file `path`, and stores its settings in `values`, replacing earlier
+// values. Each value's `where` is "PATH:LINE". The switches nonblock, quiet and verbose become values of
+// "wait" and "verbosity". If the file has a password-file, that path is made absolute and the entry
+// k_password_url is set.
+// Errors: config (not TOML, unknown key, wrong type, contradiction), with path and line.
 Status add_config_file(std::string_view text, const std::string& path, Origin origin, RawValues& values);
 
 // The absolute path of the file that `setting` came from. Precondition: setting.from_file().

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Finds the configuration files and password files in which every user can read a password.
 #pragma once
 
 #include "config/settings.hpp"

@@ -11,7 +11,7 @@
 namespace klock {
 namespace {
 
-// A list of keys, and the advice for them.
+// Each row has a list of keys that users try but klock.toml does not have, and the advice for those keys.
 constexpr std::pair<std::string_view, std::string_view> k_key_habits[] = {
     {"password, pass, auth, requirepass, rediscli-auth",
      "put the password into a file, and name that with 'password-file'"},
@@ -47,7 +47,7 @@ std::string key_advice(std::string_view key) {
   std::vector<std::string_view> names;
   for (const Option* setting : setting_options())
     if (setting->in_file) names.push_back(setting->name);
-  std::sort(names.begin(), names.end());  // the alphabet decides between two that are equally close
+  std::sort(names.begin(), names.end());  // of two equally close names, the alphabetically first wins
   const std::string_view close = nearest_word(name, names);
   return close.empty() ? std::string() : "did you mean '" + std::string(close) + "'?";
 }

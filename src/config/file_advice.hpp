@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// Explains the usual mistakes in klock.toml. No text has any part of a value that could be a password.
+// Explains the usual mistakes in klock.toml. The advice never quotes a value that could be a password.
 #pragma once
 
 #include <string>
@@ -7,10 +7,11 @@
 
 namespace klock {
 
-// What to write instead of the unknown `key`. Empty: no idea.
+// Says what to write instead of the unknown `key`. Returns "" if there is no suggestion.
 std::string key_advice(std::string_view key);
 
-// What is wrong with a `line` that is not valid TOML. Empty: the TOML parser knows better.
+// Says what is wrong with a `line` that is not valid TOML. Returns "" if the TOML parser's own message should
+// be shown instead.
 std::string line_advice(std::string_view line);
 
 }  // namespace klock

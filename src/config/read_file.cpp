@@ -51,7 +51,7 @@ tl::expected<std::string, int> read_config_text(const std::string& path, Extent 
   if (::fstat(file.get(), &status) != 0 || !S_ISFIFO(status.st_mode)) return read_to_end(file);
   static std::map<std::pair<std::string, ino_t>, std::string> of_pipes;
   const std::pair key(path, status.st_ino);
-  // A named pipe reads as empty until its writer has opened it.
+  // A named pipe reads as empty until its writer has opened it, so wait before the first read.
   if (!of_pipes.contains(key) &&
       wait_ready(file.get(), POLLIN, BootClock::now() + k_pipe_time, {}) != Ready::descriptor)
     return tl::unexpected<int>(ETIMEDOUT);
@@ -67,7 +67,8 @@ tl::expected<std::string, int> read_trusted_text(const std::string& path) {
   const Fd file(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY));
   struct stat status {};
   if (!file || ::fstat(file.get(), &status) != 0) return tl::unexpected<int>(errno);
-  // Files in /proc have size 0. They can belong to root and still show another user's text.
+  // Refusing size 0 keeps out the files in /proc, which can belong to root and still show another user's
+  // text.
   if (!S_ISREG(status.st_mode) || status.st_size == 0 || (status.st_mode & S_IWOTH) != 0 ||
       (status.st_uid != 0 && status.st_uid != ::geteuid()))
     return tl::unexpected<int>(EPERM);

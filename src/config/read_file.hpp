@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Reads small files, such as configuration files and password files, with limits on size and time.
 #pragma once
 
 #include <tl/expected.hpp>
@@ -7,15 +8,17 @@
 
 namespace klock {
 
-// The whole of a small file, at most 1 MiB. A pipe, such as <(command) of a shell, is waited for up to 5 s.
-// Reading the pipe again gives the same text. For the main thread only.
-// On failure an errno value: EFBIG when larger, ETIMEDOUT when a pipe stays silent.
-// With Extent::first_line the rest of a pipe stays unread, as it may be the input of the command.
+// With first_line the rest of a pipe stays unread, as it may be the input of the command.
 enum class Extent { whole, first_line };
+
+// Reads the whole of a file of at most 1 MiB. If `path` is a pipe, such as a shell's <(command), waits up to
+// 5 s for its writer. The text of a pipe is cached, so a second call returns the same text. Call it from the
+// main thread only.
+// Errors are errno values: EFBIG if the file is too large, ETIMEDOUT if a pipe stays silent.
 tl::expected<std::string, int> read_config_text(const std::string& path, Extent extent = Extent::whole);
 
-// The same for a regular file that is not empty, belongs to this user or root, and is not writable for
-// everybody. EPERM for any other.
+// Reads a file as read_config_text() does, but only a regular file that is not empty, belongs to this user or
+// to root, and is not writable for everybody. Any other file gives EPERM.
 tl::expected<std::string, int> read_trusted_text(const std::string& path);
 
 }  // namespace klock

@@ -17,7 +17,7 @@
 namespace klock {
 namespace {
 
-// The names of an enum, as a list.
+// The names of an enum's values, as one comma-separated text: "stop, warn".
 template <class Enum>
 constexpr std::string_view k_choices;
 #define KLOCK_CHOICES(Enum, ...) \
@@ -33,7 +33,7 @@ constexpr const Option* k_rows[] = {
 #include "config/settings.def"
 };
 
-// nullopt: `text` is not a valid T.
+// Returns nullopt if `text` is not a valid T.
 template <class T>
 std::optional<T> from_text(const Option& row, std::string_view text) {
   if constexpr (std::is_same_v<T, std::string>) {
@@ -103,7 +103,7 @@ constexpr ReadingStep k_reading_steps[] = {
 #include "config/settings.def"
 };
 
-// By Option::listed.
+// Texts in display order: the key is Option::listed.
 template <class Text>
 using Listed = std::multimap<int, Text>;
 

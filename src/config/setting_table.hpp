@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// Functions built from the rows of config/settings.def.
+// Looks up, parses and lists settings, using the table in config/settings.def.
 #pragma once
 
 #include "config/settings.hpp"
@@ -15,10 +15,10 @@ namespace klock {
 // Returns `path` unchanged if the working directory is unknown.
 std::string absolute_path(std::string_view path);
 
-// In the order of the table.
+// All settings, in the order of config/settings.def.
 std::span<const Option* const> setting_options();
 
-// nullptr: no setting has that name.
+// Returns nullptr if no setting has that name.
 const Option* find_setting(std::string_view name);
 
 // Whether the subcommand makes use of this setting.
@@ -27,14 +27,15 @@ bool counts_for(const Option& row, std::string_view subcommand);
 // The settings' environment variables, in display order.
 std::vector<std::string_view> setting_variables();
 
-// Gives each member that has a row its value from `values`, or its default, and checks the rules. Errors:
-// those of wrong_value().
+// Fills each member of `settings` that config/settings.def declares, from `values` or with its default, and
+// checks the table's KLOCK_RULE rows. Errors: those of wrong_value().
 Status read_settings(const RawValues& values, Settings& settings);
 
-// "ttl 15s (default)" for each setting that -v shows, in display order.
+// Returns a line such as "ttl 15s (default)" for each setting that -v shows, in display order.
 std::vector<std::string> setting_lines(const Settings& settings, std::string_view subcommand);
 
-// "--ttl: WHY", "KLOCK_TTL: WHY", "/etc/klock/klock.toml:3: ttl: WHY": usage for a flag, else config.
+// Makes the error for an invalid value, beginning with the value's source: "--ttl: WHY", "KLOCK_TTL: WHY" or
+// "/etc/klock/klock.toml:3: ttl: WHY". The kind is usage if the value came from a flag, and config otherwise.
 template <class T>
 tl::unexpected<Error> wrong_value(const Setting<T>& given, std::string_view name, const std::string& why,
                                   std::string hint = {}) {

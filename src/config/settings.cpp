@@ -12,7 +12,7 @@
 namespace klock {
 namespace {
 
-// A user who gives a TLS option expects an encrypted connection.
+// Refuses TLS flags for a URL without TLS: a user who gives such a flag expects an encrypted connection.
 Status refuse_tls_flags(const Settings& settings) {
   for (const auto* setting :
        {&settings.tls_ca, &settings.tls_cert, &settings.tls_key, &settings.tls_server_name})
@@ -29,7 +29,7 @@ Status take_url(Settings& settings, const RawValues& values) {
   settings.url = *std::move(url);
   bool in_the_clear = false;
   for (RedisUrl* const server : servers_of(settings.url)) {
-    in_the_clear = !server->tls;  // all are alike
+    in_the_clear = !server->tls;  // either all servers of a URL use TLS, or none does
     if (in_the_clear) continue;
     server->tls = TlsSettings{settings.tls_ca.value, settings.tls_cert.value, settings.tls_key.value,
                               settings.tls_server_name.value};
@@ -40,8 +40,10 @@ Status take_url(Settings& settings, const RawValues& values) {
   return take_password(settings, values);
 }
 
-// Wait settings in a file apply only to subcommands that take a lock. A conflict-exit-code of 0 there is
-// meant for cron jobs, and must not let a shell continue without the lock.
+// Adapts `wait` and `conflict-exit-code` to the subcommand. In a file these settings are meant for
+// subcommands that take a lock, and not for `klock wait` or `klock force-release`. `klock acquire` ignores a
+// file's conflict-exit-code of 0: that value is meant for cron jobs, and would let a shell continue without
+// the lock.
 void fit_waiting(Settings& settings, std::string_view subcommand) {
   Setting<int>& busy = settings.conflict_exit_code;
   if (busy.from_file() && (subcommand == "wait" || (subcommand == "acquire" && busy.value == 0)))
@@ -51,8 +53,9 @@ void fit_waiting(Settings& settings, std::string_view subcommand) {
   if (subcommand == "force-release") settings.wait = {std::chrono::seconds(30)};
 }
 
-// `nonblock = true` in a file must not make lines that were written for flock(1) skip.
-void drop_others_settings(RawValues& values, std::string_view subcommand) {
+// Drops the values from files that the subcommand does not use. For example, `nonblock = true` in a file must
+// not make a flock invocation skip its command where flock(1) would wait.
+void drop_unused_file_settings(RawValues& values, std::string_view subcommand) {
   std::erase_if(values, [&](const auto& entry) {
     const Option* const row = find_setting(entry.first);
     return entry.second.from_file() && row != nullptr && !counts_for(*row, subcommand);
@@ -63,7 +66,8 @@ bool has_lease(const Settings& settings) {
   return !std::holds_alternative<LocalUrl>(settings.url);
 }
 
-// The value stays as it is: other hosts may have the same one, and must go on excluding us.
+// Only warns, and does not correct the value: other hosts may have the same mistake, and with a corrected
+// value this host would no longer share their locks.
 void warn_of_accident(const Setting<std::string>& setting, const std::string& name, Settings& settings) {
   if (!setting.given() || setting.origin == Origin::hold) return;
   if (const std::string accident = accident_in(setting.value); !accident.empty())
@@ -78,7 +82,7 @@ Duration default_kill_after() {
 
 void fit_kill_after(Settings& settings) {
   Setting<Duration>& time = settings.kill_after;
-  // A file that only repeats the default changes nothing.
+  // If a file only repeats the default, treat the value as the default, which is cut to fit the lease.
   if (time.from_file() && time.value == default_kill_after()) time.origin = Origin::built_in;
   if (!time.given()) time.value = kill_after_within_lease(settings);
 }
@@ -98,7 +102,7 @@ Duration wanted_kill_after(const Settings& settings) {
 Result<Settings> load_settings(const RawValues& flags, std::string_view subcommand) {
   Settings settings;
   KLOCK_TRY(values, collect_values(flags));
-  if (subcommand == "flock") drop_others_settings(values, subcommand);
+  if (subcommand == "flock") drop_unused_file_settings(values, subcommand);
   KLOCK_CHECK(read_settings(values, settings));
   KLOCK_CHECK(take_url(settings, values));
   warn_of_accident(settings.url_text, "URL", settings);

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: MIT
+// The settings of one klock command, merged from flags, the environment, configuration files and defaults.
+// Each setting remembers where its value came from.
 #pragma once
 
 #include "config/url/store_url.hpp"
@@ -13,7 +15,8 @@
 
 namespace klock {
 
-// Where a value came from, weakest first. hold: remembered with a hold (config/store_place.hpp).
+// Where a value came from, from lowest to highest priority. `hold` means that the value was remembered with
+// an existing hold (config/store_place.hpp).
 enum class Origin { built_in, system_file, user_file, environment, hold, flag };
 
 template <class T>
@@ -23,7 +26,7 @@ struct Setting {
   std::string where = "default";  // "--ttl", "KLOCK_TTL", "/etc/klock/klock.toml:3"
   std::string typed = {};         // the option or key as the user wrote it: "-n", "nonblock"; may be empty
 
-  // For messages: `where`, but an option as it was typed.
+  // Names the source for a message: the option as the user typed it ("-n"), or else `where`.
   const std::string& source() const { return origin == Origin::flag && !typed.empty() ? typed : where; }
   bool given() const { return origin != Origin::built_in; }
   bool from_file() const { return origin == Origin::system_file || origin == Origin::user_file; }
@@ -31,13 +34,16 @@ struct Setting {
 
 inline constexpr Duration k_shortest_ttl = std::chrono::milliseconds(200);
 
-// What was given, by the name of the setting. Values are texts until load_settings() so that a mistake can be
-// reported with its origin. A switch is "1" or "0"; -n, -q and -v appear as "wait" and "verbosity".
+// The values that the user has given, by the name of the setting. Values stay texts until load_settings() so
+// that a mistake can be reported with its origin. A switch is "1" or "0"; -n, -q and -v appear as "wait" and
+// "verbosity".
 using RawValues = std::map<std::string, Setting<std::string>, std::less<>>;
 
-// An entry of this name says that the passwords of the environment are meant for another server.
+// If RawValues has an entry of this name, the passwords from the environment are not used, because they are
+// meant for another server.
 inline constexpr char k_no_password[] = "no password";
-// The entry of this name is the URL that password-file is meant for. Empty: any.
+// The RawValues entry of this name holds the URL that password-file is meant for. If the URL is empty, the
+// password may go to any server.
 inline constexpr char k_password_url[] = "password url";
 
 #define KLOCK_CHOICES(Enum, ...) enum class Enum { __VA_ARGS__ };
@@ -49,30 +55,32 @@ struct Settings {
 #include "config/settings.def"
 
   StoreUrl url;                 // with passwords, and what TLS needs
-  std::string plain_url;        // as it was written, without the password
-  std::string url_file;         // the absolute path of the file that has the URL with a password; else empty
-  std::string password_config;  // the absolute path of the file whose password-file was used, or empty
-  bool password_by_variable = false;  // one was taken from REDISCLI_AUTH or a file that a variable names
+  std::string plain_url;        // the URL as it was written, but without the password
+  std::string url_file;         // absolute path of the config file whose URL has a password, or empty
+  std::string password_config;  // absolute path of the config file whose password-file was used, or empty
+  bool password_by_variable = false;  // a password came from REDISCLI_AUTH or a KLOCK_*PASSWORD_FILE
   std::vector<std::string> remarks;   // for -v: where the password comes from, who can read it
-  std::vector<std::string> warnings;  // of values that are valid, but almost surely not meant
+  std::vector<std::string> warnings;  // about values that are valid, but almost surely a mistake
 };
 
-// Priority, highest first: flags, the environment, the user's file, the system's file, the defaults.
-// Files: --config or KLOCK_CONFIG alone if given, else $XDG_CONFIG_HOME/klock/klock.toml (~/.config) and
-// /etc/klock/klock.toml. Passwords: config/sources.hpp. Errors: usage for a value from a flag, config for one
-// from the environment or a file (unreadable, not TOML, unknown key, wrong value), always with its source. A
-// password in a --url flag is a usage error. Blocking: reads files only.
+// Loads all settings. Priority, highest first: flags, the environment, the user's file, the system's file,
+// the defaults. If --config or KLOCK_CONFIG names a file, only that file is read. Otherwise the user's file
+// is $XDG_CONFIG_HOME/klock/klock.toml (by default in ~/.config), and the system's file is
+// /etc/klock/klock.toml. For passwords see config/sources.hpp.
+// Errors name their source. They are usage errors for a wrong flag, including a password in --url, and config
+// errors for the environment or a file (unreadable, not TOML, unknown key, wrong value).
+// Blocking: reads files only.
 Result<Settings> load_settings(const RawValues& flags, std::string_view subcommand = "run");
 
-// Whether -q is among them: for a failure of load_settings() itself.
+// Whether `flags` include -q. This lets a caller obey -q even when load_settings() has failed.
 bool asks_for_quiet(const RawValues& flags);
 
-// For subcommands that stop a command: kill-after must leave two thirds of the lease for renewing. Errors:
-// usage, config.
+// Checks that kill-after is at most a third of the lease, so that two thirds remain for renewing. Only
+// subcommands that stop a command need this check. Errors: usage, config.
 Status check_kill_after(const Settings& settings);
-// kill-after, shortened to that limit.
+// Returns kill-after, cut to a third of the lease. The local store has no lease, so nothing is cut there.
 Duration kill_after_within_lease(const Settings& settings);
-// kill-after as it would be with a lease that is long enough for it.
+// Returns kill-after as the user gave it, or else its full default, however short the lease is.
 Duration wanted_kill_after(const Settings& settings);
 
 // One line per setting that counts for the subcommand, "ttl 15s (default)", for -v. Never shows a secret.

@@ -21,7 +21,7 @@ namespace {
 
 constexpr const char* k_system_file = "/etc/klock/klock.toml";
 
-// An empty variable counts as none: that is how scripts switch one off.
+// An empty variable counts as unset, because that is how scripts switch a variable off.
 const char* environment(const char* name) {
   const char* const value = std::getenv(name);
   return value && *value != '\0' ? value : nullptr;
@@ -42,8 +42,8 @@ bool is_dangling(const std::string& path) {
   return false;
 }
 
-// A file that is there but can't be read is an error even by default: going on without it could silently mean
-// another store, and so no exclusion at all.
+// A file that exists but cannot be read is an error, even if the file is optional. Going on without the file
+// could silently select another store, and so give no exclusion at all.
 Status add_file(const std::string& path, Origin origin, Need need, ErrorKind kind, const char* hint,
                 RawValues& values) {
   const auto text = read_config_text(path);
@@ -82,7 +82,8 @@ Status add_usual_files(RawValues& values) {
   return add_file(path, Origin::user_file, Need::optional, ErrorKind::config, k_hint, values);
 }
 
-// The first line of the file at `path`. `source` is the variable or key that names it.
+// Reads a password from the first line of the file at `path`. `source` is the variable or key that names the
+// file, for error messages.
 Result<Secret> read_password(const std::string& source, const std::string& path) {
   const auto text = read_config_text(path, Extent::first_line);
   if (!text)
@@ -96,7 +97,8 @@ Result<Secret> read_password(const std::string& source, const std::string& path)
   return Secret(std::string(line));
 }
 
-// Any bytes may be the right password, so these are mistakes only once the server has refused them.
+// Guesses what is wrong with the login, or returns "". Any bytes may be the right password, so this advice is
+// shown only after the server has refused the login.
 std::string login_advice(const RedisUrl& server) {
   const std::string& password = server.password.reveal();
   if (password.empty() && !server.user.empty())
@@ -137,7 +139,7 @@ Status take_sentinel_password(Settings& settings, SentinelUrl& url, bool by_vari
   return {};
 }
 
-// The servers that keep locks; they have the same login.
+// The servers that keep locks, which leaves out Sentinels. All of them have the same login.
 std::vector<RedisUrl*> lock_servers(StoreUrl& url) {
   if (auto* const sentinel = std::get_if<SentinelUrl>(&url)) return {&sentinel->server};
   return servers_of(url);
@@ -205,7 +207,7 @@ Status choose_password(Settings& settings, const RawValues& values) {
 }  // namespace
 
 Result<RawValues> collect_values(const RawValues& flags) {
-  // The strongest first: neither insert() nor merge() replaces what is there.
+  // Add the sources from highest to lowest priority: neither insert() nor merge() replaces an existing entry.
   RawValues values = flags;
   for (const Option* setting : setting_options())
     if (const char* const value = setting->variable ? environment(setting->variable) : nullptr)
@@ -216,7 +218,8 @@ Result<RawValues> collect_values(const RawValues& flags) {
   values.merge(of_files);
   if (const auto url = values.find("url"); url != values.end())
     url->second.value = with_usual_scheme(std::move(url->second.value));
-  // A setting that was unset when the hold was taken stays unset. Only a prefix can be empty.
+  // An empty value remembered with a hold means that the setting was unset when the hold was taken, so it
+  // stays unset. The prefix is the exception, as an empty prefix is valid.
   std::erase_if(values, [](const auto& entry) {
     return entry.second.origin == Origin::hold && entry.second.value.empty() && entry.first != "prefix";
   });

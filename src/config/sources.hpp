@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: MIT
+// Collects the raw values of settings from flags, the environment and files, and chooses the passwords.
 #pragma once
 
 #include "config/settings.hpp"
 
 namespace klock {
 
-// Every value that was given, each from its strongest origin: files, environment, `flags`.
-// Errors: usage (--config), config. Blocking: reads files only.
+// Returns every value that was given, each from its source of highest priority: `flags`, then the
+// environment, then the files. Errors: usage (--config), config. Blocking: reads files only.
 Result<RawValues> collect_values(const RawValues& flags);
 
 // The configuration files that collect_values() looks for.
@@ -18,9 +19,10 @@ std::string overlooked_user_file(const RawValues& flags);
 // The error for a --url that contains a password.
 tl::unexpected<Error> password_in_flag();
 
-// Gives a Redis URL without a password the first of KLOCK_PASSWORD_FILE, REDISCLI_AUTH and password-file,
-// and gives Sentinels that of KLOCK_SENTINEL_PASSWORD_FILE. Obeys k_no_password and k_password_url in
-// `values`, from which `settings` were read.
+// Fills in the passwords of settings.url. If the URL itself has no password, the first of
+// KLOCK_PASSWORD_FILE, REDISCLI_AUTH and password-file that is set supplies it. Sentinels get their password
+// from KLOCK_SENTINEL_PASSWORD_FILE. `values` are the raw values that `settings` were read from; their
+// entries k_no_password and k_password_url limit which passwords may be used.
 // Errors: usage for a password in a --url flag; config for an unusable password file.
 Status take_password(Settings& settings, const RawValues& values);
 

@@ -29,7 +29,7 @@ std::string store_variables() {
       .substr(0, k_digest_length);
 }
 
-// A digest of the passwords' sources, not of the passwords.
+// A digest of the variables that select the store and name the password files. No password goes into it.
 std::string login_variables() {
   return sha1_hex(store_variables() + variable_text("KLOCK_PASSWORD_FILE") + "\n" +
                   variable_text("KLOCK_SENTINEL_PASSWORD_FILE"))
@@ -45,7 +45,8 @@ Setting<std::string> remembered(std::string value) {
   return {std::move(value), Origin::hold, "remembered with the hold"};
 }
 
-// The hold's URL. It includes the password if that is in a file that still names the same servers.
+// Returns the URL that the hold was taken with. If that URL came from a configuration file that still names
+// the same servers, returns the file's URL, which includes the password.
 Setting<std::string> remembered_url(const StorePlace& place) {
   const std::string url = part_of(place, "url");
   const std::string path = part_of(place, "url-file");
@@ -57,29 +58,37 @@ Setting<std::string> remembered_url(const StorePlace& place) {
   return remembered(url);
 }
 
-// `same_store`: the settings already name the hold's servers.
-void add_way_in(const StorePlace& place, const Settings& now, bool same_store, RawValues& flags) {
+// Adds to `flags` the URL and the connection settings needed to reach the hold's store. `same_store` says
+// that the current settings, `now`, already name the hold's servers.
+void add_connection_settings(const StorePlace& place, const Settings& now, bool same_store,
+                             RawValues& flags) {
   const bool same_login = part_of(place, "login") == login_variables();
-  // A login in the configured URL is as good as the one that the hold was taken with.
+  // If the current URL has a login of its own, that login is as good as the login that the hold was taken
+  // with.
   const bool logs_in =
       shows_password(now.url_text.value) ||
       (!same_login && now.url_text.value != without_login(now.url_text.value, Keep::nothing));
-  const bool knows_more = now.url_text.value != part_of(place, "url") || place.contains("url-file");
-  if (!same_store || (knows_more && !logs_in)) flags.emplace("url", remembered_url(place));
-  const bool for_no_other = place.contains("login") && now.url_text.value.starts_with("local:");
-  if (!same_store && !same_login && !for_no_other) flags.emplace(k_no_password, remembered("1"));
-  // Another user may have different files for the same servers.
+  const bool hold_url_has_more = now.url_text.value != part_of(place, "url") || place.contains("url-file");
+  if (!same_store || (hold_url_has_more && !logs_in)) flags.emplace("url", remembered_url(place));
+  const bool password_is_for_no_other_server =
+      place.contains("login") && now.url_text.value.starts_with("local:");
+  if (!same_store && !same_login && !password_is_for_no_other_server)
+    flags.emplace(k_no_password, remembered("1"));
+  // If this user cannot read the hold's TLS files, keep the current ones: another user may have different
+  // files for the same servers.
   for (const char* file : {"tls-ca", "tls-key"})
     if (same_store && place.contains(file) && ::access(part_of(place, file).c_str(), R_OK) != 0) return;
   for (const auto& [name, member] : k_ways_in)
     if ((now.*member).value != part_of(place, name)) flags.emplace(name, remembered(part_of(place, name)));
 }
 
-// Leads to the password-file that the hold was taken with, and keeps the configured one from other stores.
+// Adds to `flags` the password-file that the hold was taken with. Also makes sure that the password in the
+// currently configured password-file is not sent to a different store.
 void add_password_file(const StorePlace& place, const Settings& now, bool same_store, RawValues& flags) {
   const std::string path = part_of(place, "password-config");
   if (now.password_file.given() && (same_store || config_file_of(now.password_file) == path)) return;
-  // `place` may come from another user, through sudo. That user must not make us send our files to a server.
+  // Read only a trusted file: `place` may come from another user, through sudo, and that user must not be
+  // able to make klock send our files to a server as a password.
   const auto text = read_trusted_text(path);
   RawValues file;
   if (text && add_config_file(*text, path, Origin::user_file, file) && file.contains("password-file") &&
@@ -129,7 +138,7 @@ std::optional<RawValues> flags_for(const StorePlace& place, const RawValues& fla
   const bool same_store =
       without_login(now.url_text.value, Keep::nothing) == without_login(part_of(place, "url"), Keep::nothing);
   if (!same_store && is_chosen(now.url_text)) return std::nullopt;
-  add_way_in(place, now, same_store, there);
+  add_connection_settings(place, now, same_store, there);
   add_password_file(place, now, same_store, there);
   return there;
 }

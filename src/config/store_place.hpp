@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: MIT
+// Remembers which store a hold is in, so that a later klock command can reach the same lock without the user
+// repeating the options.
 #pragma once
 
 #include "config/settings.hpp"
@@ -15,12 +17,13 @@ using StorePlace = std::map<std::string, std::string, std::less<>>;
 
 StorePlace place_of(const Settings& settings);
 
-// Whether the variables that choose a store have other values now than when `place` was noted.
+// Whether KLOCK_URL, KLOCK_PREFIX or KLOCK_CONFIG has changed since `place` was recorded.
 bool has_other_variables(const StorePlace& place);
 
-// `flags`, plus the values that load_settings() needs to reach `place`, if any.
-// nullopt: a value of origin `choice` or stronger names another store or prefix, or the settings cannot be
-// read. A password goes only to a server that it was given for. Blocking: reads files only.
+// Returns `flags` plus whatever values load_settings() needs to reach `place`. Returns nullopt if the
+// settings cannot be read, or if the user has chosen another store or prefix through a source whose priority
+// is `choice` or higher. The result sends a password only to a server that the password was given for.
+// Blocking: reads files only.
 std::optional<RawValues> flags_for(const StorePlace& place, const RawValues& flags, Origin choice);
 
 }  // namespace klock

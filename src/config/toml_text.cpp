@@ -9,7 +9,8 @@
 namespace klock {
 namespace {
 
-// The length of the string that `text` begins with, or of the rest if the string does not end.
+// The length of the TOML string at the start of `text`, with its quotes. A string that is never closed takes
+// the rest of its line, or the rest of `text` if it is a multi-line string.
 std::size_t string_length(std::string_view text) {
   const char quote = text.front();
   const std::string triple(3, quote);
@@ -20,12 +21,12 @@ std::size_t string_length(std::string_view text) {
     else if (!has_lines && (text[at] == quote || text[at] == '\n'))
       return at + 1;
     else if (has_lines && text.substr(at).starts_with(triple))
-      return std::min(text.find_first_not_of(quote, at), text.size());  // it may end in quotes of its own
+      return std::min(text.find_first_not_of(quote, at), text.size());  // the content may end in quotes too
   }
   return text.size();
 }
 
-// `text` with the same lines, but without its strings and comments.
+// Returns `text` without its strings and comments. Line breaks are kept, so line numbers stay the same.
 std::string syntax_of(std::string_view text) {
   std::string syntax;
   while (!text.empty()) {

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: MIT
+// Measures and fits text in terminal columns. The text must already be safe for a terminal
+// (output/escape.hpp).
 #pragma once
 
 #include <cstddef>
@@ -7,13 +9,15 @@
 
 namespace klock {
 
-// For text that is safe for a terminal already (output/escape.hpp).
+// The number of columns that `text` takes. A wide East Asian character or an emoji takes two columns, and a
+// combining mark takes none.
 
 // The columns that it takes there: two for each wide East Asian character or emoji, none for a combining
 // mark.
 std::size_t display_width(std::string_view text);
 
-// Exactly `width` columns: padded with blanks, or cut at the border of a character and ended with "..".
+// Makes `text` exactly `width` columns wide: pads it with blanks, or cuts it between two characters and ends
+// it with "..".
 std::string fit_to_width(std::string_view text, std::size_t width);
 
 }  // namespace klock

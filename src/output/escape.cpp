@@ -23,7 +23,8 @@ void append_byte(std::string& out, char byte) {
   out.append("\\x").append(1, k_digits[value >> 4]).append(1, k_digits[value & 15U]);
 }
 
-// The first code point of `text`, made safe, onto `out`; returns how many bytes it took.
+// Appends the first code point of `text` to `out`, escaped if necessary. Returns how many bytes of `text`
+// were consumed.
 std::size_t append_safe(std::string& out, std::string_view text) {
   const CodePoint point = decode_utf8(text);
   if (point.length == 0 || (point.length == 1 && is_hidden(point.value))) {

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Escapes text that others wrote, so that printing it cannot control or mislead a terminal.
 #pragma once
 
 #include <cstddef>
@@ -7,12 +8,13 @@
 
 namespace klock {
 
-// Makes foreign text safe for a terminal: control characters (C0, DEL, C1), invalid UTF-8, and bidirectional
-// and other invisible formatting characters become \xNN or \u{NNNN}; a backslash becomes \\. Cut after
-// `limit` bytes with "...".
+// Control characters (C0, DEL, C1), invalid UTF-8, and bidirectional and other invisible formatting
+// characters become \xNN or \u{NNNN}; a backslash is doubled. A result longer than `limit` bytes is cut and
+// ends in "...".
 std::string escape_text(std::string_view text, std::size_t limit = 1000);
 
-// The same for text that was partly escaped already: backslashes stay, nothing is cut. Idempotent.
+// Like escape_text(), but for text of which parts are escaped already: backslashes are not doubled, and
+// nothing is cut. Idempotent.
 std::string terminal_safe(std::string_view text);
 
 }  // namespace klock

@@ -12,7 +12,8 @@
 namespace klock {
 namespace {
 
-constexpr std::size_t k_kind_width = 12;  // "renewed_late"; the rare "stop_requested" juts out
+// The width fits "renewed_late"; the rare "stop_requested" overflows its column.
+constexpr std::size_t k_kind_width = 12;
 constexpr std::size_t k_longest_words = 500;
 
 // A wait of zero is left out.

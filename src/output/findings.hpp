@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Formats the findings of `klock doctor`, as text or as JSON.
 #pragma once
 
 #include "lease/diagnosis.hpp"
@@ -8,7 +9,7 @@
 
 namespace klock {
 
-// `klock doctor` for people: a line for each, in columns, with what a server wrote escaped.
+// One line for each finding, in aligned columns. Text that may come from a server is escaped.
 std::string findings_text(const std::vector<Finding>& findings);
 
 // The documented JSON array of `klock doctor --json` (see klock-json(5)), ending in a newline. Invalid

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Formats durations for people to read.
 #pragma once
 
 #include <chrono>
@@ -6,7 +7,7 @@
 
 namespace klock {
 
-// For people, two units at most: "340ms", "12s", "1m05s", "1h02m", "3d04h". Negative counts as 0.
+// Uses at most two units: "340ms", "12s", "1m05s", "1h02m", "3d04h". A negative value counts as 0.
 std::string human_duration(std::chrono::milliseconds value);
 
 }  // namespace klock

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: MIT
+// Writes JSON with the nlohmann library. Only .cpp files in output/ may include this header, because the
+// library is slow to compile.
 #pragma once
 
 #include <nlohmann/json.hpp>
@@ -7,10 +9,10 @@
 
 namespace klock {
 
-// For the .cpp files of this room alone: the library is slow to compile.
 using Json = nlohmann::ordered_json;
 
-// Both are pure ASCII, and so safe for terminals, and end in a newline. Invalid UTF-8 becomes U+FFFD.
+// indented() and as_line() return pure ASCII, which is safe for terminals, with a newline at the end. Invalid
+// UTF-8 becomes U+FFFD.
 inline std::string indented(const Json& json) {
   return json.dump(2, ' ', true, Json::error_handler_t::replace) + "\n";
 }

@@ -18,8 +18,9 @@
 namespace klock {
 namespace {
 
-// Where SIGPIPE is blocked, as it is in `run`, one caused by our own write would stay pending and later look
-// like a signal that somebody sent: it would end the waiting for a lock.
+// Discards the SIGPIPE that klock's own write has caused. Where SIGPIPE is blocked, as in `klock run`, the
+// signal would stay pending. It would later look like a signal that somebody sent, and end the wait for a
+// lock.
 void drop_own_sigpipe() {
   const sigset_t pipe = only(SIGPIPE);
   const timespec at_once{};
@@ -29,7 +30,8 @@ void drop_own_sigpipe() {
 void write_line(const std::string& text) {
   const std::string line = "klock: " + terminal_safe(text) + "\n";
   const NoFileLimitSignal quiet;
-  // Nothing sensible can be done about a failure, and a remainder written later could land in another line.
+  // Do not retry: nothing can be done about a failure, and the rest of a partial write could land in the
+  // middle of another process's line.
   if (::write(STDERR_FILENO, line.data(), line.size()) < 0 && errno == EPIPE) drop_own_sigpipe();
 }
 
@@ -82,16 +84,16 @@ std::string unrenewed_time_left(const Holder& holder) {
   return human_duration(*holder.expires_in) + " left";
 }
 
-std::string describe_stop_request(const StopRequest& order) {
-  const std::string by = escape_text(order.by, 320);
-  if (order.released) return "released by its token" + (by.empty() ? "" : ", by " + by);
-  return "by " + by + (order.reason.empty() ? "" : ", reason: " + escape_text(order.reason));
+std::string describe_stop_request(const StopRequest& request) {
+  const std::string by = escape_text(request.by, 320);
+  if (request.released) return "released by its token" + (by.empty() ? "" : ", by " + by);
+  return "by " + by + (request.reason.empty() ? "" : ", reason: " + escape_text(request.reason));
 }
 
-std::string describe_release(const StopRequest& order) {
-  if (order.released) return "the lock was " + describe_stop_request(order);
-  std::string text = (order.by.empty() ? "someone" : escape_text(order.by, 320)) + " forced the release";
-  append_part(text, ", reason: ", escape_text(order.reason), "");
+std::string describe_release(const StopRequest& request) {
+  if (request.released) return "the lock was " + describe_stop_request(request);
+  std::string text = (request.by.empty() ? "someone" : escape_text(request.by, 320)) + " forced the release";
+  append_part(text, ", reason: ", escape_text(request.reason), "");
   return text;
 }
 

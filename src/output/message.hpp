@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Writes klock's messages to stderr, and words the parts that many messages share.
 #pragma once
 
 #include "lease/lock_state.hpp"
@@ -8,16 +9,18 @@
 
 namespace klock {
 
-// Everything klock says goes to stderr through one of these, each message one line and one write(2), so that
-// lines of several klocks never mix. Failing writes are ignored: a closed stderr must not end a job.
+// All of klock's messages go to stderr through a Messenger. Each message is one line and one write(2), so
+// that the lines of several klock processes never mix. A failed write is ignored: a closed stderr must not
+// end a job.
 class Messenger {
  public:
-  // verbosity -1: only usage errors; 0: what someone must know; 1: also what happens and why (-v).
+  // With a `verbosity` of -1 (-q), only usage errors are printed. 0 adds what the user must know, and 1 (-v)
+  // adds what happens and why.
   explicit Messenger(int verbosity) : verbosity_(verbosity) {}
 
-  void usage(const std::string& text) const;    // always
-  void tell(const std::string& text) const;     // unless -q
-  void explain(const std::string& text) const;  // only with -v
+  void usage(const std::string& text) const;    // always printed
+  void tell(const std::string& text) const;     // printed unless -q is given
+  void explain(const std::string& text) const;  // printed only with -v
   bool verbose() const { return verbosity_ > 0; }
   bool quiet() const { return verbosity_ < 0; }
 
@@ -25,29 +28,30 @@ class Messenger {
   int verbosity_;
 };
 
-// "NAME: what (store); hint", escaped; empty parts are left out with their punctuation. Messenger puts
-// "klock: " in front.
+// Builds the escaped message "NAME: what (store); hint". Empty parts are left out with their punctuation.
+// Messenger puts "klock: " in front.
 std::string about(const std::string& name, const std::string& what, const std::string& store,
                   const std::string& hint);
 std::string about(const std::string& name, const Error& error, const std::string& store);
 
-// "root@host pid 123 (import.sh) since 2026-11-29 17:53:00 (12s): message", with what is unknown left out;
-// for a foreign holder "another client, probably redsync (string "abc")".
+// Returns "root@host pid 123 (import.sh) since 2026-11-29 17:53:00 (12s): message", without the parts that
+// are unknown. A holder that is not klock gives "another client, probably redsync (string "abc")".
 std::string describe_holder(const Holder& holder);
-// "not renewed for 48s: ...". Precondition: Holder::unrenewed_for().
+// Returns "not renewed for 48s: ...". Precondition: holder.unrenewed_for() has a value.
 std::string describe_unrenewed(const Holder& holder);
-// "another client, probably redsync": of a foreign holder.
+// Names the program of a holder that is not klock: "another client, probably redsync".
 std::string describe_client(const Holder& holder);
 // Who ended a hold, and why, escaped: "by ann@db1, reason: ...".
-std::string describe_stop_request(const StopRequest& order);
-// The same as a sentence: "ann@db1 forced the release, reason: ...".
-std::string describe_release(const StopRequest& order);
+std::string describe_stop_request(const StopRequest& request);
+// Who ended a hold, and why, as a whole sentence: "ann@db1 forced the release, reason: ...".
+std::string describe_release(const StopRequest& request);
 std::string describe_process(const ProcessInfo& who);
-// "completed by root@host pid 123 (import.sh) at 2026-11-29 17:53:00, kept for 29d23h more"
+// Describes a marker of --once: "completed by root@host pid 123 (import.sh) at 2026-11-29 17:53:00, kept for
+// 29d23h more".
 std::string describe_marker(const Marker& marker);
 
-// "1h52m left", for a hold that no process renews, such as one for maintenance: then it will really end; else
-// "".
+// Returns a text such as "1h52m left" for a hold that no process renews, such as a hold for maintenance.
+// Returns "" for other holds, because their expiry does not tell when they will really end.
 std::string unrenewed_time_left(const Holder& holder);
 
 }  // namespace klock

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// The report that `klock run` writes to --outcome-file.
 #pragma once
 
 #include <cstdint>
@@ -7,24 +8,23 @@
 
 namespace klock {
 
-// What a run reports in --outcome-file.
 struct RunReport {
   std::string name;
   bool acquired = false;
-  // completed, busy, skipped, lost, forced, max_hold, unavailable, refused, interrupted, error
+  // One of: completed, busy, skipped, lost, forced, max_hold, unavailable, refused, interrupted, error.
   std::string outcome = "error";
   int exit_status = 0;
   std::optional<int> command_exit;
-  std::string command_signal;  // "TERM"
+  std::string command_signal;  // the signal that ended the command, such as "TERM"
   std::int64_t waited_ms = 0;
   std::int64_t held_ms = 0;
   std::uint64_t fence = 0;
-  std::string degraded;  // the store was out of reach: "local", under this host's lock; "run", without a lock
+  std::string degraded;  // if the store was unreachable: "local" (locked this host only) or "run" (no lock)
   std::string reason;
 };
 
-// One line with name, acquired, outcome, exit_status, command, waited_ms, held_ms, fence, degraded, reason.
-// The command is {"exit": N}, {"signal": "TERM"} or null.
+// One line of JSON with the fields name, acquired, outcome, exit_status, command, waited_ms, held_ms, fence,
+// degraded and reason. The field command is {"exit": N}, {"signal": "TERM"} or null.
 std::string report_json(const RunReport& report);
 
 }  // namespace klock

@@ -21,14 +21,15 @@ std::string shell_export(std::string_view variable, std::string_view value, Shel
 
 std::string shell_unset(std::string_view variable, Shell shell) {
   const std::string name(variable);
-  // fish calls it a failure if there is none, and the commands that follow keep that status.
+  // In fish, erasing an unset variable fails, and the `set` commands that follow keep that status. So test
+  // for the variable first.
   return shell == Shell::fish ? "if set -qg " + name + "; set -eg " + name + "; end;\n"
                               : "unset " + name + ";\n";
 }
 
 std::string shell_failure(int status, Shell shell) {
   const std::string number = std::to_string(status);
-  // fish has subshells only as processes of other shells.
+  // fish has no subshells, so /bin/sh has to produce the status.
   return shell == Shell::fish ? "/bin/sh -c 'exit " + number + "';\n" : "(exit " + number + ");\n";
 }
 

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// The JSON output of lock states and of --once markers. The functions are declared in output/state_text.hpp.
 #include "output/human_time.hpp"
 #include "output/json.hpp"
 #include "output/state_text.hpp"

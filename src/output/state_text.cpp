@@ -33,14 +33,14 @@ std::string summary(const LockState& state) {
   return {};
 }
 
-// How many servers have the hold; empty unless the store has several.
-std::string spread(const Holder& holder, const LockState& state) {
+// Says how many servers have the hold. Returns "" unless the store has several servers.
+std::string servers_holding(const Holder& holder, const LockState& state) {
   if (state.servers == 0) return {};
   return ", on " + std::to_string(holder.servers) + " of " + std::to_string(state.servers) + " servers";
 }
 
-// Likewise, if some are silent.
-std::string silence(const LockState& state) {
+// Says how many of the store's servers have answered. Returns "" if all of them have.
+std::string servers_answering(const LockState& state) {
   if (state.answered == state.servers) return {};
   return ", " + std::to_string(state.answered) + " of " + std::to_string(state.servers) + " servers answer";
 }
@@ -52,7 +52,7 @@ std::string holder_lines(const Holder& holder, const LockState& state) {
   std::string details = holder.file_only ? "flock(2) on this host; not in this store" : time_left(holder);
   if (!holder.id.empty()) details = "id " + escape_text(holder.id, 64) + ", " + details;
   if (holder.fence != 0) details += ", fence " + std::to_string(holder.fence);
-  details += spread(holder, state);
+  details += servers_holding(holder, state);
   if (holder.unrenewed_for()) details += "\n    " + describe_unrenewed(holder);
   if (holder.stop) details += "\n    stop requested: " + describe_release(*holder.stop);
   return "  held by " + describe_holder(holder) + "\n    " + details + "\n";
@@ -67,7 +67,7 @@ std::string waiter_line(const Waiter& waiter, std::size_t place) {
 }
 
 std::string lock_text(const LockState& state, const std::string& store) {
-  std::string text = escape_text(state.lock.name) + ": " + summary(state) + silence(state);
+  std::string text = escape_text(state.lock.name) + ": " + summary(state) + servers_answering(state);
   if (!store.empty()) text += " (" + terminal_safe(store) + ")";
   text += "\n";
   for (const Holder& holder : state.holders)

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Formats lock states and --once markers for `klock status`, `klock list` and `klock once`.
 #pragma once
 
 #include "lease/lock_state.hpp"
@@ -16,12 +17,12 @@ std::string status_text(const std::vector<LockState>& states, const std::string&
 // UTF-8 is replaced.
 std::string status_json(const std::vector<LockState>& states, const std::string& store);
 
-// `klock once show --json`: likewise, one object.
+// The documented JSON object of `klock once show --json`, ending in a newline. Invalid UTF-8 is replaced.
 std::string marker_json(const LockName& lock, const std::string& store, const std::string& once,
                         const std::optional<Marker>& marker);
 
-// `klock list` for people: an aligned table NAME STATE HOLDER SINCE LEFT WAITERS, with a head line; "" when
-// there is nothing.
+// `klock list` for people: an aligned table with the header line NAME STATE HOLDER SINCE LEFT WAITERS.
+// Returns "" if there are no locks.
 std::string list_text(const std::vector<LockState>& states);
 
 }  // namespace klock

@@ -24,10 +24,10 @@ constexpr char k_legend[] =
 struct Span {
   std::string who;
   Mode mode = Mode::exclusive;
-  std::optional<std::int64_t> waits;  // since
-  std::optional<std::int64_t> holds;  // since
+  std::optional<std::int64_t> waits;  // when the wait began, in ms since 1970
+  std::optional<std::int64_t> holds;  // when the hold began, in ms since 1970
   std::optional<std::int64_t> ends;
-  char mark = '>';
+  char end_symbol = '>';
 
   std::int64_t begins() const { return waits ? *waits : holds.value_or(0); }
 };
@@ -38,7 +38,7 @@ struct Lane {
   std::map<std::string, std::size_t> by_id;
 };
 
-char mark_of(EventKind kind) {
+char end_symbol_of(EventKind kind) {
   switch (kind) {
     case EventKind::released:
       return '|';
@@ -71,13 +71,14 @@ std::int64_t before(const Event& event, const std::optional<Milliseconds>& time)
   return event.wall_ms() - (time ? time->count() : 0);
 }
 
-// When somebody gets the lock exclusively, all earlier holds must have ended.
-void end_unknown(Lane& lane, std::size_t holder, std::int64_t when) {
+// Ends the open holds of all spans but `holder`, and shows their end as unknown. When somebody gets the lock
+// exclusively, all earlier holds must have ended.
+void end_earlier_holds(Lane& lane, std::size_t holder, std::int64_t when) {
   for (std::size_t i = 0; i < lane.spans.size(); ++i) {
     Span& span = lane.spans[i];
     if (i == holder || !span.holds || span.ends) continue;
     span.ends = when;
-    span.mark = '?';
+    span.end_symbol = '?';
   }
 }
 
@@ -90,20 +91,20 @@ Span& span_of(Lane& lane, const Event& event) {
 void take(Lane& lane, const Event& event) {
   if (event.kind == EventKind::reconnected || event.kind == EventKind::stop_requested) return;
   Span& span = span_of(lane, event);
-  if (event.kind == EventKind::degraded && span.holds) return;  // held on its host
+  if (event.kind == EventKind::degraded && span.holds) return;  // the hold goes on under the host's own lock
   if (span.who.empty() || !event.who.host.empty()) span.who = describe_process(event.who);
   span.mode = event.mode;
   if (event.kind == EventKind::waiting) span.waits = event.wall_ms();
   if (event.waited && event.waited->count() > 0 && !span.waits) span.waits = before(event, event.waited);
   if (event.kind == EventKind::acquired) {
     span.holds = event.wall_ms();
-    if (event.mode == Mode::exclusive) end_unknown(lane, lane.by_id.at(event.id), event.wall_ms());
+    if (event.mode == Mode::exclusive) end_earlier_holds(lane, lane.by_id.at(event.id), event.wall_ms());
   }
   if (event.held && !span.holds) span.holds = before(event, event.held);
   if (!span.waits && !span.holds) span.holds = event.wall_ms();
   if (!is_end(event.kind)) return;
   span.ends = event.wall_ms();
-  span.mark = mark_of(event.kind);
+  span.end_symbol = end_symbol_of(event.kind);
 }
 
 class Chart {
@@ -117,7 +118,7 @@ class Chart {
     const std::int64_t held = span.holds.value_or(end);
     if (span.waits) fill(text, *span.waits, held, '.');
     if (span.holds && *span.holds < end) fill(text, *span.holds, end, '=');
-    text[column(end)] = span.mark;
+    text[column(end)] = span.end_symbol;
     return text.substr(0, text.find_last_not_of(' ') + 1);
   }
 

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Draws the chart of `klock log --timeline`: who waited for each lock, and who held it when.
 #pragma once
 
 #include "lease/event.hpp"
@@ -10,10 +11,9 @@
 
 namespace klock {
 
-// A chart of who waited for each lock and who held it when: a line for each claim, with time running from
-// left to right, from `from_ms` (0: the first event) to `to_ms`, in lines of at most `width` columns (at
-// least 40). `events`: oldest first. A hold whose end was not logged ends where the next exclusive one
-// begins.
+// The chart has a line for each claim. Time runs from left to right, from `from_ms` (0 means the first event)
+// to `to_ms`. Each claim's line has at most `width` columns; a `width` below 40 counts as 40. `events` must
+// be sorted oldest first. A hold whose end was not logged ends where the next exclusive hold begins.
 std::string timeline_text(const std::vector<Event>& events, std::int64_t from_ms, std::int64_t to_ms,
                           std::size_t width);
 

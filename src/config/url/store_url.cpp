@@ -73,7 +73,7 @@ Parsed parse_local(std::string_view rest) {
   return LocalUrl{std::string(rest.substr(rest.find_last_of('/', rest.find_first_not_of('/'))))};
 }
 
-// "user:password" into `url`. False: bad percent-encoding.
+// Parses "user:password" into `url`. Returns false if the percent-encoding is invalid.
 bool take_login(std::string_view login, RedisUrl& url) {
   const std::size_t colon = std::min(login.find(':'), login.size());
   const auto user = percent_decode(login.substr(0, colon));
@@ -84,7 +84,7 @@ bool take_login(std::string_view login, RedisUrl& url) {
   return true;
 }
 
-// "host", "host:port", "[address]:port" into `url`. Returns what is wrong, or "".
+// Parses "host", "host:port" or "[address]:port" into `url`. Returns what is wrong, or "" on success.
 std::string take_endpoint(std::string_view endpoint, RedisUrl& url) {
   std::string_view port;
   if (endpoint.starts_with('[')) {
@@ -108,7 +108,7 @@ std::string take_endpoint(std::string_view endpoint, RedisUrl& url) {
   return {};
 }
 
-// "[user[:password]@]hosts/path" without the login, which goes into `url`.
+// The hosts and the path of "[user[:password]@]hosts/path". take_place() stores the login in its `url`.
 struct Place {
   std::string_view hosts;
   std::string_view path;
@@ -164,7 +164,7 @@ std::optional<Wrong> misplaced_login(std::string_view rest) {
 
 constexpr char k_only_database[] = "after the hosts only /DB, a number, is allowed";
 
-// False: `path` is neither empty nor the number of a database.
+// Returns false if `path` is neither empty nor the number of a database.
 bool take_database(std::string_view path, RedisUrl& url) {
   const std::optional<int> database = path.empty() ? 0 : parse_database(path);
   url.database = database.value_or(0);
@@ -181,7 +181,8 @@ Parsed parse_tcp(std::string_view rest) {
   return url;
 }
 
-// "host[:port],..." into `servers`, each made from `like`. Returns what is wrong, or "".
+// Parses "host[:port],..." and appends to `servers` a copy of `like` for each host. Returns what is wrong, or
+// "" on success.
 std::string take_endpoints(std::string_view hosts, const RedisUrl& like, std::vector<RedisUrl>& servers) {
   for (;;) {
     const std::size_t comma = std::min(hosts.find(','), hosts.size());
@@ -204,7 +205,7 @@ Parsed parse_cluster(std::string_view rest) {
   return url;
 }
 
-// A server that is named twice would have two votes.
+// Refuses a server that is named twice, because that server would have two votes.
 Parsed parse_redlock(std::string_view rest) {
   if (auto wrong = misplaced_login(rest)) return tl::unexpected<Wrong>(*std::move(wrong));
   RedisUrl like;
@@ -255,7 +256,7 @@ Parsed parse_sentinel(std::string_view rest) {
   return url;
 }
 
-// The scheme of `text` without its ':', empty if it does not begin with one.
+// The scheme of `text` without its ':', or "" if `text` does not begin with a scheme.
 std::string_view scheme_of(std::string_view text) {
   const std::size_t end = text.find_first_not_of("abcdefghijklmnopqrstuvwxyz-");
   return end != std::string_view::npos && text[end] == ':' ? text.substr(0, end) : std::string_view();
@@ -265,7 +266,7 @@ std::string_view scheme_of(std::string_view text) {
 std::size_t harmless_length(std::string_view text) {
   const std::size_t colon = text.find(':');
   const std::size_t end = std::min({text.find_first_of("/?#"), text.size()});
-  // "host -a PASSWORD", "host,password=PASSWORD"
+  // A password may follow a blank or '=', as in "host -a PASSWORD" or "host,password=PASSWORD".
   if (const std::size_t more = text.find_first_of(" \t="); more < std::min(colon, end)) return more;
   if (colon >= end) return end;
   const std::string_view port = text.substr(colon + 1, end - colon - 1);
@@ -296,12 +297,13 @@ Parsed parse(const std::string& text) {
   return tl::unexpected<Wrong>(scheme_mistake(whole));
 }
 
-// In a well-formed URL with its usual scheme, an '@' ends the login unless it is part of a path.
+// Whether an '@' in the well-formed URL `text` ends a login. In "local:" and "unix:///" URLs an '@' is part
+// of the path. `text` must have passed through with_usual_scheme().
 bool may_have_login(std::string_view text) {
   return !text.starts_with("local:") && !text.starts_with("unix:///");
 }
 
-// A part before '@' without a colon is hidden too: it may be a password whose colon was forgotten.
+// A login without a colon is hidden completely: it may be a password whose colon was forgotten.
 std::string redact_well_formed(std::string_view text) {
   const std::size_t start = text.find("://");
   const std::size_t at = text.rfind('@');
@@ -315,10 +317,10 @@ std::string redact_well_formed(std::string_view text) {
 
 std::string redact_malformed(std::string_view text) {
   std::string shown;
-  if (const std::size_t mark = text.find("://");
-      mark != std::string_view::npos && mark == scheme_of(text).size()) {
-    shown = text.substr(0, mark + 3);
-    text.remove_prefix(mark + 3);
+  if (const std::size_t separator = text.find("://");
+      separator != std::string_view::npos && separator == scheme_of(text).size()) {
+    shown = text.substr(0, separator + 3);
+    text.remove_prefix(separator + 3);
   }
   if (const std::size_t at = text.rfind('@'); at != std::string_view::npos) {
     // In "?password=a@b" the password goes on after the '@'.
@@ -344,7 +346,7 @@ std::string with_usual_scheme(std::string text) {
       "local, unix, redis, rediss, redis-sentinel, rediss-sentinel, redis-cluster, rediss-cluster, redlock, "
       "redlocks",
       scheme);
-  // In "valkey:6379" it is a host.
+  // Require "://", because in "valkey:6379" the word before the colon is a host name and not a scheme.
   return is_ours && (scheme == "local" || text.compare(colon, 3, "://") == 0) ? text.replace(0, colon, scheme)
                                                                               : text;
 }

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// The URLs that name a store: their parsed form, their parser, and how to show them without a password.
 #pragma once
 
 #include "util/result.hpp"
@@ -31,9 +32,9 @@ struct LocalUrl {
 // PEM files for verifying the servers and for identifying this client.
 struct TlsSettings {
   std::string ca = {};           // CA certificates, or a directory of hashed names; empty: the system's
-  std::string certificate = {};  // ours, with its chain; empty: none
-  std::string key = {};          // of the certificate
-  std::string server_name = {};  // in the server's certificate; empty: the host of the URL
+  std::string certificate = {};  // the client's certificate, with its chain; empty: none
+  std::string key = {};          // the private key of the client's certificate
+  std::string server_name = {};  // the name expected in the server's certificate; empty: the URL's host
   bool operator==(const TlsSettings&) const = default;
 };
 
@@ -48,11 +49,11 @@ struct RedisUrl {
   std::string login_advice = {};        // the likely cause if the server refuses the login; shows no secret
 };
 
-// The master that Sentinels name.
+// A Redis master whose address is looked up through Sentinels.
 struct SentinelUrl {
   std::vector<RedisUrl> sentinels;  // at least one; with the Sentinels' own login
-  std::string master;               // its name there
-  RedisUrl server;                  // how to log in to it, and the database; it has no host
+  std::string master;               // the name by which the Sentinels know the master
+  RedisUrl server;                  // the master's login and database; the host is left empty
 };
 
 // A Redis Cluster.
@@ -60,7 +61,7 @@ struct ClusterUrl {
   std::vector<RedisUrl> nodes;  // some of its servers, at least one, all with the same login
 };
 
-// Independent servers of which a majority decides.
+// Independent Redis servers. A lock is held when a majority of them have granted it.
 struct RedlockUrl {
   std::vector<RedisUrl> servers;  // at least k_fewest_redlock_servers, all different, with the same login
 };
@@ -68,31 +69,35 @@ inline constexpr std::size_t k_fewest_redlock_servers = 3;
 
 using StoreUrl = std::variant<LocalUrl, RedisUrl, SentinelUrl, ClusterUrl, RedlockUrl>;
 
-// Parses `local:[/dir]`, `redis://[user[:password]@]host[:port][/db]`,
-// `unix://[user[:password]@]/path.sock[?db=N]`,
-// `redis-sentinel://[user[:password]@]host[:port],.../master[/db]`,
-// `redis-cluster://[user[:password]@]host[:port],...[/db]`,
-// `redlock://[user[:password]@]host[:port],...[/db]`; `rediss` instead of `redis`, and `redlocks`, use TLS,
-// whose settings are not in the URL. User and password are percent-decoded; Sentinels have their own login.
-// Errors (usage): a malformed URL, an unknown scheme, port 0, too few or equal servers of a Redlock, with the
-// redacted URL and the reason.
+// Parses a URL of one of these forms:
+//   local:[/dir]
+//   redis://[user[:password]@]host[:port][/db]
+//   unix://[user[:password]@]/path.sock[?db=N]
+//   redis-sentinel://[user[:password]@]host[:port],.../master[/db]
+//   redis-cluster://[user[:password]@]host[:port],...[/db]
+//   redlock://[user[:password]@]host[:port],...[/db]
+// `rediss` in place of `redis`, or `redlocks` in place of `redlock`, selects TLS. The TLS settings and the
+// Sentinels' own login are not part of the URL. User and password are percent-decoded.
+// Errors (usage), with the redacted URL and the reason: a malformed URL, an unknown scheme, port 0, or a
+// Redlock that has too few servers or names a server twice.
 Result<StoreUrl> parse_store_url(const std::string& text);
 
-// `text` with its scheme as every release of klock reads it: in lower case, and "redis" for "valkey". The
-// functions of this file do that themselves.
+// Returns `text` with its scheme in the spelling that every version of klock understands: in lower case, and
+// with "redis" for "valkey". parse_store_url(), without_login() and redact_url() call this function
+// themselves.
 std::string with_usual_scheme(std::string text);
 
 // Every server in the URL, including the Sentinels' master, whose host is not known yet.
 std::vector<RedisUrl*> servers_of(StoreUrl& url);
 
-// A well-formed URL without its password, and with or without its user.
+// Removes the password from a well-formed URL. With Keep::nothing the user name is removed too.
 enum class Keep { nothing, user };
 std::string without_login(std::string text, Keep keep);
 
-// Whether there is "user:password@" in it, however malformed it is.
+// Whether `text` contains "user:password@", even if `text` is not a valid URL.
 bool shows_password(const std::string& text);
 
-// The URL for people: the password, if any, as `***`. Works on malformed input too, and then hides whatever
+// Returns the URL for display, with `***` in place of a password. In a malformed URL it hides everything that
 // could be a password.
 std::string redact_url(const std::string& text);
 

@@ -12,7 +12,7 @@ namespace klock {
 namespace {
 
 struct UrlForm {
-  std::string_view schemes;  // a list: klock's own, then those of other programs
+  std::string_view schemes;  // comma-separated: klock's scheme first, then other programs' names for it
   std::string_view example;
 };
 

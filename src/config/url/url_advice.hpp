@@ -8,16 +8,17 @@
 
 namespace klock {
 
-// Neither text has any part of the URL that could be a password.
+// Neither `reason` nor `hint` quotes a part of the URL that could be a password.
 struct UrlMistake {
   std::string reason;
   std::string hint;
 };
 
-// For a URL that does not begin with "local:", "redis://" or another of klock's schemes.
+// Explains a URL that does not begin with "local:", "redis://" or another of klock's schemes.
 UrlMistake scheme_mistake(std::string_view url);
 
-// For any malformed URL. nullopt: there is nothing better to say than the parser's own reason.
+// Looks for a well-known mistake in a malformed URL. Returns nullopt if there is nothing better to say than
+// the parser's own reason.
 std::optional<UrlMistake> usual_mistake(std::string_view url);
 
 }  // namespace klock

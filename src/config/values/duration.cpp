@@ -16,7 +16,7 @@ struct Unit {
   Duration length;
 };
 
-// Largest first: format_duration() takes the first that divides.
+// The largest unit comes first, as format_duration() takes the first unit that divides the value evenly.
 constexpr std::array<Unit, 5> k_units{{{"d", std::chrono::hours(24)},
                                        {"h", std::chrono::hours(1)},
                                        {"m", std::chrono::minutes(1)},
@@ -39,16 +39,16 @@ constexpr Unit k_spellings[] = {{"y, year, years", std::chrono::seconds(31'557'6
                                 {"us, usec, \u00b5s, \u03bcs", std::chrono::microseconds(1)}};
 
 std::optional<Duration> unit_length(std::string_view name) {
-  for (const Unit& unit : k_units)  // the usual ones first, as every start reads some
+  for (const Unit& unit : k_units)  // try the common units first: klock parses some at every start
     if (unit.name == name) return unit.length;
-  if (name == "M") return std::nullopt;  // a month for systemd, a minute for others
+  if (name == "M") return std::nullopt;  // ambiguous: a month for systemd, a minute for other programs
   const std::string lower = usual_spelling(name);
   for (const Unit& unit : k_spellings)
     if (has_item(unit.name, lower)) return unit.length;
   return std::nullopt;
 }
 
-// The leading digits of `text`, which is advanced past them.
+// Removes the leading digits from `text` and returns them.
 std::string_view take_digits(std::string_view& text) {
   std::size_t count = 0;
   while (count < text.size() && is_digit(text[count])) ++count;
@@ -68,7 +68,7 @@ std::string fraction(Duration value, const Unit& unit) {
   return text.append(unit.name);
 }
 
-// `text` is a number of `unit`, such as "1.5".
+// Parses a decimal number such as "1.5" and multiplies it by `unit`.
 std::optional<Duration> amount_of(std::string_view text, Duration unit, Duration limit) {
   const std::string_view whole = take_digits(text);
   std::string_view part;
@@ -100,7 +100,7 @@ std::string_view without_leading_spaces(std::string_view text) {
   return text.substr(std::min(text.find_first_not_of(' '), text.size()));
 }
 
-// "1h30m", "1 hour 30 min"
+// Parses amounts with units, the largest unit first: "1h30m", "1 hour 30 min".
 std::optional<Duration> sum_of_units(std::string_view text, Duration limit) {
   if (text.empty() || text.ends_with(' ')) return std::nullopt;
   Duration sum = Duration::zero();
@@ -120,7 +120,8 @@ std::optional<Duration> sum_of_units(std::string_view text, Duration limit) {
   return sum;
 }
 
-// What follows the P of ISO 8601, in units: "1DT5M" -> "1d5m". Empty: malformed.
+// Rewrites the text after the P of an ISO 8601 duration with klock's units: "1DT5M" -> "1d5m". Returns "" if
+// the text is malformed.
 std::string units_of_iso(std::string_view text) {
   std::string units;
   bool in_time = false;
@@ -138,7 +139,8 @@ std::string units_of_iso(std::string_view text) {
   return units;
 }
 
-// "1:05:00" -> "1h05m00s". Empty: malformed, like "05:00", which may be hours or minutes.
+// Rewrites "1:05:00" as "1h05m00s". Returns "" for malformed text, and for "05:00", which could mean five
+// hours or five minutes.
 std::string units_of_clock(std::string_view text) {
   const std::string_view hours = take_digits(text);
   const auto is_field = [&](std::size_t at) {

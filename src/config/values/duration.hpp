@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Parses and formats durations, such as "15s" or "1h30m".
 #pragma once
 
 #include "util/clock.hpp"
@@ -11,8 +12,9 @@ namespace klock {
 
 inline constexpr Duration k_longest_duration = std::chrono::hours(365 * 24);
 
-// A duration as klock-syntax(7), "Durations", describes it: "15", "1.5h", "1h 30min", "PT5M", "00:05:00". No
-// sign, no exponent. nullopt: not a duration, or longer than `limit`, which may be up to 100 years.
+// Parses a duration as klock-syntax(7), "Durations", describes it: "15", "1.5h", "1h 30min", "PT5M",
+// "00:05:00". Signs and exponents are not accepted. Returns nullopt if `text` is not a duration or is longer
+// than `limit`. `limit` may be up to 100 years.
 std::optional<Duration> parse_duration(std::string_view text, Duration limit = k_longest_duration);
 
 // The shortest exact form ("15s", "1.5s", "200ms"), for messages.

@@ -16,7 +16,8 @@ namespace {
 
 constexpr Duration k_farthest = std::chrono::hours(100 * 365 * 24);
 
-// The functions below advance `text`, which is in lower case, past what they have read.
+// skip_over() and the take_*() functions remove what they have read from the front of `text`. They expect
+// `text` in lower case.
 bool skip_over(std::string_view& text, std::string_view start) {
   if (!text.starts_with(start)) return false;
   text.remove_prefix(start.size());
@@ -34,7 +35,8 @@ bool take_field(std::string_view& text, std::size_t digits, int most, int& field
   return field <= most;
 }
 
-// `day` comes in as today. Without a date nothing is changed.
+// Reads a date into `day`, which must hold today's date on entry. If `text` does not begin with a date,
+// returns false and changes nothing.
 bool take_date(std::string_view& text, tm& day) {
   for (const auto& [word, days] : {std::pair{"yesterday", -1}, {"today", 0}, {"tomorrow", 1}})
     if (skip_over(text, word)) {
@@ -63,10 +65,10 @@ struct TimeOfDay {
   int second = 0;
   Moment within_second{0, 0};
   bool is_local = true;
-  int minutes_east = 0;  // of UTC, unless it is local
+  int minutes_east = 0;  // the offset from UTC; not used if is_local
 };
 
-// "Z", " UTC", "+01", "+0100", "-01:00"
+// Reads a time zone: "Z", " UTC", "+01", "+0100" or "-01:00".
 bool take_zone(std::string_view& text, TimeOfDay& time) {
   time.is_local = false;
   skip_over(text, " ");
@@ -80,7 +82,7 @@ bool take_zone(std::string_view& text, TimeOfDay& time) {
   return true;
 }
 
-// H:MM[:SS[.FRACTION]][ZONE]
+// Reads a time of day: H:MM[:SS[.FRACTION]][ZONE].
 bool take_time(std::string_view& text, TimeOfDay& time) {
   if (!take_field(text, count_digits(text) == 1 ? 1 : 2, 23, time.hour) || !skip_over(text, ":") ||
       !take_field(text, 2, 59, time.minute))
@@ -99,7 +101,8 @@ bool take_time(std::string_view& text, TimeOfDay& time) {
   return text.empty() || take_zone(text, time);
 }
 
-// `summer` is a tm_isdst. If it is wrong for that time, the C library chooses.
+// Converts a local time to seconds since 1970, with `summer` as its tm_isdst. If `summer` is wrong for that
+// time, the C library decides whether summer time applies.
 std::int64_t local_seconds(const tm& parts, int summer) {
   tm tried = parts;
   tried.tm_isdst = summer;
@@ -117,12 +120,12 @@ Moment moment_at(tm day, const TimeOfDay& time) {
           std::max(one, other) * 1000 + time.within_second.last_ms};
 }
 
-// A time or a date without separators gets them: "0300" -> "03:00", "20261227t030000z" ->
-// "2026-12-27 03:00:00z". Other text stays as it is, and so does a number that may be meant as seconds.
+// Inserts the separators into a compact time or date: "0300" -> "03:00", "20261227t030000z" -> "2026-12-27
+// 03:00:00z". Other text is returned unchanged, and so is a number that may be meant as seconds.
 std::string with_separators(std::string_view text) {
   std::string result;
   const std::size_t digits = count_digits(text);
-  // No day has the number 00, and whole hours in seconds end in it.
+  // A number with 00 in the place of the day is not a date. It may well be whole hours, written in seconds.
   if ((digits == 8 || digits == 12 || digits == 14) && text.starts_with("20") && text.substr(6, 2) != "00") {
     result.append(text.substr(0, 4))
         .append("-")
@@ -143,7 +146,8 @@ std::string with_separators(std::string_view text) {
   return result.append(text.substr(clock));
 }
 
-// "@SECONDS[.FRACTION]" since 1970; also ten digits alone, or thirteen for milliseconds.
+// Parses a time since 1970: "@SECONDS[.FRACTION]", ten digits of seconds without the '@', or thirteen digits
+// of milliseconds.
 std::optional<Moment> since_1970(std::string_view text) {
   const bool marked = skip_over(text, "@");
   const std::size_t digits = count_digits(text);
@@ -157,14 +161,15 @@ std::optional<Moment> since_1970(std::string_view text) {
   return Moment{ms, ms};
 }
 
-// How long ago: "1h", "1 hour ago", "-1h", "now-1h"; negative for "+1h".
+// Parses a relative time ("1h", "1 hour ago", "-1h", "now-1h") and returns how long ago that is. The result
+// is negative for a time in the future ("+1h").
 std::optional<Duration> time_ago(std::string_view text) {
   const std::string lower = usual_spelling(text);
   if (lower == "now") return Duration::zero();
   if (lower.starts_with("now-") || lower.starts_with("now+")) text.remove_prefix(3);
   const bool ahead = skip_over(text, "+");
   if (!ahead && !skip_over(text, "-") && lower.ends_with(" ago")) text.remove_suffix(4);
-  // "22:00:05" is a time of day, and "22.30" is meant as one, or as a date.
+  // These are not durations: "22:00:05" is a time of day, and "22.30" is meant as a time of day or a date.
   const bool is_number = text.find_first_not_of("0123456789.") == std::string_view::npos;
   if ((text.size() == lower.size() && text.find(':') != std::string_view::npos) ||
       (is_number && text.size() == 5 && text[2] == '.'))
@@ -194,7 +199,7 @@ std::optional<Moment> parse_moment(std::string_view typed, std::int64_t now_ms, 
   if (!take_time(text, time) || !text.empty()) return std::nullopt;
   if (has_date) return moment_at(day, time);
 
-  const time_t in_zone = now + time_t{60} * time.minutes_east;  // the date may be another one there
+  const time_t in_zone = now + time_t{60} * time.minutes_east;  // that zone may have a different date
   if (!time.is_local && !::gmtime_r(&in_zone, &day)) return std::nullopt;
   const Moment today = moment_at(day, time);
   --day.tm_mday;

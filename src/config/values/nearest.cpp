@@ -9,7 +9,8 @@
 namespace klock {
 namespace {
 
-// Edit distance, one row at a time. Swapping two neighbours counts as one edit.
+// Computes the edit distance, one row of the matrix at a time. Swapping two adjacent letters counts as one
+// edit.
 std::size_t distance(std::string_view a, std::string_view b) {
   std::vector<std::size_t> row(b.size() + 1);
   std::iota(row.begin(), row.end(), std::size_t{0});
@@ -43,7 +44,7 @@ std::string_view nearest_word(std::string_view typed, const std::vector<std::str
   std::string_view best;
   std::size_t best_distance = k_most + 1;
   for (const std::string_view candidate : candidates) {
-    if (word.size() > candidate.size() + k_most) continue;  // also keeps a huge word cheap
+    if (word.size() > candidate.size() + k_most) continue;  // cannot be close; saves time on a huge word
     const std::size_t found = distance(word, candidate);
     if (found < best_distance && found * 2 < candidate.size()) {
       best = candidate;

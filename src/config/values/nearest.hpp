@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Finds the word that a user most likely meant, for "did you mean" hints.
 #pragma once
 
 #include <string>
@@ -7,12 +8,13 @@
 
 namespace klock {
 
-// In lower case, with '-' for '_'.
+// Returns `word` in lower case, with '-' in place of '_'.
 std::string usual_spelling(std::string_view word);
 
-// The candidate that `typed` most likely means: a misspelling of it (at most two letters added, dropped,
-// changed or swapped, and fewer than half of them), or its first three or more letters. Of two that are
-// equally close, the first. Empty: none is close.
+// Returns the candidate that `typed` most likely means, or "" if none is close. A candidate is close if it
+// begins with `typed` and `typed` has three or more letters, or if `typed` misspells it. A misspelling has at
+// most two letters added, dropped, changed or swapped, and fewer than half of the candidate's letters. Of two
+// equally close candidates, the first wins.
 std::string_view nearest_word(std::string_view typed, const std::vector<std::string_view>& candidates);
 
 }  // namespace klock

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
-// How an option is declared. Settings are in config/settings.def, the others in
-// cli/options.cpp. A "list" here is one text, "run, acquire", so that the tables need no work at startup.
+// The types with which options are declared: settings in config/settings.def, other options in
+// cli/options.cpp. A "list" here is one comma-separated text, such as "run, acquire", so that the tables need
+// no work at startup.
 #pragma once
 
 #include "config/values/short_list.hpp"
@@ -14,7 +15,7 @@ namespace klock {
 std::vector<std::string_view> items_of(std::string_view list);
 bool has_item(std::string_view list, std::string_view item);
 
-// What a shell offers for a word.
+// What shell completion offers for a word.
 enum class Offer {
   nothing,
   choices,
@@ -26,22 +27,22 @@ enum class Offer {
   command  // a program, and all words after it are its arguments
 };
 
-// How the configuration file writes a value. For a number a string will do too.
+// The TOML type of a value in the configuration file. A number may also be written as a string.
 enum class TomlType { text, number, on_off };
 
-// What a value looks like. The usual ones are in config/values/value_forms.hpp.
+// Describes the value that an option takes. The common forms are in config/values/value_forms.hpp.
 struct ValueForm {
-  std::string_view name = {};  // in --help, "D"; empty: its choices, "stop|warn"
-  std::string_view noun = {};  // when a shell asks for it, "duration"
+  std::string_view name = {};  // the placeholder in --help, "D"; empty: show the choices, "stop|warn"
+  std::string_view noun = {};  // what shell completion calls the value, such as "duration"
   Offer offer = Offer::nothing;
-  std::string_view choices = {};  // a list
+  std::string_view choices = {};  // a comma-separated list
   TomlType toml = TomlType::text;
-  bool (*accepts)(std::string_view) = nullptr;  // nullptr: whatever can be read as the setting's type
-  std::string_view expected = {};               // "'x' is not ..."; empty: its choices
-  bool absolute = false;  // a path that is made absolute: a keeper changes its directory
+  bool (*accepts)(std::string_view) = nullptr;  // nullptr: accept any text that parses as the setting's type
+  std::string_view expected = {};               // ends the error "'x' is not ..."; empty: list the choices
+  bool absolute = false;  // make the path absolute, because a keeper changes its working directory
 
-  std::string placeholder() const;                   // `name`, or else the choices
-  std::string refusal(std::string_view text) const;  // "'x' is not a duration"
+  std::string placeholder() const;                   // returns `name`, or the choices if `name` is empty
+  std::string refusal(std::string_view text) const;  // the error text, such as "'x' is not a duration"
 };
 
 inline constexpr ValueForm k_switch{.toml = TomlType::on_off, .expected = "1 or 0"};
@@ -63,64 +64,66 @@ enum class Heading {
   general
 };
 
-// Instead of a list of subcommands. With both, the option may come before the subcommand too.
+// These two can stand in OptionUse::subcommands in place of a list. An option that uses either of them may
+// also come before the subcommand on the command line.
 inline constexpr std::string_view k_everywhere = "(all)";
 inline constexpr std::string_view k_with_a_store = "(all that have a store)";
 
-// A place after all numbered ones. Where places are equal, the order of the tables decides.
+// A display position after all numbered positions. Options with equal positions keep the order of their
+// tables.
 inline constexpr int k_at_the_end = 1000;
 
-// How an option appears in some subcommands.
+// Names subcommands that have an option, and says how their --help shows the option.
 struct OptionUse {
-  std::string_view subcommands;  // a list
+  std::string_view subcommands;  // a comma-separated list
   Heading heading;
-  int place;                    // under that heading
-  std::string_view help;        // one line; {} is the default
-  std::string_view alone = {};  // for completions, if `help` needs the value's name or the line above
+  int place;                    // the option's position under the heading
+  std::string_view help;        // one line of text; {} is replaced by the default value
+  std::string_view alone = {};  // replaces `help` in completions if `help` is unclear outside --help
 };
 
 enum class Trait {
   none,
   repeats,        // every occurrence counts, not only the last
-  ends_line,      // the rest of the command line is ignored
-  finds_locks,    // a completion needs it to ask the right store for names
-  is_the_command  // no other command may follow
+  ends_line,      // the rest of the command line is ignored, as after --help
+  finds_locks,    // completion needs the option to ask the right store for lock names
+  is_the_command  // the option's value is the command (-c), so no other command may follow
 };
 
 // When -v shows a setting.
 enum class Told { never, always, if_given };
 
 struct Option {
-  std::string_view name = {};  // without dashes, and the key in a file; empty: only a letter
+  std::string_view name = {};  // the long name without dashes, also the key in a file; empty: only a letter
   char letter = 0;
   ValueForm value = k_switch;
 
   // For settings only:
   std::string_view preset = {};    // the default, as a user would write it; empty: zero, off, none
-  std::string_view if_none = {};   // what -v says for none
+  std::string_view if_none = {};   // what -v shows if an optional setting has no value
   const char* variable = nullptr;  // its environment variable; nullptr: none
   bool in_file = true;             // whether klock.toml may set it
   struct {
     std::string_view setting, value;
   } stands_for = {};  // a switch that is short for a value of another setting
   Told told = Told::if_given;
-  int listed = k_at_the_end;       // its place in -v, and among the variables in --help
-  std::string_view also_for = {};  // a list of subcommands that use it, but have no such option
+  int listed = k_at_the_end;       // the position in the output of -v, and among the variables in --help
+  std::string_view also_for = {};  // subcommands that use the setting, but have no flag for it
 
   Trait trait = Trait::none;
-  std::string_view one_of = {};      // a group of options; completions offer only one of a group
-  std::string_view offered_in = {};  // a list, if it means something in only some of its subcommands
+  std::string_view one_of = {};      // names a group of options, of which completion offers only one
+  std::string_view offered_in = {};  // if not empty, completion offers the option only in these subcommands
   ShortList<OptionUse, 3> uses = {};
 
   bool is_switch() const { return value.toml == TomlType::on_off; }
-  std::string written() const;                   // "--ttl", or "-c" for one without a long name
-  std::string help(const OptionUse& use) const;  // with the default in it
+  std::string written() const;                   // "--ttl", or "-c" for an option without a long name
+  std::string help(const OptionUse& use) const;  // use.help, with the default value filled in
 };
 
-// `text` with `part` for its {}, if it has one.
+// Returns `text` with its first "{}", if there is any, replaced by `part`.
 std::string filled(std::string_view text, std::string_view part);
 
-// `text` for a message: its first 200 bytes, and "..." if there are more.
+// Shortens `text` for a message: returns its first 200 bytes, followed by "..." if there are more.
 std::string excerpt(std::string_view text);
 
 }  // namespace klock

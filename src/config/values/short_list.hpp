@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// A list of fixed capacity for use in constexpr tables.
 #pragma once
 
 #include <array>
@@ -7,8 +8,8 @@
 
 namespace klock {
 
-// A few items within a row of a constant table, where GCC 12 refuses an initializer_list. A table with more
-// than `most` does not compile.
+// Holds a few items within a row of a constant table, where GCC 12 refuses an initializer_list member. A list
+// with more than `most` items does not compile.
 template <class T, std::size_t most>
 class ShortList {
  public:

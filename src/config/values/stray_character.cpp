@@ -48,7 +48,7 @@ std::string describe_look_alike(char32_t code) {
 
 std::string stray_character(std::string_view text) {
   std::string within;
-  bool is_otherwise_ascii = true;  // other scripts need their joiners and spaces
+  bool is_otherwise_ascii = true;  // in other writing systems, joiners and special spaces are normal
   for (std::string_view rest = text; !rest.empty();) {
     const CodePoint point = decode_utf8(rest);
     const bool is_first = rest.size() == text.size();

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 // Finds the characters that get into a value by accident: through a word processor, a web page, or a file of
-// variables that is not read by a shell. Pure. No answer shows any other part of the text.
+// variables that is not read by a shell. Does no I/O, and its descriptions quote nothing else from the text.
 #pragma once
 
 #include <cctype>
@@ -9,12 +9,12 @@
 
 namespace klock {
 
-// "a no-break space (U+00A0)", "a typographic quote (U+201C)" and the like for a character that is invisible,
-// or easily taken for one of ASCII. Empty for any other, and for all of ASCII.
+// Describes a character that is invisible or easily mistaken for an ASCII character: "a no-break space
+// (U+00A0)", "a typographic quote (U+201C)". Returns "" for every other character, including all of ASCII.
 std::string describe_look_alike(char32_t code);
 
-// "ends with a space", "begins with a quote", "contains an invisible character (U+200B)". Empty: nothing in
-// `text` is almost surely an accident.
+// Describes a character in `text` that is almost surely an accident: "ends with a space", "begins with a
+// quote", "contains an invisible character (U+200B)". Returns "" if there is no such character.
 std::string stray_character(std::string_view text);
 
 // Like stray_character(), and also finds what a shell would have removed or replaced, while cron and
@@ -27,7 +27,8 @@ bool is_in_quotes(std::string_view text);
 // Whether `text`, the start of a file, is UTF-16.
 bool is_utf16(std::string_view text);
 
-// What an option gets for its value when the shell variable behind it is empty: "-n", "--ttl".
+// Whether `value` looks like "-n" or "--ttl". An option gets such a value by accident: in `--prefix $P -n`
+// with an empty $P, the next option becomes the value.
 inline bool looks_like_an_option(std::string_view value) {
   const std::size_t name = value.find_first_not_of('-');
   return (name == 1 || name == 2) && std::isalpha(static_cast<unsigned char>(value[name])) != 0;

@@ -19,7 +19,7 @@ bool has_only_letters_digits_and(std::string_view others, std::string_view text)
   });
 }
 
-// Without spaces and control characters.
+// Whether `text` is free of spaces and control characters.
 bool is_visible(std::string_view text) {
   return std::all_of(text.begin(), text.end(),
                      [](char c) { return static_cast<unsigned char>(c) > 0x20 && c != '\x7f'; });

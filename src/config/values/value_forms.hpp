@@ -12,8 +12,8 @@ bool is_not_empty(std::string_view text);
 bool is_exit_status(std::string_view text);
 bool is_group_name(std::string_view text);
 bool is_key_prefix(std::string_view text);
-bool is_server_name(std::string_view text);     // for a certificate
-bool looks_like_signal(std::string_view text);  // supervise/ knows which signals there are
+bool is_server_name(std::string_view text);     // a host name or address, as in a TLS certificate
+bool looks_like_signal(std::string_view text);  // checks only the form; supervise/ knows which signals exist
 
 constexpr ValueForm a_text(std::string_view name, std::string_view noun,
                            bool (*accepts)(std::string_view) = nullptr, std::string_view expected = {}) {

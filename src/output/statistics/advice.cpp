@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: MIT
+// Derives advice on settings such as --ttl from a group's statistics. advice_for() is declared in
+// output/statistics/statistics.hpp.
 #include "output/human_time.hpp"
 #include "output/statistics/statistics.hpp"
 
@@ -8,9 +10,9 @@
 namespace klock {
 namespace {
 
-constexpr std::uint64_t k_enough = 20;  // fewer say nothing about the usual case
+constexpr std::uint64_t k_enough_samples = 20;  // fewer samples say nothing about the usual case
 
-// "1.5s", "45s", "12m", "3h": rounded up, as one would write it in an option.
+// Formats a time as a user would write it in an option, rounded up: "500ms", "45s", "12m", "3h".
 std::string as_option(std::uint64_t ms) {
   const auto up = [ms](std::uint64_t unit) { return std::to_string((ms + unit - 1) / unit); };
   if (ms < 1000) return std::to_string(ms) + "ms";
@@ -19,7 +21,7 @@ std::string as_option(std::uint64_t ms) {
   return up(3'600'000) + "h";
 }
 
-// As in the figures above the advice.
+// Formats a time in the same way as the measured figures that `klock stats` prints above the advice.
 std::string as_measured(std::uint64_t ms) {
   return human_duration(Milliseconds(static_cast<std::int64_t>(ms)));
 }
@@ -45,7 +47,7 @@ std::string on_lease(const GroupStatistics& group) {
 }
 
 std::string on_unrenewed(const GroupStatistics& group) {
-  if (group.unrenewed.total() < k_enough || group.unrenewed_ttl_ms == 0) return {};
+  if (group.unrenewed.total() < k_enough_samples || group.unrenewed_ttl_ms == 0) return {};
   const std::uint64_t longest = percentile_ms(group.unrenewed, 0.99);
   if (longest * 10 < group.unrenewed_ttl_ms * 9) return {};
   return "leases that nobody renews are held for " + as_measured(longest) + " (p99), and last " +
@@ -53,7 +55,7 @@ std::string on_unrenewed(const GroupStatistics& group) {
 }
 
 std::string on_outliers(const GroupStatistics& group) {
-  if (group.held.total() < k_enough) return {};
+  if (group.held.total() < k_enough_samples) return {};
   const std::uint64_t usual = std::max<std::uint64_t>(percentile_ms(group.held, 0.95), 1000);
   if (group.held.max_ms < usual * 4) return {};
   return "the longest hold took " + as_measured(group.held.max_ms) + ", while 95% took at most " +
@@ -63,7 +65,7 @@ std::string on_outliers(const GroupStatistics& group) {
 std::string on_time_outs(const GroupStatistics& group) {
   const std::uint64_t waited =
       group.count(EventKind::timed_out) - std::min(group.refused, group.count(EventKind::timed_out));
-  if (waited < k_enough / 4 || waited * 10 < group.attempts()) return {};
+  if (waited < k_enough_samples / 4 || waited * 10 < group.attempts()) return {};
   return "one in " + std::to_string(group.attempts() / waited) + " gave up waiting: the usual hold takes " +
          as_measured(std::max<std::uint64_t>(percentile_ms(group.held, 0.95), 1)) +
          " (p95); set --wait to match";

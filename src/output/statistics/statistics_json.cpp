@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// The output of `klock stats --json`. statistics_json() is declared in output/statistics/statistics.hpp.
 #include "output/json.hpp"
 #include "output/statistics/statistics.hpp"
 #include "util/text/wall_time.hpp"

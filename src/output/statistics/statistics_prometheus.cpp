@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: MIT
+// The output of `klock stats --prometheus`. statistics_prometheus() is declared in
+// output/statistics/statistics.hpp.
 #include "output/statistics/statistics.hpp"
 #include "util/text/unicode.hpp"
 
@@ -10,11 +12,12 @@
 namespace klock {
 namespace {
 
-constexpr std::size_t k_buckets_per_step =
-    8;  // a step is two doublings: the format has no use for finer ones
+// One Prometheus bucket combines this many of klock's buckets, and so spans two doublings of the time.
+// Prometheus has no use for finer buckets.
+constexpr std::size_t k_buckets_per_step = 8;
 
-// A label's value: valid UTF-8, with backslash, quote and line's end escaped, and nothing that a terminal
-// obeys.
+// Makes `text` a valid label value. Backslashes, quotes and newlines are escaped. Invalid UTF-8 and other
+// control characters, which a terminal might obey, become U+FFFD.
 std::string label_value(std::string_view text) {
   std::string value;
   while (!text.empty()) {
@@ -150,7 +153,8 @@ std::string statistics_prometheus(const std::vector<GroupStatistics>& groups, co
                                   const std::optional<Activities>& activities) {
   std::vector<GroupStatistics> labelled = groups;
   for (GroupStatistics& group : labelled) group.group = label_value(group.group);
-  // Two names may give one label, and a series that comes twice spoils the whole scrape.
+  // Two group names may give the same label value. Merge such groups, because a duplicate series makes the
+  // whole scrape fail.
   return Exposition(merged(std::move(labelled)), store).text(activities);
 }
 

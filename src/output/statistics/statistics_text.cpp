@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: MIT
+// The text output of `klock stats` and `klock stats --expect`. The functions are declared in
+// output/statistics/statistics.hpp.
 #include "output/escape.hpp"
 #include "output/human_time.hpp"
 #include "output/statistics/statistics.hpp"
@@ -11,7 +13,7 @@
 namespace klock {
 namespace {
 
-constexpr std::size_t k_buckets_per_column = 4;  // a column is a doubling
+constexpr std::size_t k_buckets_per_column = 4;  // each column of the chart spans a doubling of the time
 constexpr std::string_view k_heights = " .:-=+*#";
 
 std::string counter(std::uint64_t count, const char* what) {
@@ -24,7 +26,8 @@ std::string percent(std::uint64_t part, std::uint64_t whole) {
   return share < 1 ? "<1%" : std::to_string(std::lround(share)) + "%";
 }
 
-// One character for each doubling of the time, from the shortest to the longest that occurred.
+// Draws a histogram in one line, from the shortest to the longest time that occurred. Each character covers a
+// doubling of the time, and a denser character means a higher count.
 std::string chart(const Histogram& times) {
   std::vector<std::uint64_t> columns(Histogram::k_buckets / k_buckets_per_column);
   for (std::size_t i = 0; i < Histogram::k_buckets; ++i)

@@ -16,10 +16,10 @@ constexpr char k_escape = '\033';
 
 struct Taken {
   KeyPress press;
-  std::size_t length = 0;  // 0: more has to come
+  std::size_t length = 0;  // bytes consumed; 0: the sequence is not complete yet
 };
 
-// The rest of each sequence after "ESC [" or "ESC O".
+// The escape sequences of keys, without their leading "ESC [" or "ESC O".
 constexpr std::array<std::pair<std::string_view, Key>, 11> k_sequences{
     {{"A", Key::up},
      {"B", Key::down},
@@ -31,14 +31,15 @@ constexpr std::array<std::pair<std::string_view, Key>, 11> k_sequences{
      {"7~", Key::home},
      {"4~", Key::end},
      {"8~", Key::end},
-     {"M", Key::enter}}};  // of the number pad
+     {"M", Key::enter}}};  // the Enter key of the number pad
 
 Taken take_sequence(std::string_view input) {
   if (input.size() == 1) return {};
   if (input[1] != '[' && input[1] != 'O') return {{Key::escape}, 1};
   for (std::size_t at = 2; at < input.size(); ++at) {
     const auto byte = static_cast<unsigned char>(input[at]);
-    // Not a sequence after all: what follows counts by itself.
+    // This byte cannot be part of an escape sequence. Drop the bytes before it, and decode it as the next
+    // key.
     if (byte < 0x20 || byte > 0x7e) return {{}, at};
     if (byte < 0x40) continue;
     for (const auto& [sequence, key] : k_sequences)

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Decodes the bytes that a terminal sends into key presses, for `klock watch`.
 #pragma once
 
 #include <optional>
@@ -18,17 +19,17 @@ enum class Key {
   page_down,
   home,
   end,
-  other  // one that means nothing here
+  other  // a key that `klock watch` does not use
 };
 
 struct KeyPress {
   Key key = Key::other;
-  std::string text = {};  // of Key::text: valid UTF-8, no control character
+  std::string text = {};  // the character of a Key::text: valid UTF-8, and no ASCII control character
 };
 
-// Takes the first key off `input`, the bytes that a terminal sent. nullopt: none, or only the beginning of
-// one; with `complete` nothing more will come, so a partial sequence is taken as it is: a lone ESC is the Esc
-// key.
+// Removes the first key press from `input`, the bytes that a terminal has sent. Returns nullopt if `input` is
+// empty or has only the beginning of a sequence. `complete` says that no more bytes will come, so a partial
+// sequence is consumed too: a lone ESC is the Esc key.
 std::optional<KeyPress> take_key(std::string& input, bool complete);
 
 }  // namespace klock

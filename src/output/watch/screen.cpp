@@ -21,10 +21,12 @@
 namespace klock {
 namespace {
 
-// The alternate screen, no cursor, and no line wrapping.
+// k_enter switches to the alternate screen, hides the cursor and turns line wrapping off. k_leave undoes
+// that.
 constexpr const char* k_enter = "\033[?1049h\033[?25l\033[?7l";
 constexpr const char* k_leave = "\033[0m\033[?7h\033[?25h\033[?1049l";
-constexpr Duration k_patience = std::chrono::seconds(2);  // for a terminal whose buffer is full
+// How long enter() and leave() wait if the terminal's buffer is full.
+constexpr Duration k_write_timeout = std::chrono::seconds(2);
 
 // SIGTTOU must not stop us while we restore the terminal.
 void restore(const termios& before) {
@@ -32,8 +34,8 @@ void restore(const termios& before) {
   tcsetattr(STDIN_FILENO, TCSANOW, &before);
 }
 
-// Each line is written over the old one and what remains of that is cleared, so that nothing flickers. Where
-// a line ends at the edge, clearing would take its last character away.
+// To avoid flicker, each line is written over the old line, and then the rest of the old line is cleared. A
+// line that reaches the right edge is not cleared, as that would erase its last character.
 std::string compose(const std::vector<FrameLine>& lines, std::size_t width, bool colour) {
   std::string text = "\033[H";
   for (const FrameLine& line : lines) {
@@ -77,18 +79,18 @@ Status Screen::enter() {
     before_ = now;
   }
   termios raw = *before_;
-  raw.c_iflag &= ~static_cast<tcflag_t>(IXON | IXOFF);  // Ctrl-S is no reason to stop
+  raw.c_iflag &= ~static_cast<tcflag_t>(IXON | IXOFF);  // Ctrl-S must not freeze the output
   raw.c_lflag &= ~static_cast<tcflag_t>(ICANON | ECHO | IEXTEN);
   raw.c_cc[VMIN] = 1;
   raw.c_cc[VTIME] = 0;
   if (tcsetattr(STDIN_FILENO, TCSANOW, &raw) != 0) return system_failure("cannot set the terminal", errno);
-  return write(k_enter, BootClock::now() + k_patience, {});
+  return write(k_enter, BootClock::now() + k_write_timeout, {});
 }
 
 void Screen::leave() {
   if (!before_) return;
   // There is nowhere to report a failure.
-  static_cast<void>(write(k_leave, BootClock::now() + k_patience, {}));
+  static_cast<void>(write(k_leave, BootClock::now() + k_write_timeout, {}));
   restore(*before_);
   before_.reset();
 }

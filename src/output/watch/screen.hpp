@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Full-screen use of the terminal, for `klock watch`.
 #pragma once
 
 #include "output/watch/watch_frame.hpp"
@@ -15,16 +16,18 @@
 
 namespace klock {
 
-// Columns and lines of the terminal on standard output; else of COLUMNS; else 80 x 24.
+// The columns and lines of the terminal on standard output. Without a terminal the size is 80 x 24, except
+// that the variable COLUMNS may set the width.
 struct ScreenSize {
   std::size_t width = 80;
   std::size_t height = 24;
 };
 ScreenSize screen_size();
 
-// The terminal on standard input and output as a whole screen: the alternate one, without a cursor, each key
-// read at once and not echoed. Ctrl-C and the like still send their signals. It is given back by leave() and
-// by the destructor. One thread. Precondition: both are terminals, and this process is in the foreground.
+// Takes over the terminal on standard input and output. It shows the alternate screen without a cursor, and
+// reads each key at once, without echo. Ctrl-C and similar keys still send their signals. leave() and the
+// destructor restore the terminal. Use it from one thread only.
+// Precondition: standard input and output are terminals, and this process is in the foreground.
 class Screen {
  public:
   Screen();
@@ -32,19 +35,19 @@ class Screen {
   Screen(const Screen&) = delete;
   Screen& operator=(const Screen&) = delete;
 
-  // Takes the terminal; again after it was given back, or after others had it while we were stopped. Errors:
-  // system.
+  // Takes over the terminal. Call it again after leave(), or after this process was stopped and other
+  // programs may have used the terminal. Errors: system.
   Status enter();
-  // Gives it back as it was; at once, even if nobody reads what is written to it. Does nothing if it was not
-  // taken.
+  // Restores the terminal to its state before enter(). If nobody reads the terminal's output, gives up
+  // writing after 2 s and still restores the settings. Does nothing if the terminal is not taken over.
   void leave();
 
-  // Shows the lines in one write. If the terminal's buffer is full, waits until the interrupt is raised; then
-  // only a part is shown. Errors: system, also if the terminal is gone.
+  // Shows the lines in one write. If the terminal's buffer is full, waits for room. If the interrupt is
+  // raised during that wait, returns with only a part shown. Errors: system, also if the terminal is gone.
   Status draw(const std::vector<FrameLine>& lines, Interrupt interrupt);
 
-  // What was typed, at least a byte; blocks if there is nothing. Errors: system, also if the terminal is
-  // gone.
+  // Returns the bytes that were typed, and blocks until there is at least one. Errors: system, also if the
+  // terminal is gone.
   Result<std::string> read_input();
 
  private:

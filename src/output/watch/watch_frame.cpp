@@ -18,10 +18,10 @@ namespace {
 enum Column { c_name, c_mode, c_held, c_left, c_holder, c_waiters, c_message, k_columns };
 constexpr std::array<std::string_view, k_columns> k_heads{"NAME",   "MODE",    "HELD FOR", "LEFT",
                                                           "HOLDER", "WAITERS", "MESSAGE"};
-// The minimum width of a column, so that it does not jump with every second that passes.
-constexpr std::array<std::size_t, k_columns> k_least{8, 9, 8, 6, 12, 7, 8};
+// The minimum width of each column, so that the layout does not jump as the times change every second.
+constexpr std::array<std::size_t, k_columns> k_min_widths{8, 9, 8, 6, 12, 7, 8};
 // The order in which columns are dropped when there is no room.
-constexpr std::array<Column, 6> k_dispensable{c_message, c_held, c_mode, c_left, c_waiters, c_holder};
+constexpr std::array<Column, 6> k_drop_order{c_message, c_held, c_mode, c_left, c_waiters, c_holder};
 constexpr std::size_t k_gap = 2;
 
 using Cells = std::array<std::string, k_columns>;
@@ -62,7 +62,7 @@ void add_holder(Cells& cells, const Holder& holder, bool held) {
   cells[c_message] = escape_text(holder.who.message, 500);
 }
 
-// Facts about the lock itself appear only in its first row.
+// Facts about the lock itself (name, mode, waiters) appear only in the lock's first row.
 Cells cells_of(const WatchRow& row, bool first_of_lock) {
   const LockState& state = *row.state;
   Cells cells{"", "", "-", "-", "-", "", ""};
@@ -91,10 +91,11 @@ std::size_t total(const Widths& widths) {
 
 // How much `column` can shrink.
 std::size_t spare(const Widths& widths, Column column) {
-  return widths[column] - std::min(widths[column], k_least[column]);
+  return widths[column] - std::min(widths[column], k_min_widths[column]);
 }
 
-// The shorter of name and holder keeps what it needs.
+// Narrows the name and holder columns by `excess` in total. A column that needs less than half of the
+// remaining room keeps its width, and the other column gets the rest.
 void take_from_name_and_holder(Widths& widths, std::size_t excess) {
   const std::size_t room = widths[c_name] + widths[c_holder] - excess;
   const std::size_t half = widths[c_holder] != 0 ? room / 2 : room;
@@ -103,15 +104,15 @@ void take_from_name_and_holder(Widths& widths, std::size_t excess) {
 }
 
 Widths widths_of(const std::vector<Cells>& table, std::size_t width) {
-  Widths widths = k_least;
+  Widths widths = k_min_widths;
   for (const Cells& cells : table)
     for (std::size_t i = 0; i < k_columns; ++i) widths[i] = std::max(widths[i], display_width(cells[i]));
   if (std::all_of(table.begin(), table.end(), [](const Cells& cells) { return cells[c_message].empty(); }))
     widths[c_message] = 0;
-  for (const Column column : k_dispensable) {
+  for (const Column column : k_drop_order) {
     const std::size_t sum = total(widths);
     if (sum <= width) break;
-    // A message may be cut short, but other columns do not shrink for it.
+    // The message column is narrowed or dropped first; other columns never shrink to make room for it.
     const bool is_message = column == c_message;
     const std::size_t give =
         is_message ? spare(widths, c_message) : spare(widths, c_name) + spare(widths, c_holder);
@@ -141,7 +142,7 @@ std::string head_text(const Widths& widths, std::size_t width) {
   return row_text(cells, widths, width);
 }
 
-// "12:03:04" of "2026-11-29 12:03:04"
+// The local time without its date: "12:03:04" instead of "2026-11-29 12:03:04".
 std::string time_of_day(std::int64_t wall_ms) {
   constexpr std::size_t k_date = 11;
   const std::string time = local_time(wall_ms);

@@ -97,7 +97,7 @@ void scroll_down(WatchView& view, std::size_t rows, const WatchReach& reach) {
   view.top = std::min(view.top + rows, std::max(view.top, reach.last));
 }
 
-// False: leave.
+// Applies the command that `letter` stands for. Returns false if the command is to quit.
 bool command(WatchView& view, char letter, const WatchReach& reach) {
   switch (letter) {
     case 'q':

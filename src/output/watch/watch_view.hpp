@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// What the user has chosen to see in `klock watch` (sorting, filter, scrolling), and how keys change that.
 #pragma once
 
 #include "lease/lock_state.hpp"
@@ -21,7 +22,7 @@ enum class WatchSort {
 struct WatchView {
   WatchSort sort = WatchSort::name;
   bool reversed = false;
-  std::string filter;   // only locks with this in their name, or in what is shown of a holder
+  std::string filter;   // show only locks with this text in their name or in a holder's details
   bool typing = false;  // the filter is being typed
   std::size_t top = 0;  // the row that is shown first
 };
@@ -32,17 +33,18 @@ struct WatchRow {
   const Holder* holder = nullptr;
 };
 
-// The rows of `states`, which are sorted by name and must outlive them; the holders of one lock follow each
-// other. Nothing is formatted: cheap also for very many.
+// Returns the table's rows, filtered and sorted as `view` says. The holders of one lock are adjacent.
+// `states` must be sorted by name and must outlive the rows. Nothing is formatted, so this is cheap even for
+// very many locks.
 std::vector<WatchRow> watch_rows(const std::vector<LockState>& states, const WatchView& view);
 
-// How far one can scroll, as of the last frame.
+// How far the view can scroll, according to the last frame drawn.
 struct WatchReach {
   std::size_t page = 0;  // rows that are shown at once
   std::size_t last = 0;  // the largest `top` that makes sense
 };
 
-// What a key does to the view. False: the key asks to leave.
+// Applies a key press to the view. Returns false if the key asks to quit.
 bool press(WatchView& view, const KeyPress& key, const WatchReach& reach);
 
 }  // namespace klock

@@ -26,7 +26,7 @@ tl::unexpected<Error> cannot_write(const std::string& path, int code) {
   return system_failure("cannot write the outcome file " + path, code);
 }
 
-// A pipe whose reader is slow is waited for, but not for long.
+// Waits two seconds at most for a pipe whose reader is slow.
 Status write_all(int fd, std::string_view text, const std::string& path) {
   const Instant deadline = BootClock::now() + std::chrono::seconds(2);
   const NoFileLimitSignal quiet;
@@ -48,23 +48,24 @@ Status write_in_place(const std::string& path, const std::string& text, int flag
   return write_all(file.get(), text, path);
 }
 
-// The number in "/dev/stderr" or "/dev/fd/2". Such a name must neither be replaced nor opened: an open file
-// would be written from its start, and a socket can't be opened at all.
+// The descriptor that a path such as "/dev/stderr" or "/dev/fd/2" names. Such a path must neither be replaced
+// nor opened: a reopened file would be written from its start, and a socket cannot be opened at all.
 std::optional<int> standard_descriptor(const std::string& path) {
   if (path == "/dev/stdout" || path == "/dev/fd/1" || path == "/proc/self/fd/1") return 1;
   if (path == "/dev/stderr" || path == "/dev/fd/2" || path == "/proc/self/fd/2") return 2;
   return std::nullopt;
 }
 
-// 0666 less the umask, which can only be read by setting it. The command is gone and no thread makes files
-// now.
+// Returns 0666 less the umask. The umask can only be read by setting it, which is safe here: the command has
+// ended, and no thread creates files now.
 mode_t new_file_mode() {
   const mode_t mask = ::umask(077);
   ::umask(mask);
   return 0666 & ~mask;
 }
 
-// Whether `file` can stand in for the old one without anybody losing anything.
+// Gives `file` the mode and owner of the old file at `path`. Returns false if replacing the old file would
+// lose something: its mode, owner, hard links or extended attributes.
 bool make_like(const Fd& file, const std::string& path, const struct stat& old) {
   return ::fchmod(file.get(), old.st_mode & 0777) == 0 && old.st_nlink == 1 &&
          ::listxattr(path.c_str(), nullptr, 0) == ::flistxattr(file.get(), nullptr, 0) &&
@@ -78,7 +79,8 @@ Status replace(const std::string& path, const std::string& text, const struct st
   if (file) {
     const bool alike = old ? make_like(file, path, *old) : ::fchmod(file.get(), new_file_mode()) == 0;
     Status written = write_all(file.get(), text, path);
-    // Replace a file that root has left in our directory: a stale outcome would be worse than a new owner.
+    // If we may not write to the old file (root may have left it in our directory), replace it anyway: a
+    // stale outcome would be worse than a new owner.
     const bool closed = !alike && !may_access(path, W_OK);
     if ((alike || closed) && written && ::rename(temporary.c_str(), path.c_str()) == 0) return {};
     ::unlink(temporary.c_str());
@@ -87,7 +89,7 @@ Status replace(const std::string& path, const std::string& text, const struct st
   return write_in_place(path, text, old ? O_TRUNC : O_CREAT | O_EXCL);
 }
 
-// Where a chain of symbolic links ends, so that the links survive the replacing.
+// Resolves symbolic links, so that the target is replaced and the links survive.
 std::string target_of(const std::string& path) {
   char* const resolved = ::realpath(path.c_str(), nullptr);
   if (!resolved) return path;

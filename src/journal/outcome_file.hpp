@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Writes the outcome file, which tells the caller how a run has ended.
 #pragma once
 
 #include "util/result.hpp"
@@ -7,9 +8,9 @@
 
 namespace klock {
 
-// Replaces `path` with `text` in one step, keeping its owner and mode. Where that cannot be done (no regular
-// file, a second name, an ACL, another user's file, a closed directory) it is written to directly. Errors:
-// system.
+// Replaces the file `path` with `text` atomically, keeping its owner and mode. The file is written to
+// directly if it cannot be replaced: if it is not a regular file, has a hard link or an ACL, is another
+// user's, or is in a directory that we may not write to. Errors: system.
 Status write_outcome(const std::string& path, const std::string& text);
 
 }  // namespace klock

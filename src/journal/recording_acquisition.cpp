@@ -25,7 +25,7 @@ void RecordingAcquisition::on_lease(const Lease& lease) {
   if (recorder_->store().capabilities().leases || claim_.detached)
     start.ttl = std::chrono::floor<Milliseconds>(claim_.ttl);
   start.waited = end_wait();
-  // A run starts its command first. For a script there is nothing to start.
+  // A run logs its start later, so that its command is not delayed. A script's hold has no command to start.
   if (claim_.for_script)
     static_cast<void>(recorder_->record(start));
   else

@@ -25,7 +25,7 @@ Event RecordingHold::event(EventKind kind) const {
   return event;
 }
 
-// Must come before any other event of the hold.
+// Logs the deferred event `acquired`. Call it before logging any other event of the hold.
 void RecordingHold::record_start() {
   if (start_) static_cast<void>(recorder_->record(*start_));
   start_.reset();
@@ -46,7 +46,7 @@ Result<Wake> RecordingHold::wait_for_change(Instant until, Interrupt interrupt) 
   return inner_->wait_for_change(until, interrupt);
 }
 
-// Our run has ended, and its hold stays for those who have joined it.
+// Counts the result of our run without logging an end, because joined runs still keep the hold.
 void RecordingHold::record_result() {
   if (result() == RunResult::none || !(lease_ || is_guards_release())) return;
   Event counted = event(EventKind::acquired);
@@ -71,7 +71,8 @@ void RecordingHold::record_end(EventKind kind, Recorder::To to) {
   static_cast<void>(recorder_->record(end, to));
 }
 
-// A removal is already in the store's log: the remover wrote it.
+// With `stop_request` the hold was removed by force. The remover has written that to the store's log, so only
+// the audit file gets the event.
 void RecordingHold::record_loss(std::optional<StopRequest> stop_request, std::string reason) {
   stop_request_ = std::move(stop_request);
   reason_ = std::move(reason);
@@ -106,8 +107,8 @@ Result<Renewal> RecordingHold::check(Extend extend, Instant deadline, Interrupt 
   return renewal;
 }
 
-// Whether the hold with our token has no process that would log its end. (A store that logs events itself
-// need not be asked.)
+// Whether no other process would log the end of the hold with our token, so that we must. A store that logs
+// events itself is not queried.
 bool RecordingHold::is_unattended(Instant deadline, Interrupt interrupt) {
   if (!is_attached_) return false;
   if (is_guards_release()) return true;
@@ -119,8 +120,9 @@ bool RecordingHold::is_unattended(Instant deadline, Interrupt interrupt) {
   return true;
 }
 
-// Whether the log has the start of our hold and not its end: a killed process may have logged neither, and a
-// remover logs the end. Only recent events matter. If the log cannot be read, the end is logged.
+// Whether the log has the start of our hold but not its end. A killed process may have logged neither, and a
+// process that removes a hold logs the end itself. Only recent events matter. Returns true if the log cannot
+// be read, so that the end is logged.
 bool RecordingHold::lacks_end(Instant deadline, Interrupt interrupt) const {
   if (recorder_->store().capabilities().logs_events) return true;
   const auto page = recorder_->store().history().events({}, deadline, interrupt);
@@ -135,7 +137,7 @@ bool RecordingHold::lacks_end(Instant deadline, Interrupt interrupt) const {
   return has_start;
 }
 
-// The hold that we have joined, as long as it is there, in a store that does not note events itself.
+// Returns the hold that we have joined if it still exists. Always nullopt if the store logs events itself.
 std::optional<Holder> RecordingHold::joined_hold(Instant deadline, Interrupt interrupt) const {
   if (joined_id_.empty() || recorder_->store().capabilities().logs_events) return std::nullopt;
   auto state = recorder_->store().inspect(claim_.lock, deadline, interrupt);
@@ -145,9 +147,9 @@ std::optional<Holder> RecordingHold::joined_hold(Instant deadline, Interrupt int
   return std::nullopt;
 }
 
-// The holder has left, and we were the last run that had joined its hold.
+// Logs the end of a joined hold: its holder had left, and we were the last run that kept it.
 void RecordingHold::record_end_of_joined(const Holder& hold) const {
-  if (stop_request_ && hold.who.pid == 0) return;  // logged by the process that forced it
+  if (stop_request_ && hold.who.pid == 0) return;  // the process that forced the release has logged the end
   Event end = event(EventKind::released);
   end.id = hold.id;
   end.fence = hold.fence;
@@ -169,12 +171,15 @@ void RecordingHold::record_release(const ReleaseResult& released, bool unattende
     record_result();
     return lease_.reset();
   }
-  // A hold of the kernel's is over before the guard gets here, so the next holder may have taken its record.
-  const bool ended_with_main =
+  // A kernel lock ends with the klock process, before the guard gets here, and the next holder may have
+  // overwritten the record. So in the guard a status other than `done` does not mean that the hold was lost.
+  const bool ended_with_klock_process =
       is_guards_release() && command_started_ && !recorder_->store().capabilities().logs_events;
-  if (released.status != Released::done && !ended_with_main) return record_loss(stop_request_, reason_);
+  if (released.status != Released::done && !ended_with_klock_process)
+    return record_loss(stop_request_, reason_);
   if (lease_) return record_end(stop_request_ ? EventKind::forced : EventKind::released);
-  // Read the log only for a hold that has ended: with many killed waiters, reading would delay the live ones.
+  // Read the log only for a hold that has ended. If the guards of many killed waiters read it, they would
+  // delay the live waiters.
   if (!unattended || (is_guards_release() && !lacks_end(deadline, interrupt))) return;
   Event end = event(EventKind::released);
   if (since_) end.held = elapsed_since(*since_);

@@ -18,7 +18,7 @@ class RecordingHold final : public Hold {
     std::optional<Event> start;  // the event `acquired`, unless it is logged already or the hold is joined
   };
 
-  // Without `grant` the hold is an attached one.
+  // Without `grant`, the hold is an attached hold (LockStore::attach()).
   RecordingHold(std::shared_ptr<const Recorder> recorder, Claim claim, std::unique_ptr<Hold> inner,
                 std::optional<Grant> grant);
 
@@ -39,7 +39,7 @@ class RecordingHold final : public Hold {
   void record_renewal(const Renewal& renewal);
   void record_loss(std::optional<StopRequest> stop_request, std::string reason);
   bool is_unattended(Instant deadline, Interrupt interrupt);
-  // Whether the guard releases because its main process is gone.
+  // Whether this is the guard, which releases the hold because the klock process is gone.
   bool is_guards_release() const { return is_attached_ && !claim_.by_token; }
   bool lacks_end(Instant deadline, Interrupt interrupt) const;
   std::optional<Holder> joined_hold(Instant deadline, Interrupt interrupt) const;
@@ -51,11 +51,13 @@ class RecordingHold final : public Hold {
   const std::unique_ptr<Hold> inner_;
   const bool is_attached_;
   bool command_started_ = false;
-  std::optional<Lease> lease_;  // of our own hold, until its end is logged
-  std::optional<Event> start_;  // not logged yet, as the command comes first
+  std::optional<Lease> lease_;  // the lease of our own hold, until its end is logged
+  std::optional<Event> start_;  // the event `acquired`, while it is put off for the command's start
   Instant confirmed_at_ = BootClock::now();
-  std::string joined_id_;         // of the hold that we have joined
-  std::int64_t ends_at_us_ = 0;   // the next hold may begin before we log this end; 0: not ended yet
+  std::string joined_id_;  // the id of the hold that we have joined
+  // The wall-clock time just before the release, or 0 until then. The end is logged with this time, because
+  // the next hold may begin before we log it.
+  std::int64_t ends_at_us_ = 0;
   std::optional<Instant> since_;  // the start of an attached hold
   std::optional<StopRequest> stop_request_;
   std::string reason_;

@@ -45,7 +45,7 @@ class RecordingStore final : public LockStore, History {
     return facets;
   }
 
-  // For a store that logs events itself, these events are in the audit file already.
+  // If the store logs events itself, the events that arrive here are already in the audit file.
   Status record(const Event& event, Instant deadline, Interrupt interrupt) override {
     return inner().capabilities().logs_events ? inner().history().record(event, deadline, interrupt)
                                               : recorder_->record(event);
@@ -89,7 +89,8 @@ std::vector<Result<EvictionResult>> RecordingStore::evict(const EvictionRequest&
   auto results = inner().evict(request, holders);
   for (std::size_t i = 0; i < results.size(); ++i) {
     if (!results[i] || results[i]->outcome != Eviction::done) continue;
-    // A process that is asked to stop logs the end itself. A hold without a process is removed.
+    // A process that is asked to stop logs the end itself. A hold without a process is removed, so we log its
+    // end.
     const bool holder_logs = request.how == EvictionRequest::How::ask && holders[i].who.pid != 0;
     record_forced(request.lock, holders[i], request.stop,
                   holder_logs ? Recorder::To::audit_file : Recorder::To::all);
@@ -100,15 +101,15 @@ std::vector<Result<EvictionResult>> RecordingStore::evict(const EvictionRequest&
 }  // namespace
 
 Status Recorder::record(const Event& event, To to) const {
-  Status noted;
+  Status logged;
   if (to == To::all && !store_->capabilities().logs_events)
-    noted = store_->history().record(event, k_never, {});
-  if (!noted && journal_.log_failed) journal_.log_failed(noted.error());
-  if (journal_.audit_file.empty() || event.result_only) return noted;
+    logged = store_->history().record(event, k_never, {});
+  if (!logged && journal_.log_failed) journal_.log_failed(logged.error());
+  if (journal_.audit_file.empty() || event.result_only) return logged;
   if (const auto written = write_audit(journal_.audit_file, event, store_->describe());
       !written && journal_.audit_failed)
     journal_.audit_failed(written.error());
-  return noted;
+  return logged;
 }
 
 std::unique_ptr<LockStore> record_events(std::unique_ptr<LockStore> inner, Journal journal) {

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// A wrapper around a store that logs its events, to the store's own log and to the audit file.
 #pragma once
 
 #include "lease/lock_store.hpp"
@@ -9,7 +10,7 @@
 
 namespace klock {
 
-// Where events go besides the log of a store that notes them itself.
+// Where events go besides the store's log, and whom to tell if an event cannot be written.
 struct Journal {
   std::string audit_file;  // see write_audit(); empty: none
   // Called, from any thread, when an event could not be written to the audit file or to the log.
@@ -17,10 +18,10 @@ struct Journal {
   std::function<void(const Error& error)> log_failed;
 };
 
-// Wraps `inner` so that its holds and removals are logged: in the audit file, and in the store's log
-// unless the store does that itself (Capabilities::logs_events). Events that only the store sees (an expired
-// lease) are missing from the audit file. If a process keeps a hold and another one releases it by token, the
-// first logs the release.
+// Wraps `inner` so that its holds and removals are logged: in the audit file, and in the store's log unless
+// the store does that itself (Capabilities::logs_events). Events that only the store sees (an expired lease)
+// are missing from the audit file. If one process keeps a hold and another releases it by token, the process
+// that keeps the hold logs the release.
 std::unique_ptr<LockStore> record_events(std::unique_ptr<LockStore> inner, Journal journal);
 
 }  // namespace klock

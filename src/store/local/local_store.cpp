@@ -24,10 +24,12 @@
 namespace klock {
 namespace {
 
-// A run or its guard logs the end of a hold just after that end. A reader gives it this long.
+// A run or its guard logs the end of a hold just after that end. A reader of the log waits this long for the
+// entry before it logs the hold as expired.
 constexpr Duration k_time_to_log = std::chrono::milliseconds(250);
 
-// Whether the process may be the klock of a hold, which logs the end itself however long it is frozen.
+// Whether `pid` is a live klock process. Such a process logs the end of its hold itself, however long it is
+// frozen.
 bool is_live_klock(pid_t pid) {
   const auto process = pid > 0 ? facts_of(pid) : std::nullopt;
   return process && process->state != 'Z' &&
@@ -117,7 +119,8 @@ Result<LockState> LocalStore::inspect(const LockName& lock, Instant, Interrupt) 
   const std::string file_name = lock_file_name(lock.key);
   CrossUserLock cross_user(directory_->cross_user(), file_name);
   if (auto ours = inspect_lock(*directory_, lock); ours && has_every_hold(*ours, cross_user)) return ours;
-  // First, so that a hold of ours that just begins is shown with all its details.
+  // Read the cross-user holds before our own file, so that a hold of ours that is just beginning is shown
+  // with all its details.
   KLOCK_TRY(holds, holds_of(cross_user));
   KLOCK_TRY(state, inspect_lock(*directory_, lock));
   add_holds(state, holds);
@@ -128,7 +131,7 @@ Result<LockState> LocalStore::inspect(const LockName& lock, Instant, Interrupt) 
   return state;
 }
 
-// The `expired` events of the holds that are open in the log and gone from their locks.
+// Returns an `expired` event for each hold that has no end in the log but no longer holds its lock.
 std::vector<Event> LocalStore::find_expired(const std::function<bool(const Event&)>& is_wanted) {
   // Several hosts may share a home directory, and with it the log of the default store.
   const std::string host = directory_->cross_user().empty() ? "" : describe_self({}, {}).host;
@@ -144,7 +147,7 @@ std::vector<Event> LocalStore::find_expired(const std::function<bool(const Event
     if (!state || std::any_of(state->holders.begin(), state->holders.end(), may_be_it) ||
         is_live_klock(hold.who.pid))
       continue;
-    // It had ended by the time of the next hold. When exactly is not known.
+    // The exact end is unknown. Use the moment before the next conflicting hold began, or else the present.
     hold.wall_us = hold.wall_us != 0 ? hold.wall_us - 1 : wall_us();
     hold.kind = EventKind::expired;
     hold.waited.reset();
@@ -155,18 +158,18 @@ std::vector<Event> LocalStore::find_expired(const std::function<bool(const Event
   return expired;
 }
 
-// Logs and counts the holds that nobody outlived, except the `known` ones. Returns those that could not be
-// logged.
+// Logs and counts the holds that ended with no process left to log the end, except those in `known`. Returns
+// the events that could not be logged.
 std::vector<Event> LocalStore::log_expired(const std::set<std::string>& known) {
   std::set<std::string> gone;
   for (const Event& hold : find_expired([&](const Event& one) { return !known.contains(hold_key(one)); }))
     gone.insert(hold_key(hold));
   if (gone.empty()) return {};
   sleep_until(BootClock::now() + k_time_to_log, {});
-  const Fd turn = events_.lock();
+  const Fd log_lock = events_.lock();
   std::vector<Event> unlogged;
   for (Event& hold : find_expired([&](const Event& one) { return gone.contains(hold_key(one)); })) {
-    if (turn && events_.append(hold))
+    if (log_lock && events_.append(hold))
       static_cast<void>(statistics_.add(hold.group, hold));
     else
       unlogged.push_back(std::move(hold));
@@ -174,7 +177,7 @@ std::vector<Event> LocalStore::log_expired(const std::set<std::string>& known) {
   return unlogged;
 }
 
-// Then no other user can hold it.
+// Whether the lock has an exclusive holder with a record in our directory, so that no other user can hold it.
 bool is_ours_alone(const LockState& state) {
   return state.mode == Mode::exclusive && state.holders.size() == 1 && !state.holders.front().id.empty();
 }
@@ -183,7 +186,7 @@ Result<std::vector<LockState>> LocalStore::list(const std::string& pattern, Inst
                                                 Interrupt interrupt) {
   KLOCK_TRY(states, inspect_all(*directory_, prefix_, pattern, deadline, interrupt));
   if (pattern.empty()) collect_all_garbage(*directory_, states);
-  std::map<std::string, std::size_t> listed;  // by the name of its file
+  std::map<std::string, std::size_t> listed;  // positions in `states`, by file name
   for (const LockState& state : states) listed.emplace(lock_file_name(state.lock.key), listed.size());
   for (const auto& [file_name, slots] : cross_user_locks(directory_->cross_user())) {
     if (!may_match(file_name, prefix_, pattern)) continue;

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: MIT
+// The store for the locks of one host. It uses the kernel's open-file-description locks, so there is no
+// server, no lease and nothing to renew.
 #pragma once
 
 #include "lease/lock_store.hpp"
@@ -8,12 +10,12 @@
 
 namespace klock {
 
-// Locks of this host, from the kernel's open-file-description locks: no server, no lease, nothing to renew.
-// `directory` empty: the user's default directory (see klock-stores(7)). Locks in those exclude all users of
-// the host.
+// An empty `directory` means the user's default directory (see klock-stores(7)). Locks in a default directory
+// exclude all users of the host.
 std::unique_ptr<LockStore> open_local_store(const std::string& directory, const std::string& prefix);
 
-// A store whose locks exclude all stores with the same `common` directory; empty: no other stores.
+// Opens a store whose locks also exclude those of all stores with the same `cross_user` directory. If
+// `cross_user` is empty, no other store is excluded.
 std::unique_ptr<LockStore> open_local_store(const std::string& directory, const std::string& prefix,
                                             const std::string& cross_user);
 

@@ -73,7 +73,7 @@ bool may_write(const std::string& path) {
   return may_access(path, W_OK | X_OK);
 }
 
-// It is made when the first lock is taken, in a directory that is there already.
+// Judges a lock directory that does not exist. The first lock will create it, but its parent must exist.
 Finding judge_missing(const LockDirectory& directory) {
   const std::string& path = directory.path();
   struct stat info {};
@@ -83,7 +83,7 @@ Finding judge_missing(const LockDirectory& directory) {
     return {Severity::danger, "directory", fit.error().what, fit.error().hint};
   const std::string parent = directory.parent();
   if (auto missing = judge_kernel_locks(parent)) return *std::move(missing);
-  // Root's default directory is made with its parent.
+  // Root's default directory is the exception: a missing parent is created too.
   if (may_write(parent) || (errno == ENOENT && directory.is_default() && geteuid() == 0))
     return {Severity::ok, "directory", path + " will be created with the first lock"};
   const std::string why = std::strerror(errno);

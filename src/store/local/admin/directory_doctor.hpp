@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// The checks of `klock doctor` on the lock directory of the local store.
 #pragma once
 
 #include "lease/diagnosis.hpp"
@@ -11,11 +12,12 @@
 
 namespace klock {
 
-// LockStore::examine of the local store: whether the directory is there or can be made, who may do what in
-// it, its file system, the room in it. Creates nothing.
+// Checks whether the directory exists or can be created, who may do what in it, its file system, and its free
+// space. Creates nothing.
 std::vector<Finding> examine_directory(const LockDirectory& directory);
 
-// The checks that need only numbers. Pure. `group`: the group of the files that we create.
+// These two checks only judge the numbers that they are given, and make no system call. `group` is the group
+// of the files that we create.
 Finding judge_rights(const struct stat& directory, gid_t group, const std::string& path = "DIR");
 Finding judge_space(const struct statvfs& system, bool root);
 

@@ -15,8 +15,8 @@
 namespace klock {
 namespace {
 
-// Nobody but us may remove the file or become its holder while it is open: `edit` is ours. nullptr: there is
-// none.
+// Opens the lock file and locks its byte `edit`, so that nobody else can remove the file or become its holder
+// while we have it open. Returns nullptr if there is no such file.
 Result<std::shared_ptr<LockFile>> open_edited(const std::string& path, Instant deadline) {
   for (;;) {
     KLOCK_TRY(file, LockFile::open(path, LockFile::Open::existing));
@@ -27,22 +27,22 @@ Result<std::shared_ptr<LockFile>> open_edited(const std::string& path, Instant d
       KLOCK_TRY(current, file->is_current());
       if (current) return file;
     }
-    // Another administrator, or a holder that is removing the file: a matter of microseconds unless it is
-    // frozen.
+    // Another administrator has `edit`, or a holder is removing the file. Either takes only microseconds,
+    // unless that process is frozen.
     if (BootClock::now() >= deadline)
       return failure(ErrorKind::system, path + " is being changed by another process, which does not finish");
     sleep_until(BootClock::now() + std::chrono::milliseconds(1), {});
   }
 }
 
-// The hold that was shown, if it is still there.
+// Where the hold that the caller wants to end is in the lock file.
 struct Shown {
   HolderIndex index = k_exclusive_index;
-  bool kept = false;    // by a process
+  bool kept = false;    // a process keeps the hold
   bool others = false;  // others hold the lock too
 };
 
-// `shared`: processes hold the lock together.
+// `shared` says that a process has the byte `hold` locked shared.
 Result<std::optional<Shown>> find_at(const LockFile& file, HolderIndex index, bool shared) {
   KLOCK_TRY(kept, file.is_kept(index, index + 1));
   const auto record = read_hold(file, index);
@@ -56,24 +56,24 @@ Result<std::optional<Shown>> find_at(const LockFile& file, HolderIndex index, bo
 
 Result<std::optional<Shown>> find_shown(const LockFile& file, const Holder& shown) {
   KLOCK_TRY(kind, file.hold_kind());
-  // A holder whose record nobody can read has no id either.
+  // If the holder's record is unreadable, the holder was shown with an empty id, so compare with that.
   if (kind == ByteLock::exclusive) {
     const auto record = read_hold(file);
     if ((record ? record->id : std::string()) != shown.id) return std::nullopt;
     return Shown{k_exclusive_index, true, false};
   }
-  const auto noted = index_in_fingerprint(shown);
-  const auto there = noted ? read_hold(file, *noted) : std::nullopt;
+  const auto shown_index = index_in_fingerprint(shown);
+  const auto there = shown_index ? read_hold(file, *shown_index) : std::nullopt;
   for (const HolderIndex index :
-       there && there->id == shown.id ? std::vector{*noted} : indexes_of(file, shown.id)) {
+       there && there->id == shown.id ? std::vector{*shown_index} : indexes_of(file, shown.id)) {
     KLOCK_TRY(found, find_at(file, index, kind.has_value()));
     if (found) return found;
   }
   return std::nullopt;
 }
 
-// If the file has to stay, a hold cannot be taken from its process. The process is told that it has lost the
-// lock.
+// Waits until the hold has ended. If the lock file has to stay, a hold cannot be taken from its process; the
+// process can only be told that it has lost the lock.
 Result<Eviction> await_departure(const LockFile& file, const Holder& shown, Instant deadline) {
   for (;;) {
     KLOCK_TRY(still, find_shown(file, shown));
@@ -85,7 +85,8 @@ Result<Eviction> await_departure(const LockFile& file, const Holder& shown, Inst
   }
 }
 
-// A pinned order ends with `file`. A holder that is not frozen reads it within a second.
+// A stop request that is kept in byte locks vanishes when `file` is closed, so wait for the holder to read
+// it. A holder that is not frozen reads it within a second.
 void keep_request_readable(const LockFile& file, const Holder& shown, Instant deadline) {
   (void)await_departure(file, shown, std::min(deadline, BootClock::now() + std::chrono::seconds(3)));
 }
@@ -118,11 +119,12 @@ Result<Eviction> remove_in(const LockDirectory& directory, const LockName& lock,
     tidy_up(directory.file_path(lock.key));
     return removed;
   }
-  const bool pinned =
-      found->kept && put_stop(*file, {shown.id, request, true}, found->index) == Delivery::pinned;
-  // Newcomers start with a new file; whoever waits in this one notices, and follows in order of arrival.
+  const bool in_byte_locks =
+      found->kept && put_stop(*file, {shown.id, request, true}, found->index) == Delivery::in_byte_locks;
+  // Newcomers will create a new file. The waiters in this file notice the removal, and move to the new file
+  // in their order of arrival.
   KLOCK_CHECK(file->unlink_now());
-  if (pinned) keep_request_readable(*file, shown, deadline);
+  if (in_byte_locks) keep_request_readable(*file, shown, deadline);
   return Eviction::done;
 }
 
@@ -138,12 +140,13 @@ Result<Eviction> ask_in(const LockDirectory& directory, const LockName& lock, co
   if (!found || !found->kept) return remove_in(directory, lock, shown, request, deadline);
   if (shown.id.empty()) return Eviction::foreign;
   const Delivery delivery = put_stop(*file, {shown.id, request, false}, found->index);
-  file->touch();  // wakes the holder; without inotify it polls
-  if (delivery == Delivery::pinned) keep_request_readable(*file, shown, deadline);
+  file->touch();  // wakes the holder; a holder without inotify polls instead
+  if (delivery == Delivery::in_byte_locks) keep_request_readable(*file, shown, deadline);
   return Eviction::done;
 }
 
-// While it lives, this thread opens files with the rights of that user: that user chose the paths.
+// While this object lives, the thread opens files with the rights of `uid`. That user chose the paths, so
+// they must not be opened with root's rights.
 class AsUser {
  public:
   explicit AsUser(uid_t uid) { setfsuid(uid); }
@@ -165,8 +168,8 @@ Result<Eviction> evict_cross_user(CrossUserLock& cross_user, const PublicHold& h
 
 using EvictionResults = std::vector<Result<EvictionResult>>;
 
-// Tells the processes of several holds at once that they are removed, and returns the ids of those holds.
-// Told one by one, each would be waited for alone, and may need a second to notice.
+// Tells the processes of several holds at once that their holds are removed, and returns the ids of those
+// holds. Each process may need a second to notice, and telling them one by one would add up those waits.
 std::set<std::string> announce_removal(const LockDirectory& directory, const EvictionRequest& request,
                                        std::span<const Holder> holders) {
   std::set<std::string> told;
@@ -197,7 +200,8 @@ EvictionResults evict_in(const LockDirectory& directory, const EvictionRequest& 
   });
 }
 
-// The second half of an eviction: the holds as all users of the host see them.
+// The second half of an eviction: ends the holds in the cross-user directory, and in other users' lock
+// directories.
 class CrossUserEviction {
  public:
   CrossUserEviction(const LockDirectory& directory, const EvictionRequest& request)
@@ -205,7 +209,7 @@ class CrossUserEviction {
         file_name_(lock_file_name(request.lock.key)),
         lock_(directory.cross_user(), file_name_) {}
 
-  // `results` are those of evict_in() for our own directory, and are brought up to date.
+  // `results` come from evict_in() on our own directory. This function updates them.
   void run(std::span<const Holder> holders, EvictionResults& results) {
     for (std::size_t i = 0; i < results.size(); ++i)
       if (results[i] && results[i]->outcome != Eviction::foreign)
@@ -226,7 +230,8 @@ class CrossUserEviction {
 
   Status add(const Holder& shown, Result<EvictionResult>& result) {
     const bool told = result->outcome == Eviction::done;
-    // A reader that has been told needs no search among all the others, unless it has a link to remove.
+    // A reader that already has the stop request need not be searched for among all public holds, unless it
+    // has a reservation link to remove.
     if (only_asks() && told && index_in_fingerprint(shown)) {
       KLOCK_TRY(reserved, lock_.reservation_of(shown.id));
       if (!reserved) return lock_.tell_to_stop(shown.fence);
@@ -245,7 +250,7 @@ class CrossUserEviction {
     return {};
   }
 
-  // nullptr: the hold has ended. Another program's lock has no fence, and is known by its pid.
+  // Returns nullptr if the hold has ended. Another program's lock has no fence, and is identified by its pid.
   Result<const PublicHold*> find(const Holder& shown) {
     const auto key = [](std::uint64_t fence, pid_t pid) { return std::pair(fence, fence == 0 ? pid : 0); };
     if (!holds_) {
@@ -264,7 +269,7 @@ class CrossUserEviction {
     const AsUser user(uid);
     const LockDirectory theirs(path);
     std::vector<Holder> holders = inspect_lock(theirs, request_.lock).value_or(LockState{}).holders;
-    // A holder without an id has a damaged record, and may be any of them.
+    // Keep a holder without an id: its record is damaged, so it may be any of the wanted holds.
     std::erase_if(holders,
                   [&](const Holder& holder) { return !holder.id.empty() && !wanted.contains(holder.fence); });
     const EvictionResults results = evict_in(theirs, request_, holders);

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Ends the holds of other processes in the local store, by a stop request or by removing the hold.
 #pragma once
 
 #include "lease/lock_store.hpp"
@@ -6,8 +7,8 @@
 
 namespace klock {
 
-// LockStore::evict(). Only root may end the holds of other users. The number of system calls grows in
-// proportion to the holders.
+// Implements LockStore::evict(). Only root may end the holds of other users. The number of system calls grows
+// in proportion to the number of holders.
 std::vector<Result<EvictionResult>> evict_local(const LockDirectory& directory,
                                                 const EvictionRequest& request,
                                                 std::span<const Holder> holders);

@@ -35,7 +35,7 @@ void add_kept(LockState& state, const LockFile& file, HolderIndex index) {
 
 // Adds a reservation, which has no process.
 void add_reserved(LockState& state, const Reservation& reserved) {
-  // Somebody who runs, or a hold without a process, makes it held.
+  // The lock counts as held if it has a running holder or a detached hold; with only cooldowns it does not.
   if (state.occupancy != Occupancy::held)
     state.occupancy = reserved.record.detached ? Occupancy::held : Occupancy::cooldown;
   Holder holder = with_index(to_holder(reserved.record, reserved.until), reserved.index);
@@ -54,14 +54,14 @@ Status add_holders(LockState& state, const LockFile& file) {
   if (kind || !indexes.empty()) {
     state.occupancy = Occupancy::held;
     for (const HolderIndex index : indexes) add_kept(state, file, index);
-    // Someone who just gets in has no seat yet.
+    // A process that is just being admitted has `hold` but no holder index yet; show it without details.
     if (indexes.empty()) state.holders.emplace_back();
   }
   for (const Reservation& reserved : unkept_reservations(file, indexes)) add_reserved(state, reserved);
   return {};
 }
 
-Result<LockState> look_into(const LockFile& file, LockName lock) {
+Result<LockState> inspect_file(const LockFile& file, LockName lock) {
   LockState state;
   state.lock = std::move(lock);
   KLOCK_CHECK(add_holders(state, file));
@@ -87,8 +87,8 @@ bool is_regular(const std::string& path) {
   return lstat(path.c_str(), &info) == 0 && S_ISREG(info.st_mode);
 }
 
-// The lock that `file_name` belongs to. For a shortened name it comes from the record, which must match the
-// name.
+// The lock that `file_name` belongs to. If the file name is shortened, the key comes from the record, which
+// must match the file name.
 std::optional<LockName> name_of(const std::string& file_name, const std::optional<HoldRecord>& record,
                                 const std::string& prefix) {
   const bool fits = record && belongs_to(*record, file_name);
@@ -97,14 +97,16 @@ std::optional<LockName> name_of(const std::string& file_name, const std::optiona
   if (!key) return std::nullopt;
   if (auto name = plain_name(prefix, *key)) return LockName{*std::move(name), *key};
   if (!record) return std::nullopt;
-  // The first release notes no prefix: a key that ends with the name is taken for that of another prefix.
+  // klock before 0.1.0 records no prefix. In such a record, a key that ends with the lock's name but does not
+  // start with our prefix is assumed to belong to another prefix.
   const bool listed = record->prefix ? record->prefix == prefix
                                      : key->starts_with(prefix) || (fits && !key->ends_with(record->name));
   if (!listed) return std::nullopt;
   return LockName{record->name.empty() ? *key : record->name, *key};
 }
 
-// nullopt: free, not a lock of ours, or not to be shown.
+// Returns nullopt if the lock is free, the file is not klock's, or the lock does not match prefix and
+// pattern.
 Result<std::optional<LockState>> inspect_entry(const LockDirectory& directory, const std::string& file_name,
                                                const std::string& prefix, const std::string& pattern) {
   const std::string path = directory.path() + "/" + file_name;
@@ -118,7 +120,7 @@ Result<std::optional<LockState>> inspect_entry(const LockDirectory& directory, c
   const auto record = some_record(*file);
   auto lock = name_of(file_name, record, prefix);
   if (!lock || !matches(lock->name, pattern)) return std::nullopt;
-  KLOCK_TRY(state, look_into(*file, std::move(*lock)));
+  KLOCK_TRY(state, inspect_file(*file, std::move(*lock)));
   if (state.occupancy == Occupancy::free && state.waiters.empty()) return std::nullopt;
   return state;
 }
@@ -139,7 +141,7 @@ Result<LockState> inspect_lock(const LockDirectory& directory, const LockName& l
   if (!file) return free_state;
   KLOCK_TRY(condition, file->condition());
   if (!condition.linked) return free_state;
-  return look_into(*file, lock);
+  return inspect_file(*file, lock);
 }
 
 Result<std::vector<LockState>> inspect_all(const LockDirectory& directory, const std::string& prefix,
@@ -170,7 +172,8 @@ void collect_garbage(const LockDirectory& directory, const std::string& file_nam
   const std::string path = directory.path() + "/" + file_name;
   const auto file = LockFile::open(path, LockFile::Open::look);
   if (!file || !*file || (*file)->is_engaged().value_or(true)) return;
-  // Others keep lock files too, of any name: only a record of ours shows that this one is ours to remove.
+  // Other programs have lock files too, of any name. Only a record of klock's shows that we may remove this
+  // file.
   const auto record = some_record(**file);
   if (!record || !belongs_to(*record, file_name)) return;
   tidy_up(path);

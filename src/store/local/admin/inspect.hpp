@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Reads the state of locks from their files, and removes the files of locks that nobody uses any more.
 #pragma once
 
 #include "lease/lock_state.hpp"
@@ -12,25 +13,25 @@
 
 namespace klock {
 
-// The survey functions only read: nothing is locked, created or written.
+// The inspect functions only read: nothing is locked, created or written.
 
 // Errors: refused, system.
 Result<LockState> inspect_lock(const LockDirectory& directory, const LockName& lock);
 
-// See LockStore::list, but in any order. Skips files that cannot be lock files. Errors: refused, system;
-// system too when interrupted or late.
+// Like LockStore::list(), but the result is not sorted. Skips files that cannot be lock files. Errors:
+// refused, system; an interrupt or a missed deadline is a system error too.
 Result<std::vector<LockState>> inspect_all(const LockDirectory& directory, const std::string& prefix,
                                            const std::string& pattern, Instant deadline, Interrupt interrupt);
 
-// Removes the file of a lock that nobody uses any more, after a cooldown or a crash; or all of them, without
-// a look at those that are known to be `in_use`. Files without a record of ours stay. Best effort, never
-// blocks.
+// Removes the file of a lock that nobody uses any more, as is left after a cooldown or a crash. A file
+// without a record of klock's stays. Best effort, never blocks.
 void collect_garbage(const LockDirectory& directory, const std::string& file_name);
+// Calls collect_garbage() for every lock file, except those of the locks that are known to be `in_use`.
 void collect_all_garbage(const LockDirectory& directory, const std::vector<LockState>& in_use);
-// The same for some of them: see collect_some_garbage.hpp.
+// Calls collect_garbage() for some of the lock files; see incremental_gc.hpp.
 void collect_some_garbage(const LockDirectory& directory);
 
-// False if the name of a lock file shows that its lock does not match. Pure.
+// Returns false if the file name alone shows that the lock does not match `pattern`. Touches no file.
 bool may_match(const std::string& file_name, const std::string& prefix, const std::string& pattern);
 
 }  // namespace klock

@@ -19,10 +19,12 @@
 namespace klock {
 namespace {
 
-// Somebody who gets in or tidies up needs microseconds, unless the machine is busy.
+// How long to retry an unsettled attempt. A process that takes the lock or tidies up needs only microseconds,
+// unless the machine is busy.
 constexpr Duration k_settling = std::chrono::milliseconds(80);
 
-// A permanent refusal. A temporary failure is no reason to run without excluding the others.
+// Whether the errno means that we can never use the path. After a temporary failure we must not run without
+// excluding the other users.
 bool is_closed_to_us(int code) {
   return code == ENOENT || code == EACCES || code == EPERM || code == EROFS || code == ENOTDIR;
 }
@@ -33,9 +35,10 @@ tl::unexpected<Error> cross_user_failure(const std::string& path, int code) {
                  "ask its owner or root to remove it");
 }
 
-// An order is stored in the file's times, which its owner and root may set. The access time is in 1970, and
+// A stop request is stored in the file's times, which its owner and root may set. The access time is 0, and
 // the modification time in microseconds is the fence of the hold to stop.
-constexpr std::uint64_t k_evicted = 0;  // the file is removed on purpose and must not be restored
+// In place of a fence, this value says that the file was removed on purpose and must not be restored.
+constexpr std::uint64_t k_evicted = 0;
 
 timespec time_of(std::uint64_t fence) {
   return {static_cast<time_t>(fence / 1'000'000), static_cast<long>(fence % 1'000'000 * 1000)};
@@ -66,7 +69,7 @@ CrossUserLock::CrossUserLock(std::string directory, const std::string& file_name
       stem_(file_name.substr(0, file_name.rfind('.'))),
       path_(directory_path_.empty() ? "" : directory_path_ + "/" + file_name) {}
 
-// A directory or file that is not available stays closed.
+// It is no error if the directory or the file is missing or closed to us; its descriptor then stays closed.
 Status CrossUserLock::open(Want want) {
   if (path_.empty() || me_) return {};
   if (want == Want::existing && file_ && leads_to(AT_FDCWD, path_, file_)) return {};
@@ -79,8 +82,9 @@ Status CrossUserLock::open(Want want) {
   return cross_user_failure(path_, errno);
 }
 
-// Badges first: a process that leaves a reservation makes the link before it removes its badge.
-std::vector<PublicHold> CrossUserLock::look() const {
+// Read the holder tags before the links. A process that leaves a reservation makes the link before it removes
+// its tag, so we see at least one of the two.
+std::vector<PublicHold> CrossUserLock::read_holds() const {
   std::vector<PublicHold> all;
   if (file_) all = all_holder_tags(file_.get());
   if (directory_)
@@ -90,7 +94,7 @@ std::vector<PublicHold> CrossUserLock::look() const {
 
 Result<std::vector<PublicHold>> CrossUserLock::public_holds() {
   KLOCK_CHECK(open(Want::existing));
-  return look();
+  return read_holds();
 }
 
 Result<std::vector<std::string>> CrossUserLock::public_hold_ids() {
@@ -107,8 +111,8 @@ Result<std::optional<PublicHold>> CrossUserLock::reservation_of(const std::strin
   return directory_ ? links().find(id) : std::nullopt;
 }
 
-// Those that decide whether `me` may get in. An exclusive reservation is the only one of its lock, so any one
-// tells a writer or a reader as much as all.
+// The reservations that decide whether `me` may take the lock. An exclusive reservation is the only one of
+// its lock, so for an exclusive claim or a reader, any one reservation tells as much as all.
 std::vector<PublicHold> CrossUserLock::reservations_for(const PublicHold& me) const {
   return me.mode == Mode::slots ? links().read() : links().read(1);
 }
@@ -119,7 +123,7 @@ bool CrossUserLock::is_excluded(const PublicHold& me, const std::vector<PublicHo
          (file_ && has_conflicting_tag(file_.get(), me));
 }
 
-// Sets the slot of `me`.
+// Whether there is room for `me`. With Mode::slots, also sets `me.slot` to a free slot.
 Result<bool> CrossUserLock::find_room(PublicHold& me, bool lock_slot) {
   std::vector<PublicHold> others = reservations_for(me);
   if (me.mode != Mode::slots) return !is_excluded(me, others);
@@ -129,7 +133,7 @@ Result<bool> CrossUserLock::find_room(PublicHold& me, bool lock_slot) {
   for (me.slot = 0; me.slot < me.slots; ++me.slot) {
     if (is_excluded(me, others)) continue;
     if (!lock_slot) return true;
-    // Without the slot's file the badge alone keeps others out.
+    // If the slot's file cannot be opened, the holder tag alone keeps others out of the slot.
     slot_ = open_cross_user_file(directory_.get(), slot_name(me.slot), Want::make);
     if (!slot_ || flock(slot_.get(), LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK) return true;
     slot_.reset();
@@ -141,12 +145,12 @@ bool CrossUserLock::lock_file(Mode mode) {
   return flock(file_.get(), (mode == Mode::exclusive ? LOCK_EX : LOCK_SH) | LOCK_NB) == 0;
 }
 
-Status CrossUserLock::show(const PublicHold& me) {
+Status CrossUserLock::put_tag(const PublicHold& me) {
   const int code = put_holder_tag(file_.get(), me);
   return code == 0 ? Status() : path_failure("cannot lock", path_, code);
 }
 
-// The badge last: as long as it is there, others know whom they wait for.
+// The holder tag is removed last, so that others can see whom they wait for as long as the file is locked.
 void CrossUserLock::unlock(std::size_t slot) {
   if (slot_) {
     unlinkat(directory_.get(), slot_name(slot).c_str(), 0);
@@ -162,7 +166,7 @@ Result<bool> CrossUserLock::has_room(PublicHold me) {
   if (!directory_) return true;
   KLOCK_TRY(room, find_room(me, false));
   if (!room || !file_) return room;
-  // Another program shows no badge.
+  // Another program that has locked the file has no holder tag, so test flock(2) as well.
   if (!lock_file(me.mode)) return errno != EWOULDBLOCK;  // take() reports an error
   flock(file_.get(), LOCK_UN);
   return true;
@@ -177,28 +181,29 @@ Result<CrossUserLock::Try> CrossUserLock::try_take(PublicHold& me) {
     refusal.value().hint = "the default store needs it; allow it, or " + std::string(k_choose_another);
     return refusal;
   }
-  KLOCK_CHECK(show(me));
+  KLOCK_CHECK(put_tag(me));
   return is_excluded(me, reservations_for(me)) ? Try::unsettled : Try::in;
 }
 
 Result<CrossUserLock::Try> CrossUserLock::try_enter(PublicHold& me) {
-  // Where a new reader gets in, there is no need to find our hold among all the others.
+  // If a new reader would be admitted, there is no need to search for our hold among all the others.
   if (me.mode == Mode::shared && try_take(me) == Try::in) return Try::in;
   const auto is_same_hold = [&](const PublicHold& other) { return other.fence == me.fence; };
-  const std::vector<PublicHold> before = look();
+  const std::vector<PublicHold> before = read_holds();
   const auto has_our_place = [&](const PublicHold& other) {
     return is_same_hold(other) && other.mode == me.mode;
   };
-  if (const auto kin = std::find_if(before.begin(), before.end(), has_our_place); kin != before.end()) {
-    me.slot = kin->slot;
+  if (const auto same_hold = std::find_if(before.begin(), before.end(), has_our_place);
+      same_hold != before.end()) {
+    me.slot = same_hold->slot;
   } else {
     KLOCK_TRY(room, find_room(me, false));
-    if (!room) return Try::unsettled;  // perhaps a run of the same hold has just come
+    if (!room) return Try::unsettled;  // another run of the same hold may just have entered
   }
-  // Either this or a badge of the same hold keeps the file from being removed.
+  // The file cannot be removed while we have flock(2) on it, or while the same hold has another holder tag.
   bool file_stays = lock_file(me.mode);
-  KLOCK_CHECK(show(me));
-  for (const PublicHold& other : look()) {
+  KLOCK_CHECK(put_tag(me));
+  for (const PublicHold& other : read_holds()) {
     if (is_same_hold(other))
       file_stays |= !other.until;
     else if (exclude_each_other(me, other))
@@ -207,7 +212,8 @@ Result<CrossUserLock::Try> CrossUserLock::try_enter(PublicHold& me) {
   return file_stays ? Try::in : Try::unsettled;
 }
 
-Result<bool> CrossUserLock::get_in(PublicHold me, Result<Try> (CrossUserLock::*try_once)(PublicHold&)) {
+Result<bool> CrossUserLock::retry_until_settled(PublicHold me,
+                                                Result<Try> (CrossUserLock::*try_once)(PublicHold&)) {
   const Instant limit = BootClock::now() + k_settling;
   for (Backoff pauses(std::chrono::microseconds(100), std::chrono::milliseconds(10));;) {
     const bool last = BootClock::now() >= limit;
@@ -226,11 +232,11 @@ Result<bool> CrossUserLock::get_in(PublicHold me, Result<Try> (CrossUserLock::*t
 }
 
 Result<bool> CrossUserLock::take(PublicHold me) {
-  return get_in(std::move(me), &CrossUserLock::try_take);
+  return retry_until_settled(std::move(me), &CrossUserLock::try_take);
 }
 
 Result<bool> CrossUserLock::enter(PublicHold me) {
-  return get_in(std::move(me), &CrossUserLock::try_enter);
+  return retry_until_settled(std::move(me), &CrossUserLock::try_enter);
 }
 
 bool CrossUserLock::has_vanished() const {
@@ -275,8 +281,8 @@ void CrossUserLock::leave(const std::function<bool()>& is_wanted) {
   remove_unused(0);
 }
 
-// Join the hold first, so that we do not remove the next holder's link or file. Another program's lock cannot
-// be joined.
+// Removes the reservation of `hold`. We join the hold first, so that we do not remove the next holder's link
+// or file. Another program's lock (empty id) cannot be joined.
 Status CrossUserLock::enter_to_end(const PublicHold& hold) {
   KLOCK_CHECK(open(Want::existing));
   if (!hold.id.empty()) KLOCK_CHECK(enter(as_temporary_joiner(hold)));
@@ -323,7 +329,7 @@ void CrossUserLock::tidy(std::size_t slots) {
   if (open(Want::existing)) remove_unused(slots);
 }
 
-// The file stays as long as a reservation, so that there is something to lock for tidying that up.
+// The file stays as long as there is a reservation, because removing an expired link needs a file to lock.
 void CrossUserLock::remove_unused(std::size_t slots) {
   const auto has_tag = [&] { return has_conflicting_tag(file_.get(), PublicHold{}); };
   if (file_ && !has_tag() && lock_file(Mode::exclusive)) {

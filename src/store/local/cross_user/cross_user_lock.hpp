@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Makes a name the same lock for all users of a host, although each user has a lock directory of their own.
 #pragma once
 
 #include "store/local/cross_user/public_hold.hpp"
@@ -14,21 +15,24 @@
 
 namespace klock {
 
-// Makes a name the same lock for all users of a host. It uses flock(2) on STEM.lock in the common directory,
-// shared for readers and slots, and on STEM.n for slot n. There is no queue here; each user has a separate
-// one.
+// The cross-user lock uses flock(2) on STEM.lock in the cross-user directory (shared for readers and slot
+// holders), and on STEM.n for slot n. There is no queue here; each user has a separate queue.
 //
-// To get in:  1. flock(2)  2. show a badge  3. find no badge and no reservation in the way  4. find that the
-// path still leads to the file. A run that joins an existing hold skips 1. If two come at once, at least one
-// sees the other in 3. The file is removed under an exclusive flock(2) and without a badge on it; step 4
-// detects that.
+// To take the lock, a process
+//   1. calls flock(2), unless it joins an existing hold,
+//   2. puts up its holder tag (holder_tags.hpp),
+//   3. checks that no other holder tag and no reservation conflicts with it,
+//   4. checks that the path still leads to the file.
+// If two processes come at once, at least one sees the other in step 3. The file is removed under an
+// exclusive flock(2) and with no holder tag on it; step 4 detects such a removal.
 //
-// Where we may not make the directory or the file, we get in without them, unless somebody is in the way.
-// Nothing blocks for more than a tenth of a second. One thread at a time. Errors: refused, if the file of
-// that name is not klock's; system.
+// If we may not create the directory or the file, taking the lock succeeds without them, unless another hold
+// conflicts. Nothing blocks for more than a tenth of a second. One thread at a time. Errors: refused, if the
+// file of that name is not klock's; system.
 class CrossUserLock {
  public:
-  // `directory` empty: there are no other users, and everybody gets in. `file_name`: see lock_file_name().
+  // With an empty `directory` there are no other users, and taking the lock always succeeds. `file_name`
+  // comes from lock_file_name().
   CrossUserLock(std::string directory, const std::string& file_name);
 
   const std::string& path() const { return path_; }
@@ -37,7 +41,8 @@ class CrossUserLock {
   // Our lock lasts until leave(), or until the last copy of this descriptor is closed. -1: we hold nothing.
   int fd() const { return me_ ? file_.get() : -1; }
 
-  // Processes and reservations, except ourselves and other programs that have locked the file.
+  // The holds of other klock processes, and the reservations. Other programs that have locked the file are
+  // not included.
   Result<std::vector<PublicHold>> public_holds();
   Result<std::vector<std::string>> public_hold_ids();
   // The reservation with this id, unless it has expired.
@@ -45,33 +50,35 @@ class CrossUserLock {
   // Whether take() is likely to succeed.
   Result<bool> has_room(PublicHold me);
 
-  // Takes a new hold, in any free slot. False: others are in the way. Errors: also config, if it is held with
-  // a different number of slots.
+  // Takes a new hold, in any free slot. Returns false if others are in the way. Errors: also config, if the
+  // lock is held with a different number of slots.
   Result<bool> take(PublicHold me);
-  // Joins the hold that has the fence of `me`. False: that hold was not here, and others have come meanwhile.
+  // Joins the hold that has the fence of `me`. Returns false if that hold is not in the cross-user file and a
+  // conflicting hold is.
   Result<bool> enter(PublicHold me);
 
   // Whether the file of our lock was removed.
   bool has_vanished() const;
-  // Creates that file again; fd() keeps its number. False: somebody was faster, or has evicted us.
+  // If the file was removed, creates it again and takes our lock there; fd() keeps its number. Returns false
+  // if another user was faster, or if we were evicted.
   Result<bool> restore();
 
   // Keeps our lock taken until `until`, even after we exit. A time in the past ends the reservation.
   Status reserve(const std::string& id, Instant until, bool cooldown);
 
-  // `is_wanted` is asked once we have unlocked. True: the file stays for a waiter, who will leave() or
-  // tidy().
+  // Unlocks, and removes the file if it is unused. `is_wanted` is called after the unlocking. If it returns
+  // true, the file stays for a waiter, which will call leave() or tidy() later.
   void leave(const std::function<bool()>& is_wanted = {});
 
-  // Ends the reservation of `hold`, and tells its processes to stop, if the file is ours or we are root. Only
-  // the last order is kept.
+  // Ends the reservation of `hold`, and tells its processes to stop, if the file is ours or we are root. The
+  // file keeps only the last stop request.
   Status ask_stop(const PublicHold& hold);
-  // Only tells the processes of the hold with this fence.
+  // Tells the processes of the hold with this fence to stop, and leaves reservations alone.
   Status tell_to_stop(std::uint64_t fence);
   bool is_asked_to_stop() const;
 
-  // Takes `hold` away, also from a frozen process. False: it stays until that process lets go,
-  // as others hold the lock too, or the file is not ours to remove.
+  // Takes `hold` away, even from a frozen process. Returns false if the hold stays until its process lets go,
+  // because others hold the lock too or because we may not remove the file.
   Result<bool> evict(const PublicHold& hold);
 
   // Removes the files if nobody uses them, including those of `slots` slots. Best effort. Precondition: we
@@ -79,20 +86,21 @@ class CrossUserLock {
   void tidy(std::size_t slots = 0);
 
  private:
-  // unsettled: the file was just being removed, or is locked by somebody who shows no badge (yet).
+  // `unsettled` means "try again": the file was just being removed, or is locked by a process without a
+  // holder tag, or another process is taking the lock at the same moment.
   enum class Try { in, busy, unsettled };
 
   Status open(Want want);
-  Result<bool> get_in(PublicHold me, Result<Try> (CrossUserLock::*try_once)(PublicHold&));
+  Result<bool> retry_until_settled(PublicHold me, Result<Try> (CrossUserLock::*try_once)(PublicHold&));
   Result<Try> try_take(PublicHold& me);
   Result<Try> try_enter(PublicHold& me);
   Status enter_to_end(const PublicHold& hold);
   Result<bool> find_room(PublicHold& me, bool lock_slot);
   bool is_excluded(const PublicHold& me, const std::vector<PublicHold>& reservations) const;
-  std::vector<PublicHold> look() const;
+  std::vector<PublicHold> read_holds() const;
   std::vector<PublicHold> reservations_for(const PublicHold& me) const;
-  Status show(const PublicHold& me);
-  bool lock_file(Mode mode);  // false: errno says why
+  Status put_tag(const PublicHold& me);
+  bool lock_file(Mode mode);  // on false, errno has the reason
   void unlock(std::size_t slot);
   void remove_unused(std::size_t slots);
   std::string slot_name(std::size_t slot) const { return stem_ + "." + std::to_string(slot); }
@@ -103,11 +111,11 @@ class CrossUserLock {
   const std::string stem_;
   const std::string path_;
   Fd directory_;
-  Fd file_;  // stays open while we wait: closing it wakes the others who wait
+  Fd file_;  // stays open while we wait, because closing it would wake the other waiters
   Fd slot_;
   bool read_only_ = false;
-  std::optional<PublicHold> me_;           // set: we are in
-  std::optional<PublicHold> reservation_;  // the one we have made since we got in
+  std::optional<PublicHold> me_;           // our hold; nullopt: we hold nothing
+  std::optional<PublicHold> reservation_;  // the reservation that we have made during this hold
 };
 
 // A copy of `hold` for a process that joins it briefly, perhaps at the same time as others.

@@ -42,7 +42,7 @@ bool is_any_locked(int fd, ByteRange range) {
   return find_lock(fd, range, ByteLock::exclusive, found) != 0 || found.has_value();
 }
 
-// A longer lock is some other program's.
+// Returns any locked byte in `range`. A lock on more than one byte is another program's, and is ignored.
 std::optional<off_t> some_locked_byte(int fd, ByteRange range) {
   std::optional<ForeignLock> found;
   if (range.length > 0) find_lock(fd, range, ByteLock::exclusive, found);
@@ -50,7 +50,8 @@ std::optional<off_t> some_locked_byte(int fd, ByteRange range) {
   return found->range.start;
 }
 
-// The kernel names any one lock of a range: the others are before and behind it.
+// Returns the `place` byte of every holder tag. The kernel reports an arbitrary lock in a range, so the parts
+// before and after that lock are searched again.
 std::vector<off_t> tag_bytes(int fd) {
   std::vector<off_t> bytes;
   for (std::vector<ByteRange> unsearched{{0, k_details_at}}; !unsearched.empty();) {
@@ -71,7 +72,7 @@ std::string id_at(off_t byte) {
   return digits.data();
 }
 
-// nullopt: it disappeared while we read it.
+// Returns nullopt if the holder tag disappeared while we read it.
 std::optional<PublicHold> read_holder_tag(int fd, off_t byte) {
   const off_t id = byte % k_place_size;
   const off_t place = byte / k_place_size;
@@ -109,7 +110,7 @@ int put_holder_tag(int fd, const PublicHold& public_hold) {
   show(Detail::since, public_hold.since.time_since_epoch() / k_since_unit);
   show(Detail::slots, public_hold.slots);
   show(Detail::joined, public_hold.joined);
-  // Last, so that whoever finds it finds the details.
+  // The `place` byte is locked last, so that a process that finds it also finds the details.
   return try_lock_bytes(fd, {place_of(public_hold).start + id, 1}, ByteLock::shared);
 }
 
@@ -129,10 +130,10 @@ std::optional<PublicHold> any_holder_tag(int fd, Mode mode) {
 }
 
 std::vector<PublicHold> all_holder_tags(int fd) {
-  std::vector<PublicHold> badges;
+  std::vector<PublicHold> tags;
   for (const off_t byte : tag_bytes(fd))
-    if (auto badge = read_holder_tag(fd, byte)) badges.push_back(*std::move(badge));
-  return badges;
+    if (auto tag = read_holder_tag(fd, byte)) tags.push_back(*std::move(tag));
+  return tags;
 }
 
 std::vector<std::string> holder_tag_ids(int fd) {

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Holder tags show who holds a cross-user lock, on a file that nobody may write to.
 #pragma once
 
 #include "store/local/cross_user/public_hold.hpp"
@@ -9,27 +10,33 @@
 
 namespace klock {
 
-// A badge shows that a process holds a lock, on a file that nobody may write to. It consists of shared locks
-// on single bytes (byte_locks.hpp), whose offsets encode the data. It disappears with the last copy of the
-// descriptor, however the process ends. flock(2) alone is not enough: runs that have joined a hold cannot
-// share it, and /proc/locks names neither a keeper's shell nor a process in another container.
+// A holder tag consists of shared locks on single bytes (byte_locks.hpp), whose offsets encode the data. It
+// disappears with the last copy of the descriptor, however the process ends. flock(2) alone is not enough:
+// runs that have joined a hold cannot share it, and /proc/locks names neither a keeper's shell nor a process
+// in another container.
 //
-//   0 | place (14 bits) | id (48)                     is there: 0 alone, 1 a reader, 2 + n in slot n
-//   1 | detail (3) | start of the id (27) | value (32)     who it is
+// One byte says that the process holds the lock. Its `place` is 0 for an exclusive holder, 1 for a reader,
+// and 2 + n for the holder of slot n. Its offset is:
 //
-// Nothing blocks, and nothing here sees the badge of `fd` itself. A badge can be forged.
+//   0 | place (14 bits) | hold id (48)
+//
+// One more byte for each detail (user, pid, fence and so on) says who the holder is:
+//
+//   1 | kind of detail (3 bits) | start of the hold id (27) | value (32)
+//
+// Nothing blocks, and no function sees the holder tag of `fd` itself. A holder tag can be forged.
 
-// 0 or an errno.
+// Returns 0 or an errno.
 int put_holder_tag(int fd, const PublicHold& public_hold);
 void remove_holder_tag(int fd);
 
-// Whether a badge excludes `occupant`. Yes, if the kernel does not tell.
+// Whether a holder tag conflicts with `public_hold`. Also true if the kernel's query fails.
 bool has_conflicting_tag(int fd, const PublicHold& public_hold);
 
-// Any one badge of this mode, or all badges.
+// Returns an arbitrary holder tag of this mode.
 std::optional<PublicHold> any_holder_tag(int fd, Mode mode);
 std::vector<PublicHold> all_holder_tags(int fd);
-// Only their ids, for a fifth of the queries.
+// The ids of all holder tags. This needs a fifth of the kernel queries of all_holder_tags().
 std::vector<std::string> holder_tag_ids(int fd);
 
 }  // namespace klock

@@ -44,7 +44,7 @@ std::vector<PublicHold> flock_holders(const std::string& path) {
   return holders;
 }
 
-// If several occupants belong to one hold, the one with the lowest rank is shown.
+// If several public holds belong to the same hold, the one with the lowest rank is shown.
 int rank_of(const PublicHold& one) {
   return one.cooldown ? 2 : one.joined ? 1 : 0;
 }
@@ -57,11 +57,12 @@ std::uint32_t pid_namespace_of(const ProcessInfo& who) {
 
 Result<std::vector<PublicHold>> holds_of(CrossUserLock& lock) {
   KLOCK_TRY(all, lock.public_holds());
-  // Reading /proc/locks holds up every lock of the system for milliseconds: only if somebody is there.
+  // Reading /proc/locks delays every lock of the system for milliseconds, so do it only if the file is
+  // locked.
   const auto is_locked = [&] { return !lock.has_room({}).value_or(true); };
   if (all.empty() && is_locked()) {
     all = flock_holders(lock.path());
-    // It leaves out those in another container.
+    // /proc/locks leaves out processes in another container.
     if (all.empty() && is_locked()) all.push_back({.id = {}, .uid = k_unknown_user});
     return all;
   }
@@ -100,13 +101,13 @@ bool has_every_hold(const LockState& state, CrossUserLock& lock) {
   if (known.size() < 2 || known.contains("")) return false;
   const auto ids = lock.public_hold_ids();
   const auto is_known = [&](const std::string& id) { return known.contains(id); };
-  // Without any occupant another program may have the file locked.
+  // If there is no public hold at all, another program may have the file locked.
   return ids && (lock.path().empty() || !ids->empty()) && std::ranges::all_of(*ids, is_known);
 }
 
 void add_holds(LockState& state, const std::vector<PublicHold>& holds) {
   if (holds.empty()) return;
-  // That is one of our own processes, which only tests whether it can get the lock.
+  // A holder without an id is one of our own processes, which is only testing whether it can get the lock.
   std::erase_if(state.holders, [](const Holder& holder) { return holder.id.empty(); });
   std::set<std::uint64_t> known;
   for (const Holder& holder : state.holders) known.insert(holder.fence);

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: MIT
+// The facts about a holder that all users of a host can see. The holder is a process (holder_tags.hpp) or a
+// reservation (reservation_links.hpp).
 #pragma once
 
 #include "lease/claim.hpp"
@@ -13,26 +15,24 @@
 
 namespace klock {
 
-// The public facts about a holder, visible to all users of a host. The holder is a process (holder_tags.hpp)
-// or a reservation (reservation_links.hpp).
 struct PublicHold {
   std::string id;  // Token::id
   Mode mode = Mode::exclusive;
-  std::size_t slot = 0;     // of Mode::slots: which one
-  std::size_t slots = 0;    // and of how many
+  std::size_t slot = 0;     // with Mode::slots: the slot that is held
+  std::size_t slots = 0;    // with Mode::slots: the number of slots
   std::uint64_t fence = 0;  // the same for a holder and those who have joined it
-  Instant since{};          // to a tenth of a second
+  Instant since{};          // the start of the hold, to a tenth of a second
   uid_t uid = 0;
 
-  // Of a process.
+  // These are set only for a process.
   pid_t pid = 0;
   std::uint32_t pid_namespace = 0;  // the namespace of `pid`; 0: unknown
   bool joined = false;
 
-  // Of a reservation.
+  // These are set only for a reservation.
   std::optional<Instant> until = {};
-  bool cooldown = false;       // --min-hold; else it is the hold itself
-  std::string directory = {};  // its user's lock directory, which has its record
+  bool cooldown = false;       // true: a cooldown (--min-hold); false: a detached hold
+  std::string directory = {};  // the lock directory that has the hold's record
 };
 
 inline bool exclude_each_other(const PublicHold& a, const PublicHold& b) {

@@ -19,10 +19,11 @@
 namespace klock {
 namespace {
 
-constexpr std::size_t k_longest_link = 1024;  // on XFS
-// After that nobody is about to renew it any more.
+constexpr std::size_t k_longest_link = 1024;  // the limit of XFS
+// Once a reservation has been expired for this long, nobody is still in the middle of renewing it.
 constexpr Duration k_long_over = std::chrono::seconds(10);
-// Tidying stops after so many links that are still needed, so that its cost does not grow with the readers.
+// Tidying stops after this many links that are still needed, so that its cost does not grow with the number
+// of readers.
 constexpr int k_most_needed_links = 8;
 
 std::string link_text(const PublicHold& reservation) {
@@ -50,7 +51,8 @@ PublicHold unreadable_reservation(const std::string& name, const struct stat& li
   return {.id = is_id(name) ? name : std::string(Token::k_id_size, '0'), .uid = link.st_uid, .until = until};
 }
 
-// nullopt: not klock's link. A link from another boot counts as long expired.
+// Returns nullopt if there is no link of klock's with this name. A link from another boot counts as long
+// expired.
 std::optional<PublicHold> read_reservation(const Fd& directory, const std::string& name) {
   std::array<char, k_longest_link> text;
   const ssize_t length = readlinkat(directory.get(), name.c_str(), text.data(), text.size());
@@ -75,7 +77,8 @@ std::optional<PublicHold> read_reservation(const Fd& directory, const std::strin
   return reservation;
 }
 
-// Dated to its end, so that no cleaner removes it before. 0 or an errno.
+// The link's date is set to the end of the reservation, so that no cleaner of temporary files removes it
+// earlier. Returns 0 or an errno.
 int make_link(const Fd& directory, const std::string& name, const PublicHold& reservation) {
   if (symlinkat(link_text(reservation).c_str(), directory.get(), name.c_str()) != 0) return errno;
   const auto times = times_ahead(date_after(*reservation.until - BootClock::now()));
@@ -83,7 +86,7 @@ int make_link(const Fd& directory, const std::string& name, const PublicHold& re
   return 0;
 }
 
-// In one step: there is no moment without a link.
+// Replaces the link atomically, so that there is no moment without a link. Returns 0 or an errno.
 int replace_link(const Fd& directory, const std::string& name, const PublicHold& reservation) {
   const std::string fresh = ".new-" + std::to_string(random_below(UINT64_MAX));
   if (const int code = make_link(directory, fresh, reservation); code != 0) return code;
@@ -93,7 +96,7 @@ int replace_link(const Fd& directory, const std::string& name, const PublicHold&
   return code;
 }
 
-// False: it is still needed.
+// Removes the link if its reservation has ended by the time `by`. Returns false if the link is still needed.
 bool remove_if_over(const Fd& directory, const std::string& name, Instant by) {
   const auto reservation = read_reservation(directory, name);
   if (reservation && *reservation->until > by) return false;
@@ -101,7 +104,7 @@ bool remove_if_over(const Fd& directory, const std::string& name, Instant by) {
   return true;
 }
 
-// Starts anywhere, so that every link has its turn.
+// Starts at a random link, so that repeated calls reach every link.
 void remove_some_that_are_over(const Fd& directory, Instant by) {
   const std::vector<std::string> names = names_in(directory);
   const std::size_t start = names.empty() ? 0 : random_below(names.size());
@@ -151,7 +154,7 @@ int ReservationLinks::put(const PublicHold& reservation) const {
   }
   const Fd more = open_cross_user_directory(directory_.get(), more_, Want::make);
   if (!more) return errno;
-  // A lock that always has a reader is never tidied up.
+  // tidy() never runs for a lock that always has a reader, so remove some expired links here.
   remove_some_that_are_over(more, BootClock::now() - k_long_over);
   return replace_link(more, reservation.id, reservation);
 }

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Keeps a lock taken for all users without a process, by symbolic links in the cross-user directory.
 #pragma once
 
 #include "store/local/cross_user/public_hold.hpp"
@@ -12,25 +13,25 @@
 
 namespace klock {
 
-// Keeps a lock taken for all users without a process, by symbolic links in the common directory, whose text
-// is JSON. A link is read and never followed; nobody can change its text, and its owner is proven. The first
-// is STEM.held. That name may be taken, by another reader or by an old link that only its owner can remove:
-// further ones are STEM.more/ID. Nothing blocks.
+// The text of a link is JSON. A link is read and never followed; nobody can change its text, and its owner
+// shows who made it. The first link of a lock is STEM.held. That name may be taken by another reader, or by
+// an old link that only its owner can remove, so further links are STEM.more/ID. Nothing blocks.
 class ReservationLinks {
  public:
-  // `directory` must outlive this.
+  // `directory` must outlive this object.
   ReservationLinks(const Fd& directory, const std::string& stem);
 
-  // The reservations that have not expired: any `most` of them, or the one with this id.
+  // Both return only reservations that have not expired. read() stops after `most` of them.
   std::vector<PublicHold> read(std::size_t most = SIZE_MAX) const;
   std::optional<PublicHold> find(const std::string& id) const;
 
-  // Precondition of both: we show a badge on the lock's file, so nobody tidies up meanwhile.
-  int put(const PublicHold& reservation) const;  // in place of the one with its id; 0 or an errno
+  // put() and remove() require that we have a holder tag on the lock's file, so that nobody tidies up
+  // meanwhile. put() replaces a reservation with the same id, and returns 0 or an errno.
+  int put(const PublicHold& reservation) const;
   void remove(const std::string& id) const;
 
-  // Removes expired reservations, as far as we may; among many that last, only some. Precondition: nobody
-  // else has the lock's file locked.
+  // Removes the expired reservations that we may remove. If many reservations are still valid, some expired
+  // ones may be missed. Precondition: nobody else has the lock's file locked.
   void tidy() const;
 
  private:

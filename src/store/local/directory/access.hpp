@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: MIT
+// The modes, owners and dates of the local store's files. The umask is ignored, or one user's umask would
+// decide for all.
 #pragma once
 
 #include "util/clock.hpp"
@@ -11,9 +13,6 @@
 
 namespace klock {
 
-// The modes, owners and dates of the local store's files. The umask is ignored, or one user's umask would
-// decide for all.
-
 // The mode and owner of a new file. By default it is private, as in the default directories.
 struct Access {
   struct Owner {
@@ -21,32 +20,32 @@ struct Access {
     gid_t group;
   };
   mode_t mode = 0600;
-  std::optional<Owner> owner = {};  // nullopt: its creator
+  std::optional<Owner> owner = {};  // nullopt: the file stays its creator's
 
-  // Gives a file that we have made to its owner. Best effort.
+  // Makes `owner` the owner of a file that we have created. Best effort.
   void hand_over(int fd) const;
 };
 
-// For a chosen directory: everyone who may use the directory may use the file. So root's files go to the
-// directory's owner and group.
+// The access to a new file in a directory that the user has chosen: everyone who may use the directory may
+// use the file. So a file that root creates gets the directory's owner and group.
 Access access_in(const std::string& directory);
 
 // The mode for a chosen directory that we create in `parent`. It is readable like the parent, and shared with
 // the group if the parent is. It is never world-writable.
 mode_t mode_of_directory_in(const std::string& parent);
 
-// mkdir(2), with exactly `mode`; true also if it is there. False: see errno.
+// Calls mkdir(2) with exactly `mode`. An existing directory is a success. On false, errno has the reason.
 bool make_directory(const std::string& path, mode_t mode);
 
-// In seconds since 1970.
+// The wall-clock time after `time` from now, in seconds since 1970.
 time_t date_after(Duration time);
 std::array<timespec, 2> times_ahead(time_t time);  // for utimensat(2)
 
-// Sets a file's date to the future `time`. False: `time` is past or the file is another user's, and the date
-// is set to now.
+// Sets a file's date to the future `time`. If `time` is past or the file is another user's, sets the date to
+// the present and returns false.
 bool date_file(int fd, time_t time);
 
-// Whether it is this user's, or root's.
+// Whether the file belongs to this user or to root.
 bool is_trusted(const struct stat& file);
 
 }  // namespace klock

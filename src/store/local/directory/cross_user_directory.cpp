@@ -21,19 +21,19 @@ namespace {
 constexpr mode_t k_cross_user_directory_mode = 01777;
 constexpr mode_t k_cross_user_file_mode = 0444;
 constexpr int k_read_only = O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NOCTTY | O_NONBLOCK;
-constexpr int k_open_tries = 100;  // others make and remove the same name meanwhile
+constexpr int k_open_tries = 100;  // others may create and remove the same name meanwhile
 
 bool is_same_file(const struct stat& a, const struct stat& b) {
   return a.st_ino == b.st_ino && a.st_dev == b.st_dev;
 }
 
-// Best effort: root of a container may lack the right.
+// Gives the file to root, with `mode`. Best effort, as root in a container may lack the right.
 void take_over(const Fd& fd, const struct stat& info, mode_t mode) {
   if (info.st_uid == 0 && (info.st_mode & 07777) == mode) return;
   if (info.st_uid == 0 || fchown(fd.get(), 0, 0) == 0) fchmod(fd.get(), mode);
 }
 
-// Anything with content is only renamed.
+// Frees the name. A directory or a file with content is only renamed, so that no data is lost.
 bool clear_away(int parent, const std::string& name, const struct stat& info) {
   const bool has_content = S_ISDIR(info.st_mode) || (S_ISREG(info.st_mode) && info.st_size > 0);
   if (!has_content) return unlinkat(parent, name.c_str(), 0) == 0;
@@ -47,14 +47,15 @@ Fd not_opened(int code) {
   return {};
 }
 
-// For root. ENOENT: try again.
+// Only for root. The errno ENOENT tells the caller to try again.
 Fd open_and_take_over(int parent, const std::string& name) {
   struct stat there {};
   if (fstatat(parent, name.c_str(), &there, AT_SYMLINK_NOFOLLOW) != 0) return {};
   // A hard link may lead to any file of the system.
   if (S_ISREG(there.st_mode) && there.st_size == 0 && there.st_nlink <= 1) {
     Fd file(openat(parent, name.c_str(), k_read_only));
-    if (!file && errno != EWOULDBLOCK) return {};  // that is its owner's lease, see fcntl(2)
+    // EWOULDBLOCK means that the owner blocks the file with a lease of fcntl(2); such a file is cleared away.
+    if (!file && errno != EWOULDBLOCK) return {};
     if (file) {
       struct stat info {};
       if (fstat(file.get(), &info) != 0 || !is_same_file(info, there)) return not_opened(ENOENT);
@@ -132,7 +133,7 @@ std::vector<std::string> names_in(const Fd& directory) {
 }
 
 Finding examine_cross_user_directory(const std::string& path) {
-  // No descriptor: a kernel that has the call says just that.
+  // Test flock(2) with an invalid descriptor: if the call is available, it fails with EBADF.
   if (flock(-1, LOCK_UN) != 0 && errno != EBADF)
     return {Severity::danger, "kernel locks",
             std::string("cannot call flock(2): ") + std::strerror(errno) + ": no lock can be taken",

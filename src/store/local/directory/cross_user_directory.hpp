@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// The cross-user directory, in which the users of a host exclude each other, and safe ways to open its files.
 #pragma once
 
 #include "lease/diagnosis.hpp"
@@ -9,19 +10,20 @@
 
 namespace klock {
 
-// The directory in which the users of a host exclude each other. Everybody may put anything there: no link is
-// followed, nothing is written to, and nothing blocks. `parent` is a descriptor of a directory, or AT_FDCWD.
-// On failure the returned descriptor is not open: see errno.
+// Every user may put anything into this directory. So the functions below follow no link, write to no file,
+// and never block. `parent` is a descriptor of a directory, or AT_FDCWD. On failure the returned descriptor
+// is not open, and errno has the reason.
 inline constexpr char k_cross_user_directory[] = "/run/lock/klock.all";
 
-// make: create it if it is missing. Root also takes over another user's file and removes one of the wrong
-// type, so that no user can take root's lock away.
+// Want::make creates a missing file or directory. For root it also takes over another user's file and removes
+// a file of the wrong type, so that no user can take root's lock away.
 enum class Want { existing, make };
 
-// A directory, 1777.
+// A new directory gets mode 1777.
 Fd open_cross_user_directory(int parent, const std::string& name, Want want);
 
-// An empty file, 0444: that is enough for flock(2). EEXIST: something else has the name.
+// A new file is empty and has mode 0444, which is enough for flock(2). The errno EEXIST means that something
+// unusable has this name.
 Fd open_cross_user_file(int parent, const std::string& name, Want want);
 
 // Whether `name` still leads to the file that is open.
@@ -29,7 +31,7 @@ bool leads_to(int parent, const std::string& name, const Fd& file);
 
 std::vector<std::string> names_in(const Fd& directory);
 
-// Whether our holds exclude other users by the directory at `path`. Makes nothing.
+// For the doctor: whether the directory at `path` lets our holds exclude other users. Creates nothing.
 Finding examine_cross_user_directory(const std::string& path);
 
 }  // namespace klock

@@ -23,11 +23,11 @@ constexpr auto k_network_file_systems = std::to_array<std::uint32_t>({
     0x00C36400,  // Ceph
     0x0BD00BD0,  // Lustre
     0x786F4256,  // the shared folders of VirtualBox
-    0xBACBACBC,  // and of VMware
+    0xBACBACBC,  // the shared folders of VMware
 });
 
-// Unless its server implements locks, a lock on FUSE counts in that one mount only. These have no other view
-// of their files: a disk, a container's root, an encrypted directory.
+// Unless its server implements locks, a lock on FUSE counts in that one mount only. That is enough for these
+// types (a disk, a container's root, an encrypted directory), as their files are used through no other mount.
 bool is_only_view(std::string_view type) {
   return type.starts_with("fuseblk") || type == "fuse.fuse-overlayfs" || type == "fuse.gocryptfs" ||
          type == "fuse.encfs";

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Checks whether a file system can keep the local store's locks, and words the advice if it cannot.
 #pragma once
 
 #include "util/result.hpp"
@@ -17,9 +18,9 @@ inline constexpr char k_make_writable[] =
 // Whether `path` is on a read-only mount. False if that is not known.
 bool is_read_only(const std::string& path);
 
-// Whether locks can be kept at `path` on a file system of this type (statfs(2)). `is_default`: nobody has
-// chosen the directory, so nobody expects it to reach beyond this mount. Reads /proc for FUSE. Errors:
-// refused.
+// Whether locks can be kept at `path` on a file system of this type (statfs(2)). `is_default` means that
+// nobody has chosen the directory, so nobody expects its locks to reach beyond this mount. Reads /proc if the
+// type is FUSE. Errors: refused.
 Status check_file_system(const std::string& path, std::uint32_t type, bool is_default);
 
 // The error for an errno value of byte_locks.hpp, other than EAGAIN.

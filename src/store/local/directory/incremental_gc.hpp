@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Garbage collection in small steps: removes some expired files from a directory each time one is added.
 #pragma once
 
 #include <functional>
@@ -7,9 +8,9 @@
 
 namespace klock {
 
-// Clears expired files out of a directory, for a caller that has just added one. On average the cost does not
-// grow with the directory: it stops after a few files that are still needed, and only now and then looks at
-// all. `sweep` gets each name that `is_ours`, and returns whether it has removed the file. Best effort.
+// On average the cost does not grow with the directory: a call stops after a few files that are still needed,
+// and only an occasional call checks all files. `collect_garbage` is called for each name that `is_ours`
+// accepts, and returns whether it has removed the file. Best effort.
 void collect_some_garbage(const std::string& directory, bool (*is_ours)(std::string_view name),
                           const std::function<bool(const std::string& name)>& collect_garbage);
 

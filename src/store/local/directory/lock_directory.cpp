@@ -22,12 +22,14 @@ namespace {
 
 constexpr char k_lock_place[] = "/run/lock";
 constexpr char k_roots[] = "/run/lock/klock";
-// The uid follows. The dot keeps the second apart from the files of locks.
+// The uid is appended to these two paths. The dot in ".klock-" keeps that directory apart from the lock
+// files.
 constexpr char k_users[] = "/run/lock/klock-";
-constexpr char k_users_in_common[] = "/run/lock/klock.all/.klock-";
+constexpr char k_users_in_cross_user[] = "/run/lock/klock.all/.klock-";
 
-// Not the login session's own directory: cron jobs do not see it, which would let a command run twice, and it
-// goes with all locks when the user logs out.
+// The lock directory under XDG_RUNTIME_DIR, unless that is the login session's /run/user/UID. Cron jobs do
+// not see the session's directory, which would let a command run twice, and it is deleted with all its locks
+// when the user logs out.
 std::optional<std::string> runtime_directory(uid_t uid) {
   const char* runtime = std::getenv("XDG_RUNTIME_DIR");
   if (uid == 0 || runtime == nullptr || runtime[0] != '/' || runtime == "/run/user/" + std::to_string(uid))
@@ -40,11 +42,11 @@ std::string default_directory() {
   if (auto runtime = runtime_directory(uid)) return *std::move(runtime);
   const std::string id = std::to_string(uid);
   const std::string own = uid == 0 ? k_roots : k_users + id;
-  // On Fedora and Alpine users may not write to /run/lock. To a sandboxed service it is read-only, and so is
-  // a directory that the same user has made there from outside.
+  // On Fedora and Alpine, users may not write to /run/lock. For a sandboxed service /run/lock is read-only,
+  // and so is a directory that the same user has made there from outside the sandbox.
   const bool is_shut_out = !may_access(k_lock_place, W_OK | X_OK) && !may_access(own, W_OK | X_OK) &&
                            may_access(k_cross_user_directory, W_OK | X_OK);
-  return is_shut_out ? k_users_in_common + id : own;
+  return is_shut_out ? k_users_in_cross_user + id : own;
 }
 
 constexpr std::string_view k_suffix = ".lock";
@@ -81,12 +83,13 @@ tl::unexpected<Error> path_failure(const char* doing, const std::string& path, i
 bool is_default_directory(const std::string& chosen) {
   if (chosen.empty()) return true;
   std::string path = chosen.substr(0, chosen.find_last_not_of('/') + 1);
-  if (path.starts_with("/var/lock/")) path.replace(0, 4, "/run");  // a link, wherever there is a /run/lock
+  // Wherever there is a /run/lock, /var/lock is a link to it.
+  if (path.starts_with("/var/lock/")) path.replace(0, 4, "/run");
   const auto is_one_of = [&](std::string_view users) {
     return path.starts_with(users) && to_number<uid_t>(std::string_view(path).substr(users.size()));
   };
   return path == k_roots || path == runtime_directory(geteuid()) || is_one_of(k_users) ||
-         is_one_of(k_users_in_common);
+         is_one_of(k_users_in_cross_user);
 }
 
 LockDirectory::LockDirectory(const std::string& chosen, std::string cross_user)
@@ -130,7 +133,7 @@ std::string LockDirectory::parent() const {
 
 Status LockDirectory::check_parent() const {
   struct statfs info {};
-  if (statfs(parent().c_str(), &info) != 0) return {};  // creating says why
+  if (statfs(parent().c_str(), &info) != 0) return {};  // creating the directory will report the error
   return check_file_system(parent(), static_cast<std::uint32_t>(info.f_type), is_default());
 }
 
@@ -183,7 +186,7 @@ std::optional<std::string> lock_file_key(std::string_view file_name) {
   if (!is_lock_file_name(file_name)) return std::nullopt;
   const std::string_view text = file_name.substr(0, file_name.size() - k_suffix.size());
   auto key = percent_decode(text);
-  // Whatever this encoding would not have written is somebody else's file.
+  // A name that lock_file_name() would not have produced belongs to another program's file.
   if (!key || lock_file_name(*key) != file_name) return std::nullopt;
   return key;
 }

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// The directory of the lock files: where it is, whether it can be trusted, and how keys map to file names.
 #pragma once
 
 #include "store/local/directory/access.hpp"
@@ -14,13 +15,14 @@
 
 namespace klock {
 
-// The directory of the lock files. It touches the file system only where a comment says so. Immutable: safe
-// from several threads.
+// The object touches the file system only where a comment says so. It is immutable, and so safe to use from
+// several threads.
 class LockDirectory {
  public:
-  // `chosen` empty: the default directory of this user (see local_store.hpp); it must belong to us alone.
-  // Which one that is depends on the rights in /run/lock, so this looks there.
-  // `common`: where its users exclude those of other directories (cross_user_lock.hpp); empty: they do not.
+  // An empty `chosen` means this user's default directory (see local_store.hpp), which must belong to this
+  // user alone. Its path depends on the rights in /run/lock, so the constructor checks those. `cross_user` is
+  // the directory in which our locks exclude those of other lock directories (cross_user_lock.hpp); if it is
+  // empty, they do not.
   explicit LockDirectory(const std::string& chosen, std::string cross_user = {});
 
   const std::string& path() const { return path_; }
@@ -28,17 +30,17 @@ class LockDirectory {
   bool is_default() const { return ours_alone_; }
   std::string parent() const;
   std::string file_path(const std::string& key) const;
-  Access access() const;  // to a new lock file
+  Access access() const;  // the mode and owner for a new lock file
 
-  // Before something is locked: makes the directory if need be, and refuses one that cannot be trusted
-  // (see check_file_system(); a default directory that others could write to).
-  // Errors: refused, system.
+  // Call it before locking. Creates the directory if needed, and refuses one that cannot be trusted: see
+  // check_file_system(); a default directory must also not be writable by others. Errors: refused, system.
   Status prepare() const;
 
-  // Before something is looked at: false if there is no such directory. Creates nothing. Errors as above.
+  // Call it before reading. Like prepare(), but creates nothing, and returns false if the directory is
+  // missing.
   Result<bool> check() const;
 
-  // For a directory that is not there yet: looks whether its parent's file system will do. Errors: refused.
+  // For a directory that does not exist yet: checks the file system of its parent. Errors: refused.
   Status check_parent() const;
 
   // What to do if a default directory cannot be made; empty: there is no special advice.
@@ -61,13 +63,14 @@ bool is_default_directory(const std::string& chosen);
 // key instead.
 std::string lock_file_name(std::string_view key);
 
-// The key of a file name; nullopt: not a lock file, or shortened (then only the records inside know the key).
+// The key that a file name encodes. Returns nullopt if the name is not a lock file's, or was shortened; only
+// the records inside a file with a shortened name have its key.
 std::optional<std::string> lock_file_key(std::string_view file_name);
 
 bool is_lock_file_name(std::string_view file_name);
 
-// "<doing> <path>: <strerror(code)>"; refused when permissions or a read-only file system forbid it, else
-// system.
+// Makes the error "<doing> <path>: <strerror(code)>". Its kind is `refused` if permissions or a read-only
+// file system are the cause, and `system` otherwise.
 tl::unexpected<Error> path_failure(const char* doing, const std::string& path, int code);
 
 }  // namespace klock

@@ -22,7 +22,7 @@ std::string state_directory() {
 bool make_private_directories(const std::string& path) {
   if (make_directory(path, 0700)) return true;
   if (errno != ENOENT) return false;
-  // For root the parents are system directories.
+  // Root's missing parents are system directories such as /var/lib, which everybody must be able to read.
   const mode_t above = geteuid() == 0 ? 0755 : 0700;
   for (std::size_t slash = path.find('/', 1); slash != std::string::npos; slash = path.find('/', slash + 1))
     if (!make_directory(path.substr(0, slash), above)) return false;

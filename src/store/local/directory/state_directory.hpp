@@ -1,15 +1,16 @@
 // SPDX-License-Identifier: MIT
+// Where the default local store keeps the data that must survive a reboot: log, statistics and markers.
 #pragma once
 
 #include <string>
 
 namespace klock {
 
-// The directory for data that must survive a reboot, if the lock directory is the default one: /var/lib/klock
-// for root, $XDG_STATE_HOME/klock (~/.local/state) for others. "": HOME is not set.
+// Returns /var/lib/klock for root, and $XDG_STATE_HOME/klock (by default ~/.local/state/klock) for other
+// users. Returns "" if neither XDG_STATE_HOME nor HOME is set.
 std::string state_directory();
 
-// Makes the directory `path`, and those above it that are missing, for this user alone. False: see errno.
+// Creates the directory `path` for this user alone, and its missing parents. On false, errno has the reason.
 bool make_private_directories(const std::string& path);
 
 }  // namespace klock

@@ -24,7 +24,8 @@ namespace klock {
 namespace {
 
 constexpr off_t k_largest_log = off_t{2} << 20;
-// klock never lets a file grow like this; another program may have.
+// The most bytes that are read from one file. klock never lets a log grow this large, but another program
+// may.
 constexpr off_t k_most_read = 5 * k_largest_log;
 constexpr off_t k_sample = 2048;
 constexpr int k_append_rounds = 10;
@@ -64,7 +65,8 @@ Result<std::string> read_lines(const Fd& file, off_t& offset, const std::string&
   return text;
 }
 
-// Every line begins with its time, in a form that sorts as text. Parsing a line costs far more than this.
+// Whether the line's event is older than `utc_second`. Every line begins with its time, in a form that sorts
+// as text, and comparing that text costs far less than parsing the line.
 bool is_before(std::string_view line, std::string_view utc_second) {
   constexpr std::string_view k_start = R"({"time":")";
   return line.starts_with(k_start) && line.substr(k_start.size(), utc_second.size()) < utc_second;
@@ -82,7 +84,7 @@ void add_events(std::string_view lines, std::int64_t since_wall_ms, std::vector<
   }
 }
 
-// The file and the place in it from which to go on.
+// The file and the offset in it at which reading continues.
 struct Position {
   ino_t file = 0;
   off_t offset = 0;
@@ -108,7 +110,7 @@ bool has_event_at(const Fd& file, off_t offset) {
   return at != std::string_view::npos;
 }
 
-// Either end may be damaged.
+// Checks both ends of the file, as either may be damaged.
 bool is_event_log(const Fd& file, off_t size) {
   return has_event_at(file, 0) || (size > k_sample && has_event_at(file, size - k_sample));
 }
@@ -125,8 +127,8 @@ void EventFile::make_room(const Fd& file) const {
   const std::string last = file_.path() + ".1";
   const Fd replaced = open_to_read(last);
   const bool renamed = file_.may_replace(last) && rename(file_.path().c_str(), last.c_str()) == 0;
-  // That name is another program's, or the directory is sticky and the file another user's, who may come in
-  // time.
+  // The rename fails if `events.log.1` is another program's file, or if the directory is sticky and the log
+  // is another user's. That user may still rotate the log, so we truncate it only once it is far too large.
   if (!renamed && size_of(file) < 4 * k_largest_log) return;
   std::string lines;
   for (const Fd* part : {&replaced, &file}) {
@@ -134,7 +136,8 @@ void EventFile::make_room(const Fd& file) const {
     lines += read_lines(*part, start, last).value_or("");
   }
   if (!renamed && ftruncate(file.get(), 0) != 0) return;
-  // Not into the new file: there a line could outlast the end of its hold.
+  // The open holds are appended to the old file. In the new file such a line could outlast the line that ends
+  // its hold.
   for (const std::string& line : OpenHolds(lines).lines(k_most_carried)) append_line(file, line);
 }
 
@@ -164,7 +167,8 @@ Result<std::string> EventFile::lines_from(std::string& position) const {
   if (file_.path().empty()) return lines;
   Fd current;
   Fd last;
-  // The current one first: one that is renamed meanwhile is then found as the last one, and we look again.
+  // Open the current file first. If it is renamed before we open `events.log.1`, both descriptors have the
+  // same inode, and we try again.
   for (int round = 0; round < k_append_rounds; ++round) {
     current = open_to_read(file_.path());
     if (!current && errno != ENOENT) return path_failure("cannot read the log", file_.path(), errno);

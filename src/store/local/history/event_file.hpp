@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// The event log of the local store: `events.log`, with one line of JSON for each event.
 #pragma once
 
 #include "lease/event.hpp"
@@ -9,16 +10,15 @@
 
 namespace klock {
 
-// The audit log of the local store: `events.log`, JSON lines, in the state directory (state_directory.hpp),
-// or in a lock directory that was chosen. Its size is bounded: a file that is full becomes `events.log.1`,
-// replacing the previous one. Holds that have not ended are carried over (open_holds.hpp). Thread-safe; many
-// processes write at once.
+// The log is in the state directory (state_directory.hpp), or in the lock directory if the user chose one.
+// Its size is bounded: a full file becomes `events.log.1`, replacing the previous one. Holds that have not
+// ended are carried over (open_holds.hpp). Thread-safe; many processes write at once.
 class EventFile {
  public:
-  // `chosen`: as for LockDirectory. Touches nothing.
+  // `chosen` is the lock directory that the user chose, or empty for the default. Touches no file.
   explicit EventFile(const std::string& chosen);
 
-  // Errors: refused, system; also if there is no place for a log.
+  // Errors: refused, system. Having no directory for the log (HOME is not set) is a system error.
   Status append(const Event& event) const;
 
   // Whether append() is likely to succeed. Creates the file if needed.
@@ -30,15 +30,16 @@ class EventFile {
   // The holds without an end; see OpenHolds::events(). Empty if the log cannot be read.
   std::vector<Event> open_holds() const;
 
-  // For those who log the ends of others, so that each end is logged once. Blocks for a second at most. The
-  // lock ends with the descriptor; that is closed if the log cannot be written or locked.
+  // Locks the log for a process that logs the ends of other processes' holds, so that each end is logged
+  // once. Blocks for a second at most. The lock lasts until the returned descriptor is closed. The descriptor
+  // is not open if the log cannot be written or locked.
   Fd lock() const;
 
   std::optional<Finding> examine() const { return file_.examine(); }
 
  private:
   void make_room(const Fd& file) const;
-  // Whole lines from `position` on, which is advanced.
+  // Returns the whole lines from `position` on, and advances `position`.
   Result<std::string> lines_from(std::string& position) const;
 
   StateFile file_;

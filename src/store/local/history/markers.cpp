@@ -24,7 +24,8 @@
 namespace klock {
 namespace {
 
-// Usually sudo has kept the caller's HOME. Removing the directory would destroy that user's marks.
+// The advice if the state directory is another user's, usually because sudo has kept the caller's HOME. It
+// does not suggest removing the directory, which would destroy that user's markers.
 constexpr char k_not_our_home[] = "set HOME to your own (sudo -H); if it is your own, rename that directory";
 
 constexpr std::string_view k_marker_suffix = ".once";
@@ -32,7 +33,7 @@ constexpr std::size_t k_largest_marker = 8192;
 constexpr int k_sticky_places = 64;
 
 struct Entry {
-  std::int64_t until_ms = 0;  // 0: it is damaged, or no mark at all
+  std::int64_t until_ms = 0;  // 0: the file is damaged, or is not a marker
   Marker marker;
   bool is_json = false;
   bool trusted = false;  // see is_trusted()
@@ -68,7 +69,8 @@ std::string entry_text(const std::string& lock_key, const Once& once, const Proc
   return text.take() + "\n";
 }
 
-// 0 or an errno. For `keep` it is dated ahead, so that no cleaner removes it.
+// Writes and syncs a marker file. Its date is set `keep` into the future, so that no cleaner of temporary
+// files removes it. Returns 0 or an errno.
 int fill_marker(const Fd& file, const std::string& text, const Access& access, Duration keep) {
   if (fchmod(file.get(), access.mode) != 0) return errno;
   access.hand_over(file.get());
@@ -79,7 +81,7 @@ int fill_marker(const Fd& file, const std::string& text, const Access& access, D
   return fsync(file.get()) == 0 ? 0 : errno;
 }
 
-// To the first of `places` that we may replace. 0 or an errno.
+// Renames the file `from` to the first of `places` that we may replace. Returns 0 or an errno.
 int move_marker(const std::string& from, const std::vector<std::string>& places) {
   for (const std::string& place : places) {
     if (rename(from.c_str(), place.c_str()) == 0) return 0;
@@ -95,8 +97,8 @@ Markers::Markers(const std::string& chosen)
   if (!in_lock_directory_ && !directory_.empty()) directory_ += "/once";
 }
 
-// In a sticky directory nobody can replace another user's mark, not even an expired one: there a mark has
-// several places.
+// The paths that a marker may have. In a sticky directory nobody can replace another user's marker, not even
+// an expired one, so there a marker has several possible paths.
 Result<std::vector<std::string>> Markers::places(const std::string& lock_key,
                                                  const std::string& once_key) const {
   if (directory_.empty())
@@ -104,7 +106,7 @@ Result<std::vector<std::string>> Markers::places(const std::string& lock_key,
                    "set HOME or XDG_STATE_HOME, or choose a directory with --url local:/DIR");
   struct stat info {};
   const bool sticky = stat(directory_.c_str(), &info) == 0 && (info.st_mode & S_ISVTX) != 0;
-  const std::string both = lock_key + '\n' + once_key;  // no name has that byte
+  const std::string both = lock_key + '\n' + once_key;  // no lock name contains a newline
   std::vector<std::string> paths;
   for (int place = 0; place < (sticky ? k_sticky_places : 1); ++place) {
     std::string name = lock_file_name(place == 0 ? both : both + '\n' + std::to_string(place));
@@ -132,7 +134,7 @@ Result<std::optional<Marker>> Markers::find(const std::string& lock_key, const s
   return std::nullopt;
 }
 
-// A file under its final name is whole, whatever happens meanwhile.
+// The marker is written to a temporary file and then renamed, so a crash never leaves half a marker.
 Status Markers::put(const std::string& lock_key, const Once& once, const ProcessInfo& who) const {
   KLOCK_TRY(paths, places(lock_key, once.key));
   KLOCK_CHECK(prepare());
@@ -155,7 +157,7 @@ Status Markers::put(const std::string& lock_key, const Once& once, const Process
   return {};
 }
 
-// The file names reveal locks and keys, so they are private too.
+// Creates the directory of markers. It is private, because the file names reveal lock names and keys.
 Status Markers::prepare() const {
   if (in_lock_directory_) return {};
   struct stat info {};
@@ -181,13 +183,13 @@ Result<bool> Markers::clear(const std::string& lock_key, const std::string& once
 }
 
 void Markers::collect_garbage() const {
-  const auto is_mark = [](std::string_view name) {
+  const auto is_marker = [](std::string_view name) {
     return name.ends_with(k_marker_suffix) && name.find_first_of("%~") != std::string_view::npos;
   };
-  collect_some_garbage(directory_, is_mark, [&](const std::string& name) {
+  collect_some_garbage(directory_, is_marker, [&](const std::string& name) {
     const std::string file = directory_ + "/" + name;
-    const auto mark = read_entry(file).value_or(std::nullopt);
-    return mark && mark->until_ms != 0 && mark->until_ms <= wall_ms() && unlink(file.c_str()) == 0;
+    const auto entry = read_entry(file).value_or(std::nullopt);
+    return entry && entry->until_ms != 0 && entry->until_ms <= wall_ms() && unlink(file.c_str()) == 0;
   });
 }
 

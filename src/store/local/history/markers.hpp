@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// The local store's markers of completed work (Claim::once), one file each.
 #pragma once
 
 #include "lease/claim.hpp"
@@ -12,25 +13,26 @@
 
 namespace klock {
 
-// The markers of completed work (Claim::once), one file each. Unlike locks they must survive a reboot. For
-// the default lock directory they are in `once` in the state directory (state_directory.hpp); a chosen
-// directory holds its own. They use the wall clock. Holding a lock gives exclusive access to its markers.
+// Unlike locks, markers must survive a reboot. For the default lock directory they are in the folder `once`
+// of the state directory (state_directory.hpp); a chosen lock directory holds its own markers. They use the
+// wall clock. Holding a lock gives exclusive access to its markers.
 class Markers {
  public:
-  // `chosen`: as for LockDirectory. Touches nothing.
+  // `chosen` is the lock directory that the user chose, or empty for the default. Touches no file.
   explicit Markers(const std::string& chosen);
 
-  // nullopt: none, or it has expired. Errors: refused, system; also if there is no place for markers.
+  // Returns nullopt if there is no marker or it has expired. Errors: refused, system. Having no directory for
+  // markers (HOME is not set) is a system error.
   Result<std::optional<Marker>> find(const std::string& lock_key, const std::string& once_key) const;
 
-  // On disk when it returns. Removes markers that have expired. Errors as above.
+  // The marker is on disk when the call returns. Also removes some expired markers. Errors: as for find().
   Status put(const std::string& lock_key, const Once& once, const ProcessInfo& who) const;
 
-  // False: there was none.
+  // Removes the marker. Returns false if there was none.
   Result<bool> clear(const std::string& lock_key, const std::string& once_key) const;
 
-  // For the doctor: whether other users own or can write to the state directory. Their marks do not count
-  // there.
+  // For the doctor: whether other users own or can write to the state directory. Markers that belong to other
+  // users do not count there.
   std::optional<Finding> examine() const;
 
  private:
@@ -39,7 +41,7 @@ class Markers {
   Status prepare() const;
   void collect_garbage() const;
 
-  std::string directory_;  // empty: there is none
+  std::string directory_;  // empty: there is no directory for markers
   bool in_lock_directory_;
 };
 

@@ -53,12 +53,13 @@ void OpenHolds::take(std::string_view line) {
     ended_[{id, key}] = fence;
     return;
   }
-  // The end may come first: whoever forces a hold can be quicker than its run. But a run may take a lock
-  // twice.
+  // A hold's end may be logged before its start, as a forced release can be quicker than the run. But a run
+  // may also take the same lock twice, so an `acquired` line with another fence starts a new hold.
   const auto ended = ended_.find({id, key});
   if (ended != ended_.end() && (!kind || ended->second == fence)) return;
   if (!kind) {
-    // A result that has been counted stays so.
+    // A line without `has_result` says that the run's result is counted already, so no later line may undo
+    // that.
     OpenHold& hold = holds.try_emplace(id, OpenHold{line}).first->second;
     if (line.find(R"("has_result":true)") == line.npos) hold.line = line;
     return;

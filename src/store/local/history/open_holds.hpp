@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Finds the holds that have a start but no end in the lines of a local log (event_file.hpp).
 #pragma once
 
 #include "lease/event.hpp"
@@ -11,17 +12,18 @@
 
 namespace klock {
 
-// Finds the holds that have a start but no end in the lines of a local log (event_file.hpp). Besides
-// `acquired`, a line with the event "open" tells of a hold that goes on; an older klock skips such lines.
-// Pure. The lines are searched, not parsed, as a run may have to wait for this.
+// A hold starts with an `acquired` line. A line with the event "open" also says that a hold goes on; an older
+// klock skips such lines. This class touches no file. It searches the lines instead of parsing them, as a run
+// may have to wait for the result.
 class OpenHolds {
  public:
-  // Whole lines, oldest first. They must outlive this object.
+  // `lines` are whole lines, oldest first, and must outlive this object.
   explicit OpenHolds(std::string_view lines);
 
-  // The `acquired` event of each, with the time of the next incompatible hold: 0 if there is none.
+  // The `acquired` event of each open hold. Its time is replaced by the start of the next conflicting hold,
+  // or by 0 if there is none.
   std::vector<Event> events() const;
-  // An "open" line for each, or for the newest `most`.
+  // An "open" line for each open hold, but only for the newest `most` of them.
   std::vector<std::string> lines(std::size_t most) const;
 
   static std::string line_of(const Event& acquired);

@@ -26,14 +26,15 @@ StateFile::StateFile(const std::string& chosen, const char* name, const char* su
       subject_(subject),
       is_ours_(is_ours) {}
 
-// `file` closed: errno tells why.
+// Checks that the file is klock's. If `file` is not open, errno must still have the reason.
 Result<StateFile::Opened> StateFile::accept(Fd file) const {
   struct stat info {};
   if (!file || fstat(file.get(), &info) != 0) {
     const int code = errno;
     return path_failure((std::string("cannot write the ") + subject_).c_str(), path_, code);
   }
-  // A hard link may be a backup. But an empty file with a hard link could be anything.
+  // A second hard link to a file with our content may be a backup, and is accepted. But an empty file with a
+  // second hard link could be any file.
   const bool ours = S_ISREG(info.st_mode) && (is_private_         ? is_trusted(info)
                                               : info.st_size == 0 ? info.st_nlink <= 1
                                                                   : is_ours_(file, info.st_size));
@@ -55,8 +56,8 @@ Result<StateFile::Opened> StateFile::open(int flags) const {
     return failure(ErrorKind::system,
                    std::string("there is no place for the ") + subject_ + ": HOME is not set",
                    "set HOME or XDG_STATE_HOME, or choose a directory with --url local:/DIR");
-  // Without O_CREAT first, which is refused on another user's file in a sticky directory. Others may make the
-  // file, or take it away, in between.
+  // Try without O_CREAT first, as O_CREAT is refused on another user's file in a sticky directory. Repeat,
+  // because others may create or remove the file between our two calls.
   for (int tries = 3;; --tries) {
     Fd file(::open(path_.c_str(), k_shared_flags | flags));
     if (!file && errno == ENOENT) file = make(k_shared_flags | flags);

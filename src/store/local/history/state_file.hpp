@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Opens a file that all runs of the local store write to: the log, or the statistics.
 #pragma once
 
 #include "lease/diagnosis.hpp"
@@ -12,30 +13,32 @@
 
 namespace klock {
 
-// A file that all runs write to: the log, or the statistics. It lies in the lock directory that was chosen,
-// where another program may have a file of the same name, or else in the state directory. Thread-safe.
+// The file lies in the state directory, or in the lock directory if the user chose one. In a chosen directory
+// another program may have a file of the same name. Thread-safe.
 class StateFile {
  public:
   // Whether a file that is not empty has klock's content.
   using IsOurs = bool (*)(const Fd& file, off_t size);
 
-  // `chosen`: as for LockDirectory. `subject`: "log", for messages. Touches nothing.
+  // `chosen` is the lock directory that the user chose, or empty for the default. `subject` names the file in
+  // messages, such as "log". Touches no file.
   StateFile(const std::string& chosen, const char* name, const char* subject, IsOurs is_ours);
 
-  const std::string& path() const { return path_; }  // empty: there is no place for it
+  const std::string& path() const { return path_; }  // empty: there is no directory for the file
 
   struct Opened {
     Fd file;
     off_t size;
   };
-  // Opens it for reading and writing, with extra `flags`; creates it if needed (access.hpp). Does not follow
-  // a link, nor block on a pipe. Errors: refused, also for a file that is not klock's; system.
+  // Opens the file for reading and writing, with extra `flags`, and creates it if needed (access.hpp). Does
+  // not follow a link, nor block on a pipe. Errors: refused, also for a file that is not klock's; system.
   Result<Opened> open(int flags) const;
 
   // Whether there is nothing at `path`, or a file that open() would accept.
   bool may_replace(const std::string& path) const;
 
-  // For the doctor: what keeps us, or others who share the directory, from writing to it. Creates nothing.
+  // For the doctor: what keeps us, or others who share the directory, from writing to the file. Creates
+  // nothing.
   std::optional<Finding> examine() const;
 
  private:
@@ -49,7 +52,7 @@ class StateFile {
   IsOurs is_ours_;
 };
 
-// Whether an eighth of the file system, or 16 MiB, is free. The rest is kept for lock files, which may be on
+// Whether an eighth of the file system, or 16 MiB, is free. That much is left for lock files, which may be on
 // the same file system.
 bool has_room(const Fd& file);
 

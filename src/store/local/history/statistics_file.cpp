@@ -25,7 +25,7 @@ namespace {
 constexpr std::uint64_t k_version = 0x6b6c6f636b000002;  // "klock", 2
 constexpr std::size_t k_slot_size = 8192;
 constexpr std::size_t k_longest_name = 200;
-constexpr std::size_t k_first_kinds = 13;  // of EventKind
+constexpr std::size_t k_first_kinds = 13;  // the kinds of event whose counts are in Slot::counts
 constexpr std::size_t k_most_kinds = 32;
 constexpr std::size_t k_reminders = 1531;
 constexpr std::int64_t k_forget_after_ms = std::int64_t{30} * 86'400'000;
@@ -39,19 +39,19 @@ struct StoredHistogram {
   std::uint64_t max_ms;
 };
 
-// The first klock neither reads nor writes this part of a slot; where it is missing, it is all zeros.
+// klock up to 0.1.0 neither reads nor writes this part of a slot. If the file lacks it, it reads as zeros.
 struct SlotExtension {
   std::uint64_t succeeded;
   std::uint64_t failed;
   std::int64_t last_success_wall_ms;
   std::int64_t last_failure_wall_ms;
   std::int64_t used_wall_ms;
-  std::uint64_t came_again;  // it was acquired before it got the slot
+  std::uint64_t came_again;  // 1: the group was acquired before it got this slot
   std::array<std::uint64_t, k_most_kinds - k_first_kinds> counts;
-  std::array<std::uint16_t, k_reminders> reminders;  // only in the slot of the others
+  std::array<std::uint16_t, k_reminders> reminders;  // used only in slot 0; see Reminder
 };
 
-// Plain numbers in this machine's order: the file is read on this host alone.
+// The numbers are stored in this machine's byte order, as only this host reads the file.
 struct Slot {
   std::uint64_t version;
   std::int64_t since_wall_ms;
@@ -115,7 +115,7 @@ off_t offset_of(std::size_t number) {
   return static_cast<off_t>(number * k_slot_size);
 }
 
-// nullopt: the file ends before it, or it was never used.
+// Returns nullopt if the file ends before the slot, or if the slot was never used.
 std::optional<Slot> read_slot(const Fd& file, std::size_t number) {
   Slot slot{};
   const ssize_t got = pread(file.get(), &slot, sizeof slot, offset_of(number));
@@ -135,44 +135,49 @@ std::int64_t last_use_of(const Slot& slot) {
   return std::max(slot.since_wall_ms, slot.more.used_wall_ms);
 }
 
-// A group that only an older klock has used does not show when that was.
+// Whether the group in `slot` must give the slot to a new group. `to_regular` says that the new group has
+// been acquired before. A group that only an older klock has used has no time of last use, so unless it is a
+// one-off it gives way only to such a regular group.
 bool gives_way(const Slot& slot, std::int64_t now_ms, bool to_regular) {
   const bool unused = last_use_of(slot) < now_ms - k_forget_after_ms;
   if (is_one_off(slot)) return unused || to_regular;
   return unused && (slot.more.used_wall_ms != 0 || to_regular);
 }
 
-// The others remember a group that found no slot by a part of its digest.
+// A group that finds no slot is counted in slot 0 (k_other_group). That slot also stores a part of the
+// group's digest, so that the group is recognised when it comes again.
 struct Reminder {
   explicit Reminder(const std::string& group)
       : digest(std::hash<std::string>()(group)),
         at(digest % k_reminders),
-        mark(static_cast<std::uint16_t>(digest / k_reminders) | 1U) {}
+        digest_part(static_cast<std::uint16_t>(digest / k_reminders) | 1U) {}
   std::size_t digest;
   std::size_t at;
-  std::uint16_t mark;
+  std::uint16_t digest_part;
 };
 
 struct Place {
-  std::size_t number = 0;    // 0: that of the others
+  std::size_t number = 0;    // 0: the slot of k_other_group
   bool comes_again = false;  // the group had found no slot before
   bool replaces = false;     // another group has the slot
 };
 
-// The slot of this name, a free one, or that of a group that gives way. Slots are never freed, so the search
-// ends at the first free one.
+// Finds the slot of `group`, or else a free slot, or else the slot of a group that gives way. Slots are never
+// freed, so the search ends at the first free slot.
 Place find_slot(const Fd& file, const std::string& group, const Event& event) {
   const Reminder reminder(group);
   const bool acquires = event.kind == EventKind::acquired && !event.result_only;
   Place place;
-  std::optional<std::pair<bool, std::int64_t>> best;  // one-off names go first, the oldest of them first
+  // The rank of the best slot to replace: one-off groups come first, and then the longest unused.
+  std::optional<std::pair<bool, std::int64_t>> best;
   for (std::size_t i = 0; i < k_most_groups; ++i) {
     const std::size_t number = 1 + (reminder.digest + i) % k_most_groups;
     const auto slot = read_slot(file, number);
     if (!slot || has_name(*slot, group)) return {number};
     if (!acquires) continue;
     if (i == 0)
-      place.comes_again = read_slot(file, 0).value_or(Slot{}).more.reminders.at(reminder.at) == reminder.mark;
+      place.comes_again =
+          read_slot(file, 0).value_or(Slot{}).more.reminders.at(reminder.at) == reminder.digest_part;
     const std::pair rank(!is_one_off(*slot), last_use_of(*slot));
     if (!gives_way(*slot, event.wall_ms(), place.comes_again) || (best && *best <= rank)) continue;
     best = rank;
@@ -182,7 +187,7 @@ Place find_slot(const Fd& file, const std::string& group, const Event& event) {
   return place;
 }
 
-// The kernel's lock on one slot: gone with the descriptor.
+// Takes a kernel lock on one slot. The lock lasts until the descriptor is closed.
 bool lock_slot(const Fd& file, std::size_t number, int tries) {
   struct flock range {};
   range.l_type = F_WRLCK;
@@ -196,7 +201,7 @@ bool lock_slot(const Fd& file, std::size_t number, int tries) {
   return false;
 }
 
-// The file ends with the last slot in use.
+// Checks the version in the file's last slot, which is always in use; earlier slots may be holes.
 bool is_statistics(const Fd& file, off_t size) {
   std::uint64_t version = 0;
   const off_t last = offset_of(static_cast<std::size_t>(size - 1) / k_slot_size);
@@ -230,7 +235,7 @@ Status StatisticsFile::add(const std::string& name, const Event& event) const {
     store_in(changed, counted);
     if (is_anothers) changed.more.came_again = comes_again ? 1 : 0;
     if (const Reminder reminder(group); number == 0 && event.kind == EventKind::acquired)
-      changed.more.reminders.at(reminder.at) = reminder.mark;
+      changed.more.reminders.at(reminder.at) = reminder.digest_part;
     const ssize_t put = pwrite(file.get(), &changed, sizeof changed, offset_of(number));
     if (put != static_cast<ssize_t>(sizeof changed))
       return path_failure("cannot write the statistics", file_.path(), put < 0 ? errno : ENOSPC);

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// The statistics of the local store, in the file `statistics` beside the log (event_file.hpp).
 #pragma once
 
 #include "lease/statistics.hpp"
@@ -10,22 +11,22 @@
 
 namespace klock {
 
-// The statistics of the local store: `statistics` beside the log (event_file.hpp). A slot of 8 KiB for each
-// group, found by the digest of its name; written under the kernel's lock on the slot. If that lock is busy
-// for more than a few milliseconds, or 100 for a result, the event is not counted. When all slots are taken,
-// a group that has not been used for 30 days gives way to a new one; see also k_most_groups. Thread-safe.
+// Each group has a slot of 8 KiB in the file, which is found by the digest of the group's name and written
+// under a kernel lock on that slot. An event is not counted if that lock stays busy for a few milliseconds,
+// or for 100 ms if the event has a run's result. When all slots are taken, a group that has not been used for
+// 30 days gives way to a new group; see also k_most_groups. Thread-safe.
 //
 //   [0, 8192)   the slot of k_other_group
 //   from 8192   k_most_groups slots
 class StatisticsFile {
  public:
-  // `chosen`: as for EventFile. Touches nothing.
+  // `chosen` is the lock directory that the user chose, or empty for the default. Touches no file.
   explicit StatisticsFile(const std::string& chosen);
 
-  // Errors: refused, system; also of a file that is not ours.
+  // Errors: refused, also for a file that is not klock's; system.
   Status add(const std::string& group, const Event& event) const;
 
-  // Sorted by group. A file that is not there has none. Errors as above.
+  // Returns the groups, sorted by name. A missing file has no groups. Errors: refused, system.
   Result<std::vector<GroupStatistics>> read() const;
 
   std::optional<Finding> examine() const { return file_.examine(); }

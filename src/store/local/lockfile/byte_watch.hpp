@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Waits for a byte lock in a thread, so that a waiter can poll(2) for it together with other descriptors.
 #pragma once
 
 #include "store/local/lockfile/lock_file.hpp"
@@ -9,9 +10,9 @@
 
 namespace klock {
 
-// A thread that blocks until one byte of a lock file is free and then makes a descriptor readable: the
-// kernel's blocking lock cannot be waited for together with other descriptors. With `take` and `share` the
-// byte is locked then, for the file's whole open file description; with `learn` it is left as it is.
+// A thread that blocks until one byte of a lock file is free and then makes a descriptor readable. With
+// For::take (exclusive) and For::share the byte is locked afterwards, for the file's whole open file
+// description. With For::learn the byte is left unlocked.
 //
 // The wait cannot be cancelled. An abandoned thread keeps sleeping, keeps the file's description open, and
 // gives the byte back when it wakes. So after abandon() the description must not be used for that byte.
@@ -19,7 +20,7 @@ class ByteWatch {
  public:
   enum class For { learn, share, take };
 
-  // nullptr: no thread or descriptor is available; the caller polls instead.
+  // Returns nullptr if no thread or descriptor is available; the caller must then poll the byte instead.
   static std::shared_ptr<ByteWatch> start(std::shared_ptr<LockFile> file, ByteRange byte, For what);
 
   // Use start().
@@ -42,7 +43,7 @@ class ByteWatch {
   const ByteRange byte_;
   const For what_;
   const Fd event_;
-  int code_ = 0;  // written before `finished`
+  int code_ = 0;  // 0 or an errno; written before state_ becomes `finished`
   std::atomic<State> state_{State::waiting};
 };
 

@@ -15,7 +15,7 @@
 namespace klock {
 namespace {
 
-// No lock file has such a name: see lock_file_name().
+// The start of the link's name. No lock file has such a name: see lock_file_name().
 constexpr std::string_view k_prefix = ".epoch-";
 
 // A time before 2000 means that the clock was never set: this boot's fences would be far below the last
@@ -32,7 +32,7 @@ std::int64_t boot_us() {
   return std::chrono::duration_cast<std::chrono::microseconds>(BootClock::now().time_since_epoch()).count();
 }
 
-// nullopt, with errno 0: something that no klock has made.
+// Returns the boot time that the link stores. nullopt with errno 0 means that klock did not make the link.
 std::optional<std::int64_t> read_link(const std::string& path) {
   std::array<char, 32> target{};
   const ssize_t length = readlink(path.c_str(), target.data(), target.size());
@@ -58,10 +58,11 @@ std::uint64_t FenceClock::now_us() const {
 std::optional<std::int64_t> FenceClock::boot_wall_us() const {
   if (name_.empty()) return std::nullopt;
   const std::string path = directory_ + name_;
-  // A wrong link stays: two processes that replaced it at once could not agree on which one counts.
+  // A wrong link is left in place: two processes that replaced it at once could not agree on which link
+  // counts.
   if (const auto made = read_link(path); made || errno != ENOENT) return made;
-  // In this order: if we are frozen in between, we end up behind the wall clock, which is harmless. Being
-  // ahead of it would break the order after the next boot.
+  // Read the wall clock before BootClock: if we are frozen in between, fences end up behind the wall clock,
+  // which is harmless. Fences ahead of the wall clock could be greater than those of the next boot.
   const std::int64_t wall = wall_();
   const std::int64_t base = wall - boot_us();
   if (!is_plausible(base)) return std::nullopt;

@@ -11,7 +11,8 @@
 namespace klock {
 namespace {
 
-// Records are far apart and each ends with a NUL, so text that another program has added is noticed too.
+// Whether the file contains nothing but klock's records. Records are far apart and each ends with a NUL, so
+// text that another program has added is noticed too.
 bool has_records_alone(const LockFile& file, off_t size, bool made_by_klock) {
   if (!file.read(size - 1, 1).empty()) return false;
   if (was_hold_written(file, k_exclusive_index)) return true;
@@ -41,25 +42,26 @@ FileOwnership ownership_of(const LockFile& file) {
 
 Status refuse_foreign(const LockFile& file) {
   // Another klock may empty a borrowed file, or write its first record, while we read it.
-  constexpr int k_looks = 3;
-  for (int look = 0; look < k_looks; ++look)
+  constexpr int k_checks = 3;
+  for (int check = 0; check < k_checks; ++check)
     if (ownership_of(file) != FileOwnership::foreign) return {};
   return failure(ErrorKind::refused, file.path() + " is another program's file, and klock leaves it alone",
                  "choose another name or directory");
 }
 
 void dispose_of(LockFile& file) {
-  const FileOwnership origin = ownership_of(file);
-  // A program that has come to use our file with flock(2) would lose its lock with it.
-  if (origin == FileOwnership::klock && (has_klocks_name(file) || flock(file.fd(), LOCK_EX | LOCK_NB) == 0)) {
+  const FileOwnership ownership = ownership_of(file);
+  // If another program has taken flock(2) on our file, removing the file would break that program's lock.
+  if (ownership == FileOwnership::klock &&
+      (has_klocks_name(file) || flock(file.fd(), LOCK_EX | LOCK_NB) == 0)) {
     (void)file.unlink_now();
     return;
   }
   struct stat info {};
   if (fstat(file.fd(), &info) == 0 && (info.st_mode & S_ISVTX) != 0) fchmod(file.fd(), info.st_mode & 0777);
-  if (origin == FileOwnership::foreign) return;
+  if (ownership == FileOwnership::foreign) return;
   [[maybe_unused]] const int emptied = ftruncate(file.fd(), 0);
-  futimens(file.fd(), nullptr);  // it may be dated ahead
+  futimens(file.fd(), nullptr);  // keep_fresh() may have set the file's date into the future
 }
 
 void tidy_up(const std::string& path) {
@@ -67,8 +69,8 @@ void tidy_up(const std::string& path) {
   if (!opened || !*opened) return;
   LockFile& file = **opened;
   if (file.is_engaged().value_or(true) || !refuse_foreign(file)) return;
-  // `close` before `hold`: a newcomer that meets our hold sees that it is about to pass, and does not call it
-  // busy.
+  // Call try_close() before try_hold(): a newcomer that finds `hold` locked by us then sees that the file is
+  // being removed, and does not report the lock as busy.
   if (!file.try_close().value_or(false) || !file.try_hold().value_or(false)) return;
   if (!file.condition() || !file.is_current().value_or(false)) return;
   if (file.is_joined().value_or(true) || is_reserved_against(file, Mode::exclusive)) return;

@@ -1,25 +1,28 @@
 // SPDX-License-Identifier: MIT
+// Tells klock's lock files from other programs' files called NAME.lock, and removes only klock's own.
 #pragma once
 
 #include "store/local/lockfile/lock_file.hpp"
 
 namespace klock {
 
-// Other programs have files called NAME.lock too. A file's origin decides what klock may do with it.
+// Whose file it is decides what klock may do with it.
 enum class FileOwnership {
-  klock,     // written, and removed when nobody needs it
-  borrowed,  // it was there, and empty: written, and emptied again
-  foreign    // it has somebody else's content: never touched
+  klock,     // klock writes to the file, and removes it when nobody needs it
+  borrowed,  // the file existed and was empty: klock writes to it, and empties it afterwards
+  foreign    // the file has another program's content: klock leaves it alone
 };
 
-// A file that klock makes has the sticky bit, which takes no room and is there from the start. One without is
-// klock's if it has records (the first release sets no such bit), or lies in a default directory.
+// A file that klock creates has the sticky bit, which takes no disk space and is there from the start. A file
+// without the bit is klock's if it has records (klock before 0.1.0 sets no such bit), or lies in a default
+// directory.
 FileOwnership ownership_of(const LockFile& file);
 
 // Errors: refused, if the file is foreign.
 Status refuse_foreign(const LockFile& file);
 
-// Removes or empties the file, as its origin allows. Best effort. Precondition: as LockFile::unlink_now().
+// Removes or empties the file, as its ownership allows. Best effort. The precondition is that of
+// LockFile::unlink_now().
 void dispose_of(LockFile& file);
 
 // Disposes of the file at `path` if nobody holds it, waits for it or is kept out by its cooldown. Best

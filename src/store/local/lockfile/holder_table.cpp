@@ -30,14 +30,15 @@ bool is_reserved(const LockFile& file, HolderIndex index) {
   return record && reserved_until(file, *record, index);
 }
 
-// Whether the holder itself has the byte of its seat.
+// Whether the byte of `index` is locked by a holder. Joined runs do not count.
 Result<bool> has_holder(const LockFile& file, HolderIndex index) {
   if (index != k_exclusive_index) return file.has_holder_in(index, index + 1);
   KLOCK_TRY(kind, file.hold_kind());
   return kind == ByteLock::exclusive;
 }
 
-// A reader needs any free seat, not the first: among a thousand it tries fewer than a hundred.
+// How far to advance in the search for a free holder index. A reader needs any free index, not the first, so
+// it skips ahead: among a thousand readers it tries fewer than a hundred indexes.
 HolderIndex step_after(Mode mode, HolderIndex number) {
   if (mode == Mode::slots || number < 16) return 1;
   return 1 + static_cast<HolderIndex>(random_below(static_cast<std::uint64_t>(number / 4)));
@@ -71,15 +72,15 @@ bool is_reserved_against(const LockFile& file, Mode mode, std::optional<HolderIn
   const auto counts = [&](HolderIndex index) { return index != except && is_reserved(file, index); };
   if (counts(k_exclusive_index)) return true;
   if (mode != Mode::exclusive) return false;
-  // The last seat first, as holds tend to end from the first seat on.
+  // Check the last index first, as the holds at the first indexes tend to end first.
   const HolderIndex limit = holder_record_count(file);
   return limit > 0 && (counts(limit - 1) || std::ranges::any_of(written_indexes(file), counts));
 }
 
-// The --slots number that the other holders use; `ours` if there are none. Nobody locks the cap for slots
-// that are only reserved, or left to joined runs.
-Result<std::size_t> other_count(const LockFile& file, std::size_t ours,
-                                const std::vector<Reservation>& reserved) {
+// The --slots number that the other holders use; `ours` if there are none. A slot that is only reserved, or
+// kept only by joined runs, has no locked `cap` byte, so its number comes from its record.
+Result<std::size_t> others_slot_count(const LockFile& file, std::size_t ours,
+                                      const std::vector<Reservation>& reserved) {
   KLOCK_TRY(cap, file.other_cap(ours));
   if (cap) return *cap;
   for (const Reservation& one : reserved)
@@ -92,8 +93,8 @@ Result<std::size_t> other_count(const LockFile& file, std::size_t ours,
   return ours;
 }
 
-// A process with a different number locks its own cap before it looks for ours, so at least one sees the
-// other.
+// Each slot holder locks its own `cap` byte before it checks for others. So of two processes with different
+// --slots numbers, at least one sees the other.
 Result<std::optional<HolderIndex>> take_index(LockFile& file, Mode mode, std::size_t slots) {
   HolderIndex limit = LockFile::k_index_limit / 2;
   std::vector<Reservation> reserved;
@@ -101,7 +102,7 @@ Result<std::optional<HolderIndex>> take_index(LockFile& file, Mode mode, std::si
     reserved = shared_reservations(file);
     limit = static_cast<HolderIndex>(slots);
     KLOCK_CHECK(file.try_cap(slots));
-    KLOCK_TRY(other, other_count(file, slots, reserved));
+    KLOCK_TRY(other, others_slot_count(file, slots, reserved));
     if (other != slots) return other_slots(other, slots);
   }
   for (HolderIndex number = 0; number < limit; number += step_after(mode, number)) {
@@ -109,8 +110,9 @@ Result<std::optional<HolderIndex>> take_index(LockFile& file, Mode mode, std::si
     if ((mode == Mode::shared || !reserved.empty()) && is_reserved(file, index)) continue;
     KLOCK_TRY(taken, file.try_lock_index(index));
     if (!taken) continue;
-    // Only after we have the seat: a joining run registers first and then looks for the holder.
-    KLOCK_TRY(joined, note_left(file, index));
+    // Check for joined runs only after locking the index: a joining run locks its `join` byte first and then
+    // checks for the holder, so at least one of us sees the other.
+    KLOCK_TRY(joined, record_left(file, index));
     if (!joined) return index;
     file.unlock_index(index);
   }
@@ -134,8 +136,9 @@ Result<bool> has_free_slot(const LockFile& file, std::size_t slots) {
   return taken.size() < slots;
 }
 
-// Several may count at once: each adds one to what it read under a byte lock. Whoever is frozen while it has
-// that byte does not hold the others up: the clock alone then keeps the order.
+// Several readers or slot holders may need a fence at once, so each increments the stored fence while it has
+// the byte `fence` locked. If a process is frozen with that byte, the others go on without the byte, and only
+// the clock keeps their fences ascending.
 Result<NextFence> next_fence(LockFile& file, Mode mode, std::uint64_t last, const FenceClock& clock) {
   const auto above = [&] {
     const std::uint64_t greatest = std::max(last, read_fence(file));
@@ -150,7 +153,7 @@ Result<NextFence> next_fence(LockFile& file, Mode mode, std::uint64_t last, cons
     locked = taken;
   }
   const NextFence fence = above();
-  (void)write_fence(file, fence.value);  // on a full disk too the clock alone keeps the order
+  (void)write_fence(file, fence.value);  // if the disk is full, the clock keeps fences ascending
   if (locked) file.drop_fence();
   return fence;
 }
@@ -161,8 +164,8 @@ Result<std::optional<FoundHold>> find_hold(const LockFile& file, const Token& to
     auto record = read_hold(file, index);
     if (!record || record->id != id || record->left || record->proof != proof_of(token)) continue;
     const auto until = detached_until(file, *record, index);
-    KLOCK_TRY(stands, record->detached ? until.has_value() : has_holder(file, index));
-    if (stands) return FoundHold{index, *std::move(record), until};
+    KLOCK_TRY(is_held, record->detached ? until.has_value() : has_holder(file, index));
+    if (is_held) return FoundHold{index, *std::move(record), until};
   }
   return std::nullopt;
 }
@@ -180,7 +183,7 @@ Result<std::optional<FoundHold>> find_joined(const LockFile& file, const Token& 
   return std::nullopt;
 }
 
-Result<bool> note_left(LockFile& file, HolderIndex index) {
+Result<bool> record_left(LockFile& file, HolderIndex index) {
   KLOCK_TRY(joined, file.is_joined(index));
   if (!joined) return false;
   auto record = read_hold(file, index);
@@ -215,7 +218,7 @@ std::vector<HolderIndex> indexes_of(const LockFile& file, const std::string& id)
   std::erase_if(indexes,
                 [&](HolderIndex index) { return !is_written_with(file, index, id) || !is_at(index); });
   if (!indexes.empty()) return indexes;
-  // On a full disk the record is pinned, by a process that keeps the hold.
+  // On a full disk the record is not in the file, but in the byte locks of a process that keeps the hold.
   indexes = kept_indexes(file).value_or(indexes);
   std::erase_if(indexes, [&](HolderIndex index) { return !is_at(index); });
   return indexes;

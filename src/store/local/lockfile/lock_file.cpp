@@ -28,7 +28,7 @@ constexpr off_t k_joins = off_t{1} << 61;
 constexpr off_t k_joins_per_index = off_t{1} << k_joiner_bits;
 static_assert(k_tickets + LockFile::k_ticket_limit < k_joins);
 
-// From k_exclusive_index on.
+// The `join` bytes of all holder indexes, starting with k_exclusive_index.
 constexpr ByteRange k_all_joins{k_joins, (LockFile::k_index_limit + 1) * k_joins_per_index};
 constexpr ByteRange k_fence_byte{k_fence, 1};
 constexpr ByteRange k_of_holder{k_fence, k_edit - k_fence};
@@ -56,7 +56,7 @@ bool is_made_by_root(const Fd& file) {
 }  // namespace
 
 Result<std::shared_ptr<LockFile>> LockFile::open(const std::string& path, Open how, const Access& access) {
-  // NONBLOCK: a FIFO in this place must not hang us.
+  // O_NONBLOCK keeps open(2) from hanging if the path is a FIFO.
   const int flags = O_CLOEXEC | O_NOFOLLOW | O_NOCTTY | O_NONBLOCK | (how == Open::look ? O_RDONLY : O_RDWR);
   const auto open_it = [&] {
     return ::open(path.c_str(), how == Open::create ? flags | O_CREAT : flags, access.mode | S_ISVTX);
@@ -77,7 +77,7 @@ Result<LockFile::Condition> LockFile::condition() {
   struct stat info {};
   if (fstat(fd(), &info) != 0) return path_failure("cannot look at", path_, errno);
   if (!S_ISREG(info.st_mode)) return failure(ErrorKind::refused, path_ + " is not a regular file");
-  // A hard link to some other file: writing our records into it could do damage.
+  // A hard link may lead to an unrelated file, which our records would damage.
   if (info.st_nlink > 1) return failure(ErrorKind::refused, path_ + " has a second name (hard link)");
   identity_ = Identity{info.st_dev, info.st_ino};
   return Condition{info.st_nlink != 0, info.st_size};
@@ -149,7 +149,7 @@ Result<bool> LockFile::try_flag_ticket(Ticket ticket) {
 }
 
 void LockFile::drop_hold() {
-  unpin_texts(fd());
+  drop_texts_in_locks(fd());
   unlock_bytes(fd(), k_of_holder);
 }
 void LockFile::drop_fence() {
@@ -270,13 +270,13 @@ ByteRange LockFile::ticket_byte(Ticket ticket) {
   return {k_tickets + ticket, 1};
 }
 
-// Some ticket in [from, limit): the kernel reports whichever lock it comes across first.
+// Returns any locked ticket in [from, limit), as the kernel reports whichever lock it comes across first.
 Result<std::optional<Ticket>> LockFile::any_ticket(Ticket from, Ticket limit) const {
   if (from >= limit) return std::nullopt;
   KLOCK_TRY(found, find({k_tickets + from, limit - from}, ByteLock::shared));
   if (!found) return std::nullopt;
   const Ticket ticket = found->range.start - k_tickets;
-  // One that begins before is a ticket being taken (see take_ticket): nobody else is above it.
+  // A lock that starts below `from` belongs to a process in take_ticket(), so no higher ticket is locked.
   if (ticket < from) return std::nullopt;
   return ticket;
 }
@@ -302,7 +302,8 @@ Result<std::optional<Ticket>> LockFile::last_ticket_before(Ticket limit) const {
   }
 }
 
-// All numbers of [0, limit), ascending, where `any(from, limit)` finds any one of them.
+// Returns all numbers in [0, limit) that `any` can find, ascending. `any(from, limit)` returns an arbitrary
+// one of the numbers in its range.
 template <class Any>
 Result<std::vector<std::int64_t>> LockFile::all_of(std::int64_t limit, Any&& any) {
   struct Gap {
@@ -338,9 +339,9 @@ Result<std::vector<HolderIndex>> LockFile::indexes() const {
                 });
 }
 
-// 1. we find the last ticket and are delayed  2. the queue empties and fills again, with other numbers  3.
-// our number stands before those who came earlier. So lock it together with all above, which fails if anybody
-// is there.
+// A new ticket is locked together with all higher tickets, which fails if any of them is taken. This prevents
+// a race: we find the last ticket and are delayed; the queue empties and fills again with other numbers; our
+// number would then be ahead of waiters who came earlier.
 Result<std::optional<Ticket>> LockFile::take_ticket() {
   for (;;) {
     KLOCK_TRY(last, last_ticket_before(k_ticket_limit));

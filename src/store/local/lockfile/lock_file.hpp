@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// The file of one lock, and the byte locks on it that decide which processes hold the lock and which wait.
 #pragma once
 
 #include "store/local/directory/access.hpp"
@@ -22,44 +23,48 @@ namespace klock {
 // A place in the queue. Numbers grow in order of arrival as long as anybody is in the queue.
 using Ticket = std::int64_t;
 
-// The position of one of several holders. Even numbers are slots, odd ones readers; k_exclusive_index: the
-// exclusive holder.
+// The holder index: the position of one of several holders. Even numbers are slot holders and odd numbers are
+// readers. The exclusive holder has k_exclusive_index.
 using HolderIndex = std::int64_t;
 inline constexpr HolderIndex k_exclusive_index = -1;
 
-// Tells the runs that join a hold apart, see joiner_of().
+// A number that distinguishes the runs that have joined one hold; see joiner_of().
 using Joiner = std::int64_t;
 inline constexpr int k_joiner_bits = 40;
 
-// The file of one lock. Only kernel locks on its bytes decide which processes hold and wait. These bytes are
-// far beyond the content. The content describes the processes, and reserves the lock when there is no process
-// (records.hpp). Damaged content can end a reservation, but cannot break exclusion or order among processes.
+// Only kernel locks on the file's bytes decide which processes hold and wait. These bytes are far beyond the
+// content. The content describes the processes, and reserves the lock when there is no process (records.hpp).
+// Damaged content can end a reservation, but cannot break exclusion or order among processes.
 //
-//   fence     exclusive: one of several holders counts its fence (a moment)
-//   cap n     shared: holds one of n slots
-//   seat n    exclusive: one of several holders
-//   mark n    exclusive: the exclusive holder came through ticket n (and keeps both as long as it holds)
-//   hold      exclusive: the holder; shared: each of several
-//   edit      exclusive: someone removes the holder's file; nobody may become the holder meanwhile
-//   ticket n  exclusive: a waiter; it waits for the ticket before its own, the first one for `hold`. One of
-//             several gives its ticket up when it gets in, so that the next one comes along
-//   [edit, join) shared: someone who holds is about to unlink the file; nobody may queue up any more
-//   join n,i  exclusive: run i has joined the hold at seat n; it stays for all who have
-//   pins      shared: records for which the disk has no room (enospc_fallback.hpp)
+//   byte          lock       meaning
+//   fence         exclusive  a reader or slot holder is computing its fence, which takes only a moment
+//   cap n         shared     the process holds a slot of a lock with n slots
+//   index n       exclusive  the process is the reader or slot holder with holder index n
+//   flag n        exclusive  the exclusive holder waited with ticket n; it keeps this ticket flag and the
+//                            ticket for as long as it holds the lock
+//   hold          exclusive  the process is the exclusive holder
+//                 shared     the process is a reader or slot holder
+//   edit          exclusive  an administrator is removing the hold; nobody may become a holder meanwhile
+//   ticket n      exclusive  the process waits for the ticket before its own, or for `hold` if it is first.
+//                            A reader or slot holder unlocks its ticket when it gets the lock, so that the
+//                            next waiter can follow
+//   [edit, join)  shared     a process is about to unlink the file ("closing"); nobody may queue any more
+//   join n,i      exclusive  run i has joined the hold at holder index n; the hold lasts while such runs do
+//   texts         shared     records for which the disk has no room (enospc_fallback.hpp)
 //
-// A shared lock on one ticket is a successor that just learned that the ticket is free: it means nothing.
-// A file is unlinked only under hold + [edit, join), so whoever gets a lock and then finds the file still
-// linked has a lock that counts. Looking for exclusive locks only (a request for a shared one) in
-// [hold, join) sees none of the shared kinds.
+// A shared lock on a single ticket means nothing: the next waiter has just learned that the ticket is free. A
+// file is unlinked only under hold + [edit, join), or under edit, so a process that gets a lock and then
+// finds the file still linked has a lock that counts. A query for a shared lock in [hold, join) reports only
+// exclusive locks, and so ignores all the shared kinds.
 //
 // Nothing blocks. All errors name the path. One thread at a time, except for the locks of a ByteWatch.
 class LockFile {
  public:
-  enum class Open { create, existing, look };  // look: read only
+  enum class Open { create, existing, look };  // `look` opens an existing file read-only
 
-  // nullptr: there is no such file (never with `create`, unless the directory is missing too). A new file
+  // Returns nullptr if there is no such file; with `create`, only if the directory is missing. A new file
   // gets `access` and the sticky bit regardless of the umask. The umask is process-wide, so with `create` no
-  // other thread may make files meanwhile.
+  // other thread may create files meanwhile.
   static Result<std::shared_ptr<LockFile>> open(const std::string& path, Open how, const Access& access = {});
   LockFile(std::string path, Fd fd) : path_(std::move(path)), fd_(std::move(fd)) {}
 
@@ -70,72 +75,78 @@ class LockFile {
     bool linked;  // false: unlinked, so locks on it do not count
     off_t size;
   };
-  // Errors: refused if it cannot be our lock file (not a regular file, or hard-linked).
+  // Errors: refused, if the file cannot be a lock file because it is not a regular file or is hard-linked.
   Result<Condition> condition();
-  // The path still leads here.
+  // Whether path() still leads to the open file.
   Result<bool> is_current();
   off_t size() const;
   // Takes over the file of `other` and its locks. fd() keeps its number.
   Status become(const LockFile& other);
 
-  // Each returns true if we now have that lock.
+  // Each try_ function returns true if we now have the byte lock that it names.
   Result<bool> try_hold();
-  Result<bool> try_share();  // `hold`, with others
+  Result<bool> try_share();  // locks `hold` shared
   Result<bool> try_lock_index(HolderIndex index);
   Result<bool> try_cap(std::size_t slots);
   Result<bool> try_fence();
   Result<bool> try_join(HolderIndex index, Joiner joiner);
   Result<bool> try_flag_ticket(Ticket ticket);
   Result<bool> try_edit();
-  Result<bool> try_close();
+  Result<bool> try_close();  // locks [edit, join) shared
   // nullopt: another process is just taking a ticket, or is about to unlink the file; try again.
   Result<std::optional<Ticket>> take_ticket();
 
-  void drop_hold();  // all locks of a holder except the ticket
+  void drop_hold();  // unlocks `hold` and the holder's other bytes, but not its ticket
   void drop_fence();
   void unlock_index(HolderIndex index);
   void drop_ticket(Ticket ticket);
-  void drop_all();  // everything of ours, also where a copy of the descriptor is open elsewhere
+  void drop_all();  // unlocks all our bytes, even if another process has a copy of the descriptor
 
-  // These query the locks of other processes. Errors: refused too, if another program has locked the whole
-  // file with fcntl(2).
+  // The following functions query the locks of other processes. Errors: also refused, if another program has
+  // locked the whole file with fcntl(2).
   Result<bool> is_held() const;
   Result<std::optional<ByteLock>> hold_kind() const;
-  Result<std::optional<std::size_t>> other_cap(std::size_t slots) const;  // held with another number of slots
-  Result<std::vector<HolderIndex>> indexes() const;                       // ascending
-  Result<bool> has_holder_in(HolderIndex from,
-                             HolderIndex limit) const;  // whether a holder has a seat in [from, limit)
-  Result<bool> is_kept(HolderIndex from, HolderIndex limit)
-      const;                       // likewise, or a run has joined there; from k_exclusive_index on
+  // The number of slots with which another process holds the lock, if that number differs from `slots`.
+  Result<std::optional<std::size_t>> other_cap(std::size_t slots) const;
+  // The locked holder indexes, ascending.
+  Result<std::vector<HolderIndex>> indexes() const;
+  // Whether a reader or slot holder has locked a holder index in [from, limit).
+  Result<bool> has_holder_in(HolderIndex from, HolderIndex limit) const;
+  // Like has_holder_in(), but joined runs count too, also those at k_exclusive_index.
+  Result<bool> is_kept(HolderIndex from, HolderIndex limit) const;
   Result<bool> is_joined() const;  // whether any hold is joined
   Result<bool> is_joined(HolderIndex index) const;
-  Result<bool> is_joined(HolderIndex index, Joiner joiner) const;  // by this joiner
-  Result<std::vector<HolderIndex>> joined_indexes() const;         // ascending, k_exclusive_index too
-  Result<bool> is_engaged() const;                                 // held, edited, or waited for
-  Result<bool> is_in_use() const;                                  // likewise, or shared
+  Result<bool> is_joined(HolderIndex index, Joiner joiner) const;  // whether this run has joined
+  // The holder indexes whose holds have joined runs, ascending; this may include k_exclusive_index.
+  Result<std::vector<HolderIndex>> joined_indexes() const;
+  // Whether the lock is held exclusively, edited or waited for.
+  Result<bool> is_engaged() const;
+  // Like is_engaged(), but shared locks count too, such as those of readers and slot holders.
+  Result<bool> is_in_use() const;
   Result<bool> is_edited() const;
   Result<bool> is_closing() const;
-  Result<bool> is_contested() const;  // edited or waited for
+  Result<bool> is_contested() const;  // whether `edit` or a ticket is locked
   Result<std::optional<Ticket>> last_ticket_before(Ticket limit) const;
   Result<std::vector<Ticket>> tickets_before(Ticket limit) const;  // ascending, the holder's included
   Result<std::optional<Ticket>> holder_ticket() const;
 
-  // Wakes everybody who looks at the file. Best effort.
+  // Changes the file's times, which wakes every process that watches the file with inotify. Best effort.
   void touch() const;
-  // Sets the file's date ahead, so that cleaners do not consider it unused before `until`. May also wake its
-  // watchers.
+  // Sets the file's date into the future, so that cleaners of temporary files do not consider it unused
+  // before `until`. This may also wake the processes that watch the file.
   void keep_fresh(Instant until);
 
-  // Unlinks the file. Precondition: try_hold() and try_close(), or try_edit(), said yes and it is current.
+  // Precondition: is_current() is true, and either try_edit() or both try_hold() and try_close() have
+  // succeeded.
   Status unlink_now();
 
-  // Content. Reading stops at the first NUL or at `limit`; an error or an empty region gives "".
+  // Reads the content up to the first NUL, or `limit` bytes. An error or an empty region gives "".
   std::string read(off_t offset, std::size_t limit) const;
-  Status write(off_t offset, std::string_view text);              // and a NUL behind it
-  std::string read_bytes(off_t offset, std::size_t limit) const;  // NULs too
+  Status write(off_t offset, std::string_view text);              // appends a NUL to `text`
+  std::string read_bytes(off_t offset, std::size_t limit) const;  // does not stop at a NUL
   // The first offset from `offset` on that is not in a hole; nullopt: there is none.
   std::optional<off_t> next_data(off_t offset) const;
-  // It was somebody else's empty file before the first write(): see file_ownership.hpp.
+  // Whether the file was another program's empty file before the first write(); see file_ownership.hpp.
   bool is_borrowed() const;
 
   static constexpr HolderIndex k_index_limit = HolderIndex{1} << 20;
@@ -158,8 +169,8 @@ class LockFile {
 
   std::string path_;
   Fd fd_;
-  std::optional<Identity> identity_;  // known once looked at
-  bool ahead_refused_ = false;        // we may not date it ahead
+  std::optional<Identity> identity_;  // set by condition()
+  bool ahead_refused_ = false;        // keep_fresh() was not allowed to set a future date
 };
 
 }  // namespace klock

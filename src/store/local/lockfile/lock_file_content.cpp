@@ -17,7 +17,7 @@ constexpr time_t k_fresh_margin = 60;  // seconds
 constexpr off_t k_borrowed_at = 8160;  // see records.hpp
 constexpr std::string_view k_borrowed = "borrowed by klock";
 
-// 0 or an errno.
+// Returns 0 or an errno.
 int write_with_nul(int fd, off_t offset, std::string_view text) {
   const std::string bytes(text);
   const NoFileLimitSignal quiet;
@@ -41,7 +41,7 @@ void LockFile::keep_fresh(Instant until) {
   if (fstat(fd(), &info) != 0) return;
   const time_t now = wall_ms() / 1000;
   const time_t end = date_after(until - BootClock::now());
-  // Not each time: it wakes us too.
+  // Change the date only when needed, as every change also wakes our own inotify watch.
   const time_t enough = ahead_refused_ ? now - k_fresh_margin : end;
   if (info.st_mtime < enough && end > now)
     ahead_refused_ = !date_file(fd(), std::max(info.st_atime - 1, end + k_fresh_margin));

@@ -44,7 +44,7 @@ struct ProcessInfoLimits {
   std::size_t user, host, program, origin;
 };
 
-void add_person(JsonText& text, const ProcessInfo& who, const ProcessInfoLimits& limits) {
+void add_process_info(JsonText& text, const ProcessInfo& who, const ProcessInfoLimits& limits) {
   text.add("user", who.user, limits.user);
   text.add("host", who.host, limits.host);
   text.add("pid", std::int64_t{who.pid});
@@ -52,7 +52,7 @@ void add_person(JsonText& text, const ProcessInfo& who, const ProcessInfoLimits&
   text.add("origin", who.origin, limits.origin);
 }
 
-// Only if the record stays within `size` bytes.
+// Adds the group only if the record then stays within `size` bytes.
 void add_group(JsonText& text, const ProcessInfo& who, std::size_t size) {
   constexpr std::size_t k_frame = 16;
   if (!who.group.empty() && text.size() + k_frame + who.group.size() < size)
@@ -69,10 +69,10 @@ std::optional<Milliseconds> elapsed_since(std::int64_t instant_ns) {
   return std::chrono::duration_cast<Milliseconds>(elapsed);
 }
 
-// A pinned record takes precedence: the file may still have the previous one.
+// A record that is kept in byte locks takes precedence, as the file may still contain the previous record.
 std::string read_record(const LockFile& file, off_t offset, std::size_t limit) {
-  std::string pinned = pinned_text(file.fd(), offset);
-  return pinned.empty() ? file.read(offset, limit) : pinned;
+  std::string from_locks = read_text_in_locks(file.fd(), offset);
+  return from_locks.empty() ? file.read(offset, limit) : from_locks;
 }
 
 std::string text_of(const StopRecord& record, std::size_t longest_reason) {
@@ -92,7 +92,7 @@ std::string text_of(const HoldRecord& record) {
   text.add("name", record.name, 600);
   text.add("key", record.key, 1200);
   if (record.prefix) text.add("prefix", *record.prefix, 200);
-  add_person(text, record.who, {128, 255, 255, 255});
+  add_process_info(text, record.who, {128, 255, 255, 255});
   text.add("since_ms", record.since_wall_ms);
   text.add("acquired_ns", record.acquired_ns);
   text.add_unsigned("fence", record.fence);
@@ -107,7 +107,7 @@ std::string text_of(const HoldRecord& record) {
   if (record.left) text.add_flag("left", true);
   if (record.who.has_result && !record.left) text.add_flag("has_result", true);
   add_group(text, record.who, k_region - 100);
-  constexpr std::size_t k_frame = 20;  // of the last member, and the NUL
+  constexpr std::size_t k_frame = 20;  // room for the last member's name and quotes, and the NUL
   text.add("message", record.who.message, k_region - k_frame - text.size());
   return text.take();
 }
@@ -120,15 +120,15 @@ Status write_hold(LockFile& file, const HoldRecord& record, HolderIndex index) {
   return {};
 }
 
-void pin_hold(LockFile& file, HoldRecord record, HolderIndex index) {
+void put_hold_in_locks(LockFile& file, HoldRecord record, HolderIndex index) {
   record.who.message = record.who.group = {};
-  if (text_of(record).size() > k_longest_pinned) record.name = record.key = {};
-  pin_text(file.fd(), base_of(index) + k_hold_at, text_of(record));
+  if (text_of(record).size() > k_longest_text_in_locks) record.name = record.key = {};
+  put_text_in_locks(file.fd(), base_of(index) + k_hold_at, text_of(record));
 }
 
-void keep_pinned(LockFile& file, HolderIndex index) {
+void share_hold_in_locks(LockFile& file, HolderIndex index) {
   const off_t offset = base_of(index) + k_hold_at;
-  pin_text(file.fd(), offset, pinned_text(file.fd(), offset));
+  put_text_in_locks(file.fd(), offset, read_text_in_locks(file.fd(), offset));
 }
 
 Status clear_hold(LockFile& file, HolderIndex index) {
@@ -137,7 +137,7 @@ Status clear_hold(LockFile& file, HolderIndex index) {
 
 std::optional<HoldRecord> read_hold(const LockFile& file, HolderIndex index) {
   const std::string text = read_record(file, base_of(index) + k_hold_at, k_region);
-  // A huge damaged file has many seats, and the parser is slow on some texts.
+  // Reject garbage early: a huge damaged file has many holder indexes, and the parser is slow on some texts.
   if (!text.starts_with("{\"")) return std::nullopt;
   const StoredJson object(text);
   if (!object.is_object()) return std::nullopt;
@@ -210,14 +210,14 @@ Status write_wait(LockFile& file, const WaitRecord& record) {
   if (record.quick) text.add_flag("quick", true);
   if (record.process > 0) text.add("process", record.process);
   add_mode(text, record.mode);
-  add_person(text, record.who, {48, 80, 80, 100});
+  add_process_info(text, record.who, {48, 80, 80, 100});
   add_group(text, record.who, k_wait_size);
   return file.write(wait_at(record.ticket), text.take());
 }
 
 std::optional<WaitRecord> read_wait(const LockFile& file, Ticket ticket) {
   const StoredJson object(file.read(wait_at(ticket), k_wait_size));
-  // The slot may hold an earlier waiter's record. The right one contains the ticket.
+  // The region may still contain the record of an earlier waiter, so compare the ticket.
   if (!object.has("ticket") || object.number("ticket") != ticket) return std::nullopt;
   return WaitRecord{ticket,
                     object.person(),
@@ -232,8 +232,8 @@ std::optional<WaitRecord> read_wait(const LockFile& file, Ticket ticket) {
 Delivery put_stop(LockFile& file, const StopRecord& record, HolderIndex index) {
   const off_t offset = base_of(index) + k_stop_at;
   if (file.write(offset, text_of(record, 2000))) return Delivery::written;
-  pin_text(file.fd(), offset, text_of(record, k_longest_pinned / 3));
-  return Delivery::pinned;
+  put_text_in_locks(file.fd(), offset, text_of(record, k_longest_text_in_locks / 3));
+  return Delivery::in_byte_locks;
 }
 
 std::optional<StopRecord> read_stop(const LockFile& file, const std::string& id, HolderIndex index) {

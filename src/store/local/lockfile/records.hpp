@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// The content of a lock file: the records that describe its holders, waiters and stop requests.
 #pragma once
 
 #include "lease/lock_state.hpp"
@@ -12,33 +13,34 @@
 
 namespace klock {
 
-// The content of a lock file: JSON texts in fixed regions, each ended by a NUL. It does not decide exclusion
-// or order among processes, but a cooldown or a detached hold exists only as its record. Unreadable or
-// malformed values count as unknown. All sizes are limited.
+// Records are JSON texts in fixed regions, each ended by a NUL. They do not decide exclusion or order among
+// processes, but a cooldown or a detached hold exists only as its record. Unreadable or malformed values
+// count as unknown. All sizes are limited.
 //
-//   [0, 4096)      the exclusive holder, or the last one
-//   [4096, 8128)   the last order to stop it
-//   [8128, 8160)   the last fence of those who held it together with others
-//   [8160, 8192)   that the file is borrowed
-//   from 8192      waiters, 512 bytes each, at ticket % 1024
-//   from 532480    those who hold it with others: for each seat 4096 bytes as at 0 and 4096 as at 4096
+//   [0, 4096)      the record of the current or last exclusive holder
+//   [4096, 8128)   the last stop request to that holder
+//   [8128, 8160)   the last fence that a reader or slot holder got
+//   [8160, 8192)   a text that says that the file is borrowed (file_ownership.hpp)
+//   from 8192      the waiters' records, 512 bytes each, at ticket % 1024
+//   from 532480    for each holder index, 4096 bytes for the holder's record and 4096 for its stop request
 
-inline constexpr Duration k_longest_reservation = std::chrono::hours(24 * 366);  // longer: a damaged record
+// A record with a longer reservation than this counts as damaged.
+inline constexpr Duration k_longest_reservation = std::chrono::hours(24 * 366);
 
 struct HoldRecord {
   std::string id;
   std::string proof;  // see proof_of()
   std::string name;
   std::string key;
-  std::optional<std::string> prefix;  // under which it is listed, if --key was given
+  std::optional<std::string> prefix;  // the prefix under which the lock is listed; set only with --key
   ProcessInfo who;
   std::int64_t since_wall_ms = 0;
   std::int64_t acquired_ns = 0;  // BootClock
   std::uint64_t fence = 0;
   Mode mode = Mode::exclusive;
   std::size_t slots = 0;
-  // Until then the lock (or slot) stays taken without anybody's kernel lock: BootClock of the boot `boot_id`;
-  // 0: it does not. It is a cooldown (--min-hold), or the hold itself if it is detached.
+  // Until this time the lock (or slot) stays taken without any kernel lock, for a cooldown (--min-hold) or a
+  // detached hold. It is a BootClock time of the boot `boot_id`. 0 means no reservation.
   std::int64_t reserved_until_ns = 0;
   bool detached = false;
   std::string boot_id;
@@ -50,34 +52,40 @@ struct WaitRecord {
   Ticket ticket = 0;
   ProcessInfo who;
   Mode mode = Mode::exclusive;
-  std::int64_t since_ns = 0;    // BootClock
-  bool overtaken = false;       // it did not take the free lock in time: others need not give it time again
-  std::int64_t offered_ns = 0;  // BootClock: since when it could take the lock; 0: not noticed yet
-  bool quick = true;            // it follows the timing of waiter_timeout.hpp; an older klock does not
-  std::int64_t process = 0;     // the pid of the klock that waits, as `who` may be its shell; 0: unknown
+  std::int64_t since_ns = 0;  // BootClock
+  // The waiter did not take the free lock within its timeout, so others need not wait for it again.
+  bool overtaken = false;
+  // The BootClock time at which the free lock was offered to the waiter; 0 if there is no open offer.
+  std::int64_t offered_ns = 0;
+  // The waiter follows the timing of waiter_timeout.hpp, which an older klock does not.
+  bool quick = true;
+  // The pid of the waiting klock process, as `who` may describe its shell; 0 if unknown.
+  std::int64_t process = 0;
 };
 
 struct StopRecord {
-  std::string id;  // of the hold that is meant
+  std::string id;  // the id of the hold that is to stop
   StopRequest request;
-  bool removed = false;  // the file is taken away at the same time
+  bool removed = false;  // the hold is also being removed, so its holder has lost the lock
 };
 
 Status write_hold(LockFile& file, const HoldRecord& record, HolderIndex index = k_exclusive_index);
-// For when writing fails: pins the facts that others need to join, show and end the hold, as long as `file`
-// holds it.
-void pin_hold(LockFile& file, HoldRecord record, HolderIndex index);
-// Pins the same record, if the holder at `seat` has pinned one.
-void keep_pinned(LockFile& file, HolderIndex index);
+// The fallback when write_hold() fails. Keeps the facts that others need to join, show and end the hold in
+// byte locks (enospc_fallback.hpp), for as long as `file` holds the lock.
+void put_hold_in_locks(LockFile& file, HoldRecord record, HolderIndex index);
+// If the record at `index` is kept in byte locks, takes the same byte locks, so that the record outlives its
+// holder.
+void share_hold_in_locks(LockFile& file, HolderIndex index);
 Status clear_hold(LockFile& file, HolderIndex index = k_exclusive_index);
 std::optional<HoldRecord> read_hold(const LockFile& file, HolderIndex index = k_exclusive_index);
-// True even if the record has been truncated or cleared since.
+// Whether a hold record was ever written at `index`, even if it has been truncated or cleared since.
 bool was_hold_written(const LockFile& file, HolderIndex index);
-// All seats that have or had a record are below this number.
+// All holder indexes that have or had a record are below this number.
 HolderIndex holder_record_count(const LockFile& file);
-// The seats that may have a record, ascending. A file's size alone adds none: holes are passed over.
+// The holder indexes that may have a record, ascending. Holes in the file are skipped, so a huge sparse file
+// does not make the list long.
 std::vector<HolderIndex> written_indexes(const LockFile& file);
-// Whether the record that was written at `seat` has this id. Much quicker than read_hold().
+// Whether the record that was written at `index` has this id. Much quicker than read_hold().
 bool is_written_with(const LockFile& file, HolderIndex index, const std::string& id);
 
 Status write_fence(LockFile& file, std::uint64_t fence);
@@ -86,15 +94,15 @@ std::uint64_t read_fence(const LockFile& file);  // 0: none
 Status write_wait(LockFile& file, const WaitRecord& record);
 std::optional<WaitRecord> read_wait(const LockFile& file, Ticket ticket);
 
-// pinned: the disk is full, and the order stands only while `file` is open.
-enum class Delivery { written, pinned };
+// `in_byte_locks` means a full disk: the stop request is kept in byte locks, and only while `file` is open.
+enum class Delivery { written, in_byte_locks };
 Delivery put_stop(LockFile& file, const StopRecord& record, HolderIndex index = k_exclusive_index);
-// nullopt also if it is meant for another hold than `id`.
+// Returns nullopt if there is no stop request at `index` for the hold with this id.
 std::optional<StopRecord> read_stop(const LockFile& file, const std::string& id,
                                     HolderIndex index = k_exclusive_index);
 
-// Whether a hold that began at `since` in the boot with the id `boot` may be of this boot. Where that id or
-// ours is not known, only a start in the future tells of an earlier boot.
+// Whether a hold that began at `since`, in the boot with the id `boot`, may belong to the current boot. If
+// either boot id is unknown, the hold counts as from an earlier boot only if `since` is in the future.
 bool may_be_this_boot(const std::string& boot, Instant since);
 
 // The end of the record's reservation, if it is in the future. A hold that was asked to stop reserves
@@ -110,7 +118,7 @@ void reserve(HoldRecord& record, Instant until);
 
 // The holder as `record` describes it; without a record, a holder without details.
 Holder to_holder(const std::optional<HoldRecord>& record);
-// One whose reservation ends at `until`.
+// The same for a holder whose reservation ends at `until`.
 Holder to_holder(const HoldRecord& record, Instant until);
 
 // Whether the record is for the lock with this file name, which shows that the file is klock's.

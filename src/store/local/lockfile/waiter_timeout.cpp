@@ -12,8 +12,8 @@
 namespace klock {
 namespace {
 
-// The turn that an older klock gives each waiter ahead of it. It also needs almost that long to notice the
-// free lock.
+// The timeout that an older klock gives each waiter ahead of it. An older klock also needs almost that long
+// to notice a free lock.
 constexpr std::chrono::seconds k_legacy_waiter_timeout{2};
 
 constexpr std::chrono::milliseconds k_slice_behind{1500};
@@ -58,7 +58,8 @@ Offers offer_lock(LockFile& file, const std::vector<Ticket>& waiters, Instant no
     if (!is_first) continue;
     offers.since = offered;
     const bool stopped = is_known_to_be_stopped(*wait, origin);
-    // Wake it, so that it clears this offer if it continues in time and cannot take the lock yet.
+    // Wake the stopped waiter, so that it clears this offer if it is continued in time but cannot take the
+    // lock yet.
     if (stopped && is_new) file.touch();
     // In an ordinary hand-over the first waiter is about to take the lock, and the others need no offer.
     if (!stopped && now < offers.answers_due) break;
@@ -68,14 +69,14 @@ Offers offer_lock(LockFile& file, const std::vector<Ticket>& waiters, Instant no
 
 Duration total_timeout(const LockFile& file, const std::vector<Ticket>& waiters, const std::string& origin) {
   Duration length{};
-  int turns = 0;
+  int counted_waiters = 0;
   for (const Ticket ticket : waiters) {
     const auto wait = read_wait(file, ticket);
     if (wait && wait->overtaken) continue;
-    ++turns;
-    // The first in the queue is woken by the kernel, whichever klock it is.
+    ++counted_waiters;
+    // The kernel wakes the first waiter at once, even if that waiter is an older klock.
     const bool slow = wait && !wait->quick && ticket != waiters.front();
-    length = slow && !is_known_to_be_stopped(*wait, origin) ? k_legacy_waiter_timeout * turns
+    length = slow && !is_known_to_be_stopped(*wait, origin) ? k_legacy_waiter_timeout * counted_waiters
                                                             : length + k_waiter_timeout;
   }
   return length;
@@ -89,7 +90,7 @@ void record_overtaken(LockFile& file, const std::vector<Ticket>& waiters) {
     wait->offered_ns = 0;
     (void)write_wait(file, *wait);
   }
-  file.touch();  // wakes them if they are running
+  file.touch();  // wakes the overtaken waiters that are running
 }
 
 void show_alive(LockFile& file, Ticket mine) {
@@ -97,7 +98,7 @@ void show_alive(LockFile& file, Ticket mine) {
   if (!wait || (!wait->overtaken && wait->offered_ns == 0)) return;
   wait->overtaken = false;
   wait->offered_ns = 0;
-  // An older klock leaves these out when it overtakes us.
+  // An older klock drops these two fields when it rewrites our record to overtake us.
   wait->quick = true;
   wait->process = getpid();
   (void)write_wait(file, *wait);

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// How long a free lock waits for the waiters in its queue before later waiters may overtake them.
 #pragma once
 
 #include "store/local/lockfile/lock_file.hpp"
@@ -12,44 +13,45 @@
 
 namespace klock {
 
-// How long a free lock waits for the waiters in its queue. A stopped or swapped-out waiter would block it for
-// ever, so each gets a limited turn and is then overtaken. It keeps its ticket, and comes first once it runs
-// again. Exclusion is not affected: `hold` decides that.
+// A stopped or swapped-out waiter would block the lock for ever, so each waiter has a timeout, after which it
+// is overtaken. It keeps its ticket, and comes first once it runs again. Exclusion is not affected, as the
+// byte `hold` decides that.
 //
-// The time alone does not show that a waiter is frozen: another user may have had the lock during its turn.
-// So a turn is also offered in the waiter's record, and a waiter that runs clears the offer whenever it looks
-// at the lock. A waiter is overtaken only if it has left its own offer unanswered.
+// Elapsed time alone does not show that a waiter is frozen: another user may have had the lock meanwhile. So
+// an offer of the free lock is also written to the waiter's record, and a running waiter clears the offer
+// whenever it checks the lock. A waiter is overtaken only if it has not cleared its own offer.
 //
-// `waiters` are the first tickets of the queue, ascending. Nothing here blocks or fails: where a record can't
-// be read or written, its waiter gets a turn each time. `origin` is our own ProcessInfo::origin.
+// `waiters` are the first tickets of the queue, ascending. `origin` is our own ProcessInfo::origin. Nothing
+// here blocks or fails: a waiter whose record cannot be read or written gets its full timeout each time.
 
-// How often waiters near the front check whether the lock is free. This plus one turn is less than a second.
+// How often waiters near the front check whether the lock is free. This interval plus k_waiter_timeout is
+// less than a second.
 inline constexpr std::chrono::milliseconds k_near_slice{250};
 inline constexpr std::chrono::milliseconds k_waiter_timeout{700};
-inline constexpr std::size_t k_near = 8;  // tickets ahead
+inline constexpr std::size_t k_near = 8;  // a waiter with at most this many tickets ahead is near the front
 
-// How often the waiters further back check.
+// How often a waiter that is not near the front checks whether the lock is free.
 Duration far_slice(std::size_t tickets_ahead);
 
 // Whether /proc shows that a signal has stopped the waiter. False for a waiter in another pid namespace.
 bool is_known_to_be_stopped(const WaitRecord& wait, const std::string& origin);
 
 struct Offers {
-  Instant since;            // the oldest waiter's offer: everybody counts the turns from this moment
-  Instant answers_due{};    // until then a waiter that runs may still clear its offer
+  Instant since;            // when the first waiter got its offer; all timeouts count from here
+  Instant answers_due{};    // until this time a running waiter may still clear its offer
   bool all_written = true;  // false: some waiter has no offer, and so cannot answer
 };
 
 // Offers the free lock to the waiters that have no offer yet, or have cleared it.
 Offers offer_lock(LockFile& file, const std::vector<Ticket>& waiters, Instant now, const std::string& origin);
 
-// The sum of their turns. A waiter that was overtaken gets none.
+// The sum of the timeouts of `waiters`. A waiter that was already overtaken adds nothing.
 Duration total_timeout(const LockFile& file, const std::vector<Ticket>& waiters, const std::string& origin);
 
-// Their turns are over: nobody need wait for them again.
+// Records that the timeouts of `waiters` have run out, so that nobody waits for them again.
 void record_overtaken(LockFile& file, const std::vector<Ticket>& waiters);
 
-// Shows that we are running: clears what others have recorded about us.
+// Shows that we are running, by clearing the offer and the `overtaken` flag in our own record.
 void show_alive(LockFile& file, Ticket mine);
 
 }  // namespace klock

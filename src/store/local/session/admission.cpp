@@ -17,12 +17,12 @@ Result<bool> Admission::is_completed() {
 }
 
 Result<Step> Admission::admit(LockFile& file, std::optional<Ticket> ticket, bool skips_queue) {
-  // Another program may have written to it while we waited.
+  // Another program may have written to the file while we waited in the queue.
   auto step = (ticket ? refuse_foreign(file) : Status()).and_then([&] {
     return try_admit(file, ticket, skips_queue);
   });
   if (step && *step == Step::held) return step;
-  if (step && *step == Step::joined && local_->is_exclusive()) (void)note_left(file, k_exclusive_index);
+  if (step && *step == Step::joined && local_->is_exclusive()) (void)record_left(file, k_exclusive_index);
   state_.lease.reset();
   state_.index = k_exclusive_index;
   file.drop_hold();
@@ -37,7 +37,7 @@ Result<Step> Admission::try_admit(LockFile& file, std::optional<Ticket> ticket, 
   if (last && reserved_until(file, *last)) return Step::cooldown;
   if (local_->is_exclusive() && condition.size > 0 && is_reserved_against(file, Mode::exclusive))
     return Step::cooldown;
-  // Before our record is written: a waiter is not to be seen as the holder.
+  // Check for other users before writing our record, so that a waiter never appears as the holder.
   if (ticket && !local_->others_leave_room(*state_.cross_user, local_->claim.mode)) return Step::no_room;
   KLOCK_TRY(chosen, choose_index(file));
   if (chosen != Step::held) return chosen;
@@ -53,7 +53,7 @@ Result<Step> Admission::try_admit(LockFile& file, std::optional<Ticket> ticket, 
   return Step::held;
 }
 
-// Before our record is written.
+// The checks that come before our record is written. A reader or slot holder also gets its holder index here.
 Result<Step> Admission::choose_index(LockFile& file) {
   KLOCK_TRY(joined, is_joined(file));
   if (joined) return Step::joined;
@@ -93,20 +93,21 @@ Status Admission::write_record(LockFile& file, const std::optional<HoldRecord>& 
   state_.lease = Lease{now, end, record.fence};
   state_.lease->fence_restarted = fence.restarted;
   if (!written) {
-    pin_hold(file, record, state_.index);
+    put_hold_in_locks(file, record, state_.index);
     state_.lease->unwritten = written.error().what;
   }
   state_.record = std::move(record);
   return {};
 }
 
-// With our record written.
+// The checks that come after our record is written.
 Result<Step> Admission::recheck(const LockFile& file, bool skips_queue) {
-  // Others may have priority: an administrator who removes the last hold, or, for a newcomer, whoever queued
-  // up while the last holder was still there. Check only now, with our record written:
-  // 1. the administrator locks `edit` and finds the last holder's record, and `hold` taken: by us  2. we
-  // write our record  3. the administrator unlinks the file. One who locks `edit` after this check finds our
-  // record. The same goes for a run that joins the last hold: it notes itself before it reads the record.
+  // Others may have priority: an administrator who is removing the last hold or, if we are a newcomer, a
+  // waiter who queued while the last holder was still there. This check must follow the writing of our
+  // record, because of this race: an administrator locks `edit`, finds the last holder's record, and finds
+  // `hold` locked (by us); we write our record; the administrator unlinks the file. An administrator who
+  // locks `edit` after this check finds our record instead. The same goes for a run that joins the last hold,
+  // as it locks its `join` byte before it reads the record.
   KLOCK_TRY(contested, skips_queue ? file.is_edited() : file.is_contested());
   if (contested) return Step::again;
   KLOCK_TRY(joined, is_joined(file));
@@ -121,7 +122,7 @@ Result<bool> Admission::is_joined(const LockFile& file) const {
   return file.is_joined(state_.index);
 }
 
-// The last step of getting in.
+// The last step of admission: takes the cross-user lock.
 Result<Step> Admission::exclude_other_users() {
   KLOCK_TRY(taken, state_.cross_user->take(local_->as_public_hold(state_.record)));
   if (!taken) return Step::no_room;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 // The steps from "the kernel has given us the byte `hold`" to a lease, and from a caller's token to a joined
-// hold. The queue is not its business: see local_acquisition.hpp.
+// hold. Queueing is in local_acquisition.hpp.
 #pragma once
 
 #include "lease/acquisition.hpp"
@@ -28,15 +28,15 @@ class Admission {
   explicit Admission(std::shared_ptr<const LocalClaim> local);
 
   // Turns the byte `hold`, which the caller has locked, into a lease. Any result but Step::held unlocks the
-  // byte. `ticket` is our place in the queue, which a reader or slot holder gives up here. `skips_queue`:
-  // waiters are no obstacle although we have no ticket.
+  // byte. `ticket` is our place in the queue, which a reader or slot holder gives up here. With
+  // `skips_queue`, a caller without a ticket is admitted even if others wait.
   Result<Step> admit(LockFile& file, std::optional<Ticket> ticket, bool skips_queue = false);
 
   // Joins the hold of one of Claim::ancestors. Step::busy: there is no such hold. Errors: also config, if the
   // claim asks for more than that hold has.
   Result<Step> join(LockFile& file);
 
-  // Looks for the marker of Claim::once; completed() then has it.
+  // Checks for the marker of Claim::once. If there is one, completed() returns it afterwards.
   Result<bool> is_completed();
   const std::optional<Marker>& completed() const { return completed_; }
 

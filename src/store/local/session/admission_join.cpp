@@ -11,8 +11,8 @@ Result<std::optional<FoundHold>> find_covering(const LockFile& file, const Token
   return !hold || *hold ? std::move(hold) : find_joined(file, ancestor);
 }
 
-// Whether `claim` is a reader beside a hold of this kind, rather than a part of it. Errors: config, if it
-// asks for more.
+// Whether `claim` gets a reader's hold of its own beside an ancestor's hold of `mode`, instead of joining
+// that hold. Errors: config, if the claim asks for more than the ancestor has.
 Result<bool> goes_beside(const Claim& claim, Mode mode, std::size_t slots) {
   if (mode == Mode::exclusive) return false;
   if (claim.mode == Mode::shared) return true;
@@ -31,16 +31,16 @@ Result<Step> Admission::join(LockFile& file) {
   return join_as_guest();
 }
 
-// A reader gets its own hold beside a non-exclusive one. It skips the queue, whose waiters may be waiting for
-// our ancestor. Other claims register as joined, so that the hold lasts for them.
+// A reader gets its own hold beside an ancestor's non-exclusive hold. It skips the queue, whose waiters may
+// be waiting for our ancestor. Other claims lock a `join` byte, so that the ancestor's hold lasts for them.
 Result<Step> Admission::join(LockFile& file, const Token& ancestor) {
   KLOCK_TRY(hold, find_covering(file, ancestor));
   if (!hold) return Step::busy;
   const HoldRecord& record = hold->record;
   KLOCK_TRY(beside, goes_beside(local_->claim, record.mode, record.slots));
-  KLOCK_TRY(noted, beside ? file.try_share() : file.try_join(hold->index, joiner_of(local_->claim.token)));
-  if (!noted) return Step::again;  // someone just looks whether all who have joined are gone
-  // Only now: see holder_table.hpp.
+  KLOCK_TRY(locked, beside ? file.try_share() : file.try_join(hold->index, joiner_of(local_->claim.token)));
+  if (!locked) return Step::again;  // a waiter is just checking whether all joined runs have ended
+  // Find the hold again now that our byte is locked; holder_table.hpp describes the race.
   KLOCK_TRY(closing, file.is_closing());
   KLOCK_TRY(current, file.is_current());
   KLOCK_TRY(still, find_covering(file, ancestor));
@@ -61,7 +61,7 @@ Result<Step> Admission::become_part_of(LockFile& file, const FoundHold& hold) {
     file.drop_all();
     return Step::busy;
   }
-  keep_pinned(file, hold.index);
+  share_hold_in_locks(file, hold.index);
   state_.index = hold.index;
   state_.joined = hold.record.id;
   state_.lease =
@@ -69,7 +69,8 @@ Result<Step> Admission::become_part_of(LockFile& file, const FoundHold& hold) {
   return Step::held;
 }
 
-// The hold is another user's. We take nothing in our own file: whoever waits there waits for our ancestor.
+// Joins an ancestor's hold that belongs to another user. We lock nothing in our own lock file, because the
+// waiters in that file are waiting for our ancestor.
 Result<Step> Admission::join_as_guest() {
   KLOCK_TRY(hold, local_->find_elsewhere(*state_.cross_user, local_->claim.ancestors));
   if (!hold) return Step::busy;

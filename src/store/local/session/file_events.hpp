@@ -12,9 +12,10 @@
 
 namespace klock {
 
-// How often a process looks at its lock file if nothing can wake it.
+// How often a process checks its lock file if it has no inotify watch.
 inline constexpr std::chrono::seconds k_unwatched_interval{1};
-// How often it looks otherwise. A holder then only keeps the file's date fresh.
+// How often a process checks its lock file if it has a watch. A holder needs this check only to keep the
+// file's date fresh.
 inline constexpr std::chrono::minutes k_watched_interval{10};
 
 // A user has only a few inotify instances, so every caller must also work without one. Closing an instance
@@ -25,14 +26,14 @@ class FileEvents {
   // which is IN_ATTRIB, like an unlink.
   static constexpr std::uint32_t k_changes = IN_ATTRIB | IN_DELETE_SELF | IN_MOVE_SELF;
 
-  // Starts to watch the lock file, unless that is done already. False: there is no instance.
+  // Starts to watch the lock file, unless it is watched already. Returns false if inotify is not available.
   bool open(const std::string& lock_file);
-  // Also watches `path`. False: that is not possible.
+  // Also watches `path`. Returns false if that is not possible.
   bool add(const std::string& path, std::uint32_t kinds);
   void close() { fd_.reset(); }
 
   int fd() const { return fd_.get(); }  // -1: nothing is watched
-  std::chrono::seconds look_interval() const { return fd_ ? k_watched_interval : k_unwatched_interval; }
+  std::chrono::seconds poll_interval() const { return fd_ ? k_watched_interval : k_unwatched_interval; }
   // The kinds of all events that have come since the last call.
   std::uint32_t drain() const;
 

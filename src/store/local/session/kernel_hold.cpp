@@ -14,8 +14,8 @@
 namespace klock {
 namespace {
 
-// A stop request to one reader wakes all readers. After a change that was not for us, we ignore further
-// changes for this long at first, and for up to k_unwatched_interval while they keep coming.
+// A stop request to one reader wakes all readers. So after a change that was not for us, we ignore further
+// changes for this long. The pause grows up to k_unwatched_interval while such changes keep coming.
 constexpr std::chrono::milliseconds k_quiet_time{50};
 
 }  // namespace
@@ -29,7 +29,7 @@ Result<Renewal> KernelHold::check(Extend extend, Instant deadline, Interrupt int
   return state_.lease ? check_files() : TokenHold(local_).check(extend, deadline, interrupt);
 }
 
-// A guest holds nothing in this file, so its removal does not matter.
+// A guest (see HoldState::guest) locks nothing in our lock file, so the file's removal does not matter to it.
 Result<bool> KernelHold::is_file_current() {
   return state_.guest ? true : file_->is_current();
 }
@@ -55,13 +55,14 @@ Result<Renewal> KernelHold::check_files() {
   return renewed;
 }
 
-// The order that is meant for us.
+// Returns the stop request for our hold, from the lock file or from the cross-user file.
 std::optional<StopRecord> KernelHold::read_stop_request() const {
-  // In this order: the sender first writes the record, which has more details.
+  // Check the cross-user file first. The sender writes the more detailed request to the lock file before it
+  // changes the cross-user file, so we cannot miss the details.
   const bool asked = state_.cross_user->is_asked_to_stop();
-  auto order = read_written_stop();
-  if (!order && asked) order = StopRecord{{}, {"another user", {}}};
-  return order;
+  auto stop = read_written_stop();
+  if (!stop && asked) stop = StopRecord{{}, {"another user", {}}};
+  return stop;
 }
 
 std::optional<StopRecord> KernelHold::read_written_stop() const {
@@ -73,7 +74,7 @@ std::optional<StopRecord> KernelHold::read_written_stop() const {
 
 void KernelHold::watch_files() {
   if (!events_.open(local_->path) || state_.cross_user->fd() < 0) return;
-  // The cross-user file is added each time, as it may be another file by now.
+  // The cross-user file is added each time, as it may have been replaced since the last call.
   if (!events_.add(state_.cross_user->path(), FileEvents::k_changes) ||
       !events_.add(local_->directory->cross_user(), IN_MOVE_SELF))
     events_.close();
@@ -94,33 +95,34 @@ Result<Wake> KernelHold::wait_for_change(Instant until, Interrupt interrupt) {
   watch_files();
   Instant listen_from{};
   Duration quiet_time = k_quiet_time;
-  // The first look comes after the watches are set, or a change just before them would be missed.
-  for (bool look = true;;) {
-    if (std::exchange(look, false)) {
+  // The first check comes after the watches are set, or a change just before them would be missed.
+  for (bool must_check = true;;) {
+    if (std::exchange(must_check, false)) {
       KLOCK_TRY(changed, has_changed());
       if (changed) return Wake::changed;
     }
     const bool listens = BootClock::now() >= listen_from;
     const Instant slice = std::min(
-        {until, Instant(BootClock::now() + events_.look_interval()), listens ? k_never : listen_from});
+        {until, Instant(BootClock::now() + events_.poll_interval()), listens ? k_never : listen_from});
     std::array<pollfd, 2> fds{pollfd{interrupt.fd, POLLIN, 0},
                               pollfd{listens ? events_.fd() : -1, POLLIN, 0}};
     if (poll_or_exit(fds, poll_timeout(slice)) > 0) {
       if (fds[0].revents != 0) return Wake::interrupted;
-      look = events_.drain() != 0;
+      must_check = events_.drain() != 0;
     }
     const Instant now = BootClock::now();
-    if (look && !local_->is_exclusive()) {
+    if (must_check && !local_->is_exclusive()) {
       quiet_time = now < listen_from + quiet_time ? std::min<Duration>(4 * quiet_time, k_unwatched_interval)
                                                   : k_quiet_time;
       listen_from = now + quiet_time;
     }
     if (until != k_never && now >= until) return Wake::timeout;
-    look |= listens && now >= slice;
+    must_check |= listens && now >= slice;
   }
 }
 
-// The cooldown of Claim::min_hold goes into the record at once, because it may outlive this process.
+// The cooldown of Claim::min_hold is written to the record at once, because it must last even if this process
+// is killed.
 Status KernelHold::set_command_started(bool started) {
   if (!state_.lease || state_.joined || local_->claim.min_hold == Duration::zero()) return {};
   const Instant until = started ? state_.lease->acquired_at + local_->claim.min_hold : Instant{};
@@ -154,25 +156,28 @@ void KernelHold::unlock_file() {
 ReleaseResult KernelHold::end_hold() {
   ReleaseResult result;
   const std::shared_ptr<LockFile> file = file_;
-  const bool in_place = is_file_current().value_or(false);  // first: a remover writes its order before
-  const auto order = read_stop_request();
-  if (order) result.stop = order->request;
-  const bool removed = order && order->removed;
+  // Check the file before reading the stop request, as a remover writes its request before it unlinks the
+  // file.
+  const bool in_place = is_file_current().value_or(false);
+  const auto stop = read_stop_request();
+  if (stop) result.stop = stop->request;
+  const bool removed = stop && stop->removed;
   const bool current = in_place || (!removed && reclaim());
   bool cooling = !state_.joined && reserved_until(*file, state_.record, state_.index);
-  // The command may have made room on the disk.
+  // The record could not be written earlier. Try again, as the command may have made room on the disk.
   if (cooling && !state_.lease->unwritten.empty()) cooling = set_command_started(true).has_value();
   const bool undisturbed = current && !removed && state_.cross_user->restore().value_or(true);
   if (state_.record.reserved_until_ns != 0 && !(current && cooling))
     (void)state_.cross_user->reserve(state_.record.id, {}, true);
-  // First, or the next of our own queue would find it taken.
+  // Leave the cross-user lock before unlocking our file, or the next waiter in our queue would find it taken.
   state_.cross_user->leave([&] { return current && file->is_contested().value_or(false); });
   state_.guest = false;
   bool closing = false;
   if (current && local_->is_exclusive() && !state_.joined) {
     const bool closed = !cooling && file->try_close().value_or(false);
-    // For a slot, its next holder does that: nobody else touches its byte.
-    const bool kept = note_left(*file, k_exclusive_index).value_or(true);
+    // Only an exclusive holder sets `left` here. For a slot, the next process that locks the slot's byte sets
+    // it, as no other process touches that byte.
+    const bool kept = record_left(*file, k_exclusive_index).value_or(true);
     closing = closed && !kept;
     result.kept_by_joined = kept;
   } else if (current && !state_.joined) {
@@ -185,7 +190,8 @@ ReleaseResult KernelHold::end_hold() {
   file_.reset();
   if (local_->claim.mode == Mode::slots) file->touch();
   if (current && !cooling && !closing) tidy_up(local_->path);
-  // Our own file stays for the cooldown. Earlier runs have probably left such files too, so clean up.
+  // Our lock file stays for the cooldown. Earlier runs have probably left such files too, so remove expired
+  // ones.
   if (cooling) collect_some_garbage(*local_->directory);
   result.status = undisturbed ? Released::done : Released::gone;
   return result;

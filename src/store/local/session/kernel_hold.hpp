@@ -8,8 +8,8 @@
 
 namespace klock {
 
-// Without a release the hold ends with the last copies of descriptors(). After the release it acts as a
-// TokenHold.
+// Without a release, the hold ends when the last copies of descriptors() are closed. After a release this
+// object behaves like a TokenHold.
 class KernelHold final : public Hold {
  public:
   // Precondition: `state` has a lease.

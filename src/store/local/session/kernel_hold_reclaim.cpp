@@ -9,12 +9,13 @@
 namespace klock {
 namespace {
 
-// How long to wait for a newcomer that only tries the new file.
+// How long a holder keeps trying to reclaim, in case a newcomer has locked the new file only briefly.
 constexpr Duration k_newcomer_time = std::chrono::milliseconds(100);
 
 }  // namespace
 
-// Only the log shows a holder that came and went. Readers may hold beside us at any time.
+// Whether a conflicting hold may have come and gone since our file was removed, which only the log can show.
+// Unless our hold is exclusive, only an exclusive hold counts as a conflict.
 bool KernelHold::may_have_had_rival() const {
   if (!local_->events.takes_events()) return true;
   const std::vector<Event> events = local_->events.read({}).value_or(EventPage{}).events;
@@ -25,7 +26,7 @@ bool KernelHold::may_have_had_rival() const {
   return std::any_of(events.begin(), events.end(), is_rival);
 }
 
-// Skips the queue and keeps our old fence.
+// Takes the lock in the new file, skipping the queue and keeping our old fence.
 Result<std::optional<HolderIndex>> KernelHold::hold_again(LockFile& file) {
   KLOCK_TRY(taken, local_->try_hold_byte(file));
   KLOCK_TRY(joined, local_->is_exclusive() ? file.is_joined() : file.is_joined(k_exclusive_index));
@@ -33,16 +34,16 @@ Result<std::optional<HolderIndex>> KernelHold::hold_again(LockFile& file) {
     return std::nullopt;
   KLOCK_TRY(index, local_->is_exclusive() ? std::optional(k_exclusive_index)
                                           : take_index(file, local_->claim.mode, local_->claim.slots));
-  if (index && !write_hold(file, state_.record, *index)) pin_hold(file, state_.record, *index);
+  if (index && !write_hold(file, state_.record, *index)) put_hold_in_locks(file, state_.record, *index);
   return index;
 }
 
 Result<std::optional<HolderIndex>> KernelHold::join_again(LockFile& file) {
   const auto index = index_of(file, *state_.joined);
   if (!index) return std::nullopt;
-  KLOCK_TRY(noted, file.try_join(*index, joiner_of(local_->claim.token)));
+  KLOCK_TRY(locked, file.try_join(*index, joiner_of(local_->claim.token)));
   KLOCK_TRY(closing, file.is_closing());
-  return noted && !closing && index_of(file, *state_.joined) == index ? index : std::nullopt;
+  return locked && !closing && index_of(file, *state_.joined) == index ? index : std::nullopt;
 }
 
 Result<bool> KernelHold::reclaim_once() {
@@ -52,22 +53,23 @@ Result<bool> KernelHold::reclaim_once() {
   KLOCK_CHECK(file->condition());
   KLOCK_CHECK(refuse_foreign(*file));
   KLOCK_TRY(index, state_.joined ? join_again(*file) : hold_again(*file));
-  // As in Admission::recheck().
+  // An administrator may be removing the new file; see the race in Admission::recheck().
   if (!index || file->is_edited().value_or(true) || !file->is_current().value_or(false)) return false;
   if (const auto stop = state_.joined ? std::nullopt : read_stop(*file_, state_.record.id, state_.index))
     put_stop(*file, *stop, *index);
-  unlock_file();  // the waiters in the old file follow us now
+  unlock_file();  // the waiters in the old file now move to the new file
   KLOCK_CHECK(file_->become(*file));
   state_.index = *index;
   return true;
 }
 
-// False: the hold is lost. A run that has joined it follows its holder.
+// Returns false if the hold is lost. A joined run waits for its holder to reclaim, and then joins again.
 bool KernelHold::reclaim() {
   if (!(state_.joined ? is_reclaiming(*file_, state_.index) : local_->claim.reclaim)) return false;
   const Instant limit = BootClock::now() + (state_.joined ? k_reclaim_time : k_newcomer_time);
   for (bool last = false; !last; sleep_until(BootClock::now() + std::chrono::milliseconds(5), {})) {
-    // A holder unlocks the old file once it has the new one, or has lost the hold.
+    // A joined run makes its last try when the holder has unlocked the old file: by then the holder has
+    // either taken the new file or lost the hold.
     last = BootClock::now() >= limit || (state_.joined && !file_->is_held().value_or(false));
     if (reclaim_once().value_or(false)) return true;
   }

@@ -17,16 +17,18 @@ namespace {
 
 using std::chrono::milliseconds;
 
-// When neither a thread nor a descriptor is left to wait with.
+// How often a waiter polls if it cannot get a thread or a descriptor to wait with.
 constexpr milliseconds k_poll{50};
-// How long a newcomer goes on looking while others close or remove the file.
+// While others are removing the file, a newcomer tries k_rounds times. It only yields the processor before
+// the first k_yields rounds, and sleeps for k_pause before the later ones.
 constexpr int k_yields = 8;
 constexpr int k_rounds = 40;
 constexpr milliseconds k_pause{2};
-// The end of a slot or of another user's hold wakes us, but not if its holder and its guard were both killed.
+// How often to poll for a free slot or for the end of another user's hold. A release wakes us, but nothing
+// does if the holder and its guard were both killed.
 constexpr milliseconds k_room_poll{250};
 
-// False: interrupted.
+// Waits before the next round. Returns false if the wait was interrupted.
 bool pause_round(int round, Instant deadline, Interrupt interrupt) {
   if (round < k_yields) {
     sched_yield();
@@ -58,7 +60,7 @@ Result<Attempt> LocalAcquisition::attempt(bool enqueue, Instant deadline, Interr
   return result;
 }
 
-// Of Step::held or Step::completed.
+// The result of an attempt that has ended with Step::held or Step::completed.
 Attempt LocalAcquisition::outcome() {
   if (admission_.completed()) return Completed{*admission_.completed()};
   const Lease granted = *lease();
@@ -66,16 +68,16 @@ Attempt LocalAcquisition::outcome() {
   return granted;
 }
 
-// The record keeps the lock from now on.
+// Gives up our kernel locks; from now on the record alone keeps the lock.
 void LocalAcquisition::detach() {
   lease().reset();
   cross_user().leave();
   place_.leave();
-  // Otherwise the files of expired holds might never be removed.
+  // No process removes the file when a detached hold expires, so remove some expired files now.
   collect_some_garbage(*local_->directory);
 }
 
-// From outside: takes the lock, or a place in the queue.
+// For a claim that has no ticket yet: takes the lock, or a place in the queue.
 Result<Attempt> LocalAcquisition::enter(bool enqueue, Instant deadline, Interrupt interrupt) {
   for (int round = 0; round < k_rounds; ++round) {
     if (round > 0 && !pause_round(round, deadline, interrupt)) return Interrupted{};
@@ -87,7 +89,7 @@ Result<Attempt> LocalAcquisition::enter(bool enqueue, Instant deadline, Interrup
   return unsettled;
 }
 
-// nullopt: the file or its directory is just going away.
+// Returns nullopt if the file or its directory is just being removed, so that the caller must try again.
 Result<std::optional<Attempt>> LocalAcquisition::enter_once(bool enqueue, Instant deadline,
                                                             Interrupt interrupt) {
   KLOCK_CHECK(local_->directory->prepare());
@@ -104,14 +106,15 @@ Result<std::optional<Attempt>> LocalAcquisition::enter_once(bool enqueue, Instan
   return after_newcomer_step(std::move(file), *step, enqueue, deadline, interrupt);
 }
 
-// Takes the lock if nobody holds it or waits for it, except waiters whose turns are over.
+// Takes the lock if nobody holds it or waits for it. Waiters whose timeouts have run out do not count.
 Result<Step> LocalAcquisition::try_newcomer(LockFile& file, bool enqueue) {
   KLOCK_TRY(engaged, file.is_engaged());
   if (engaged) {
     KLOCK_TRY(closing, file.is_closing());
     if (closing) return Step::again;
     KLOCK_TRY(frozen, is_queue_frozen(*local_, cross_user(), file));
-    // A claim that may queue overtakes from inside the queue: the end of its ticket wakes the next waiter.
+    // A claim that may queue overtakes from inside the queue, because unlocking its ticket later is what
+    // wakes the next waiter.
     if (!frozen || enqueue) return Step::busy;
   }
   KLOCK_TRY(held, local_->try_hold_byte(file));
@@ -120,7 +123,7 @@ Result<Step> LocalAcquisition::try_newcomer(LockFile& file, bool enqueue) {
   return kind == ByteLock::shared ? Step::busy : Step::again;
 }
 
-// After a newcomer's step.
+// Acts on the result of join() or try_newcomer(). Returns nullopt if the caller must try again.
 Result<std::optional<Attempt>> LocalAcquisition::after_newcomer_step(std::shared_ptr<LockFile> file,
                                                                      Step step, bool enqueue,
                                                                      Instant deadline, Interrupt interrupt) {
@@ -136,7 +139,8 @@ Result<std::optional<Attempt>> LocalAcquisition::after_newcomer_step(std::shared
   }
   if (!enqueue) {
     KLOCK_TRY(busy, describe_busy(*file));
-    if (step == Step::no_room) tidy_up(local_->path);  // another user has it: we may have made the file
+    // Another user holds the lock, so we may have created the file in vain.
+    if (step == Step::no_room) tidy_up(local_->path);
     return Attempt(std::move(busy));
   }
   KLOCK_TRY(full, queue_up(std::move(file)));
@@ -146,7 +150,9 @@ Result<std::optional<Attempt>> LocalAcquisition::after_newcomer_step(std::shared
   return std::optional<Attempt>(std::move(attempt));
 }
 
-// Busy: there is a queue, and it is full. Nothing, and no ticket: the file is about to go, or gone.
+// Takes a ticket and sets place_.ticket. Returns Busy if the queue is full (Claim::max_waiters), and nullopt
+// otherwise. If place_.ticket stays unset, the file is being changed or is gone, and the caller must try
+// again.
 Result<std::optional<Busy>> LocalAcquisition::queue_up(std::shared_ptr<LockFile> file) {
   KLOCK_TRY(ticket, file->take_ticket());
   if (!ticket) return std::nullopt;
@@ -158,7 +164,7 @@ Result<std::optional<Busy>> LocalAcquisition::queue_up(std::shared_ptr<LockFile>
   }
   place_ = QueuePlace{};
   if (local_->claim.max_waiters) {
-    // Count after taking a ticket, so that two that come at once have a clear order.
+    // Count the waiters after taking a ticket, so that two claims that arrive at once have a clear order.
     place_.ticket = *ticket;
     auto busy = describe_busy(*file);
     place_ = QueuePlace{};
@@ -181,7 +187,8 @@ Result<std::optional<Busy>> LocalAcquisition::queue_up(std::shared_ptr<LockFile>
   return std::nullopt;
 }
 
-// In the queue: takes the lock if it is our turn, else goes to sleep on whoever is before us.
+// For a claim that has a ticket: takes the lock if possible, and otherwise sets up the wait for whoever is
+// ahead of us.
 Result<Attempt> LocalAcquisition::advance(Instant deadline, Interrupt interrupt) {
   KLOCK_TRY(step, try_as_waiter());
   if (step == Step::held || step == Step::completed) return outcome();
@@ -212,7 +219,7 @@ Result<Step> LocalAcquisition::try_as_waiter() {
     if (mine) record_overtaken(file, place_.idle);
   }
   if (mine && place_.watch) {
-    place_.watch->abandon();  // it sleeps on another's ticket: no byte of ours
+    place_.watch->abandon();  // it waits for another waiter's ticket, so it has locked nothing for us
     place_.watch.reset();
   }
   if (place_.watch) {
@@ -227,8 +234,8 @@ Result<Step> LocalAcquisition::try_as_waiter() {
     if (before) {
       return sleep_on(LockFile::ticket_byte(*before), ByteWatch::For::learn);
     }
-    // While another user holds the lock we come here often. If we were frozen with `hold`, our whole queue
-    // would stop.
+    // While another user holds the lock, we get here often. Do not lock `hold` for each check: if we were
+    // frozen with `hold`, our whole queue would stop.
     if (place_.no_room && !local_->others_leave_room(cross_user(), local_->claim.mode)) return Step::no_room;
     KLOCK_TRY(taken, local_->try_hold_byte(file));
     if (!taken)
@@ -246,8 +253,8 @@ Step LocalAcquisition::sleep_on(ByteRange byte, ByteWatch::For what) {
   return place_.watch ? Step::busy : Step::must_poll;
 }
 
-// 1. queue up in the new file  2. leave the old one: that wakes the next, who comes after us. This keeps the
-// order.
+// Moves from a removed lock file to the new one. We queue in the new file before we leave the old file,
+// because leaving wakes the next waiter, which must end up behind us.
 Result<Attempt> LocalAcquisition::move(Instant deadline, Interrupt interrupt) {
   QueuePlace old = std::exchange(place_, QueuePlace{});
   Result<Attempt> result = enter(true, deadline, interrupt);
@@ -259,7 +266,7 @@ void LocalAcquisition::cancel(const WaitEnd&, Instant) {
   if (lease() || !place_.file) return;
   const std::shared_ptr<LockFile> file = place_.file;
   place_.leave();
-  // The holder may have given up removing the file because of our ticket: the last to leave removes it.
+  // Our ticket may have kept the holder from removing the file, so the last waiter to leave removes it.
   tidy_up(local_->path);
   cross_user().tidy();
 }

@@ -7,7 +7,8 @@
 
 namespace klock {
 
-// A detached hold exists only as its record, so take_hold() gives a TokenHold for it, and else a KernelHold.
+// A detached hold exists only as its record, so take_hold() returns a TokenHold for it. Any other hold is a
+// KernelHold.
 class LocalAcquisition final : public Acquisition {
  public:
   explicit LocalAcquisition(std::shared_ptr<const LocalClaim> local)

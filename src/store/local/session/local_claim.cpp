@@ -44,7 +44,7 @@ bool LocalClaim::others_leave_room(CrossUserLock& cross_user, Mode mode) const {
 Result<std::optional<PublicHold>> LocalClaim::find_elsewhere(CrossUserLock& cross_user,
                                                              const std::vector<Token>& tokens) const {
   if (tokens.empty() || directory->cross_user().empty()) return std::nullopt;
-  // The usual case, without a look at all the other readers.
+  // Usually the hold is in our own file. Checking there first saves reading the holder tags of all readers.
   const auto file =
       tokens.size() == 1 ? LockFile::open(path, LockFile::Open::look).value_or(nullptr) : nullptr;
   if (file && find_hold(*file, tokens.front()).value_or(std::nullopt)) return std::nullopt;
@@ -52,8 +52,8 @@ Result<std::optional<PublicHold>> LocalClaim::find_elsewhere(CrossUserLock& cros
   for (PublicHold& one : public_holds) {
     const auto is_its = [&](const Token& token) { return token.id() == one.id; };
     if (one.cooldown || std::none_of(tokens.begin(), tokens.end(), is_its)) continue;
-    // Only the id can be compared here. If the record is in our directory, the whole token has been compared
-    // already.
+    // A public hold shows only the token's id. Skip a hold whose record is in our directory: for such a hold
+    // the whole token is compared with the record instead.
     KLOCK_TRY(ours, inspect_lock(*directory, claim.lock));
     const auto is_it = [&](const Holder& holder) { return holder.fence == one.fence; };
     if (std::none_of(ours.holders.begin(), ours.holders.end(), is_it)) return std::move(one);

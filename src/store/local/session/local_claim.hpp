@@ -16,7 +16,7 @@
 
 namespace klock {
 
-// It never changes, and no function blocks.
+// A LocalClaim never changes, and none of its functions blocks.
 struct LocalClaim {
   LocalClaim(std::shared_ptr<const LockDirectory> in, Markers its_markers, EventFile its_events,
              std::string key_prefix, Claim wanted)
@@ -31,7 +31,7 @@ struct LocalClaim {
   const EventFile events;
   const std::string prefix;
   const Claim claim;
-  const std::string path = directory->file_path(claim.lock.key);  // of the lock file
+  const std::string path = directory->file_path(claim.lock.key);  // the path of the lock file
 
   bool is_exclusive() const { return claim.mode == Mode::exclusive; }
   // Locks the byte `hold` of the lock file in the claim's mode. False: another process is in the way.
@@ -39,16 +39,16 @@ struct LocalClaim {
     return is_exclusive() ? file.try_hold() : file.try_share();
   }
 
-  // The same lock in the directory of all users. The new object holds nothing.
+  // Returns the cross-user lock with the claim's key, not yet taken.
   std::unique_ptr<CrossUserLock> open_cross_user() const;
-  // Our hold as other users see it. An attached hold knows only its token, and takes the rest from the
-  // record.
+  // Our hold as other users see it. An attached hold knows only its token, so it uses the overload that takes
+  // the other facts from the record.
   PublicHold as_public_hold(std::uint64_t fence) const;
   PublicHold as_public_hold(const HoldRecord& record) const;
-  // Whether the other users are likely to let a holder of `mode` in. True after an error, which the attempt
-  // that follows will report.
+  // Whether the holds of other users are likely to leave room for a holder of `mode`. Returns true after an
+  // error, which the attempt that follows will report.
   bool others_leave_room(CrossUserLock& cross_user, Mode mode) const;
-  // A hold with one of these tokens whose record is in another directory than ours.
+  // Finds a hold with one of these tokens whose record is in another lock directory than ours.
   Result<std::optional<PublicHold>> find_elsewhere(CrossUserLock& cross_user,
                                                    const std::vector<Token>& tokens) const;
   // The result of a renewal that finds the cross-user lock gone for good.
@@ -62,7 +62,7 @@ struct HoldState {
   HolderIndex index = k_exclusive_index;
   std::optional<std::string> joined = {};  // the id of the hold that we have joined
   bool guest = false;      // the joined hold is another user's, so we hold nothing in our own file
-  HoldRecord record = {};  // of a hold of our own
+  HoldRecord record = {};  // the record of our own hold; unused if we have joined one
 };
 
 }  // namespace klock

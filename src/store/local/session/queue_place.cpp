@@ -14,7 +14,8 @@
 namespace klock {
 namespace {
 
-// Whether the holders and the waiters ahead leave room for us, so that only a frozen waiter blocks us.
+// Whether the holders and the waiters ahead leave room for us, so that only a frozen waiter can be in our
+// way.
 Result<bool> is_open_to_us(const LocalClaim& local, CrossUserLock& cross_user, const LockFile& file,
                            Ticket ours) {
   KLOCK_TRY(kind, file.hold_kind());
@@ -32,12 +33,12 @@ Result<bool> is_open_to_us(const LocalClaim& local, CrossUserLock& cross_user, c
   for (const Ticket other : before) {
     const auto wait = read_wait(file, other);
     if (wait && (wait->mode != Mode::exclusive || wait->overtaken)) continue;
-    // A writer ahead of us gets its turn only when nobody has the lock at all.
+    // The timeout of an exclusive waiter ahead of us runs only while nobody has the lock at all.
     KLOCK_TRY(kept, file.is_joined());
     if (!kind && !kept && !is_reserved_against(file, Mode::exclusive) &&
         local.others_leave_room(cross_user, Mode::exclusive))
       break;
-    // Until then it sleeps, so only the kernel knows whether it is frozen.
+    // While the lock is taken, that waiter sleeps, so only /proc can tell whether it is frozen.
     if (!wait || !is_known_to_be_stopped(*wait, local.claim.who.origin)) return false;
   }
   return true;
@@ -62,7 +63,7 @@ void QueuePlace::watch_front(const std::vector<Ticket>& before) {
   front_watch = ByteWatch::start(file, LockFile::ticket_byte(last_far), ByteWatch::For::learn);
 }
 
-// The waiter that `front_watch` slept on has been served, or has given up.
+// Updates our position after the waiter that `front_watch` waited for has been served, or has given up.
 Status QueuePlace::move_up() {
   const bool failed = std::exchange(front_watch, nullptr)->failed();
   if (failed) return {};
@@ -81,7 +82,8 @@ Result<bool> QueuePlace::must_move() {
   return holder == before;
 }
 
-// A waiter that moved to the new file first would take the lock from the holder.
+// Whether to stay in the removed file because its holder may still reclaim the lock. A waiter that moved to
+// the new file first would take the lock from that holder.
 bool QueuePlace::awaits_reclaim() {
   std::vector<HolderIndex> indexes = file->indexes().value_or(std::vector<HolderIndex>());
   if (file->hold_kind().value_or(std::nullopt) == ByteLock::exclusive) indexes.push_back(k_exclusive_index);
@@ -91,24 +93,25 @@ bool QueuePlace::awaits_reclaim() {
                                       [&](HolderIndex index) { return is_reclaiming(*file, index); });
 }
 
-// When to look at the file though nothing wakes us. While we sleep, all waiters ahead of us may leave except
-// a frozen one. So we check often near the front, and less often the further back we are.
-Instant QueuePlace::next_look() const {
+// When to check the file next if nothing wakes us. While we sleep, all waiters ahead of us may leave except a
+// frozen one. So we check often near the front, and less often the further back we are.
+Instant QueuePlace::next_check() const {
   const Instant now = BootClock::now();
   if (move_at != k_never) return now + k_near_slice;
-  if (ahead == 0) return now + events.look_interval();
+  if (ahead == 0) return now + events.poll_interval();
   if (ahead <= k_near && !behind_holder) return std::min(now + k_near_slice, overtake_at);
   return std::min(now + far_slice(ahead), overtake_at);
 }
 
-// Waiters behind a frozen one take the lock in their own order: see waiter_timeout.hpp.
+// Whether to try for the lock now although no byte has woken us. Waiters behind a frozen waiter take the lock
+// in their own order: see waiter_timeout.hpp.
 Result<bool> QueuePlace::may_overtake(const LocalClaim& local, CrossUserLock& cross_user) {
   overtake_at = k_never;
   if (!ticket) return false;
   show_alive(*file, *ticket);
   const Instant now = BootClock::now();
-  const Instant last_look = std::exchange(looked_at, now);
-  // We are first, and wait for something that has no byte to sleep on.
+  const Instant last_check = std::exchange(checked_at, now);
+  // We are first and were waiting for a reservation, whose end unlocks no byte that could wake us.
   if (cooldown && !is_reserved_against(*file, local.claim.mode)) return true;
   KLOCK_TRY(open, is_open_to_us(local, cross_user, *file, *ticket));
   if (!open) {
@@ -120,12 +123,13 @@ Result<bool> QueuePlace::may_overtake(const LocalClaim& local, CrossUserLock& cr
   const Offers offers = offer_lock(*file, before, now, local.claim.who.origin);
   if (before != idle) {
     idle = std::move(before);
-    // A time before our last check was recorded by a waiter that could take the lock then; we could not.
-    idle_since = std::max(last_look, offers.since);
+    // Count from our last check at the earliest. An older offer came from a waiter that could have taken the
+    // lock at that time, whereas we could not.
+    idle_since = std::max(last_check, offers.since);
   }
   if (idle.empty()) return false;
-  const Duration turns = total_timeout(*file, idle, local.claim.who.origin);
-  overtake_at = std::max(idle_since + turns, offers.answers_due);
+  const Duration timeouts = total_timeout(*file, idle, local.claim.who.origin);
+  overtake_at = std::max(idle_since + timeouts, offers.answers_due);
   overtake = now >= overtake_at;
   return overtake;
 }
@@ -144,13 +148,14 @@ Result<bool> is_queue_frozen(const LocalClaim& local, CrossUserLock& cross_user,
 
 Result<Wake> QueuePlace::wait_for_change(const LocalClaim& local, CrossUserLock& cross_user, Instant until,
                                          Interrupt interrupt) {
-  // Only the first two waiters get an inotify instance. The second may become the first without waking.
+  // Only the first two waiters get an inotify instance. The second needs one because it may become the first
+  // without being woken.
   if (ticket && ahead <= 1) {
     if (watch && BootClock::now() < watch_from) {
       KLOCK_TRY(wake, sleep(local, cross_user, std::min(until, watch_from), interrupt));
       if (wake != Wake::timeout || until <= watch_from) return wake;
     }
-    // The cross-user file is added each time, as it may be another file by now.
+    // The cross-user file is added each time, as it may have been replaced since the last call.
     if (events.open(local.path) && no_room)
       events.add(cross_user.path(), FileEvents::k_changes | IN_CLOSE_NOWRITE);
   }
@@ -159,14 +164,14 @@ Result<Wake> QueuePlace::wait_for_change(const LocalClaim& local, CrossUserLock&
 
 Result<Wake> QueuePlace::sleep(const LocalClaim& local, CrossUserLock& cross_user, Instant until,
                                Interrupt interrupt) {
-  // The first look comes after the watches are set, or a change just before them would be missed.
-  for (bool look = file != nullptr;;) {
-    if (std::exchange(look, false)) {
+  // The first check comes after the watches are set, or a change just before them would be missed.
+  for (bool must_check = file != nullptr;;) {
+    if (std::exchange(must_check, false)) {
       KLOCK_TRY(moving, must_move());
       KLOCK_TRY(may_go, moving ? Result<bool>(true) : may_overtake(local, cross_user));
       if (may_go) return Wake::changed;
     }
-    const Instant slice = std::min(until, file ? next_look() : k_never);
+    const Instant slice = std::min(until, file ? next_check() : k_never);
     std::array<pollfd, 4> fds{
         pollfd{interrupt.fd, POLLIN, 0}, pollfd{watch ? watch->event_fd() : -1, POLLIN, 0},
         pollfd{events.fd(), POLLIN, 0}, pollfd{front_watch ? front_watch->event_fd() : -1, POLLIN, 0}};
@@ -174,15 +179,15 @@ Result<Wake> QueuePlace::sleep(const LocalClaim& local, CrossUserLock& cross_use
       if (fds[0].revents != 0) return Wake::interrupted;
       if (fds[1].revents != 0) return Wake::changed;
       const std::uint32_t changes = events.drain();
-      // The hold may end earlier than announced. A close alone is only a reason to look, because every reader
-      // of the cross-user file causes one.
+      // A changed file may mean that the hold ends earlier than announced. IN_CLOSE_NOWRITE alone only makes
+      // us check the lock, because every process that reads the cross-user file causes that event.
       if ((changes & ~std::uint32_t{IN_CLOSE_NOWRITE}) != 0) return Wake::changed;
-      look = changes != 0;
+      must_check = changes != 0;
       if (fds[3].revents != 0) KLOCK_CHECK(move_up());
     }
     const Instant now = BootClock::now();
     if (until != k_never && now >= until) return Wake::timeout;
-    look |= file && now >= slice;
+    must_check |= file && now >= slice;
   }
 }
 

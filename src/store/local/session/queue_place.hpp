@@ -20,25 +20,27 @@ struct QueuePlace {
   std::shared_ptr<ByteWatch> watch;        // wakes us when the byte that we wait for is free
   std::shared_ptr<ByteWatch> front_watch;  // far back in the queue: wakes us when we get near the front
   FileEvents events;
-  std::size_t ahead = 0;       // tickets before ours, the holder's included, when we last looked
+  std::size_t ahead = 0;       // tickets before ours, the holder's included, at the last check
   bool behind_holder = false;  // the only ticket before ours is the holder's
   bool cooldown = false;       // we are first, and wait for a reservation, which has no byte to sleep on
   bool no_room = false;        // we are first, and wait for a slot or for another user
 
-  std::vector<Ticket> idle;                       // waiters ahead of us that have not taken the free lock
-  Instant idle_since{};                           // when the lock became free for them
-  Instant overtake_at = k_never;                  // when we stop waiting for them
-  bool overtake = false;                          // that time has come
-  Instant looked_at = BootClock::now();           // when we last checked whether we could take the lock
-  Instant watch_from = looked_at + k_short_wait;  // a shorter wait is not worth opening `events`
-  Instant move_at = k_never;  // the file is removed, and until then its holder may take the new file first
+  std::vector<Ticket> idle;                        // waiters ahead of us that have not taken the free lock
+  Instant idle_since{};                            // when the lock became free for the `idle` waiters
+  Instant overtake_at = k_never;                   // when we stop waiting for the `idle` waiters
+  bool overtake = false;                           // `overtake_at` has passed
+  Instant checked_at = BootClock::now();           // when we last checked whether we could take the lock
+  Instant watch_from = checked_at + k_short_wait;  // `events` is opened only if the wait lasts this long
+  // Set once the lock file is found removed. Until this time we let its holder reclaim the new file first.
+  Instant move_at = k_never;
 
-  // Unlocks all our bytes of the file, and starts afresh.
+  // Unlocks all our bytes of the file, and resets this object.
   void leave();
   void abandon_watches();
-  // `before` are the tickets ahead of ours. A long queue may be served between two of our looks.
+  // Starts `front_watch` if we are far back, because a long queue may be served between two of our polls.
+  // `before` are the tickets ahead of ours.
   void watch_front(const std::vector<Ticket>& before);
-  // Whether to queue up in a new file: ours was removed, and no waiter in it is ahead of us.
+  // Whether we must queue in a new file now: our file was removed, and no waiter in it is ahead of us.
   Result<bool> must_move();
   // See Acquisition::wait_for_change().
   Result<Wake> wait_for_change(const LocalClaim& local, CrossUserLock& cross_user, Instant until,
@@ -47,13 +49,13 @@ struct QueuePlace {
  private:
   bool awaits_reclaim();
   Status move_up();
-  Instant next_look() const;
+  Instant next_check() const;
   Result<bool> may_overtake(const LocalClaim& local, CrossUserLock& cross_user);
   Result<Wake> sleep(const LocalClaim& local, CrossUserLock& cross_user, Instant until, Interrupt interrupt);
 };
 
-// For a newcomer: whether all waiters have let their time pass (waiter_timeout.hpp). The newcomer may leave
-// before that time is over, but the time that it starts counts for the next newcomer.
+// For a newcomer: whether the timeouts of all waiters have run out (waiter_timeout.hpp). This call starts the
+// timeouts if needed. They keep running after the newcomer has left, so a later newcomer can overtake.
 Result<bool> is_queue_frozen(const LocalClaim& local, CrossUserLock& cross_user, LockFile& file);
 
 }  // namespace klock

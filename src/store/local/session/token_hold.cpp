@@ -13,8 +13,8 @@ namespace klock {
 namespace {
 
 // The pause between checks while a process gives up its hold.
-constexpr std::chrono::milliseconds k_first_look{1};
-constexpr std::chrono::milliseconds k_longest_look{50};
+constexpr std::chrono::milliseconds k_first_pause{1};
+constexpr std::chrono::milliseconds k_longest_pause{50};
 
 tl::unexpected<Error> held_elsewhere(const PublicHold& hold) {
   if (hold.uid == geteuid())
@@ -26,7 +26,8 @@ tl::unexpected<Error> held_elsewhere(const PublicHold& hold) {
 
 }  // namespace
 
-// A request to release is only for the holder, and may have overwritten a request that is meant for all.
+// A request to release is meant only for the holder. But it may have been merged into an earlier stop request
+// (`by` is set), which is meant for the joined runs too.
 std::optional<StopRecord> read_stop_for_joined(const LockFile& file, const std::string& hold,
                                                HolderIndex index) {
   auto stop = read_stop(file, hold, index);
@@ -36,7 +37,7 @@ std::optional<StopRecord> read_stop_for_joined(const LockFile& file, const std::
   return stop;
 }
 
-// A hold with a process needs no renewal, whoever asks.
+// A hold that a process keeps needs no renewal, so it is only confirmed, even with Extend::yes.
 Result<Renewal> TokenHold::check(Extend extension, Instant deadline, Interrupt interrupt) {
   const bool extend = extension == Extend::yes;
   KLOCK_TRY(elsewhere, local_->find_elsewhere(*cross_user_, {local_->claim.token}));
@@ -58,7 +59,7 @@ Result<Renewal> TokenHold::check(Extend extension, Instant deadline, Interrupt i
   return extend_detached(*file, *hold, deadline, interrupt);
 }
 
-// The caller may be the script of a run that has joined a hold.
+// No hold has our token, but the token may belong to a run that has joined a hold.
 Result<Renewal> TokenHold::confirm_without_hold(const LockFile& file) const {
   KLOCK_TRY(joined, find_joined(file, local_->claim.token));
   if (joined) {
@@ -80,18 +81,19 @@ Result<Renewal> TokenHold::extend_detached(LockFile& file, const FoundHold& hold
     reserve(record, until);
     KLOCK_TRY(renewed, rewrite(file, hold, deadline, interrupt, record));
     if (!renewed) return Gone{};
-    if (until < *hold.until) file.touch();  // waiters sleep until the old end
+    if (until < *hold.until) file.touch();  // wakes the waiters, which would sleep until the old end
     return Renewed{until};
   };
   const Instant until = BootClock::now() + local_->claim.ttl;
   KLOCK_TRY(renewal, extend_to(until));
-  // Joined runs rely on the end that they read. Check only now: a run that joins later reads the new end.
+  // Joined runs rely on the end that they have read, so a joined hold must not get shorter. Check for them
+  // after writing the new end, because a run that joins later reads the new end.
   KLOCK_TRY(joined, file.is_joined(hold.index));
   return joined && until < *hold.until ? extend_to(*hold.until) : renewal;
 }
 
-// Replaces the record of a detached hold. Takes `hold`, as every writer of that record does. False: the hold
-// is over. Errors: system, if others keep us from it until the deadline.
+// Replaces the record of a detached hold. Locks `hold` meanwhile, as every writer of that record does.
+// Returns false if the hold is over. Errors: system, if others keep `hold` locked until the deadline.
 Result<bool> TokenHold::rewrite(LockFile& file, const FoundHold& hold, Instant deadline, Interrupt interrupt,
                                 const HoldRecord& record) {
   for (;;) {
@@ -99,7 +101,7 @@ Result<bool> TokenHold::rewrite(LockFile& file, const FoundHold& hold, Instant d
     if (taken) break;
     KLOCK_TRY(still, find_hold(file, local_->claim.token));
     if (!still) return false;
-    if (BootClock::now() >= deadline || !sleep_until(BootClock::now() + k_first_look, interrupt))
+    if (BootClock::now() >= deadline || !sleep_until(BootClock::now() + k_first_pause, interrupt))
       return failure(ErrorKind::system, file.path() + " is being changed by another process");
   }
   const auto change = [&]() -> Result<bool> {
@@ -116,8 +118,8 @@ Result<bool> TokenHold::rewrite(LockFile& file, const FoundHold& hold, Instant d
   return changed;
 }
 
-// Updates the link of a detached hold, before its record. False: the link was missing, and another user has
-// the lock.
+// Updates the reservation link of a detached hold; call it before writing the record. Returns false if the
+// link was missing and another user has the lock.
 Result<bool> TokenHold::update_link(const HoldRecord& record) {
   KLOCK_TRY(entered, cross_user_->enter(as_temporary_joiner(local_->as_public_hold(record))));
   auto reserved = cross_user_->reserve(record.id, Instant(Duration(record.reserved_until_ns)), false);
@@ -126,7 +128,8 @@ Result<bool> TokenHold::update_link(const HoldRecord& record) {
   return entered;
 }
 
-// False: the link of this detached hold is missing, and another user has the lock.
+// Whether this detached hold still excludes other users. It does not if its reservation link is missing and
+// another user has the lock.
 Result<bool> TokenHold::still_excludes(const HoldRecord& record) {
   KLOCK_TRY(own, cross_user_->reservation_of(record.id));
   if (own && own->fence == record.fence) return true;
@@ -149,8 +152,9 @@ Result<ReleaseResult> TokenHold::release(const HoldEnd& end, Instant deadline, I
   return ReleaseResult{.status = status, .kept_by_joined = kept_by_joined};
 }
 
-// A detached hold is only its record. Any other hold is kept by a process. A live process is asked to give it
-// up; otherwise the hold has just ended with the last copy of its descriptor (the guard's release).
+// A detached hold is ended by rewriting its record. Any other hold is kept by a process. With Claim::by_token
+// that process is asked to release. Otherwise the caller is the guard, and the hold ends by itself with the
+// last copy of its descriptor.
 Result<Released> TokenHold::end_hold(std::shared_ptr<LockFile> file, std::optional<HolderIndex> index,
                                      Instant deadline, Interrupt interrupt) {
   KLOCK_TRY(hold, find_hold(*file, local_->claim.token));
@@ -164,7 +168,7 @@ Result<Released> TokenHold::end_hold(std::shared_ptr<LockFile> file, std::option
     tidy_up(local_->path);
     return written ? Released::done : Released::gone;
   }
-  // The last copy of its descriptor is just being closed.
+  // In the guard's release, the last copy of the hold's descriptor is just being closed.
   if (hold && !local_->claim.by_token) return Released::done;
   if (hold) return ask_to_release(*file, hold->index, deadline, interrupt);
   KLOCK_TRY(kind, file->hold_kind());
@@ -175,15 +179,16 @@ Result<Released> TokenHold::end_hold(std::shared_ptr<LockFile> file, std::option
   return kind == ByteLock::exclusive ? Released::not_mine : Released::gone;
 }
 
-// The process that keeps it may have a command to stop first.
+// Asks the process that keeps the hold to release it, and waits, as that process may have a command to stop
+// first.
 Result<Released> TokenHold::ask_to_release(LockFile& file, HolderIndex index, Instant deadline,
                                            Interrupt interrupt) const {
   const std::string id = local_->claim.token.id();
-  StopRecord order = read_stop(file, id, index).value_or(StopRecord{id, {}});
-  order.request.released = true;
-  put_stop(file, order, index);
+  StopRecord stop = read_stop(file, id, index).value_or(StopRecord{id, {}});
+  stop.request.released = true;
+  put_stop(file, stop, index);
   file.touch();
-  for (Backoff pauses(k_first_look, k_longest_look);;) {
+  for (Backoff pauses(k_first_pause, k_longest_pause);;) {
     const Instant next = std::min(deadline, BootClock::now() + pauses.next());
     if (!sleep_until(next, interrupt)) return Released::interrupted;
     KLOCK_TRY(still, find_hold(file, local_->claim.token));

@@ -18,7 +18,7 @@ namespace klock {
 
 namespace {
 
-// If the first event cannot be written, the others will fail in the same way.
+// Prints only the first logging error: if one event cannot be written, the others fail in the same way.
 void tell_once(const Messenger& say, const std::string& text) {
   static std::atomic<bool> told{false};
   if (!told.exchange(true)) say.tell(text);
@@ -112,8 +112,8 @@ std::string who_am_i() {
 void allow_stale_reads(const Context& context, const std::string& subject) {
   const auto told = std::make_shared<bool>(false);  // each connection gets a copy of the function
   context.store->allow_stale_reads(
-      [=, say = context.say, store = context.store->describe()](const Error& doubt) {
-        if (!std::exchange(*told, true)) say.tell(about(subject, doubt, store));
+      [=, say = context.say, store = context.store->describe()](const Error& stale_read) {
+        if (!std::exchange(*told, true)) say.tell(about(subject, stale_read, store));
       });
 }
 

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: MIT
+// What every subcommand needs first (settings, messages and the store), and the helpers that report failures
+// and warnings to the user.
 #pragma once
 
 #include "app/settings_list.hpp"
@@ -13,7 +15,6 @@
 
 namespace klock {
 
-// What every subcommand needs first.
 struct Context {
   Settings settings;
   Messenger say{0};
@@ -24,41 +25,43 @@ struct Context {
 // Resolves the settings and makes the store (which touches nothing yet).
 Result<Context> open_context(const RawValues& flags, std::string_view subcommand);
 
-// The local store, with the same event logging as the store of `context`.
+// Opens the local store, with the same event logging as the store of `context`.
 std::unique_ptr<LockStore> open_host_store(const Context& context);
 
-// The store that replaces that of `context`. Precondition: local or unlocked.
+// Opens the store that replaces the unreachable store of `context`. Precondition: `fallback` is `local` or
+// `unlocked`.
 std::unique_ptr<LockStore> open_fallback_store(const Context& context, Fallback fallback);
 
-// Tells what went wrong and returns its exit status. Mistakes of usage and configuration are told even under
-// -q.
+// Prints `error` and returns its exit status. Usage and configuration errors are printed even under -q.
 int report_failure(const Messenger& say, const std::string& name, const std::string& store,
                    const Error& error);
 
-// The same before there are settings: -q is taken from the flags.
+// Like the function above, for use before the settings are loaded: -q is taken from `flags`.
 int report_failure(const RawValues& flags, const std::string& name, const Error& error);
 
-// For an empty answer, which may only mean that the wrong store was asked: says `what` and names the store.
-// Only if the output goes to a terminal, or with -v.
+// Prints `what` and names the store, because an empty answer may only mean that the wrong store was asked.
+// Prints only if standard output is a terminal, or with -v.
 void tell_nothing_found(const Context& context, const std::string& name, const std::string& what);
 
-// The time a command other than `run` gives the store for one answer.
+// The deadline for one request to the store that is sent now.
 Instant store_deadline(const Settings& settings);
 
-// The number of --signal. Errors: usage or config, by its origin.
+// Returns the signal number of --signal. Errors: usage if a bad value came from an option, else config.
 Result<int> stop_signal(const Settings& settings);
 
-// user@host of this process, for orders to others.
+// Returns user@host of this process, which names the sender of a stop request.
 std::string who_am_i();
 
-// See Lease::unwritten; nothing is told if `why` is empty, nor a second time. Main thread only.
+// Warns that the details of a hold could not be stored (Lease::unwritten). Prints nothing if `why` is empty,
+// and at most once in a process. For the main thread only.
 void tell_unwritten(const Context& context, const std::string& name, const std::string& why);
 
-// Reports that, and any other flaw of a lease that is still usable.
+// Warns of every flaw of a lease that is still usable: unwritten details, a gap in the exclusion, and a
+// restarted fence.
 void tell_flaws(const Context& context, const std::string& name, const Lease& lease);
 
-// For subcommands that only show what the store has: a server that may be out of date, such as a replica, is
-// read all the same, and the user is told so, once. `subject`: what the message begins with.
+// For subcommands that only display the store's content: allows reading from a server that may be out of
+// date, such as a replica, and warns the user of that once. The warning begins with `subject`.
 void allow_stale_reads(const Context& context, const std::string& subject);
 
 }  // namespace klock

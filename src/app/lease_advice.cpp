@@ -21,7 +21,8 @@ std::string describe_countdown(const std::string& what, Instant when) {
 
 std::string advise_longer_lease(const Settings& settings) {
   const Duration ttl = settings.ttl.value;
-  // The default of kill-after is shortened to fit a short lease, and would be longer with the advised one.
+  // The default kill-after shrinks to fit a short lease, so calculate with the value that it would have under
+  // the longer lease.
   const Duration kill_after = std::max<Duration>(settings.kill_after.value, std::chrono::seconds(5));
   const Duration longer = ttl_to_survive(std::max(k_usual_outage, 2 * ttl), kill_after);
   const Duration survived = std::chrono::floor<std::chrono::seconds>(survivable_outage(longer, kill_after));

@@ -11,10 +11,12 @@ namespace klock {
 inline constexpr char k_reclaimed_text[] =
     "its record was missing from the store and has been restored; no klock held it in between";
 
-// "trying again; if that fails, WHAT in 4.9s", for what will happen at `when`.
+// Returns a hint such as "trying again; if that fails, WHAT in 4.9s". `when` is the time at which `what` will
+// happen.
 std::string describe_countdown(const std::string& what, Instant when);
 
-// For work that an outage has stopped: which outage the lease survives, and a longer --ttl to use.
+// Returns advice for a user whose work was stopped by an outage: a longer --ttl, and the outage that a job
+// survives with it.
 std::string advise_longer_lease(const Settings& settings);
 
 }  // namespace klock

@@ -14,7 +14,7 @@ ErrorKind kind_of_mistake(Origin origin) {
   return origin == Origin::flag ? ErrorKind::usage : ErrorKind::config;
 }
 
-// --group; empty: not given.
+// Returns the checked and normalized value of --group, or "" if it is not given.
 Result<std::string> chosen_group(const Setting<std::string>& group) {
   const auto fits = group.value.empty() ? Status{} : check_once_key(group.value);
   if (fits) return normal_word(group.value);
@@ -23,7 +23,7 @@ Result<std::string> chosen_group(const Setting<std::string>& group) {
                  "1 to 200 bytes of UTF-8 without spaces and control characters");
 }
 
-// --wait-replicas, where the store has any.
+// Returns the value of --wait-replicas. Asking for replicas is an error if the store has none.
 Result<std::size_t> chosen_replicas(const Setting<std::size_t>& replicas, const Capabilities& store) {
   if (replicas.value == 0 || store.no_replicas == nullptr) return replicas.value;
   return failure(kind_of_mistake(replicas.origin), replicas.where + ": " + store.no_replicas);

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Builds the Claim for a lock from the command line and the settings.
 #pragma once
 
 #include "app/context.hpp"
@@ -9,12 +10,12 @@
 
 namespace klock {
 
-// The part of a claim that `run` and `acquire` have in common, with a new token. The caller adds who wants it
-// and what else it asks for. Errors: usage and config; system (no random numbers).
+// Returns the part of a claim that `run` and `acquire` have in common, with a new token. The caller adds
+// Claim::who and its own options. Errors: usage and config; system (no random numbers).
 Result<Claim> make_claim(const LockRequest& request, const Context& context);
 
-// The Once for the --once key `typed`, which must be valid. Under an `exact` lock (--key) its key is exact
-// too.
+// Returns the Once for the --once key `typed`, which must be valid. The key is normalized unless `exact` is
+// set, as it is for a lock given with --key.
 Once make_once(const std::string& typed, bool exact, const Settings& settings);
 
 }  // namespace klock

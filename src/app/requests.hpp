@@ -23,18 +23,18 @@ struct LockRequest {
   std::string name;
   std::optional<std::string> key;  // --key
   Mode mode = Mode::exclusive;
-  std::size_t slots = 0;  // of Mode::slots
+  std::size_t slots = 0;  // the number of slots, with Mode::slots
 };
 
 struct RunRequest : LockRequest {
   std::vector<std::string> also;             // names of the other locks
   std::optional<std::string> once;           // --once, its key
   std::optional<std::string> unless;         // --unless, a shell command
-  std::vector<std::string> command;          // argv of the command, or
+  std::vector<std::string> command;          // argv of the command; empty with -c
   std::optional<std::string> shell_command;  // -c
 };
 
-// A line written for flock(1). `name` is its FILE or FD as typed; there may be no command.
+// An invocation with the syntax of flock(1). `name` is its FILE or FD as typed; the command is optional.
 struct FlockRequest : RunRequest {
   std::optional<int> fd;         // nullopt: `name` is a path
   std::optional<Duration> wait;  // nullopt: for ever
@@ -49,14 +49,14 @@ struct OnceRequest {
   enum class What { show, clear } what = What::show;
   std::string name;
   std::string once;                // the key of the work
-  std::optional<std::string> key;  // --key, of the lock
+  std::optional<std::string> key;  // --key, the key of the lock
   bool json = false;
 };
 
 struct StatusRequest {
   RawValues flags;
   std::vector<std::string> names;  // empty: all that list shows
-  std::optional<std::string> key;  // goes with exactly one name
+  std::optional<std::string> key;  // --key; allowed only with exactly one name
   bool json = false;
 };
 
@@ -81,17 +81,17 @@ struct LogRequest {
 
 struct StatsRequest {
   RawValues flags;
-  std::string pattern;  // of groups; empty: all
+  std::string pattern;  // selects groups; empty: all
   bool json = false;
   bool prometheus = false;
   std::optional<Duration> expect = {};
 };
 
-// A live screen, or one picture of it.
+// `klock watch`: a live screen, or with `once` a single snapshot of it.
 struct WatchRequest {
   RawValues flags;
   std::string pattern;
-  Duration interval = std::chrono::seconds(1);  // between two looks at the store
+  Duration interval = std::chrono::seconds(1);  // between two polls of the store
   WatchSort sort = WatchSort::name;
   bool once = false;
 };
@@ -107,22 +107,22 @@ struct ForceReleaseRequest {
   bool stale = false;
 };
 
-// For shell scripts: prints what the shell has to evaluate, also on failure.
+// `klock acquire`, which prints shell code for the calling script to evaluate, even on failure.
 struct AcquireRequest : LockRequest {
   std::optional<pid_t> pid;             // the owner of the hold; nullopt: the calling shell
   bool keeper = true;                   // false: a lease that nobody renews
-  std::optional<Duration> maintenance;  // --for: such a lease of this length, for no process at all
+  std::optional<Duration> maintenance;  // --for: an unrenewed lease of this length, with no process
   Shell shell = Shell::posix;
 };
 
-// A request about a hold whose token the script has.
+// `klock renew`, `check` and `release`: a request about a hold whose token the script has.
 struct HoldingRequest {
   RawValues flags;
   std::string name;
   std::optional<std::string> key;
-  std::optional<std::string> token;       // nullopt: from
-  std::optional<std::string> token_file;  // this file's first line; nullopt: KLOCK_TOKEN
-  Duration left{};                        // of check
+  std::optional<std::string> token;       // --token
+  std::optional<std::string> token_file;  // --token-file; without either, KLOCK_TOKEN is used
+  Duration left{};                        // for `check`: the least time that the lease must have left
 };
 
 struct WaitRequest {
@@ -131,7 +131,7 @@ struct WaitRequest {
   std::optional<std::string> key;
 };
 
-// Whether locks are safe in the store.
+// `klock doctor`, which checks whether locks are safe in the store.
 struct DoctorRequest {
   RawValues flags;
   bool json = false;

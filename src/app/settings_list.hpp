@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// The settings that -v lists. They are printed last, because people first want to see what has happened.
 #pragma once
 
 #include "output/message.hpp"
@@ -9,7 +10,6 @@
 
 namespace klock {
 
-// The settings that -v lists. They come last, because people look first for what happened.
 class SettingsList {
  public:
   SettingsList() = default;
@@ -18,7 +18,7 @@ class SettingsList {
   SettingsList& operator=(SettingsList&&) = default;
   ~SettingsList() { show(); }
 
-  // Only the first call prints. Call it if a signal is going to end the process.
+  // Only the first call prints. Call this before the process dies of a signal, as no destructor runs then.
   void show() const {
     for (const std::string& line : std::exchange(lines_, {})) Messenger(1).explain(line);
   }

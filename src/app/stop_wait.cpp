@@ -12,18 +12,16 @@
 namespace klock {
 namespace {
 
-constexpr Duration k_first_stop_look = Milliseconds(20);
-constexpr Duration k_longest_stop_look = Milliseconds(250);
-// A longer wait is explained.
+constexpr Duration k_first_stop_pause = Milliseconds(20);
+constexpr Duration k_longest_stop_pause = Milliseconds(250);
+// After this time the user is told what we are waiting for.
 constexpr Duration k_silent_stop_wait = std::chrono::seconds(2);
 constexpr char k_remove_hint[] = "remove its lock with --now: the command may then overlap with the next one";
 
 class StopWait {
  public:
-  StopWait(const StopContext& stop_request, std::vector<Holder> asked, Instant seen_at)
-      : stop_request_(stop_request),
-        store_(*stop_request.context.store),
-        settings_(stop_request.context.settings) {
+  StopWait(const StopContext& stop, std::vector<Holder> asked, Instant seen_at)
+      : stop_(stop), store_(*stop.context.store), settings_(stop.context.settings) {
     for (Holder& holder : asked) {
       if (holder.held) asked_wall_ms_ = std::min(asked_wall_ms_, holder.since_wall_ms + holder.held->count());
       holds_.push_back({std::move(holder), seen_at});
@@ -40,8 +38,7 @@ class StopWait {
       } else if (waited) {
         tell_timeout(hold);
       } else {
-        stop_request_.tell(hold.holder,
-                           "cannot see whether the holder has stopped; the request to stop stands", {});
+        stop_.tell(hold.holder, "cannot see whether the holder has stopped; the request to stop stands", {});
       }
     }
     KLOCK_CHECK(waited);
@@ -51,7 +48,7 @@ class StopWait {
  private:
   struct AskedHold {
     Holder holder;    // as last seen
-    Instant seen_at;  // that look began then
+    Instant seen_at;  // when the poll that saw `holder` began
     bool is_over = false;
     bool may_have_expired = false;
     bool told_wait = false;
@@ -64,14 +61,14 @@ class StopWait {
 
   Status wait() {
     const Instant limit = begun_ + settings_.wait.value.value_or(Duration());
-    for (Backoff looks(k_first_stop_look, k_longest_stop_look); !are_all_over();) {
+    for (Backoff pauses(k_first_stop_pause, k_longest_stop_pause); !are_all_over();) {
       const Instant sent = BootClock::now();
-      const auto state = store_.inspect(stop_request_.lock, store_deadline(settings_), {});
+      const auto state = store_.inspect(stop_.lock, store_deadline(settings_), {});
       const bool is_late = BootClock::now() >= limit;
       if (!state && (is_late || !may_pass(state.error().kind))) return tl::unexpected(state.error());
       if (state) update(*state, sent);
       if (is_late || are_all_over()) break;
-      sleep_until(std::min(limit, BootClock::now() + looks.next()), {});
+      sleep_until(std::min(limit, BootClock::now() + pauses.next()), {});
     }
     return {};
   }
@@ -84,14 +81,14 @@ class StopWait {
       by_fence.emplace(now.fence, &now);
       by_id.emplace(now.id, &now);
     }
-    // What was shown may have been a grant, which had no fence yet. A hold that is left to another user's run
-    // has that run's id.
+    // Holds are matched by fence, because a hold that is left to another user's run takes that run's id. A
+    // grant has no fence yet, so it is matched by id.
     for (AskedHold& hold : holds_)
       if (!hold.is_over)
         update(hold, hold.holder.fence == 0 ? by_id[hold.holder.id] : by_fence[hold.holder.fence], sent);
   }
 
-  // `found`: the hold as it is now; nullptr: it has ended.
+  // `found` is the hold as the store shows it now, or nullptr if the hold has ended.
   void update(AskedHold& hold, const Holder* found, Instant sent) {
     const Holder& asked = hold.holder;
     if (found == nullptr) {
@@ -109,67 +106,68 @@ class StopWait {
   void tell_wait(AskedHold& hold) {
     const Holder& holder = hold.holder;
     if (holder.unrenewed_for() && !hold.is_logged) {
-      stop_request_.tell(holder, describe_unrenewed(holder),
-                         "its lease ends in " + human_duration(*holder.expires_in) + ", or " + k_remove_hint);
+      stop_.tell(holder, describe_unrenewed(holder),
+                 "its lease ends in " + human_duration(*holder.expires_in) + ", or " + k_remove_hint);
       hold.told_wait = true;
       log_request(hold);
     }
     if (BootClock::now() - begun_ >= k_silent_stop_wait && !std::exchange(hold.told_wait, true))
-      stop_request_.tell(holder, "asked to stop; waiting for its holder", {});
+      stop_.tell(holder, "asked to stop; waiting for its holder", {});
   }
 
-  // The last end that the log has for each id since the request. Empty if the log cannot be read.
+  // Returns, for each hold id, the last event since the stop request that ended the hold. The result is empty
+  // if the log cannot be read.
   std::map<std::string, Event> logged_ends() const {
     std::map<std::string, Event> ends;
     if (asked_wall_ms_ == INT64_MAX) return ends;
     auto page = store_.history().events({asked_wall_ms_}, store_deadline(settings_), {});
     if (!page) return ends;
     for (const Event& event : page->events)
-      if (ends_hold(event.kind) && event.lock.key == stop_request_.lock.key) ends[event.id] = event;
+      if (ends_hold(event.kind) && event.lock.key == stop_.lock.key) ends[event.id] = event;
     return ends;
   }
 
-  // A holder stops its work before it releases. If the hold has ended in another way, nobody has seen the
-  // work end. Without the log, a hold that is gone before the end of its lease was released.
+  // Reports how a hold has ended. A holder stops its work before it releases, so after any other end the work
+  // may still run. Without a logged end, a hold that is gone before the end of its lease counts as released.
   void tell_end(AskedHold& hold, const Event* end) {
     const Holder& holder = hold.holder;
     const bool is_released = end != nullptr
                                  ? end->kind == EventKind::released || end->kind == EventKind::forced
                                  : !hold.may_have_expired;
-    if (is_released || provably_dead(holder.who, stop_request_.lock.name, holder.id))
-      return stop_request_.tell(holder, "the hold has ended", {});
+    if (is_released || provably_dead(holder.who, stop_.lock.name, holder.id))
+      return stop_.tell(holder, "the hold has ended", {});
     const bool is_lost = end != nullptr && end->kind == EventKind::lost;
-    stop_request_.tell(holder,
-                       (is_lost ? "its holder has lost the lock (" + escape_text(end->reason) + ")"
-                                : "its lease ran out without an answer from its holder") +
-                           ", and its work may still run",
-                       "check " + describe_process(holder.who));
+    stop_.tell(holder,
+               (is_lost ? "its holder has lost the lock (" + escape_text(end->reason) + ")"
+                        : "its lease ran out without an answer from its holder") +
+                   ", and its work may still run",
+               "check " + describe_process(holder.who));
     log_request(hold);
   }
 
   void tell_timeout(AskedHold& hold) {
-    stop_request_.tell(
-        hold.holder,
-        "its holder has not let go in time, and its work may still run; the request to stop stands",
-        std::string("wait longer with -w, or ") + k_remove_hint);
+    stop_.tell(hold.holder,
+               "its holder has not let go in time, and its work may still run; the request to stop stands",
+               std::string("wait longer with -w, or ") + k_remove_hint);
     if (settings_.wait.value != Duration::zero()) log_request(hold);
   }
 
-  // A holder that answers logs the request with its end. Best effort.
+  // Logs the stop request for a holder that does not answer; a holder that answers logs the request itself
+  // when it ends. Best effort.
   void log_request(AskedHold& hold) {
     if (std::exchange(hold.is_logged, true)) return;
     Event event;
     event.wall_us = wall_us();
     event.kind = EventKind::stop_requested;
-    event.lock = stop_request_.lock;
+    event.lock = stop_.lock;
     event.id = hold.holder.id;
     event.who = hold.holder.who;
-    event.by = stop_request_.request.by;
-    event.reason = stop_request_.request.reason;
+    event.by = stop_.request.by;
+    event.reason = stop_.request.reason;
     static_cast<void>(store_.history().record(event, store_deadline(settings_), {}));
   }
 
-  const StopContext& stop_request_;
+  const StopContext& stop_;
   LockStore& store_;
   const Settings& settings_;
   const Instant begun_ = BootClock::now();
@@ -179,8 +177,8 @@ class StopWait {
 
 }  // namespace
 
-Result<bool> await_stop(const StopContext& stop_request, std::vector<Holder> asked, Instant seen_at) {
-  return StopWait(stop_request, std::move(asked), seen_at).run();
+Result<bool> await_stop(const StopContext& stop, std::vector<Holder> asked, Instant seen_at) {
+  return StopWait(stop, std::move(asked), seen_at).run();
 }
 
 }  // namespace klock

@@ -14,13 +14,13 @@ struct StopContext {
   const Context& context;
   const LockName& lock;
   const StopRequest& request;
-  // Tells something about one of the holders: what, and a hint.
+  // Prints a message about one of the holders: what happened, and a hint.
   std::function<void(const Holder&, const std::string&, const std::string&)> tell;
 };
 
-// Blocks until the holds of `asked`, which were read after `seen_at`, are over, or until --wait runs out
-// (false). Tells of each hold whether its holder has stopped the work. If a holder does not answer, the
-// request is logged. Errors: the store's.
-Result<bool> await_stop(const StopContext& stop_request, std::vector<Holder> asked, Instant seen_at);
+// Blocks until the holds in `asked` have ended (returns true) or --wait runs out (returns false). `seen_at`
+// is a time just before `asked` was read from the store. Reports for each hold whether its holder has stopped
+// the work. If a holder does not answer, the stop request is logged. Errors: the store's.
+Result<bool> await_stop(const StopContext& stop, std::vector<Holder> asked, Instant seen_at);
 
 }  // namespace klock

@@ -27,7 +27,8 @@ std::string name_process(pid_t pid) {
   return "process " + std::to_string(pid) + (name.empty() ? "" : " (" + name + ")");
 }
 
-// "": its first word is no program.
+// Returns the path of the program that the shell command `text` begins with, or "" if its first word is no
+// program.
 std::string first_program_of(const std::string& text) {
   const std::size_t begin = std::min(text.find_first_not_of(" \t\n"), text.size());
   const auto found = find_program(text.substr(begin, text.find_first_of(" \t\n;&|", begin) - begin));
@@ -62,9 +63,10 @@ Warning warn_of_denied_signal(const SignalDenied& refusal) {
 
 Status GuardsRenewal::keep(LockStore& store, Claim claim, Instant deadline) {
   if (!store.capabilities().leases) return {};
-  claim.reclaim = false;  // that takes the fence, which only klock itself knew
+  claim.reclaim = false;  // reclaiming needs the fence, which only the klock process knew
   holds_.push_back(store.attach(claim));
-  // It may be an ancestor's hold with a shorter lease: as joined it is renewed by the time that is left.
+  // The hold may be an ancestor's, with a shorter lease than our ttl. Marking it as joined makes the renewer
+  // go by the time that is left, and not by the ttl.
   const Lease lease{.acquired_at = BootClock::now(), .deadline = deadline, .joined = true};
   renewers_.push_back(std::make_unique<Renewer>(
       *holds_.back(), lease, claim.ttl, [](Instant) {}, Renewer::WhenAsked::go_on));

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// What a run says and does about a command that klock may not stop, because it runs as another user.
 #pragma once
 
 #include "lease/renewer.hpp"
@@ -9,7 +10,6 @@
 #include <string>
 #include <vector>
 
-// What a run says and does about a command that klock may not stop, because it runs as another user.
 namespace klock {
 
 struct Warning {
@@ -17,22 +17,25 @@ struct Warning {
   std::string hint;
 };
 
-// Before the start: if the command is a set-user-ID program, or the first word of its `shell_command`.
+// For use before the start. Returns a warning if `program` is set-user-ID to a user whom klock may not
+// signal. With a `shell_command`, its first word is checked instead.
 std::optional<Warning> warn_of_program(const std::string& program,
                                        const std::optional<std::string>& shell_command);
-// Once such a process has been seen.
+// The warning for a running process of the command that klock may not signal.
 Warning warn_of_process(pid_t pid);
 Warning warn_of_denied_signal(const SignalDenied& refusal);
 
-// In the guard, once klock is dead and the command is not: renews the leases while this object lives.
+// Renews the leases while this object lives. The guard uses it if the klock process is dead and the command
+// still runs.
 class GuardsRenewal {
  public:
-  // `deadline`: the last confirmed one. Does not block. Errors: system.
+  // Starts renewing the hold of `claim`, whose last confirmed deadline is `deadline`. Does not block. Errors:
+  // system.
   Status keep(LockStore& store, Claim claim, Instant deadline);
 
  private:
   std::vector<std::unique_ptr<Hold>> holds_;
-  std::vector<std::unique_ptr<Renewer>> renewers_;  // end before their holds
+  std::vector<std::unique_ptr<Renewer>> renewers_;  // declared last, so that they end before their holds
 };
 
 }  // namespace klock

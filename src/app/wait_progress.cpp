@@ -29,7 +29,7 @@ std::size_t columns() {
   return ioctl(STDERR_FILENO, TIOCGWINSZ, &size) == 0 && size.ws_col > 1 ? size.ws_col - 1u : 79u;
 }
 
-// For a line that is drawn again and again and has to fit.
+// Describes `holder` briefly, as the progress line must fit the width of the terminal.
 std::string brief(const Holder& holder) {
   if (holder.foreign) return describe_holder(holder);
   std::string text = describe_process(holder.who);

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Shows the user which holder klock is waiting for.
 #pragma once
 
 #include "lease/wait_loop.hpp"
@@ -8,9 +9,9 @@
 
 namespace klock {
 
-// Shows on a terminal whom we wait for: nothing for half a second, then one line that is kept up to date and
-// removed in the end. Without a terminal it prints one line for each holder, and only under -v. If we have to
-// poll, it says so once.
+// On a terminal it shows nothing for half a second, then one line that is kept up to date and removed in the
+// end. Without a terminal it prints one line for each holder, and only under -v. If klock has to poll the
+// store, a message says so once.
 class WaitProgress {
  public:
   WaitProgress(const Messenger& say, std::string name, std::string store, Instant since);
@@ -18,7 +19,7 @@ class WaitProgress {
   WaitProgress(const WaitProgress&) = delete;
   WaitProgress& operator=(const WaitProgress&) = delete;
 
-  // A WaitObserver.
+  // Serves as a WaitObserver: updates the display, and returns when to call it again.
   Instant operator()(const Busy& busy);
 
  private:

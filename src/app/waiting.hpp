@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// What the subcommands that wait for a lock have in common.
 #pragma once
 
 #include "app/context.hpp"
@@ -9,24 +10,23 @@
 
 namespace klock {
 
-// What the subcommands that wait for a lock have in common.
-
-// From the settings; `begun` is when the waiting began.
+// Builds the policy from the settings. `begun` is when the waiting began.
 WaitPolicy wait_policy(const Settings& settings, Instant begun);
 
-// Says that the lock is taken and by whom; without `waited` it hints at -n. With `status` 0 only under -v:
-// the user expects the lock to be busy at times, and cron must not mail it.
+// Reports that the lock is busy, and who holds it. Unless `waited` is set, a hint names the setting that
+// prevented the wait. If `status` is 0, prints only under -v: the user expects the lock to be busy at times,
+// and cron must not mail the message.
 void report_busy(const Context& context, const std::string& name, const Busy& busy, bool waited, int status);
 
-// A wait that a signal ended.
+// How a subcommand ends, above all after a signal has ended its wait.
 struct Interruption {
-  int status;      // 128 + the signal's number
-  int die_of = 0;  // not 0: to be passed on by dying, so that a calling shell sees it
+  int status;      // the exit status; after a signal, 128 + its number
+  int die_of = 0;  // if not 0, klock dies of this signal, so that a calling shell sees it
 };
 Interruption interruption(int signal);
 Interruption report_interruption(const Context& context, const std::string& name, SignalReader& signals);
 
-// This state as a waiter sees it.
+// Converts `state` into the Busy that a waiter for this lock would get.
 Busy to_busy(LockState state);
 
 }  // namespace klock

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// `klock acquire`: takes a lock for the calling shell, and prints the shell code that exports its token.
 #include "app/acquire/fallback.hpp"
 #include "app/acquire/overdue.hpp"
 #include "app/compat/legacy_keys.hpp"
@@ -44,7 +45,7 @@ bool has_room(const LockState& state, const Claim& claim) {
   return claim.mode == Mode::shared || state.holders.size() < claim.slots;
 }
 
-// One acquisition for a shell, from the resolved settings to what it has to evaluate.
+// One acquisition for a shell, from the resolved settings to the code that the shell has to evaluate.
 class ShellAcquisition {
  public:
   ShellAcquisition(const AcquireRequest& request, const Context& context, SignalReader& signals,
@@ -109,8 +110,8 @@ class ShellAcquisition {
       return without_token_.is_in_the_way(context(), claim_, busy);
     };
     policy.is_overdue = [&](Busy& busy) { return overdue_.check(context(), claim_, busy, interrupt); };
-    WaitProgress line(context().say, request_.name, context().store->describe(), begun);
-    const WaitObserver observer = [&](const Busy& busy) { return std::min(line(busy), shell_.look()); };
+    WaitProgress progress(context().say, request_.name, context().store->describe(), begun);
+    const WaitObserver observer = [&](const Busy& busy) { return std::min(progress(busy), shell_.look()); };
     return acquire_with_legacy_keys(
         *context().store, {&claim_, 1}, policy, interrupt,
         {[&] { return take(policy, interrupt, observer); },
@@ -152,9 +153,9 @@ class ShellAcquisition {
   }
 
   Result<Interruption> hand_over(const Lease& lease) {
-    std::unique_ptr<RecoveryProbe> watch;  // the keeper's, not ours
+    std::unique_ptr<RecoveryProbe> probe;  // set only in the keeper process
     auto keeper = ScriptKeeper::start(
-        {context(), request_.name, *hold_, lease, claim_.token.id(), [&] { watch = probe_for_recovery(); }},
+        {context(), request_.name, *hold_, lease, claim_.token.id(), [&] { probe = probe_for_recovery(); }},
         shell_, signal_);
     if (!keeper) {
       release(lease);
@@ -166,7 +167,7 @@ class ShellAcquisition {
     return Interruption{k_exit_ok};
   }
 
-  // A keeper without a lock exits once the store is back.
+  // Runs in the keeper. A keeper that went on without any lock exits once the store is back.
   std::unique_ptr<RecoveryProbe> probe_for_recovery() {
     return fallback_policy_.probe_for_recovery([this] {
       if (!fallback_policy_.is_locked()) kill(getpid(), SIGTERM);
@@ -195,18 +196,19 @@ class ShellAcquisition {
     text += owner_check();
     auto told = write_stdout(text);
     if (told)
-      fallback_policy_.note_fallback();
+      fallback_policy_.log_fallback();
     else
       told.error().hint = "the lock is released again";
     return told;
   }
 
-  // At a terminal no shell evaluates the text, so a plain `klock release` will not find the token. The
-  // message
-  // contains the token: it must not end up in a log file.
+  // Tells a user at a terminal how to release the hold. No shell evaluates our output there, so a plain
+  // `klock release` will not find the token. The message contains the token, so it is printed only to a
+  // terminal, never to a log file.
   void tell_person(const Lease& lease) const {
     if (!fallback_policy_.is_locked() || isatty(STDOUT_FILENO) == 0 || isatty(STDERR_FILENO) == 0) return;
-    if (find_output_reader(ancestor_processes()).is_piped) return;  // the terminal of `su --pty`
+    // Our terminal may be one that `su --pty` has made, and whose content goes into a pipe.
+    if (find_output_reader(ancestor_processes()).is_piped) return;
     const auto command = [&](const char* subcommand) {
       return suggest_command(subcommand, context(), request_.flags, request_.name, request_.key);
     };
@@ -237,7 +239,7 @@ class ShellAcquisition {
         "klock: " + about(request_.name, "the hold has ended with the subshell or script that acquired it",
                           {}, "name the shell with --pid $$");
     const std::string pid = std::to_string(shell_.pid());
-    // Where /proc is missing, /dev/null may be too.
+    // Standard error is closed and not sent to /dev/null, which may be missing where /proc is.
     return (is_our_proc() ? "test -d /proc/" + pid : "kill -0 " + pid + " 2>&-") + " || { printf '%s\\n' " +
            shell_quoted(message, request_.shell) + " >&2; (exit " + std::to_string(k_exit_usage) + "); };\n";
   }
@@ -285,7 +287,7 @@ Interruption acquire_for_shell(const AcquireRequest& request) {
   };
   auto signals = SignalReader::open();
   if (!signals) return fail(signals.error());
-  // Do this first, while our parent is still the process that called us.
+  // Find the shell first, while our parent is still the process that called us.
   const auto shell = find_shell(request);
   if (!shell) return fail(shell.error());
   const auto context = open_context(request.flags, "acquire");
@@ -302,11 +304,12 @@ int acquire(const AcquireRequest& request) {
   try {
     end = acquire_for_shell(request);
   } catch (const std::exception& fault) {
-    // Here and not in main: the shell has to learn of it.
+    // The exception is caught here and not in main(), because the shell must still get the code that makes it
+    // fail.
     end.status = report_failure(request.flags, request.name,
                                 {ErrorKind::internal, std::string("internal error: ") + fault.what()});
   }
-  // The reader may be gone. That is fine: the exit status says the same.
+  // A write error is ignored: the reader may be gone, and the exit status reports the failure too.
   if (end.status != k_exit_ok) static_cast<void>(write_stdout(shell_failure(end.status, request.shell)));
   if (end.die_of != 0) die_of(end.die_of);
   return end.status;

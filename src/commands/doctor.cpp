@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// `klock doctor`: checks whether locks are safe with this store, these settings and this system.
 #include "app/context.hpp"
 #include "commands/commands.hpp"
 #include "config/exposed_passwords.hpp"
@@ -32,16 +33,18 @@ int status_of(const std::vector<Finding>& findings) {
   return k_exit_internal;
 }
 
-// Says where the line goes, as a line that a stronger source overrides would change nothing.
+// Returns the advice to set a ttl that survives `outage`. It says where to write the setting, because a
+// setting that a stronger source overrides would change nothing.
 std::string ttl_remedy(const Settings& settings, Duration outage) {
   const Duration kill_after = wanted_kill_after(settings);
-  const Duration ttl = std::max(ttl_to_survive(outage, kill_after), 3 * kill_after);  // check_kill_after()
+  // check_kill_after() demands a ttl of at least three times kill-after.
+  const Duration ttl = std::max(ttl_to_survive(outage, kill_after), 3 * kill_after);
   const std::string write = "write ttl = \"" + format_duration(ttl) + "\" into ";
   if (settings.ttl.from_file()) return write + settings.ttl.where;
   return write + "klock.toml" + (settings.ttl.given() ? ", and leave out " + settings.ttl.where : "");
 }
 
-// Adds the outage that a job survives, and warns of a failover that takes longer.
+// Adds a finding with the longest outage that a job survives, and warns if a failover takes longer.
 void judge_outages(const Settings& settings, std::vector<Finding>& findings) {
   const Duration kill_after = kill_after_within_lease(settings);
   const Duration exact = survivable_outage(settings.ttl.value, kill_after);
@@ -74,7 +77,7 @@ void add_password_warnings(const RawValues& flags, std::vector<Finding>& finding
   for (const std::string& path : exposed.password_files) warn(path, "");
 }
 
-// What a container or an old kernel may withhold, whatever the store.
+// Adds findings for what a container or an old kernel may deny klock, whichever store is used.
 void add_system_findings(const LockStore& store, std::vector<Finding>& findings) {
   const auto lacks = [&](Severity severity, const std::string& what, const char* remedy) {
     findings.push_back({severity, "kernel", what, remedy});

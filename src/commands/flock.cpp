@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// `klock flock`: a replacement for flock(1) that also takes a lock in the store, to exclude other hosts.
 #include "app/acquire/fallback.hpp"
 #include "app/acquire/overdue.hpp"
 #include "app/flock/flock_command.hpp"
@@ -26,10 +27,12 @@
 namespace klock {
 namespace {
 
-// Ends the wait of a process that is to become a keeper. Unlike TERM it means nothing once it is one.
+// This signal ends the wait of a child that is to become a keeper. Unlike SIGTERM, it has no effect once the
+// child is a keeper.
 constexpr int k_give_up = SIGHUP;
 
-// For a line that has no lease to keep. Returns only if there is no command, or it cannot be run.
+// Executes the command in place of klock, for an invocation that has no lease to keep. Returns only if there
+// is no command, or it cannot be run.
 int become_command(const FlockRequest& request) {
   std::vector<std::string> words = command_of(request);
   if (words.empty()) return k_exit_ok;
@@ -41,7 +44,7 @@ int become_command(const FlockRequest& request) {
   return k_exit_unavailable;
 }
 
-// Needs neither settings nor a store: the keeper has both.
+// Implements -u. It needs neither settings nor a store, because the keeper releases the hold in the store.
 int unlock_file(const FlockRequest& request, const FlockFile& file) {
   const auto lock = lock_of_descriptor(0, file.fd());
   file.unlock();
@@ -55,10 +58,10 @@ class Flock {
   Flock(const FlockRequest& request, const Context& context, FlockFile& file)
       : request_(request), context_(context), file_(file) {}
 
-  Interruption go() { return told(command_of(request_).empty() ? lock_in_keeper() : lock()); }
+  Interruption go() { return report_if_failed(command_of(request_).empty() ? lock_in_keeper() : lock()); }
 
  private:
-  Interruption told(const Result<Interruption>& end) const {
+  Interruption report_if_failed(const Result<Interruption>& end) const {
     if (end) return *end;
     return {report_failure(context_.say, request_.name, context_.store->describe(), end.error())};
   }
@@ -78,16 +81,16 @@ class Flock {
       sigprocmask(SIG_SETMASK, &signals.original_mask(), nullptr);
       sigprocmask(SIG_UNBLOCK, &give_up, nullptr);
       prctl(PR_SET_PDEATHSIG, k_give_up);
-      ready_ = std::move(keeper.line);
-      _exit(getppid() == front ? told(lock()).status : k_exit_system);
+      ready_ = std::move(keeper.socket);
+      _exit(getppid() == front ? report_if_failed(lock()).status : k_exit_system);
     }
     std::optional<Interruption> interrupted;
-    if (wait_ready(keeper.line.get(), POLLIN, k_never, Interrupt{signals.fd()}) == Ready::interrupted) {
+    if (wait_ready(keeper.socket.get(), POLLIN, k_never, Interrupt{signals.fd()}) == Ready::interrupted) {
       interrupted = report_interruption(context_, request_.name, signals);
       kill(keeper.pid, k_give_up);
     }
     const int status = keeper.await().value_or(0);
-    // It may have died between locking the file and asking the store.
+    // The child may have died between locking the file and asking the store, so undo its file lock.
     const auto left = WIFSIGNALED(status) ? lock_of_descriptor(0, file_.fd()) : std::nullopt;
     if (left && left->locker == keeper.pid) file_.unlock();
     if (interrupted) return *interrupted;
@@ -105,11 +108,11 @@ class Flock {
     }
     KLOCK_TRY(signals, SignalReader::open());
     if (ready_) return acquire_and_keep(invocation, signals);
-    const RunOutcome verdict = run_flock_command(invocation, context_, signals);
-    const int status = verdict.report.exit_status;
+    const RunOutcome outcome = run_flock_command(invocation, context_, signals);
+    const int status = outcome.report.exit_status;
     const bool not_run =
-        verdict.report.outcome == "error" && (status == k_exit_not_found || status == k_exit_cannot_execute);
-    return Interruption{not_run ? k_exit_unavailable : status, verdict.die_of};
+        outcome.report.outcome == "error" && (status == k_exit_not_found || status == k_exit_cannot_execute);
+    return Interruption{not_run ? k_exit_unavailable : status, outcome.die_of};
   }
 
   Result<Claim> claim_for_shell(const FlockInvocation& invocation) const {
@@ -122,7 +125,7 @@ class Flock {
     return claim;
   }
 
-  // In the keeper. Returns only if there is no hold to keep.
+  // Runs in the child that becomes the keeper. Returns only if there is no hold to keep.
   Result<Interruption> acquire_and_keep(FlockInvocation& invocation, SignalReader& signals) {
     KLOCK_TRY(claim, claim_for_shell(invocation));
     const Interrupt interrupt{signals.fd()};
@@ -153,7 +156,7 @@ class Flock {
     lock.hold = attempts->take_hold();
     lock.lease = std::get<Lease>(acquisition);
     fallback.tell_fallback();
-    fallback.note_fallback();
+    fallback.log_fallback();
     invocation.on_acquired();
     if (!fallback.is_locked()) return Interruption{k_exit_ok};
     Error error = invocation.become_keeper_of(fallback.context(), lock, claim.token, shell_.pid, ready_);
@@ -164,8 +167,8 @@ class Flock {
   const FlockRequest& request_;
   const Context& context_;
   FlockFile& file_;
-  ProcessFacts shell_;  // whose descriptor is locked
-  Fd ready_;            // open: we are to become the keeper
+  ProcessFacts shell_;  // the shell whose descriptor is locked
+  Fd ready_;            // open only in the child that is to become the keeper
 };
 
 }  // namespace
@@ -179,7 +182,8 @@ int flock_command(const FlockRequest& request) {
   if (!context) return report_failure(request.flags, request.name, context.error());
   Settings& settings = context->settings;
   settings.conflict_exit_code.value = request.busy_status;
-  // There the file's lock excludes, whatever becomes of the record.
+  // With a store of this host only, the file's lock does the excluding, so a missing record is simply
+  // restored.
   if (context->store->capabilities().host_only) settings.on_gone.value = OnGone::reclaim;
   const Interruption end = Flock(request, *context, *file).go();
   context->settings_list.show();

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// `klock force-release`: asks the holders of a lock to stop and waits for them, or removes their holds.
 #include "app/compat/legacy_keys.hpp"
 #include "app/context.hpp"
 #include "app/lookup/flock_state.hpp"
@@ -43,7 +44,7 @@ class ForcedRelease {
   }
 
  private:
-  // Chooses the lock to act on. Where its old spelling is held as well, --id decides.
+  // Chooses between the lock and its legacy lock. If both are held, --id decides.
   Result<LockState> choose_spelling() {
     KLOCK_TRY(states, inspect_spellings(store_, lock_, store_deadline(context_.settings), {}));
     const std::vector<Holder>& last = states.back().holders;
@@ -175,7 +176,8 @@ class ForcedRelease {
   bool confirmed() const {
     const std::string question = this->question() + " [y/N] ";
     if (write(STDERR_FILENO, question.data(), question.size()) < 0) return false;
-    std::array<char, 4096> line{};  // a terminal's longest line: the shell would run what we leave unread
+    // Read a terminal's longest line in full, because the shell would run whatever we leave unread.
+    std::array<char, 4096> line{};
     if (read(STDIN_FILENO, line.data(), line.size()) <= 0) return false;
     std::string answer;
     for (const char letter : line)
@@ -233,7 +235,7 @@ int force_release(const ForceReleaseRequest& request) {
   const auto fail = [&](const Error& error) {
     return report_failure(context->say, request.name, context->store->describe(), error);
   };
-  auto lock = lock_to_look_at(context->settings.prefix.value, request.name, request.key);
+  auto lock = lock_to_inspect(context->settings.prefix.value, request.name, request.key);
   if (!lock) return fail(lock.error());
   if (request.now && request.stale)
     return fail({ErrorKind::usage, "--now and --stale cannot be used together",

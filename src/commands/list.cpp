@@ -14,7 +14,7 @@
 namespace klock {
 namespace {
 
-constexpr std::size_t k_longest_shown = 800;  // only what another program has written is longer
+constexpr std::size_t k_longest_shown = 800;  // bytes; only names written by other programs are longer
 
 Result<std::vector<LockState>> list_matching(const Context& context, const std::string& pattern) {
   KLOCK_TRY(states, context.store->list(pattern, store_deadline(context.settings), {}));
@@ -39,7 +39,8 @@ std::size_t keep_older(std::vector<LockState>& states, Duration age) {
   return unknown;
 }
 
-// Only for people: a script wants just the holds that are known to be old.
+// Says how many holds of unknown age were left out, but only on a terminal or with -v: a script wants just
+// the holds that are known to be old.
 void tell_unknown(const Context& context, std::size_t count) {
   if (count == 0 || (!context.say.verbose() && isatty(STDERR_FILENO) == 0)) return;
   const std::string holds = count == 1 ? "1 hold" : std::to_string(count) + " holds";

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// `klock log`: prints the logged events of locks, as text, JSON or a timeline, and can follow the log.
 #include "app/context.hpp"
 #include "app/lookup/flock_state.hpp"
 #include "commands/commands.hpp"
@@ -17,8 +18,8 @@
 namespace klock {
 namespace {
 
-constexpr Duration k_look = std::chrono::milliseconds(500);  // --follow
-constexpr std::size_t k_most_ends = 100'000;                 // that are remembered
+constexpr Duration k_follow_pause = std::chrono::milliseconds(500);  // between polls, with --follow
+constexpr std::size_t k_most_ends = 100'000;                         // how many ended holds are remembered
 
 class Log {
  public:
@@ -37,7 +38,7 @@ class Log {
     KLOCK_CHECK(print(events));
     context_.settings_list.show();
     while (request_.follow && (now <= request_.until_ms || away_)) {
-      sleep_until(BootClock::now() + k_look, {});
+      sleep_until(BootClock::now() + k_follow_pause, {});
       now = wall_ms();
       KLOCK_CHECK(follow());
     }
@@ -55,13 +56,14 @@ class Log {
     query_.position = page.position;
     std::vector<Event> wanted;
     for (Event& event : page.events)
-      if (is_news(event) && is_wanted(event)) wanted.push_back(std::move(event));
+      if (is_new_event(event) && is_wanted(event)) wanted.push_back(std::move(event));
     return wanted;
   }
 
-  // A hold ends once. But an expiry may be found again (EventQuery::find_expired), or by a server that has
-  // missed the real end, and the holder may log its loss after we have shown the expiry.
-  bool is_news(const Event& event) {
+  // Returns false for an event that repeats the end of a hold. An expiry may be found again
+  // (EventQuery::find_expired), or be found by a server that has missed the real end. And the holder may log
+  // its loss after we have shown the expiry.
+  bool is_new_event(const Event& event) {
     if (ended_.size() > k_most_ends) ended_.clear();
     const std::string hold = hold_key(event);
     if (event.kind == EventKind::acquired || event.kind == EventKind::reclaimed) {
@@ -75,7 +77,7 @@ class Log {
     return query_.known_expired.insert(hold).second && is_first;
   }
 
-  // An unreachable store may come back.
+  // Prints the new events. A temporary error does not end --follow, as the store may come back.
   Status follow() {
     auto more = next();
     if (!more && may_pass(more.error().kind)) {
@@ -97,7 +99,7 @@ class Log {
     return matches(event.lock.name, request_.pattern) || (listed && matches(*listed, request_.pattern));
   }
 
-  // "12:00" may have meant yesterday.
+  // Spells out the period for the message, because a time such as "12:00" may have meant yesterday.
   std::string period() const {
     return (request_.since_ms > 0 ? " since " + local_time(request_.since_ms) : "") +
            (request_.until_ms < wall_ms() ? " until " + local_time(request_.until_ms) : "");
@@ -113,8 +115,10 @@ class Log {
   const Context& context_;
   const std::optional<LockName> of_file_ = file_lock_for(context_.settings.prefix.value, request_.pattern);
   EventQuery query_;
-  std::int64_t read_until_ms_ = request_.since_ms;  // later events are still wanted; 0: whatever the log has
-  std::set<std::string> ended_;                     // by hold_key()
+  // The time from which events are still wanted, to warn if the log has dropped some. 0 means that whatever
+  // the log has is enough.
+  std::int64_t read_until_ms_ = request_.since_ms;
+  std::set<std::string> ended_;  // the hold_key() of each hold whose end we have seen
   bool away_ = false;
 };
 

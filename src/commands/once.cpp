@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// `klock once`: shows or clears the marker that a successful `klock run --once` has left.
 #include "app/compat/legacy_keys.hpp"
 #include "app/context.hpp"
 #include "app/make_claim.hpp"

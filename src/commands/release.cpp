@@ -25,9 +25,9 @@ bool has_foreground_sibling() {
          });
 }
 
-// A trap may call us while the step that it has interrupted still runs: during a forced release, or after a
-// signal to the shell. The keeper knows that step, and releases when it has ended. False: there is no such
-// step, or the keeper is not on this host.
+// Leaves the release to the keeper if a step may still run. A trap may call us while the step that it has
+// interrupted still runs, during a forced release or after a signal to the shell, and only the keeper knows
+// that step. Returns false if there is no such step, or the keeper is not on this host.
 bool release_through_keeper(const ScriptHold& held, const Renewal& renewal) {
   const auto* state = std::get_if<Renewed>(&renewal);
   if (state == nullptr || !(state->stop ? !state->stop->released : has_foreground_sibling())) return false;
@@ -45,7 +45,8 @@ bool release_through_keeper(const ScriptHold& held, const Renewal& renewal) {
 
 Result<int> release_hold(const ScriptHold& held) {
   if (held.token.fallback == Fallback::unlocked) end_keepers(held.token.token.id());
-  // One deadline for both requests. If the first fails, the release says why.
+  // The confirmation and the release share one deadline. If the confirmation fails, the release reports the
+  // error.
   const Instant deadline = store_deadline(held.context.settings);
   if (const auto state = held.hold->confirm(deadline, {}); state && release_through_keeper(held, *state))
     return k_exit_ok;

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// `klock stats`: prints the statistics of each group, or with --expect checks for a recent success.
 #include "app/context.hpp"
 #include "commands/commands.hpp"
 #include "lease/name.hpp"
@@ -11,9 +12,9 @@
 namespace klock {
 namespace {
 
-// nullopt: the locks cannot be listed. The other metrics are still of use.
+// Returns nullopt after a warning if the locks cannot be listed, as the other metrics are still useful.
 std::optional<Activities> read_activities(const Context& context, const std::string& pattern) {
-  // A lock of any name may be in a group that matches.
+  // List all locks: the pattern selects groups, and a lock of any name may be in a matching group.
   const auto states = context.store->list({}, store_deadline(context.settings), {});
   if (!states) {
     context.say.tell(about({}, "the gauges of holds and waiters are left out: " + states.error().what,
@@ -34,7 +35,8 @@ int expect_success(const Context& context, const std::vector<GroupStatistics>& g
   const std::string text = groups.empty()
                                ? about(pattern, "no statistics found, and so no success", store, hint) + "\n"
                                : missed_successes(groups, std::chrono::ceil<Milliseconds>(period), store);
-  // One exact name is fully answered by its own group. A pattern may also match jobs that have none.
+  // Warn only for a pattern with wildcards, which may also match jobs that are counted under (other). An
+  // exact name is fully answered by its own group.
   const bool hides_runs =
       other && Milliseconds(other->read_wall_ms -
                             std::max(other->last_success_wall_ms, other->last_failure_wall_ms)) < period;

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// `klock status`: shows who holds the named locks, and who waits for them.
 #include "app/compat/legacy_keys.hpp"
 #include "app/context.hpp"
 #include "app/lookup/flock_state.hpp"
@@ -13,14 +14,14 @@
 namespace klock {
 namespace {
 
-Result<std::vector<LockState>> look_at(const Context& context, const StatusRequest& request) {
+Result<std::vector<LockState>> inspect_locks(const Context& context, const StatusRequest& request) {
   if (request.names.empty()) return context.store->list({}, store_deadline(context.settings), {});
   std::vector<LockState> states;
-  // A list of all locks costs more than one for a single name, but less than many of those.
+  // Listing all locks costs more than listing one name, but less than listing many names one by one.
   const bool lists_once = request.names.size() > 8;
   std::optional<std::vector<LockState>> listed;
   for (const std::string& name : request.names) {
-    KLOCK_TRY(lock, lock_to_look_at(context.settings.prefix.value, name, request.key));
+    KLOCK_TRY(lock, lock_to_inspect(context.settings.prefix.value, name, request.key));
     KLOCK_TRY(found, inspect_spellings(*context.store, lock, store_deadline(context.settings), {}));
     if (!request.key && found.front().occupancy == Occupancy::free) {
       const Instant deadline = store_deadline(context.settings);
@@ -43,7 +44,7 @@ int status(const StatusRequest& request) {
   const auto context = open_context(request.flags, "status");
   if (!context) return report_failure(request.flags, subject, context.error());
   allow_stale_reads(*context, subject);
-  const auto states = look_at(*context, request);
+  const auto states = inspect_locks(*context, request);
   if (!states) return report_failure(context->say, subject, context->store->describe(), states.error());
   const std::string where = context->store->describe();
   if (const auto written =

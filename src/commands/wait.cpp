@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// `klock wait`: waits until a lock is free, without taking it.
 #include "app/compat/legacy_keys.hpp"
 #include "app/lookup/flock_state.hpp"
 #include "app/lookup/resolve_name.hpp"
@@ -16,9 +17,9 @@ namespace {
 
 using std::chrono::milliseconds;
 
-constexpr Duration k_first_look = milliseconds(20);
-constexpr Duration k_longest_look = milliseconds(500);
-constexpr Duration k_slack = milliseconds(5);  // past an expiry, before looking
+constexpr Duration k_first_wait_pause = milliseconds(20);
+constexpr Duration k_longest_wait_pause = milliseconds(500);
+constexpr Duration k_slack = milliseconds(5);  // how long after a lease's expiry we poll
 
 // Polls until nobody holds the lock, and never takes it.
 class FreedomWatch {
@@ -32,26 +33,26 @@ class FreedomWatch {
         signals_(signals),
         settings_(context.settings),
         policy_(wait_policy(settings_, begun_)),
-        line_(context.say, name, context.store->describe(), begun_) {}
+        progress_(context.say, name, context.store->describe(), begun_) {}
 
   Result<Interruption> run() {
-    for (Backoff looks(k_first_look, k_longest_look);;) {
-      KLOCK_TRY(state, look());
+    for (Backoff pauses(k_first_wait_pause, k_longest_wait_pause);;) {
+      KLOCK_TRY(state, poll_store());
       if (state && state->occupancy == Occupancy::free) return Interruption{k_exit_ok};
       if (!state && !away_) return report_interruption(context_, name_, signals_);
       const Instant now = BootClock::now();
-      Instant again = std::min(now + looks.next(), policy_.limit);
+      Instant again = std::min(now + pauses.next(), policy_.limit);
       if (state) {
         if (policy_.wait && own_.is_in_the_way(context_, *state))
           if (const auto status = own_.report(context_, name_, true, settings_.conflict_exit_code.value))
             return Interruption{*status};
         busy_ = to_busy(std::move(*state));
-        line_(busy_);
+        progress_(busy_);
         if (busy_.holder && busy_.holder->expires_in)
           again = std::min<Instant>(again, now + *busy_.holder->expires_in + k_slack);
       }
-      // The limit may have cut the last look short, so it takes an earlier failure to prove an outage.
-      if (failed_looks_ > 1 && now >= policy_.limit) return tl::unexpected(*std::move(away_));
+      // The time limit may have cut the last poll short, so only an earlier failure proves an outage.
+      if (failed_polls_ > 1 && now >= policy_.limit) return tl::unexpected(*std::move(away_));
       if (!policy_.wait || now >= policy_.limit) {
         const int status = settings_.conflict_exit_code.value;
         report_busy(context_, name_, busy_, true, status);
@@ -63,7 +64,8 @@ class FreedomWatch {
   }
 
  private:
-  // The state of the lock; if that is free, of a taken one that is listed under its name.
+  // Returns the state of the lock. If the lock is free, returns instead the state of a taken lock that has
+  // the same name under another key, if there is one.
   Result<LockState> inspect() const {
     const Interrupt interrupt{signals_.fd()};
     KLOCK_TRY(states, inspect_spellings(*context_.store, lock_, policy_.contact_deadline(), interrupt));
@@ -74,13 +76,14 @@ class FreedomWatch {
     return std::move(states.front());
   }
 
-  // nullopt: the store is `away_` but may come back, or else a signal came.
-  Result<std::optional<LockState>> look() {
+  // Returns nullopt if the store is unreachable but may come back (`away_` has the error), or if a signal has
+  // arrived (`away_` is empty).
+  Result<std::optional<LockState>> poll_store() {
     auto state = inspect();
     const Instant now = BootClock::now();
     if (state) {
       away_.reset();
-      failed_looks_ = 0;
+      failed_polls_ = 0;
       seen_at_ = now;
       return std::optional<LockState>(*std::move(state));
     }
@@ -92,7 +95,7 @@ class FreedomWatch {
     }
     if (passing) {
       away_ = std::move(state).error();
-      ++failed_looks_;
+      ++failed_polls_;
       return std::nullopt;
     }
     return tl::unexpected(std::move(state).error());
@@ -106,12 +109,12 @@ class FreedomWatch {
   const Instant begun_ = BootClock::now();
   const Settings& settings_;
   const WaitPolicy policy_;
-  WaitProgress line_;
+  WaitProgress progress_;
   SelfDeadlockCheck own_{SelfDeadlockCheck::Purpose::wait, Interrupt{signals_.fd()}};
   Busy busy_;
   std::optional<Instant> seen_at_;
   std::optional<Error> away_;
-  int failed_looks_ = 0;  // since the last answer
+  int failed_polls_ = 0;  // since the last answer
 };
 
 }  // namespace
@@ -124,7 +127,7 @@ int wait_until_free(const WaitRequest& request) {
   const auto fail = [&](const Error& error) {
     return report_failure(context->say, request.name, context->store->describe(), error);
   };
-  const auto lock = lock_to_look_at(context->settings.prefix.value, request.name, request.key);
+  const auto lock = lock_to_inspect(context->settings.prefix.value, request.name, request.key);
   if (!lock) return fail(lock.error());
   const auto end = FreedomWatch(request.name, *context, *lock, request.key.has_value(), *signals).run();
   if (!end) return fail(end.error());

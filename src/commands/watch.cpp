@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// `klock watch`: shows the locks on a live screen, or prints one snapshot of that screen.
 #include "app/context.hpp"
 #include "app/waiting.hpp"
 #include "commands/commands.hpp"
@@ -27,8 +28,8 @@ constexpr Duration k_escape_patience = std::chrono::milliseconds(100);
 // The pause after a key has interrupted a query, so that fast typing does not flood the store.
 constexpr Duration k_quiet = std::chrono::milliseconds(200);
 
-WatchPicture picture_of(std::vector<LockState> states, const Context& context, std::string doubt = {}) {
-  return {std::move(states), context.store->describe(), wall_ms(), 0, {}, std::move(doubt)};
+WatchPicture picture_of(std::vector<LockState> states, const Context& context, std::string stale_read = {}) {
+  return {std::move(states), context.store->describe(), wall_ms(), 0, {}, std::move(stale_read)};
 }
 
 // The live screen. A key or signal interrupts a query, so that a slow store does not delay it.
@@ -37,21 +38,21 @@ class Watch {
   Watch(const WatchRequest& request, const Context& context, SignalReader& signals)
       : request_(request), context_(context), signals_(signals) {
     view_.sort = request.sort;
-    context.store->allow_stale_reads([this](const Error& doubt) { doubt_ = doubt.what; });
+    context.store->allow_stale_reads([this](const Error& stale_read) { stale_read_ = stale_read.what; });
   }
 
-  // Returns when a key or a signal ends it. The terminal is given back when this object goes.
+  // Returns when a key or a signal ends the watch. The destructor restores the terminal.
   Result<Interruption> run() {
     auto states = context_.store->list(request_.pattern, store_deadline(context_.settings), {signals_.fd()});
     if (const int signal = signal_to_end()) return interruption(signal);
     if (!states) return tl::unexpected(std::move(states).error());
-    picture_ = picture_of(*std::move(states), context_, doubt_);
-    next_look_ = BootClock::now() + request_.interval;
+    picture_ = picture_of(*std::move(states), context_, stale_read_);
+    next_poll_ = BootClock::now() + request_.interval;
     KLOCK_CHECK(listen());
     for (;;) {
       if (const int signal = signal_to_end()) return interruption(signal);
-      // In the background we stop, like any process that wants the terminal. Then check the signals again: a
-      // fatal one may have come with the SIGCONT.
+      // In the background we suspend ourselves, like any process that wants the terminal. Afterwards the loop
+      // checks the signals again, as a fatal signal may have come with the SIGCONT.
       if (!shown_ && !in_foreground() && suspend_like(SIGTTOU)) continue;
       KLOCK_CHECK(show());
       KLOCK_TRY(go_on, wait_and_act());
@@ -71,13 +72,14 @@ class Watch {
     return keys_and_signals_.add(STDIN_FILENO);
   }
 
-  // 0: none.
+  // Handles the pending signals, including Ctrl-Z. Returns the signal that ends the watch, or 0 if there is
+  // none.
   int signal_to_end() {
     for (;;) {
       while (const auto info = signals_.take()) {
         const int signal = static_cast<int>(info->ssi_signo);
         if (ends_waiting(signal)) return signal;
-        // Others may have had the terminal meanwhile.
+        // Other programs may have used the terminal while we were suspended.
         if (signal == SIGCONT) shown_ = false;
       }
       if (!suspension_ || !suspension_->take()) return 0;
@@ -97,10 +99,10 @@ class Watch {
     return screen_.draw(frame.lines, keys_and_signals_.interrupt());
   }
 
-  // False: a key asks to leave.
+  // Waits for a key, a signal or the next poll, and handles it. Returns false if a key asks to quit.
   Result<bool> wait_and_act() {
     const bool within_key = !input_.empty();
-    const Instant until = within_key ? BootClock::now() + k_escape_patience : next_look_;
+    const Instant until = within_key ? BootClock::now() + k_escape_patience : next_poll_;
     switch (wait_ready(STDIN_FILENO, POLLIN, until, signals_only_.interrupt())) {
       case Ready::interrupted:
         return true;
@@ -113,7 +115,7 @@ class Watch {
         break;
     }
     if (within_key) return handle_keys(true);
-    KLOCK_CHECK(look());
+    KLOCK_CHECK(poll_store());
     return true;
   }
 
@@ -123,15 +125,15 @@ class Watch {
     return true;
   }
 
-  Status look() {
-    doubt_.clear();
+  Status poll_store() {
+    stale_read_.clear();
     const Interrupt interrupt = keys_and_signals_.interrupt();
     auto states = context_.store->list(request_.pattern, store_deadline(context_.settings), interrupt);
     if (states) {
-      picture_ = picture_of(*std::move(states), context_, doubt_);
+      picture_ = picture_of(*std::move(states), context_, stale_read_);
     } else {
       if (is_raised(interrupt)) {
-        next_look_ = BootClock::now() + k_quiet;
+        next_poll_ = BootClock::now() + k_quiet;
         return {};
       }
       const ErrorKind kind = states.error().kind;
@@ -139,7 +141,7 @@ class Watch {
       if (picture_.failed_wall_ms == 0) picture_.failed_wall_ms = wall_ms();
       picture_.failure = states.error().what;
     }
-    next_look_ = BootClock::now() + request_.interval;
+    next_poll_ = BootClock::now() + request_.interval;
     return {};
   }
 
@@ -154,9 +156,9 @@ class Watch {
   WatchView view_;
   WatchReach reach_;
   WatchPicture picture_;
-  std::string doubt_;  // about the last look
-  Instant next_look_{};
-  std::string input_;  // the beginning of a key
+  std::string stale_read_;  // why the last poll may be out of date; empty if it is not
+  Instant next_poll_{};
+  std::string input_;  // the bytes of a key that is not complete yet
 };
 
 int watch_live(const WatchRequest& request) {

@@ -13,10 +13,11 @@ namespace klock {
 namespace {
 
 constexpr std::string_view k_key_space = "flock:";
-constexpr std::size_t k_longest_flock_name = 200;  // as any lock name
-constexpr std::size_t k_kept_end = 80;             // of a longer one, on each side of a digest
+constexpr std::size_t k_longest_flock_name = 200;  // the limit for every lock name
+constexpr std::size_t k_kept_end = 80;  // a longer name keeps this much of each end, around a digest
 
-// Names that look alike are one lock, but paths that look alike are two files: so only ASCII stays as it is.
+// All bytes outside ASCII are escaped, because lock names that look alike are normalized to one lock, whereas
+// paths that look alike are two files.
 bool needs_escape(char c) {
   return c <= ' ' || c > '~' || std::string_view("%:{}").find(c) != std::string_view::npos;
 }

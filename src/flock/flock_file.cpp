@@ -20,10 +20,10 @@
 namespace klock {
 namespace {
 
-constexpr off_t k_tags = off_t{1} << 62;  // far beyond the content of any file
+constexpr off_t k_tags = off_t{1} << 62;  // the offset of our byte locks, far beyond the content of any file
 
-// flock(2) has no timeout, so a signal interrupts it. The signal repeats, as the first may come before the
-// call.
+// flock(2) has no timeout, so a timer signal interrupts it. The signal repeats, because the first one may
+// arrive before flock(2) is called.
 class Alarm {
  public:
   explicit Alarm(Instant when) {
@@ -89,7 +89,7 @@ Result<FlockFile> FlockFile::open(const std::string& path) {
 }
 
 Result<FlockFile> FlockFile::inherit(int fd) {
-  // One that is close-on-exec cannot be the caller's.
+  // A descriptor that is close-on-exec cannot have come from the caller.
   if (fcntl(fd, F_GETFD) != 0)
     return failure(ErrorKind::bad_descriptor, std::strerror(EBADF),
                    "open it for klock, as in ( ... ) " + std::to_string(fd) + ">FILE");
@@ -136,8 +136,9 @@ void FlockFile::unlock() const {
   ::flock(fd(), LOCK_UN);
 }
 
-// A byte lock of an open file description ends with the last copy of the descriptor, as flock(2) does. But
-// a byte lock can be queried without taking it, and its offset tells whose it is.
+// We tag the old descriptor with a byte lock at a random offset, close our copy, and check whether the tag is
+// still there. Like a flock(2) lock, such a byte lock ends with the last copy of the descriptor. But it can
+// be queried without taking it, and its offset shows that it is ours.
 bool FlockFile::reopen_and_check_for_copies(bool shared) {
   struct stat info {};
   // Opening a device or a FIFO has effects of its own.

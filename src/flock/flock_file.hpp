@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// The FILE or FD argument of `klock flock`, opened and locked as flock(1) does it.
 #pragma once
 
 #include "util/clock.hpp"
@@ -9,23 +10,22 @@
 
 namespace klock {
 
-// The FILE or FD of a line written for flock(1), opened and locked as flock(1) does it. Unlike all other
-// descriptors of klock, this one is inherited by the command.
+// Unlike all other descriptors of klock, this file's descriptor is inherited by the command.
 class FlockFile {
  public:
-  // Creates it if it is missing. Errors: no_file, no_room, system.
+  // Opens the file, and creates it if it is missing. Errors: no_file, no_room, system.
   static Result<FlockFile> open(const std::string& path);
-  // A descriptor of the caller; it is never closed here. Errors: bad_descriptor.
+  // Uses a descriptor of the caller, which this class never closes. Errors: bad_descriptor.
   static Result<FlockFile> inherit(int fd);
 
-  // Blocks until it is locked (true) or `limit` has passed; always tries once. If the path leads to another
-  // file by then, that one is locked instead. Signals have their usual effect meanwhile. Precondition: one
-  // thread. Errors: those above.
+  // Blocks until the file is locked (true) or `limit` has passed (false); always tries at least once. If the
+  // path leads to another file by then, that file is locked instead. Signals have their usual effect
+  // meanwhile. Precondition: one thread. Errors: those of open() and inherit().
   Result<bool> lock(bool shared, Instant limit);
 
-  // For all processes that have the descriptor.
+  // Unlocks the file for all processes that share the descriptor.
   void unlock() const;
-  // Only our copy: the lock stays while another process has one.
+  // Closes only our copy of the descriptor: the lock stays while another process has a copy.
   void close() { opened_.reset(); }
   // Like close(), but opens the file anew, without a lock. Returns whether another process still has the old
   // descriptor, however it got it; true if the kernel does not tell and the file is locked. Does not block.
@@ -34,9 +34,10 @@ class FlockFile {
 
   int fd() const { return is_inherited() ? inherited_ : opened_.get(); }
   bool is_inherited() const { return inherited_ >= 0; }
-  std::string proc_path() const;  // in /proc; leads to it even if it has been removed
+  std::string proc_path() const;  // a path in /proc that leads to the file even after its removal
 
-  // Its real path, the last one if it has been removed; empty for a pipe or a socket. Errors: system.
+  // Returns the file's real path, or its last path if it has been removed. The result is empty for a pipe or
+  // a socket. Errors: system.
   Result<std::string> path() const;
 
  private:

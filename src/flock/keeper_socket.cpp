@@ -16,15 +16,15 @@ namespace klock {
 namespace {
 
 constexpr Duration k_answer_time = std::chrono::seconds(2);
-// An older klock takes any byte for the first.
+// The keeper's answers. An older klock reads any byte as k_held.
 constexpr char k_held = 'h';
 constexpr char k_unsure = '?';
 
 // An address is "klock-flock/NAME/MODE/FILE/PLACE/ID". MODE is "x", or "s" and the locker's pid.
-constexpr std::string_view k_family = "klock-flock/";
+constexpr std::string_view k_address_prefix = "klock-flock/";
 
 std::string name_part(const std::string& name) {
-  return std::string(k_family) + sha1_hex(name).substr(0, 16);
+  return std::string(k_address_prefix) + sha1_hex(name).substr(0, 16);
 }
 
 std::string lock_part(const FileLock& lock, const std::string& place) {
@@ -32,7 +32,7 @@ std::string lock_part(const FileLock& lock, const std::string& place) {
          (place.empty() ? "" : sha1_hex(place).substr(0, 12) + "/");
 }
 
-// `call`: bind or connect.
+// Makes a socket and applies `call`, which is bind or connect, to the abstract address `name`.
 Fd socket_at(const std::string& name, int (*call)(int, const sockaddr*, socklen_t)) {
   sockaddr_un address{};
   address.sun_family = AF_UNIX;
@@ -50,14 +50,15 @@ struct KeeperAnswer {
   ucred keeper{};
 };
 
-// nullopt: the keeper has released, or is silent.
+// Returns nullopt if the keeper has released, or has not answered by `deadline`.
 std::optional<KeeperAnswer> ask_keeper(const std::string& address, Instant deadline) {
-  const Fd line = socket_at(address, connect);
-  if (!line || wait_ready(line.get(), POLLIN, deadline, {}) != Ready::descriptor) return std::nullopt;
+  const Fd connection = socket_at(address, connect);
+  if (!connection || wait_ready(connection.get(), POLLIN, deadline, {}) != Ready::descriptor)
+    return std::nullopt;
   KeeperAnswer answer;
   socklen_t size = sizeof answer.keeper;
-  if (read(line.get(), &answer.byte, 1) != 1 ||
-      getsockopt(line.get(), SOL_SOCKET, SO_PEERCRED, &answer.keeper, &size) != 0)
+  if (read(connection.get(), &answer.byte, 1) != 1 ||
+      getsockopt(connection.get(), SOL_SOCKET, SO_PEERCRED, &answer.keeper, &size) != 0)
     return std::nullopt;
   return answer;
 }
@@ -82,10 +83,10 @@ void KeeperSocket::answer_held(const Fd& question, bool is_sure) {
   send(question.get(), is_sure ? &k_held : &k_unsure, 1, MSG_NOSIGNAL);
 }
 
-// Not /proc/net, which is missing under ProcSubset=pid.
+// Reads /proc/self/net and not /proc/net, which is missing under systemd's ProcSubset=pid.
 Keepers::Keepers(const std::string& name) {
   const std::string listing = read_small_file("/proc/self/net/unix", std::size_t{64} << 20);
-  const std::string start = name.empty() ? std::string(k_family) : name_part(name);
+  const std::string start = name.empty() ? std::string(k_address_prefix) : name_part(name);
   for (auto at = listing.find(start); at != listing.npos; at = listing.find(start, at + 1))
     addresses_.insert(listing.substr(at, listing.find('\n', at) - at));
 }
@@ -106,7 +107,8 @@ std::optional<pid_t> Keepers::ask_about(const FileLock& lock, const std::string&
   for (const std::string& address : addresses_) {
     const auto answer = contains(address, part) ? ask_keeper(address, deadline) : std::nullopt;
     if (!answer) continue;
-    // Anybody can listen at such an address.
+    // Anybody can listen at such an address, so trust only our own user, root, or the process that took the
+    // lock.
     const ucred& keeper = answer->keeper;
     if (keeper.uid == geteuid() || keeper.uid == 0 || (keeper.pid != 0 && keeper.pid == lock.locker))
       found = keeper.pid;

@@ -1,11 +1,7 @@
 // SPDX-License-Identifier: MIT
-// A keeper releases its hold in the store some milliseconds after the file's lock has ended. The next line of
-// the same script must not find the store busy meanwhile, so it asks the keepers of this host to look at
-// once.
-//
-// Each keeper listens on an abstract Unix socket, which every user can reach and which ends with the process.
-// A connection is the question. The answer is one byte if the lock is still held; otherwise the socket closes
-// after the release. A keeper reads nothing from it.
+// Lets klock ask the keepers of this host to check their file locks at once. A keeper releases its hold in
+// the store some milliseconds after the file's lock has ended, and the script's next flock invocation must
+// not find the store busy meanwhile.
 #pragma once
 
 #include "proc/file_locks.hpp"
@@ -18,52 +14,56 @@
 
 namespace klock {
 
-// The keeper's side.
+// Each keeper listens on an abstract Unix socket, which every user can reach and which ends with the process.
+// Connecting is the question; the keeper reads nothing. If the file's lock is still held, the keeper answers
+// with one byte. Otherwise it closes the connection after it has released.
 class KeeperSocket {
  public:
-  // `name`: flock_name(). `place`: store and prefix. `id`: of the hold. Best effort: without a socket fd() is
-  // -1.
+  // `name` comes from flock_name(), `place` is the store and the prefix, and `id` is the hold's id. Best
+  // effort: if there is no socket, fd() is -1.
   KeeperSocket(const std::string& name, const FileLock& lock, const std::string& place,
                const std::string& id);
 
   int fd() const { return socket_.get(); }  // readable when somebody asks
   void close() { socket_.reset(); }
 
-  // Does not block. Take the question before looking, so that the answer is not older than the question.
+  // Accepts a connection, if one is waiting; does not block. Call this before checking the file's lock, so
+  // that the answer is not older than the question.
   Fd take_question() const;
-  // `is_sure`: else the file is locked, but the keeper cannot see by whom.
+  // Answers that the file is still locked. `is_sure` is false if the keeper cannot see who has locked it.
   static void answer_held(const Fd& question, bool is_sure);
 
  private:
   Fd socket_;
 };
 
-// The keepers that this host had when this was made. Each call blocks for two seconds at most.
+// The asking side: the keepers that ran on this host when the object was constructed. Each call blocks for
+// two seconds at most.
 class Keepers {
  public:
-  // Those of the lock `name` (flock_name()); empty: of all locks.
+  // Finds the keepers of the lock `name` (see flock_name()), or of all locks if `name` is empty.
   explicit Keepers(const std::string& name = {});
 
   bool is_empty() const { return addresses_.empty(); }
 
-  // Returns when those whose file locks have ended have released. A caller that wants a `shared` lock does
-  // not ask those of shared ones. False: a keeper cannot see who has locked the file, and will release only
-  // when it finds the file free.
+  // Waits until the keepers whose file locks have ended have released. With `shared`, the keepers of shared
+  // locks are not asked. Returns false if a keeper cannot see who has locked the file; that keeper will
+  // release only when it finds the file free.
   bool settle(bool shared) const;
 
-  // The same for the keeper of one lock, in `place` or anywhere. Returns its pid (0: in another container) if
-  // the lock is still held.
+  // Like settle(), but asks only the keeper of `lock` in `place`, or in any place if `place` is empty. If the
+  // lock is still held, returns the keeper's pid, which is 0 for a keeper in another container.
   std::optional<pid_t> ask_about(const FileLock& lock, const std::string& place = {}) const;
 
-  // Likewise those of other files than that of `lock`: files that have had this name, and were removed. For
-  // an exclusive `lock` only those of exclusive ones.
+  // Returns the pids of the keepers that still hold this name for another file than that of `lock`, which
+  // means a file that has been removed. If `lock` is exclusive, only keepers of exclusive locks are asked.
   std::vector<pid_t> of_removed_files(const FileLock& lock) const;
 
  private:
   std::set<std::string> addresses_;
 };
 
-// For a `lock` that has just been given up: returns when its keeper has released.
+// Call this after giving up the file lock `lock`. Blocks until its keeper has released the hold.
 void await_keeper_of(const FileLock& lock);
 
 }  // namespace klock

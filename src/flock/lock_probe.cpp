@@ -9,7 +9,7 @@
 
 namespace klock {
 
-// Opening a device or a FIFO has effects of its own.
+// Only regular files and directories are opened, because opening a device or a FIFO has side effects.
 LockProbe::LockProbe(const std::string& path) {
   struct stat info {};
   if (stat(path.c_str(), &info) != 0 || !(S_ISREG(info.st_mode) || S_ISDIR(info.st_mode))) return;

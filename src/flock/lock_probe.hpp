@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// Asks the kernel whether a file has a flock(2) lock, for when /proc leaves that in doubt.
+// Asks the kernel whether a file has a flock(2) lock, for when /proc cannot tell.
 #pragma once
 
 #include "util/fd.hpp"

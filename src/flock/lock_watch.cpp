@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "flock/lock_watch.hpp"
 
-#include "flock/lock_probe.hpp"
 #include "proc/procfs.hpp"
 
 #include <sys/inotify.h>
@@ -22,8 +21,8 @@ bool still_uses(const FileLockUser& user, const FileLock& lock) {
   return user.pid != 0 && is_same_lock(lock, lock_of_descriptor(user.pid, user.fd));
 }
 
-// The kernel hands the list out page by page. If another lock ends between two pages, a line is skipped: so
-// one reading without our lock proves nothing.
+// The kernel hands out /proc/locks page by page, and skips a line if another lock ends between two pages. So
+// one reading without our lock proves nothing, and we read up to three times.
 std::vector<FileLock> listed_holders(const FileLock& lock) {
   std::vector<FileLock> holders;
   for (int reading = 0; reading < 3 && std::find(holders.begin(), holders.end(), lock) == holders.end();
@@ -51,7 +50,7 @@ LockWatch::LockWatch(const std::string& link, const std::string& path, const Fil
       user_(likely_user),
       file_(link, path),
       closes_(inotify_init1(IN_CLOEXEC | IN_NONBLOCK)) {
-  // Without it the regular looks have to do.
+  // Without inotify, the periodic checks have to suffice.
   if (inotify_add_watch(closes_.get(), link.c_str(), IN_CLOSE) < 0) closes_.reset();
   if (still_uses(user_, lock_))
     if (auto process = ProcessHandle::open(user_.pid)) first_user_.emplace(*std::move(process));
@@ -63,34 +62,43 @@ bool LockWatch::was_closed() {
   inotify_event event{};
   for (std::size_t at = 0; static_cast<ssize_t>(at) < size; at += sizeof event + event.len) {
     std::memcpy(&event, events.data() + at, sizeof event);
-    if (event.len == 0) return true;  // one with a name is about a file within a locked directory
+    if (event.len == 0) return true;  // an event with a name is about a file within a locked directory
   }
   return false;
 }
 
-LockWatch::Seen LockWatch::look_if_due() {
-  // The event comes just before the lock ends, so the next looks follow quickly. An unlock has no event.
+LockWatch::Seen LockWatch::check_if_due() {
+  // The close event comes just before the lock ends, so the next checks follow quickly. An unlock causes no
+  // event, which is why we also poll.
   if (was_closed())
-    looks_.restart();
-  else if (BootClock::now() < next_look_)
+    pauses_.restart();
+  else if (BootClock::now() < next_check_)
     return Seen::held;
-  const Seen seen = look();
-  was_closed();  // the probe closes the file too
-  next_look_ = BootClock::now() + looks_.next();
+  const Seen seen = check();
+  next_check_ = BootClock::now() + pauses_.next();
   return seen;
 }
 
-LockWatch::Seen LockWatch::look() {
+LockWatch::Seen LockWatch::check() {
   if (const Instant now = BootClock::now(); still_uses(user_, lock_)) {
     user_seen_at_ = now;
+    probe_.reset();
     return Seen::held;
   }
-  const std::optional<bool> is_locked = LockProbe(file_.current_path()).is_locked(lock_.shared);
+  // The probe stays open between checks, because each close would wake all keepers of the file.
+  if (!probe_) probe_.emplace(file_.current_path());
+  const Seen seen = check_without_user();
+  if (seen == Seen::ended) probe_.reset();
+  return seen;
+}
+
+LockWatch::Seen LockWatch::check_without_user() {
+  const std::optional<bool> is_locked = probe_->is_locked(lock_.shared);
   if (is_locked == false) return Seen::ended;
-  const Seen seen = look_in_proc();
+  const Seen seen = check_in_proc();
   if (seen != Seen::locked_unseen || is_locked) return seen;
-  // Where the kernel cannot be asked, the doubt lasts only as long as the processes that may have the
-  // descriptor.
+  // If the kernel cannot be asked, the lock counts as held only while a hidden process lives that may have
+  // the descriptor.
   return has_hidden_heir() ? Seen::held : Seen::ended;
 }
 
@@ -98,13 +106,14 @@ std::optional<ProcessFacts> LockWatch::hidden_user() const {
   auto process = user_.pid != 0 && is_our_proc() ? facts_of(user_.pid) : std::nullopt;
   if (!process && first_user_ && first_user_->pid() == user_.pid && !first_user_->has_ended())
     return ProcessFacts{.pid = user_.pid, .name = {}};  // hidepid hides the whole process
-  // A younger process has got the pid of one that has ended.
+  // A process that started after we last saw the user is another process with a reused pid.
   if (process && (process->started > user_seen_at_ || process->state == 'Z' || !process->is_hidden()))
     process.reset();
   return process;
 }
 
-// Whether the last known user is hidden by now, or a process that was started in its session since the lock.
+// Whether /proc hides the descriptors of the last known user, or of a process that was started in the
+// caller's process session since the lock was taken.
 bool LockWatch::has_hidden_heir() const {
   const std::vector<pid_t> processes = all_processes();
   return hidden_user() || std::any_of(processes.begin(), processes.end(), [this](pid_t pid) {
@@ -113,12 +122,13 @@ bool LockWatch::has_hidden_heir() const {
          });
 }
 
-// The file is locked: still by the watched lock, or already by the next?
-LockWatch::Seen LockWatch::look_in_proc() {
+// The file is locked. Finds out whether that is still the watched lock, or already the next one.
+LockWatch::Seen LockWatch::check_in_proc() {
   std::vector<FileLock> holders = listed_holders(lock_);
   const bool is_listed = std::find(holders.begin(), holders.end(), lock_) != holders.end();
   if (is_listed && !may_find_user_) return Seen::held;
-  // In a container the list leaves out a lock whose locker has ended.
+  // A lock that is missing from /proc/locks has ended, except in a container: there the list leaves out a
+  // lock once the process that took it has ended.
   if (!is_listed && !holders.empty() && (lock_.locker == pid_in_proc() || is_initial_pid_namespace()))
     return Seen::ended;
   for (int search = 0; search < 2; ++search)  // a daemon may have forked and ended during the first

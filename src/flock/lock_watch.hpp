@@ -3,6 +3,7 @@
 #pragma once
 
 #include "flock/file_reference.hpp"
+#include "flock/lock_probe.hpp"
 #include "proc/file_locks.hpp"
 #include "proc/process_facts.hpp"
 #include "proc/process_handle.hpp"
@@ -22,20 +23,20 @@ class LockWatch {
     locked_unseen  // the file is locked, but /proc does not show by whom
   };
 
-  // `link` leads to the file, and `path` is its real name. `likely_user` has the lock and probably keeps it;
-  // without its pid, such a process is searched for.
+  // `link` is a path that leads to the file, and `path` is the file's real name. `likely_user` is a process that has the lock and probably keeps it; if its pid is 0, the watch searches for such a process.
   LockWatch(const std::string& link, const std::string& path, const FileLockUser& likely_user);
 
-  // To sleep on: when either is due, call look_if_due().
+  // Call check_if_due() when fd() is readable, or when the time next_check() has come.
   int fd() const { return closes_.get(); }
-  Instant next_look() const { return next_look_; }
+  Instant next_check() const { return next_check_; }
 
-  // Looks if the file was closed or the time has come; else the answer is `held`.
-  Seen look_if_due();
-  // Blocks like locks_on() when the process that was known to have the lock no longer has it.
-  Seen look();
+  // Calls check() if a descriptor of the file was closed or next_check() has come; otherwise returns `held`.
+  Seen check_if_due();
+  // Checks now whether the lock is still held. Blocks like locks_on() if the process that was known to have
+  // the lock no longer has it.
+  Seen check();
 
-  // The process of user(), if it has run a program since that hides its descriptors.
+  // Returns the process user() if it has meanwhile executed a program whose descriptors /proc hides.
   std::optional<ProcessFacts> hidden_user() const;
 
   const FileReference& file() const { return file_; }
@@ -44,7 +45,8 @@ class LockWatch {
 
  private:
   bool was_closed();
-  Seen look_in_proc();
+  Seen check_without_user();
+  Seen check_in_proc();
   bool has_hidden_heir() const;
   bool is_ended_by(const FileLock& other) const;
 
@@ -52,13 +54,14 @@ class LockWatch {
   FileLockUser user_;
   Instant user_seen_at_ = BootClock::now();
   bool may_find_user_ = true;
-  const pid_t session_ = getsid(0);  // the caller's, as a keeper leaves it only later
+  const pid_t session_ = getsid(0);  // the caller's process session, which the keeper leaves only later
   const Instant begun_ = facts_of(getpid()).value_or(ProcessFacts{}).started;
   const FileReference file_;
   std::optional<ProcessHandle> first_user_;  // known by its pidfd, even if /proc hides it later
-  Fd closes_;                                // inotify
-  Backoff looks_{std::chrono::milliseconds(4), std::chrono::milliseconds(500)};
-  Instant next_look_{};
+  std::optional<LockProbe> probe_;  // open only while /proc shows no user of the lock
+  Fd closes_;  // inotify: reports when a descriptor of the file is closed
+  Backoff pauses_{std::chrono::milliseconds(4), std::chrono::milliseconds(500)};
+  Instant next_check_{};
 };
 
 // The other processes that have `lock`, as far as we may see them, each once. Reads all of /proc.

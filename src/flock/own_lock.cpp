@@ -13,7 +13,8 @@
 namespace klock {
 namespace {
 
-// The counts of its context switches. They stay the same as long as the process sleeps.
+// Returns the context switch counts of a sleeping process, or "" if it is not asleep. The counts stay the
+// same as long as the process sleeps.
 std::string activity_of(const ProcessFacts& process) {
   const std::string status = read_small_file(process.path("status"), 16384);
   const std::size_t counts = status.find("\nvoluntary_ctxt_switches");
@@ -58,7 +59,7 @@ bool outlasts_us(const FileLock& lock) {
   const auto is_caller = [&](const FileLockUser& user) {
     return std::any_of(callers.begin(), callers.end(), [&](auto& caller) { return caller.pid == user.pid; });
   };
-  // This look comes last, as such a process may have unlocked and ended meanwhile.
+  // has_lock() is checked last, because such a process may have unlocked the file and ended meanwhile.
   return std::all_of(users.begin(), users.end(), is_caller) && has_lock(outermost);
 }
 

@@ -13,7 +13,8 @@ namespace klock {
 std::vector<FileLock> locks_of_callers();
 
 // Whether `lock` cannot end before this process does: only we and our ancestors have its descriptor, and each
-// of those ancestors does nothing but wait for us. False in case of doubt. The answer may change with time.
+// of those ancestors does nothing but wait for us. Returns false if that cannot be told. The answer may
+// change with time.
 bool outlasts_us(const FileLock& lock);
 
 }  // namespace klock

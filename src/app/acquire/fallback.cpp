@@ -35,8 +35,8 @@ Result<AcquireResult> FallbackPolicy::acquire_or_fall_back(
   return acquisition;
 }
 
-Status FallbackPolicy::note(EventKind kind, const Claim& claim, const std::string& reason,
-                            std::optional<Duration> away) {
+Status FallbackPolicy::log_event(EventKind kind, const Claim& claim, const std::string& reason,
+                                 std::optional<Duration> away) {
   if (!host_) host_ = open_host_store(context_);
   Event event = event_of(kind, claim, reason);
   if (away) event.late = whole(*away);
@@ -58,14 +58,14 @@ void FallbackPolicy::observe(WaitPolicy& policy) {
   policy.on_away = [this](const Error& error) {
     away_ = true;
     since_ = BootClock::now();
-    static_cast<void>(note(EventKind::waiting, first(), told(error)));
+    static_cast<void>(log_event(EventKind::waiting, first(), describe_error(error)));
     const std::string text =
         about(first().lock.as_typed(), error.what, context_.store->describe(), "waiting for it");
     waits() ? context_.say.tell(text) : context_.say.explain(text);
   };
   policy.on_back = [this](Duration away) {
     away_ = false;
-    static_cast<void>(note(EventKind::reconnected, first(), context_.store->describe(), away));
+    static_cast<void>(log_event(EventKind::reconnected, first(), context_.store->describe(), away));
     const std::string text =
         about(first().lock.as_typed(), "the store is back after " + human_duration(whole(away)),
               context_.store->describe(), {});
@@ -73,9 +73,9 @@ void FallbackPolicy::observe(WaitPolicy& policy) {
   };
 }
 
-// Nobody waits for the store any more.
+// Call this when we stop waiting for an unreachable store. Logs that we gave up.
 void FallbackPolicy::end(const std::string& why) {
-  if (away_) static_cast<void>(note(EventKind::gave_up, first(), why));
+  if (away_) static_cast<void>(log_event(EventKind::gave_up, first(), why));
   away_ = false;
 }
 
@@ -84,8 +84,8 @@ bool FallbackPolicy::wants_fallback() const {
   return choice == IfUnavailable::local || choice == IfUnavailable::run;
 }
 
-// Whether there is a fallback after `error` ended the acquisition. If not, that is noted, and `error` may
-// have a better hint.
+// Switches to the fallback if `error`, which ended the acquisition, allows one. Otherwise logs that we gave
+// up, may improve the hint of `error`, and returns false.
 bool FallbackPolicy::fall_back(Error& error) {
   if (!may_pass(error.kind)) {
     end(error.what);
@@ -95,7 +95,7 @@ bool FallbackPolicy::fall_back(Error& error) {
   const bool on = wants_fallback();
   const bool once = std::any_of(claims_.begin(), claims_.end(), [](const Claim& one) { return one.once; });
   if (!on || once || error.kind != ErrorKind::unreachable) {
-    static_cast<void>(note(EventKind::gave_up, first(), told(error)));
+    static_cast<void>(log_event(EventKind::gave_up, first(), describe_error(error)));
     away_ = false;
     if (on && once) error.hint = "with --once nothing is run: only the store knows whether the work was done";
     return false;
@@ -122,26 +122,27 @@ void FallbackPolicy::tell_fallback() const {
                           std::string(how()) + ", as --if-unavailable says"));
 }
 
-void FallbackPolicy::note_fallback() {
+void FallbackPolicy::log_fallback() {
   if (!is_degraded()) return;
-  Status noted;
+  Status logged;
   for (const Claim& claim : claims_)
-    if (auto one = note(EventKind::degraded, claim, told(error_) + "; " + how()); !one)
-      noted = std::move(one);
+    if (auto one = log_event(EventKind::degraded, claim, describe_error(error_) + "; " + how()); !one)
+      logged = std::move(one);
   // A fallback must not go unnoticed.
-  if (!noted) context_.say.tell(about(first().lock.as_typed(), noted.error(), {}));
+  if (!logged) context_.say.tell(about(first().lock.as_typed(), logged.error(), {}));
 }
 
-void FallbackPolicy::note_failure(const std::string& why) {
+void FallbackPolicy::log_failure(const std::string& why) {
   if (!is_degraded() || is_locked()) return;
-  for (const Claim& claim : claims_) static_cast<void>(note(EventKind::gave_up, claim, why));
+  for (const Claim& claim : claims_) static_cast<void>(log_event(EventKind::gave_up, claim, why));
 }
 
-// False: it is still away.
-bool FallbackPolicy::note_return(Interrupt interrupt) {
+// Checks whether the store is back, and if so logs and reports its return. Returns false while the store is
+// still unreachable.
+bool FallbackPolicy::check_recovery(Interrupt interrupt) {
   LockStore& store = *context_.store;
   const Instant deadline = store_deadline(context_.settings);
-  // The store may have granted our request after it recovered, so release it by its token.
+  // The store may have granted our old request after it recovered, so we release that hold by its token.
   for (const Claim& claim : claims_) {
     const HoldEnd late{EventKind::gave_up, "granted when klock had gone on without the store"};
     if (!store.attach(claim)->release(late, deadline, interrupt)) return false;
@@ -150,10 +151,10 @@ bool FallbackPolicy::note_return(Interrupt interrupt) {
   if (!state) return false;
   const Duration away = BootClock::now() - since_;
   const std::string time = human_duration(whole(away));
-  for (; noted_ < claims_.size(); ++noted_)
-    if (!store.history().record(
-            event_of(EventKind::degraded, claims_[noted_], "for " + time + ": " + told(error_)), deadline,
-            interrupt))
+  for (; logged_claims_ < claims_.size(); ++logged_claims_)
+    if (!store.history().record(event_of(EventKind::degraded, claims_[logged_claims_],
+                                         "for " + time + ": " + describe_error(error_)),
+                                deadline, interrupt))
       return false;
   const Holder* const holder = state->holders.empty() ? nullptr : &state->holders.front();
   const std::string held = holder ? "; held meanwhile by " + (holder->foreign ? describe_client(*holder)
@@ -161,7 +162,7 @@ bool FallbackPolicy::note_return(Interrupt interrupt) {
                                   : "";
   for (const Claim& claim : claims_) {
     const bool named = &claim == &first();
-    static_cast<void>(note(EventKind::reconnected, claim, store.describe() + (named ? held : ""), away));
+    static_cast<void>(log_event(EventKind::reconnected, claim, store.describe() + (named ? held : ""), away));
   }
   context_.say.tell(about(
       first().lock.as_typed(),
@@ -172,16 +173,16 @@ bool FallbackPolicy::note_return(Interrupt interrupt) {
 
 std::unique_ptr<RecoveryProbe> FallbackPolicy::probe_for_recovery(std::function<void()> then) {
   if (!is_degraded()) return nullptr;
-  auto watch = RecoveryProbe::start([this, then = std::move(then)](Interrupt interrupt) {
-    const bool back = note_return(interrupt);
+  auto probe = RecoveryProbe::start([this, then = std::move(then)](Interrupt interrupt) {
+    const bool back = check_recovery(interrupt);
     if (back && then) then();
     return back;
   });
-  if (!watch)
+  if (!probe)
     context_.say.tell(about(first().lock.as_typed(), "cannot start the thread that looks for the store",
                             context_.store->describe(),
                             "klock will not report or log when the store is back"));
-  return watch;
+  return probe;
 }
 
 }  // namespace klock

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// --if-unavailable: decides what happens when the store cannot be reached before the lock is acquired.
 #pragma once
 
 #include "app/acquire/recovery_probe.hpp"
@@ -14,40 +15,41 @@
 
 namespace klock {
 
-// Handles a store that is unreachable at the start (--if-unavailable): chooses the fallback, tells the user,
-// and writes to this host's log and the audit file. Used by one thread at a time; while the thread of
-// probe_for_recovery() runs, only by that thread.
+// Chooses the fallback, tells the user, and writes to this host's log and the audit file. One thread at a
+// time may use this object; while the thread of probe_for_recovery() runs, only that thread may.
 class FallbackPolicy {
  public:
-  // `context` must outlive it. Touches nothing until the store is found unreachable.
-  // `only_shows`: something else excludes, and the store only shows the hold. If it is busy or fails, we go
-  // on without it, in silence.
+  // `context` must outlive this object. Nothing is touched until the store is found unreachable. `only_shows`
+  // means that another lock does the excluding, and the store only displays the hold. In that case a busy or
+  // failing store is ignored without a message.
   explicit FallbackPolicy(const Context& context, bool only_shows = false)
       : context_(context), only_shows_(only_shows) {}
 
-  // `acquire` acquires in the store of context(). If that can't be reached and --if-unavailable says so, it
-  // is called once more, for the fallback. This happens only if the store gave no answer: a store that
-  // refused may know of other holders. Never with Claim::once, whose marks are in the store. `claims`: NAME's
-  // first; only that one is logged, except that a fallback is logged for each.
+  // Calls `acquire`, which must acquire in the store of context(). If that store cannot be reached and
+  // --if-unavailable asks for a fallback, calls `acquire` a second time, for the fallback. There is no
+  // fallback if the store has answered with an error, because it may know of other holders, nor with
+  // Claim::once, whose markers are in the store. `claims` begins with the claim for NAME. A fallback is
+  // logged for every claim; the wait for the store is logged for NAME only.
   Result<AcquireResult> acquire_or_fall_back(std::vector<Claim> claims,
                                              const std::function<Result<AcquireResult>()>& acquire);
 
-  // For `acquire`: tells `policy` of the fallback, and makes it report the time spent waiting for the store.
+  // Call this from the `acquire` callback. It tells `policy` whether a fallback is available, and installs
+  // the callbacks that report and log an outage of the store.
   void observe(WaitPolicy& policy);
 
   // The context of the store, or of the fallback once there is one.
   const Context& context() const { return fallback_context_ ? *fallback_context_ : context_; }
   Fallback fallback() const { return fallback_; }
-  bool is_locked() const { return fallback_ != Fallback::unlocked; }  // else we go on without a lock
+  bool is_locked() const { return fallback_ != Fallback::unlocked; }  // false: we go on without any lock
 
-  // These do nothing where there is no fallback. The first tells the user that we continue without the store;
-  // the second logs it.
+  // tell_fallback() tells the user that we continue without the store, and log_fallback() logs the same. Both
+  // do nothing if there is no fallback.
   void tell_fallback() const;
-  void note_fallback();
-  // Logs that the command did not start after all.
-  void note_failure(const std::string& why);
-  // Polls the store in a thread. When the store is back, tells the user, logs it (in the store too) and calls
-  // `then`, once. Also nullptr if the thread cannot be started.
+  void log_fallback();
+  // Logs that the command was not started after all. Does nothing unless we went on without any lock.
+  void log_failure(const std::string& why);
+  // Polls the store in a thread. When the store is back, tells the user, logs the outage (in the store too)
+  // and calls `then`, once. Returns nullptr if there is no fallback or the thread cannot be started.
   std::unique_ptr<RecoveryProbe> probe_for_recovery(std::function<void()> then = {});
 
  private:
@@ -56,24 +58,26 @@ class FallbackPolicy {
   void use(Fallback fallback);
   bool is_degraded() const { return fallback_ != Fallback::none && !only_shows_; }
   void end(const std::string& why);
-  Status note(EventKind kind, const Claim& claim, const std::string& reason,
-              std::optional<Duration> away = std::nullopt);
-  bool note_return(Interrupt interrupt);
+  Status log_event(EventKind kind, const Claim& claim, const std::string& reason,
+                   std::optional<Duration> away = std::nullopt);
+  bool check_recovery(Interrupt interrupt);
   bool waits() const { return context_.settings.if_unavailable.value == IfUnavailable::wait; }
-  std::string told(const Error& error) const { return error.what + " (" + context_.store->describe() + ")"; }
+  std::string describe_error(const Error& error) const {
+    return error.what + " (" + context_.store->describe() + ")";
+  }
   const char* how() const;
   const Claim& first() const { return claims_.front(); }
 
   const Context& context_;
   const bool only_shows_;
   std::vector<Claim> claims_;
-  std::unique_ptr<LockStore> host_;       // opened with the first event
+  std::unique_ptr<LockStore> host_;       // the local store, opened to log the first event
   Instant since_{};                       // start of the outage
-  std::size_t noted_ = 0;                 // how many claims the store's log has been told of
+  std::size_t logged_claims_ = 0;         // how many claims have their fallback in the store's log
   Error error_{ErrorKind::internal, {}};  // why there is a fallback
   Fallback fallback_ = Fallback::none;
   std::optional<Context> fallback_context_;
-  bool away_ = false;  // and waited for
+  bool away_ = false;  // the store is unreachable, and we are waiting for it
 };
 
 }  // namespace klock

@@ -15,7 +15,7 @@ namespace {
 constexpr Duration k_start_over_time = std::chrono::seconds(1);
 constexpr Duration k_give_up_time = std::chrono::seconds(5);
 
-// The order that ended a hold, if one did.
+// Returns the stop request that `event` carries, if there is one.
 std::optional<StopRequest> stop_request_of(const RenewalEvent& event) {
   if (const auto* asked = std::get_if<StopAsked>(&event)) return asked->request;
   if (const auto* lost = std::get_if<Lost>(&event)) return lost->removed;
@@ -29,11 +29,11 @@ class InterimRenewal {
   InterimRenewal(std::vector<HeldLock>& locks, Duration ttl, Interrupt signals)
       : locks_(locks), ttl_(ttl), signals_(signals) {}
 
-  Status open() { return news_.add(signals_.fd); }
+  Status open() { return interrupts_.add(signals_.fd); }
 
-  // Raised by a signal, and by the end of a lock that is kept. Temporary errors do not raise it, as we would
-  // lose our place in the queue.
-  Interrupt interrupt() const { return news_.interrupt(); }
+  // The interrupt is raised by a signal, and when a lock that we renew is lost or gets a stop request.
+  // Temporary errors do not raise it, as we would lose our place in the queue.
+  Interrupt interrupt() const { return interrupts_.interrupt(); }
   bool signalled() const { return is_raised(signals_); }
 
   // Starts renewing the first `count` locks, unless that is done already. After a failure the next call tries
@@ -43,26 +43,26 @@ class InterimRenewal {
       HeldLock& lock = locks_[renewers_.size()];
       auto renewer = std::make_unique<Renewer>(*lock.hold, lock.lease, ttl_, [](Instant) {});
       renewer->report_ends_only();
-      if (!renewer->start() || !news_.add(renewer->event_fd())) return;
+      if (!renewer->start() || !interrupts_.add(renewer->event_fd())) return;
       renewers_.push_back(std::move(renewer));
     }
   }
 
-  // Whether one of them has been lost, or has been asked to stop.
+  // Whether one of the renewed locks has been lost, or has got a stop request.
   bool has_ended() {
     for (std::size_t i = 0; i < renewers_.size(); ++i)
       for (const RenewalEvent& event : renewers_[i]->take_events()) {
         if (auto stop_request = stop_request_of(event); stop_request && !stop_request_) {
           stop_request_ = std::move(stop_request);
-          ordered_ = i;
+          stopped_index_ = i;
         }
         ended_ |= stop_request_ || std::holds_alternative<Lost>(event);
       }
     return ended_;
   }
-  // The stop request, and the lock that it is for.
+  // The first stop request that has arrived, and the name of the lock that it is for.
   const std::optional<StopRequest>& stop_request() const { return stop_request_; }
-  const std::string& ordered() const { return locks_[ordered_].name; }
+  const std::string& stopped_name() const { return locks_[stopped_index_].name; }
 
   void stop() {
     for (std::size_t i = 0; i < renewers_.size(); ++i) {
@@ -75,11 +75,11 @@ class InterimRenewal {
   std::vector<HeldLock>& locks_;
   const Duration ttl_;
   const Interrupt signals_;
-  InterruptSet news_;
+  InterruptSet interrupts_;
   std::vector<std::unique_ptr<Renewer>> renewers_;
   bool ended_ = false;
   std::optional<StopRequest> stop_request_;
-  std::size_t ordered_ = 0;
+  std::size_t stopped_index_ = 0;
 };
 
 }  // namespace
@@ -126,8 +126,9 @@ Result<AcquireResult> LockSet::take(std::size_t index, const WaitPolicy& policy,
   return result;
 }
 
-// One round. `again`: a lock that we had was lost while we waited for another one, in the last round and in
-// this one. A store may be so slow that it is lost before we hear that we have to wait.
+// Tries once to take all locks. Sets `again` if the caller must start over, because a lock that we had was
+// lost while we asked for another. If `again` is set on entry, each lock is renewed as soon as we have it: a
+// store may be so slow that the lock is lost before we hear that we must wait for the next.
 Result<AcquireResult> LockSet::take_all(const WaitPolicy& policy, Interrupt interrupt,
                                         const Observer& observer, bool& again) {
   InterimRenewal renewal(locks_, claims_.front().ttl, interrupt);
@@ -158,7 +159,7 @@ Result<AcquireResult> LockSet::take_all(const WaitPolicy& policy, Interrupt inte
   }
   start_over(count);
   if (ended && renewal.stop_request() && !renewal.signalled()) {
-    last_name_ = renewal.ordered();
+    last_name_ = renewal.stopped_name();
     return failure(ErrorKind::forced,
                    describe_release(*renewal.stop_request()) + "; the command was not started");
   }

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Acquires the locks of one run (NAME and those of --also) as a unit: the run gets all of them or none.
 #pragma once
 
 #include "lease/lock_store.hpp"
@@ -16,46 +17,46 @@ namespace klock {
 struct HeldLock {
   std::string name;
   std::unique_ptr<Hold> hold = {};
-  Lease lease = {};        // its deadline is the last confirmed one
-  bool lost = false;       // nothing of ours is left to release
-  bool succeeded = false;  // for a keeper that takes the hold over; see HoldEnd
-  std::unique_ptr<ParkedThread> thread = std::make_unique<ParkedThread>();  // for the renewals
+  Lease lease = {};        // lease.deadline is the last one that the store has confirmed
+  bool lost = false;       // the hold is lost, so there is nothing left to release
+  bool succeeded = false;  // HoldEnd::succeeded, for a keeper that takes the hold over
+  std::unique_ptr<ParkedThread> thread = std::make_unique<ParkedThread>();  // runs the renewals
 };
 
-// The locks of one run: NAME, and those of --also. They are taken in the order of their keys, which prevents
-// deadlock. A run gets all of them or none.
+// The locks are taken in the order of their keys, which prevents deadlock between runs.
 class LockSet {
  public:
   // Called with the holder that we wait for; see WaitObserver.
   using Observer = std::function<Instant(const std::string& name, const Busy& busy)>;
 
-  // `claims`: NAME's first; one for each key. All have the same token, ttl and mode.
+  // `claims` has one claim for each key, beginning with the claim for NAME. All have the same token, ttl and
+  // mode.
   LockSet(LockStore& store, std::vector<Claim> claims);
 
-  // See Acquisition::begin() and cancel().
+  // These call Acquisition::begin() and Acquisition::cancel() for the lock that is taken first.
   void begin(bool enqueue, Instant deadline, Interrupt interrupt);
   void cancel(Instant deadline);
 
-  // Waits for all of them. A Lease is NAME's. Those that are held already are renewed while we wait for
-  // another one; when one of them is lost, all are released and the wait starts over; when its holder (we) is
-  // asked to stop, that is an error (forced). Otherwise see acquire() in lease/wait_loop.hpp: unless the
-  // result is a Lease, nothing is held.
+  // Waits for all locks, and returns the Lease of NAME. With any other result nothing is held. Locks that we
+  // already hold are renewed while we wait for the next. If such a lock is lost, all are released and the
+  // wait starts over; if it gets a stop request, the result is an error (forced). For the rest see acquire()
+  // in lease/wait_loop.hpp.
   Result<AcquireResult> acquire(const WaitPolicy& policy, Interrupt interrupt, const Observer& observer);
 
   // Releases all locks after a Lease that will not be used. Best effort: a lock that can't be released ends
   // with its lease.
   void give_up(const std::string& why);
 
-  // Which lock the last acquire() ended at: for messages.
+  // The name of the lock at which the last acquire() ended, for messages.
   const std::string& last_name() const { return last_name_; }
 
-  // In the order in which they were taken. Valid after a Lease.
+  // The locks, in the order in which they were taken. Valid once acquire() has returned a Lease.
   std::vector<HeldLock>& held() { return locks_; }
-  HeldLock& first() { return locks_[first_]; }  // NAME
+  HeldLock& first() { return locks_[first_]; }  // the lock NAME, which need not be taken first
   bool is_first(const HeldLock& lock) const { return &lock == &locks_[first_]; }
   const Lease& lease() const { return locks_[first_].lease; }
-  Instant deadline() const;                        // of the lease that ends first
-  void add_descriptor(int fd) { other_fd_ = fd; }  // of a kernel lock outside the store
+  Instant deadline() const;                        // the earliest deadline of all leases
+  void add_descriptor(int fd) { other_fd_ = fd; }  // adds a kernel lock that is outside the store
 
   // These call the functions of the same names for each Hold.
   std::vector<int> descriptors() const;
@@ -72,9 +73,9 @@ class LockSet {
 
   LockStore& store_;
   std::vector<Claim> claims_;                               // sorted by key
-  std::vector<std::unique_ptr<Acquisition>> acquisitions_;  // in the same order
-  std::vector<HeldLock> locks_;                             // likewise
-  std::size_t first_ = 0;                                   // NAME
+  std::vector<std::unique_ptr<Acquisition>> acquisitions_;  // parallel to claims_
+  std::vector<HeldLock> locks_;                             // parallel to claims_
+  std::size_t first_ = 0;                                   // the index of NAME
   std::string last_name_;
   int other_fd_ = -1;
 };

@@ -13,13 +13,15 @@ namespace {
 // Without this, a tiny --overdue would make a waiter ask the store without a pause.
 constexpr Duration k_least_overdue_pause = std::chrono::milliseconds(100);
 
-// The local store does not show the program of another user's hold.
+// Whether `holder` is a cooldown or a maintenance hold (--for), which are never overdue. An empty program
+// counts as maintenance, because the local store does not show the program of another user's hold.
 bool has_planned_end(const Holder& holder) {
   const std::string& program = holder.who.program;
   return holder.cooldown || (holder.who.pid == 0 && (program == k_maintenance_program || program.empty()));
 }
 
-// Readers keep a claim for a slot out only by way of a writer that waits for them.
+// Whether `holder` keeps out a claim in `mode`. A reader does not keep out a claim for a slot, unless a
+// writer is waiting in the queue.
 bool is_in_the_way(const Holder& holder, const LockState& state, Mode mode) {
   if (mode != Mode::slots || !holder.shares || holder.in_slot) return true;
   return std::any_of(state.waiters.begin(), state.waiters.end(),
@@ -30,7 +32,8 @@ bool is_in_the_way(const Holder& holder, const LockState& state, Mode mode) {
 
 bool Overdue::check(const Context& context, const Claim& claim, Busy& busy, Interrupt interrupt) {
   if (context.settings.overdue.value == Duration::zero()) return false;
-  // A hold that has begun since the last check is overdue later than those that were seen then.
+  // There is no need to check before next_check_: a hold that has begun since the last check becomes overdue
+  // later than the holds that this check saw.
   if (found() || claim.lock.key != lock_.key || BootClock::now() >= next_check_) {
     LockState state;
     if (busy.holder && !busy.cooldown) state.holders.push_back(*busy.holder);

@@ -14,23 +14,25 @@ namespace klock {
 // thread only.
 class Overdue {
  public:
-  // For WaitPolicy::is_overdue. If no hold is overdue yet, brings `busy.look_again` forward to the time at
-  // which a hold can be. Where several may hold the lock, asks the store for all holders, and blocks for
-  // that.
+  // Implements WaitPolicy::is_overdue. If no hold is overdue yet, moves the waiter's next check in `busy` up
+  // to the earliest time at which a hold can be overdue. If the lock may have several holders, blocks while
+  // it asks the store for all of them.
   bool check(const Context& context, const Claim& claim, Busy& busy, Interrupt interrupt);
 
-  // The same for the `state` of a lock that is wanted in `mode`. If false, next_check() has that time.
+  // Whether `state` has an overdue hold that keeps out a claim in `mode`. If not, next_check() is the
+  // earliest time at which a hold can be overdue.
   bool check(const Context& context, const LockState& state, Mode mode);
   Instant next_check() const { return next_check_; }
 
   // Whether the last check found an overdue hold.
   bool found() const { return holder_.has_value(); }
 
-  // Names that hold and the command that ends it, and returns the exit status. Precondition: found().
+  // Prints the overdue hold and the command that would end it, and returns the exit status. Precondition:
+  // found().
   int report(const Context& context, const LockRequest& request) const;
 
  private:
-  LockName lock_;  // of the last check
+  LockName lock_;  // the lock that was checked last
   Instant next_check_ = k_never;
   std::optional<Holder> holder_;
 };

@@ -10,16 +10,16 @@
 #include <utility>
 
 namespace klock {
-std::unique_ptr<RecoveryProbe> RecoveryProbe::start(Look look) {
+std::unique_ptr<RecoveryProbe> RecoveryProbe::start(Check check) {
   Fd stop(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK));
   if (!stop) return nullptr;
-  std::unique_ptr<RecoveryProbe> watch(new RecoveryProbe(std::move(stop), std::move(look)));
+  std::unique_ptr<RecoveryProbe> probe(new RecoveryProbe(std::move(stop), std::move(check)));
   try {
-    watch->thread_ = std::thread([&self = *watch] { self.run(); });
+    probe->thread_ = std::thread([&self = *probe] { self.run(); });
   } catch (const std::system_error&) {
     return nullptr;
   }
-  return watch;
+  return probe;
 }
 
 RecoveryProbe::~RecoveryProbe() {
@@ -31,7 +31,7 @@ void RecoveryProbe::run() const {
   const Interrupt stopped{stop_.get()};
   for (Backoff pauses(std::chrono::seconds(1), std::chrono::seconds(10));;) {
     if (!sleep_until(BootClock::now() + pauses.next(), stopped)) return;
-    if (look_(stopped)) return;
+    if (check_(stopped)) return;
   }
 }
 

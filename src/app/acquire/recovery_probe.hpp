@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// A background thread that polls until an unreachable store is back.
 #pragma once
 
 #include "util/fd.hpp"
@@ -10,16 +11,15 @@
 
 namespace klock {
 
-// Polls in a thread until something is back: first after a second, then at growing intervals. Signals must be
-// blocked before.
+// Polls first after a second, then at growing intervals. Block signals before you start the probe.
 class RecoveryProbe {
  public:
-  // True: it is back, and that has been dealt with. Called from the thread; returns at once when the
-  // interrupt is raised.
-  using Look = std::function<bool(Interrupt interrupt)>;
+  // One poll. Returns true if the store is back, which ends the polling. It is called in the probe's thread,
+  // and must return at once when the interrupt is raised.
+  using Check = std::function<bool(Interrupt interrupt)>;
 
-  // nullptr: out of descriptors or threads.
-  static std::unique_ptr<RecoveryProbe> start(Look look);
+  // Returns nullptr if the process is out of descriptors or threads.
+  static std::unique_ptr<RecoveryProbe> start(Check check);
 
   // Waits for the thread, which ends at once.
   ~RecoveryProbe();
@@ -27,11 +27,11 @@ class RecoveryProbe {
   RecoveryProbe& operator=(const RecoveryProbe&) = delete;
 
  private:
-  RecoveryProbe(Fd stop, Look look) : stop_(std::move(stop)), look_(std::move(look)) {}
+  RecoveryProbe(Fd stop, Check check) : stop_(std::move(stop)), check_(std::move(check)) {}
   void run() const;
 
   const Fd stop_;
-  const Look look_;
+  const Check check_;
   std::thread thread_;
 };
 

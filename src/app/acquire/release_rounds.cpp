@@ -8,11 +8,11 @@ namespace klock {
 void release_in_rounds(std::size_t count, Instant limit,
                        const std::function<bool(std::size_t index, Instant until)>& release) {
   const Duration share = (limit - BootClock::now()) / static_cast<int>(count + 1);
-  Duration turn = std::clamp<Duration>(share, Milliseconds(20), Milliseconds(1000));
+  Duration time_per_call = std::clamp<Duration>(share, Milliseconds(20), Milliseconds(1000));
   std::vector<bool> done(count);
-  for (std::size_t left = count; left > 0; turn *= 2)
+  for (std::size_t left = count; left > 0; time_per_call *= 2)
     for (std::size_t i = 0; i < count; ++i) {
-      if (done[i] || !release(i, left == 1 ? k_never : BootClock::now() + turn)) continue;
+      if (done[i] || !release(i, left == 1 ? k_never : BootClock::now() + time_per_call)) continue;
       done[i] = true;
       --left;
     }

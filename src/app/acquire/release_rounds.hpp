@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Releases several locks in rounds, so that a missing reply for one lock does not delay the others.
 #pragma once
 
 #include "lease/lock_store.hpp"
@@ -8,15 +9,14 @@
 
 namespace klock {
 
-// Several locks are released in turns, so that a missing reply for one does not delay the others.
-
-// Calls `release` for 0 to `count` - 1, and round after round again for those where it returned false. Each
-// turn ends at `until`. It lasts a second at first, or less so that all get a turn before `limit`, and
-// doubles in each round. The last remaining lock gets k_never.
+// Calls `release` for the indexes 0 to `count` - 1, and again in further rounds for those where it returned
+// false. Each call must return by its `until`. In the first round a call gets one second, or less if that is
+// needed to try all locks before `limit`; the time doubles with each round. When only one lock is left,
+// `until` is k_never.
 void release_in_rounds(std::size_t count, Instant limit,
                        const std::function<bool(std::size_t index, Instant until)>& release);
 
-// Whether a release with this result, in a turn that ends at `until`, may still succeed before `limit`.
+// Whether a release that had until `until` and gave `released` should be tried again before `limit`.
 bool needs_another_round(const Result<ReleaseResult>& released, Instant until, Instant limit);
 
 // Releases unused holds, the last one first; `why` is for the log. Blocks until `limit` at most. Best effort:

@@ -13,30 +13,30 @@ namespace klock {
 namespace {
 
 constexpr Duration k_one_attempt = Milliseconds(150);
-constexpr Duration k_longest_trial = std::chrono::seconds(15);  // should we die before it is given back
+constexpr Duration k_longest_trial = std::chrono::seconds(15);  // bounds the ttl in try_out(), in case we die
 
 bool has_legacy_key(const Claim& claim) {
   return !claim.lock.legacy_key.empty() || (claim.once && has_legacy_marker_key(claim.lock, *claim.once));
 }
 
-// The claim as the first release of klock makes it.
+// Returns the claim as klock before 0.1.0 would make it.
 Claim legacy_claim(Claim claim) {
   claim.lock = legacy_lock(claim.lock);
   if (claim.once) claim.once->key = claim.once->typed;
   return claim;
 }
 
-// Lets acquire() wait for an old lock, with its usual handling of time limits and outages. Its Lease only
-// says that the way is free.
+// Lets acquire() wait for a legacy lock, with its usual handling of time limits and outages. A Lease from
+// this class is no hold: it only means that the legacy lock is not in the way.
 class LegacyLockWatch final : public Acquisition {
  public:
   LegacyLockWatch(LockStore& store, Claim& claim) : store_(store), claim_(claim) {}
 
   Result<Attempt> attempt(bool enqueue, Instant deadline, Interrupt interrupt) override {
-    auto seen = look(deadline, interrupt);
+    auto seen = inspect_legacy_lock(deadline, interrupt);
     if (!seen && seen.error().kind == ErrorKind::refused) seen = try_out(deadline, interrupt);
     if (is_raised(interrupt)) return Interrupted{};
-    // Then an older klock of this user can't hold it either.
+    // If the store refuses us the legacy lock, an older klock of this user cannot hold that lock either.
     if (!seen && seen.error().kind == ErrorKind::refused) return Lease{};
     if (auto* busy = seen ? std::get_if<Busy>(&*seen) : nullptr) {
       busy->look_again = BootClock::now() + pauses_.next();
@@ -48,16 +48,16 @@ class LegacyLockWatch final : public Acquisition {
     return sleep_until(until, interrupt) ? Wake::timeout : Wake::interrupted;
   }
 
-  // It holds nothing.
+  // The watch holds nothing, so there is nothing to cancel or to take.
   void cancel(const WaitEnd&, Instant) override {}
   std::unique_ptr<Hold> take_hold() override { return nullptr; }
 
  private:
-  Result<Attempt> look(Instant deadline, Interrupt interrupt) {
+  Result<Attempt> inspect_legacy_lock(Instant deadline, Interrupt interrupt) {
     LockState state;
     if (!claim_.lock.legacy_key.empty()) {
-      KLOCK_TRY(old, store_.inspect(legacy_lock(claim_.lock), deadline, interrupt));
-      state = std::move(old);
+      KLOCK_TRY(legacy_state, store_.inspect(legacy_lock(claim_.lock), deadline, interrupt));
+      state = std::move(legacy_state);
     }
     if (claim_.once) {
       KLOCK_TRY(marker, legacy_marker(store_, claim_.lock, *claim_.once, deadline));
@@ -73,13 +73,14 @@ class LegacyLockWatch final : public Acquisition {
     return to_busy(std::move(state));
   }
 
-  // A user who may lock but not look learns the same by taking the old lock and giving it back.
+  // For a user who may take locks but not inspect them: finds out whether the legacy lock is free by taking
+  // it and releasing it again.
   Result<Attempt> try_out(Instant deadline, Interrupt interrupt) {
     KLOCK_TRY(token, random_hex128());
     Claim trial = legacy_claim(claim_);
     trial.token = Token{std::move(token)};
     trial.ttl = std::min(trial.ttl, k_longest_trial);
-    if (trial.mode == Mode::slots) trial.mode = Mode::exclusive;  // a free slot will not do, see look()
+    if (trial.mode == Mode::slots) trial.mode = Mode::exclusive;  // a free slot is not enough
     const auto acquisition = store_.acquire(std::move(trial));
     auto attempt = acquisition->attempt(false, deadline, interrupt);
     if (!attempt && attempt.error().kind == ErrorKind::config) {  // an ancestor has it, in another mode
@@ -100,7 +101,8 @@ class LegacyLockWatch final : public Acquisition {
   Backoff pauses_{Milliseconds(50), Milliseconds(1000)};
 };
 
-// Also true when interrupted.
+// Checks once, without waiting, whether a legacy lock or marker stops any claim. Also returns true when
+// interrupted.
 Result<bool> is_legacy_lock_in_the_way(LockStore& store, std::span<const Claim> claims, Instant deadline,
                                        Interrupt interrupt) {
   for (const Claim& claim : claims) {
@@ -125,11 +127,12 @@ Result<std::vector<LockState>> inspect_spellings(LockStore& store, const LockNam
   std::vector<LockState> states;
   states.push_back(std::move(state));
   if (lock.legacy_key.empty()) return states;
-  auto old = store.inspect(legacy_lock(lock), deadline, interrupt);
-  if (!old && old.error().kind != ErrorKind::refused) return tl::unexpected(std::move(old).error());
-  if (!old || old->occupancy == Occupancy::free) return states;
+  auto legacy_state = store.inspect(legacy_lock(lock), deadline, interrupt);
+  if (!legacy_state && legacy_state.error().kind != ErrorKind::refused)
+    return tl::unexpected(std::move(legacy_state).error());
+  if (!legacy_state || legacy_state->occupancy == Occupancy::free) return states;
   if (states.front().occupancy == Occupancy::free) states.clear();
-  states.push_back(*std::move(old));
+  states.push_back(*std::move(legacy_state));
   return states;
 }
 
@@ -150,8 +153,8 @@ Result<AcquireResult> acquire_with_legacy_keys(LockStore& store, std::span<Claim
                                                const WaitPolicy& policy, Interrupt interrupt,
                                                const AcquisitionSteps& steps) {
   for (;;) {
-    // All legacy locks are awaited before any lock is taken, as an older klock takes several in another
-    // order.
+    // We wait for all legacy locks before we take any lock. An older klock takes several locks in another
+    // order, so holding one while we wait could deadlock.
     for (Claim& claim : claims) {
       if (!has_legacy_key(claim)) continue;
       if (steps.on_wait) steps.on_wait(claim);
@@ -162,7 +165,7 @@ Result<AcquireResult> acquire_with_legacy_keys(LockStore& store, std::span<Claim
     KLOCK_TRY(result, steps.acquire());
     const auto* lease = std::get_if<Lease>(&result);
     if (lease == nullptr) return result;
-    // An older klock may have come, or done the work, while we waited.
+    // While we waited, an older klock may have taken a legacy lock, or done the work of --once.
     const auto in_the_way = is_legacy_lock_in_the_way(
         store, claims, std::min(lease->deadline, BootClock::now() + policy.first_contact), interrupt);
     if (in_the_way && !*in_the_way) return result;

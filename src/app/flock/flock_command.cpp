@@ -6,7 +6,8 @@
 namespace klock {
 namespace {
 
-// In the guard, once klock and the command are dead.
+// Runs in the guard once the klock process and the command are dead. Hands the hold to a keeper if the
+// caller's descriptor is still locked, and releases the hold otherwise.
 void end_in_guard(Run& run, FlockInvocation& invocation, bool started) {
   if (started) invocation.stop_left_behind(BootClock::now());
   run.guards_renewal.reset();
@@ -16,7 +17,7 @@ void end_in_guard(Run& run, FlockInvocation& invocation, bool started) {
   release_in_guard(run, started);
 }
 
-// True: other processes still have the file, and a keeper has taken the hold over.
+// Returns true if other processes still have the locked file, and a keeper has taken the hold over.
 bool hand_over(Run& run, FlockInvocation& invocation, const Work& work) {
   if (!run.fallback.is_locked()) return false;
   run.job.reset();

@@ -28,12 +28,14 @@
 namespace klock {
 namespace {
 
-// A LockProbe holds a free file for less than this.
+// A LockProbe locks a free file for less than this time, so a pause of this length outlasts a probe.
 constexpr Duration k_probe_time = std::chrono::microseconds(300);
-// How long a file is left free for a keeper that cannot see who has locked it.
+// The longest time for which we leave the file unlocked, so that a keeper that cannot see who has locked the
+// file finds it free.
 constexpr Duration k_longest_step_back = std::chrono::seconds(2);
 
-// Among the variables that a keeper shows: the process that has had the file locked.
+// A keeper publishes this variable (show_variables()). Its value is the pid of the process for which the file
+// was locked.
 constexpr char k_taker_variable[] = "KLOCK_TAKER";
 
 bool is_our_caller(pid_t pid) {
@@ -49,7 +51,8 @@ pid_t outermost_user(pid_t shell, int fd) {
   return shell;
 }
 
-// Whether a klock beside us has locked this very descriptor, and has no keeper for it yet.
+// Whether another klock, which is not our ancestor, has locked this very descriptor and has not started a
+// keeper for it yet.
 bool is_being_taken(const FileLock& lock) {
   const auto locker = is_our_proc() ? facts_of(lock.locker) : std::nullopt;
   if (!locker || locker->state == 'Z' || !is_klock(*locker)) return false;
@@ -70,7 +73,7 @@ FlockInvocation::~FlockInvocation() {
   if (give_back_) file_.unlock();
 }
 
-// Only the store knows since when the file is locked.
+// Asks the store, because only the store knows how long the file has been locked.
 bool FlockInvocation::has_overdue_holder() {
   if (context_.settings.overdue.value == Duration::zero()) return false;
   LockState state;
@@ -92,7 +95,7 @@ Result<std::optional<int>> FlockInvocation::await_busy_file() {
   } else {
     std::this_thread::sleep_for(k_probe_time);
   }
-  for (Backoff looks(std::chrono::milliseconds(5), std::chrono::seconds(1));;) {
+  for (Backoff pauses(std::chrono::milliseconds(5), std::chrono::seconds(1));;) {
     const bool is_over = BootClock::now() >= limit_;
     KLOCK_TRY(is_free, file_.lock(is_shared(), {}));
     if (is_free) return std::nullopt;
@@ -103,8 +106,8 @@ Result<std::optional<int>> FlockInvocation::await_busy_file() {
                               "lock the file only once"));
       return request_.busy_status != k_exit_ok ? request_.busy_status : k_exit_no;
     }
-    const Instant look = own.empty() ? k_never : BootClock::now() + looks.next();
-    KLOCK_TRY(locked, file_.lock(is_shared(), std::min({limit_, overdue_.next_check(), look})));
+    const Instant next_check = own.empty() ? k_never : BootClock::now() + pauses.next();
+    KLOCK_TRY(locked, file_.lock(is_shared(), std::min({limit_, overdue_.next_check(), next_check})));
     if (locked) return std::nullopt;
   }
 }
@@ -112,7 +115,7 @@ Result<std::optional<int>> FlockInvocation::await_busy_file() {
 Result<std::optional<int>> FlockInvocation::await_file() {
   const auto before = file_.is_inherited() ? lock_of_descriptor(0, fd()) : std::nullopt;
   const auto locked = file_.lock(is_shared(), begun_);
-  // A change of mode ends the old lock, even if the new one is not granted.
+  // A change of mode ends the descriptor's previous lock, even if the new lock is not granted.
   if (before && before->shared != is_shared()) await_keeper_of(*before);
   KLOCK_CHECK(locked);
   if (!*locked) {
@@ -123,37 +126,39 @@ Result<std::optional<int>> FlockInvocation::await_file() {
   return std::nullopt;
 }
 
-// Also waits for a klock beside us that has locked the same descriptor.
+// Like await_file(), but also waits for another klock that is just locking the same descriptor.
 Result<std::optional<int>> FlockInvocation::await_descriptor() {
-  for (Backoff looks(std::chrono::milliseconds(1), std::chrono::milliseconds(100));;) {
+  for (Backoff pauses(std::chrono::milliseconds(1), std::chrono::milliseconds(100));;) {
     KLOCK_TRY(busy, await_file());
     if (busy) return busy;
     give_back_ = !lock_ || lock_->locker == pid_in_proc();
     if (give_back_) break;
-    // Look again: a klock that has just failed has unlocked the descriptor.
+    // Read the lock a second time: a klock that has just failed has unlocked the descriptor.
     if (!is_being_taken(*lock_) && lock_ == lock_of_descriptor(0, fd())) break;
     if (BootClock::now() >= std::max(limit_, begun_ + context_.settings.store_timeout.value))
       return report_busy_file();
-    sleep_until(BootClock::now() + looks.next(), {});
+    sleep_until(BootClock::now() + pauses.next(), {});
   }
   return std::nullopt;
 }
 
-// A keeper that cannot see us would take our lock for the one that it watches, and we would wait for each
-// other.
-Result<std::optional<int>> FlockInvocation::settle(const Keepers& keepers) {
+// Waits until the keepers of ended file locks have released. A keeper that cannot see who has locked the file
+// would mistake our lock for the lock that it watches, and we would wait for each other. So we unlock the
+// file until that keeper has released, and then lock it again.
+Result<std::optional<int>> FlockInvocation::await_old_keepers(const Keepers& keepers) {
   if (keepers.settle(is_shared()) || !give_back_) return std::nullopt;
   file_.unlock();
   give_back_ = false;
   const Instant limit = BootClock::now() + k_longest_step_back;
-  for (Backoff looks(std::chrono::milliseconds(1), std::chrono::milliseconds(100));
+  for (Backoff pauses(std::chrono::milliseconds(1), std::chrono::milliseconds(100));
        !keepers.settle(is_shared()) && BootClock::now() < limit;)
-    sleep_until(BootClock::now() + looks.next(), {});
+    sleep_until(BootClock::now() + pauses.next(), {});
   return await_descriptor();
 }
 
-// flock(2) has let us in although a caller of ours has a lock of this name: both are readers, or the caller's
-// file was removed. So the store must let us in too, as it does a run within a run.
+// flock(2) may have let us in although one of our callers has a lock of this name: both are readers, or the
+// caller's file was removed. The store must let us in too, so we adopt the caller's tokens and join its hold,
+// as a nested run does.
 void FlockInvocation::adopt_holds_of_callers(const Keepers& keepers) const {
   if (keepers.is_empty() || !lock_) return;
   const auto adopt = [](pid_t keeper) { adopt_tokens(parse_tokens(shown_values(keeper, "KLOCK_HELD"))); };
@@ -161,7 +166,8 @@ void FlockInvocation::adopt_holds_of_callers(const Keepers& keepers) const {
     if (lock.is_on_file_of(*lock_) && lock != *lock_)
       if (const auto keeper = keepers.ask_about(lock, place())) adopt(*keeper);
   for (const pid_t keeper : keepers.of_removed_files(*lock_)) {
-    // Elsewhere the same path may be another file that was never removed, and a pid is another process.
+    // In another namespace the same path may be another file that was never removed, and the same pid another
+    // process.
     if (!shares_namespace(keeper, "mnt") || !shares_namespace(keeper, "pid")) continue;
     if (is_our_caller(leading_number<pid_t>(shown_values(keeper, k_taker_variable)))) adopt(keeper);
   }
@@ -181,9 +187,9 @@ Result<std::optional<int>> FlockInvocation::lock_file() {
   std::string name = flock_name(path);
   const Keepers keepers(name);
   if (!give_back_ && keepers.ask_about(*lock_, place())) return std::nullopt;
-  KLOCK_TRY(lost, settle(keepers));
+  KLOCK_TRY(lost, await_old_keepers(keepers));
   if (lost) return lost;
-  if (request_.close) file_.hide_from_command();  // it may have been opened anew
+  if (request_.close) file_.hide_from_command();  // the file may have been reopened
   adopt_holds_of_callers(keepers);
   name_ = std::move(name);
   path_ = std::move(path);
@@ -205,14 +211,14 @@ void FlockInvocation::fit(WaitPolicy& policy) const {
   policy.wait = BootClock::now() < limit_ && !is_host_only();
   policy.limit = limit_;
   if (!policy.wait || limit_ != k_never) policy.is_own = nullptr;
-  // There the file's lock excludes, and we have it.
+  // With a store of this host only, the file's lock does the excluding, and we already have that lock.
   if (is_host_only()) policy.is_overdue = nullptr;
 }
 
 void FlockInvocation::on_busy(const Busy& busy) const {
   if (!request_.verbose && !context_.say.verbose()) return;
   std::string what = limit_ == begun_ ? "failed to get lock" : "timeout while waiting to get lock";
-  // Scripts may look for this line of flock(1).
+  // flock(1) prints this text, and scripts may search for it.
   if (request_.verbose) std::fputs(("flock: " + what + "\n").c_str(), stderr);
   if (request_.verbose && !busy.holder) return;
   if (busy.holder) what += ": held by " + describe_holder(*busy.holder);
@@ -245,19 +251,20 @@ Error FlockInvocation::become_keeper_of(const Context& context, HeldLock& lock, 
               context.store->describe(), "make the file readable for this user"));
   LockedFile work({watch, socket, is_unknown ? std::nullopt : std::optional(outermost_user(shell, fd())),
                    stop_signal_, kill_after_within_lease(context.settings)});
-  // For adopt_holds_of_callers().
+  // adopt_holds_of_callers() in a nested klock reads these variables.
   const Fd shown = show_variables(
       {"KLOCK_HELD=" + held_tokens({token}), k_taker_variable + ("=" + std::to_string(shell))});
   file_.close();
-  if (file_.is_inherited()) fcntl(fd(), F_SETFD, 0);  // so that it is closed with the caller's others
-  give_back_ = true;                                  // should we get past the next line
+  if (file_.is_inherited()) fcntl(fd(), F_SETFD, 0);  // the keeper closes only what is not close-on-exec
+  give_back_ = true;                                  // takes effect only if keep_hold() fails
   return keep_hold({context, lock.name, *lock.hold, lock.lease, token.id(), {}, lock.succeeded}, work, ready);
 }
 
 bool FlockInvocation::is_left_to_others() {
   if (file_.is_inherited()) return lock_.has_value();
   if (request_.close) return false;
-  // Orphans of the command become our children. Where that was denied, a keeper has to find them.
+  // Orphans of the command become our children. If we could not become a subreaper, we cannot rule orphans
+  // out, and a keeper has to search for them.
   int is_subreaper = 0;
   prctl(PR_GET_CHILD_SUBREAPER, &is_subreaper);
   siginfo_t child{};
@@ -271,7 +278,7 @@ bool FlockInvocation::start_keeper(const Context& context, HeldLock& lock, const
   lock.hold->prepare_fork();
   auto keeper = KeeperFork::make();
   if (keeper && keeper->pid == 0) {
-    become_keeper_of(context, lock, token, caller_, keeper->line);
+    become_keeper_of(context, lock, token, caller_, keeper->socket);
     _exit(k_exit_system);
   }
   return keeper && !keeper->await();
@@ -281,7 +288,7 @@ bool FlockInvocation::hand_over_in_guard(const Context& context, const Claim& cl
   if (!context.store->capabilities().leases || !file_.is_inherited() || lock_of_descriptor(0, fd()) != lock_)
     return false;
   Claim kept = claim;
-  kept.reclaim = false;  // that takes the fence, which only the main process knew
+  kept.reclaim = false;  // reclaiming needs the fence, which only the klock process knew
   HeldLock lock{claim.lock.name, context.store->attach(kept)};
   const auto renewal = lock.hold->renew(store_deadline(context.settings), {});
   const auto* renewed = renewal ? std::get_if<Renewed>(&*renewal) : nullptr;
@@ -311,7 +318,7 @@ bool FlockInvocation::hand_over(const Context& context, HeldLock& lock, const To
   if (end.stopped != StopCause::none || end.stop_request) {
     stop_left_behind(lock.lease.deadline);
     give_back_ = file_.is_inherited();
-    // A process whose descriptors are hidden may still have the file. A keeper finds that out.
+    // A child whose descriptors /proc hides may still have the file. A keeper can find out whether it does.
     const std::vector<ProcessFacts> left = all_children(getpid());
     const auto is_hidden = [](auto& child) {
       return !has_ended(child) && (child.state == 0 || child.is_hidden());
@@ -320,14 +327,16 @@ bool FlockInvocation::hand_over(const Context& context, HeldLock& lock, const To
   }
   if (lock.lost || !has_lock) return false;
   if (!start_keeper(context, lock, token)) return warn("cannot start the keeper");
-  // If those processes do not have the file after all, the store is free before we end.
+  // If no other process has the file after all, wait for the keeper's release, so that the store is free
+  // before we exit.
   file_.close();
   if (!file_.is_inherited()) await_keeper_of(*lock_);
   return true;
 }
 
 void FlockInvocation::stop_left_behind(Instant deadline) const {
-  // The caller's own descriptor is no reason to stop the caller: the exit status tells it.
+  // An inherited descriptor belongs to the caller, which we do not stop: the exit status tells the caller
+  // what has happened.
   if (!lock_ || file_.is_inherited()) return;
   ProcessStop stop(stop_plan_for_file(*lock_, stop_signal_, context_.settings.kill_after.value));
   for (Instant next = stop.tend(deadline); stop.any_alive() && !stop.is_stuck(); next = stop.tend(deadline))

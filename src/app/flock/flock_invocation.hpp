@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: MIT
+// `klock flock` takes two locks: first flock(2) on its file, and then the lock of the file's path in the
+// store. FlockInvocation takes the file's lock, and ties the hold in the store to it.
 #pragma once
 
 #include "app/acquire/overdue.hpp"
@@ -11,47 +13,52 @@
 
 namespace klock {
 
-// A line written for flock(1) takes two locks: flock(2) on its file, and then the lock of that path in the
-// store. This is the first one, and what it means for the second. For the main thread only.
+// For the main thread only.
 class FlockInvocation {
  public:
-  // The arguments must outlive it. Unless the line succeeds, its end gives back what it has locked.
+  // The arguments must outlive this object. Unless the invocation succeeds, the destructor undoes the file
+  // lock that this object has taken.
   FlockInvocation(const FlockRequest& request, const Context& context, FlockFile& file, int stop_signal);
   ~FlockInvocation();
   FlockInvocation(const FlockInvocation&) = delete;
   FlockInvocation& operator=(const FlockInvocation&) = delete;
 
-  // Blocks like FlockFile::lock(). nullopt: locked; else the exit status, and all has been said.
+  // Locks the file, and blocks like FlockFile::lock(). Returns nullopt once the file is locked. Otherwise
+  // returns the exit status, and has printed all messages.
   Result<std::optional<int>> lock_file();
 
-  // The rest is for the time after that. False for a pipe, and for a descriptor that has its keeper already.
+  // The functions from here on are for use after lock_file(). needs_store() is false for a pipe, and for a
+  // descriptor that already has a keeper.
   bool needs_store() const { return !name_.empty(); }
   RunRequest store_request() const;
   int fd() const { return file_.fd(); }
-  // Then the file's lock alone excludes, and the store only shows the hold.
+  // With a store of this host only, the file's lock does the excluding, and the store only displays the hold.
   bool is_host_only() const { return context_.store->capabilities().host_only; }
   bool is_inherited() const { return file_.is_inherited(); }
 
-  // Leaves the store what is left of -w.
+  // Limits the wait for the store's lock to the part of -w that the wait for the file has not used up.
   void fit(WaitPolicy& policy) const;
-  // As flock(1), these say nothing without --verbose.
+  // Like flock(1), these print nothing unless verbose output was asked for.
   void on_busy(const Busy& busy) const;
   void on_acquired();
 
-  // Instead of a command: see keep_hold(). `shell` has the descriptor too.
+  // Turns this process into the keeper of `lock`, and returns only on failure; see keep_hold(). `shell` is
+  // the process that shares the locked descriptor.
   Error become_keeper_of(const Context& context, HeldLock& lock, const Token& token, pid_t shell,
                          const Fd& ready);
 
-  // After the command. True: other processes still have the file's lock, and a keeper has taken `hold` over.
-  // If klock has stopped the command, they are stopped too; that blocks for kill-after. Precondition: the
-  // guard has been reaped.
+  // Call this after the command has ended. Returns true if other processes still have the file's lock, and a
+  // keeper has taken `lock` over. If klock has stopped the command, those processes are stopped too, which
+  // can block for kill-after. Precondition: the guard has been reaped.
   bool hand_over(const Context& context, HeldLock& lock, const Token& token, const JobOutcome& end);
 
-  // In the guard, once klock and the command are dead. True: the caller's descriptor is still locked, and a
-  // keeper has taken the hold over. If no keeper can, the descriptor is unlocked.
+  // Runs in the guard once the klock process and the command are dead. Returns true if the caller's
+  // descriptor is still locked, and a keeper has taken the hold over. If no keeper can take over, unlocks the
+  // descriptor.
   bool hand_over_in_guard(const Context& context, const Claim& claim);
 
-  // Stops what the command has left behind with the file's lock, by `deadline`. Also for the guard.
+  // Stops the processes that the command has left behind and that still have the file's lock. They are killed
+  // by `deadline`. The guard may call this too.
   void stop_left_behind(Instant deadline) const;
 
  private:
@@ -60,7 +67,7 @@ class FlockInvocation {
   Result<std::optional<int>> await_file();
   Result<std::optional<int>> await_busy_file();
   Result<std::optional<int>> await_descriptor();
-  Result<std::optional<int>> settle(const Keepers& keepers);
+  Result<std::optional<int>> await_old_keepers(const Keepers& keepers);
   void adopt_holds_of_callers(const Keepers& keepers) const;
   bool has_overdue_holder();
   bool is_left_to_others();
@@ -71,12 +78,12 @@ class FlockInvocation {
   const Context& context_;
   FlockFile& file_;
   const int stop_signal_;
-  const pid_t caller_ = file_.is_inherited() ? getppid() : 0;  // shares the descriptor
+  const pid_t caller_ = file_.is_inherited() ? getppid() : 0;  // the parent that shares the descriptor
   const Instant begun_ = BootClock::now();
   const Instant limit_;
-  std::string path_;              // the real one
-  std::string name_;              // in the store
-  std::optional<FileLock> lock_;  // nullopt: /proc does not show it
+  std::string path_;              // the file's real path
+  std::string name_;              // the lock's name in the store
+  std::optional<FileLock> lock_;  // our lock on the file; nullopt: /proc does not show it
   Overdue overdue_;
   bool give_back_ = false;
 };

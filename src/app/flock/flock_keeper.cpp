@@ -25,15 +25,16 @@ LockedFile::LockedFile(const Options& options)
     knows_taker_ = taker.error().kind == ErrorKind::usage;  // there is no such process
 }
 
-// A script may remove its lock file at its end, so that a service which has inherited the descriptor does not
-// keep the next run out.
+// Whether the process that locked the file has ended, and the file was removed or replaced. A script may
+// remove its lock file when it ends, so that a service which has inherited the descriptor does not keep the
+// next run out.
 bool LockedFile::is_abandoned() const {
   return knows_taker_ && (!taker_ || taker_->has_ended()) && watch_.file().has_lost_name();
 }
 
 const char* LockedFile::end(bool is_stopping) {
   question_ = socket_.take_question();
-  const LockWatch::Seen seen = question_ ? watch_.look() : watch_.look_if_due();
+  const LockWatch::Seen seen = question_ ? watch_.check() : watch_.check_if_due();
   if (seen == LockWatch::Seen::ended) return "the file was closed or unlocked";
   if (is_abandoned()) return "the file was removed, and the process that locked it has ended";
   if (question_ && !is_stopping) KeeperSocket::answer_held(question_, seen == LockWatch::Seen::held);
@@ -58,7 +59,8 @@ std::vector<pid_t> LockedFile::listeners() const {
   return processes;
 }
 
-// The end of a process that has used inotify takes milliseconds, and nobody should wait for that.
+// Closes the sockets before the exit: a process that has used inotify takes milliseconds to exit, and nobody
+// should wait for that.
 void LockedFile::close() {
   question_.reset();
   socket_.close();

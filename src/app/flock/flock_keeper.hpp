@@ -13,23 +13,23 @@ namespace klock {
 // the same session, since ksh and Python do not pass descriptors on.
 StopPlan stop_plan_for_file(const FileLock& lock, int signal, Duration grace);
 
-// The work under a file's lock. The lock cannot be taken from its processes, so the keeper stops them on
-// SIGTERM too.
+// The work that runs under a file's lock. A file's lock cannot be taken away from its processes, so the
+// keeper stops them even if the hold is ended by SIGTERM.
 class LockedFile final : public KeptWork {
  public:
   struct Options {
     LockWatch& watch;
     KeeperSocket& socket;
-    // The process that has had the file locked. 0: it has ended; nullopt: it is unknown.
+    // The process for which the file was locked. 0 means that it has ended, nullopt that it is unknown.
     std::optional<pid_t> taker;
-    int signal;  // for a stop
+    int signal;  // the first signal of a stop
     Duration grace;
   };
 
   explicit LockedFile(const Options& options);
 
   std::array<int, 2> fds() const override { return {socket_.fd(), watch_.fd()}; }
-  Instant next_look() const override { return watch_.next_look(); }
+  Instant next_check() const override { return watch_.next_check(); }
   const char* end(bool is_stopping) override;
   bool may_release() const override { return false; }
   StopPlan stop_plan() const override;
@@ -45,10 +45,10 @@ class LockedFile final : public KeptWork {
   LockWatch& watch_;
   KeeperSocket& socket_;
   std::optional<ProcessHandle> taker_;
-  bool knows_taker_ = false;  // then no `taker_` means that it has ended
+  bool knows_taker_ = false;  // if true, an empty `taker_` means that the process has ended
   const int signal_;
   const Duration grace_;
-  Fd question_;  // its answer is the release
+  Fd question_;  // a pending question; closing it tells the asker that we have released
 };
 
 }  // namespace klock

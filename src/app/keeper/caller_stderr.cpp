@@ -19,7 +19,7 @@
 namespace klock {
 namespace {
 
-// The lines of fdinfo that identify a file. Before Linux 5.14 that is only its mount.
+// Returns the lines of an fdinfo text that identify the file. Before Linux 5.14 they identify only its mount.
 std::string file_of(const std::string& info) {
   std::string lines;
   for (const char* name : {"\nino:", "\nmnt_id:"})
@@ -35,8 +35,9 @@ bool is_stderr_of(pid_t pid, const Fd& file) {
          its.st_ino == ours.st_ino && its.st_dev == ours.st_dev;
 }
 
-// With our own rights, which may be root's. So the process must have that very file open for writing: mode
-// and file are read together, as the process may change its descriptor at any time.
+// Opens the standard error of `pid` with our own rights, which may be root's. So we check that the process
+// has that very file open for writing. The mode and the file's identity come from one read, because the
+// process may change its descriptor at any time.
 Fd open_stderr_anew(pid_t pid) {
   const Fd place(::open(in_proc(pid, "fd/2").c_str(), O_PATH | O_CLOEXEC));
   const std::string info = place ? read_small_file(in_proc(pid, "fdinfo/2"), 256) : "";
@@ -49,7 +50,8 @@ Fd open_stderr_anew(pid_t pid) {
       ::open(("/proc/self/fd/" + number).c_str(), O_WRONLY | O_APPEND | O_NONBLOCK | O_NOCTTY | O_CLOEXEC));
 }
 
-// A line written there does not block, unless the file system hangs.
+// Opens the standard error of the first reachable process. Writing a line to the result does not block,
+// unless the file system hangs.
 std::shared_ptr<const Fd> open_stderr(const std::vector<pid_t>& processes,
                                       std::shared_ptr<const Fd> inherited) {
   for (const pid_t pid : processes) {
@@ -89,7 +91,7 @@ void CallerStderr::write(std::vector<pid_t> processes, std::function<void()> wri
   try {
     std::thread([task] { (*task)(); }).detach();
   } catch (const std::system_error&) {
-    (*task)();  // the local store works without threads
+    (*task)();  // no thread can be started, but the local store must work without threads
   }
   if (written.wait_for(deadline - BootClock::now()) != std::future_status::ready) return;
   if (Shared file = written.get(); keep) kept_ = std::move(file);

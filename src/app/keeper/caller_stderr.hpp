@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
-// Lets a keeper write to the standard error of another process, long after its own was closed. A pipe is
-// not kept open if it can be opened anew, as its reader waits for the end.
+// Lets a keeper write to the standard error of another process, long after it has closed its own. The keeper
+// keeps a pipe open only if it could not reopen it, because the pipe's reader waits for end of file.
 #pragma once
 
 #include "util/clock.hpp"
@@ -16,14 +16,14 @@ namespace klock {
 
 class CallerStderr {
  public:
-  // Call it while our own standard error is still the inherited one. If that is a file, it appends from now
-  // on, for all who share it, so that nobody overwrites a message.
+  // Construct this while our standard error is still the inherited one. If that is a regular file, it is
+  // switched to append mode for all who share it, so that nobody overwrites a message.
   CallerStderr();
 
-  // Calls `write` with descriptor 2 pointing where the first of `processes` that can be reached writes now;
-  // if there is none, where the last message went with `keep`. Afterwards 2 is as release_standard(harmless)
-  // leaves it. Returns by `deadline`, even if a file system hangs; `write` may then still be called, in
-  // another thread.
+  // Calls `write` with descriptor 2 pointing at the current standard error of the first reachable process in
+  // `processes`. If none is reachable, uses the destination of the last call that had `keep` set. Afterwards
+  // descriptor 2 is as release_standard(harmless) leaves it. Returns by `deadline`, even if a file system
+  // hangs; in that case another thread may still call `write` later.
   void write(std::vector<pid_t> processes, std::function<void()> write, bool keep, int harmless,
              Instant deadline);
 
@@ -33,7 +33,7 @@ class CallerStderr {
  private:
   using Shared = std::shared_ptr<const Fd>;
 
-  Shared inherited_;  // only what cannot be opened anew: a socket, or a file or pipe that we have no right to
+  Shared inherited_;  // set only if it cannot be reopened: a socket, or a file or pipe that we may not open
   Shared kept_;
 };
 

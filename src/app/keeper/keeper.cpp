@@ -25,8 +25,8 @@
 namespace klock {
 namespace {
 
-// SIGKILL comes a twentieth of the lease before its end, but no earlier than this: finding the processes
-// takes time too.
+// SIGKILL is sent a twentieth of the ttl before the lease ends, because finding the processes takes time too.
+// This constant is the upper limit of that margin.
 constexpr Duration k_longest_kill_margin = std::chrono::milliseconds(500);
 constexpr Duration k_longest_message_time = std::chrono::milliseconds(250);
 constexpr Duration k_release_time = std::chrono::seconds(10);
@@ -47,18 +47,19 @@ class Keeper {
     timer_ = off_standard(Fd(timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK)));
     if (timer_) terminate_ = off_standard(open_terminate());
     if (!timer_ || !terminate_) return system_failure("the keeper could not start", errno);
-    arm_timer(timer_.get(), k_never);  // if that call is denied, we end before anybody relies on us
-    mark_ = off_standard(label_hold(options_.id));
-    if (!mark_) return system_failure("the keeper could not start: memfd_create", errno);
+    arm_timer(timer_.get(), k_never);  // if a sandbox denies the call, we exit before anybody relies on us
+    hold_label_ = off_standard(label_hold(options_.id));
+    if (!hold_label_) return system_failure("the keeper could not start: memfd_create", errno);
     return renewer_.reserve();
   }
 
   [[noreturn]] void run(const Fd& ready) {
-    // A shell is checked only now, as it may redirect its errors for a while later.
+    // A shell's standard error is compared with ours only this once, because the shell may later redirect it
+    // temporarily.
     const pid_t first_process = work_.main_process();
     if (first_process != 0) stderr_.forget_unless_used_by(first_process);
     become_keeper(timer_.get());
-    // A caller that has died is noticed as the end of the work.
+    // EPIPE is no failure: if the caller has died, the loop below notices that as the end of the work.
     if (send(ready.get(), "\n", 1, MSG_NOSIGNAL) != 1 && errno != EPIPE) _exit(k_exit_system);
     if (options_.begin) options_.begin();
     for (;;) {
@@ -79,11 +80,11 @@ class Keeper {
   }
 
  private:
-  // Until there is something to do. True: SIGTERM has come.
+  // Blocks until there is something to do. Returns true if SIGTERM has arrived.
   bool sleep() {
     const bool goes_on = ended_ == nullptr;
     arm_timer(timer_.get(),
-              std::min({start_at_, stop_time(), tend_at_, goes_on ? work_.next_look() : k_never}));
+              std::min({start_at_, stop_time(), tend_at_, goes_on ? work_.next_check() : k_never}));
     const std::array<int, 2> work = goes_on ? work_.fds() : std::array{-1, -1};
     std::array<pollfd, 5> fds{pollfd{terminate_.get(), POLLIN, 0}, pollfd{renewer_.event_fd(), POLLIN, 0},
                               pollfd{timer_.get(), POLLIN, 0}, pollfd{work[0], POLLIN, 0},
@@ -98,7 +99,8 @@ class Keeper {
     const Duration margin = std::min(settings_.ttl.value / 20, k_longest_kill_margin);
     return stops_when_lost() && deadline != k_never ? deadline - std::max(time, margin) : k_never;
   }
-  // Without another renewal: when the work has to be told to stop, and when it has to be killed.
+  // If no further renewal succeeds, the stop must begin at stop_time(), and the work must be killed at
+  // kill_limit().
   Instant stop_time() const { return stop_ ? k_never : before_deadline(kill_after_within_lease(settings_)); }
   Instant kill_limit() const { return before_deadline({}); }
 
@@ -111,7 +113,8 @@ class Keeper {
     on_release(sender && is_klock(*sender) ? "klock release" : "the keeper was ended by TERM");
   }
 
-  // A trap may release while the step that we are stopping still runs.
+  // Releases at once, unless a stop is under way. A shell's trap may ask for the release while the step that
+  // we are stopping still runs; in that case the shell is spared, and the release waits for that step.
   void on_release(const char* why) {
     if (!stop_ && !work_.prepare_release()) release_and_exit(why);
     if (!stop_)
@@ -158,7 +161,7 @@ class Keeper {
     is_blind_ = !work_.is_visible();
     std::string hint = work_.describe_stop();
     if (is_blind_) hint += "; /proc does not show what it has started, so that may still run";
-    // The message comes first, so that it stands before the output of a trap.
+    // Print before signalling, so that the message appears before the output of the shell's trap.
     tell(why, advice.empty() ? hint : hint + "; " + advice);
     stop_.emplace(work_.stop_plan());
   }
@@ -176,7 +179,8 @@ class Keeper {
     if (stop_->is_stuck() && lost_) release_and_exit(why_);
   }
 
-  // A message must never hold up a stop. During a stop the work may have no standard error any more.
+  // A message must never delay a stop, so the write has a deadline. The destination of a stop's message is
+  // kept, because the work may lose its standard error during the stop.
   void tell(const std::string& what, const std::string& hint) {
     const auto write = [say = options_.context.say,
                         text = about(options_.name, what, options_.context.store->describe(), hint)] {
@@ -215,16 +219,16 @@ class Keeper {
   KeptWork& work_;
   CallerStderr stderr_;
   Fd terminate_;
-  Fd mark_;   // for --stale: the hold is not dead while we live
-  Fd timer_;  // counts time in suspend, which poll(2) does not
+  Fd hold_label_;  // shows `force-release --stale` that the hold is alive
+  Fd timer_;       // counts time in suspend, which poll(2) does not
   std::atomic<Instant> deadline_;
   Renewer renewer_;
-  Instant start_at_{};           // of the renewing
+  Instant start_at_{};           // when to try to start the renewal thread
   const char* ended_ = nullptr;  // why the work has ended
   std::optional<ProcessStop> stop_;
   Instant tend_at_ = k_never;
-  std::string why_;        // of the stop
-  bool lost_ = false;      // the store has said so, or the deadline has passed
+  std::string why_;        // the reason for the stop
+  bool lost_ = false;      // the store has reported the loss, or the deadline has passed
   bool expired_ = false;   // the stop was for a lease that could not be renewed
   bool is_blind_ = false;  // the stop may have missed processes, so the hold does not end cleanly
   bool told_kill_ = false;
@@ -252,7 +256,7 @@ Result<KeeperFork> KeeperFork::make() {
 
 std::optional<int> KeeperFork::await() const {
   char byte = 0;
-  if (TEMP_FAILURE_RETRY(read(line.get(), &byte, 1)) == 1) return std::nullopt;
+  if (TEMP_FAILURE_RETRY(read(socket.get(), &byte, 1)) == 1) return std::nullopt;
   int status = SIGKILL;
   TEMP_FAILURE_RETRY(waitpid(pid, &status, 0));
   return status;

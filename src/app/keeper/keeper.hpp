@@ -22,10 +22,12 @@ class KeptWork {
  public:
   virtual ~KeptWork() = default;
 
-  // To sleep on: end() is called when one of these is readable (-1: none), and at next_look() at the latest.
+  // The keeper sleeps on these descriptors (-1: none). It calls end() when one of them is readable, and at
+  // next_check() at the latest.
   virtual std::array<int, 2> fds() const = 0;
-  virtual Instant next_look() const = 0;
-  // Why the work has ended, for the log; nullptr while it goes on. `is_stopping`: the keeper is stopping it.
+  virtual Instant next_check() const = 0;
+  // Returns why the work has ended, for the log, or nullptr while the work goes on. `is_stopping` says that
+  // the keeper is stopping the work.
   virtual const char* end(bool is_stopping) = 0;
 
   // After end(): whether the work was cut short, and has left processes behind that have to be stopped.
@@ -38,13 +40,13 @@ class KeptWork {
   // Whether the work may go on without the lock when SIGTERM or a release by token ends the hold.
   virtual bool may_release() const = 0;
   virtual StopPlan stop_plan() const = 0;
-  // What that stop does, for the message.
+  // Describes what stop_plan() does, for the message to the user.
   virtual std::string describe_stop() const = 0;
-  // Whether that stop finds all processes of the work.
+  // Whether stop_plan() can find all processes of the work.
   virtual bool is_visible() const = 0;
 
-  // The processes whose standard error gets the keeper's messages, the best first. The keeper has none of its
-  // own, as a pipe that it kept open would keep its reader waiting.
+  // The processes whose standard error may get the keeper's messages, the preferred one first. The keeper has
+  // no standard error of its own, because a pipe that it kept open would keep the pipe's reader waiting.
   virtual std::vector<pid_t> listeners() const = 0;
   // The process that may still use the standard error that the keeper has inherited; 0: none is known.
   virtual pid_t main_process() const = 0;
@@ -54,32 +56,33 @@ class KeptWork {
 
 struct KeeperOptions {
   const Context& context;
-  std::string name;  // of the lock, for messages
+  std::string name;  // the lock's name, for messages
   Hold& hold;        // only the keeper uses it from now on
   Lease lease;
-  std::string id;                    // of the hold
-  std::function<void()> begin = {};  // called in the keeper, once it is on its own
-  bool succeeded = false;            // of the command that has left the work behind; see HoldEnd
+  std::string id;                    // the hold's id
+  std::function<void()> begin = {};  // called in the keeper, once it is detached from its caller
+  bool succeeded = false;            // HoldEnd::succeeded of the command that left the work behind
 };
 
-// Turns this process into the keeper: it renews the lease until `work` has ended, releases, and exits. It is
-// in a session of its own, and ignores all signals but SIGTERM. On a forced release, and when the lease is
-// lost or about to end, it stops the work, waits until that is dead, and only then releases. A process that
-// it may not kill keeps the lock.
+// Turns this process into the keeper, which renews the lease until `work` has ended, releases the hold, and
+// exits. The keeper has a process session of its own, and ignores all signals but SIGTERM. On a forced
+// release, and when the lease is lost or about to end, it stops the work, waits until the work is dead, and
+// only then releases. If it may not kill a process, it keeps the lock while that process runs.
 //
 // Closes the descriptors that are not close-on-exec, and then sends one byte to `ready`, a socket. Returns
 // only if it cannot start; nothing has changed then. Preconditions: one thread; this process does not lead a
 // process group.
 Error keep_hold(const KeeperOptions& options, KeptWork& work, const Fd& ready);
 
-// A child process that is to call keep_hold(), and the socket for its byte.
+// A forked child that is to call keep_hold(), and the socket over which the child reports that it is ready.
 struct KeeperFork {
   pid_t pid;  // 0: we are the child
-  Fd line;
+  Fd socket;
 
   // Errors: system.
   static Result<KeeperFork> make();
-  // In the parent. Blocks until the child keeps the hold (nullopt) or has ended (its wait status).
+  // For the parent. Blocks until the child has become the keeper (returns nullopt) or has ended (returns its
+  // wait status).
   std::optional<int> await() const;
 };
 

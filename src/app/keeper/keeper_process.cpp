@@ -20,7 +20,7 @@ void become_keeper(int harmless) {
   prctl(PR_SET_NAME, k_keeper_name);
   release_standard(harmless);
   close_descriptors_of_caller();
-  // So that the caller's file system can be unmounted.
+  // Leave the working directory, so that its file system can be unmounted.
   [[maybe_unused]] const int moved = chdir("/");
   const sigset_t all = all_signals();
   sigprocmask(SIG_SETMASK, &all, nullptr);

@@ -1,15 +1,17 @@
 // SPDX-License-Identifier: MIT
+// Detaches a process from its caller, so that it can live on as a keeper.
 #pragma once
 
 #include "util/fd.hpp"
 
 namespace klock {
 
-// A descriptor that becomes readable on SIGTERM after become_keeper(). Invalid: see errno.
+// Returns a descriptor that becomes readable on SIGTERM once become_keeper() has run. On failure the
+// descriptor is invalid, and errno says why.
 Fd open_terminate();
 
-// Makes this process independent of its caller, as a keeper has to be: a session and a name of its own, none
-// of the caller's descriptors, all signals blocked. `harmless`: see release_standard().
+// Gives this process a process session and a name of its own, closes the caller's descriptors, and blocks all
+// signals. For `harmless` see release_standard().
 void become_keeper(int harmless);
 
 }  // namespace klock

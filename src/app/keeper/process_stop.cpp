@@ -13,14 +13,15 @@
 namespace klock {
 namespace {
 
-// Between looks at processes that cannot be stopped: they may run for hours.
-constexpr Duration k_stuck_look = std::chrono::milliseconds(500);
+// The pause between checks of processes that cannot be stopped. It is long, as they may run for hours.
+constexpr Duration k_stuck_pause = std::chrono::milliseconds(500);
 constexpr Duration k_inner_release_time = std::chrono::seconds(1);
 // /proc rounds the start of a process down, and a fork may have been under way when the stop began.
 constexpr Duration k_start_tolerance = std::chrono::milliseconds(20);
 constexpr Duration k_longest_exec = std::chrono::milliseconds(100);
 
-// In the middle of execve(2) a process shows neither its words nor its environment.
+// Returns the command line of `process`. Retries until `limit`, because in the middle of execve(2) a process
+// shows neither its command line nor its environment.
 std::vector<std::string> words_after_exec(const ProcessFacts& process, Instant limit) {
   for (;;) {
     std::vector<std::string> words = process.words();
@@ -43,7 +44,7 @@ ProcessStop::ProcessStop(StopPlan plan) : plan_(std::move(plan)) {
   }
   // The search comes first, as a process that dies leaves its children to another parent. Then the parents
   // are signalled first: a shell whose child died before that would go on to its next command.
-  look(true);
+  search(true);
   if (plan_.shell != nullptr && plan_.shell->send(plan_.shell_signal)) plan_.shell->send(SIGCONT);
   for (Member& member : members_) send_first_signal(member);
   has_signalled_ = true;
@@ -54,7 +55,7 @@ bool ProcessStop::is_member(pid_t pid) const {
                      [&](const Member& one) { return one.facts.pid == pid; });
 }
 
-// The keeper of another hold ends by itself with its shell.
+// Keepers are never added: the keeper of another hold ends by itself when its shell ends.
 void ProcessStop::add(Member member) {
   const ProcessFacts& facts = member.facts;
   if (facts.pid == getpid() || facts.name == k_keeper_name || is_member(facts.pid) || has_ended(facts))
@@ -64,7 +65,7 @@ void ProcessStop::add(Member member) {
   members_.push_back(std::move(member));
 }
 
-void ProcessStop::look(bool thorough) {
+void ProcessStop::search(bool thorough) {
   std::erase_if(members_, [](const Member& member) { return has_ended(member.facts); });
   const bool of_trap = has_signalled_ && plan_.shell != nullptr;
   for (ProcessFacts& found : plan_.find(thorough)) add({std::move(found), of_trap});
@@ -84,8 +85,8 @@ void ProcessStop::add_descendants() {
   }
 }
 
-// A member may have forked between our last look and its death. Such an orphan gets the same new parent as
-// this process did.
+// A member may have forked between our last search and its death. Such an orphan is adopted by the same
+// process that has adopted us, so we search among the children of our parent.
 void ProcessStop::add_orphans() {
   const auto reaper = is_our_proc() ? facts_of(getppid()) : std::nullopt;
   if (!reaper) return;
@@ -104,13 +105,15 @@ void ProcessStop::send_first_signal(Member& member) const {
   kill(member.facts.pid, SIGCONT);
 }
 
-// A shell runs its trap only when the step has ended, so the step gets half of a short time.
+// When the steps get SIGKILL. A shell runs its trap only after its step has ended, so the steps get at most
+// half of the time until `limit`, which leaves the other half to the trap.
 Instant ProcessStop::kill_time(Instant limit) const {
   if (limit != k_never && limit > begun_ && is_shell_alive()) limit = begun_ + (limit - begun_) / 2;
   return std::min(begun_ + plan_.grace, limit);
 }
 
-// A limit that had passed before the stop began cannot be kept any more, and does not cut the trap short.
+// When the shell gets SIGKILL. A `limit` that had passed before the stop began cannot be met any more, so it
+// does not cut the trap short.
 Instant ProcessStop::shell_kill_time(Instant limit) const {
   if (!is_shell_alive()) return kill_time(limit);
   return std::min(begun_ + plan_.shell_grace, limit > begun_ ? limit : k_never);
@@ -127,38 +130,39 @@ void ProcessStop::send_kills(Instant limit) {
   const bool all_are_due = now >= all_due;
   bool reached = false;
   refused_ = 0;
-  const auto note = [&](pid_t pid, bool sent) {
+  const auto record_kill = [&](pid_t pid, bool sent) {
     reached |= sent;
     if (!sent && errno == EPERM) refused_ = pid;
   };
-  if (all_are_due && is_shell_alive()) note(plan_.shell->pid(), plan_.shell->send(SIGKILL));
+  if (all_are_due && is_shell_alive()) record_kill(plan_.shell->pid(), plan_.shell->send(SIGKILL));
   for (const Member& member : members_) {
     const Instant due = member.of_trap ? all_due : steps_due;
     if (now < due) continue;
-    // An inner run releases its own locks when its command is dead. After its SIGKILL its guard does that.
+    // A nested run releases its own locks once its command is dead, so it gets some extra time. Its guard is
+    // never killed, because the guard releases those locks if the nested run is killed.
     const bool releases = member.facts.name == k_guard_name ||
                           (member.is_inner_run && now < std::min(due + k_inner_release_time, limit));
     if (releases)
       kill(member.facts.pid, SIGCONT);
     else
-      note(member.facts.pid, kill(member.facts.pid, SIGKILL) == 0);
+      record_kill(member.facts.pid, kill(member.facts.pid, SIGKILL) == 0);
   }
   stuck_ = all_are_due && !reached && (refused_ != 0 || members_.empty());
 }
 
 Instant ProcessStop::tend(Instant limit) {
   const bool had_shell = is_shell_alive();
-  look(false);
-  if (members_.empty() ? !had_shell : BootClock::now() >= kill_time(limit)) look(true);
+  search(false);
+  if (members_.empty() ? !had_shell : BootClock::now() >= kill_time(limit)) search(true);
   // A shell that has ended during the search may have left a process that we have not seen.
   has_seen_shell_ = is_shell_alive();
-  if (had_shell && !has_seen_shell_) look(true);
+  if (had_shell && !has_seen_shell_) search(true);
   if (!is_shell_alive())
     for (Member& member : members_)
       if (!is_member(member.facts.parent)) send_first_signal(member);
   send_kills(limit);
   const Instant now = BootClock::now();
-  Instant next = now + (stuck_ ? k_stuck_look : looks_.next());
+  Instant next = now + (stuck_ ? k_stuck_pause : pauses_.next());
   for (const Instant due : {kill_time(limit), shell_kill_time(limit), limit})
     if (due > now) next = std::min(next, due);
   return next;

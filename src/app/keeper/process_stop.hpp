@@ -16,17 +16,18 @@
 namespace klock {
 
 struct StopPlan {
-  // Returns processes to stop; their descendants are stopped too. It is asked again and again, and may put
-  // off a costly search until it is asked to be `thorough`.
+  // Returns the processes to stop; their descendants are stopped too. The function is called repeatedly, and
+  // may skip a costly search unless `thorough` is true.
   std::function<std::vector<ProcessFacts>(bool thorough)> find;
-  // Whether a process that has lost its parent during the stop was started by one of those. Optional.
+  // Optional. Whether a process that has lost its parent during the stop was started by a process that is
+  // being stopped.
   std::function<bool(const ProcessFacts&)> owns_orphan = {};
-  bool spares_daemons = false;  // descendants in another session are left alone
+  bool spares_daemons = false;  // descendants in another process session are left alone
   int signal = SIGTERM;
   Duration grace{};  // from `signal` to SIGKILL
 
-  // The shell that has started them, if it is to get a signal and a time of its own. What it starts after
-  // the signal belongs to its trap, and has that time too.
+  // Optional: the shell that has started the processes, which gets its own signal and grace period. Processes
+  // that the shell starts after the signal belong to its trap, and get the shell's grace period too.
   const ProcessHandle* shell = nullptr;
   int shell_signal = SIGTERM;
   Duration shell_grace{};
@@ -35,25 +36,26 @@ struct StopPlan {
 // Interactive shells ignore TERM, so they get HUP instead.
 int signal_for(const ProcessFacts& process, int signal);
 
-// One stop. No call blocks, except for reading /proc; without /proc only the shell is reached. For one
-// thread.
+// Carries out one StopPlan. No call blocks, except to read /proc; without /proc only the shell is stopped.
+// For one thread.
 class ProcessStop {
  public:
   // Sends the first signals, each with a SIGCONT.
   explicit ProcessStop(StopPlan plan);
 
-  // Looks for new processes, and sends SIGKILL where it is due. That is at `limit` at the latest. Returns
-  // when to call it again.
+  // Searches for new processes, and sends SIGKILL to those whose grace period is over; `limit` cuts the grace
+  // periods short. Returns the time at which to call tend() again.
   Instant tend(Instant limit);
 
   // From now on the shell and its trap are left alone.
   void spare_shell();
 
-  // These are as of the last tend().
+  // The next three functions report what the last tend() has found.
   bool any_alive() const { return !members_.empty() || has_seen_shell_ || is_shell_alive(); }
-  // Whether SIGKILL was due for all, and got to none: what is left runs as another user.
+  // Whether SIGKILL was due for all processes but reached none, because those that are left run as another
+  // user.
   bool is_stuck() const { return stuck_; }
-  // A process that refused SIGKILL; 0: none.
+  // A process to which we were not permitted to send SIGKILL, or 0 if there is none.
   pid_t refused() const { return refused_; }
   // Whether the next tend() kills the shell.
   bool is_shell_overdue(Instant limit) const;
@@ -61,16 +63,16 @@ class ProcessStop {
  private:
   struct Member {
     ProcessFacts facts;
-    bool of_trap = false;       // the shell has started it after the signal
-    bool of_inner_run = false;  // a klock among the members passes the first signal on to it
-    bool is_inner_run = false;  // it is that klock
+    bool of_trap = false;       // the shell started this process after the signal
+    bool of_inner_run = false;  // a nested `klock run` forwards the first signal to this process
+    bool is_inner_run = false;  // this process is a nested `klock run`
     bool signalled = false;
   };
 
   bool is_shell_alive() const { return plan_.shell != nullptr && !plan_.shell->has_ended(); }
   bool is_member(pid_t pid) const;
   void add(Member member);
-  void look(bool thorough);
+  void search(bool thorough);
   void add_descendants();
   void add_orphans();
   void send_first_signal(Member& member) const;
@@ -83,10 +85,11 @@ class ProcessStop {
   bool has_signalled_ = false;
   // The shell was alive after the last search, so what it has started since is still to be found.
   bool has_seen_shell_ = false;
-  std::vector<Member> members_;  // parents come first; remembered, as an orphan is hard to find again
-  std::set<std::vector<std::string>> command_lines_;  // of all members so far
-  std::set<pid_t> sessions_;                          // likewise
-  Backoff looks_{std::chrono::milliseconds(1), std::chrono::milliseconds(50)};
+  // The processes to stop, parents first. They are remembered because an orphan is hard to find again.
+  std::vector<Member> members_;
+  std::set<std::vector<std::string>> command_lines_;  // of all members so far, to recognize orphans
+  std::set<pid_t> sessions_;                          // the process sessions of all members so far
+  Backoff pauses_{std::chrono::milliseconds(1), std::chrono::milliseconds(50)};
   bool stuck_ = false;
   pid_t refused_ = 0;
 };

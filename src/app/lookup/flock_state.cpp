@@ -16,7 +16,8 @@
 namespace klock {
 namespace {
 
-// A lock called "backup" has nothing to do with a script or a directory of that name.
+// A name without a slash counts only if it is a regular file that is not executable: a lock called "backup"
+// has nothing to do with a script or a directory of that name.
 bool looks_like_lock_file(const std::string& name) {
   struct stat info {};
   if (name == "." || name.find('/') != name.npos) return true;
@@ -32,8 +33,8 @@ ProcessInfo describe_process(pid_t pid) {
   return who;
 }
 
-// Each lock once, with the process to show for it: the locker, unless that has left the lock to others, as
-// `flock 9` does.
+// Returns each lock on the file once, with the process to show for it. That is the process that took the
+// lock, unless it has left the lock to other processes, as `flock 9` does.
 std::vector<FileLockUser> locks_with_users(const std::string& path) {
   const FileLock ours{.file = file_identity(path), .device = device_of(path)};
   std::vector<FileLockUser> found;
@@ -56,7 +57,8 @@ std::vector<FileLockUser> locks_with_users(const std::string& path) {
   return found;
 }
 
-// Whether `who`, in the store, stands for this lock. A keeper acts in the name of its shell.
+// Whether the store's holder or waiter `who` corresponds to the file lock `lock`. A keeper takes the file
+// lock itself, but appears in the store as its shell.
 bool stands_for(const ProcessInfo& who, const FileLock& lock) {
   if (!is_from_here(who)) return false;
   if (who.pid == lock.locker || (lock.locker == 0 && !facts_of(who.pid))) return true;
@@ -99,7 +101,8 @@ bool shows_all_locks() {
   return is_initial_pid_namespace() && stat("/proc/locks", &info) == 0 && S_ISREG(info.st_mode);
 }
 
-// The probe takes a free file for a moment, so it is the last resort.
+// Asks the kernel for a lock that /proc does not show. This is the last resort, because the probe locks a
+// free file for a moment.
 void add_hidden_lock(LockState& state, const std::string& path) {
   if (state.occupancy != Occupancy::free || !state.waiters.empty() || shows_all_locks()) return;
   const LockProbe probe(path);
@@ -126,7 +129,7 @@ std::optional<std::string> file_pattern_for(const std::string& pattern) {
   return flock_name(real_path(pattern));
 }
 
-Result<LockName> lock_to_look_at(const std::string& prefix, const std::string& name,
+Result<LockName> lock_to_inspect(const std::string& prefix, const std::string& name,
                                  const std::optional<std::string>& key) {
   auto lock = make_lock_name(prefix, name, key);
   if (key || (lock && !flock_path(name))) return lock;

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: MIT
+// Lets status, wait and force-release accept any name that `list` shows, even if the lock was taken with
+// --key. They accept the path of a locked file too.
 #pragma once
 
 #include "app/context.hpp"
@@ -7,24 +9,23 @@
 
 namespace klock {
 
-// Lets status, wait and force-release accept a name that `list` shows, even if the lock was taken with --key;
-// and the path of a file.
-
-// The locks with other keys that are listed under the name of `lock`. Blocks until `deadline` at most. A user
-// who may not list locks gets none. Errors: the store's; the name must not be called free then.
+// Returns the locks that have the same name as `lock` but another key. Blocks until `deadline` at most. A
+// user who may not list locks gets an empty result. Errors: the store's; after an error the caller must not
+// report the name as free.
 Result<std::vector<LockState>> locks_listed_as(const Context& context, const LockName& lock, Instant deadline,
                                                Interrupt interrupt);
 
-// The same for somebody who asks about many names: the store is listed only once, into `all`.
+// Like the function above, for a caller that asks about many names: the store is listed only once, and `all`
+// caches the list.
 Result<std::vector<LockState>> locks_listed_as(const Context& context, const LockName& lock, Instant deadline,
                                                std::optional<std::vector<LockState>>& all);
 
-// The lock of `klock flock` on the file that the name of `lock` is a path of; nullopt: that is not held.
-// locks_listed_as() has it too. Errors: the store's.
+// Reads the name of `lock` as a path, and returns the state of that file's `klock flock` lock, or nullopt if
+// the file is not locked. locks_listed_as() finds this lock too. Errors: the store's.
 Result<std::optional<LockState>> held_file_of(const Context& context, const LockName& lock, Instant deadline,
                                               Interrupt interrupt);
 
-// Precondition: there is at least one. Errors: usage, if there are several.
+// Returns the only lock in `namesakes`, which must not be empty. Errors: usage, if there are several.
 Result<LockName> only_one_of(const std::vector<LockState>& namesakes);
 
 }  // namespace klock

@@ -32,11 +32,11 @@ HoldAdvice advise_without_token(const Context& context, const HoldingRequest& re
   if (!states || states->front().occupancy != Occupancy::held || states->front().holders.empty())
     return {{}, force};
   const std::vector<Holder>& holders = states->front().holders;
-  std::vector<ProcessFacts> line = ancestor_processes();
-  line.insert(line.begin(), facts_of(getpid()).value_or(ProcessFacts{}));
-  // A forced release would end the user's own shell.
+  std::vector<ProcessFacts> ancestors = ancestor_processes();
+  ancestors.insert(ancestors.begin(), facts_of(getpid()).value_or(ProcessFacts{}));
+  // If our own shell holds the lock, do not suggest force-release, which would stop that shell.
   for (const Holder& holder : holders)
-    if (const auto own = holding_ancestor(holder, line); own && own->keeper != 0)
+    if (const auto own = holding_ancestor(holder, ancestors); own && own->keeper != 0)
       return {"this shell or its caller",
               "to release it without its token: kill " + std::to_string(own->keeper)};
   return {describe_holder(holders.front()), force};

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Builds the hints that tell a user which command would end a hold.
 #pragma once
 
 #include "app/context.hpp"
@@ -9,12 +10,13 @@
 
 namespace klock {
 
-// "klock SUBCOMMAND NAME" for a message, with those of the options that choose the lock, and without secrets.
+// Returns "klock SUBCOMMAND NAME" for use in a message. It repeats the options that select the lock, and
+// contains no secrets.
 std::string suggest_command(const char* subcommand, const Context& context, const RawValues& flags,
                             const std::string& name, const std::optional<std::string>& key);
 
 struct HoldAdvice {
-  std::string holder;  // described; "": none was seen
+  std::string holder;  // a description of the holder; empty if none was seen
   std::string hint;    // how to end the hold without its token
 };
 

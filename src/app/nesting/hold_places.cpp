@@ -15,7 +15,8 @@ namespace klock {
 namespace {
 
 constexpr char k_places_variable[] = "KLOCK_PLACES";
-constexpr std::size_t k_room_for_places = 14'000;  // in each of two variables; a command gets 32 KiB from us
+// Bytes for places, in each of the two variables. klock adds at most 32 KiB to a command's environment.
+constexpr std::size_t k_room_for_places = 14'000;
 
 // Escapes everything that a shell would split or expand.
 std::string field_text(std::string_view name, std::string_view value) {
@@ -57,7 +58,7 @@ std::optional<HoldPlace> parse_place(const std::string& word) {
   return place;
 }
 
-// Without duplicates, and only places whose token we have.
+// Returns the places in `text` whose token we have, without duplicates.
 std::vector<HoldPlace> parse_places(const std::string& text) {
   std::vector<HoldPlace> places;
   std::vector<KnownToken> tokens = known_tokens();
@@ -75,7 +76,7 @@ std::string held_variable() {
   return held != nullptr ? held : "";
 }
 
-// If there are too many, those in the middle are dropped, as with tokens.
+// Joins the places into one value. If they do not fit, those in the middle are dropped, as with tokens.
 std::string places_text(const std::vector<HoldPlace>& places) {
   std::vector<std::string> words;
   for (const HoldPlace& place : places)

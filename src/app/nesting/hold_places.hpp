@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Passes the place of a hold (its store, prefix, names and key) to nested klock commands in the environment.
 #pragma once
 
 #include "app/requests.hpp"
@@ -12,23 +13,24 @@
 
 namespace klock {
 
-// Where a hold was taken. It travels as one word, "ID,name=n,prefix=klock:,url=redis://h", with % escapes.
+// Where a hold was taken. In the environment a place is one word with % escapes, such as
+// "ID,name=n,prefix=klock:,url=redis://h".
 //
-// KLOCK_PLACES has a word for each hold; the first release of klock passes that variable on untouched. If
-// options chose the place, the word also stands in KLOCK_HELD, so that this one variable is enough behind
-// sudo; the first release skips it there. Other holds leave KLOCK_HELD a plain list of tokens.
+// KLOCK_PLACES has a word for each hold; klock before 0.1.0 passes that variable on untouched. If options
+// chose the place, the word is also put into KLOCK_HELD, so that passing this one variable through sudo is
+// enough; klock before 0.1.0 skips the word there. For other holds KLOCK_HELD has only the token.
 struct HoldPlace {
   std::string id;                  // Token::id()
   std::vector<std::string> names;  // in their normal spelling: NAME, then those of --also
-  std::optional<std::string> key;  // of NAME
+  std::optional<std::string> key;  // the --key of NAME
   StorePlace store;
 };
 
-// The places in the two variables; if KLOCK_HELD alone was passed on, also those of our ancestors, from
-// /proc. Anyone may have written them: malformed words are skipped.
+// Returns the places in KLOCK_PLACES and KLOCK_HELD. If KLOCK_PLACES is not set, its value is read from our
+// ancestors through /proc. Anyone may have written the variables, so malformed words are skipped.
 std::vector<HoldPlace> known_places();
 
-// hold_variables(), and the place of this hold. `claims`: NAME's first.
+// Returns hold_variables() with the place of this hold added. `claims` begins with the claim for NAME.
 std::vector<std::pair<std::string, std::string>> variables_with_place(const LockRequest& request,
                                                                       const Settings& settings,
                                                                       const std::vector<Claim>& claims,

@@ -18,7 +18,8 @@ struct InheritedHold {
   std::optional<std::string> key;
 };
 
-// A command has one store, so the hold must have all of its names; and only the first can have a key.
+// Whether `place` covers all of `names`. It must, because a command uses only one store. A name that the hold
+// has under a --key must be the first of `names`, because only the first can have a key.
 bool has_names(const HoldPlace& place, const std::vector<std::string>& names) {
   return !names.empty() && std::all_of(names.begin(), names.end(), [&](const std::string& name) {
     const auto found = std::find(place.names.begin(), place.names.end(), normal_word(name));
@@ -27,7 +28,8 @@ bool has_names(const HoldPlace& place, const std::vector<std::string>& names) {
   });
 }
 
-// In the order of `tokens`. `heed_variables`: `KLOCK_URL=other klock run NAME` asks for another lock.
+// Returns the holds that have `names`, in the order of `tokens`. With `heed_variables`, a changed variable
+// counts as the user's choice: `KLOCK_URL=other klock run NAME` asks for another lock.
 std::vector<InheritedHold> holds_named(const std::vector<std::string>& names,
                                        const std::vector<KnownToken>& tokens, const RawValues& flags,
                                        const std::optional<std::string>& key, bool heed_variables) {
@@ -43,7 +45,7 @@ std::vector<InheritedHold> holds_named(const std::vector<std::string>& names,
       if (auto there = flags_for(place.store, flags, choice))
         holds.push_back({known, *std::move(there), its_key});
     }
-  // If all are where the request leads anyway, no store has to be asked.
+  // If all holds are where the request points anyway, return none, so that no store has to be asked.
   const auto is_elsewhere = [&](const InheritedHold& hold) {
     return hold.flags.size() != flags.size() || hold.key != key;
   };
@@ -60,8 +62,8 @@ Result<bool> still_stands(const InheritedHold& hold, const std::string& name) {
   return is_held_with(*store, lock, hold.known.token, store_deadline(settings), {});
 }
 
-// The variables of a shell outlive its holds. If in doubt, assume that the hold still exists: another store
-// would call the lock free.
+// A shell's variables outlive its holds, so the stores are asked. A hold whose store does not answer counts
+// as held, because asking another store instead would report the lock as free.
 const InheritedHold* first_still_held(const std::vector<InheritedHold>& holds, const std::string& name) {
   for (const InheritedHold& hold : holds)
     if (still_stands(hold, name).value_or(true)) return &hold;
@@ -80,16 +82,16 @@ void inherit_for_names(const std::vector<std::string>& names, RawValues& flags,
   }
 }
 
-// nullopt: the settings are not valid.
+// Whether `flags` select a store of this host only. Returns nullopt if the settings are not valid.
 std::optional<bool> is_host_only(const RawValues& flags) {
   const auto settings = load_settings(flags);
   if (!settings) return std::nullopt;
   return open_store(settings->url, settings->prefix.value)->capabilities().host_only;
 }
 
-// For run and acquire. They may mean another lock of the same name, and must not run beside its holder. So
-// our hold is not used if an option says where the lock is, or if ours is local and the configured store is
-// not.
+// For `run` and `acquire`, which may mean another lock of the same name and must not run beside that lock's
+// holder. So nothing is inherited if --url is given and our hold has another prefix or key, or if our hold is
+// in the local store and the configured store is not local.
 void inherit_for_acquisition(const std::vector<std::string>& names, LockRequest& request) {
   if (known_tokens().empty()) return;
   RawValues flags = request.flags;

@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: MIT
+// Lets a command or shell that has a hold refer to it by its name alone: inherit_store() adds the store, the
+// prefix and the key of that hold to a request. See "Where a hold is found" in klock-nesting(7).
 #pragma once
 
 #include "app/requests.hpp"
 
 namespace klock {
 
-// A command or shell that has a hold finds it with the plain name: these add the store, the prefix and the
-// key of that hold to a request. See "Where a hold is found" in klock-nesting(7).
 //
-// Without a hold of that name they touch nothing. If the hold is elsewhere than the settings say, they may
-// block to ask its store whether it still stands. They never fail: the command will meet the same error and
-// tell it.
+// Without a hold of that name the request stays as it is. If the hold is not where the settings point, these
+// functions may block to ask the hold's store whether the hold still exists. They never fail: the subcommand
+// will meet the same error and report it.
 void inherit_store(RunRequest& request);
 void inherit_store(FlockRequest& request) = delete;  // its name is a file
 void inherit_store(AcquireRequest& request);

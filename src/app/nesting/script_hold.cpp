@@ -58,8 +58,8 @@ Result<KnownToken> choose(const Context& context, Stores& stores, Claim claim,
   return tokens.front();
 }
 
-// Whether one of the tokens holds the lock under its old spelling. Store errors are reported by the next
-// step.
+// Whether one of the tokens holds the lock under its legacy key. Errors of the store are ignored here, as the
+// next request reports them.
 bool holds_legacy_lock(const Context& context, Stores& stores, Claim claim,
                        const std::vector<KnownToken>& tokens) {
   if (claim.lock.legacy_key.empty()) return false;
@@ -72,7 +72,8 @@ bool holds_legacy_lock(const Context& context, Stores& stores, Claim claim,
   return renewal && std::holds_alternative<Renewed>(*renewal);
 }
 
-// Someone who has no token at all probably means a hold that is not theirs.
+// Like find_tokens(), but if there is no token at all, the error says how to end the hold without one: the
+// user probably means somebody else's hold.
 Result<std::vector<KnownToken>> tokens_or_advice(const HoldingRequest& request, const Context& context,
                                                  const LockName& lock) {
   auto tokens = find_tokens(request.token, request.token_file);

@@ -16,26 +16,26 @@ namespace klock {
 struct ScriptHold {
   const HoldingRequest& request;
   const Context& context;
-  const LockStore& store;  // that the token belongs to
+  const LockStore& store;  // the store that the token belongs to
   KnownToken token;
   LockName lock;
   std::unique_ptr<Hold> hold;
 
-  // A message about this lock.
+  // Formats a message about this lock.
   std::string message(const std::string& what, const std::string& hint) const;
-  // Both return the exit status for "no". The second one prints only with -v.
+  // Both print a message and return the exit status for "no". refuse_quietly() prints only with -v.
   int refuse(const std::string& what, const std::string& hint) const;
   int refuse_quietly(const std::string& what) const;
 };
 
 // Loads the settings of `subcommand`, finds the hold, and returns the exit status of `act`. Reports all
-// errors. Blocks for a request to the store for each token, if there are several.
+// errors. If the script has several tokens, blocks for one request to the store per token.
 int with_script_hold(const HoldingRequest& request, const char* subcommand,
                      const std::function<Result<int>(const ScriptHold&)>& act);
 
-// "a stop was requested by ..."
+// Returns the text "a stop was requested by ...".
 std::string describe_stop(const StopRequest& request);
-// Why a renewal or confirmation says that the hold has ended.
+// Returns the text that explains a NotMine or Gone result to the user.
 std::string why_over(const Renewal& renewal);
 
 }  // namespace klock

@@ -16,7 +16,7 @@
 namespace klock {
 namespace {
 
-// We are in the queue meanwhile, and our turn may come.
+// The inspection must be short: we are in the queue meanwhile, and may be granted the lock.
 constexpr Duration k_inspection_time = std::chrono::seconds(2);
 
 std::optional<Token> known_token_of(const std::string& id) {
@@ -30,13 +30,13 @@ bool dropped_on_purpose() {
   return std::getenv("KLOCK_FENCE") != nullptr && known_tokens().empty();
 }
 
-// Whether we are part of a daemon that the command of the run `holder` has started, such as a cron that it
-// has restarted. The guard has adopted it, but only with --tree does the run wait for it.
-bool is_left_behind(const std::vector<ProcessFacts>& line, const ProcessFacts& holder) {
-  const auto guard = std::find_if(line.begin() + 1, line.end(), [&](const ProcessFacts& one) {
+// Whether we belong to a daemon that was started by the command of the run `holder`, such as a restarted
+// cron. The run's guard has adopted the daemon, but the run waits for the daemon only with --tree.
+bool is_left_behind(const std::vector<ProcessFacts>& ancestors, const ProcessFacts& holder) {
+  const auto guard = std::find_if(ancestors.begin() + 1, ancestors.end(), [&](const ProcessFacts& one) {
     return one.parent == holder.pid && one.name == k_guard_name;
   });
-  if (guard == line.end()) return false;
+  if (guard == ancestors.end()) return false;
   const pid_t ours = (guard - 1)->pid;
   const std::vector<pid_t> children = ProcessTree().children_of(guard->pid);  // the command comes first
   const std::vector<std::string> words = holder.words();
@@ -44,7 +44,8 @@ bool is_left_behind(const std::vector<ProcessFacts>& line, const ProcessFacts& h
          std::find(words.begin(), words.end(), "--tree") == words.end();
 }
 
-// A hold that was released is still shown as its holder's while a run that has joined it goes on.
+// Whether `holder` has released already. The store still shows a released hold under its first holder while a
+// run that has joined the hold goes on.
 bool was_released(const Context& context, const LockName& lock, const Holder& holder, Interrupt interrupt) {
   const auto token = known_token_of(holder.id);
   if (!token) return false;
@@ -52,7 +53,8 @@ bool was_released(const Context& context, const LockName& lock, const Holder& ho
   return held && !*held;
 }
 
-// Whether the turn of `claim` cannot come while `own` of the holders stay.
+// Whether `claim` can never be granted while `own` of the holders, our callers, keep the lock. `ahead` is the
+// number of waiters before us.
 bool waits_for_ever(const Claim& claim, const LockState& state, std::size_t own, std::size_t ahead) {
   if (own == 0) return false;
   if (claim.mode == Mode::exclusive || state.mode == Mode::exclusive) return true;
@@ -63,12 +65,12 @@ bool waits_for_ever(const Claim& claim, const LockState& state, std::size_t own,
 
 }  // namespace
 
-const std::vector<ProcessFacts>& SelfDeadlockCheck::line() {
-  if (line_.empty()) {
-    line_ = ancestor_processes();
-    line_.insert(line_.begin(), facts_of(getpid()).value_or(ProcessFacts{}));
+const std::vector<ProcessFacts>& SelfDeadlockCheck::ancestors() {
+  if (ancestors_.empty()) {
+    ancestors_ = ancestor_processes();
+    ancestors_.insert(ancestors_.begin(), facts_of(getpid()).value_or(ProcessFacts{}));
   }
-  return line_;
+  return ancestors_;
 }
 
 bool SelfDeadlockCheck::is_in_the_way(const Context& context, const Claim& claim, const Busy& busy) {
@@ -98,14 +100,14 @@ bool SelfDeadlockCheck::is_in_the_way(const Context& context, const LockState& s
 bool SelfDeadlockCheck::can_join(const Context& context, const LockState& state) {
   if (purpose_ != Purpose::run) return false;
   if (dropped_on_purpose() && context.settings.wait.value == Duration::zero()) return false;
-  if (!lost_) {
-    lost_ = parse_tokens(values_among_ancestors("KLOCK_HELD"));
+  if (!lost_tokens_) {
+    lost_tokens_ = parse_tokens(values_among_ancestors("KLOCK_HELD"));
     for (const Token& known : ancestor_tokens())
-      std::erase_if(*lost_, [&](const KnownToken& one) { return one.token.value == known.value; });
+      std::erase_if(*lost_tokens_, [&](const KnownToken& one) { return one.token.value == known.value; });
   }
   return std::any_of(state.holders.begin(), state.holders.end(), [&](const Holder& holder) {
     const auto fits = [&](const KnownToken& one) { return one.token.id() == holder.id; };
-    return std::any_of(lost_->begin(), lost_->end(), fits) &&
+    return std::any_of(lost_tokens_->begin(), lost_tokens_->end(), fits) &&
            !is_contender(context, facts_of(holder.who.pid).value_or(ProcessFacts{}), false);
   });
 }
@@ -113,11 +115,11 @@ bool SelfDeadlockCheck::can_join(const Context& context, const LockState& state)
 std::size_t SelfDeadlockCheck::count_own(const Context& context, const LockState& state) {
   std::size_t own = 0;
   for (const Holder& holder : state.holders) {
-    if (holder.id == passed_ && !passed_.empty()) continue;
-    const auto ancestor = holding_ancestor(holder, line());
+    if (holder.id == last_unrelated_id_ && !last_unrelated_id_.empty()) continue;
+    const auto ancestor = holding_ancestor(holder, ancestors());
     if (!ancestor || is_contender(context, ancestor->process, ancestor->is_shell) ||
         was_released(context, state.lock, holder, interrupt_)) {
-      passed_ = holder.id;
+      last_unrelated_id_ = holder.id;
       continue;
     }
     holder_ = holder;
@@ -127,19 +129,21 @@ std::size_t SelfDeadlockCheck::count_own(const Context& context, const LockState
   return own;
 }
 
-// Whether we were sent to the background in order to go on after the hold.
+// Whether we merely compete with our ancestor `holder`, which does not wait for us: we were sent to the
+// background in order to go on after its hold.
 bool SelfDeadlockCheck::is_contender(const Context& context, const ProcessFacts& holder, bool of_a_shell) {
-  // What a file says about --tree holds for that run too.
+  // If a configuration file sets --tree for us, it has set --tree for the holder's run too.
   const bool tree = context.settings.tree.value && context.settings.tree.from_file();
-  if (!tree && is_left_behind(line(), holder)) return true;
+  if (!tree && is_left_behind(ancestors(), holder)) return true;
   if (!of_a_shell && purpose_ != Purpose::wait && !dropped_on_purpose()) return false;
-  if (is_interactive_shell(holder)) return false;  // with job control the signals tell nothing
-  return looks_like_background(line().front()) && !looks_like_background(holder);
+  // With job control, the ignored signals do not reveal a background job.
+  if (is_interactive_shell(holder)) return false;
+  return looks_like_background(ancestors().front()) && !looks_like_background(holder);
 }
 
 bool SelfDeadlockCheck::adopt(std::vector<Claim>& claims) {
-  if (finding_ != Finding::joinable || !lost_) return false;
-  adopt_tokens(std::exchange(*lost_, {}));
+  if (finding_ != Finding::joinable || !lost_tokens_) return false;
+  adopt_tokens(std::exchange(*lost_tokens_, {}));
   for (Claim& claim : claims) claim.ancestors = ancestor_tokens();
   finding_ = Finding::nothing;
   inspected_.clear();

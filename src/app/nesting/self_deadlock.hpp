@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: MIT
+// Finds out whether a busy lock is held by our own caller, so that we do not wait for ourselves, even if
+// KLOCK_HELD got lost. See "Waiting for oneself" in klock-nesting(7).
 #pragma once
 
 #include "app/context.hpp"
@@ -11,33 +13,32 @@
 
 namespace klock {
 
-// Finds out whether a busy lock is held by our own caller, so that we do not wait for ourselves, even where
-// KLOCK_HELD got lost: see "Waiting for oneself" in klock-nesting(7). It costs nothing until a lock is busy.
-// For the main thread only.
+// Costs nothing until a lock is busy. For the main thread only.
 class SelfDeadlockCheck {
  public:
   enum class Purpose { run, acquire, wait, flock };
 
   SelfDeadlockCheck(Purpose purpose, Interrupt interrupt) : purpose_(purpose), interrupt_(interrupt) {}
 
-  // For WaitPolicy::is_own. Reads /proc. Where several may hold the lock it asks the store, once for each
-  // lock, and blocks for that; without an answer it uses only the holder that `busy` names.
+  // Implements WaitPolicy::is_own. Reads /proc. If the lock may have several holders, blocks to ask the store
+  // for them, once for each lock; without an answer it uses only the holder in `busy`.
   bool is_in_the_way(const Context& context, const Claim& claim, const Busy& busy);
 
-  // The same for somebody who waits until the lock in this state is free.
+  // For `klock wait`: whether one of the holders in `state` is our own caller.
   bool is_in_the_way(const Context& context, const LockState& state);
 
-  // For a run, after is_in_the_way(). True, once at most: the token of the hold was found among our
-  // ancestors, `claims` have it now, and another attempt joins the hold.
+  // For a run, after is_in_the_way(). Returns true if the hold's token was found in an ancestor's
+  // environment. The token has then been added to `claims`, and another attempt joins the hold. Returns true
+  // at most once.
   bool adopt(std::vector<Claim>& claims);
 
-  // If such a hold is in the way: says so with the remedy, and returns the exit status. That is
-  // `busy_status`, but never 0 for somebody who wanted to wait.
+  // If our caller's hold is in the way, prints that with a remedy and returns the exit status; otherwise
+  // returns nullopt. The status is `busy_status`, but never 0 if the user wanted to wait (`waits`).
   std::optional<int> report(const Context& context, const std::string& name, bool waits,
                             int busy_status) const;
 
  private:
-  const std::vector<ProcessFacts>& line();
+  const std::vector<ProcessFacts>& ancestors();
   bool can_join(const Context& context, const LockState& state);
   std::size_t count_own(const Context& context, const LockState& state);
   bool is_contender(const Context& context, const ProcessFacts& holder, bool of_a_shell);
@@ -45,13 +46,13 @@ class SelfDeadlockCheck {
 
   const Purpose purpose_;
   const Interrupt interrupt_;
-  std::vector<ProcessFacts> line_;               // this process, then its ancestors
-  std::optional<std::vector<KnownToken>> lost_;  // the tokens that our ancestors have and we have not
-  std::string passed_;                           // the id of the last hold that was found not to be ours
-  std::string inspected_;                        // the key that the store was asked about last
+  std::vector<ProcessFacts> ancestors_;                 // this process, then its ancestors
+  std::optional<std::vector<KnownToken>> lost_tokens_;  // the tokens that our ancestors have and we have not
+  std::string last_unrelated_id_;  // the id of the last hold that was found not to be ours
+  std::string inspected_;          // the key that the store was asked about last
   enum class Finding { nothing, joinable, in_the_way } finding_ = Finding::nothing;
-  Holder holder_;             // who is in the way
-  HoldingAncestor ancestor_;  // likewise
+  Holder holder_;             // the hold that is in the way
+  HoldingAncestor ancestor_;  // the ancestor that has that hold
 };
 
 }  // namespace klock

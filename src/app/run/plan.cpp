@@ -54,7 +54,7 @@ void warn_of_slips(const RunRequest& request, const Context& context) {
   if (looks_like_an_option(message) && message.find(' ') == std::string::npos) check("the message", message);
 }
 
-// NAME's first.
+// Returns one claim for each distinct lock, beginning with the claim for NAME.
 Result<std::vector<Claim>> make_claims(const RunRequest& request, const Context& context) {
   const Settings& settings = context.settings;
   KLOCK_TRY(claim, make_claim(request, context));
@@ -92,7 +92,7 @@ Result<JobOptions> make_job_options(const RunRequest& request, const Settings& s
   return job;
 }
 
-// Looks up the program to execute.
+// Looks up argv[0] and stores its path in `program`. Returns the reason if it cannot be run.
 std::optional<Plan::Missing> find(const std::vector<std::string>& argv, std::string& program) {
   if (argv.empty()) return std::nullopt;
   auto found = find_program(argv[0]);

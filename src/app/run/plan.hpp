@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Works out what a run is going to do (its claims and its job), before any lock is touched.
 #pragma once
 
 #include "app/context.hpp"
@@ -13,7 +14,6 @@
 
 namespace klock {
 
-// What a run is going to do, settled before anything is touched.
 struct Plan {
   // A program that was not found or is not executable.
   struct Missing {
@@ -21,15 +21,15 @@ struct Plan {
     int error;  // errno
   };
 
-  std::vector<Claim> claims;       // NAME's first, then those of --also
-  JobOptions job;                  // without what only the process itself knows: signals, on_main_gone
-  std::optional<Missing> missing;  // then nothing is to be acquired
+  std::vector<Claim> claims;       // the claim for NAME, then those of --also
+  JobOptions job;                  // plan_run() adds the signal state and the guard's callbacks
+  std::optional<Missing> missing;  // if set, no lock is acquired
 };
 
 // Errors: usage and config; system (no random numbers).
 Result<Plan> make_plan(const RunRequest& request, const Context& context);
 
-// Its argv; for -c that of the shell.
+// Returns the argv of the command. With -c that is the argv of the shell.
 std::vector<std::string> command_of(const RunRequest& request);
 
 }  // namespace klock

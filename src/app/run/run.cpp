@@ -10,7 +10,7 @@ namespace {
 
 constexpr Duration k_guard_release = std::chrono::seconds(10);
 
-// In the guard, once klock is dead and the command cannot be stopped.
+// Runs in the guard if the klock process is dead and the command cannot be stopped: keeps the leases alive.
 void renew_in_guard(Run& run, const SignalDenied& denied, Instant deadline) {
   run.guards_renewal.emplace();
   for (const Claim& claim : run.plan.claims)
@@ -77,7 +77,8 @@ Result<bool> plan_run(Run& run) {
   return true;
 }
 
-// The guard attaches to the holds anew, because the replies on the old connections belonged to klock.
+// The guard attaches to the holds anew, because replies on the inherited connections were meant for the klock
+// process.
 void release_in_guard(Run& run, bool started) {
   run.guards_renewal.reset();
   std::vector<std::unique_ptr<Hold>> attached;

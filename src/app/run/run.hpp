@@ -27,12 +27,12 @@ struct Run {
   const Instant begun = BootClock::now();
   Plan plan = {};
   std::optional<LockSet> locks = {};
-  std::string asked_name = request.name;  // of the lock that was asked for last, while there is no `locks`
-  Fd shown_variables = {};                // for a klock within the command that has lost its environment
+  std::string asked_name = request.name;  // the lock that was asked for last, while `locks` is empty
+  Fd shown_variables = {};                // lets a nested klock that has lost its environment find the hold
   std::optional<GuardsRenewal> guards_renewal = {};  // only in the guard
   std::unique_ptr<Job> job = {};
 
-  // That of the configured store, or of the fallback once there is one.
+  // The context of the configured store, or of the fallback once there is one.
   const Context& context() const { return fallback.context(); }
   // The lock that a failure is about.
   const std::string& failed_name() const;
@@ -41,47 +41,48 @@ struct Run {
   void tell(const std::string& name, const std::string& what, const std::string& hint) const;
   void explain(const std::string& name, const std::string& what) const;
   RunOutcome::Teller teller(const std::string& name) const;
-  // Prints the warning, if there is one, and then returns true.
+  // Prints the warning if there is one, and returns whether there was one.
   bool warn(const std::optional<Warning>& warning) const;
 };
 
-// Makes a Run, calls `steps`, and reports their error. The guard has ended on return. `only_shows`: see
-// FallbackPolicy.
+// Makes a Run, calls `steps` with it, and reports the error if they fail. The guard has ended on return. For
+// `only_shows` see FallbackPolicy.
 RunOutcome perform_run(const RunRequest& request, const Context& context, SignalReader& signals,
                        const std::function<Status(Run&)>& steps, bool only_shows = false);
 
-// Makes all checks that need no answer from the store. False: the program does not exist. Errors: usage,
-// config, system.
+// Makes all checks that need no answer from the store. Returns false if the program is missing or not
+// executable. Errors: usage, config, system.
 Result<bool> plan_run(Run& run);
 
-// In the guard, once klock and the command are dead; plan_run() arranges for that call. `started`: the
-// command was started. Blocks for ten seconds at most.
+// Releases the locks from within the guard, once the klock process and the command are dead; plan_run()
+// arranges for this call. `started` says whether the command was started. Blocks for ten seconds at most.
 void release_in_guard(Run& run, bool started);
 
 // What `klock flock` does differently while it waits.
 struct AcquireOptions {
   SelfDeadlockCheck::Purpose purpose = SelfDeadlockCheck::Purpose::run;
-  int descriptor = -1;  // of a kernel lock outside the store, which the guard is to keep open
+  int descriptor = -1;  // a kernel lock outside the store, which the guard is to keep open
   std::function<void(WaitPolicy&)> adjust_policy = {};
   std::function<void(const Busy&)> on_busy = {};  // in place of the usual message
 };
 
-// Blocks until all locks are held, and forks the guard. False: the locks are busy, the work of --once is
-// done, or a signal has ended the wait. Errors: the store's.
+// Forks the guard, and blocks until all locks are held. Returns false if a lock is busy, the work of --once
+// is done already, or a signal has ended the wait. Errors: the store's.
 Result<bool> acquire_locks(Run& run, const AcquireOptions& options = {});
 
 // What happened under the locks.
 struct Work {
   JobOutcome end;
-  std::optional<Answer> answer = {};  // of the check of --unless; with an answer the command did not run
+  std::optional<Answer> answer = {};  // from the check of --unless; if set, the command did not run
 };
 
-// Runs the check of --unless and the command, and blocks until all of it has ended. `can_lose_lock`: warn of
-// a command that klock may not stop. After an error (system) the command is dead and the locks are released.
+// Runs the check of --unless and the command, and blocks until both have ended. With `can_lose_lock`, warns
+// if klock would not be permitted to stop the command. After an error (system) the command is dead and the
+// locks are released.
 Result<Work> supervise_work(Run& run, bool can_lose_lock = true);
 
-// Blocks until each release is confirmed, or its lease has ended. Adds a stop request that it finds to
-// `work`.
+// Releases the locks, and blocks until each release is confirmed or its lease has ended. A stop request that
+// is found during the release is added to `work`.
 void release_locks(Run& run, Work& work);
 
 // Decides the outcome and the exit status, and prints what the user has to know.

@@ -15,7 +15,7 @@ class LockWait {
  public:
   LockWait(Run& run, const AcquireOptions& options) : run_(run), options_(options) {}
 
-  // In the store of Run::context().
+  // Acquires the locks in the store of Run::context().
   Result<AcquireResult> acquire() {
     const WaitPolicy policy = make_policy();
     const AcquisitionSteps steps{
@@ -32,7 +32,8 @@ class LockWait {
           acquire_with_legacy_keys(*run_.context().store, run_.plan.claims, policy, interrupt_, steps);
       progress_.reset();
       run_.outcome.report.waited_ms = std::chrono::floor<Milliseconds>(BootClock::now() - run_.begun).count();
-      // With the token of a caller, which our environment had lost, the next attempt joins its hold.
+      // If adopt() recovers a caller's token that our environment had lost, try again to join the caller's
+      // hold.
       if (!result || !self_deadlock_.adopt(run_.plan.claims)) return result;
     }
   }
@@ -65,7 +66,7 @@ class LockWait {
     return policy;
   }
 
-  // The guard of an earlier attempt may know another store, or other claims.
+  // Ends the guard too, because the guard of an earlier attempt may know another store, or other claims.
   void drop_locks() {
     run_.job.reset();
     run_.locks.reset();
@@ -85,8 +86,8 @@ class LockWait {
       return tl::unexpected(std::move(job).error());
     }
     run_.job = *std::move(job);
-    // The thread is made while the store answers, not between the grant and the start. A failure shows in
-    // Supervisor::prepare().
+    // Create the renewal thread while the store answers, so that it does not delay the start after the grant.
+    // Supervisor::prepare() reports a failure.
     if (store.capabilities().leases) locks.first().thread->reserve();
     return locks.acquire(policy, interrupt_,
                          [this](auto& name, auto& busy) { return show_progress(name, busy); });

@@ -86,8 +86,9 @@ void RunOutcome::command_ended(int wait_status) {
   die_of = end.die_of;
 }
 
-// Handles the endings that override the command's own status. `ordered`: somebody's order counts as the end.
-bool RunOutcome::decide_loss(const JobOutcome& end, bool ordered, const Settings& settings,
+// Handles the endings that override the command's own status, and returns whether there was one. `forced`
+// says that a stop request counts as the cause of the end.
+bool RunOutcome::decide_loss(const JobOutcome& end, bool forced, const Settings& settings,
                              const std::string& who, const Teller& tell) {
   const auto settle_as = [&](const char* outcome, int status, const std::string& reason,
                              const std::string& what, const std::string& hint) {
@@ -105,7 +106,7 @@ bool RunOutcome::decide_loss(const JobOutcome& end, bool ordered, const Settings
   const std::string stop_text = !ran                             ? "; " + who + " was not started"
                                 : end.stopped != StopCause::none ? "; " + stopped + since
                                                                  : "";
-  if (ordered)
+  if (forced)
     return settle_as("forced", k_exit_lost, describe_stop_request(*end.stop_request),
                      describe_release(*end.stop_request) + stop_text, {});
   if (!end.lost.empty()) {
@@ -152,9 +153,9 @@ void RunOutcome::decide(const JobOutcome& end, const Settings& settings, const s
     if (const std::string hint = line_ending_hint(program); !hint.empty())
       tell(program + " ended with status 127", hint);
   // A `klock release` that stopped nothing counts as our own release.
-  const bool ordered = end.stop_request &&
-                       (!end.stop_request->released || !end.lost.empty() || end.stopped != StopCause::none);
-  decide_loss(end, ordered, settings, "the command", tell);
+  const bool forced = end.stop_request &&
+                      (!end.stop_request->released || !end.lost.empty() || end.stopped != StopCause::none);
+  decide_loss(end, forced, settings, "the command", tell);
 }
 
 void RunOutcome::decide_check(const JobOutcome& end, Answer answer, const Settings& settings,

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Decides how a run has ended: its report, its exit status, and the messages that explain them.
 #pragma once
 
 #include "app/run/supervisor.hpp"
@@ -14,7 +15,7 @@ namespace klock {
 enum class Answer {
   work_is_done,  // skip the command
   not_done,      // run it
-  none           // it could not be run, or the hold ended meanwhile: the command must not run
+  none           // the check could not be run, or the hold ended meanwhile: the command must not run
 };
 
 Answer answer_of(const JobOutcome& check);
@@ -26,7 +27,7 @@ std::string describe_end(const JobOutcome& end);
 RunResult result_of(const JobOutcome& end);
 
 // The result of a run: the report, the exit status, and the signal that klock should die of (0: none). The
-// rule: the command's own status stands only if it ran under the lock the whole time.
+// command's own status is used only if the command ran under the lock the whole time.
 struct RunOutcome {
   explicit RunOutcome(std::string name) { report.name = std::move(name); }
 
@@ -35,20 +36,21 @@ struct RunOutcome {
   void interrupted(const Interruption& end);
   void failed(const Error& error, int status);
   void found_lost_at_release() { lost_at_release_ = true; }
-  void found_free() { free_ = true; }  // every lock, after the release
+  void found_free() { free_ = true; }  // the release has left every lock free
 
   // Prints a message: what happened, and a hint.
   using Teller = std::function<void(const std::string&, const std::string&)>;
 
-  // `error` (errno) kept it from being started.
+  // Reports that `program` could not be started. `error` is the errno value.
   void cannot_run(const std::string& program, int error, const std::string& hint, const Teller& tell);
 
-  // Decides how a hold ended; tells about everything but the command's own end.
+  // Decides the outcome once the command has ended. Prints a message for every ending except the command's
+  // own exit.
   void decide(const JobOutcome& end, const Settings& settings, const std::string& program,
               const Teller& tell);
 
-  // The same when the command did not run, because of what the check of --unless answered: work_is_done or
-  // none.
+  // Like decide(), for a run whose command was not started because the check of --unless answered
+  // work_is_done or none.
   void decide_check(const JobOutcome& end, Answer answer, const Settings& settings, const Teller& tell);
 
   RunReport report;
@@ -58,7 +60,7 @@ struct RunOutcome {
  private:
   void command_ended(int wait_status);
   void not_run(const std::string& why, int status, const std::string& hint, const Teller& tell);
-  bool decide_loss(const JobOutcome& end, bool ordered, const Settings& settings, const std::string& who,
+  bool decide_loss(const JobOutcome& end, bool forced, const Settings& settings, const std::string& who,
                    const Teller& tell);
 
   bool lost_at_release_ = false;

@@ -17,14 +17,14 @@ class Release {
   Release(const Context& context, SignalReader& signals) : context_(context), signals_(signals) {}
 
   enum class End {
-    free,     // for others, except for a cooldown
-    kept,     // by the run or shell whose hold we had joined
-    unknown,  // lost, or it will end by itself
+    free,     // the lock is free for others, apart from a cooldown
+    kept,     // the run or shell whose hold we had joined keeps the lock
+    unknown,  // the hold was lost, or its release is unconfirmed
     not_ours  // the lock was lost before the release
   };
 
-  // Releases `lock`, and adds a stop request that it finds to `job`. An unconfirmed
-  // release is reported. nullopt: its turn ended at `until`; call again (release_rounds.hpp).
+  // Releases `lock`, and adds a stop request that it finds to `job`. Reports an unconfirmed release. Returns
+  // nullopt if this round has failed, and the call should be repeated (see release_rounds.hpp).
   std::optional<End> release(HeldLock& lock, const HoldEnd& how, JobOutcome& job, Instant until);
 
  private:
@@ -33,8 +33,8 @@ class Release {
 
   const Context& context_;
   SignalReader& signals_;
-  std::map<const HeldLock*, std::string> failures_;  // what went wrong in the last turn
-  bool given_up_ = false;                            // by a signal: no lock gets a second turn
+  std::map<const HeldLock*, std::string> failures_;  // what went wrong in the last round
+  bool given_up_ = false;                            // a signal came: no lock gets another round
 };
 
 std::optional<Release::End> Release::release(HeldLock& lock, const HoldEnd& how, JobOutcome& job,
@@ -72,7 +72,7 @@ std::optional<Release::End> Release::release(HeldLock& lock, const HoldEnd& how,
           about(lock.name, "the command succeeded, but the mark of --once is missing: " + marked.error().what,
                 context_.store->describe(), "the next run will do the work again"));
     if (released->stop) job.record_stop_request(lock.name, *released->stop);
-    // An earlier turn may have ended the hold: that is no loss.
+    // An earlier round may have ended the hold without our seeing the reply, so a missing hold is no loss.
     if (!trouble.empty() && released->status != Released::interrupted) released->status = Released::done;
     if (released->status == Released::done && lock.lease.joined) return ends(End::kept, "left to its holder");
     if (released->status == Released::done) return ends(End::free, "released");

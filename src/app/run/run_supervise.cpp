@@ -48,19 +48,19 @@ Result<JobOutcome> run_check(Run& run) {
 Result<JobOutcome> run_command(Run& run, bool can_lose_lock) {
   const bool warned =
       !can_lose_lock || run.warn(warn_of_program(run.plan.job.program, run.request.shell_command));
-  // This comes before the start: on the local store the guard cannot add the cooldown if we are killed.
+  // Set this before the start: on the local store the guard cannot add the cooldown if we are killed.
   const Status counted = run.locks->set_command_started(true);
   auto started = start_program(run);
   if (!started) static_cast<void>(run.locks->set_command_started(false));
   KLOCK_TRY(supervisor, std::move(started));
-  run.fallback.note_fallback();
+  run.fallback.log_fallback();
   if (!counted) tell_unwritten(run.context(), run.request.name, counted.error().what);
   auto probe = run.fallback.probe_for_recovery();
   KLOCK_TRY(end, supervisor->run(warned));
   probe.reset();
   if (!end.wait_status) {  // it was not started after all
     static_cast<void>(run.locks->set_command_started(false));
-    run.fallback.note_failure(describe_end(end));
+    run.fallback.log_failure(describe_end(end));
   }
   return end;
 }

@@ -23,7 +23,7 @@ bool is_shell_builtin(const std::string& word) {
   return word.find(' ') == std::string::npos && k_builtins.find(" " + word + " ") != std::string_view::npos;
 }
 
-// 0: there is no such file.
+// Returns 0 if there is no such file.
 mode_t file_mode_of(const std::string& path) {
   struct stat file {};
   return stat(path.c_str(), &file) == 0 ? file.st_mode : 0;
@@ -48,7 +48,7 @@ std::string shell_syntax_hint(const std::string& word) {
   return {};
 }
 
-// Without the "#!". "": it is not a script.
+// Returns the script's #! line without the "#!", or "" if the program is not a script.
 std::string interpreter_line(const std::string& word) {
   const auto found = find_program(word);
   const auto* path = std::get_if<std::string>(&found);
@@ -74,7 +74,7 @@ std::string missing_program_hint(const std::string& word) {
   if (path == nullptr) return "PATH is not set: give the full path";
   for (const std::string& directory : split_at(path, ':'))
     if (S_ISREG(file_mode_of(directory + "/" + word))) return permission_hint(directory + "/" + word);
-  return std::string("it is not in PATH=") + path;  // cron's is shorter than people expect
+  return std::string("it is not in PATH=") + path;  // cron's PATH is shorter than people expect
 }
 
 std::string mistaken_name_hint(const std::string& name) {

@@ -1,23 +1,24 @@
 // SPDX-License-Identifier: MIT
+// Hints for the user about a command that could not be started.
 #pragma once
 
 #include <string>
 
 namespace klock {
 
-// What to do about a command that could not be started. `word` is its first word, as typed. These read
-// files, so call them only after a failure. "": there is no advice.
+// In all of these, `word` is the command's first word as typed, and the result is "" if there is no advice.
+// They read files, so call them only after a failure.
 
-// After find_program() has failed.
+// The hint for a program that find_program() has not found.
 std::string missing_program_hint(const std::string& word);
 
-// Likewise, if the lock's `name` looks like a part of the command.
+// A further hint for a program that was not found, if the lock's `name` looks like a part of the command.
 std::string mistaken_name_hint(const std::string& name);
 
-// After execve(2) has failed with the errno `error`.
+// The hint for an execve(2) that has failed with the errno value `error`.
 std::string failed_exec_hint(const std::string& word, int error);
 
-// If it is a script whose #! line ends in CRLF.
+// The hint for a script whose #! line ends in CRLF.
 std::string line_ending_hint(const std::string& word);
 
 }  // namespace klock

@@ -21,10 +21,10 @@ namespace {
 using std::chrono::milliseconds;
 using std::chrono::seconds;
 
-// Shorter runs need neither a renewal nor a watch for orders.
+// The renewal threads start after this time at the latest. A shorter run needs no watch for stop requests.
 constexpr Duration k_settled = seconds(1);
-// How often lock files are checked until then: a removed file would let others in.
-constexpr Duration k_file_look = milliseconds(50);
+// How often lock files are checked until the renewal threads start: a removed file would let others in.
+constexpr Duration k_file_check_pause = milliseconds(50);
 // How long a frozen guard can keep us from seeing the command's end.
 constexpr Duration k_resume_guard = seconds(5);
 
@@ -50,7 +50,7 @@ Supervisor::Supervisor(Job& job, LockSet& locks, SignalReader& signals, const Se
   for (std::size_t i = 0; i < locks_.size(); ++i) {
     HeldLock& lock = locks_[i];
     deadlines_[i] = lock.lease.deadline.time_since_epoch().count();
-    // Also after an order to stop: the command may be one that has to be waited for.
+    // Renewal goes on after a stop request, because we may have to wait for a command that cannot be stopped.
     renewers_.push_back(std::make_unique<Renewer>(
         *lock.hold, lock.lease, settings.ttl.value, [this, i](Instant deadline) { extend(i, deadline); },
         Renewer::WhenAsked::go_on));
@@ -75,7 +75,7 @@ Status Supervisor::prepare() {
 
 Result<JobOutcome> Supervisor::run(bool warned) {
   warned_ = warned;
-  if (!may_signal_all()) next_look_ = BootClock::now() + looks_.next();
+  if (!may_signal_all()) next_unstoppable_check_ = BootClock::now() + unstoppable_pauses_.next();
   std::vector<pollfd> fds(4 + renewers_.size());
   for (;;) {
     fds[0] = {signals_.fd(), POLLIN, 0};
@@ -101,15 +101,16 @@ Result<JobOutcome> Supervisor::run(bool warned) {
     if (now >= renewing_from_)
       start_renewing();
     else if (has_unwatched_files())
-      look_at_files();
-    if (now >= next_look_) look_for_unstoppable();
+      check_files();
+    if (now >= next_unstoppable_check_) check_for_unstoppable();
     tell_overlap();
     if (fds[3].revents != 0) next_resume_ = now + k_resume_guard;
     if (now >= next_resume_) resume_guard();
   }
 }
 
-// From the first time on only a SIGCHLD is a reason for it, so that an idle holder sleeps.
+// Wakes the guard in case it is frozen. After the first call only a SIGCHLD leads to another, so that an idle
+// holder can sleep.
 void Supervisor::resume_guard() {
   const sigset_t child = only(SIGCHLD);
   if (!child_signals_) child_signals_.reset(signalfd(-1, &child, SFD_CLOEXEC | SFD_NONBLOCK));
@@ -120,11 +121,11 @@ void Supervisor::resume_guard() {
 }
 
 Instant Supervisor::next_due() const {
-  const Instant files = has_unwatched_files() ? BootClock::now() + k_file_look : k_never;
-  return std::min({renewing_from_, next_resume_, next_look_, files});
+  const Instant files = has_unwatched_files() ? BootClock::now() + k_file_check_pause : k_never;
+  return std::min({renewing_from_, next_resume_, next_unstoppable_check_, files});
 }
 
-void Supervisor::look_at_files() {
+void Supervisor::check_files() {
   for (const auto& renewer : renewers_) renewer->look();
   on_renewal_events();
 }
@@ -149,25 +150,26 @@ void Supervisor::extend(std::size_t lock, Instant deadline) {
   job_.keep_open(hold_fds_);  // a file that had vanished may have been made anew
 }
 
-void Supervisor::look_for_unstoppable() {
+void Supervisor::check_for_unstoppable() {
   if (const pid_t pid = warned_ ? 0 : job_.find_unstoppable(); pid != 0) {
     warned_ = true;
     const Warning warning = warn_of_process(pid);
     tell_(name_, warning.what, warning.hint);
   }
-  next_look_ = warned_ ? k_never : BootClock::now() + looks_.next();
+  next_unstoppable_check_ = warned_ ? k_never : BootClock::now() + unstoppable_pauses_.next();
 }
 
 void Supervisor::on_refusal(const SignalDenied& refusal) {
   if (refusal.of == SignalDenied::Of::stop) {
     warned_ = end_.stop_refused = true;
-    start_renewing();  // if the guard is dead, we are not back in run() before the command's end
+    start_renewing();  // with a dead guard, we do not return to run() until the command ends
   }
   const Warning warning = warn_of_denied_signal(refusal);
   tell_(name_, warning.what, warning.hint);
 }
 
-// Reported now, because the verdict comes only when the command has ended.
+// Warns at once that the lock is lost while the command still runs, because the outcome is reported only when
+// the command has ended.
 void Supervisor::tell_overlap() {
   const auto lost =
       std::find_if(locks_.begin(), locks_.end(), [](const HeldLock& lock) { return lock.lost; });
@@ -223,7 +225,7 @@ void Supervisor::on(HeldLock& lock, const StopAsked& asked) {
 
 void Supervisor::on(HeldLock& lock, const Trouble& trouble) {
   if (trouble.deadline == k_never) return tell_(lock.name, trouble.error.what, "trying again");
-  look_for_unstoppable();
+  check_for_unstoppable();
   std::string hint = "trying again";
   if (settings_.on_lost.value == OnLost::stop)
     hint = warned_ ? describe_countdown("the lock is lost", trouble.deadline)
@@ -260,15 +262,15 @@ Result<bool> Supervisor::on_job_event() {
 JobOutcome Supervisor::finish() {
   for (const auto& renewer : renewers_) renewer->stop();
   on_renewal_events();
-  // The release would also restore a removed file, but silently.
-  if (settings_.on_gone.value == OnGone::reclaim) look_at_files();
-  std::size_t first = 0;  // to expire
+  // Check now, so that the user hears of a removed lock file: the release would restore it silently.
+  if (settings_.on_gone.value == OnGone::reclaim) check_files();
+  std::size_t first = 0;  // the index of the lease that expires first
   for (std::size_t i = 0; i < renewers_.size(); ++i) {
     locks_[i].lease.deadline = renewers_[i]->deadline();
     if (locks_[i].lease.deadline < locks_[first].lease.deadline) first = i;
   }
-  // Where the guard keeps the deadline, a command that it did not stop ended in time, however late we hear of
-  // it.
+  // If the guard enforces the deadline, a command that it did not stop has ended in time, however late we
+  // hear of the end. With --on-lost warn the guard does not enforce it, so we check the deadline here.
   const bool unwatched =
       settings_.on_lost.value == OnLost::warn && BootClock::now() >= locks_[first].lease.deadline;
   if (end_.lost.empty() && (end_.stopped == StopCause::deadline || unwatched)) {

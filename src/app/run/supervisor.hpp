@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// The event loop of the klock process while the command runs under the locks.
 #pragma once
 
 #include "app/acquire/lock_set.hpp"
@@ -23,27 +24,27 @@ namespace klock {
 
 // How the time under the locks ended.
 struct JobOutcome {
-  // Only the first order or loss is kept.
+  // Does nothing if a stop request or a loss has been recorded already.
   void record_stop_request(const std::string& name, StopRequest request);
 
-  std::optional<int> wait_status;           // the command's; nullopt: it was not started
-  std::optional<int> exec_error;            // errno, if it could not be
-  StopCause stopped = StopCause::none;      // why klock ended it
+  std::optional<int> wait_status;           // the command's status; nullopt: it was not started
+  std::optional<int> exec_error;            // errno, if the command could not be started
+  StopCause stopped = StopCause::none;      // why klock stopped the command
   std::string lost;                         // why the lease was lost; "" if it was not
-  bool expired = false;                     // it was lost because no renewal came in time
+  bool expired = false;                     // the lease was lost because no renewal came in time
   std::optional<StopRequest> stop_request;  // who ended the hold, or wanted to
-  std::string lock;                         // the lock that `lost` or `order` is about
+  std::string lock;                         // the lock that `lost` or `stop_request` is about
   int asked_to_end = 0;                     // the first INT, TERM, HUP or QUIT that klock got
-  bool stop_refused = false;                // some of it ran as another user, and had to be waited for
+  bool stop_refused = false;                // a process ran as another user, and had to be waited for
 };
 
-// From the command's start to its end: passes signals on, keeps the leases alive, and has the command stopped
-// when one of them is lost, somebody orders it, or its time is up. The renewal threads, one for each lock,
-// go to work only when there is something to do, so that a short command pays little for them; they are
-// joined on return, and the locks' leases are up to date.
+// From the command's start to its end, the supervisor forwards signals and keeps the leases alive. It has the
+// command stopped when a lease is lost, a stop request arrives, or the command's time is up. The renewal
+// threads, one for each lock, start working only when there is something to do, so that a short command pays
+// little for them. When run() returns, they have been joined and the locks' leases are up to date.
 class Supervisor {
  public:
-  // Tells something about a lock: its name, what, hint.
+  // Prints a message about a lock. The arguments are the lock's name, what happened, and a hint.
   using Teller = std::function<void(const std::string&, const std::string&, const std::string&)>;
 
   Supervisor(Job& job, LockSet& locks, SignalReader& signals, const Settings& settings, Teller tell);
@@ -52,18 +53,19 @@ class Supervisor {
   Status prepare();
 
   // Blocks until the command has ended and everything that had to die is dead. The command must have been
-  // started with Job::start(). Errors: system; the job's destructor then stops the command. `warned`: the
-  // user knows already that it cannot be stopped; otherwise this is checked from time to time.
+  // started with Job::start(). Errors: system; the job's destructor then stops the command. `warned` says
+  // that the user has been warned already that the command cannot be stopped; otherwise run() checks for
+  // unstoppable processes from time to time.
   Result<JobOutcome> run(bool warned);
 
  private:
   Instant next_due() const;
   bool has_unwatched_files() const { return !hold_fds_.empty() && renewing_from_ != k_never; }
-  void look_at_files();
+  void check_files();
   void resume_guard();
   void start_renewing();
   void extend(std::size_t lock, Instant deadline);
-  void look_for_unstoppable();
+  void check_for_unstoppable();
   void on_refusal(const SignalDenied& refusal);
   void tell_overlap();
   void tell_suspension() const;
@@ -87,12 +89,12 @@ class Supervisor {
   std::optional<Suspension> suspension_;  // only if there is a lease to lose
 
   std::vector<std::atomic<Instant::rep>> deadlines_;  // one for each lock; written by its renewal thread
-  std::vector<std::unique_ptr<Renewer>> renewers_;    // likewise
+  std::vector<std::unique_ptr<Renewer>> renewers_;    // one for each lock
   Fd child_signals_;                                  // readable: the guard may have been frozen
   Instant next_resume_;
-  Instant renewing_from_;                                                    // k_never once the threads run
-  Backoff looks_{std::chrono::milliseconds(100), std::chrono::seconds(30)};  // for what cannot be stopped
-  Instant next_look_ = k_never;
+  Instant renewing_from_;  // k_never once the threads run
+  Backoff unstoppable_pauses_{std::chrono::milliseconds(100), std::chrono::seconds(30)};
+  Instant next_unstoppable_check_ = k_never;
   bool warned_ = false;
   bool may_tell_overlap_ = true;
   JobOutcome end_;

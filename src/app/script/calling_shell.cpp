@@ -26,25 +26,27 @@ bool is_script(const ProcessFacts& process) {
   return is_shell(process) && !process.only_forked && !only_acquires(process);
 }
 
-// A program that runs a script only collects its output, and may live much longer than the script.
-const ProcessFacts& caller_below(const std::vector<ProcessFacts>& line, const ProcessFacts& reader) {
+// Returns the hold's owner, given the ancestor that reads our output. If the reader is not a shell, a script
+// between it and us is preferred: the program only collects the script's output, and may live much longer
+// than the script.
+const ProcessFacts& caller_below(const std::vector<ProcessFacts>& ancestors, const ProcessFacts& reader) {
   if (is_shell(reader) || is_ssh_server(reader)) return reader;
-  return *std::find_if(line.begin(), line.end(),
+  return *std::find_if(ancestors.begin(), ancestors.end(),
                        [&](const auto& one) { return &one == &reader || is_script(one); });
 }
 
-// Our output goes into a pipe that no ancestor is seen to read.
-Result<ProcessFacts> caller_without_reader(const std::vector<ProcessFacts>& line) {
-  const auto hidden = std::find_if(line.begin(), line.end(),
+// Finds the caller if our output goes into a pipe that none of our ancestors is seen to read.
+Result<ProcessFacts> caller_without_reader(const std::vector<ProcessFacts>& ancestors) {
+  const auto hidden = std::find_if(ancestors.begin(), ancestors.end(),
                                    [](const auto& one) { return one.is_hidden() && !is_wrapper(one); });
-  // Started directly as another user, as by setpriv: no wrapper is in between.
-  if (hidden == line.begin() && !(is_shell(*hidden) && hidden->only_forked)) return *hidden;
+  // Our parent is hidden because it started us directly as another user, as with setpriv: it is the caller.
+  if (hidden == ancestors.begin() && !(is_shell(*hidden) && hidden->only_forked)) return *hidden;
   // `./script | tee log`, or a script under cron: the pipe was not made for us, but for the script.
-  const auto script = std::find_if(line.begin(), hidden, is_script);
+  const auto script = std::find_if(ancestors.begin(), hidden, is_script);
   const bool inherited = script != hidden && shares_our_output(*script);
   const auto maker = std::find_if(
-      line.begin(), hidden, [](const auto& one) { return !is_wrapper(one) && !shares_our_output(one); });
-  if (maker == hidden && hidden != line.end()) {
+      ancestors.begin(), hidden, [](const auto& one) { return !is_wrapper(one) && !shares_our_output(one); });
+  if (maker == hidden && hidden != ancestors.end()) {
     if (is_ssh_server(*hidden)) return called_over_ssh();
     if (is_shell(*hidden)) return no_calling_shell("the output goes to a process of another user");
   }
@@ -52,12 +54,12 @@ Result<ProcessFacts> caller_without_reader(const std::vector<ProcessFacts>& line
   return no_calling_shell("none of the processes that called klock reads its output");
 }
 
-Result<ProcessFacts> find_caller(const std::vector<ProcessFacts>& line) {
-  const OutputReader reader = find_output_reader(line);
-  if (reader.ancestor) return caller_below(line, *reader.ancestor);
-  if (reader.is_piped) return caller_without_reader(line);
-  const auto caller = std::find_if_not(line.begin(), line.end(), is_wrapper);
-  if (caller == line.end()) return no_calling_shell("the calling process cannot be seen from here");
+Result<ProcessFacts> find_caller(const std::vector<ProcessFacts>& ancestors) {
+  const OutputReader reader = find_output_reader(ancestors);
+  if (reader.ancestor) return caller_below(ancestors, *reader.ancestor);
+  if (reader.is_piped) return caller_without_reader(ancestors);
+  const auto caller = std::find_if_not(ancestors.begin(), ancestors.end(), is_wrapper);
+  if (caller == ancestors.end()) return no_calling_shell("the calling process cannot be seen from here");
   return *caller;
 }
 
@@ -66,9 +68,9 @@ Result<ProcessFacts> find_caller(const std::vector<ProcessFacts>& line) {
 Result<ProcessHandle> calling_shell() {
   const pid_t parent = getppid();
   if (parent == 0) return no_calling_shell("the calling process cannot be seen from here");
-  const std::vector<ProcessFacts> line = ancestor_processes();
-  if (line.empty()) return ProcessHandle::open(parent);  // without /proc nothing more is known
-  KLOCK_TRY(caller, find_caller(line));
+  const std::vector<ProcessFacts> ancestors = ancestor_processes();
+  if (ancestors.empty()) return ProcessHandle::open(parent);  // without /proc nothing more is known
+  KLOCK_TRY(caller, find_caller(ancestors));
   if (is_ssh_server(caller)) return called_over_ssh();
   auto shell = ProcessHandle::open(caller.pid);
   // Check that the pid was not reused before we opened it.

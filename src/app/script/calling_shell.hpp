@@ -1,17 +1,18 @@
 // SPDX-License-Identifier: MIT
+// Finds the shell that has called `klock acquire`, and that therefore owns the hold.
 #pragma once
 
 #include "proc/process_handle.hpp"
 
 namespace klock {
 
-// The process that evaluates our output. A script's hold ends with it: see "Which shell owns a hold" in
-// klock-nesting(7). Blocks like find_output_reader(). Errors: usage if there is none, or it cannot be seen
-// from here; else system.
+// Returns the process that evaluates our output. A script's hold ends with that process: see "Which shell
+// owns a hold" in klock-nesting(7). Blocks like find_output_reader(). Errors: usage if there is no such
+// process, or it cannot be seen from here; else system.
 Result<ProcessHandle> calling_shell();
 
-// Whether that process may only catch our text, print it for another shell, and end: a subshell, or a script
-// that another shell reads from. Without /proc any process may.
+// Whether `shell` might only capture our output, print it for another shell, and end. That applies to a
+// subshell, and to a script whose output another shell reads. Always true without /proc.
 bool may_pass_text_on(pid_t shell);
 
 }  // namespace klock

@@ -18,35 +18,37 @@
 namespace klock {
 namespace {
 
-// A trap runs only when the step has ended, so it gets the second time after the step's SIGKILL. The first is
-// half of what force-release waits.
+// A shell that may have a trap gets at least k_least_shell_grace, which is half of what force-release waits.
+// Its trap runs only after the step has ended, so the shell also gets at least k_least_trap_time after the
+// step's SIGKILL.
 constexpr Duration k_least_shell_grace = std::chrono::seconds(15);
 constexpr Duration k_least_trap_time = std::chrono::seconds(10);
-// Over the socket. From the keeper: it is ready, or else its error and hint with this between them. To the
-// keeper: the shell has been told.
-constexpr char k_word = '\n';
+// The byte that is sent over the socket. From the keeper, this byte alone means "ready"; after a failure it
+// separates the error from the hint. To the keeper, it means that the shell has received its hold.
+constexpr char k_handshake = '\n';
 
 class Script final : public KeptWork {
  public:
-  Script(const KeeperOptions& options, const ProcessHandle& shell, int signal, Fd& line)
-      : options_(options), shell_(shell), signal_(signal), line_(line), earlier_(children()) {}
+  Script(const KeeperOptions& options, const ProcessHandle& shell, int signal, Fd& socket)
+      : options_(options), shell_(shell), signal_(signal), socket_(socket), earlier_(children()) {}
 
-  std::array<int, 2> fds() const override { return {shell_.fd(), line_.get()}; }
-  Instant next_look() const override { return std::min(shell_.look(), next_look_); }
+  std::array<int, 2> fds() const override { return {shell_.fd(), socket_.get()}; }
+  Instant next_check() const override { return std::min(shell_.look(), next_check_); }
 
   const char* end(bool /*is_stopping*/) override {
     if (shell_.has_ended()) {
-      // A shell that ends by itself has seen at least one of the children end that it waited for.
+      // If a child that the shell waited for has ended, assume that the shell ended by itself and was not
+      // killed during a step.
       if (std::any_of(awaited_.begin(), awaited_.end(), has_ended)) awaited_.clear();
       awaited_.insert(awaited_.end(), interrupted_.begin(), interrupted_.end());
       std::erase_if(awaited_, [this](auto& child) { return may_outlive_hold(child) || has_ended(child); });
       return was_cut_short() ? "the shell has ended during a step" : "the shell has ended";
     }
-    if (BootClock::now() >= next_look_) note_awaited();
-    if (!line_ || wait_ready(line_.get(), POLLIN, {}, {}) != Ready::descriptor) return nullptr;
-    char word = 0;
-    const ssize_t got = read(line_.get(), &word, 1);
-    line_.reset();
+    if (BootClock::now() >= next_check_) record_awaited();
+    if (!socket_ || wait_ready(socket_.get(), POLLIN, {}, {}) != Ready::descriptor) return nullptr;
+    char byte = 0;
+    const ssize_t got = read(socket_.get(), &byte, 1);
+    socket_.reset();
     return got == 1 ? nullptr : "klock died before the shell had its lock";
   }
 
@@ -132,9 +134,10 @@ class Script final : public KeptWork {
     return found;
   }
 
-  // The children of a shell that has been killed cannot be found any more, so we look at them beforehand.
-  void note_awaited() {
-    next_look_ = BootClock::now() + looks_.next();
+  // Records the children that the shell is waiting for. They cannot be found any more once the shell has been
+  // killed.
+  void record_awaited() {
+    next_check_ = BootClock::now() + pauses_.next();
     std::vector<ProcessFacts> before = children();
     find_interrupted(before);
     const auto shell = before.empty() ? std::nullopt : facts_of(shell_.pid());
@@ -151,14 +154,14 @@ class Script final : public KeptWork {
   const KeeperOptions& options_;
   const ProcessHandle& shell_;
   const int signal_;
-  Fd& line_;
+  Fd& socket_;
   const std::vector<ProcessFacts> earlier_;     // the shell's children from before the hold
-  std::vector<ProcessFacts> awaited_;           // the children that it was waiting for at the last look
-  std::vector<ProcessFacts> all_at_last_wait_;  // all its children at that time, awaited or not
+  std::vector<ProcessFacts> awaited_;           // the children that the shell was waiting for at the last check
+  std::vector<ProcessFacts> all_at_last_wait_;  // all the shell's children at that time, awaited or not
   std::vector<ProcessFacts> interrupted_;       // steps that the shell has stopped waiting for
   bool is_releasing_ = false;  // only `interrupted_` is to be stopped, as the shell has asked for the release
-  Backoff looks_{std::chrono::milliseconds(10), std::chrono::seconds(1)};
-  Instant next_look_ = BootClock::now() + looks_.next();
+  Backoff pauses_{std::chrono::milliseconds(10), std::chrono::seconds(1)};
+  Instant next_check_ = BootClock::now() + pauses_.next();
 };
 
 }  // namespace
@@ -168,33 +171,33 @@ Result<ScriptKeeper> ScriptKeeper::start(const KeeperOptions& options, const Pro
   options.hold.prepare_fork();
   KLOCK_TRY(child, KeeperFork::make());
   if (child.pid == 0) {
-    Script script(options, shell, signal, child.line);
-    const Error error = keep_hold(options, script, child.line);
-    const std::string said = error.what + k_word + error.hint;
-    send(child.line.get(), said.data(), said.size(), MSG_NOSIGNAL);
+    Script script(options, shell, signal, child.socket);
+    const Error error = keep_hold(options, script, child.socket);
+    const std::string said = error.what + k_handshake + error.hint;
+    send(child.socket.get(), said.data(), said.size(), MSG_NOSIGNAL);
     _exit(1);
   }
   ScriptKeeper keeper(std::move(child));
-  const int line = keeper.keeper_.line.get();
-  char word = 0;
-  if (TEMP_FAILURE_RETRY(read(line, &word, 1)) != 1)
+  const int socket = keeper.keeper_.socket.get();
+  char byte = 0;
+  if (TEMP_FAILURE_RETRY(read(socket, &byte, 1)) != 1)
     return failure(ErrorKind::system, "the keeper could not start");
-  if (word == k_word) return keeper;
-  const std::string said = word + read_all(line, 1000);
-  const std::size_t end = said.find(k_word);
+  if (byte == k_handshake) return keeper;
+  const std::string said = byte + read_all(socket, 1000);
+  const std::size_t end = said.find(k_handshake);
   return failure(ErrorKind::system, said.substr(0, end), said.substr(end + 1));
 }
 
 ScriptKeeper::~ScriptKeeper() {
-  if (!keeper_.line) return;
-  keeper_.line.reset();
+  if (!keeper_.socket) return;
+  keeper_.socket.reset();
   TEMP_FAILURE_RETRY(waitpid(keeper_.pid, nullptr, 0));
 }
 
 Status ScriptKeeper::confirm() {
-  if (send(keeper_.line.get(), &k_word, 1, MSG_NOSIGNAL) != 1)
+  if (send(keeper_.socket.get(), &k_handshake, 1, MSG_NOSIGNAL) != 1)
     return system_failure("the keeper has ended already", errno);
-  keeper_.line.reset();
+  keeper_.socket.reset();
   return {};
 }
 

@@ -14,19 +14,20 @@ namespace klock {
 // reaches the shell, and every process that the shell has started since it acquired.
 class ScriptKeeper {
  public:
-  // Forks the keeper, and blocks until that has closed all of the shell's descriptors. `signal` is for the
-  // shell; its steps get SIGTERM. Preconditions: one thread, signals blocked. Errors: system; the hold is
-  // still the caller's then.
+  // Forks the keeper, and blocks until the keeper has closed all of the shell's descriptors. In a stop the
+  // shell gets `signal`, and its steps (the commands that it runs) get SIGTERM. Preconditions: one thread,
+  // signals blocked. Errors: system; in that case the caller still has the hold.
   static Result<ScriptKeeper> start(const KeeperOptions& options, const ProcessHandle& shell, int signal);
 
-  // Without confirm() the keeper releases the lock, and this waits for it.
+  // If confirm() was not called, the keeper releases the lock, and the destructor waits for the keeper's end.
   ~ScriptKeeper();
   ScriptKeeper(ScriptKeeper&&) = default;
   ScriptKeeper& operator=(ScriptKeeper&&) = delete;
   ScriptKeeper(const ScriptKeeper&) = delete;
   ScriptKeeper& operator=(const ScriptKeeper&) = delete;
 
-  // The shell has been told of its hold. Errors: system; the keeper has ended, and nobody renews the hold.
+  // Tells the keeper that the shell has received its hold. Errors: system, if the keeper has ended; nobody
+  // renews the hold in that case.
   Status confirm();
 
  private:

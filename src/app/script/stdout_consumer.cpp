@@ -42,17 +42,18 @@ bool reads(const ProcessFacts& process, const OpenFile& file) {
   });
 }
 
-// The outermost, as mksh and ksh leave the reading end open inside of `$(...)`.
-const ProcessFacts* reading_ancestor(const Ancestors& line, const OpenFile& file) {
+// Returns the outermost ancestor that reads `file`. Inner ones do not count, because mksh and ksh leave the
+// reading end open inside `$(...)`.
+const ProcessFacts* reading_ancestor(const Ancestors& ancestors, const OpenFile& file) {
   const auto found =
-      std::find_if(line.rbegin(), line.rend(), [&](const auto& one) { return reads(one, file); });
-  return found == line.rend() ? nullptr : &*found;
+      std::find_if(ancestors.rbegin(), ancestors.rend(), [&](const auto& one) { return reads(one, file); });
+  return found == ancestors.rend() ? nullptr : &*found;
 }
 
-// The next command of a pipeline.
-std::optional<ProcessFacts> reading_neighbour(const Ancestors& line, const OpenFile& pipe) {
+// Returns the next command of the pipeline: a child of an ancestor shell that reads `pipe`.
+std::optional<ProcessFacts> reading_neighbour(const Ancestors& ancestors, const OpenFile& pipe) {
   pid_t ours = getpid();
-  for (const ProcessFacts& ancestor : line) {
+  for (const ProcessFacts& ancestor : ancestors) {
     if (is_shell(ancestor))
       for (const ProcessFacts& child : child_processes(ancestor))
         if (child.pid != ours && reads(child, pipe)) return child;
@@ -71,8 +72,9 @@ bool may_build_pipelines(const ProcessFacts& process) {
   return is_shell(process) || process.words().empty();
 }
 
-// zsh keeps the reading end until the whole pipeline is started, and sleeps after each command. If that is a
-// subshell, it would be taken for the reader.
+// Whether the subshell `shell` has passed the pipe to `neighbour` and is about to close its own copy. zsh
+// keeps the reading end until the whole pipeline is started, and sleeps after each command, so such a
+// subshell would otherwise be mistaken for the reader.
 bool has_handed_on(const ProcessFacts& shell, const ProcessFacts& neighbour, const OpenFile& pipe) {
   return shell.only_forked && leads_to(neighbour.path("fd/0"), pipe) && !leads_to(shell.path("fd/0"), pipe);
 }
@@ -82,15 +84,16 @@ struct PipeEnd {
   std::optional<ProcessFacts> neighbour = {};
 };
 
-// A shell that builds a pipeline has the reading end until it has started the next command, and that one gets
-// its own output a moment later. So their descriptors count only once both are asleep. The neighbour is
-// looked at first: zsh also waits for it to start.
-PipeEnd end_of_pipe(const Ancestors& line, const OpenFile& pipe, Instant limit) {
+// Finds the reader of `pipe`. A shell that builds a pipeline has the reading end until it has started the
+// next command (the neighbour), and the neighbour gets its own output a moment later. So their descriptors
+// count only once both are asleep. The neighbour is checked first, because zsh also sleeps while the
+// neighbour starts.
+PipeEnd end_of_pipe(const Ancestors& ancestors, const OpenFile& pipe, Instant limit) {
   for (Backoff pauses(std::chrono::milliseconds(1), std::chrono::milliseconds(20));;) {
-    const ProcessFacts* const ancestor = reading_ancestor(line, pipe);
+    const ProcessFacts* const ancestor = reading_ancestor(ancestors, pipe);
     if (ancestor && !may_build_pipelines(*ancestor)) return {ancestor};
     const bool rested = !ancestor || is_at_rest(ancestor->pid);
-    auto neighbour = reading_neighbour(line, pipe);
+    auto neighbour = reading_neighbour(ancestors, pipe);
     const bool will_close = ancestor && neighbour && has_handed_on(*ancestor, *neighbour, pipe);
     const bool built = rested && !will_close && (!neighbour || is_at_rest(neighbour->pid)) &&
                        (!ancestor || (is_at_rest(ancestor->pid) && reads(*ancestor, pipe)));
@@ -100,45 +103,47 @@ PipeEnd end_of_pipe(const Ancestors& line, const OpenFile& pipe, Instant limit) 
 }
 
 // ksh93 collects the output of `$(...)` in a file without a name.
-const ProcessFacts* collecting_shell(const Ancestors& line, const OpenFile& file) {
+const ProcessFacts* collecting_shell(const Ancestors& ancestors, const OpenFile& file) {
   if (!S_ISREG(file.st_mode) || file.st_nlink != 0) return nullptr;
-  const ProcessFacts* const reader = reading_ancestor(line, file);
+  const ProcessFacts* const reader = reading_ancestor(ancestors, file);
   return reader && is_shell(*reader) ? reader : nullptr;
 }
 
-// Node.js reads from a pair of sockets, and ksh93 makes pipelines of them. The kernel knows who made the
-// pair.
-const ProcessFacts* socket_reader(const Ancestors& line) {
+// Finds the reader if our output is a socket: Node.js reads from a socket pair, and ksh93 builds pipelines
+// from them. The kernel tells which process has made the pair.
+const ProcessFacts* socket_reader(const Ancestors& ancestors) {
   ucred maker{};
   socklen_t size = sizeof maker;
   if (getsockopt(STDOUT_FILENO, SOL_SOCKET, SO_PEERCRED, &maker, &size) != 0) return nullptr;
-  for (const ProcessFacts& ancestor : line)
-    if (ancestor.pid == maker.pid && ancestor.name != "systemd")  // that one is the journal
-      return is_shell(ancestor) ? collecting_shell(line, file_behind(ancestor.path("fd/1"))) : &ancestor;
+  for (const ProcessFacts& ancestor : ancestors)
+    if (ancestor.pid == maker.pid && ancestor.name != "systemd")  // systemd's socket leads to the journal
+      return is_shell(ancestor) ? collecting_shell(ancestors, file_behind(ancestor.path("fd/1"))) : &ancestor;
   return nullptr;
 }
 
-// sudo and su may give us a terminal of their own, and copy from that.
-OpenFile first_output(const Ancestors& line) {
+// Returns the file where the search begins. That is our own output, unless it is a terminal: sudo and su may
+// give us a terminal of their own and copy from it, so their output counts instead.
+OpenFile first_output(const Ancestors& ancestors) {
   std::string link = k_our_output;
   if (isatty(STDOUT_FILENO) != 0)
-    for (auto at = line.begin(); at != line.end() && (is_wrapper(*at) || only_acquires(*at)); ++at)
+    for (auto at = ancestors.begin(); at != ancestors.end() && (is_wrapper(*at) || only_acquires(*at)); ++at)
       if (is_wrapper(*at)) link = at->path("fd/1");
   return file_behind(link);
 }
 
 }  // namespace
 
-OutputReader find_output_reader(const Ancestors& line) {
+OutputReader find_output_reader(const Ancestors& ancestors) {
   pollfd broken{STDOUT_FILENO, 0, 0};
   if (poll(&broken, 1, 0) > 0) return {};
-  OpenFile output = first_output(line);
-  if (S_ISSOCK(output.st_mode)) return {socket_reader(line)};
+  OpenFile output = first_output(ancestors);
+  if (S_ISSOCK(output.st_mode)) return {socket_reader(ancestors)};
   const Instant limit = BootClock::now() + k_pipeline_time;
   bool is_piped = false;
   for (int step = 0; step < k_longest_pipeline && S_ISFIFO(output.st_mode); ++step) {
-    const PipeEnd end = end_of_pipe(line, output, limit);
-    // As it is now: in `$(cat <(klock acquire NAME))` the subshell may have become cat meanwhile.
+    const PipeEnd end = end_of_pipe(ancestors, output, limit);
+    // Read the ancestor's facts again: in `$(cat <(klock acquire NAME))` the subshell may have become cat
+    // meanwhile.
     if (end.ancestor && is_wrapper(facts_of(end.ancestor->pid).value_or(*end.ancestor))) {
       output = file_behind(end.ancestor->path("fd/1"));
       continue;
@@ -147,7 +152,7 @@ OutputReader find_output_reader(const Ancestors& line) {
     is_piped = true;
     output = file_behind(end.neighbour->path("fd/1"));
   }
-  return {collecting_shell(line, output), is_piped};
+  return {collecting_shell(ancestors, output), is_piped};
 }
 
 bool shares_our_output(const ProcessFacts& process) {

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Finds the process that reads our standard output, through pipelines and wrappers such as sudo.
 #pragma once
 
 #include "proc/process_facts.hpp"
@@ -9,15 +10,15 @@ namespace klock {
 
 // Where our standard output arrives.
 struct OutputReader {
-  const ProcessFacts* ancestor = nullptr;  // the outermost one that reads it; nullptr: none, as far as we see
+  const ProcessFacts* ancestor = nullptr;  // the outermost ancestor that reads it; nullptr: none is seen
   bool is_piped = false;                   // somebody reads it from a pipe, ancestor or not
 };
 
-// Follows it through pipelines and wrappers. `line`: ancestor_processes(); the result points into it. Blocks
-// while a shell is still building the pipeline, for 5 s at most.
-OutputReader find_output_reader(const std::vector<ProcessFacts>& line);
+// `ancestors` is the result of ancestor_processes(), and the returned pointer points into it. Blocks while a
+// shell is still building the pipeline, for 5 s at most.
+OutputReader find_output_reader(const std::vector<ProcessFacts>& ancestors);
 
-// Whether its standard output is the same pipe or file as ours.
+// Whether the standard output of `process` is the same pipe or file as ours.
 bool shares_our_output(const ProcessFacts& process);
 
 }  // namespace klock

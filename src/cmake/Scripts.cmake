@@ -1,9 +1,15 @@
 # SPDX-License-Identifier: MIT
-# Embeds the Lua scripts of src/store/redis/scripts. The files of `library` are put in front of each of the others, but for
-# those that begin with "-- On its own" or "-- With log.lua alone". What follows them is a function whose answer is returned
-# with the notes that were taken. The SHA-1 that EVALSHA wants is computed here, so that no start of the program has to.
-# short_NAME.lua comes right after base.lua: it answers for NAME.lua, or leaves its block with `break`. The line
-# "--include wake" in it stands for wake.lua, and "--include open" for open.lua.
+# Embeds the Lua scripts of src/store/redis/scripts in a generated header, without their comments. The SHA-1 for EVALSHA is
+# computed here, so that klock need not compute it at each start.
+#
+# Each file NAME.lua that is neither in `library` nor a short_*.lua becomes one script. Its first line decides how:
+#   "-- On its own"          The script is the file alone.
+#   "-- With log.lua alone"  base.lua, open.lua and log.lua are put in front of the file.
+#   anything else            All files of `library` are put in front. The file becomes the body of a function, whose result
+#                            is returned through with_notes() of holds.lua.
+# In the last case a fast path short_NAME.lua, if there is one, comes right after base.lua. It either returns the script's
+# reply, or uses `break` to go on to NAME.lua. In a fast path the line "--include wake" is replaced by wake.lua, and
+# "--include open" by open.lua.
 function(klock_embed_scripts directory output)
   set(library base open log common wake queue holds restore)
   foreach(name IN LISTS library)

@@ -62,7 +62,7 @@ class Store final : public LockStore, MarkerStore, History, Diagnostics {
   }
   Result<Eviction> evict_one(const EvictionRequest& request, const Holder& shown, Instant deadline);
   Status wake_others(const LockName& lock, const Holder& removed, Instant deadline);
-  // For the keys of the prefix.
+  // A client for the keys of the prefix: index, log and statistics.
   Client common_client() const { return Client(topology_, index_key(prefix_), {}, role_check_); }
 
   const Topology topology_;
@@ -136,12 +136,12 @@ Result<std::vector<LockState>> Store::list(const std::string& pattern, Instant d
 Result<std::optional<Marker>> Store::marker(const LockName& lock, const std::string& key, Instant deadline) {
   const std::string once = LockKeys(lock.key, prefix_).once_key(key);
   Client client(topology_, once, {}, role_check_);
-  auto mark = client.command({"GET", once}, deadline, Interrupt{});
-  if (!mark) return tl::unexpected(plain_error(std::move(mark).error()));
-  if (mark->type == Reply::Type::nil) return std::nullopt;
+  auto stored = client.command({"GET", once}, deadline, Interrupt{});
+  if (!stored) return tl::unexpected(plain_error(std::move(stored).error()));
+  if (stored->type == Reply::Type::nil) return std::nullopt;
   auto left = client.command({"PTTL", once}, deadline, Interrupt{});
   if (!left) return tl::unexpected(plain_error(std::move(left).error()));
-  return parse_marker(key, mark->text, left->integer);
+  return parse_marker(key, stored->text, left->integer);
 }
 
 Result<bool> Store::clear_marker(const LockName& lock, const std::string& key, Instant deadline) {
@@ -164,14 +164,14 @@ Status Store::record(const Event& event, Instant deadline, Interrupt interrupt) 
                                  ? request_json({event.by, event.reason}, event.id)
                                  : event.reason;
   Client client(topology_, keys.key);
-  auto noted =
+  auto logged =
       client.call({scripts::k_note,
                    keys.own(),
                    keys.common(),
                    {event.id, std::string(event_name(event.kind)), mode_text(event.mode, event.slots),
                     details_json(event.lock, event.who), reason}},
                   deadline, interrupt);
-  if (!noted) return tl::unexpected(plain_error(std::move(noted).error()));
+  if (!logged) return tl::unexpected(plain_error(std::move(logged).error()));
   return {};
 }
 
@@ -217,7 +217,8 @@ Result<Eviction> Store::evict_one(const EvictionRequest& request, const Holder& 
   const LockKeys keys(lock.key, prefix_, group_of(lock.name, shown.who.group));
   const std::string json = request_json(request.stop, shown.id);
   Client client(topology_, keys.key, {}, RoleCheck{});
-  // Check the server first: a wrong one would run a script that is sent together with the check.
+  // Check the server's role with a harmless command first. If the script were sent together with the check, a
+  // server in the wrong role would run it all the same.
   if (auto pong = client.command({"ECHO", "klock"}, deadline, Interrupt{}); !pong) {
     if (pong.error().cause != Cause::no_permission)
       return tl::unexpected(plain_error(std::move(pong).error()));
@@ -233,7 +234,7 @@ Result<Eviction> Store::evict_one(const EvictionRequest& request, const Holder& 
   return failure(ErrorKind::protocol, "unexpected reply from the server");
 }
 
-// Wakes the waiters of another client, as its own release would have done.
+// Wakes the waiters of another program whose lock we have removed, as that program's release would have done.
 Status Store::wake_others(const LockName& lock, const Holder& removed, Instant deadline) {
   if (const auto list = signal_list_of(lock.key)) {
     Client client(topology_, *list);
@@ -241,7 +242,7 @@ Status Store::wake_others(const LockName& lock, const Holder& removed, Instant d
     if (!pushed) return tl::unexpected(plain_error(std::move(pushed).error()));
   }
   if (const auto signal = signal_of(lock.key, removed.client)) {
-    // On a Cluster every server passes it on.
+    // A Cluster passes a published message to all its servers, so it does not matter which server gets it.
     auto sent = Client(topology_, lock.key)
                     .command({"PUBLISH", signal->channel, signal->message}, deadline, Interrupt{});
     if (!sent) return tl::unexpected(plain_error(std::move(sent).error()));

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: MIT
+// The Redis store: keeps locks in a Redis or Valkey server, 5.0 or later. That server may stand alone, be the
+// master that Sentinels name, or be a master in a Cluster.
 #pragma once
 
 #include "lease/lock_store.hpp"
@@ -9,7 +11,6 @@
 
 namespace klock {
 
-// Locks in one Redis or Valkey server, 5.0 or later, or in the master of several.
 std::unique_ptr<LockStore> open_redis_store(const redis::Topology& topology, const std::string& prefix);
 
 }  // namespace klock

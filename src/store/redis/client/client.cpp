@@ -11,8 +11,8 @@
 namespace klock::redis {
 namespace {
 
-// How many of the common keys are sent. First all; after each refusal we drop more: the statistics, the log,
-// the index.
+// How many of the common keys a script gets. At first it gets all five. After each refusal for lack of a
+// right we leave out more: first the statistics, then the log, then the index.
 constexpr std::array<std::size_t, 4> k_common_counts{5, 2, 1, 0};
 constexpr int k_most_redirections = 8;
 constexpr Duration k_short_try = std::chrono::milliseconds(500);
@@ -22,7 +22,7 @@ tl::unexpected<Fault> unexpected_reply() {
   return fault(Cause::final, ErrorKind::protocol, "unexpected reply from the server");
 }
 
-// The script's reply: as it came, or out of the transaction that it ran in.
+// Returns the script's reply. If the script ran in a transaction, the reply is taken from that of EXEC.
 Io<Reply> script_reply(Received&& received) {
   Reply& reply = received.reply;
   if (received.asked != Asked::exec || reply.is_error()) return std::move(reply);
@@ -30,19 +30,20 @@ Io<Reply> script_reply(Received&& received) {
   return std::move(reply.items[0]);
 }
 
-// Whether the fault of one reply fails the whole pipeline. Otherwise that command alone may be sent
-// elsewhere.
+// Whether an error reply with this cause fails the whole pipeline. If not, the caller gets the error reply,
+// and may send that one command to another server.
 bool concerns_all(Cause cause, std::size_t commands) {
   return cause == Cause::later || cause == Cause::moved ||
          (commands == 1 && (cause == Cause::ask || cause == Cause::not_master));
 }
 
-// If so, the connection is kept with its reply outstanding: a later release must arrive after the request.
+// Whether the request may have run despite this fault. If so, the connection is kept with its reply
+// outstanding, so that a later release reaches the server after the request.
 bool may_have_run(Cause cause) {
   return cause == Cause::interrupted || cause == Cause::timeout || cause == Cause::login;
 }
 
-// When to stop waiting for an answer that may be lost, with time left to do without it.
+// When to stop waiting for an answer that may be lost, early enough to leave time for going on without it.
 Instant end_of_silence(Instant deadline) {
   const Instant now = BootClock::now();
   return now + std::min(k_longest_silence, (deadline - now) / 2);
@@ -59,8 +60,8 @@ Client::Client(const Topology& topology, std::string_view key, std::string chann
       role_check_(std::move(check)) {}
 Client::~Client() = default;
 
-// After an answer that names another server: whether to ask there at once. A redirection loop means that the
-// servers do not agree yet, which is temporary.
+// Follows an answer that names another server, and returns whether to retry there at once. A redirection loop
+// becomes a temporary fault, as it means that the servers do not agree yet.
 bool Client::redirect(Fault& fault, int& redirections) {
   if (!route_->redirect(fault)) return false;
   drop();
@@ -72,7 +73,8 @@ bool Client::redirect(Fault& fault, int& redirections) {
   return false;
 }
 
-// The server is examined only once: callers try again many times, and the cause stays the same.
+// Replaces `error` with the reason why the server hangs up, if that can be found. The server is examined only
+// once, because callers retry many times and the cause stays the same.
 void Client::explain_closed(Error& error, Instant deadline, Interrupt interrupt) {
   const auto* const url = std::get_if<RedisUrl>(&topology_);
   if (url != nullptr && std::exchange(may_examine_hang_up_, false))
@@ -80,7 +82,7 @@ void Client::explain_closed(Error& error, Instant deadline, Interrupt interrupt)
   if (hang_up_) error = *hang_up_;
 }
 
-// Retries as long as the server says to try later, or another one may be in charge.
+// Calls `ask`, and retries as long as the server says to try later or another server may be in charge.
 template <class Ask>
 auto Client::with_retry(const Ask& ask, bool wait_for_split, Instant deadline, Interrupt interrupt)
     -> decltype(ask(deadline)) {
@@ -110,7 +112,8 @@ auto Client::with_retry(const Ask& ask, bool wait_for_split, Instant deadline, I
         drop();
         sent_again_ = true;
       } else if (is_silent) {
-        begun_ = Io<void>();  // it may still answer: what was sent must not be overtaken by a repetition
+        // The server may still answer. Keep waiting, because a repetition must not overtake the request.
+        begun_ = Io<void>();
         continue;
       } else {
         if (cause == Cause::closed) explain_closed(error, deadline, interrupt);
@@ -172,13 +175,14 @@ Io<void> Client::send(const ScriptCall& call, Tried tried, Instant deadline, Int
     add_script(out, Asked::command, call, with_text_);
   }
   sent_at_ = BootClock::now();
-  // This connection may break at its first answer, like the last one.
+  // If the previous connection broke, this one may break at its first answer too, so do not wait for the
+  // answer to the login.
   if (call.must_run && !was_refused_)
     out.anyway_at = tried.new_connection ? sent_at_ : end_of_silence(deadline);
   return write_whole(out, deadline, interrupt);
 }
 
-// After a partial write the connection is unusable.
+// Drops the connection if the write fails, because it is unusable after a partial write.
 template <class Commands>
 Io<void> Client::write_whole(const Commands& out, Instant deadline, Interrupt interrupt) {
   auto sent = connection_->write(out, deadline, interrupt);
@@ -187,7 +191,8 @@ Io<void> Client::write_whole(const Commands& out, Instant deadline, Interrupt in
   return sent;
 }
 
-// The script's own answer, without the notes for another server.
+// Returns the script's own answer. On a Cluster the reply also has updates for the index, the log and the
+// statistics, which go into `event_buffer_`.
 Io<Reply> Client::answer_of(const ScriptCall& call, Reply&& reply) {
   if (reply.is_error()) return tl::unexpected<Fault>(fault_of(reply.text));
   if (call.keys.empty() || call.common_keys.empty() || !route_->splits_keys()) return std::move(reply);
@@ -200,13 +205,14 @@ Io<Reply> Client::answer_of(const ScriptCall& call, Reply&& reply) {
   return std::move(reply.items[1]);
 }
 
-// The last reply to a request, or its first error, which tells why the rest fails. What was published
-// meanwhile is passed over: the script's answer is newer.
+// Returns the last reply to a request, or its first error reply, which tells why the rest fails. Messages
+// that were published meanwhile are skipped, because the script's answer is newer.
 Io<Received> Client::receive(Instant deadline, Interrupt interrupt) {
   for (;;) {
     Io<Received> received = connection_->receive(deadline, interrupt);
     if (received && received->asked == Asked::command && connection_->next_owed() == Asked::repetition) {
-      // Read both, so that no reply is outstanding. Use the answer of the first one that ran.
+      // The script was sent twice. Read both replies, so that none is outstanding, and use the first unless
+      // it is an error.
       Io<Received> second = connection_->receive(deadline, interrupt);
       return received->reply.is_error() ? std::move(second) : std::move(received);
     }
@@ -214,7 +220,8 @@ Io<Received> Client::receive(Instant deadline, Interrupt interrupt) {
   }
 }
 
-// The text goes over the same connection, so that it cannot overtake the first try.
+// Like receive(), but if a script that must run gets no answer, sends it again with its text. The repetition
+// goes over the same connection, so that it cannot overtake the first try.
 Io<Received> Client::receive_or_repeat(const ScriptCall& call, Instant deadline, Interrupt interrupt) {
   if (!call.must_run || with_text_) return receive(deadline, interrupt);
   Io<Received> received = receive(end_of_silence(deadline), interrupt);
@@ -225,7 +232,8 @@ Io<Received> Client::receive_or_repeat(const ScriptCall& call, Instant deadline,
   return receive(deadline, interrupt);
 }
 
-// Whether the transaction was refused while the script by itself may well run. Then send() does without.
+// Whether the server has refused the transaction although the script alone may well run. If so, the next
+// send() uses no transaction.
 bool Client::gives_up_transaction(const Received& received, Tried& tried) {
   const auto& [asked, reply] = received;
   if (asked == Asked::exec) {
@@ -236,9 +244,11 @@ bool Client::gives_up_transaction(const Received& received, Tried& tried) {
   }
   const bool for_listening = asked == Asked::multi || asked == Asked::queued_subscribe;
   if (!for_listening && asked != Asked::queued_script) return false;
-  // Dragonfly and some proxies do not allow all of this in a transaction, each in its own words.
+  // Dragonfly and some proxies do not allow a script or SUBSCRIBE in a transaction, and each refuses in its
+  // own words.
   if (is_unknown_error(fault_of(reply.text)) || (for_listening && forbids(reply.text))) can_listen_ = false;
-  if (reply.text.starts_with("OOM")) tried.no_transaction = true;  // a full server queues nothing
+  // A server that is out of memory queues no commands in a transaction.
+  if (reply.text.starts_with("OOM")) tried.no_transaction = true;
   return !can_listen_ || tried.no_transaction;
 }
 
@@ -331,12 +341,13 @@ Io<std::vector<Reply>> Client::ask_here(const Pipeline& commands, Instant deadli
   replies.reserve(commands.count());
   while (replies.size() < commands.count()) {
     Io<Reply> read = connection_->read(deadline, interrupt);
-    if (!read && read.error().cause == Cause::not_master) drop();  // only a new connection is checked again
+    // The role is checked only on a new connection, so the next attempt needs one.
+    if (!read && read.error().cause == Cause::not_master) drop();
     KLOCK_TRY(reply, std::move(read));
     if (reply.is_error()) {
       if (Fault meaning = fault_of(reply.text); concerns_all(meaning.cause, commands.count())) {
-        // The next attempt looks up the server again, but a release may have to follow the outstanding
-        // requests.
+        // Drop the connection, so that the next attempt looks up the server again. But keep it if requests
+        // are outstanding, because a release may have to follow them.
         if (!owes_reply()) drop();
         return tl::unexpected<Fault>(std::move(meaning));
       }
@@ -359,7 +370,7 @@ Io<Reply> Client::command(const std::vector<std::string_view>& words, Instant de
   return std::move(replies[0]);
 }
 
-// Reads the outstanding replies. A broken connection has none.
+// Reads and discards the outstanding replies. If the connection is broken, it is dropped with them.
 Io<void> Client::finish_owed(Instant deadline, Interrupt interrupt) {
   Io<Reply> last = connection_->read_last(deadline, interrupt);
   if (last) return {};
@@ -367,7 +378,7 @@ Io<void> Client::finish_owed(Instant deadline, Interrupt interrupt) {
   return tl::unexpected<Fault>(std::move(last).error());
 }
 
-Io<std::vector<Reply>> Client::transact(const std::vector<std::string_view>& watched, const Pipeline& look,
+Io<std::vector<Reply>> Client::transact(const std::vector<std::string_view>& watched, const Pipeline& reads,
                                         const Act& act, bool in_order, Instant deadline,
                                         Interrupt interrupt) {
   // A WATCH left over from an earlier call costs one more round at most.
@@ -375,7 +386,7 @@ Io<std::vector<Reply>> Client::transact(const std::vector<std::string_view>& wat
   std::vector<std::string_view> watch{"WATCH"};
   watch.insert(watch.end(), watched.begin(), watched.end());
   first.add(watch);
-  first.add(look);
+  first.add(reads);
   const auto ask = [&](Instant until) -> Io<std::vector<Reply>> {
     for (;;) {
       if (in_order && owes_reply()) KLOCK_CHECK(finish_owed(until, interrupt));
@@ -388,7 +399,7 @@ Io<std::vector<Reply>> Client::transact(const std::vector<std::string_view>& wat
       transaction.add({"MULTI"});
       transaction.add(writes);
       transaction.add({"EXEC"});
-      // It must use the connection that sent the WATCH.
+      // The transaction must use the connection that sent the WATCH.
       KLOCK_TRY(answers, ask_here(transaction, until, interrupt));
       for (const Reply& answer : answers)
         if (answer.is_error()) return tl::unexpected<Fault>(fault_of(answer.text));

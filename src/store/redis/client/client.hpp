@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: MIT
+// Runs scripts and commands on the Redis server that is in charge, with reconnection, retries and
+// redirection, and listens for published messages.
 #pragma once
 
 #include "store/redis/client/route.hpp"
@@ -15,50 +17,58 @@ namespace klock::redis {
 
 class ClusterEventBuffer;
 
-// A script with what it works on. The views must stay valid until the call has returned.
+// A script with its keys and arguments. The views must stay valid until the call has returned.
 struct ScriptCall {
   const Script& script;
   std::vector<std::string_view> keys;
-  std::vector<std::string_view> common_keys;  // of index, log and statistics, which come last (LockKeys)
+  std::vector<std::string_view> common_keys;  // index, log and statistics (LockKeys::common()); sent last
   std::vector<std::string_view> arguments;
-  // Subscribe to the client's channel in the same transaction: nothing published after the script has run is
-  // missed.
+  // Subscribe to the client's channel in the same transaction, so that no message that is published after the
+  // script has run can be missed.
   bool subscribe = false;
-  bool patient = true;  // false: Cause::split is final
-  // Fail if the server refuses plain writes (role_check.hpp). Before Redis 6.2.7 the script has run all the
-  // same, whatever min-replicas-to-write says: Cause::login.
+  bool patient = true;  // retry while the slot is being moved (Cause::split)
+  // Send a probe (role_check.hpp) before the script, and fail if the server refuses it. A server before Redis
+  // 6.2.7 then runs the script all the same, whatever min-replicas-to-write says; the fault is Cause::login.
   bool probe = false;
-  bool must_run = false;  // even if no answer gets through; see Client::call_in_order()
+  bool must_run = false;  // the script must run even if no answer gets through; see call_in_order()
 };
 
-// Runs scripts over a connection of its own, opened when needed, and listens on one channel in between. Knows
-// which of the server's abilities (script cache, pub/sub, the keys of log and index) are available, and works
-// without the others. Every call returns by its deadline, and at once when interrupted; on a Cluster the
-// notes for index, log and statistics, which go to another server, may take 300 ms more in both cases. One
-// thread at a time.
+// Runs scripts over a connection of its own, which it opens when needed, and listens on one channel between
+// calls. It learns which of the server's abilities (script cache, pub/sub, the keys of log and index) are
+// available, and works without the others.
+//
+// Every call returns by its deadline, and at once when interrupted. On a Cluster a call may take 300 ms more
+// in both cases, to write the index, the log and the statistics to their own server. One thread at a time may
+// use a client.
 class Client {
  public:
-  // `key`: one of those that it works on, see make_route(). `check`: for each new connection.
+  // `key` is one of the keys that the client will work on; on a Cluster it selects the server. `check` is
+  // applied to each new connection.
   Client(const Topology& topology, std::string_view key, std::string channel = {},
          std::optional<RoleCheck> check = {});
   ~Client();
 
-  // Sends without waiting for the answer; the next call() must be for the same script, and then reads it.
+  // Sends the script without waiting for the answer. The next call() must be for the same script, and reads
+  // that answer.
   void begin(const ScriptCall& call, Instant deadline, Interrupt interrupt);
 
-  // Runs the script and returns its answer. A broken connection is replaced and the script is sent again (see
-  // sent_again()): once, or until the deadline if another server may have taken over (Route). LOADING and the
-  // like are retried until the deadline. A fault ends this call; the next call uses a new connection. After a
-  // lost answer, which may have been NOSCRIPT, the script's text is sent.
+  // Runs the script and returns its answer. If the connection breaks, the script is sent again over a new one
+  // (see sent_again()): once, or until the deadline if another server may have taken over (see Route).
+  // Temporary refusals such as LOADING are retried until the deadline. Any other fault ends this call, and
+  // the next call uses a new connection. After a lost answer the script's text is sent, because that answer
+  // may have been NOSCRIPT.
   Io<Reply> call(const ScriptCall& call, Instant deadline, Interrupt interrupt);
 
-  // Like call(), but the script runs after everything sent before, even when a reply is still owed (an
-  // interrupted call may yet have its effect, which must not come after the release). It also runs
-  // when the server lacks it and no answer gets through: its text is sent at once if time is short, else
-  // after a second of silence at most. Nor does it wait longer for the answer to a login. So it must do no
-  // harm when it runs twice, as another user or in another database.
+  // Like call(), with two more promises, which a release needs.
+  // - The script runs after everything sent before, even when a reply is still owed. An interrupted call may
+  //   yet have its effect, which must not come after the release.
+  // - The script runs even if the server has not cached it and no answer gets through. Its text is sent at
+  //   once if time is short, else after a second of silence at most. The wait for the answer to the login has
+  //   the same limit.
+  // So the script must do no harm if it runs twice, as another user or in another database.
   Io<Reply> call_in_order(ScriptCall call, Instant deadline, Interrupt interrupt);
-  // From now on call_in_order() sends the text at once: for a caller that might not wait for the answer.
+  // Makes call_in_order() always send the script's text at once, for a caller that might not wait for the
+  // answer.
   void expect_no_second_try() { has_one_try_ = true; }
 
   // Sends plain commands in one write. Returns the replies in order, including error replies. Retries like
@@ -67,12 +77,12 @@ class Client {
   // Sends one command. An error reply becomes a fault.
   Io<Reply> command(const std::vector<std::string_view>& words, Instant deadline, Interrupt interrupt);
 
-  // For use without scripts: sends `look` under a WATCH of these keys, passes the answers to `act`, and runs
-  // its commands in a transaction. Starts again if one of the keys has changed meanwhile. Returns the
-  // transaction's answers; none if `act` has nothing to write. Retries like call(); `in_order` as in
-  // call_in_order().
+  // For use without scripts: sends `reads` under a WATCH of the `watched` keys, passes the answers to `act`,
+  // and runs the commands that `act` returns in a transaction. Starts again if a watched key has changed
+  // meanwhile. Returns the transaction's answers, or none if `act` has nothing to write. Retries like call().
+  // With `in_order` it first waits for the replies to all earlier requests.
   using Act = std::function<Pipeline(const std::vector<Reply>& seen)>;
-  Io<std::vector<Reply>> transact(const std::vector<std::string_view>& watched, const Pipeline& look,
+  Io<std::vector<Reply>> transact(const std::vector<std::string_view>& watched, const Pipeline& reads,
                                   const Act& act, bool in_order, Instant deadline, Interrupt interrupt);
 
   // Waits at most `limit` until `count` replicas have this connection's writes (WAIT), and returns how many
@@ -80,27 +90,28 @@ class Client {
   Io<std::int64_t> await_replicas(std::size_t count, std::chrono::milliseconds limit, Instant deadline,
                                   Interrupt interrupt);
 
-  // Starts listening on an idle connection; the confirmation comes as a message "".
+  // Subscribes to the client's channel on an idle connection. next_message() returns "" for the confirmation.
   Io<void> subscribe(Instant deadline, Interrupt interrupt);
 
-  // The next message for us. A timeout does no harm. A refused subscription ends as Cause::no_permission,
-  // after which can_listen() is false and the connection is good.
+  // Waits for the next message on the client's channel. After a timeout the connection is still usable. A
+  // refused subscription gives Cause::no_permission; can_listen() is then false, and the connection is still
+  // usable too.
   Io<std::string> next_message(Instant until, Interrupt interrupt);
 
   // The send time of the last answered request.
   Instant sent_at() const { return sent_at_; }
-  // Whether the request was repeated, so that the first one may have had its effect too.
+  // Whether the last request was sent more than once, so that an earlier copy may have had its effect too.
   bool sent_again() const { return sent_again_; }
   bool connected() const { return connection_ != nullptr && !connection_->owes_reply(); }
   bool subscribed() const { return connected() && connection_->subscribed(); }
   bool can_listen() const { return can_listen_; }
   // Why scripts are not available; nullopt: they are, as far as we know.
   const std::optional<Error>& no_scripts() const { return no_scripts_; }
-  // Whether the keys of the prefix lie elsewhere than the lock's.
+  // Whether the keys of the prefix lie in another Cluster slot than the lock's keys.
   bool splits_keys() const { return route_->splits_keys(); }
   // Whether another server may take over, so that listening to this one is not enough.
   bool may_change() const { return route_->may_change(); }
-  // A subscription exists or has been asked for.
+  // Whether the client is subscribed, or has sent SUBSCRIBE and awaits the confirmation.
   bool listening() const {
     return subscribed() || (owes_reply() && connection_->next_owed() == Asked::subscribe);
   }
@@ -139,7 +150,7 @@ class Client {
 
   const Topology topology_;
   const std::unique_ptr<Route> route_;
-  std::unique_ptr<ClusterEventBuffer> event_buffer_;  // on a Cluster, once there is something to note
+  std::unique_ptr<ClusterEventBuffer> event_buffer_;  // on a Cluster; created for the first update
   const std::string channel_;
   const std::string probe_key_;  // see probe_of()
   const std::optional<RoleCheck> role_check_;
@@ -150,13 +161,13 @@ class Client {
   bool has_one_try_ = false;
 
   // What we have learnt of the server.
-  bool with_text_ = false;    // it may lack the script: EVAL instead of EVALSHA, until that has been answered
-  bool was_refused_ = false;  // our last login
+  bool with_text_ = false;    // send EVAL, not EVALSHA, until it is answered: the script may not be cached
+  bool was_refused_ = false;  // the server refused our last login
   bool can_listen_ = true;
   std::optional<Error> no_scripts_;
   bool may_examine_hang_up_ = true;  // only until the first call succeeds
   std::optional<Error> hang_up_;     // the result of explain_hang_up()
-  std::size_t left_out_ = 0;         // how many kinds of common keys we do not send
+  std::size_t left_out_ = 0;         // an index into k_common_counts; it grows with each refusal
 };
 
 }  // namespace klock::redis

@@ -18,7 +18,8 @@ bool is_among(const std::vector<RedisUrl>& servers, const RedisUrl& server) {
                      [&](const RedisUrl& one) { return is_same(one, server); });
 }
 
-// "host:port" of a redirection, where an IPv6 address has no brackets; an empty host means the same host.
+// Parses the "host:port" of a redirection, in which an IPv6 address has no brackets. An empty host or "?"
+// means the host of `said_by`.
 std::optional<RedisUrl> server_at(std::string_view endpoint, const RedisUrl& said_by) {
   const auto colon = endpoint.rfind(':');
   if (colon == std::string_view::npos) return std::nullopt;
@@ -39,7 +40,7 @@ std::optional<std::uint16_t> slot_at(const Reply& range, std::size_t index) {
 
 }  // namespace
 
-// The polynomial is 0x1021, from 0 (XMODEM).
+// CRC16 in the XMODEM variant: the polynomial is 0x1021, and the initial value is 0.
 std::uint16_t slot_of(std::string_view key) {
   std::uint16_t crc = 0;
   for (const char c : slot_part(key)) {
@@ -50,7 +51,8 @@ std::uint16_t slot_of(std::string_view key) {
   return crc % k_slots;
 }
 
-// An array of {first slot, last slot, master, replica...}; a server is {host, port, id, ...}.
+// `slots` is an array of {first slot, last slot, master, replica...}, where a server is {host, port, id,
+// ...}.
 SlotMap::SlotMap(const Reply& slots, const RedisUrl& asked) : told_by_(asked) {
   for (const Reply& range : slots.items) {
     const auto first = slot_at(range, 0);
@@ -119,7 +121,7 @@ Io<SlotMap> ask_slots(const std::vector<RedisUrl>& servers, const RedisUrl* exce
   for (const RedisUrl& server : servers) {
     if (except != nullptr && is_same(server, *except)) continue;
     auto answer = ask(server);
-    // One that has left the Cluster knows of nobody.
+    // A server that has left the Cluster reports no servers, so ask the next one.
     if (answer && answer->servers().empty() && &server != &servers.back()) continue;
     slots = std::move(answer);
     if (slots || slots.error().cause == Cause::interrupted) break;
@@ -135,7 +137,7 @@ void ClusterRoute::learn(const std::vector<RedisUrl>& servers) {
     if (known_.size() < k_most_known && !is_among(known_, server)) known_.push_back(server);
 }
 
-// Whether another server than the one that was opened has the slot, as far as the others know.
+// Asks the other servers which master has our slot. Returns whether that may be another server than `last_`.
 bool ClusterRoute::find_owner(Instant deadline, Interrupt interrupt) {
   const auto slots = ask_slots(known_, last_ ? &*last_ : nullptr, deadline, interrupt);
   if (!slots && slots.error().cause == Cause::no_permission) {
@@ -165,7 +167,7 @@ Io<std::unique_ptr<Connection>> ClusterRoute::open_any(Instant deadline, Interru
     connection.error().error.what = describe_endpoint(known_.front()) + ": " + connection.error().error.what;
     std::rotate(known_.begin(), known_.begin() + 1, known_.end());
   }
-  note_unreached(known_);
+  record_unreached(known_);
   return connection;
 }
 
@@ -183,7 +185,7 @@ Io<std::unique_ptr<Connection>> ClusterRoute::open(Instant deadline, Interrupt i
   auto connection = open_owner();
   if (connection || connection.error().cause == Cause::interrupted) return connection;
   Fault fault = std::move(connection).error();
-  note_unreached({*owner_});
+  record_unreached({*owner_});
   if (find_owner(deadline, interrupt)) return owner_ ? open_owner() : open_any(deadline, interrupt);
   if (fault.cause == Cause::no_contact || fault.cause == Cause::timeout) fault.cause = Cause::later;
   fault.error.what = "the master " + describe_endpoint(*last_) + ": " + fault.error.what;
@@ -194,7 +196,7 @@ bool ClusterRoute::leads_elsewhere(const Fault& fault, Instant deadline, Interru
   if (fault.cause == Cause::closed) return true;
   if (fault.cause != Cause::timeout && fault.cause != Cause::not_master) return false;
   const bool elsewhere = find_owner(deadline, interrupt);
-  // One that says that the Cluster is down may soon be part of it again.
+  // A server that reports the Cluster as down may soon be part of it again, so not_master is worth a retry.
   return elsewhere || fault.cause == Cause::not_master;
 }
 

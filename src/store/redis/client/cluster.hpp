@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: MIT
+// Redis Cluster: which master has a key's slot, the route to that master, and the doctor's checks of a
+// Cluster.
 #pragma once
 
 #include "lease/diagnosis.hpp"
@@ -16,24 +18,26 @@ namespace klock::redis {
 // Which of the 16384 slots a key lies in: CRC16 of its hash tag, see "Redis Cluster specification".
 std::uint16_t slot_of(std::string_view key);
 
-// Which server has which slots, as one of them says (CLUSTER SLOTS).
+// Which server has which slots, according to one server's answer to CLUSTER SLOTS.
 class SlotMap {
  public:
-  // Pure. `asked`: the server that answers; its login is used for the others too. Invalid entries are
-  // skipped.
+  // `asked` is the server that gave the answer; its login is used for the other servers too. Invalid entries
+  // are skipped. Does no I/O.
   SlotMap(const Reply& slots, const RedisUrl& asked);
 
-  // nullptr: nobody has the slot.
+  // Returns nullptr if no master has the slot.
   const RedisUrl* master_of(std::uint16_t slot) const;
-  // Each once.
+  // All masters, without duplicates.
   std::vector<RedisUrl> masters() const;
   const RedisUrl& told_by() const { return told_by_; }
-  // Replicas too.
+  // All servers, both masters and replicas.
   const std::vector<RedisUrl>& servers() const { return servers_; }
-  // Whether both have a server in common. By id and port: a host has many names, and a copy has the same id.
+  // Whether the two maps have a server in common. Servers are compared by id and port, because a host may
+  // have many names, and a copy of a server has the same id.
   bool overlaps(const SlotMap& other) const;
-  // How many slots nobody has, and which masters have no replica.
+  // How many slots no master has.
   std::size_t unserved() const;
+  // The masters that have no replica.
   std::vector<RedisUrl> alone() const;
 
  private:
@@ -49,20 +53,22 @@ class SlotMap {
   std::set<std::string> ids_;
 };
 
-// Asks one server after another, each for 300 ms at most (600 with TLS), for the first answer. `except`: one
-// that is not asked.
+// Asks one server after another for its slot map, each for 300 ms at most (600 with TLS), and returns the
+// first answer. The server `except`, if given, is not asked.
 Io<SlotMap> ask_slots(const std::vector<RedisUrl>& servers, const RedisUrl* except, Instant deadline,
                       Interrupt interrupt);
 
-// The route to the master of a slot. We can start at any server: if it does not have the slot it names the
-// one that does (MOVED), or that may have it during a move (ASK: for the next request only). If that master
-// is gone, the others are asked who has the slot now; a replica takes over after the cluster-node-timeout. A
-// master that is cut off from the majority accepts requests for that long, and these writes are lost.
+// The route to the master of a slot. We can start at any server: if it does not have the slot, it names the
+// server that does (MOVED), or the server that may have the key while the slot is being moved (ASK, valid for
+// the next request only). If the slot's master is gone, the other servers are asked who has the slot now; a
+// replica takes over after the cluster-node-timeout. A master that is cut off from the majority accepts
+// requests for that long, and those writes are lost.
 class ClusterRoute final : public Route {
  public:
   ClusterRoute(const ClusterUrl& url, std::uint16_t slot) : known_(url.nodes), slot_(slot) {}
 
-  // Further fault: later (the slot's master is unreachable; a failover may be in progress).
+  // Besides the faults of Route::open(), it returns Cause::later if the slot's master is unreachable, as a
+  // failover may be in progress.
   Io<std::unique_ptr<Connection>> open(Instant deadline, Interrupt interrupt) override;
   bool may_change() const override { return true; }
   bool splits_keys() const override { return true; }
@@ -75,20 +81,21 @@ class ClusterRoute final : public Route {
   bool find_owner(Instant deadline, Interrupt interrupt);
   void learn(const std::vector<RedisUrl>& servers);
 
-  std::vector<RedisUrl> known_;  // the last one that worked comes first
+  std::vector<RedisUrl> known_;  // the servers that we know; the last that worked comes first
   const std::uint16_t slot_;
-  std::optional<RedisUrl> owner_;  // of the slot, as far as we know
-  std::optional<RedisUrl> asked_;  // where the next request goes
+  std::optional<RedisUrl> owner_;  // the master of the slot, as far as we know
+  std::optional<RedisUrl> asked_;  // after ASK: the server for the next request only
   std::optional<RedisUrl> last_;   // the server that was opened last
   bool for_once_ = false;          // `last_` was opened for one request only
 };
 
-// A danger if some of `hosts` belong to another Cluster than that of `slots`, or to none. Asks each as
-// ask_slots() does; one that is silent or knows of no slots gives no locks, and is passed over.
+// Returns a finding of severity danger if some of `hosts` belong to another Cluster than that of `slots`, or
+// to no Cluster. Asks each host as ask_slots() does. A host that is silent or knows of no slots gives no
+// locks, so it is not reported.
 std::optional<Finding> find_strangers(const std::vector<RedisUrl>& hosts, const SlotMap& slots,
                                       Instant deadline, Interrupt interrupt);
 
-// Pure.
+// The doctor's finding on slots without a master, and on masters without a replica. Does no I/O.
 Finding judge_slots(const SlotMap& slots);
 
 }  // namespace klock::redis

@@ -11,7 +11,7 @@ constexpr Duration k_time = std::chrono::milliseconds(300);
 constexpr Duration k_rest = std::chrono::seconds(3);
 constexpr std::size_t k_most_kept = 100;
 
-bool is_undone(Cause cause) {
+bool had_no_effect(Cause cause) {
   return cause == Cause::no_contact || cause == Cause::later || cause == Cause::not_master ||
          cause == Cause::split;
 }
@@ -38,8 +38,8 @@ void ClusterEventBuffer::write() {
   ScriptCall call{scripts::k_notes, {}, {keys_.begin(), keys_.end()}, {kept_.begin(), kept_.end()}};
   const auto written = client_->call(call, now + k_time, Interrupt{});
   if (!written) not_before_ = BootClock::now() + k_rest;
-  // A note that may have been written must not be written twice.
-  if (written || !is_undone(written.error().cause)) kept_.clear();
+  // Keep the updates only if they certainly were not written: an event must not be logged twice.
+  if (written || !had_no_effect(written.error().cause)) kept_.clear();
 }
 
 }  // namespace klock::redis

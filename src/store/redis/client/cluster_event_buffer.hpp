@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: MIT
+// On a Cluster, carries the updates for the index, the log and the statistics to the slot that has those
+// keys.
 #pragma once
 
 #include "store/redis/client/route.hpp"
@@ -14,20 +16,20 @@ namespace klock::redis {
 
 class Client;
 
-// On a Cluster, the index, log and statistics have their own slot. Scripts on other servers return notes,
-// which this class then writes there (scripts/notes.lua). Notes that cannot be written are kept for the next
-// time, up to a limit; such an event carries its original time. One thread at a time.
+// A lock's script cannot write to the slot of the index, the log and the statistics. So it returns its
+// updates, and this class writes them with scripts/notes.lua. Updates that cannot be written are kept for the
+// next write(), up to a limit; a late event is logged with its original time. One thread at a time.
 class ClusterEventBuffer {
  public:
   // `common_keys`: LockKeys::common().
   ClusterEventBuffer(const Topology& topology, const std::vector<std::string_view>& common_keys);
-  // Tries once more to write the remaining notes.
+  // Tries once more to write the remaining updates.
   ~ClusterEventBuffer();
 
-  // `packed`: as the script has answered it.
+  // Stores the updates of one script for the next write(). `packed` is as the script has returned it.
   void keep(std::string packed);
 
-  // Best effort: takes 300 ms at most, and nothing for some seconds after it failed.
+  // Writes the stored updates. Best effort: takes 300 ms at most, and does nothing for 3 s after a failure.
   void write();
 
  private:

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// How a client finds the Redis server that is in charge: directly, through Sentinels, or in a Cluster.
 #pragma once
 
 #include "config/url/store_url.hpp"
@@ -23,8 +24,8 @@ class Route {
  public:
   virtual ~Route() = default;
 
-  // A new connection to the server that is in charge now. Faults: those of Connection::open(), or the reason
-  // why that server is unknown.
+  // Opens a new connection to the server that is in charge now. Faults: those of Connection::open(), or the
+  // reason why that server cannot be found.
   virtual Io<std::unique_ptr<Connection>> open(Instant deadline, Interrupt interrupt) = 0;
 
   // Whether another server may take over, so that we must look it up again.
@@ -34,12 +35,12 @@ class Route {
   // replaced server may not know that it was replaced.
   virtual bool is_current(Instant /*deadline*/, Interrupt) { return true; }
 
-  // After a fault of the server that open() led to: whether another one may be in charge by now, so that it
-  // is worth while to open() again. What was sent may have been done all the same.
+  // Call it after a fault of the server that open() led to. Returns whether another server may be in charge
+  // by now, so that another open() is worth while. The failed request may have had its effect all the same.
   virtual bool leads_elsewhere(const Fault&, Instant /*deadline*/, Interrupt) { return false; }
 
-  // After an answer that names another server (Cause::moved, ask): whether open() leads there now. Nothing
-  // was done.
+  // Call it after an answer that names another server (Cause::moved or Cause::ask). Returns whether open()
+  // now leads to that server. The redirected request has had no effect.
   virtual bool redirect(const Fault&) { return false; }
 
   // Whether all keys of a request must be in one slot, so that the keys of the prefix need a separate
@@ -49,19 +50,19 @@ class Route {
   // How much of the time `left` a server may stay silent before leads_elsewhere() is called.
   Duration patience(Duration left) const;
 
-  // After open() has failed: gives the names of the servers that it could not reach until `deadline` for
-  // their lookup. True: open() may succeed now.
+  // Call it after open() has failed. open() gives each server only a moment, which may be too short to look
+  // up its name; this call waits for those lookups until `deadline`. Returns true if open() may succeed now.
   bool look_up_unreached(Instant deadline, Interrupt interrupt);
 
  protected:
-  // For open(), with servers that had only a moment each.
-  void note_unreached(std::vector<RedisUrl> servers) { unreached_ = std::move(servers); }
+  // open() calls this with the servers that it could not reach, for look_up_unreached().
+  void record_unreached(std::vector<RedisUrl> servers) { unreached_ = std::move(servers); }
 
  private:
   std::vector<RedisUrl> unreached_;
 };
 
-// `key`: what it is for; on a Cluster it decides which server is in charge.
+// On a Cluster the route leads to the master of the slot of `key`. Elsewhere `key` does not matter.
 std::unique_ptr<Route> make_route(const Topology& topology, std::string_view key);
 
 }  // namespace klock::redis

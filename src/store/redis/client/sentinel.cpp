@@ -16,7 +16,7 @@ using std::chrono::milliseconds;
 constexpr Duration k_fresh = milliseconds(100);
 constexpr Duration k_unanswered = std::chrono::seconds(2);
 
-// What one Sentinel's fault means for the store.
+// Rewords the fault of one Sentinel for the user: names the Sentinel, and gives a hint that fits Sentinels.
 Fault fault_of_sentinel(const RedisUrl& sentinel, Fault fault) {
   Error& error = fault.error;
   if (error.kind == ErrorKind::config) return fault;  // not the fault of this Sentinel
@@ -51,7 +51,7 @@ Io<Reply> ask_about_master(const SentinelUrl& url, const RedisUrl& sentinel, std
   return reply;
 }
 
-// nullopt: it does not know the master.
+// Asks one Sentinel for the master's address. nullopt: the Sentinel knows no master of that name.
 Io<std::optional<RedisUrl>> ask(const SentinelUrl& url, const RedisUrl& sentinel, Instant deadline,
                                 Interrupt interrupt) {
   KLOCK_TRY(reply, ask_about_master(url, sentinel, "GET-MASTER-ADDR-BY-NAME", deadline, interrupt));
@@ -65,7 +65,7 @@ Io<std::optional<RedisUrl>> ask(const SentinelUrl& url, const RedisUrl& sentinel
   return server;
 }
 
-// Which servers were named, and by how many.
+// Counts how many Sentinels have named each server.
 class Poll {
  public:
   std::size_t add(RedisUrl server) {
@@ -74,7 +74,7 @@ class Poll {
     if (found == votes_.end()) found = votes_.insert(votes_.end(), {std::move(server), 0});
     return ++found->count;
   }
-  // The one that most have named. Precondition: there is one.
+  // The server with the most votes. Precondition: !empty().
   const RedisUrl& winner() const {
     return std::max_element(votes_.begin(), votes_.end(),
                             [](const Count& a, const Count& b) { return a.count < b.count; })
@@ -109,7 +109,7 @@ Io<SentinelRoute::Named> SentinelRoute::find_master(Instant deadline, Interrupt 
     const auto named = ask(url_, sentinels_[i], deadline, interrupt);
     if (!named) {
       if (named.error().cause == Cause::interrupted) return interrupted_fault();
-      // A refusal tells more than a silence.
+      // Prefer to report a Sentinel's refusal: it tells the user more than an unreachable Sentinel does.
       if (!failed || failed->error.kind == ErrorKind::unreachable)
         failed = fault_of_sentinel(sentinels_[i], named.error());
       silent.push_back(sentinels_[i]);
@@ -134,7 +134,7 @@ Io<SentinelRoute::Named> SentinelRoute::find_master(Instant deadline, Interrupt 
 
 Io<std::unique_ptr<Connection>> SentinelRoute::open(Instant deadline, Interrupt interrupt) {
   auto found = find_master(deadline, interrupt);
-  if (!found && found.error().error.kind == ErrorKind::unreachable) note_unreached(sentinels_);
+  if (!found && found.error().error.kind == ErrorKind::unreachable) record_unreached(sentinels_);
   KLOCK_TRY(named, std::move(found));
   // The order of the hosts in the URL must not decide where the lock is.
   if (named.tied)
@@ -146,7 +146,7 @@ Io<std::unique_ptr<Connection>> SentinelRoute::open(Instant deadline, Interrupt 
   auto connection = Connection::open(master, Login::master, until, interrupt);
   if (connection || connection.error().cause == Cause::interrupted) return connection;
   Fault fault = std::move(connection).error();
-  note_unreached({master});
+  record_unreached({master});
   // A failover may be in progress.
   if (fault.cause == Cause::no_contact || fault.cause == Cause::timeout) fault.cause = Cause::later;
   fault.error.what = "the master " + describe_endpoint(master) + ": " + fault.error.what;

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Redis Sentinel: the route to the master that the Sentinels name, and the doctor's checks of the Sentinels.
 #pragma once
 
 #include "lease/diagnosis.hpp"
@@ -11,25 +12,29 @@
 
 namespace klock::redis {
 
-// The route to the master that Sentinels name, see "Guidelines for Redis clients with support for Redis
-// Sentinel" in Redis' documentation. They are asked one after another until more than half of all have named
-// the same server, so that one that is cut off from the others does not lead us to a master that has been
-// replaced. If fewer answer, we use the server that most of them name, and none at a tie. The server must
-// confirm that it is a master before it answers anything else. A Sentinel that is silent costs 300 ms (600
-// with TLS), once: it is asked last from then on.
+// The route to the master that Sentinels name; see "Guidelines for Redis clients with support for Redis
+// Sentinel" in Redis' documentation. The Sentinels are asked one after another until more than half of all
+// have named the same server, so that a Sentinel that is cut off does not lead us to a replaced master. If
+// fewer agree, we use the server with the most votes, and no server at a tie. The server must confirm that it
+// is a master before it answers anything else. A silent Sentinel costs 300 ms (600 with TLS) only once,
+// because it is asked last from then on.
 //
-// A master that is replaced goes on as one until it learns of it, which takes about 10 s where it is not cut
-// off: so the Sentinels are asked again before each request that comes more than 100 ms after the last time.
+// A replaced master goes on acting as a master until it learns of the failover, which takes about 10 s even
+// if it is not cut off. So before each request the Sentinels are asked again, unless they were asked within
+// the last 100 ms.
 class SentinelRoute final : public Route {
  public:
   explicit SentinelRoute(const SentinelUrl& url) : url_(url), sentinels_(url.sentinels) {}
 
-  // Further faults: no_contact or timeout (no Sentinel answers), login, final (none knows the master), later
-  // (a tie, or the named server is not a master or is unreachable: a failover may be in progress).
+  // Faults, besides those of Route::open():
+  //   no_contact, timeout: no Sentinel answers.
+  //   login: a Sentinel refuses the login.
+  //   final: no Sentinel knows the master.
+  //   later: the vote is tied, or the named server is unreachable or no master; a failover may be under way.
   Io<std::unique_ptr<Connection>> open(Instant deadline, Interrupt interrupt) override;
   bool may_change() const override { return true; }
   bool is_current(Instant deadline, Interrupt interrupt) override;
-  // For a server that is only silent: true only if the Sentinels name another.
+  // After a timeout it returns true only if a majority of the Sentinels names another master.
   bool leads_elsewhere(const Fault& fault, Instant deadline, Interrupt interrupt) override;
 
  private:
@@ -49,19 +54,21 @@ class SentinelRoute final : public Route {
 
 // What one of the Sentinels said, for the doctor.
 struct Vote {
-  std::string server;  // that it names; empty: none
-  std::string failed;  // why it did not answer
+  std::string server;  // the master that the Sentinel names; empty: none
+  std::string failed;  // why the Sentinel did not answer
 };
 
-// Pure. `votes`: one for each Sentinel of the URL.
+// The doctor's finding on whether the Sentinels agree. `votes` has one entry for each Sentinel of the URL.
+// Does no I/O.
 Finding judge_sentinels(const std::vector<Vote>& votes);
-// Pure. Whether several servers share the first place.
+// Whether several servers have the highest number of votes. Does no I/O.
 bool is_tied(const std::vector<Vote>& votes);
 
-// Asks each of them, for 300 ms at most (600 with TLS).
+// Asks each Sentinel of the URL for the master, each for 300 ms at most (600 with TLS).
 std::vector<Vote> ask_sentinels(const SentinelUrl& url, Instant deadline, Interrupt interrupt);
 
-// The "failover" finding (failover.hpp) by the slowest Sentinel that answers. Asks them in the same way.
+// The "failover" finding (failover.hpp), based on the longest down-after-milliseconds that a Sentinel
+// reports. Asks the Sentinels as ask_sentinels() does.
 Finding ask_failover(const SentinelUrl& url, Instant deadline, Interrupt interrupt);
 
 }  // namespace klock::redis

@@ -47,11 +47,11 @@ Io<ServerFacts> ask_facts(Client& client, Instant deadline, Interrupt interrupt)
   KLOCK_TRY(replies, client.commands(out, deadline, interrupt));
   ServerFacts facts;
   facts.add_info(replies[0].is_error() ? std::string_view() : replies[0].text);
-  const auto note_answer = [&](const char* command, const Reply& answer) {
+  const auto record_answer = [&](const char* command, const Reply& answer) {
     if (!answer.text.starts_with("NOPERM")) facts.note_allowed(command, !answer.is_error());
   };
-  note_answer("INFO", replies[0]);
-  note_answer("CONFIG", replies[1]);
+  record_answer("INFO", replies[0]);
+  record_answer("CONFIG", replies[1]);
   std::size_t at = 1;
   for (const std::string_view name : wanted_settings()) {
     const Reply& reply = replies[at++];
@@ -60,7 +60,8 @@ Io<ServerFacts> ask_facts(Client& client, Instant deadline, Interrupt interrupt)
   return facts;
 }
 
-// TIME, as it also tells the clock. A refusal takes as long.
+// Measures round trips. It sends TIME, which also gives the server's clock. A refused TIME still measures a
+// round trip.
 Io<Contact> sample(Client& client, Instant deadline, Interrupt interrupt) {
   Contact contact;
   Pipeline out;
@@ -75,7 +76,7 @@ Io<Contact> sample(Client& client, Instant deadline, Interrupt interrupt) {
     const Duration took = now - sent;
     const Reply& time = replies[0];
     contact.knows_time = !is_unknown_command(time.text);
-    if (time.items.size() == 2 && (!contact.clock || took / 2 + k_tick < contact.clock->doubt)) {
+    if (time.items.size() == 2 && (!contact.clock || took / 2 + k_tick < contact.clock->uncertainty)) {
       // An absurd number of seconds must not overflow.
       const seconds theirs(std::clamp<std::int64_t>(time.number_at(0), 0, 4'000'000'000));
       const milliseconds rest(std::clamp<std::int64_t>(time.number_at(1) / 1000, 0, 999));
@@ -86,10 +87,11 @@ Io<Contact> sample(Client& client, Instant deadline, Interrupt interrupt) {
   return contact;
 }
 
-// The keys of the prefix may be on another server than those of the lock.
+// Sends the ACL probes and judges the answers. The keys of the prefix get a client of their own, as they may
+// be on another server than the lock's keys.
 Io<std::vector<Finding>> try_permissions(const Topology& topology, const std::string& prefix,
                                          Instant deadline, Interrupt interrupt) {
-  // Nobody has a lock of this name.
+  // The name is random, so that the probes touch no real lock.
   const auto random = random_hex128();
   if (!random) return tl::unexpected<Fault>(Fault{Cause::final, random.error()});
   const std::string name = "doctor-" + *random;
@@ -111,7 +113,8 @@ Io<std::vector<Finding>> try_permissions(const Topology& topology, const std::st
   return judge_permissions(tried, answers);
 }
 
-// Examines one server. `in_cluster`: the URL is that of a Cluster. A Sentinel gets a single finding.
+// Examines one server. `in_cluster` means that the URL is that of a Cluster. If the server turns out to be a
+// Sentinel, that is the only finding.
 Io<std::vector<Finding>> examine_server(const Topology& topology, bool in_cluster, Duration ttl,
                                         Instant deadline, Interrupt interrupt) {
   Client client(topology, "");
@@ -149,7 +152,7 @@ Io<std::vector<Finding>> examine_cluster(const ClusterUrl& url, Duration ttl, In
                            : Finding{Severity::unknown, "cluster", "this user may not run CLUSTER SLOTS",
                                      grant("+cluster|slots")});
   if (!slots) return findings;
-  // Silent hosts must leave time for what is looked at next.
+  // Use only half of the time left, so that silent hosts leave time for the checks that follow.
   const Instant now = BootClock::now();
   if (auto strangers = find_strangers(url.nodes, *slots, now + (deadline - now) / 2, interrupt))
     findings.push_back(*std::move(strangers));
@@ -184,9 +187,9 @@ Finding judge_clock(const std::optional<Contact::Clock>& clock) {
   if (!clock) return {Severity::unknown, "clock", "this user may not read it", grant("+time")};
   const Duration apart = clock->ahead < Duration::zero() ? -clock->ahead : clock->ahead;
   const bool ahead = clock->ahead > Duration::zero();
-  if (apart - clock->doubt <= k_clock_tolerance)
+  if (apart - clock->uncertainty <= k_clock_tolerance)
     return {Severity::ok, "clock",
-            "within " + fraction(apart + clock->doubt, milliseconds(1), "ms") + " of this host's"};
+            "within " + fraction(apart + clock->uncertainty, milliseconds(1), "ms") + " of this host's"};
   return {
       Severity::warning, "clock",
       fraction(apart, seconds(1), "s") + (ahead ? " ahead of" : " behind") +

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// The checks of `klock doctor` for the Redis store: asks the servers, and collects the findings.
 #pragma once
 
 #include "lease/diagnosis.hpp"
@@ -11,32 +12,33 @@
 
 namespace klock::redis {
 
-// How the server answered to some requests in a row.
+// The measurements from a series of requests to one server.
 struct Contact {
   std::vector<Duration> round_trips;
-  // The server's wall clock minus this host's, from the fastest answer, and the possible error: half its
-  // round trip. nullopt: the server refuses TIME.
+  // `ahead` is the server's wall clock minus this host's, taken from the fastest answer. `uncertainty` is the
+  // possible error of `ahead`: half of that answer's round trip.
   struct Clock {
     Duration ahead{};
-    Duration doubt{};
+    Duration uncertainty{};
   };
+  // nullopt: the server refuses TIME.
   std::optional<Clock> clock;
   bool knows_time = true;  // the server has the command TIME
 };
 
-// Pure.
+// These two functions turn the measurements into findings, and do no I/O.
 Finding judge_round_trips(std::vector<Duration> samples, Duration ttl);
 Finding judge_clock(const std::optional<Contact::Clock>& clock);
 
-// Merges the findings of several servers by subject. Keeps every finding that is not OK; if all are OK, keeps
-// the first. The longest failover is always kept. Pure.
 struct ServerFindings {
   std::string server;  // "host:port"
   std::vector<Finding> findings;
 };
+// Merges the findings of several servers by subject. Keeps every finding that is not OK; if all are OK, keeps
+// the first. The longest failover is always kept. Does no I/O.
 std::vector<Finding> merge_findings(const std::vector<ServerFindings>& servers);
 
-// LockStore::examine.
+// Implements Diagnostics::examine().
 Io<std::vector<Finding>> examine(const Topology& topology, const std::string& prefix, Duration ttl,
                                  Instant deadline, Interrupt interrupt);
 

@@ -16,7 +16,7 @@ namespace {
 // No script has this digest. The server checks the rights on the keys before it looks for the script.
 constexpr const char* k_no_script = "0000000000000000000000000000000000000000";
 constexpr std::size_t k_needs = static_cast<std::size_t>(Need::status) + 1;
-constexpr const char* k_name = "NAME";  // of a lock, in what is shown
+constexpr const char* k_name = "NAME";  // stands for the lock's name in messages
 
 std::vector<std::string> names_of(const LockKeys& keys) {
   return {keys.key,      keys.holders, keys.waiters, keys.queue,  keys.fence,
@@ -27,7 +27,7 @@ bool has(const std::vector<std::string>& names, const std::string& name) {
   return std::find(names.begin(), names.end(), name) != names.end();
 }
 
-void note(std::vector<std::string>& names, const std::string& name) {
+void add_unique(std::vector<std::string>& names, const std::string& name) {
   if (!has(names, name)) names.push_back(name);
 }
 
@@ -36,20 +36,20 @@ struct Refusals {
   std::vector<std::string> commands;
   std::vector<std::string> keys;
   std::vector<std::string> channels;
-  std::vector<std::string> patterns;  // that cover these keys and channels
+  std::vector<std::string> patterns;  // the ACL patterns that cover these keys and channels
   bool any() const { return !unknown.empty() || by_acl(); }
   bool by_acl() const { return !commands.empty() || !keys.empty() || !channels.empty(); }
   void add(const Refusals& others) {
-    for (const std::string& command : others.unknown) note(unknown, command);
-    for (const std::string& command : others.commands) note(commands, command);
-    for (const std::string& key : others.keys) note(keys, key);
-    for (const std::string& channel : others.channels) note(channels, channel);
-    for (const std::string& pattern : others.patterns) note(patterns, pattern);
+    for (const std::string& command : others.unknown) add_unique(unknown, command);
+    for (const std::string& command : others.commands) add_unique(commands, command);
+    for (const std::string& key : others.keys) add_unique(keys, key);
+    for (const std::string& channel : others.channels) add_unique(channels, channel);
+    for (const std::string& pattern : others.patterns) add_unique(patterns, pattern);
   }
 };
 
-// Redis and Valkey: "... no permissions to run the 'x' command", "... to access one of the keys ...", "... a
-// key", "... channels ...".
+// What the server has refused. Redis and Valkey tell it only in words: "... no permissions to run the 'x'
+// command", "... to access one of the keys ...", "... a key", "... channels ...".
 enum class Refused : std::uint8_t { unknown, command, key, channel };
 Refused refused_in(const std::string& answer) {
   const auto says = [&](const char* word) { return answer.find(word) != std::string::npos; };
@@ -64,14 +64,14 @@ std::string lower(std::string text) {
   return text;
 }
 
-void note_refusal(Refusals& refusals, const AclProbe& trial, Refused what) {
+void add_refusal(Refusals& refusals, const AclProbe& trial, Refused what) {
   if (what == Refused::unknown) {
-    note(refusals.unknown, trial.words[0]);
+    add_unique(refusals.unknown, trial.words[0]);
   } else if (what == Refused::command) {
-    note(refusals.commands, trial.words[0]);
+    add_unique(refusals.commands, trial.words[0]);
   } else {
-    note(what == Refused::key ? refusals.keys : refusals.channels, trial.touches);
-    note(refusals.patterns, (what == Refused::key ? "~" : "&") + trial.pattern);
+    add_unique(what == Refused::key ? refusals.keys : refusals.channels, trial.touches);
+    add_unique(refusals.patterns, (what == Refused::key ? "~" : "&") + trial.pattern);
   }
 }
 
@@ -93,28 +93,31 @@ std::string describe(const Refusals& refusals) {
   return text;
 }
 
-// `incomplete`: see hides_patterns().
+// `incomplete` means that the rights to some keys or channels could not be tested: see hides_patterns().
 std::string remedy_for(const Refusals& refusals, bool incomplete) {
   if (!refusals.by_acl()) return k_missing_command_hint;
   std::vector<std::string> rights;
   for (const std::string& command : refusals.commands) {
     rights.push_back(command == "PUBSUB" ? "+pubsub|numsub" : "+" + lower(command));
-    if (command == "HINCRBY") rights.emplace_back("+hsetnx");  // it has no form without an effect to try
+    // HSETNX has no harmless form that a probe could try, so it is recommended together with HINCRBY.
+    if (command == "HINCRBY") rights.emplace_back("+hsetnx");
   }
   rights.insert(rights.end(), refusals.patterns.begin(), refusals.patterns.end());
   std::string text = refusals.unknown.empty() ? "" : std::string(k_missing_command_hint) + "; ";
-  // The patterns cannot be added just in case: the server rejects them for a user who has all keys.
+  // We cannot recommend the untested patterns just in case: the server rejects them for a user who has the
+  // right to all keys.
   if (incomplete) text += "do this, and run klock doctor again to check the keys and channels: ";
   return text + grant(join(rights, " "));
 }
 
-// Whether the rights to one of the keys or channels of `need` are unknown, as all commands on it are refused.
+// Whether the right to some key or channel of `need` is still unknown, because every command that would test
+// it was itself refused.
 bool hides_patterns(Need need, const std::vector<AclProbe>& trials, const std::vector<Reply>& replies) {
   std::vector<std::string> tested;
   for (std::size_t i = 0; i < trials.size() && i < replies.size(); ++i) {
     const bool reached =
         !replies[i].is_error() || !forbids(replies[i].text) || refused_in(replies[i].text) >= Refused::key;
-    if (reached) note(tested, trials[i].touches);
+    if (reached) add_unique(tested, trials[i].touches);
   }
   return std::any_of(trials.begin(), trials.end(), [&](const AclProbe& trial) {
     return trial.need == need && !trial.touches.empty() && !has(tested, trial.touches);
@@ -149,7 +152,7 @@ class Trials {
   std::vector<AclProbe> all() && {
     try_keys();
     try_locks();
-    try_what_tells();
+    try_index_and_log();
     try_channels();
     return std::move(all_);
   }
@@ -158,13 +161,14 @@ class Trials {
   void add(Need need, const std::string& touches, std::vector<std::string> words) {
     const std::vector<std::string_view> common = shown_.common();
     const bool on_common = std::find(common.begin(), common.end(), touches) != common.end();
-    // "{klock:NAME}:holders" needs "{klock:*", and the keys of the prefix, which come and go, "{klock:}:*".
+    // The ACL pattern must cover every name: "{klock:*" for "{klock:NAME}:holders", and "{klock:}:*" for the
+    // keys of the prefix, which come and go with the groups.
     const std::size_t end = on_common ? touches.rfind("}:") + 2 : touches.rfind(k_name);
     all_.push_back({need, std::move(words), touches, on_common, acl_pattern(touches.substr(0, end))});
   }
   void try_keys();
   void try_locks();
-  void try_what_tells();
+  void try_index_and_log();
   void try_channels();
 
   const LockKeys keys_;
@@ -193,7 +197,8 @@ void Trials::try_locks() {
   add(Need::lock, shown_.key, {"SET", keys_.key, "doctor", "XX", "PX", "1"});  // XX: only if it exists
   add(Need::lock, shown_.holders, {"HGET", keys_.holders, "doctor"});
   add(Need::lock, shown_.holders, {"HDEL", keys_.holders, "doctor"});
-  add(Need::lock, shown_.holders, {"HSET", keys_.holders, "doctor", "1", "doctor"});  // a value is missing
+  // The last field has no value, so HSET fails after the rights are checked and writes nothing.
+  add(Need::lock, shown_.holders, {"HSET", keys_.holders, "doctor", "1", "doctor"});
   add(Need::queue, shown_.queue, {"ZADD", keys_.queue, "XX", "1", "doctor"});
   add(Need::queue, shown_.queue, {"ZCARD", keys_.queue});
   add(Need::lock, shown_.queue, {"ZRANGE", keys_.queue, "0", "0"});
@@ -204,17 +209,19 @@ void Trials::try_locks() {
 }
 
 // The commands that write and read the index, log and statistics.
-void Trials::try_what_tells() {
+void Trials::try_index_and_log() {
   add(Need::index, shown_.index, {"EVALSHA", k_no_script, "1", keys_.index});
   add(Need::index, shown_.index, {"ZSCORE", keys_.index, keys_.key});
   add(Need::index, shown_.queue, {"ZREMRANGEBYSCORE", keys_.queue, "0", "0"});
 
   add(Need::log, shown_.events, {"EVALSHA", k_no_script, "1", keys_.events});
-  add(Need::log, shown_.events, {"XADD", keys_.events, "MAXLEN", "doctor", "*", "a", "b"});  // no number
+  // "doctor" is no number, so XADD fails after the rights are checked and writes nothing.
+  add(Need::log, shown_.events, {"XADD", keys_.events, "MAXLEN", "doctor", "*", "a", "b"});
   add(Need::log, shown_.events, {"XREVRANGE", keys_.events, "0", "0"});
   add(Need::log, shown_.groups, {"EVALSHA", k_no_script, "1", keys_.groups});
   add(Need::log, shown_.other_stats, {"EVALSHA", k_no_script, "1", keys_.other_stats});
-  add(Need::log, shown_.other_stats, {"HINCRBY", keys_.other_stats, "doctor", "x"});  // likewise
+  // "x" is no number, so HINCRBY writes nothing either.
+  add(Need::log, shown_.other_stats, {"HINCRBY", keys_.other_stats, "doctor", "x"});
 
   add(Need::status, shown_.key, {"GETRANGE", keys_.key, "0", "0"});
   add(Need::status, shown_.key, {"STRLEN", keys_.key});
@@ -233,7 +240,7 @@ void Trials::try_channels() {
   add(Need::channels, "", {"EXEC"});
 }
 
-// What a server that only resembles Redis refuses, whatever the rights.
+// The finding for a probe that fails whatever the user's rights, because the server only resembles Redis.
 std::optional<Finding> judge_difference(const AclProbe& trial, const Reply& reply) {
   if (!reply.is_error()) return std::nullopt;
   if (trial.need == Need::one_shard && reply.text.starts_with("CROSSSLOT"))
@@ -274,10 +281,11 @@ std::vector<Finding> judge_permissions(const std::vector<AclProbe>& trials,
                                      has(locks.commands, trial.words[0]) || has(locks.keys, trial.touches));
     if (reply.is_error() && forbids(reply.text)) {
       const Refused what = refused_in(reply.text);
-      // This includes the trials that use EVALSHA to test a key.
+      // A refused EVAL or EVALSHA counts against scripts, even in a probe that uses EVALSHA only to test a
+      // key.
       const bool of_scripts =
           (what == Refused::command || what == Refused::unknown) && forbids(reply.text, "eval");
-      if (!told) note_refusal(of(of_scripts ? Need::scripts : trial.need), trial, what);
+      if (!told) add_refusal(of(of_scripts ? Need::scripts : trial.need), trial, what);
     } else if (auto difference = judge_difference(trial, reply)) {
       findings.push_back(*std::move(difference));
     } else if (trial.words[0] == "SET") {
@@ -292,7 +300,7 @@ std::vector<Finding> judge_permissions(const std::vector<AclProbe>& trials,
                           "hosts at once, which leaves the marks of --once behind"});
     }
   }
-  // Either the scripts with all that they use, or transactions.
+  // A lock needs either scripts and the commands of the queue, or else transactions.
   const bool have_scripts = !of(Need::scripts).any();
   of(have_scripts ? Need::lock : Need::scripts).add(of(Need::queue));
   if (have_scripts) of(Need::plain) = {};

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: MIT
+// Finds out for `klock doctor` which of the ACL rights that klock needs the user lacks, by sending harmless
+// commands.
 #pragma once
 
 #include "lease/diagnosis.hpp"
@@ -16,11 +18,11 @@ enum class Need : std::uint8_t {
   lock,       // taking, renewing and releasing
   scripts,    // running the scripts that do so
   queue,      // commands that the scripts use for the queue
-  plain,      // instead of scripts
+  plain,      // the transactions that are used instead of scripts
   one_shard,  // a script over the keys of the lock and of the prefix; not with the URL of a Cluster
   channels,   // waking those who wait
-  index,      // noting the lock for `klock list`
-  log,        // noting events, and `klock log`
+  index,      // adding the lock to the index, for `klock list`
+  log,        // logging events, and `klock log`
   status      // `klock status` and `klock list`
 };
 
@@ -30,15 +32,17 @@ struct AclProbe {
   Need need;
   std::vector<std::string> words;
   std::string touches;         // the key or channel, as people know it: "{klock:NAME}:holders"; empty: none
-  bool on_common_key = false;  // one of the prefix, which lies in another slot of a Cluster than the lock's
+  bool on_common_key = false;  // the key is one of the prefix's, which a Cluster keeps in another slot
   std::string pattern = {};    // for ACL SETUSER: it covers `touches` for every name
 };
 
-// `name` is a lock name that nobody uses. To be sent in this order, as the last commands of a connection:
-// those for the lock end with a transaction that subscribes.
+// The probes for all that klock needs. `name` must be a lock name that nobody uses. Send the probes in this
+// order, as the last commands of a connection, because those for the lock end with a transaction that
+// subscribes.
 std::vector<AclProbe> trials(const std::string& prefix, const std::string& name);
 
-// Whether klock may do all that, and whether the server takes writes. `replies`: to each of `trials`. Pure.
+// The findings on the user's rights, and on whether the server accepts writes. `replies` has one reply for
+// each of `trials`. Does no I/O.
 std::vector<Finding> judge_permissions(const std::vector<AclProbe>& trials,
                                        const std::vector<Reply>& replies);
 

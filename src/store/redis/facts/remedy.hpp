@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
-// The wording of remedies that change a server. People carry them out to the letter, so each one names the
-// commands in a safe order, the servers that need them, and how the change outlives a restart. Pure.
+// The wording of remedies that change a server. People carry them out to the letter, so each remedy names the
+// commands in a safe order, the servers that need them, and how the change outlives a restart. Does no I/O.
 #pragma once
 
 #include "lease/diagnosis.hpp"
@@ -17,18 +17,21 @@ struct ConfigChange {
   std::string value;
 };
 
-// Makes these changes on the server of `facts`, and on those that may take its place.
+// The instructions for making these changes on the server of `facts`, and on the replicas that may replace
+// it.
 std::string change_config(const ServerFacts& facts, const std::vector<ConfigChange>& changes);
 
-// Waits until the first append-only file is complete.
+// The instruction to wait until the first append-only file is complete.
 inline constexpr char k_await_rewrite[] =
     "wait until INFO persistence shows aof_rewrite_in_progress:0, aof_rewrite_scheduled:0 and "
     "aof_last_bgrewrite_status:ok";
 
-// Adds `rights`, such as "+get ~klock:*", to a user that complete_grants() names. Must end its remedy.
+// The instruction to give a user `rights`, such as "+get ~klock:*". complete_grants() fills in the user and
+// appends to the text, so this instruction must come last in its remedy.
 std::string grant(std::string_view rights);
 
-// Puts `user` (empty: the default user) into each grant(), and says how to keep the rights.
+// Puts `user` (empty: the default user) into each remedy made by grant(), and appends how to make the rights
+// survive a restart.
 void complete_grants(std::vector<Finding>& findings, const std::string& user);
 
 // An ACL pattern for all keys or channels that begin with `start`.

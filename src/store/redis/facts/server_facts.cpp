@@ -17,10 +17,10 @@ constexpr std::size_t k_longest_name = 64;
 constexpr std::size_t k_longest_fact = 200;
 constexpr std::int64_t k_least_major = 5;
 constexpr int k_full_percent = 90;
-// Replicas report once a second, in whole seconds: less says nothing.
+// Replicas report once a second, and their lag is given in whole seconds, so a smaller lag means nothing.
 constexpr Duration k_least_lag = std::chrono::seconds(2);
 constexpr std::int64_t k_default_max_lag = 10;  // seconds
-constexpr int k_most_replicas = 100;            // that are looked at
+constexpr int k_most_replicas = 100;            // further replicas are not examined
 
 using Number = std::optional<std::int64_t>;
 using Text = std::optional<std::string>;
@@ -60,7 +60,7 @@ bool has_append_only_file(const ServerFacts& facts) {
   return facts.info("aof_enabled") == "1" || facts.setting("appendonly") == "yes";
 }
 
-// Every acknowledged lock survives.
+// Whether the server syncs every write to disk, so that every acknowledged lock survives a crash.
 bool syncs_always(const ServerFacts& facts) {
   return has_append_only_file(facts) && facts.setting("appendfsync") == "always";
 }
@@ -87,7 +87,7 @@ Finding judge_append_only_file(const ServerFacts& facts) {
   return {Severity::ok, "persistence", what};
 }
 
-// nullopt: they succeed.
+// The finding for a server that fails to write to its disk. nullopt: no such write has failed.
 std::optional<Finding> judge_failed_writes(const ServerFacts& facts) {
   const char* remedy = "look at its log and its disk";
   if (facts.info("aof_last_write_status") == "err")
@@ -126,7 +126,8 @@ bool is_full(std::int64_t used, std::int64_t limit) {
   return limit > 0 && used > limit / 100 * k_full_percent;
 }
 
-// Without eviction a full server refuses the writes of all its clients, and a cache is meant to be full.
+// The remedy for a server that evicts keys. noeviction is not always safe to recommend: with it a full server
+// refuses the writes of all its clients, and a cache is meant to be full.
 std::string stop_eviction(const ServerFacts& facts) {
   std::string change = change_config(facts, {{"maxmemory-policy", "noeviction"}});
   if (most_memory(facts) == 0) return change;
@@ -185,7 +186,7 @@ Finding judge_role(const ServerFacts& facts) {
           "give the master's address (--url)"};
 }
 
-// A value of "ip=10.0.0.2,port=6379,state=online,offset=1,lag=0".
+// Returns the value of `name` in a line such as "ip=10.0.0.2,port=6379,state=online,offset=1,lag=0".
 std::string field(std::string_view line, std::string_view name) {
   while (!line.empty()) {
     const std::string_view part = line.substr(0, line.find(','));
@@ -196,7 +197,7 @@ std::string field(std::string_view line, std::string_view name) {
   return {};
 }
 
-// "": it keeps up.
+// Says what is wrong with a replica, given its line of INFO. Returns "" if the replica keeps up.
 std::string trouble_of(const std::string& replica, Duration ttl) {
   const std::string name = field(replica, "ip") + " port " + field(replica, "port");
   const std::string state = field(replica, "state");
@@ -223,7 +224,7 @@ Finding judge_replication(const ServerFacts& facts, Duration ttl) {
           "look at the replica, its network and its load"};
 }
 
-// Before Redis 6.2.7 a script ignores min-replicas-to-write. Valkey calls itself 7.2 here.
+// Before Redis 6.2.7 a script ignores min-replicas-to-write. Valkey reports a redis_version of 7.2.
 bool scripts_ignore_min_replicas(const ServerFacts& facts) {
   const std::string text = facts.info("redis_version").value_or("");
   std::string_view rest = text;
@@ -247,7 +248,8 @@ std::int64_t good_replicas(const ServerFacts& facts) {
   return good;
 }
 
-// After a failover one replica is the master, so the setting needs a spare one.
+// The remedy that turns on min-replicas-to-write. It asks for one replica more than the setting requires,
+// because a failover makes one replica the master.
 std::string require_replicas(const ServerFacts& facts, std::int64_t least) {
   const std::int64_t wanted = std::clamp<std::int64_t>(least, 1, k_most_replicas);
   if (good_replicas(facts) <= wanted)
@@ -273,7 +275,7 @@ Finding judge_min_replicas(const ServerFacts& facts) {
   if (*least == 0 && facts.mode() == "cluster")
     return {Severity::ok, "min-replicas",
             what + ": a master that is cut off stops after cluster-node-timeout"};
-  // One that lags does not count.
+  // A replica that lags does not count for min-replicas-to-write.
   const bool too_few = *least > facts.info_number("min_slaves_good_slaves").value_or(*count);
   if ((*least > 0 || *count > 0) && scripts_ignore_min_replicas(facts))
     return {too_few ? Severity::danger : Severity::warning, "min-replicas",

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// What a Redis server reports about itself (INFO and CONFIG GET), and the doctor's findings on those facts.
 #pragma once
 
 #include "lease/diagnosis.hpp"
@@ -16,21 +17,21 @@ namespace klock::redis {
 // What a server reports about itself. Untrusted: names and values are cut to a sane length.
 class ServerFacts {
  public:
-  // The answer to INFO: "name:value" lines. Whatever else is in there is passed over.
+  // Adds the "name:value" lines of the answer to INFO, and ignores all other lines.
   void add_info(std::string_view text);
-  // An answer to CONFIG GET.
+  // Adds a setting from an answer to CONFIG GET.
   void add_setting(std::string_view name, std::string_view value);
-  // Records that no ACL forbids `command` ("INFO" or "CONFIG"), so that more rights would not help. `works`:
-  // the server has the command.
+  // Records that no ACL forbids `command` ("INFO" or "CONFIG"), so that more rights would not help. `works`
+  // says whether the server has the command.
   void note_allowed(const std::string& command, bool works) { allowed_[command] = works; }
   // Whether `command` has turned out to be renamed or disabled.
   bool lacks(const std::string& command) const { return allowed_.contains(command) && !allowed_.at(command); }
-  // The finding for a subject whose facts `command` did not bring.
+  // The finding for a subject that cannot be judged, because `command` did not deliver its facts.
   Finding unknown(std::string subject, const std::string& command = "INFO") const;
   // "standalone", "cluster" or "sentinel".
   std::optional<std::string> mode() const { return info(info("server_mode") ? "server_mode" : "redis_mode"); }
 
-  // nullopt: the server does not report it, at least not to us.
+  // These four return nullopt if the server has not reported the value to us.
   std::optional<std::string> info(std::string_view name) const { return find(info_, name); }
   std::optional<std::string> setting(std::string_view name) const { return find(settings_, name); }
   std::optional<std::int64_t> info_number(std::string_view name) const { return number(info(name)); }
@@ -53,8 +54,8 @@ Finding without_command(std::string subject, const std::string& command);
 // The settings that the doctor looks at, for CONFIG GET.
 std::vector<std::string_view> wanted_settings();
 
-// Server, persistence, eviction, memory, role, replication, min-replicas, restart: one finding each, except
-// those that do not apply. The "server" finding has its run_id. Pure.
+// Returns one finding each for server, persistence, eviction, memory, role, replication, min-replicas and
+// restart, except for subjects that do not apply. The "server" finding has the server's run_id. Does no I/O.
 std::vector<Finding> judge_server(const ServerFacts& facts, Duration ttl);
 
 }  // namespace klock::redis

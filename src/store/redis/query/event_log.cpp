@@ -32,7 +32,7 @@ void take_field(std::string_view name, std::string_view value, Event& event) {
   if (name == "fence") event.fence = leading_number<std::uint64_t>(value);
   if (name == "waited") event.waited = Milliseconds(leading_number<std::int64_t>(value));
   if (name == "held") event.held = Milliseconds(leading_number<std::int64_t>(value));
-  if (name == "at")  // it was noted late
+  if (name == "at")  // the event's own time, if it was logged late
     event.wall_us = std::clamp<std::int64_t>(leading_number<std::int64_t>(value), 0, k_latest_ms) * 1000;
   if (name == "late") event.late = Milliseconds(leading_number<std::int64_t>(value));
   if (name == "reason" && event.reason.empty()) event.reason = value;
@@ -47,9 +47,9 @@ void take_field(std::string_view name, std::string_view value, Event& event) {
     event.who = std::move(details.who);
   }
   if (name != "request") return;
-  if (auto order = parse_request(value)) {
-    event.by = std::move(order->request.by);
-    if (!order->request.reason.empty()) event.reason = std::move(order->request.reason);
+  if (auto stop = parse_request(value)) {
+    event.by = std::move(stop->request.by);
+    if (!stop->request.reason.empty()) event.reason = std::move(stop->request.reason);
   }
 }
 
@@ -81,7 +81,7 @@ Io<EventPage> read_events(Client& client, const std::string& prefix, const Event
   for (std::size_t batch = k_events_at_once;;) {
     auto answer =
         client.command({"XRANGE", key, start, "+", "COUNT", std::to_string(batch)}, deadline, interrupt);
-    // So many large events are more than one reply may have.
+    // A batch of large events may exceed the size limit of a reply, so try a smaller batch.
     if (!answer && answer.error().error.kind == ErrorKind::protocol && batch > 1) {
       batch /= 10;
       continue;

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Reads the audit log: the stream that log() in scripts/common.lua writes.
 #pragma once
 
 #include "lease/event.hpp"
@@ -8,11 +9,11 @@
 
 namespace klock::redis {
 
-// Reads the stream that the scripts write (log() in scripts/common.lua). See LockStore::events().
+// Implements History::events(). `client` is for the keys of the prefix.
 Io<EventPage> read_events(Client& client, const std::string& prefix, const EventQuery& query,
                           Instant deadline, Interrupt interrupt);
 
-// One entry of it: an id and names with values. nullopt: no event that we know.
+// Parses one entry of the stream: an id, and names with values. nullopt: it is no event that we know.
 std::optional<Event> parse_event_entry(const Reply& entry, const std::string& prefix);
 
 }  // namespace klock::redis

@@ -12,7 +12,8 @@ namespace {
 
 constexpr std::size_t k_locks_at_once = 1000;
 
-// Removes the holds that are still there: an older klock renews a hold without noting that in the statistics.
+// Removes from `holds` those that are still held, and those whose lock cannot be read. A hold can seem
+// overdue and still be held, because an older klock renews it without updating the statistics.
 void drop_held(std::vector<Event>& holds, LockReader& reader, Instant deadline, Interrupt interrupt) {
   std::set<std::string> keys;
   for (const Event& hold : holds) keys.insert(hold.lock.key);
@@ -39,7 +40,7 @@ void drop_held(std::vector<Event>& holds, LockReader& reader, Instant deadline, 
 
 std::vector<Event> confirm_expired(std::vector<Event> overdue, LockReader& reader, Client& client,
                                    const std::string& prefix, Instant deadline, Interrupt interrupt) {
-  // The locks first: a hold that ends meanwhile is then in the log.
+  // Read the locks before the log, so that a hold that ends in between is found in the log.
   drop_held(overdue, reader, deadline, interrupt);
   if (overdue.empty()) return {};
   std::int64_t since_ms = overdue.front().wall_ms();
@@ -55,7 +56,7 @@ std::vector<Event> confirm_expired(std::vector<Event> overdue, LockReader& reade
     if (const auto told = last.find(hold_key(hold)); told != last.end()) {
       if (told->second->kind == EventKind::released) continue;
       hold.result_only = ends_hold(told->second->kind);
-      hold.who = told->second->who;  // with its long texts
+      hold.who = told->second->who;  // the log has the long texts, which the open hold may lack
     }
     expired.push_back(std::move(hold));
   }

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Finds the holds that have expired but whose end nobody has logged yet, for `klock log` and `klock stats`.
 #pragma once
 
 #include "lease/event.hpp"
@@ -9,11 +10,11 @@
 
 namespace klock::redis {
 
-// Finds out which of the `overdue` holds (Counted::overdue) have expired. It only reads, so every reader
-// comes to the same answer until a script logs the end (close_expired() in scripts/log.lua). A hold is left
-// out if it is still held, or if its lock or the log cannot be read. A hold whose end was logged without its
-// failure being counted is returned as Event::result_only. `client` is for the keys of the prefix. Blocks
-// until the deadline at most.
+// Finds out which of the `overdue` holds (Counted::overdue) have expired. It only reads, so every caller gets
+// the same answer until a script logs the end (close_expired() in scripts/log.lua). A hold is left out if it
+// is still held, or if its lock or the log cannot be read. A hold whose end was logged without its failure
+// being counted is returned with Event::result_only set. `client` is for the keys of the prefix. Blocks until
+// the deadline at most.
 std::vector<Event> confirm_expired(std::vector<Event> overdue, LockReader& reader, Client& client,
                                    const std::string& prefix, Instant deadline, Interrupt interrupt);
 

@@ -29,13 +29,13 @@ Entries entries_of(const Reply& reply) {
   return entries;
 }
 
-// Returns "" if it is missing, which is not a valid entry.
+// Returns the entry of `token`, or "" if there is none. No valid entry is empty.
 std::string_view find(const Entries& entries, std::string_view token) {
   const auto found = entries.find(token);
   return found == entries.end() ? std::string_view() : found->second;
 }
 
-// With several occupants, the lock is held if at least one is running.
+// Adds a holder to `state`. The lock counts as in cooldown only if all its holders are.
 void take_occupant(LockState& state, Occupant&& occupant) {
   if (state.occupancy != Occupancy::held)
     state.occupancy = occupant.holder.cooldown ? Occupancy::cooldown : Occupancy::held;
@@ -45,7 +45,7 @@ void take_occupant(LockState& state, Occupant&& occupant) {
   state.holders.push_back(std::move(occupant.holder));
 }
 
-// Who has this token, or what else the string is.
+// Describes the holder that has `token`. A string without an entry is described as another program's value.
 Occupant occupant_of(std::string_view key, std::string_view token, std::int64_t size, std::int64_t pttl,
                      const Entries& holders, const Entries& waiters, std::int64_t now_ms) {
   const std::string digest = sha1_hex("string" + std::to_string(size) + ":" + std::string(token));
@@ -67,7 +67,7 @@ bool may_have_moved(Cause cause) {
          cause == Cause::no_contact || cause == Cause::not_master;
 }
 
-// The answers to one lock's part of the first round.
+// The positions of one lock's answers in the first round of commands (see questions()).
 enum {
   a_value,
   a_size,
@@ -81,23 +81,25 @@ enum {
   a_value_again,
   k_answers
 };
-// For the closer look at a key that is not a string. Only the size command for its type succeeds.
+// The second round asks for the size of a key that is not a string. Only the command for its type succeeds.
 constexpr std::string_view k_sizes[] = {"HLEN", "LLEN", "SCARD", "ZCARD", "XLEN"};
 enum { b_type, b_sizes };
-// The value itself is read only if it is small, as in holds.lua.
+// The value of such a key is read only if it is within these limits, as in scripts/holds.lua.
 constexpr std::int64_t k_most_items = 1000;
 constexpr std::int64_t k_most_bytes = 262'144;
 
 }  // namespace
 
-struct LockReader::Look {
-  Look(LockName lock, std::string_view prefix) : keys(lock.key, prefix) { state.lock = std::move(lock); }
+// The reading of one lock. The first round of commands reads its keys. The second round asks for details:
+// which waiters are connected, and the type and size of a key that is not a string.
+struct LockReader::Reading {
+  Reading(LockName lock, std::string_view prefix) : keys(lock.key, prefix) { state.lock = std::move(lock); }
 
   using Question = std::vector<std::string_view>;
   std::vector<Question> questions() const;
-  void hear(const Reply* answers, std::int64_t now_ms);
-  void ask_closer(Pipeline& out) const;
-  const Reply* hear_closer(const Reply* answers);
+  void parse(const Reply* answers, std::int64_t now_ms);
+  void ask_details(Pipeline& out) const;
+  const Reply* take_details(const Reply* answers);
   Io<void> read_other_type(Client& client, Instant deadline, Interrupt interrupt);
 
   const LockKeys keys;
@@ -106,7 +108,7 @@ struct LockReader::Look {
   bool settled = false;
   bool other_type = false;  // the key is not a string
   std::string type;         // of such a key
-  std::int64_t size = -1;   // its items; -1: unknown
+  std::int64_t size = -1;   // how many items such a key has; -1: unknown
   std::int64_t pttl = 0;
   struct Listener {
     std::size_t waiter;  // in state.waiters
@@ -115,13 +117,13 @@ struct LockReader::Look {
   std::vector<Listener> listeners;  // waiters who count only if they have a connection
 
  private:
-  void hear_several(const Reply& members, const Entries& holders, const Entries& waiters,
-                    std::int64_t now_ms);
-  void hear_queue(const Reply& queue, const Entries& waiters, std::int64_t now_ms);
+  void parse_holders(const Reply& members, const Entries& holders, const Entries& waiters,
+                     std::int64_t now_ms);
+  void parse_queue(const Reply& queue, const Entries& waiters, std::int64_t now_ms);
 };
 
-// Of the first round, in the order of the answers.
-std::vector<LockReader::Look::Question> LockReader::Look::questions() const {
+// The commands of the first round, in the order of a_value and the constants after it.
+std::vector<LockReader::Reading::Question> LockReader::Reading::questions() const {
   return {{"GETRANGE", keys.key, "0", k_longest_value},
           {"STRLEN", keys.key},
           {"PTTL", keys.key},
@@ -134,7 +136,7 @@ std::vector<LockReader::Look::Question> LockReader::Look::questions() const {
           {"GETRANGE", keys.key, "0", k_longest_value}};
 }
 
-void LockReader::Look::hear(const Reply* answers, std::int64_t now_ms) {
+void LockReader::Reading::parse(const Reply* answers, std::int64_t now_ms) {
   const LockName lock = state.lock;
   fault.reset();
   state = LockState{};
@@ -143,7 +145,7 @@ void LockReader::Look::hear(const Reply* answers, std::int64_t now_ms) {
   size = -1;
   other_type = answers[a_value].text.starts_with("WRONGTYPE");
   for (const Reply* answer = answers; answer != answers + k_answers; ++answer) {
-    // A key of another type is nobody's entry.
+    // WRONGTYPE is no fault: a key of another type simply has no entries of klock's.
     if (!answer->is_error() || answer->text.starts_with("WRONGTYPE")) continue;
     fault = fault_of(answer->text);
     return;
@@ -155,8 +157,8 @@ void LockReader::Look::hear(const Reply* answers, std::int64_t now_ms) {
   constexpr std::int64_t k_no_key = -2;
   const bool nothing = pttl == k_no_key;
   if (!other_type && (nothing || answers[a_value].text == k_mark)) {
-    hear_several(answers[a_readers], holders, waiters, now_ms);
-    hear_several(answers[a_slots], holders, waiters, now_ms);
+    parse_holders(answers[a_readers], holders, waiters, now_ms);
+    parse_holders(answers[a_slots], holders, waiters, now_ms);
   }
   if (!other_type && !nothing && state.holders.empty())
     take_occupant(state, occupant_of(keys.key, answers[a_value].text, answers[a_size].integer, pttl, holders,
@@ -164,12 +166,12 @@ void LockReader::Look::hear(const Reply* answers, std::int64_t now_ms) {
   const Entries requests = entries_of(answers[a_requests]);
   for (Holder& holder : state.holders)
     if (auto stored = parse_request(find(requests, holder.id))) holder.stop = std::move(stored->request);
-  hear_queue(answers[a_queue], waiters, now_ms);
+  parse_queue(answers[a_queue], waiters, now_ms);
 }
 
-// Members with the time when their lease ends.
-void LockReader::Look::hear_several(const Reply& members, const Entries& holders, const Entries& waiters,
-                                    std::int64_t now_ms) {
+// Adds the holders in the set of readers or of slots. `members` has each token and the end of its lease.
+void LockReader::Reading::parse_holders(const Reply& members, const Entries& holders, const Entries& waiters,
+                                        std::int64_t now_ms) {
   for (std::size_t i = 0; i + 1 < members.items.size(); i += 2) {
     const std::string& token = members.items[i].text;
     const std::int64_t left = members.number_at(i + 1) - now_ms;
@@ -178,7 +180,7 @@ void LockReader::Look::hear_several(const Reply& members, const Entries& holders
   }
 }
 
-void LockReader::Look::hear_queue(const Reply& queue, const Entries& waiters, std::int64_t now_ms) {
+void LockReader::Reading::parse_queue(const Reply& queue, const Entries& waiters, std::int64_t now_ms) {
   for (const Reply& token : queue.items) {
     auto entry = parse_wait_entry(find(waiters, token.text));
     if (!entry || entry->alive_until_ms <= now_ms) continue;
@@ -189,7 +191,7 @@ void LockReader::Look::hear_queue(const Reply& queue, const Entries& waiters, st
   }
 }
 
-void LockReader::Look::ask_closer(Pipeline& out) const {
+void LockReader::Reading::ask_details(Pipeline& out) const {
   if (other_type) {
     out.add({"TYPE", keys.key});
     for (const std::string_view command : k_sizes) out.add({command, keys.key});
@@ -201,7 +203,7 @@ void LockReader::Look::ask_closer(Pipeline& out) const {
 }
 
 // Returns where the next lock's answers begin.
-const Reply* LockReader::Look::hear_closer(const Reply* answers) {
+const Reply* LockReader::Reading::take_details(const Reply* answers) {
   if (other_type) {
     type = answers[b_type].text;
     for (std::size_t i = 0; i < std::size(k_sizes); ++i)
@@ -212,15 +214,15 @@ const Reply* LockReader::Look::hear_closer(const Reply* answers) {
   if (listeners.empty()) return answers;
   const Reply& counts = *answers++;
   if (counts.is_error()) return answers;
-  // From the end, so that the indices stay true.
+  // Erase from the end, so that the remaining indices stay valid.
   for (std::size_t i = listeners.size(); i-- > 0;)
     if (counts.number_at(2 * i + 1) == 0)
       state.waiters.erase(state.waiters.begin() + static_cast<std::ptrdiff_t>(listeners[i].waiter));
   return answers;
 }
 
-Io<void> LockReader::Look::read_other_type(Client& client, Instant deadline, Interrupt interrupt) {
-  if (!other_type || type == "none") return {};  // "none": it has gone by now
+Io<void> LockReader::Reading::read_other_type(Client& client, Instant deadline, Interrupt interrupt) {
+  if (!other_type || type == "none") return {};  // "none": the key has gone since the first round
   bool is_small = size >= 0 && size <= k_most_items;
   if (is_small) {
     Pipeline out;
@@ -241,14 +243,16 @@ Io<void> LockReader::Look::read_other_type(Client& client, Instant deadline, Int
   return {};
 }
 
-// While its slot is being moved some of its keys may be on another server already.
-Io<void> LockReader::ask_elsewhere(const Look& look, Reply* answers, Instant deadline, Interrupt interrupt) {
+// Repeats the commands that were answered with ASK. While a lock's slot is being moved, some of its keys may
+// be on another server already.
+Io<void> LockReader::ask_elsewhere(const Reading& reading, Reply* answers, Instant deadline,
+                                   Interrupt interrupt) {
   const auto is_elsewhere = [](const Reply& answer) {
     return answer.is_error() && fault_of(answer.text).cause == Cause::ask;
   };
   if (std::none_of(answers, answers + k_answers, is_elsewhere)) return {};
-  Client client(topology_, look.keys.key);
-  const auto questions = look.questions();
+  Client client(topology_, reading.keys.key);
+  const auto questions = reading.questions();
   for (std::size_t i = 0; i < questions.size(); ++i) {
     if (!is_elsewhere(answers[i])) continue;
     Pipeline out;
@@ -259,84 +263,88 @@ Io<void> LockReader::ask_elsewhere(const Look& look, Reply* answers, Instant dea
   return {};
 }
 
-Io<void> LockReader::look(Client& client, const std::vector<Look*>& looks, Instant deadline,
-                          Interrupt interrupt) {
+Io<void> LockReader::read_keys(Client& client, const std::vector<Reading*>& readings, Instant deadline,
+                               Interrupt interrupt) {
   Pipeline out;
   out.add({"TIME"});
-  for (const Look* look : looks)
-    for (const Look::Question& question : look->questions()) out.add(question);
+  for (const Reading* reading : readings)
+    for (const Reading::Question& question : reading->questions()) out.add(question);
   KLOCK_TRY(answers, client.commands(out, deadline, interrupt));
   const std::int64_t now_ms = milliseconds_of(answers[0]);
   Reply* next = answers.data() + 1;
-  for (Look* look : looks) {
-    KLOCK_CHECK(ask_elsewhere(*look, next, deadline, interrupt));
-    look->hear(next, now_ms);
+  for (Reading* reading : readings) {
+    KLOCK_CHECK(ask_elsewhere(*reading, next, deadline, interrupt));
+    reading->parse(next, now_ms);
     next += k_answers;
   }
   return {};
 }
 
-Io<void> LockReader::look_closer(Client& client, const std::vector<Look*>& looks, Instant deadline,
-                                 Interrupt interrupt) {
+Io<void> LockReader::read_details(Client& client, const std::vector<Reading*>& readings, Instant deadline,
+                                  Interrupt interrupt) {
   Pipeline out;
-  for (const Look* look : looks) look->ask_closer(out);
+  for (const Reading* reading : readings) reading->ask_details(out);
   if (out.count() == 0) return {};
   KLOCK_TRY(answers, client.commands(out, deadline, interrupt));
   const Reply* next = answers.data();
-  for (Look* look : looks) next = look->hear_closer(next);
-  for (Look* look : looks) KLOCK_CHECK(look->read_other_type(client, deadline, interrupt));
+  for (Reading* reading : readings) next = reading->take_details(next);
+  for (Reading* reading : readings) KLOCK_CHECK(reading->read_other_type(client, deadline, interrupt));
   return {};
 }
 
-Io<LockReader::Shares> LockReader::share(const std::vector<Look*>& looks, Instant deadline,
-                                         Interrupt interrupt) {
+Io<LockReader::Batches> LockReader::group_by_server(const std::vector<Reading*>& readings, Instant deadline,
+                                                    Interrupt interrupt) {
   const auto* const cluster = std::get_if<ClusterUrl>(&topology_);
-  if (looks.empty()) return Shares{};
+  if (readings.empty()) return Batches{};
   if (cluster == nullptr) {
-    Client& client = clients_.try_emplace("", topology_, looks[0]->keys.key, "", role_check_).first->second;
-    return Shares{{&client, looks}};
+    Client& client =
+        clients_.try_emplace("", topology_, readings[0]->keys.key, "", role_check_).first->second;
+    return Batches{{&client, readings}};
   }
   auto slots = ask_slots(cluster->nodes, nullptr, deadline, interrupt);
   while (!slots && slots.error().cause == Cause::timeout && BootClock::now() < deadline)
     slots = ask_slots(cluster->nodes, nullptr, deadline, interrupt);
   const bool may_not_ask = !slots && slots.error().cause == Cause::no_permission;
   if (!slots && !may_not_ask) return tl::unexpected<Fault>(std::move(slots).error());
-  std::map<Client*, std::vector<Look*>> shares;
-  for (Look* const look : looks) {
-    const std::uint16_t slot = slot_of(look->keys.key);
+  std::map<Client*, std::vector<Reading*>> batches;
+  for (Reading* const reading : readings) {
+    const std::uint16_t slot = slot_of(reading->keys.key);
     if (may_not_ask) {
-      Client& client = clients_.try_emplace(std::to_string(slot), topology_, look->keys.key, "", role_check_)
-                           .first->second;
-      shares[&client].push_back(look);
+      Client& client =
+          clients_.try_emplace(std::to_string(slot), topology_, reading->keys.key, "", role_check_)
+              .first->second;
+      batches[&client].push_back(reading);
       continue;
     }
     const RedisUrl* const master = slots->master_of(slot);
     if (master == nullptr) {
-      look->fault = Fault{Cause::later, {ErrorKind::not_ready, "no server of the Cluster has its slot", ""}};
+      reading->fault =
+          Fault{Cause::later, {ErrorKind::not_ready, "no server of the Cluster has its slot", ""}};
       continue;
     }
     Client& client =
-        clients_.try_emplace(describe_endpoint(*master), *master, look->keys.key, "", role_check_)
+        clients_.try_emplace(describe_endpoint(*master), *master, reading->keys.key, "", role_check_)
             .first->second;
-    shares[&client].push_back(look);
+    batches[&client].push_back(reading);
   }
-  return Shares(shares.begin(), shares.end());
+  return Batches(batches.begin(), batches.end());
 }
 
-// A slot may move in between, or its master fail: then what is known of the servers is out of date.
-Io<void> LockReader::look_all(const std::vector<Look*>& looks, Instant deadline, Interrupt interrupt) {
+// Reads all the locks. On a Cluster it starts again with a new slot map if a slot has moved or a master has
+// failed meanwhile.
+Io<void> LockReader::read_all(const std::vector<Reading*>& readings, Instant deadline, Interrupt interrupt) {
   const bool is_cluster = std::holds_alternative<ClusterUrl>(topology_);
   for (;;) {
-    Io<void> looked;
-    auto shares = share(looks, deadline, interrupt);
-    if (!shares) looked = tl::unexpected<Fault>(shares.error());
-    for (std::size_t i = 0; looked && i < shares->size(); ++i) {
-      auto& [client, some] = (*shares)[i];
-      looked = look_until_settled(*client, some, deadline, interrupt);
+    Io<void> outcome;
+    auto batches = group_by_server(readings, deadline, interrupt);
+    if (!batches) outcome = tl::unexpected<Fault>(batches.error());
+    for (std::size_t i = 0; outcome && i < batches->size(); ++i) {
+      auto& [client, some] = (*batches)[i];
+      outcome = read_until_settled(*client, some, deadline, interrupt);
     }
-    if (looked || !is_cluster || !shares || !may_have_moved(looked.error().cause)) return looked;
+    if (outcome || !is_cluster || !batches || !may_have_moved(outcome.error().cause)) return outcome;
     const Instant again = BootClock::now() + k_pause;
-    if (again >= deadline && looked.error().cause == Cause::not_master) return looked;
+    if (again >= deadline && outcome.error().cause == Cause::not_master) return outcome;
     if (again >= deadline)
       return fault(Cause::later, ErrorKind::not_ready, "its slot is being moved, or its master replaced",
                    "try again later");
@@ -344,32 +352,32 @@ Io<void> LockReader::look_all(const std::vector<Look*>& looks, Instant deadline,
   }
 }
 
-Io<void> LockReader::look_until_settled(Client& client, std::vector<Look*> looks, Instant deadline,
+Io<void> LockReader::read_until_settled(Client& client, std::vector<Reading*> readings, Instant deadline,
                                         Interrupt interrupt) {
-  std::vector<Look*> open = looks;
+  std::vector<Reading*> open = readings;
   for (int round = 0; round < k_tries && !open.empty(); ++round) {
-    KLOCK_CHECK(look(client, open, deadline, interrupt));
-    std::erase_if(open, [](const Look* look) { return look->settled || look->fault; });
+    KLOCK_CHECK(read_keys(client, open, deadline, interrupt));
+    std::erase_if(open, [](const Reading* reading) { return reading->settled || reading->fault; });
   }
-  std::erase_if(looks, [](const Look* look) { return look->fault.has_value(); });
-  return look_closer(client, looks, deadline, interrupt);
+  std::erase_if(readings, [](const Reading* reading) { return reading->fault.has_value(); });
+  return read_details(client, readings, deadline, interrupt);
 }
 
 Io<std::vector<Io<LockState>>> LockReader::read(const std::vector<LockName>& locks, Instant deadline,
                                                 Interrupt interrupt) {
-  std::vector<Look> looks;
-  looks.reserve(locks.size());
-  for (const LockName& lock : locks) looks.emplace_back(lock, prefix_);
-  std::vector<Look*> all;
-  for (Look& look : looks) all.push_back(&look);
-  KLOCK_CHECK(look_all(all, deadline, interrupt));
+  std::vector<Reading> readings;
+  readings.reserve(locks.size());
+  for (const LockName& lock : locks) readings.emplace_back(lock, prefix_);
+  std::vector<Reading*> all;
+  for (Reading& reading : readings) all.push_back(&reading);
+  KLOCK_CHECK(read_all(all, deadline, interrupt));
   std::vector<Io<LockState>> states;
-  states.reserve(looks.size());
-  for (Look& look : looks) {
-    if (look.fault)
-      states.emplace_back(tl::unexpected<Fault>(*std::move(look.fault)));
+  states.reserve(readings.size());
+  for (Reading& reading : readings) {
+    if (reading.fault)
+      states.emplace_back(tl::unexpected<Fault>(*std::move(reading.fault)));
     else
-      states.emplace_back(std::move(look.state));
+      states.emplace_back(std::move(reading.state));
   }
   return states;
 }

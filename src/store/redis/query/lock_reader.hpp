@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Reads the state of locks, that is their holders and waiters, without changing anything.
 #pragma once
 
 #include "lease/lock_state.hpp"
@@ -12,9 +13,9 @@
 
 namespace klock::redis {
 
-// Looks at locks with plain read commands, so that a user who may only read can look too: a script needs more
-// rights. Where TIME or PUBSUB are forbidden, this host's wall clock is used instead, and every waiter counts
-// as connected.
+// Uses plain read commands and no script, so that it works for a user who may only read. If TIME is
+// forbidden, this host's wall clock is used instead. If PUBSUB is forbidden, every waiter counts as
+// connected.
 class LockReader {
  public:
   LockReader(const Topology& topology, std::string_view prefix, const RoleCheck& check = {})
@@ -22,29 +23,30 @@ class LockReader {
         prefix_(prefix),
         role_check_{check.on_stale_read, std::holds_alternative<ClusterUrl>(topology)} {}
 
-  // Blocks until the deadline at most. One outcome for each lock, in order: a fault is that of its keys
-  // alone. The name of a lock is empty where neither `locks` nor the store tells it.
+  // Returns one result for each of `locks`, in the same order. A fault in a result concerns that lock's keys
+  // alone. A lock's name is empty if neither `locks` nor the store has it. Blocks until the deadline at most.
   Io<std::vector<Io<LockState>>> read(const std::vector<LockName>& locks, Instant deadline,
                                       Interrupt interrupt);
 
  private:
-  struct Look;
+  struct Reading;
 
-  // The looks, grouped by the server that has their locks.
-  using Shares = std::vector<std::pair<Client*, std::vector<Look*>>>;
-  Io<Shares> share(const std::vector<Look*>& looks, Instant deadline, Interrupt interrupt);
-  Io<void> look_all(const std::vector<Look*>& looks, Instant deadline, Interrupt interrupt);
-  Io<void> look_until_settled(Client& client, std::vector<Look*> looks, Instant deadline,
+  // The readings, grouped by the server that has their locks.
+  using Batches = std::vector<std::pair<Client*, std::vector<Reading*>>>;
+  Io<Batches> group_by_server(const std::vector<Reading*>& readings, Instant deadline, Interrupt interrupt);
+  Io<void> read_all(const std::vector<Reading*>& readings, Instant deadline, Interrupt interrupt);
+  Io<void> read_until_settled(Client& client, std::vector<Reading*> readings, Instant deadline,
                               Interrupt interrupt);
-  Io<void> ask_elsewhere(const Look& look, Reply* answers, Instant deadline, Interrupt interrupt);
-  Io<void> look(Client& client, const std::vector<Look*>& looks, Instant deadline, Interrupt interrupt);
-  static Io<void> look_closer(Client& client, const std::vector<Look*>& looks, Instant deadline,
-                              Interrupt interrupt);
+  Io<void> ask_elsewhere(const Reading& reading, Reply* answers, Instant deadline, Interrupt interrupt);
+  Io<void> read_keys(Client& client, const std::vector<Reading*>& readings, Instant deadline,
+                     Interrupt interrupt);
+  static Io<void> read_details(Client& client, const std::vector<Reading*>& readings, Instant deadline,
+                               Interrupt interrupt);
 
   const Topology topology_;
   const std::string prefix_;
   const RoleCheck role_check_;
-  // One for each server, by its endpoint; only one outside a Cluster.
+  // One client for each server, by its endpoint. Outside a Cluster there is only one client.
   std::map<std::string, Client> clients_;
 };
 

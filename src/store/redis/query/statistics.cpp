@@ -10,7 +10,7 @@
 namespace klock::redis {
 namespace {
 
-// "w17", "wsum", "wmax"
+// Reads a field of a histogram, such as "w17", "wsum" or "wmax". `field` comes without the first letter.
 void take_time(std::string_view field, std::uint64_t value, Histogram& times) {
   if (field == "sum") times.sum_ms = value;
   if (field == "max") times.max_ms = value;
@@ -39,7 +39,8 @@ void take_field(std::string_view field, std::uint64_t value, GroupStatistics& gr
 
 constexpr std::string_view k_open = "open ";
 
-// nullopt: the field is not that of an open hold, or the lease lasts beyond `now_ms`.
+// Returns the `expired` event for an open hold whose lease ended before `now_ms`. nullopt: the field is not
+// that of an open hold, or the lease has not ended.
 std::optional<Event> overdue_hold(std::string_view field, std::string_view value, std::int64_t now_ms) {
   if (!field.starts_with(k_open)) return std::nullopt;
   field.remove_prefix(k_open.size());
@@ -110,7 +111,7 @@ Io<Counted> read_statistics(Client& client, const std::string& prefix, Instant d
       KLOCK_TRY(moved, client.command({"HGETALL", keys[i]}, deadline, interrupt));
       hashes[i] = std::move(moved);
     }
-    // A key of another type must not hide the other groups.
+    // Only a refusal is a fault: a key of another type must not hide the other groups.
     if (hashes[i].is_error() && forbids(hashes[i].text))
       return tl::unexpected<Fault>(fault_of(hashes[i].text));
     if (hashes[i].items.empty() || !keys[i].starts_with(before)) continue;

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Reads the statistics that count() in scripts/log.lua writes.
 #pragma once
 
 #include "lease/statistics.hpp"
@@ -15,13 +16,13 @@ struct Counted {
   std::vector<Event> overdue;
 };
 
-// Reads what the scripts count (count() in scripts/log.lua).
+// Reads the statistics of all groups of the prefix. Blocks until the deadline at most.
 Io<Counted> read_statistics(Client& client, const std::string& prefix, Instant deadline, Interrupt interrupt);
 
-// The field of an open hold.
+// The name of the field that the statistics have for the hold of `event` while it is open (scripts/open.lua).
 std::string open_field(const Event& event);
 
-// From the hash of one group, as HGETALL gives it.
+// Parses the hash of one group, as HGETALL returns it.
 GroupStatistics parse_statistics(const Reply& hash);
 
 }  // namespace klock::redis

@@ -32,7 +32,7 @@ bool is_hex_token(std::string_view text) {
   return text.size() == 32 && consists_of(text, k_hex);
 }
 
-// A time-based one, without its dashes: 1 in 64 of random texts look the same.
+// Whether `text` is a time-based UUID without dashes. One in 64 random hex tokens passes this test too.
 bool is_uuid1(std::string_view text) {
   return is_hex_token(text) && text[12] == '1' && consists_of(text.substr(16, 1), "89ab");
 }
@@ -46,13 +46,13 @@ bool is_dashed_uuid(std::string_view text) {
   return true;
 }
 
-// `count` characters in all, `padding` of them "=".
+// Whether `text` is base64 of `count` characters in all, of which the last `padding` are "=".
 bool is_base64(std::string_view text, std::size_t count, std::size_t padding) {
   return text.size() == count && consists_of(text.substr(0, count - padding), k_base64) &&
          text.substr(count - padding) == std::string_view("==").substr(0, padding);
 }
 
-// UUID:THREAD, of a write lock followed by :write.
+// Redisson names an owner "UUID:THREAD", or "UUID:THREAD:write" for a write lock.
 bool is_redisson_owner(std::string_view field) {
   constexpr std::size_t k_uuid = 36;
   if (field.ends_with(":write")) field.remove_suffix(6);
@@ -108,7 +108,7 @@ std::string quoted(std::string_view text, bool whole) {
          (whole && text.size() <= k_max_shown ? "" : "...");
 }
 
-// "hash with 1 field", "sorted set with 2 members"
+// Describes a collection: "hash with 1 field", "sorted set with 2 members".
 std::string counted(std::string_view type, std::int64_t size) {
   std::string text(type == "zset" ? "sorted set" : type);
   if (size < 0) return text;
@@ -121,7 +121,7 @@ std::string counted(std::string_view type, std::int64_t size) {
   return text + " with " + std::to_string(size) + unit;
 }
 
-// {NAME}, unless it has a tag of its own.
+// Returns `before` followed by "{KEY}", or by the key as it is if it has a hash tag of its own.
 std::string tagged(const char* before, std::string_view key) {
   const bool has_tag = key.find('{') != std::string_view::npos;
   return before + (has_tag ? std::string(key) : "{" + std::string(key) + "}");
@@ -151,7 +151,7 @@ std::string probable_client(const ForeignKey& seen) {
 
 std::optional<Signal> signal_of(std::string_view key, std::string_view client) {
   if (client == k_redisson) return Signal{tagged("redisson_lock__channel:", key), "0"};
-  // 1 wakes all who wait, as several may read.
+  // Redisson's message "1" wakes all waiters, which is right after a writer, as several readers may follow.
   if (client == k_redisson_readers) return Signal{tagged("redisson_rwlock:", key), "0"};
   if (client == k_redisson_writer) return Signal{tagged("redisson_rwlock:", key), "1"};
   return std::nullopt;

@@ -6,7 +6,7 @@
 namespace klock::redis {
 namespace {
 
-// The common start of a prefix's keys, which puts them into one slot.
+// The start that the keys of the index, the log and the statistics share. It puts them into one Cluster slot.
 std::string base_of(std::string_view prefix) {
   // "{}" would be no hash tag.
   const std::string tag = prefix.empty() || prefix.front() == '}' ? "klock" : "";

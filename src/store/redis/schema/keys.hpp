@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// The names of the Redis keys and channels that klock uses, for one lock and for a whole prefix.
 #pragma once
 
 #include <string>
@@ -10,12 +11,12 @@ namespace klock::redis {
 // The part of a key that decides about its Cluster slot: its hash tag, if it has one, else the whole.
 std::string_view slot_part(std::string_view key);
 
-// The keys of one lock, in the order in which the scripts expect them. Except for the keys of the prefix,
-// they share the lock key's Cluster slot. A lock key with a hash tag of its own gives "KEY:klock:PART", any
-// other "{KEY}:PART": those of a name with a '}' and no hash tag lie in different slots, which a Cluster
-// refuses.
+// The keys of one lock, in the order in which the scripts expect them (see scripts/common.lua). Except for
+// the keys of the prefix, they share the Cluster slot of the lock's key. They are named "KEY:klock:PART" if
+// the lock's key has a hash tag, and "{KEY}:PART" otherwise. If the lock's key has a '}' but no hash tag, the
+// keys lie in different slots, which a Cluster refuses.
 struct LockKeys {
-  // `group`: of the statistics.
+  // `group` is the lock's group in the statistics.
   LockKeys(std::string_view key, std::string_view prefix, std::string_view group = {});
 
   std::string key;
@@ -27,31 +28,34 @@ struct LockKeys {
   std::string readers;
   std::string slots;
   std::string joined;
-  std::string index;   // of all locks of this prefix
-  std::string events;  // also for the whole prefix, like the keys below
-  std::string groups;  // those that have statistics
-  std::string stats;   // of the group
+  std::string index;   // the list of all locks of the prefix
+  std::string events;  // the log of the prefix
+  std::string groups;  // the list of the prefix's groups that have statistics
+  std::string stats;   // the statistics of the lock's group
   std::string other_stats;
   std::string channel_prefix;
   std::string once_prefix;
 
-  // For a script; `once`: the marker's key (once_key), empty if there is no marker.
+  // The lock's own keys, as a script takes them. `once` is the marker's key (see once_key()), or empty if
+  // there is no marker.
   std::vector<std::string_view> own(std::string_view once = {}) const {
     return {key, holders, waiters, queue, fence, requests, readers, slots, joined, once.empty() ? key : once};
   }
-  // Those of the prefix.
+  // The keys that all locks of the prefix have in common: index, log and statistics.
   std::vector<std::string_view> common() const { return {index, events, groups, stats, other_stats}; }
   std::string once_key(std::string_view once) const { return once_prefix + std::string(once); }
   std::string channel(std::string_view id) const { return channel_prefix + std::string(id); }
 };
 
-// The sorted set with the locks of a prefix: member lock key, score when it can be forgotten. Its name lies
-// outside the prefix, so that no lock has it.
+// The sorted set that lists the locks of a prefix. A member is a lock's key, and its score is the time when
+// the entry may be removed. The set's name does not begin with the prefix, so no lock can have that name.
 std::string index_key(std::string_view prefix);
-// The stream with the audit log of a prefix, named likewise; and the sorted set of the groups that have
-// statistics (member group, score when it was last used), with a hash for each.
+// The stream with the audit log of a prefix.
 std::string events_key(std::string_view prefix);
+// The sorted set of the groups that have statistics. A member is a stats_key(), and its score is the time of
+// the group's last use.
 std::string groups_key(std::string_view prefix);
+// The hash with the statistics of one group.
 std::string stats_key(std::string_view prefix, std::string_view group);
 
 }  // namespace klock::redis

@@ -25,7 +25,7 @@ void take_mode(std::string_view text, Entry& entry) {
   entry.slots = mode.slots;
 }
 
-// The blank-separated words in front of an entry.
+// Reads the space-separated words with which an entry begins.
 class Words {
  public:
   explicit Words(std::string_view text) : text_(text) {}
@@ -102,7 +102,7 @@ std::string details_json(const LockName& lock, const ProcessInfo& who, bool lack
   if (!who.program.empty()) json.add("program", who.program);
   if (!who.group.empty()) json.add("group", who.group);
   if (who.has_result) json.add_flag("has_result", true);
-  // An open hold in the statistics may lack what follows (scripts/open.lua).
+  // The order matters: for an open hold in the statistics, scripts/open.lua may cut off the fields below.
   if (!who.message.empty()) json.add("message", first_bytes(who.message, k_max_text));
   if (!who.origin.empty()) json.add("origin", who.origin);
   if (!who.command.empty()) json.add("command", shortened(who.command, k_max_text));

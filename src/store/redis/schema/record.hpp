@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: MIT
+// The formats of what klock stores in Redis, and of the scripts' answers about holders. Reading never fails:
+// other hosts wrote the data, so malformed parts are left out.
 #pragma once
 
 #include "lease/claim.hpp"
@@ -13,10 +15,8 @@
 
 namespace klock::redis {
 
-// The JSON that klock stores for other people, and the scripts' answers about holders. Reading never fails:
-// other hosts wrote it, so malformed parts are left out.
-
-// `mute`: this holder's release wakes nobody. `ttl`: its lease; 0: not told.
+// The details of a holder or waiter, as JSON. `lacks_pubsub` (stored as "mute") means that this holder's
+// release wakes nobody. `ttl` is the length of its lease, and is left out if 0.
 std::string details_json(const LockName& lock, const ProcessInfo& who, bool lacks_pubsub = false,
                          Duration ttl = {});
 
@@ -28,10 +28,10 @@ struct Details {
 };
 Details parse_details(std::string_view json);
 
-// From the answer to TIME; by this host's clock if the server has refused it.
+// The wall time (ms) from the answer to TIME, or from this host's clock if the server has refused TIME.
 std::int64_t milliseconds_of(const Reply& time);
 
-// "exclusive", "shared", "slots3": a mode in an entry.
+// A mode as an entry spells it: "exclusive", "shared" or "slots3".
 std::string mode_text(Mode mode, std::size_t slots);
 struct ModeText {
   Mode mode = Mode::exclusive;
@@ -50,26 +50,27 @@ struct StoredRequest {
 };
 std::optional<StoredRequest> parse_request(std::string_view json);
 
-// An entry of the hash of holders (scripts/common.lua). nullopt: damaged, or none ("").
+// An entry of the hash of holders (see holder_of() in scripts/common.lua).
 struct HoldEntry {
   std::int64_t since_ms = 0;
   std::string fence;
   std::string mode;
   std::int64_t min_hold_ms = 0;
-  std::string state;  // k_run and the like
+  std::string state;  // one of the constants below
   std::string details;
 };
 constexpr const char* k_run = "0";
 constexpr const char* k_cooldown = "1";
-constexpr const char* k_left = "2";      // a run that has ended; it stays for those who have joined it
-constexpr const char* k_script = "3";    // kept by a process for a script
-constexpr const char* k_detached = "4";  // without any process
-// The value of the lock's key while it has several holders.
+constexpr const char* k_left = "2";      // released by its holder, but kept for the runs that have joined it
+constexpr const char* k_script = "3";    // held for a shell script, by a keeper
+constexpr const char* k_detached = "4";  // held without any process
+// The value of the lock's key while the lock is held by readers or in slots.
 constexpr const char* k_mark = "klock:shared";
+// nullopt: the entry is damaged or empty.
 std::optional<HoldEntry> parse_hold_entry(std::string_view entry);
 std::string hold_entry_text(const HoldEntry& entry);
 
-// An entry of the hash of waiters (scripts/common.lua). nullopt: damaged, or none ("").
+// An entry of the hash of waiters (see waiter_of() in scripts/common.lua).
 struct WaitEntry {
   std::int64_t alive_until_ms = 0;
   std::int64_t since_ms = 0;
@@ -78,6 +79,7 @@ struct WaitEntry {
   std::size_t slots = 0;
   Details details;
 };
+// nullopt: the entry is damaged or empty.
 std::optional<WaitEntry> parse_wait_entry(std::string_view entry);
 
 // The holder found at the lock's key.
@@ -86,24 +88,25 @@ struct Occupant {
   Mode mode = Mode::exclusive;
   std::size_t slots = 0;
   std::string name;           // of the lock; empty: unknown
-  bool lacks_pubsub = false;  // its release wakes nobody
+  bool lacks_pubsub = false;  // the holder's release wakes nobody
 };
 
-// The raw facts about an occupant. Without a readable entry it is foreign, and its id comes from the digest.
+// What was read from Redis about one holder. A holder without a readable entry counts as foreign, and its id
+// comes from the digest.
 struct KeySnapshot {
   std::string_view key;
   std::string_view type;   // of the key
-  std::string_view value;  // a token of klock's, or what else a string holds; or how it begins
+  std::string_view value;  // of a string: a klock token or a foreign value, or only its start
   std::int64_t size = -1;  // of what the key holds; -1: unknown
   std::string_view digest;
-  std::vector<std::string_view> members = {};  // of a hash or sorted set: some
+  std::vector<std::string_view> members = {};  // some fields of a hash, or members of a sorted set
   std::int64_t pttl = -1;                      // as the server gives it
-  std::string_view hold_entry = {};            // of the hash of holders; "": none
-  std::string_view wait_entry = {};  // from the hash of waiters, if it was granted the lock; "": none
-  std::int64_t now_ms = 0;           // by the server's clock
+  std::string_view hold_entry = {};            // from the hash of holders; "": none
+  std::string_view wait_entry = {};            // from the hash of waiters, for an unclaimed grant; "": none
+  std::int64_t now_ms = 0;                     // by the server's clock
 };
 Occupant occupant(const KeySnapshot& seen);
-// As describe() in holds.lua tells it.
+// Parses the description of a holder that describe() in scripts/holds.lua returns.
 Occupant parse_occupant(std::string_view key, const Reply& answer, std::int64_t pttl);
 
 }  // namespace klock::redis

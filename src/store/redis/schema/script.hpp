@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// The type of an embedded Lua script. cmake/Scripts.cmake generates the scripts themselves (scripts.hpp).
 #pragma once
 
 namespace klock::redis {

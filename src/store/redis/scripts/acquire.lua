@@ -1,10 +1,36 @@
--- Try, claim and look in one. ARGV: token, ttl(ms), enqueue|once|claim|vote, our number in the queue (0: none yet),
--- polls(0|1), mode, life of a waiter's entry(ms), details, most waiters ('': any number), state of the holder's entry, then
--- the tokens of our ancestors' holds. {'held', fence[, 'restarted']}, {'joined', fence, left(ms), its token, its mode},
--- {'busy', number, ahead, wait(ms), holder, 'full'|'', when a waiter in our way has to have answered (ms; 0: none was
--- asked)}, {'completed', marker, left(ms)}, {'upgrade'}, or {'slots', their number}. vote: this server's part in a Redlock.
--- It is not a hold yet: the fence is only proposed (its entry has 0), and neither that nor the beginning is noted before
--- settle.lua. unprobed: once, with no plain write sent before it. {'probe'}: this server needs one; nothing was done.
+-- Tries to take the lock, claims a grant, or joins the queue. A waiter also calls this script for each poll.
+-- ARGV:
+--    1  token
+--    2  ttl (ms)
+--    3  the kind of attempt:
+--         enqueue   join the queue if the lock is busy
+--         once      give up if the lock is busy
+--         unprobed  like once, but the client has sent no probe (a plain write, see role_check.hpp) before the script
+--         claim     turn our grant into a hold
+--         vote      get this server's vote in a Redlock. A vote is not a hold yet: its fence is only proposed (the entry
+--                   has fence 0). settle.lua stores the fence and logs the acquisition.
+--    4  our number in the queue (0: none yet)
+--    5  1 if we poll instead of listening on our channel, else 0
+--    6  mode: exclusive, shared or slotsN
+--    7  the lifetime of our entry in WAITERS (ms)
+--    8  details (JSON)
+--    9  the most waiters that the queue may have ('': any number)
+--   10  the state of our entry in HOLDERS (see holder_of() in common.lua)
+--   11  and the rest: the tokens of our ancestors' holds
+-- Replies:
+--   {'held', fence[, 'restarted']}                we hold the lock; 'restarted': the last fence was too large to count on from
+--   {'joined', fence, left (ms), token, mode}     we have joined an ancestor's hold, which these values describe
+--   {'completed', marker, left (ms)}              the marker of --once exists
+--   {'upgrade', mode}                             we ask for more than an ancestor's hold, which has this mode
+--   {'slots', count}                              the holders use this other number of slots
+--   {'probe'}                                     this server needs a probe before the script; nothing was done
+--   {'busy', number, ahead, wait, holder, full, answer_due}
+--       number      our number in the queue
+--       ahead       how many waiters are ahead of us
+--       wait        the time (ms) after which the lock may become free without a message
+--       holder      see describe() in holds.lua
+--       full        'full' if the queue is full, else ''
+--       answer_due  the time (ms) left for a waiter in our way to show that it is not frozen (0: no waiter was asked)
 local token, ttl, how, number = ARGV[1], tonumber(ARGV[2]), ARGV[3], tonumber(ARGV[4])
 local mode, life, details = ARGV[6], tonumber(ARGV[7]), ARGV[8]
 results[token] = ''
@@ -27,15 +53,15 @@ local function drop_entries()
   end
 end
 
--- A user who may not publish wakes nobody at the release. Waiters must know that, so that they poll.
+-- The release of a user who may not publish wakes nobody. Waiters must know that, so that they poll.
 local function may_publish()
   if not redis.acl_check_cmd then return type(redis.pcall('PUBLISH', channel_of(token), '')) == 'number' end
   local asked, answer = pcall(redis.acl_check_cmd, 'PUBLISH', channel_of(token), '')
   return asked and answer
 end
 
--- `place`: where our token is already. Uses every command that a release needs, so that a missing right shows before the
--- job runs.
+-- Makes us a holder. `place` is the key that has our token already, or nil. This function uses every command that a release
+-- needs, so that a missing right shows before the job runs.
 local function hold(place)
   local waiter = waiter_of(token)
   local waited = waiter and now - waiter.since or 0
@@ -64,7 +90,7 @@ local function hold(place)
       redis.call('DEL', HOLDERS)
     end
     if how ~= 'vote' then redis.call('SET', FENCE, fence, 'PX', '86400000') end
-    -- Nobody needs the answer.
+    -- The answer is not needed: this call only tests the right to HGET.
     redis.call('HGET', HOLDERS, token)
   end
   write_holder(token, holder, ttl)
@@ -83,9 +109,9 @@ local function others_hold()
   return false
 end
 
--- It is our turn. If a step is refused (a key of another type, a forbidden command), nothing may stay held, and an
--- immediate retry must not find a hold. If the forbidden command is DEL, ZREM or ZREVRANGE, the undo uses commands that
--- have worked before. The first write is one that a full server refuses.
+-- Takes the lock, which is now available to us. If the server refuses a step (a key of another type, a forbidden command),
+-- nothing may stay held, and an immediate retry must not find a hold. If the forbidden command is DEL, ZREM or ZREVRANGE, the
+-- undo uses commands that have worked before. The first write is a command that a server out of memory refuses.
 local function hold_or_undo(place)
   local set = place_for(mode)
   local done, answer = pcall(function()
@@ -112,7 +138,7 @@ local function is_connected(other)
   return waiter and waiter.alive and (waiter.polls or listens(other))
 end
 
--- Whether `most` others wait already. Those who are gone don't count.
+-- Whether at least `most` other waiters are in the queue already. Waiters that are dead or disconnected do not count.
 local function is_full(most)
   if not most or redis.call('ZSCORE', QUEUE, token) then return false end
   if redis.call('ZCARD', QUEUE) < most then return false end
@@ -124,7 +150,8 @@ local function is_full(most)
   return waiting >= most
 end
 
--- We had the lock, but its lease ended before the answer reached us. A grant must not revive that hold or its fence.
+-- Removes the entry of our own earlier hold, whose lease ended before the answer reached us. A later grant must not revive that
+-- hold or its fence.
 local function forget_our_hold()
   local ended = holder_of(token)
   if ended then
@@ -153,14 +180,14 @@ local function enqueue()
   return text(tonumber(score))
 end
 
--- We leave without the lock.
+-- Logs the event `what` for a claim that ends without the lock, and leaves the queue.
 local function log_no_lock(what)
   local waiter = waiter_of(token)
   log(what, token, {mode = mode, details = details}, {'waited', text(waiter and now - waiter.since or 0)})
   leave_queue(token)
 end
 
--- Waiters before us, without those at the front who are gone.
+-- The number of waiters ahead of us, not counting dead or disconnected waiters at the front of the queue.
 local function ahead_of_us()
   local at = 0
   while true do
@@ -178,8 +205,8 @@ local function ahead_of_us()
   return (redis.call('ZRANK', QUEUE, token) or at) - at
 end
 
--- Whether the hold belongs to an outer run or shell. After its holder's release it still covers the joined runs and their
--- children.
+-- Whether we may join the hold with the token `ancestor`. A hold in cooldown cannot be joined. After its holder has released
+-- it, a hold can be joined only from within a run that has already joined it.
 local function covers(ancestor, holder)
   if not holder or holder.state == '1' then return false end
   if holder.state ~= '2' then return true end
@@ -191,9 +218,10 @@ local function covers(ancestor, holder)
   return false
 end
 
--- An ancestor's hold covers ours, unless ours asks for more. A reader gets its own hold beside a non-exclusive one. It
--- skips the queue, whose waiters may be waiting for our ancestor. Other claims are recorded, so that the hold lasts while
--- they run.
+-- Tries to join an ancestor's hold, and returns the script's reply, or nil if there is no such hold. A claim that asks for more
+-- than the ancestor holds is refused. A reader under a non-exclusive hold gets a hold of its own instead, and skips the queue,
+-- whose waiters may be waiting for our ancestor. Every other claim is recorded in JOINED, so that the hold lasts while that run
+-- does.
 local function join()
   for i = 11, #ARGV do
     local ancestor = ARGV[i]
@@ -226,7 +254,8 @@ local our_turn, look_in
 if held ~= 'one' then our_turn, look_in = hand_over(token, mode, number > 0 and number or nil) end
 if our_turn then
   local answer = hold_or_undo(nil)
-  -- We have waited and got no grant. Nor did the waiters behind us, which may be able to share the lock.
+  -- We took the lock from the queue without a grant, so the waiters behind us have no grant either. They may be able to share
+  -- the lock with us.
   if number > 0 and held == 'several' and not answer.err then hand_over() end
   return answer
 end
@@ -239,7 +268,7 @@ if how == 'enqueue' and not full then
 else
   if full or how == 'once' then log_no_lock('timed_out') end
   if how == 'once' then
-    -- Readers may have waited behind us.
+    -- We have left the queue, so readers that waited behind us may now get the lock.
     if held == 'several' then hand_over() end
   end
   number = text(number)

@@ -1,5 +1,13 @@
--- Asks the holder that was shown to stop. A hold without a process, which no run has joined, is taken away.
--- ARGV: fingerprint, request. {'done'|'changed'|'gone'|'foreign'}.
+-- Sends a stop request to the holder that was shown to the user. A detached hold that no run has joined has no process to stop,
+-- so it is removed at once.
+-- ARGV:
+--   1  the fingerprint of the holder that was shown
+--   2  the stop request (JSON)
+-- Replies:
+--   {'done'}     the request is stored, or the detached hold is removed
+--   {'changed'}  no current holder has this fingerprint
+--   {'gone'}     the lock is free, or the hold is in cooldown
+--   {'foreign'}  the holder is another program, which cannot be asked
 if held == 'none' then return {'gone'} end
 local shown, token = find_shown(ARGV[1])
 if not shown then return {'changed'} end
@@ -15,7 +23,7 @@ else
   local left = left_of(token, place_of(token))
   order_stop(token, ARGV[2], left)
   if holder and holder.state == '4' then
-    -- The last of those who have joined it ends it.
+    -- The detached hold counts as released from now on. It ends when the last run that has joined it ends.
     holder.state = '2'
     write_holder(token, holder, left)
   end

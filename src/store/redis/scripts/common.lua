@@ -1,18 +1,35 @@
--- In front of every script that deals with a lock, behind log.lua. A script touches the keys in KEYS alone, always in this
--- order. ONCE is K again where there is no marker; a user who may not use the last ones leaves them out. INDEX is K where
--- they lie in another slot of a Cluster: the notes for them are then part of the answer, {notes (packed; '': none),
--- answer}, and notes.lua writes it.
+-- The keys and entries of a lock. This file follows log.lua in every script that deals with a lock. A script touches only the
+-- keys in KEYS, which always come in this order:
+--   K            the lock's key: the token of an exclusive holder, or MARK
+--   HOLDERS      hash: an entry for each holder's token, see holder_of()
+--   WAITERS      hash: an entry for each waiter's token, see waiter_of()
+--   QUEUE        sorted set: the waiters' tokens, by their number in the queue
+--   FENCE        the last fence
+--   REQUESTS     hash: stop requests, by the id of the hold
+--   READERS      sorted set: the tokens of shared holds, by the end of their lease
+--   SLOTS        sorted set: the same for holds with --slots
+--   JOINED       sorted set: the runs that have joined a hold
+--   ONCE         the marker of --once, or K again if the claim has no marker
+--   INDEX, EVENTS, GROUPS, STATS, OTHER_STATS
+--                the index, the log and the statistics of the prefix. A user who may not use them leaves them out.
+-- On a Cluster the keys of the prefix lie in another slot, and the client sends K in place of INDEX. The script then collects
+-- its updates for those keys in `notes`, and replies {packed updates ('': none), its own reply}. The client passes the updates
+-- to notes.lua.
 local K, HOLDERS, WAITERS, QUEUE, FENCE, REQUESTS, READERS, SLOTS, JOINED, ONCE = unpack(KEYS, 1, 10)
 INDEX, EVENTS, GROUPS, STATS, OTHER_STATS = unpack(KEYS, 11)
 local notes = INDEX == K and {} or nil
 
 local function id_of(token) return string.sub(token, 1, 12) end
 
--- The value of K while several hold it: READERS and SLOTS tell who they are, with the time (ms) when each lease ends.
+-- The value of K while the lock is held by readers or in slots. READERS and SLOTS then have the holders' tokens, each with the
+-- time (ms) when its lease ends.
 local MARK = 'klock:shared'
 
--- The type of K, its value (strings only), and who has the lock: 'none', 'one' (klock's or not), 'several'. `joined`:
--- whether nested runs have joined a hold. JOINED has 'HOLDER:OWN' (tokens) for each, with its expiry time.
+-- The state of the lock, as look() in holds.lua has read it:
+--   kind    the type of K
+--   value   the value of K, if it is a string
+--   held    'none', 'one' (an exclusive holder, or another program) or 'several'
+--   joined  whether nested runs have joined a hold. For each such run JOINED has 'HOLDER_TOKEN:OWN_TOKEN' and an expiry time.
 local kind, value, held, joined
 
 -- Where a hold or a grant of `token` is stored: K, READERS or SLOTS. nil: there is none.
@@ -22,14 +39,14 @@ local function place_of(token)
   return redis.call('ZSCORE', READERS, token) and READERS or redis.call('ZSCORE', SLOTS, token) and SLOTS or nil
 end
 
--- 'slots3' has a cap of 3.
+-- The number of slots in a mode: 3 for 'slots3', and nil for the other modes.
 local function cap_of(mode) return tonumber(string.match(mode, '^slots(%d+)$')) end
 
 local function extend(key, life)
   if redis.call('PTTL', key) < life then redis.call('PEXPIRE', key, text(life)) end
 end
 
--- K outlasts the longest of the leases under it.
+-- Sets K to MARK if K is missing, and makes K last at least `life` ms: K must not expire before any lease in READERS or SLOTS.
 local function keep_mark(life)
   if kind == 'none' then
     redis.call('SET', K, MARK, 'PX', text(life))
@@ -54,7 +71,7 @@ end
 
 local function place_for(mode) return mode == 'exclusive' and K or mode == 'shared' and READERS or SLOTS end
 
--- Makes K expire with the last of its holders.
+-- Makes K expire with the last lease in READERS and SLOTS, or deletes K if all those leases have ended.
 local function settle_mark()
   local last = 0
   for _, set in ipairs({READERS, SLOTS}) do
@@ -81,8 +98,8 @@ local function left_of(token, place)
   return tonumber(redis.call('ZSCORE', place, token)) - now
 end
 
--- Notes that `own` has joined the hold of `token`: until its own lease would end, and as long as it may rely on the
--- holder's lease. Returns the time left of the holder's lease.
+-- Records that the run `own` has joined the hold of `token`. The record lasts for the run's `ttl`, or for the rest of the
+-- holder's lease if that is longer, because the run may rely on that lease. Returns the time left of the holder's lease (ms).
 local function note_join(token, place, own, ttl)
   local left = left_of(token, place)
   local life = math.max(ttl, left)
@@ -116,9 +133,9 @@ local function joiners_of(token)
   return found, last
 end
 
--- The error for a server that is not in charge and may let a script write all the same: a writable replica, and before Redis
--- 6.2.7 a master with min-replicas-to-write and no replica. Else nil, and whether only a plain write can tell if it has enough:
--- scripts cannot read that setting.
+-- Returns an error reply if this server must not give locks, although it may let a script write. That is a writable replica, or
+-- (before Redis 6.2.7) a master with min-replicas-to-write and no replica. Otherwise returns nil, and whether the client must
+-- send a probe (a plain write) to learn if the server has enough replicas: scripts cannot read that setting.
 local function not_in_charge()
   local asked, may = pcall(redis.acl_check_cmd, 'INFO')
   local info = (may or not asked) and redis.pcall('INFO', 'replication')
@@ -131,12 +148,17 @@ local function not_in_charge()
   return nil, old and string.find(info, 'min_slaves_good_slaves', 1, true)
 end
 
--- A full server refuses ZADD and HSET as a first write, and takes them after this one.
+-- A server that is out of memory refuses ZADD and HSET as a script's first write, but accepts them after this harmless HDEL.
 local function begin_writing() redis.call('HDEL', REQUESTS, '') end
 
--- An entry of HOLDERS: since(ms) fence mode min_hold(ms; 0 until the release says it) state details. State: 0 a run, 1
--- cooldown, 2 a run that has ended and stays for those who have joined, 3 a script's, 4 without any process. nil: none, or
--- damaged.
+-- Parses the entry of `token` in HOLDERS. Returns nil if the entry is missing or damaged. Its format is
+--   since(ms) fence mode min_hold(ms) state details
+-- where min_hold is 0 until the release sets it, and state is one of:
+--   0  held by a run
+--   1  in cooldown
+--   2  released by its holder, but kept for the runs that have joined it
+--   3  held for a shell script
+--   4  detached: held without any process
 local function holder_of(token)
   local entry = redis.call('HGET', HOLDERS, token)
   if not entry then return nil end
@@ -153,8 +175,10 @@ local function write_holder(token, holder, life)
   if held == 'several' then extend(HOLDERS, life + after) else redis.call('PEXPIRE', HOLDERS, text(life + after)) end
 end
 
--- An entry of WAITERS: alive_until(ms) since(ms) ttl(ms) polls(0|1) mode details. nil: none, or damaged. If the waiter was
--- told when to look, its details begin with that time (ms) until it has looked. An older klock ignores it there.
+-- Parses the entry of `token` in WAITERS. Returns nil if the entry is missing or damaged. Its format is
+--   alive_until(ms) since(ms) ttl(ms) polls(0|1) mode details
+-- If the waiter was told when to poll next, its details begin with that time ("due", ms) until it has polled. An older klock
+-- ignores that field.
 local function waiter_of(token)
   local entry = redis.call('HGET', WAITERS, token)
   if not entry then return nil end
@@ -165,10 +189,11 @@ local function waiter_of(token)
           mode = mode, details = due and '{' .. rest or details, due = tonumber(due)}
 end
 
--- By token: the result that the calling run has told (succeeded, failed; '': its command was not started).
+-- The result that the calling run has reported, under its token: 'succeeded', 'failed', or '' if its command was not started.
 local results = {}
 
--- A run's result is counted when the run ends, so a hold that stays for others or cools down has none left.
+-- The result that the statistics count with the event `what`, or '' for none. A run's result is counted when the run ends, so
+-- nothing more is counted for a hold that stays for joined runs or is in cooldown.
 local function result_of(what, token, entry)
   if (what ~= '' and not ends[what]) or (entry.state or '0') ~= '0' then return '' end
   local told = results[token]
@@ -176,15 +201,15 @@ local function result_of(what, token, entry)
   return told == 'succeeded' and what ~= 'released' and what ~= '' and 'failed' or told
 end
 
--- `entry`: that of HOLDERS or WAITERS; for the rest see write_event().
+-- Logs an event. `entry` is a parsed entry of HOLDERS or WAITERS. For the other parameters see write_event() in log.lua.
 local function log(what, token, entry, facts, likely)
   local event = {what, K, id_of(token), entry.mode, entry.details, entry.fence or '', entry.state or '', facts or {},
                  result_of(what, token, entry), likely}
   if notes then notes[#notes + 1] = {now, event} else write_event(unpack(event)) end
 end
 
--- The step that removes a hold's entry from HOLDERS logs its end, so it is logged once. A hold in cooldown ended when the
--- cooldown began. `ended`: the time (ms), if not now.
+-- Logs the end of a hold. Only the step that removes the hold's entry from HOLDERS calls this, so the end is logged once. For a
+-- hold in cooldown the end was logged when the cooldown began. `ended` is the time of the end (ms); nil means now.
 local function log_end(what, token, holder, facts, ended)
   if not holder or holder.state == '1' then return end
   facts = facts or {}
@@ -193,8 +218,9 @@ local function log_end(what, token, holder, facts, ended)
   log(what, token, holder, facts)
 end
 
--- Logs a loss that the holder has noticed. It may be logged already: by an earlier call whose answer came too late, or as
--- expired by the next client, unless the hold never reached this server before a failover.
+-- Logs a loss that the holder has noticed. If the hold's entry is gone, its end may be in the log already: from an earlier call
+-- whose answer came too late, or as 'expired' from the next client. But the end is missing if the hold never reached this
+-- server before a failover, so write_event() checks the log.
 local function log_loss(token, fence, entry, reason)
   local holder = holder_of(token)
   if holder then

@@ -1,6 +1,13 @@
--- On its own: renews a hold while its slot of a Cluster is being moved and its keys lie on two servers, so that no script
--- over all of them runs; one over a single key does. KEYS: the lock's. ARGV: token, ttl(ms; 0: confirm only).
--- {'renewed', '', left(ms)}; everything else is for renew.lua to find out.
+-- On its own: renews an exclusive hold while its Cluster slot is being moved. The lock's keys then lie on two servers, and only
+-- a script over a single key can run.
+-- KEYS:
+--   1  the lock's key
+-- ARGV:
+--   1  token
+--   2  ttl (ms; 0: only confirm the hold)
+-- Replies:
+--   {'renewed', '', left (ms), ''}  as from renew.lua
+--   the error TRYAGAIN              the key does not have our token; renew.lua has to find out why
 local ttl = tonumber(ARGV[2])
 if redis.call('TYPE', KEYS[1])['ok'] ~= 'string' or redis.call('GET', KEYS[1]) ~= ARGV[1] then
   return redis.error_reply('TRYAGAIN the slot is being moved')

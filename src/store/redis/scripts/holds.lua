@@ -1,11 +1,12 @@
--- Comes after queue.lua: who holds a lock, and the end of a hold by force or by expiry.
+-- Finds out who holds a lock, and ends holds by force or by expiry. This file comes after queue.lua.
 local sizes = {hash = 'HLEN', list = 'LLEN', set = 'SCARD', zset = 'ZCARD', stream = 'XLEN'}
 
--- Another program's value may be of any size, and no look may cost more for that. As in lock_reader.cpp, a string is read up
--- to LONGEST bytes, and any other value only if it has at most MOST_ITEMS items and MOST_BYTES bytes.
+-- Another program's value may be of any size, and that must not make reading the lock slow. As in lock_reader.cpp, a string is
+-- read up to LONGEST bytes, and any other value only if it has at most MOST_ITEMS items and MOST_BYTES bytes.
 local LONGEST, MOST_ITEMS, MOST_BYTES = 4096, 1000, 262144
 
--- For commands that locks do not need: a refusal would fill the server's ACL LOG. True also if that cannot be asked.
+-- Whether the user may run a command that locks can do without. We ask first, because refusals would fill the server's ACL LOG.
+-- Also true if the server cannot be asked.
 local function may_try(...)
   local asked, may = pcall(redis.acl_check_cmd, ...)
   return may or not asked
@@ -15,8 +16,15 @@ local function unless_error(answer) return type(answer) ~= 'table' and answer en
 
 local function digest_of(start, size) return redis.sha1hex('string' .. size .. ':' .. string.sub(start, 1, LONGEST)) end
 
--- {source, type, id or value, digest, size, now(ms), entry}: the entry is that of HOLDERS ('held', 'cooldown') or of
--- WAITERS ('granted'). Never a whole token of klock's.
+-- Describes the holder behind a string, which is the value of K or a token from READERS or SLOTS. The result never has a whole
+-- token of klock's. Its items are:
+--   1  source: 'held', 'cooldown', 'granted' or 'foreign'
+--   2  the type of the key
+--   3  the id of the hold, or the start of a foreign value
+--   4  the digest of the value, which serves as the holder's fingerprint
+--   5  the size of the value
+--   6  now (ms); missing for 'foreign'
+--   7  the entry in HOLDERS, or in WAITERS for 'granted'; missing for 'foreign'
 local function describe_string(text_at_k)
   local id, size = id_of(text_at_k), #text_at_k == LONGEST and unless_error(redis.pcall('STRLEN', K)) or #text_at_k
   local digest = digest_of(text_at_k, size)
@@ -33,7 +41,7 @@ local function members()
   return tokens
 end
 
--- Describes the holder. If there are several, it picks one, a running one if possible.
+-- Describes the holder, in the format of describe_string(). Of several holders it picks one, if possible not one in cooldown.
 local function describe()
   if held == 'several' then
     local first = redis.call('ZRANGE', READERS, '0', '0')[1] or redis.call('ZRANGE', SLOTS, '0', '0')[1]
@@ -53,7 +61,7 @@ local function describe()
   return {'foreign', kind, '', redis.sha1hex(kind .. (is_small and unless_error(redis.pcall('DUMP', K)) or tostring(size))), size}
 end
 
--- The description that has this digest, and its token; nil: whoever was shown has gone.
+-- Returns the description and the token of the holder that has this digest, or nil if that holder has gone.
 local function find_shown(digest)
   if held ~= 'several' then
     local shown = describe()
@@ -64,12 +72,12 @@ local function find_shown(digest)
   for _, token in ipairs(tokens) do
     if digest_of(token, #token) == digest then return describe_string(token), token end
   end
-  -- A mark without holders, whose entries somebody has deleted.
+  -- K may be MARK without any holder, if somebody has deleted READERS and SLOTS. Then K itself is what was shown.
   local shown = #tokens == 0 and describe()
   return shown and shown[4] == digest and shown or nil
 end
 
--- Takes a hold away, of whatever type. The first write is one that a full server accepts.
+-- Removes a hold, whatever the type of K. The first write is a command that a server out of memory accepts.
 local function evict(token)
   local place = token and held == 'several' and place_of(token)
   if place then
@@ -85,24 +93,25 @@ local function evict(token)
   end
 end
 
--- Logs the removal of the hold that was shown. For a hold in cooldown the end is logged already, so only who removed it and
--- why.
+-- Logs the removal of the hold that was shown. The end of a hold in cooldown is logged already, so for such a hold only the
+-- request (who removed it, and why) is logged.
 local function log_removal(shown, token, holder, request)
   if holder and holder.state == '1' then return log('forced', token, holder, {'request', request}) end
   if holder then return log_end('forced', token, holder, {'request', request}) end
   log('forced', shown[4], {mode = 'exclusive', details = shown[1] == 'granted' and shown[7] or ''}, {'request', request})
 end
 
--- `left`: the time left of the lease. A holder that misses the message finds the request at its next renewal.
+-- Stores a stop request and notifies the holder. A holder that misses the message finds the request at its next renewal. `left`
+-- is the time left of the holder's lease (ms).
 local function put_request(token, request, left)
-  -- A full server refuses HSET as a first write, and here it must not.
+  -- A server that is out of memory refuses HSET as a script's first write, but accepts it after this HDEL.
   redis.call('HDEL', REQUESTS, id_of(token))
   redis.call('HSET', REQUESTS, id_of(token), request)
   extend(REQUESTS, math.max(60000, left))
   tell(token, 'stop')
 end
 
--- A forced release ends the runs that have joined as well.
+-- Sends a stop request to the holder and to the runs that have joined its hold: a forced release ends them all.
 local function order_stop(token, request, left)
   put_request(token, request, left)
   for _, joiner in ipairs(joiners_of(token)) do tell(joiner, 'stop') end
@@ -130,13 +139,13 @@ local function look()
     drop_expired(SLOTS)
     drop_expired(JOINED)
     joined = redis.call('EXISTS', JOINED) > 0
-    -- Somebody may have deleted the mark, but the holders still count.
+    -- Somebody may have deleted K, but the holders in READERS and SLOTS still count.
     if kind == 'none' and redis.call('EXISTS', READERS, SLOTS) > 0 then held = 'several' end
   end
   if value == MARK then held = 'several' end
 end
 
--- Builds the script's reply; see common.lua.
+-- Builds the script's reply. On a Cluster the reply also carries the updates for notes.lua: see the top of common.lua.
 local function with_notes(answer)
   if not notes then return answer end
   return {#notes > 0 and cmsgpack.pack(notes) or '', answer}
@@ -144,7 +153,7 @@ end
 
 look()
 
--- 0 if there is none; 0 and true if it is too large to count on from (k_fence_limit).
+-- Returns the last fence, or 0 if there is none. Returns 0 and true if it is too large to count on from (k_fence_limit).
 local function last_fence()
   local last = tonumber(redis.call('GET', FENCE) or '0') or 0
   if last < 9007199254740990 then return last end

@@ -1,8 +1,8 @@
--- In front of common.lua and of notes.lua: the audit log (a stream) and the statistics. They only
--- provide information: a lock must not fail because of them.
+-- Writes the audit log (a stream) and the statistics. They only provide information: a lock must not fail because of them. This
+-- file comes before common.lua, and before notes.lua.
 local INDEX, EVENTS, GROUPS, STATS, OTHER_STATS
 
--- Whether an event can simply be added: log and statistics are there, and their expiry is fresh.
+-- Whether an event can be added without any upkeep: the log and the statistics exist, and their expiry was renewed recently.
 local function is_kept_up()
   local left = STATS and redis.pcall('PTTL', STATS)
   return type(left) == 'number' and left > fresh and redis.pcall('EXISTS', EVENTS, GROUPS) == 2
@@ -10,10 +10,12 @@ end
 
 local function number_at(key, field) return tonumber(redis.pcall('HGET', key, field)) or 0 end
 
--- The score in GROUPS is the time of the last use. It ends in .5 once the group has been acquired twice.
+-- Whether a group with this score in GROUPS is in regular use. The score is the time of the group's last use, and ends in .5
+-- once the group has been acquired twice.
 local function is_regular(score) return type(score) == 'string' and string.find(score, '.', 1, true) end
 
--- Whether our group, which has no place, was acquired before. OTHER_STATS remembers 4096 such groups by their digests.
+-- Whether our group, which is not in GROUPS, was acquired before. OTHER_STATS remembers up to 4096 such groups by their
+-- digests, and ours is added there.
 local function comes_again()
   local digest = redis.sha1hex(STATS)
   local field, mark = 's' .. string.sub(digest, 1, 3), string.sub(digest, 4, 11)
@@ -23,7 +25,7 @@ local function comes_again()
   return false
 end
 
--- Forgets the oldest group that was acquired only once. Its hash is not among our keys, and is left to expire.
+-- Removes from GROUPS the oldest group that was acquired only once. That group's hash is not in KEYS, so it is left to expire.
 local function drop_one_off()
   local groups = redis.pcall('ZRANGE', GROUPS, '0', '-1', 'WITHSCORES')
   for i = 1, #groups, 2 do
@@ -53,7 +55,7 @@ end
 
 local letters = {waited = 'w', held = 'h', late = 'l'}
 
--- `state`: of the holder's entry.
+-- Counts the event `what` and its durations in the hash `key`. `state` is the state of the holder's entry.
 local function count(key, what, state, facts)
   local number = redis.pcall('HINCRBY', key, what, '1')
   if what == 'acquired' and number == 2 and key == STATS then redis.pcall('ZADD', GROUPS, text(now) .. '.5', STATS) end
@@ -67,7 +69,7 @@ local function count(key, what, state, facts)
   end
 end
 
--- `result`: succeeded, failed or ''. `at`: its time (ms), which for a failure may be long past.
+-- Counts a run's `result`: 'succeeded', 'failed', or '' for none. `at` is its time (ms), which for a failure may be long past.
 local function count_result(key, result, at)
   if result == '' then return end
   redis.pcall('HINCRBY', key, result, '1')
@@ -75,7 +77,7 @@ local function count_result(key, result, at)
   if number_at(key, 'last_failure') < at then redis.pcall('HSET', key, 'last_failure', text(at)) end
 end
 
--- The result of a hold that ends without a word from its run.
+-- The result to count for a hold whose run has reported none: 'failed' if the run should have had a result, else ''.
 local function result_without_run(state, details)
   return state == '0' and string.find(details, '"has_result":true', 1, true) and 'failed' or ''
 end
@@ -88,8 +90,8 @@ end
 
 local ends = {expired = true, forced = true, lost = true, released = true}
 
--- The last event of each hold in a part of the log, by 'ID KEY' (a run has the same id for all its locks). nil: the log
--- cannot be read.
+-- Returns the last event of each hold in a part of the log, or nil if the log cannot be read. The arguments are those of
+-- XREVRANGE. The table is indexed by 'ID KEY', because a run has the same id for all its locks.
 local function last_events(...)
   local entries = EVENTS and redis.pcall('XREVRANGE', EVENTS, ...)
   if not entries or entries.err then return nil end
@@ -103,15 +105,16 @@ local function last_events(...)
   return found
 end
 
--- '': the hold has no event of late. nil as above.
+-- Returns the last event of one hold, '' if it has none among the latest 500 events, or nil if the log cannot be read.
 local function last_event(key, id)
   local found = last_events('+', '-', 'COUNT', '500')
   return found and (found[id .. ' ' .. key] or '')
 end
 
--- Logs and counts the open holds (open.lua) of the statistics at `key` that expired so long ago that their entries in HOLDERS
--- are gone. Until then readers do the same for themselves: see expired_holds.hpp. An older klock, or one that uses another
--- group, may have logged the end and left the field.
+-- Closes the open holds (see open.lua) in the statistics hash `key` that expired so long ago that their entries in HOLDERS are
+-- gone: logs and counts each as expired. Until that happens, `klock log` and `klock stats` find such holds themselves (see
+-- expired_holds.hpp). The log is checked first, because an older klock, or one that uses another group, may have logged the end
+-- and left the field.
 local function close_expired(key)
   local fields, over, from, to = redis.pcall('HGETALL', key), {}, now, 0
   for i = 1, #fields, 2 do
@@ -136,7 +139,7 @@ local function close_expired(key)
   end
 end
 
--- Makes the statistics at `key`, or does what is due once a minute. False: we cannot count there.
+-- Creates the statistics hash `key`, or does its upkeep, which is due once a minute. Returns false if we cannot count there.
 local function keep_up(key)
   -- Another program's key must not get our expiry.
   if type(redis.pcall('HINCRBY', key, 'acquired', '0')) == 'table' then return false end
@@ -171,8 +174,11 @@ local function fact_of(facts, name)
   return nil
 end
 
--- `what`: '' counts only the result. `facts`: further names and values. `likely` is for an end that may be logged already: what
--- to assume if the log cannot be read. nil: it is not logged yet.
+-- Logs and counts one event.
+--   what    the name of the event; with '' only the result is counted
+--   facts   further names and values for the log
+--   likely  nil if the event is certainly not logged yet. Otherwise the event is an end of a hold that may be logged already,
+--           and `likely` says whether to assume so if the log cannot be read.
 local function write_event(what, key, id, mode, details, fence, state, facts, result, likely)
   if likely ~= nil then
     local told = last_event(key, id)
@@ -182,7 +188,7 @@ local function write_event(what, key, id, mode, details, fence, state, facts, re
   local stats, ended
   if ends[what] then stats, ended = close_open(field) end
   if what == 'expired' then
-    -- The statistics of that group are not among our keys. The hold stays open there until close_expired() finds it.
+    -- The statistics of another group are not in KEYS. The hold stays open there until close_expired() finds it.
     if not stats and is_of_other_group(details) then return end
     at = math.min(ended or now, now)
     if at < now then facts = {'at', text(at), unpack(facts)} end

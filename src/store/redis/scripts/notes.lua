@@ -1,7 +1,13 @@
--- With log.lua alone: writes what scripts on other servers of a Cluster have noted. KEYS: INDEX, EVENTS, GROUPS, STATS,
--- OTHER_STATS, as in common.lua. ARGV: what each of them answered, packed. {'done'}.
+-- With log.lua alone: on a Cluster, writes the updates for the index, the log and the statistics that scripts on other slots
+-- have returned (see the top of common.lua).
+-- KEYS:
+--   INDEX, EVENTS, GROUPS, STATS, OTHER_STATS, as in common.lua
+-- ARGV:
+--   each argument is the packed list of updates that one script has returned
+-- Reply:
+--   {'done'}
 INDEX, EVENTS, GROUPS, STATS, OTHER_STATS = unpack(KEYS)
--- An event that is this late (ms) carries its own time.
+-- An event that is written more than this many ms after it happened is logged with its original time.
 local late = 1000
 for _, packed in ipairs(ARGV) do
   for _, note in ipairs(cmsgpack.unpack(packed)) do

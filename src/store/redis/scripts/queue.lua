@@ -1,4 +1,4 @@
--- Comes after wake.lua: the waiters, and the hand-over to them.
+-- The queue of waiters, and the hand-over of the lock to them. This file comes after wake.lua.
 local function leave_queue(token)
   redis.call('ZREM', QUEUE, token)
   redis.call('HDEL', WAITERS, token)
@@ -16,13 +16,14 @@ local function note_in_index(life)
   if notes then notes[#notes + 1] = {now, life, K} else write_index(INDEX, K, life) end
 end
 
--- After the lease of a hold has changed, or the state of its entry.
+-- Updates the index and the open hold (open.lua). Call it after a hold's lease or the state of its entry has changed.
 local function note_lease(token, life, state)
   note_in_index(life)
   if notes then notes[#notes + 1] = {now, life, K, id_of(token), state} else write_lease(K, id_of(token), life, state) end
 end
 
--- Not on a Cluster: the removal could arrive after the next holder's note. There an entry expires by its score.
+-- Removes the lock from the index if nobody holds it or waits for it. On a Cluster the removal could arrive after the next
+-- holder's update, so there the entry is left to expire by its score.
 local function forget_in_index()
   if INDEX and not notes and redis.pcall('EXISTS', K, QUEUE) == 0 then redis.pcall('ZREM', INDEX, K) end
 end
@@ -44,7 +45,8 @@ local function admits(mode)
   return not cap or (redis.call('ZCARD', SLOTS) < cap and not other_slots(mode))
 end
 
--- When (ms) the lock may become free for this mode without a message. A reader may be queued behind a waiter for a slot.
+-- The time (ms) after which the lock may become free for this mode without a message, because a lease expires. A reader also
+-- watches the first slot to expire, since it may be queued behind a waiter for a slot.
 local function wait_for(mode)
   if held == 'several' and mode ~= 'exclusive' then
     local first = redis.call('ZRANGE', SLOTS, '0', '0', 'WITHSCORES')[2]
@@ -53,14 +55,15 @@ local function wait_for(mode)
   return redis.call('PTTL', K)
 end
 
--- How long (ms) a grant lasts. If the lock was already free, the turn began when the waiter should have looked. So the
--- turns of frozen waiters overlap.
+-- The waiter's timeout: how long (ms) its grant lasts. If the lock was already free (`lay_free`), the timeout counts from the
+-- time when the waiter was told to poll. So the timeouts of frozen waiters overlap instead of adding up.
 local function turn_of(waiter, lay_free)
   local late = lay_free and waiter.due and math.max(now - waiter.due, 0) or 0
   return math.min(TURN - late, waiter.polls and TURN or waiter.ttl)
 end
 
--- False: the waiter does not listen. It is told even if its turn is over, so that it asks as soon as it runs again.
+-- Grants the lock to a waiter for `life` ms. Returns false if the waiter is not listening. The waiter gets the message even if
+-- its timeout is over, so that it asks for the lock as soon as it runs again.
 local function grant(token, waiter, life)
   if not waiter.polls and not tell(token, 'grant') then return false end
   if life > 0 then lease(token, place_for(waiter.mode), life) end
@@ -68,20 +71,21 @@ local function grant(token, waiter, life)
   return true
 end
 
--- A waiter that cannot get in gets no grant, so we cannot see whether it is frozen. If it blocks others that could get in,
--- it is told to look, and they pass it unless it does so within this time (ms). A waiter that polls does not get that
--- message.
+-- How long (ms) a waiter has to show that it is not frozen. A waiter whose mode conflicts with the holders gets no grant, so no
+-- unclaimed grant can reveal that it is frozen. If it blocks waiters that could share the lock, it is told to poll, and they
+-- pass it unless it polls within this time. A waiter that cannot listen gets no message, and so has twice as long.
 local function time_to_answer(waiter) return waiter.polls and 2 * TURN or TURN end
 
 local function is_silent(waiter) return waiter.due and now >= waiter.due + time_to_answer(waiter) end
 
--- Returns when its answer is due (ms from now).
+-- Tells the waiter to poll at once, as a sign of life. Returns when that poll is due (ms from now).
 local function ask_for_sign(token, waiter)
   call_waiter(token, 0)
   return math.min((waiter.due or now) - now, 0) + time_to_answer(waiter)
 end
 
--- Whether the waiter has looked just now, and since `me` came. Without this the two would wake each other every second.
+-- Whether `waiter` has polled recently, and after the waiter `me` joined the queue. Such a waiter is not asked for another sign
+-- of life, or the two would wake each other every second.
 local function has_answered(waiter, me)
   local mine = waiter_of(me)
   if not mine or (waiter.due and waiter.due <= now) then return false end
@@ -90,7 +94,8 @@ local function has_answered(waiter, me)
   return looked >= math.max(mine.since, now - 3 * TURN)
 end
 
--- Asks the waiter at position `at` for a sign of life if waiters behind it could get in, and tells those when to check.
+-- If waiters behind position `at` could share the lock now, asks the waiter at `at` for a sign of life, and tells those behind
+-- it to poll when its answer is due.
 local function ask_for_those_behind(at, token, waiter)
   local wait
   for _, other in ipairs(redis.call('ZRANGE', QUEUE, text(at + 1), text(at + CALLED))) do
@@ -103,10 +108,11 @@ local function ask_for_those_behind(at, token, waiter)
 end
 
 -- Grants the lock to the next waiters that are compatible and still connected. A grant lasts just long enough for a running
--- waiter to claim it, so nobody jumps the queue and a frozen waiter causes little delay. A waiter without a connection
--- keeps its place, as it may be reconnecting. `me` comes before the first waiter with a number above `my_number` and takes
--- the lock itself: returns true if it may. If not, and a waiter in its way was asked for a sign of life, also returns when
--- to look again (ms).
+-- waiter to claim it, so nobody jumps the queue and a frozen waiter causes little delay. A waiter without a connection keeps
+-- its place, as it may be reconnecting.
+-- `me` is the caller's token if the caller wants the lock itself. Its place is before the first waiter whose number is above
+-- `my_number`. Returns true if `me` may take the lock. If it may not, and a waiter in its way was asked for a sign of life,
+-- the second result is when `me` should poll again (ms from now).
 local function hand_over(me, my_mode, my_number)
   local at, granted, called = 0, nil, false
   while true do
@@ -120,10 +126,11 @@ local function hand_over(me, my_mode, my_number)
       drop_waiter(token, waiter)
     elseif not admits(waiter.mode) then
       if not is_silent(waiter) and (waiter.polls or listens(token)) then
-        -- The waiters' times to look are out of date: some got a grant and may be frozen, or the longest lease is over.
+        -- Give the remaining waiters a new time to poll: waiters ahead of them got a grant and may be frozen, or the hold with
+        -- the longest lease may have ended.
         local news = granted or (not me and wait_for(waiter.mode))
         if news then call_waiters(at, news) end
-        -- It has to learn at once that others count the slots differently.
+        -- A waiter whose --slots differs from that of the holders must get its error at once.
         if other_slots(waiter.mode) then call_waiter(token, 0) end
         if not me then ask_for_those_behind(at, token, waiter)
         elseif admits(my_mode) and not has_answered(waiter, me) then return false, ask_for_sign(token, waiter) end
@@ -133,7 +140,7 @@ local function hand_over(me, my_mode, my_number)
     elseif waiter.polls or listens(token) then
       local life = turn_of(waiter, me)
       local alone = life > 0 and waiter.mode == 'exclusive'
-      -- Before the grant, since the server sends first what was published last.
+      -- Notify the waiters behind before the grant, since the server sends first what was published last.
       if alone and not called then call_waiters(at + 1, life) end
       called = called or alone
       if not grant(token, waiter, life) then at = at + 1

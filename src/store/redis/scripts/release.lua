@@ -1,31 +1,51 @@
--- Ends a hold, a grant, a place in the queue, or our part in the hold that we joined. ARGV: token, reclaim(0|1; 2 and 3: one
--- of several servers), marker ('': none), its life(ms), own|joined|other (other: of a process that does not know yet),
--- min_hold(ms), what to log (for a waiter its outcome; lost for a hold that we believe is no longer ours; '': nothing, as for
--- a vote that won no majority), why, our fence, mode, details, the state of our entry, the run's result.
--- {'done'|'gone'|'not_mine'|'asked', the order to stop if there is one}. The first write is always one that a full server
--- accepts: then it accepts the others.
+-- Ends a hold, a grant, a place in the queue, or our part in a hold that we have joined. The first write is always a command
+-- that a server out of memory accepts; after that write the server accepts the others too.
+-- ARGV:
+--    1  token
+--    2  reclaim, as in renew.lua: with 1 or 3 a hold that the server has forgotten is restored first
+--    3  the marker of --once to write ('': none)
+--    4  the marker's lifetime (ms)
+--    5  whose hold it is:
+--         own     the caller's
+--         joined  an ancestor's, which the caller has joined
+--         other   that of another process, which does not know of this release yet
+--    6  min_hold (ms)
+--    7  the event to log: for a waiter its outcome; 'lost' for a hold that we believe is no longer ours; '' to log nothing,
+--       as for a vote that won no majority
+--    8  the reason to log
+--    9  our fence
+--   10  mode
+--   11  details (JSON)
+--   12  the state of our entry in HOLDERS
+--   13  the run's result ('succeeded', 'failed' or '')
+-- Replies, where `request` is the stop request for the hold, if there is one:
+--   {'done'[, request]}      released
+--   {'gone'[, request]}      the token holds nothing that it could release
+--   {'not_mine'[, request]}  somebody else holds the lock exclusively
+--   {'asked'}                the hold is that of another process's run, which was asked to stop its command and release
 local token, marker, whose = ARGV[1], ARGV[3], ARGV[5]
 results[token] = ARGV[13]
 
 local ancestor, member = joined_by(token)
 if ancestor then
-  -- It ends with the command of the run that has joined.
+  -- No other process can release a joined run's part in a hold: that part ends with the run's command.
   if whose == 'other' then return {'gone'} end
   redis.call('ZREM', JOINED, member)
   token = ancestor
 end
 local place, holder = place_of(token), holder_of(token)
--- The server may have forgotten the hold since its last renewal. It then ends like any other, with mark and cooldown.
+-- The server may have forgotten the hold since its last renewal. We restore it, so that it ends like any other hold, with its
+-- marker and cooldown.
 local reclaims = not ancestor and (ARGV[2] == '1' or ARGV[2] == '3') and ARGV[7] ~= 'lost'
 if reclaims and not (place and holder) and may_restore(token, ARGV[9], ARGV[10]) then
-  if whose == 'joined' then return {'done'} end  -- its holder restores it
+  if whose == 'joined' then return {'done'} end  -- the holder that we joined restores the hold
   holder = {fence = ARGV[9], mode = ARGV[10], state = ARGV[12], details = ARGV[11]}
   restore(token, holder, TURN)
   if ARGV[2] == '1' then log('reclaimed', token, holder) end
   place = place_of(token)
 end
 local request = redis.call('HGET', REQUESTS, id_of(token)) or nil
--- If settle.lua has logged the start, the end must be logged too.
+-- The caller wants nothing logged. But if settle.lua has logged the start of the hold, its end must be logged too.
 if ARGV[7] == '' and not (holder and holder.fence ~= '0') then log = function() end end
 -- The --min-hold of a nested run is ignored.
 if holder and not ancestor then holder.min_hold = tonumber(ARGV[6]) end
@@ -34,13 +54,13 @@ local function mark()
   if marker ~= '' and place and holder then redis.call('SET', ONCE, marker, 'PX', ARGV[4]) end
 end
 
--- The process that keeps it.
+-- When we release another process's hold, tell_released() informs that process by a stop request.
 local left = whose == 'other' and place and left_of(token, place) or 0
 local function tell_released() put_request(token, '{"released":true,"id":"' .. id_of(token) .. '"}', left) end
 
--- Its holder has released it before.
+-- The holder has already released this hold, which stays only for the runs that have joined it.
 if whose == 'other' and holder and holder.state == '2' then return {'gone'} end
--- A run stops its command first.
+-- Another process's run must stop its command before the lock is released, so we only ask it to release.
 if whose == 'other' and place and holder and holder.state == '0' then
   tell_released()
   return {'asked'}
@@ -48,7 +68,7 @@ end
 
 local is_forced = request and not string.find(request, '"released":true', 1, true)
 
--- A waiter that gives up, or a hold that ends.
+-- Logs the end of the hold or, if there is no hold, the end of the wait.
 local function log_it(waiter)
   if not holder then
     if waiter then log(ARGV[7], token, waiter, {'waited', text(now - waiter.since), 'reason', ARGV[8]}) end
@@ -67,7 +87,7 @@ if ancestor and not (holder and holder.state == '2' and #joiners == 0) then
   return {place and 'done' or 'gone', request}
 end
 if place and holder and #joiners > 0 then
-  -- The hold stays for those who have joined it; they renew it from now on, and the last one ends it.
+  -- The hold stays for the runs that have joined it. They renew it from now on, and the last of them ends it.
   begin_writing()
   if results[token] == 'succeeded' and (is_forced or ARGV[7] == 'lost') then results[token] = 'failed' end
   if holder.state == '0' then log('', token, holder) end
@@ -87,7 +107,8 @@ local was_first = held == 'one' and not place and redis.call('ZRANGE', QUEUE, '0
 if not place or not holder then leave_queue(token) end
 if held == 'one' and not place then
   if not holder then log_it(waiter) end
-  -- Only the first waiter polls often if the holder is another client, whose release sends no message.
+  -- If the holder is another program, its release sends no message, and only the first waiter polls often. We were the first
+  -- waiter, so the next one must take over the polling.
   if was_first and not (value and holder_of(value)) then call_waiters(0, 0) end
   forget_in_index()
   return {'not_mine', request}
@@ -114,7 +135,8 @@ end
 evict(token)
 mark()
 if place or (waiter and not holder) then log_it(waiter) end
--- A renewal of ours that is still on its way must not take the lock back, nor add it here.
+-- Raise the fence, so that a renewal of ours that is still on its way cannot restore the hold, or add it to this server of a
+-- Redlock.
 local last = last_fence()
 local fence = (ARGV[2] > '1' or (ARGV[2] == '1' and holder)) and math.max(last, tonumber(holder and holder.fence or 0), tonumber(ARGV[9]))
 if fence then redis.call('SET', FENCE, text(fence + 1), 'PX', '86400000') end

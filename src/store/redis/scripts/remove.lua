@@ -1,4 +1,11 @@
--- Removes exactly the hold that was shown, of whatever type. ARGV: fingerprint, request. {'done'|'changed'|'gone'}.
+-- Removes exactly the hold that was shown to the user, whatever the type of the lock's key.
+-- ARGV:
+--   1  the fingerprint of the holder that was shown
+--   2  the stop request (JSON)
+-- Replies:
+--   {'done'}     the hold is removed
+--   {'changed'}  no current holder has this fingerprint
+--   {'gone'}     the lock is free
 if held == 'none' then return {'gone'} end
 local shown, token = find_shown(ARGV[1])
 if not shown then return {'changed'} end

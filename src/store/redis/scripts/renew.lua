@@ -1,25 +1,41 @@
--- ARGV: token, ttl(ms; 0: confirm only), fence, reclaim(0|1; 2: one of several servers; 3: likewise, and add it), mode,
--- details, the token of a run that has joined this hold ('': it is our own), state of the holder's entry, own|other (other:
--- of a process that does not know yet), the run's result if the hold is lost.
--- {'renewed'|'reclaimed'|'gone', request, left(ms), 'joined'|''} or {'not_mine',
--- request, pttl, holder}; request is '' if there is none; joined: the hold was confirmed by the token of a run that has
--- joined it.
+-- Confirms a hold and extends its lease. It can also restore a hold that the server has forgotten.
+-- ARGV:
+--    1  the token of the hold
+--    2  ttl (ms; 0: only confirm the hold)
+--    3  fence
+--    4  reclaim, which says what to do if the hold is missing:
+--         0  report the loss
+--         1  restore the hold if nobody has held the lock since
+--         2  this server is part of a Redlock: report the loss, but do not log it
+--         3  this server is part of a Redlock: add the hold, unless the server knows of a later one
+--    5  mode
+--    6  details (JSON)
+--    7  the caller's own token if it has joined the hold ('': the hold is the caller's)
+--    8  the state of the holder's entry in HOLDERS
+--    9  'own', or 'other' if another process keeps the hold and does not know of this renewal yet
+--   10  the run's result, to be counted if the hold is lost
+-- Replies, where `request` is the stop request for the hold, or '':
+--   {'renewed', request, left (ms)[, 'joined']}  confirmed; 'joined': the token is that of a run that has joined the hold
+--   {'reclaimed', request, left (ms)}            the hold was missing and is restored
+--   {'gone', request, '0'}                       nothing is held with the token
+--   {'not_mine', request, pttl, holder}          somebody else holds the lock; for `holder` see describe() in holds.lua
 local token, ttl, fence, mode, joiner = ARGV[1], tonumber(ARGV[2]), ARGV[3], ARGV[5], ARGV[7]
 results[token] = ARGV[10]
 local refusal = not_in_charge()
 if refusal then return refusal end
--- The script of a joined run asks with that run's own token only.
+-- A shell script inside a joined run knows only that run's own token, so find the hold that the run has joined.
 local ancestor = joiner == '' and joined_by(token)
 if ancestor then token, joiner = ancestor, token end
 local request = redis.call('HGET', REQUESTS, id_of(token)) or ''
--- A release concerns whoever took the hold; those who have joined it go on.
+-- A request to release is meant for the first holder only. The runs that have joined the hold go on.
 if joiner ~= '' and string.find(request, '"released":true', 1, true) then request = '' end
 
--- If a joined run restores the hold, it is marked as left: its holder may have ended meanwhile.
+-- A hold that a joined run restores gets state 2 (released by its holder), because the holder may have ended meanwhile.
 local state_of_entry = joiner ~= '' and '2' or ARGV[8]
 local mine = {mode = mode, fence = fence, details = ARGV[6]}
 
--- A removal was already logged by the remover.
+-- Logs the loss if the holder itself tried to renew. If there is a stop request, whoever removed the hold has logged the end.
+-- In a Redlock one server alone does not decide that a hold is lost.
 local function tell_loss(reason)
   if ttl == 0 or joiner ~= '' or ARGV[9] == 'other' or request ~= '' or ARGV[4] > '1' then return end
   log_loss(token, fence, mine, reason)
@@ -31,7 +47,8 @@ if place then
   local state = holder and holder.state
   if state == '1' then return {'gone', request, '0'} end
   if state == '2' and joiner == '' then
-    -- Its holder has released it, or wants to restore it after a joined run has done so.
+    -- State 2 normally means that the holder has released the hold. But a joined run may have restored the hold with that
+    -- state, and then a holder that reclaims takes it back.
     if ARGV[4] ~= '1' or ttl == 0 or ARGV[9] == 'other' or holder.fence ~= fence then return {'gone', request, '0'} end
     holder.state = ARGV[8]
     write_holder(token, holder, ttl)
@@ -40,26 +57,27 @@ if place then
   if place ~= K or joiner ~= '' then begin_writing() end
   if joiner ~= '' then
     local left = note_join(token, place, joiner, ttl)
-    -- The holder renews it. After the holder has ended, the joined runs do.
+    -- Only the holder extends the lease. After the holder has released, the joined runs extend it.
     if holder and state ~= '2' then return {'renewed', request, text(left)} end
   end
-  -- A process that relies on the lease knows its end from its own last renewal: the lease must not end before that. Nor may
-  -- the process shorten a lease that was promised to somebody else with the token.
+  -- A process that relies on the lease expects it to last as long as its own last renewal said. So a renewal never shortens a
+  -- lease, whether it comes from that process or from somebody else with the token. Only the lease of a detached hold that no
+  -- run has joined can get shorter.
   local left = left_of(token, place)
-  local gap = ttl - left  -- since the last confirmation
+  local gap = ttl - left  -- the time since the last renewal
   local relied_on = not holder or holder.state ~= '4' or #joiners_of(token) > 0
   local life = relied_on and math.max(ttl, left) or ttl
   lease(token, place, life)
   if life < left then
     if place ~= K then settle_mark() end
-    call_waiters(0, life)  -- waiters sleep until the old end
+    call_waiters(0, life)  -- the waiters would otherwise sleep until the old end of the lease
   end
   if not holder then
     write_holder(token, {since = now, fence = fence, mode = mode, min_hold = 0, state = state_of_entry, details = ARGV[6]}, life)
   elseif place == K then redis.call('PEXPIRE', HOLDERS, text(life + after))
   else extend(HOLDERS, life + after) end
   note_lease(token, life, holder and holder.state or state_of_entry)
-  if request ~= '' then extend(REQUESTS, life) end  -- however long the holder takes to stop
+  if request ~= '' then extend(REQUESTS, life) end  -- the request must last however long the holder takes to stop
   if joiner == '' and ARGV[9] == 'own' and gap > ttl / 2 then
     log('renewed_late', token, mine, {'late', text(gap)})
   end
@@ -70,8 +88,8 @@ redis.call('ZREM', READERS, token)
 redis.call('ZREM', SLOTS, token)
 if value == MARK then settle_mark() end
 
--- In a Redlock the majority decides, and this server may have missed or lost the hold. It is added unless this server knows
--- of a later hold, or of this hold's release.
+-- Whether the hold may be added to this server of a Redlock, where the majority decides and one server may have missed or lost
+-- the hold. It may be added unless this server knows of a later hold, or of this hold's release.
 local function nobody_later()
   return (held == 'none' and last_fence() <= tonumber(fence)) or is_newest(token, fence)
 end
@@ -84,7 +102,8 @@ if ttl > 0 and request == '' and ((ARGV[4] == '1' and may_restore(token, fence, 
   if ARGV[4] == '1' then log('reclaimed', token, mine, {'ttl', ARGV[2]}) end
   return {'reclaimed', request, text(ttl)}
 end
--- The record of a hold from before ours has come back with a snapshot: its job holds nothing.
+-- A hold that is older than ours is a stale record that a snapshot has brought back. Its job holds nothing, so in that case the
+-- reply is 'gone' and not 'not_mine'.
 local is_in_the_way = held == 'one' or (held == 'several' and mode == 'exclusive')
 if is_in_the_way and (last_fence() >= tonumber(fence) or not is_newest(token, fence)) then
   tell_loss('somebody else holds it')

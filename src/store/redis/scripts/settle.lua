@@ -1,5 +1,12 @@
--- In a Redlock: the majority of the servers has given the lock to `token`, and this is the fence, the
--- greatest that one of them proposed. ARGV: token, fence, waited(ms), ttl(ms). {'done'|'not_mine'}.
+-- Turns this server's vote in a Redlock into a hold, after the majority of the servers has given us the lock.
+-- ARGV:
+--   1  token
+--   2  the fence of the hold: the greatest that any of the servers has proposed
+--   3  how long we have waited (ms)
+--   4  ttl (ms)
+-- Replies:
+--   {'done'}      the fence is stored and the acquisition is logged
+--   {'not_mine'}  this server has no vote or hold with the token
 local token, fence = ARGV[1], ARGV[2]
 local place, holder = place_of(token), holder_of(token)
 if not place or not holder then return {'not_mine'} end

@@ -1,5 +1,5 @@
--- The usual cases of acquire.lua, with the same arguments and effect: an exclusive lock that is free and not waited for, or
--- that was granted to us. `break` leaves all others to acquire.lua, before anything is written.
+-- The fast path of acquire.lua, with the same arguments, replies and effect. It takes an exclusive lock that is free and has no
+-- waiters, or that was granted to us. `break` leaves every other case to acquire.lua, with nothing changed.
 local K, HOLDERS, WAITERS, QUEUE, FENCE, REQUESTS, READERS, SLOTS, JOINED, ONCE, INDEX, EVENTS, GROUPS, STATS = unpack(KEYS)
 local token, ttl, how, details, state = ARGV[1], ARGV[2], ARGV[3], ARGV[8], ARGV[10]
 local may = redis.acl_check_cmd  -- since Redis 7.0
@@ -13,10 +13,12 @@ if how == 'claim' then
 elseif redis.call('EXISTS', K, HOLDERS, WAITERS, QUEUE, READERS, SLOTS, JOINED) > 0 then
   break
 end
--- Long details have to be shortened (open.lua). Of is_kept_up() this is one half; the release sees to the other.
+-- Leave it to acquire.lua if the details must be shortened (open.lua) or the statistics need their upkeep. That is one half of
+-- is_kept_up() in log.lua; short_release.lua checks the other half, that the keys exist.
 if #details > 400 or (tonumber(redis.pcall('PTTL', STATS)) or 0) <= fresh then break end
 
--- A right that the hold or its release lacks has to show before the job runs; and a writable replica gives no locks.
+-- Check the rights that the hold and its release need, because a missing right has to show before the job runs. Check the
+-- server's role too, because a writable replica must give no locks.
 local id = string.sub(token, 1, 12)
 local asked, fit = pcall(function()
   return may('GET', K) and may('HSET', K, '', '') and may('PEXPIRE', K, '') and may('DEL', K) and may('TYPE', K) and may('HGET', K, '') and
@@ -25,7 +27,8 @@ local asked, fit = pcall(function()
          (not may('INFO') or string.find(redis.pcall('INFO', 'replication'), 'role:master', 1, true))
 end)
 if not asked or not fit then break end
--- The first write: a server that is full or not in charge refuses it. It is undone if the last fence is ahead of the clock.
+-- This is the first write, which a server refuses if it is out of memory or not in charge. The write is undone if the last
+-- fence is ahead of the clock.
 local fence = text(now_us)
 local last = redis.pcall('SET', FENCE, fence, 'PX', '86400000', 'GET')
 if type(last) == 'table' then break end
@@ -44,7 +47,7 @@ if since then
   redis.call('HDEL', WAITERS, token)
 end
 local waited = since and now - since or 0
--- As write_index(), with the options of Redis 7.0. NX succeeds if the index is new.
+-- The same as write_index() in base.lua, but with options of Redis 7.0. PEXPIRE NX succeeds only if the index is new.
 local ends_at = text(now + ttl)
 local added = redis.pcall('ZADD', INDEX, 'GT', ends_at, K)
 if type(added) == 'number' and redis.pcall('PEXPIRE', INDEX, ttl, 'NX') == 0 then

@@ -1,13 +1,13 @@
--- The usual case of release.lua, with the same arguments and effect: our own exclusive hold ends, nobody has joined it or has
--- asked it to stop, and the first waiter, if any, wants it exclusively and listens.
--- `break` leaves all others to release.lua, before anything is written.
+-- The fast path of release.lua, with the same arguments, replies and effect. It ends our own exclusive hold if nobody has
+-- joined it or has asked it to stop, and if the first waiter, if any, wants the lock exclusively and is listening. `break`
+-- leaves every other case to release.lua, before anything is written.
 local K, HOLDERS, WAITERS, QUEUE, FENCE, REQUESTS, READERS, SLOTS, JOINED, ONCE, INDEX, EVENTS, GROUPS, STATS, OTHER_STATS = unpack(KEYS)
 local token, what = ARGV[1], ARGV[7]
 if not STATS or ARGV[2] > '1' or ARGV[3] ~= '' or ARGV[5] ~= 'own' or ARGV[6] ~= '0' or what == '' or what == 'lost' then break end
 local others = redis.call('EXISTS', QUEUE, REQUESTS, READERS, SLOTS, JOINED)
 if others > 1 or redis.pcall('GET', K) ~= token then break end
 local since, fence, details = string.match(redis.call('HGET', HOLDERS, token) or '', '^(%d+) (%d+) exclusive 0 [03] (.*)')
--- The next acquisition renews the expiry of these keys.
+-- The keys of the log and the statistics need only exist: the next acquisition renews their expiry.
 if not since or fence == '0' or redis.pcall('EXISTS', EVENTS, GROUPS, STATS) ~= 3 then break end
 
 if others == 0 then
@@ -18,10 +18,10 @@ else
   local first = redis.call('ZRANGE', QUEUE, '0', '0')[1]
   local alive_until, ttl = string.match(first and redis.call('HGET', WAITERS, first) or '', '^(%d+) %d+ (%d+) 0 exclusive ')
   if not ttl or tonumber(alive_until) <= now or tonumber(ttl) < TURN then break end
-  -- Not listens(): it says yes if we may not ask.
+  -- listens() will not do here, because it also returns true if we may not run PUBSUB.
   if redis.pcall('PUBSUB', 'NUMSUB', channel_of(first))[2] ~= 1 then break end
   redis.call('DEL', K, HOLDERS)
-  -- As hand_over() in queue.lua.
+  -- Grant the lock to the first waiter, as hand_over() in queue.lua does.
   call_waiters(1, TURN)
   if tell(first, 'grant') then
     redis.call('SET', K, first, 'PX', text(TURN))

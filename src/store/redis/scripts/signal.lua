@@ -1,5 +1,9 @@
--- On its own: wakes a waiter for a lock of python-redis-lock, as a release of that client does. KEYS: its list of
--- signals. A key that is something else stays as it is.
+-- On its own: wakes a waiter for a lock of python-redis-lock, as a release by that library does.
+-- KEYS:
+--   1  the lock's list of signals
+-- Replies:
+--   OK
+--   the error WRONGTYPE  the key is not a list, and is left as it is
 local kind = redis.call('TYPE', KEYS[1])['ok']
 if kind ~= 'none' and kind ~= 'list' then return redis.error_reply('WRONGTYPE ' .. kind) end
 redis.call('LPUSH', KEYS[1], '1')

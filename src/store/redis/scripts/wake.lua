@@ -1,27 +1,28 @@
 -- Messages to waiters and holders.
 
--- A waiter's or holder's own channel, next to its queue in the same Cluster slot.
+-- The channel on which the waiter or holder with this token listens. Its name has the same Cluster slot as the queue.
 local function channel_of(token) return string.sub(QUEUE, 1, -6) .. 'wake:' .. string.sub(token, 1, 12) end
 
--- Whether somebody received it. A user who may not publish reaches nobody.
+-- Publishes `message` on the token's channel, and returns whether anybody received it. Always false if we may not publish.
 local function tell(token, message)
   local receivers = redis.pcall('PUBLISH', channel_of(token), message)
   return type(receivers) == 'number' and receivers > 0
 end
 
--- Whether the waiter still has its connection; where that may not be asked, it counts as alive.
+-- Whether the waiter is still subscribed to its channel. If we may not run PUBSUB, every waiter counts as subscribed.
 local function listens(token)
   local answer = redis.pcall('PUBSUB', 'NUMSUB', channel_of(token))
   return type(answer[2]) ~= 'number' or answer[2] > 0
 end
 
--- How long (ms) the lock waits for a waiter: so that the next one has it within a second.
+-- The waiter's timeout (ms): how long a grant waits to be claimed. If the waiter is frozen, the next waiter has the lock within
+-- a second.
 local TURN = 950
--- This many waiters are told when to look. The others look by themselves, after one second for each waiter ahead.
+-- This many waiters at the front are told when to poll. The others poll by themselves, after one second for each waiter ahead.
 local CALLED = 32
 
--- Tells a waiter to look in `wait` ms at the latest. False: it does not listen. A waiter that will look by then anyway is
--- not woken, so each is told only once when the lock changes hands quickly.
+-- Tells a waiter to poll in `wait` ms at the latest. Returns false if the waiter is not listening. A waiter that will poll by
+-- then anyway gets no message, so each waiter is told only once when the lock changes hands quickly.
 local function call_waiter(token, wait)
   local entry = redis.call('HGET', WAITERS, token) or ''
   local due = string.match(entry, '^[%w ]+' .. DUE)
@@ -29,11 +30,11 @@ local function call_waiter(token, wait)
   local polls = string.find(entry, '^%d+ %d+ %d+ 1 ')
   if not polls and not tell(token, 'next ' .. text(wait)) then return false end
   local noted, count = string.gsub(entry, due and DUE or '{', '{"due":' .. text(now + wait) .. ',', 1)
-  if count > 0 then redis.pcall('HSET', WAITERS, token, noted) end  -- a full server may refuse
+  if count > 0 then redis.pcall('HSET', WAITERS, token, noted) end  -- a server that is out of memory may refuse this
   return true
 end
 
--- Tells the first waiters from position `at` when to look: not one alone, as any of them may be frozen.
+-- Tells up to CALLED waiters, from position `at` on, to poll in `wait` ms. Telling only one is not enough, as it may be frozen.
 local function call_waiters(at, wait)
   local left = CALLED
   repeat

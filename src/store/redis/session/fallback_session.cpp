@@ -3,7 +3,8 @@
 
 namespace klock::redis {
 
-// A call that finds out that scripts are forbidden has done nothing.
+// Runs `call` on the script session, or on the transaction session once scripts have turned out to be
+// forbidden. The call that finds this out has changed nothing, so it is safe to repeat.
 template <class Call>
 auto FallbackSession::with_fallback(const Call& call) {
   if (!plain_) {

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Acquires and holds a lock with scripts, and falls back to plain commands if the server forbids scripts.
 #pragma once
 
 #include "lease/lock_store.hpp"
@@ -11,8 +12,8 @@
 
 namespace klock::redis {
 
-// A waiter and then a holder: by scripts, or by plain commands as soon as the server says that this user may
-// not run any.
+// First a waiter and then a holder. It passes each call to a ScriptSession, and switches to a
+// TransactionSession as soon as the server says that this user may not run scripts.
 class FallbackSession final : public Hold {
  public:
   FallbackSession(const Topology& topology, const std::string& prefix, Claim claim)

@@ -11,14 +11,14 @@
 namespace klock::redis {
 namespace {
 
-constexpr auto k_slack = Milliseconds(5);  // past an expiry, before looking
-constexpr auto k_step = Milliseconds(20);  // between the waiters' looks
+constexpr auto k_slack = Milliseconds(5);  // a poll comes this long after the expiry that it waits for
+constexpr auto k_step = Milliseconds(20);  // the gap between the polls of successive waiters
 constexpr auto k_longest_step = Milliseconds(500);
-constexpr auto k_foreign_poll = Milliseconds(100);  // a foreign release tells nobody
-constexpr auto k_frozen_step = Milliseconds(1000);  // for each one before us, who may be frozen
-constexpr std::size_t k_called = 32;                // this many waiters are told when to look, as in wake.lua
-constexpr auto k_own_poll = Milliseconds(250);      // where we may not subscribe
-constexpr auto k_quiet_start = Milliseconds(1000);  // short holds are not worth a subscription
+constexpr auto k_foreign_poll = Milliseconds(100);  // another program's release sends no message
+constexpr auto k_frozen_step = Milliseconds(1000);  // added for each waiter ahead, as it may be frozen
+constexpr std::size_t k_called = 32;                // this many waiters are told when to poll (wake.lua)
+constexpr auto k_own_poll = Milliseconds(250);      // the poll interval when no message can wake us
+constexpr auto k_quiet_start = Milliseconds(1000);  // a holder subscribes only after this long
 constexpr auto k_longest_sleep = Milliseconds(15000);
 constexpr auto k_shortest_life = Milliseconds(30000);  // a waiter's entry must outlive a reconnection
 constexpr std::string_view k_confirm_only = "0";
@@ -27,7 +27,8 @@ constexpr auto k_release_try = Milliseconds(10000);
 constexpr auto k_undo_time = Milliseconds(500);
 constexpr auto k_replica_time = Milliseconds(1000);  // Claim::wait_replicas
 
-// queue.lua uses this to compute when a waiter last looked.
+// How long a waiter's entry lasts. has_answered() in scripts/queue.lua repeats this formula, to compute when
+// a waiter last polled.
 Milliseconds waiter_life(Duration ttl) {
   return std::max<Milliseconds>(k_shortest_life, whole(ttl)) + whole(ttl) + Milliseconds(1000);
 }
@@ -73,7 +74,7 @@ void ScriptSession::begin(bool enqueue, Instant deadline, Interrupt interrupt) {
 Result<Attempt> ScriptSession::attempt(bool enqueue, Instant deadline, Interrupt interrupt) {
   if (std::exchange(granted_, false)) {
     auto claimed = take(How::claim, deadline, interrupt);
-    // A grant that was claimed too late: our number keeps our place.
+    // Busy means that we claimed the grant too late. We try again below, and our number keeps our place.
     if (!claimed || !std::holds_alternative<Busy>(*claimed)) return claimed;
   }
   return take(enqueue ? How::enqueue : How::once, deadline, interrupt);
@@ -82,12 +83,13 @@ Result<Attempt> ScriptSession::attempt(bool enqueue, Instant deadline, Interrupt
 Result<Attempt> ScriptSession::take(How how, Instant deadline, Interrupt interrupt) {
   if (begun_ && *begun_ != how) client_.drop_begun();
   begun_.reset();
-  look_at_ = k_never;
+  poll_at_ = k_never;
   for (;;) {
     const bool could_listen = client_.can_listen();
     Io<Reply> answer = client_.call(acquire_call(how), deadline, interrupt);
     if (!answer) {
-      // The request may have run even though it was the wrong server.
+      // A server that failed the login or the probe may have run the script all the same, so undo it. The
+      // undoing of a vote is not logged.
       silent_ = how == How::vote;
       if (answer.error().cause == Cause::login)
         try_release({}, std::min(deadline, BootClock::now() + k_undo_time));
@@ -95,19 +97,20 @@ Result<Attempt> ScriptSession::take(How how, Instant deadline, Interrupt interru
       return outcome_of<Attempt>(std::move(answer).error(), Interrupted{});
     }
     if (answer->text_at(0) == "probe" && !std::exchange(always_probes_, true)) continue;
-    KLOCK_TRY(attempt, hear(*answer, how));
+    KLOCK_TRY(attempt, parse_attempt(*answer, how));
     if (claim_.wait_replicas > 0 && attempt && std::holds_alternative<Lease>(*attempt) && !has_joined())
       if (auto enough = check_replicas(deadline, interrupt); !enough)
         return outcome_of<Attempt>(std::move(enough).error(), Interrupted{});
-    // The entry says that we listen, and we found out that we may not: say so.
-    const bool say_so = answer->text_at(0) == "busy" && how == How::enqueue && could_listen;
-    if (attempt && !(say_so && !client_.can_listen())) return *std::move(attempt);
+    // If we have just learnt that we may not subscribe, our entry in the queue wrongly says that we listen.
+    // Run the script again to correct the entry.
+    const bool said_we_listen = answer->text_at(0) == "busy" && how == How::enqueue && could_listen;
+    if (attempt && !(said_we_listen && !client_.can_listen())) return *std::move(attempt);
     if (!attempt && BootClock::now() >= deadline) return tl::unexpected(timeout_fault().value().error);
   }
 }
 
-// WAIT counts what this connection has written: the hold, or its renewal where it was ours already. Too few:
-// what we have is given back.
+// Waits until enough replicas have the hold, and releases the hold if too few do. WAIT covers what this
+// connection has written: the new hold, or its renewal if the hold was ours already.
 Io<void> ScriptSession::check_replicas(Instant deadline, Interrupt interrupt) {
   const Milliseconds limit = std::min(k_replica_time, whole(claim_.ttl) / 3);
   const Instant until = std::max(deadline, BootClock::now() + limit + k_undo_time);
@@ -121,9 +124,9 @@ Io<void> ScriptSession::check_replicas(Instant deadline, Interrupt interrupt) {
                "are they running and in sync? --wait-replicas asks for them");
 }
 
-// nullopt: the answer took so long that too little of the lease is left to start a command. Asking again
-// renews it.
-Result<std::optional<Attempt>> ScriptSession::hear(const Reply& answer, How how) {
+// Interprets the reply of acquire.lua. nullopt: the reply took so long that too little of the lease is left
+// to start a command. The caller then runs the script again, which renews the lease.
+Result<std::optional<Attempt>> ScriptSession::parse_attempt(const Reply& answer, How how) {
   const std::string_view word = answer.text_at(0);
   if (word == "held" || word == "joined") {
     const bool own = word == "held";
@@ -171,14 +174,14 @@ Busy ScriptSession::busy(const Reply& answer, How how) {
   result.ahead = static_cast<std::size_t>(std::max<std::int64_t>(answer.number_at(2), 0));
   result.full = answer.text_at(5) == "full";
   if (how == How::enqueue && !result.full) number_ = answer.text_at(1);
-  result.look_again = when_to_look(result, holder.lacks_pubsub, pttl);
+  result.look_again = when_to_poll(result, holder.lacks_pubsub, pttl);
   if (const std::int64_t answer_in = std::min<std::int64_t>(answer.number_at(6), 86'400'000); answer_in > 0)
     result.look_again = std::min(result.look_again, BootClock::now() + Milliseconds(answer_in) + k_slack);
   if (!client_.can_listen()) result.why_polling = "the server does not let us subscribe";
   return result;
 }
 
-Instant ScriptSession::when_to_look(const Busy& busy, bool lacks_pubsub, std::int64_t pttl) const {
+Instant ScriptSession::when_to_poll(const Busy& busy, bool lacks_pubsub, std::int64_t pttl) const {
   const Instant now = BootClock::now();
   if (pttl == 0) return now + Milliseconds(2);
   const bool head = busy.ahead == 0;
@@ -211,7 +214,8 @@ Result<Wake> ScriptSession::wait_for_change(Instant until, Interrupt interrupt) 
 
 Result<Wake> ScriptSession::await_as_holder(Instant until, Interrupt interrupt) {
   if (client_.connected() && !client_.subscribed() && client_.can_listen()) {
-    // A script may release at any time: whoever keeps its hold has to hear of it.
+    // A hold for a shell script may be released at any time, so its keeper subscribes at once. Other holders
+    // wait first, because a short hold is not worth a subscription.
     const Duration quiet_start = claim_.for_script ? Duration::zero() : Duration(k_quiet_start);
     const Instant quiet = std::min(until, BootClock::now() + quiet_start);
     KLOCK_TRY(wake, watch_connection(quiet, interrupt));
@@ -222,7 +226,7 @@ Result<Wake> ScriptSession::await_as_holder(Instant until, Interrupt interrupt) 
   return listen(until, interrupt);
 }
 
-// Nothing to hear, but the end of the connection is noticed.
+// Waits without a subscription. No message can come, but the wait ends if the connection closes.
 Result<Wake> ScriptSession::watch_connection(Instant until, Interrupt interrupt) {
   if (!client_.connected()) {
     const bool interrupted = !sleep_until(until, interrupt);
@@ -236,7 +240,7 @@ Result<Wake> ScriptSession::watch_connection(Instant until, Interrupt interrupt)
 
 Result<Wake> ScriptSession::listen(Instant until, Interrupt interrupt) {
   for (;;) {
-    const Instant bound = std::min(until, look_at_);
+    const Instant bound = std::min(until, poll_at_);
     if (!client_.listening()) {
       KLOCK_TRY(wake, watch_connection(bound, interrupt));
       return wake == Wake::timeout && bound < until ? Wake::changed : wake;
@@ -252,7 +256,7 @@ Result<Wake> ScriptSession::listen(Instant until, Interrupt interrupt) {
     if (words.starts_with("next ")) {
       const auto wait =
           std::clamp<std::int64_t>(leading_number<std::int64_t>(words.substr(5)), 0, 86'400'000);
-      look_at_ = std::min<Instant>(look_at_, BootClock::now() + Milliseconds(wait) + k_slack);
+      poll_at_ = std::min<Instant>(poll_at_, BootClock::now() + Milliseconds(wait) + k_slack);
       continue;
     }
     granted_ = !holding_ && words == "grant";
@@ -260,7 +264,7 @@ Result<Wake> ScriptSession::listen(Instant until, Interrupt interrupt) {
   }
 }
 
-// The hold that we deal with: see scripts/release.lua.
+// The scripts' argument that says who keeps the hold: this process ("own") or another one ("other").
 const char* ScriptSession::whose() const {
   return !tried_ && claim_.by_token ? "other" : "own";
 }
@@ -285,7 +289,8 @@ ScriptCall ScriptSession::renew_call(std::string_view ttl) {
 Result<Renewal> ScriptSession::check(Extend extend, Instant deadline, Interrupt interrupt) {
   const std::string_view ttl = extend == Extend::yes ? std::string_view(ttl_) : k_confirm_only;
   Io<Reply> answer = client_.call(renew_call(ttl), deadline, interrupt);
-  // While the slot is split, the lock's key alone can confirm our hold. Any other answer needs all keys.
+  // While a move splits the Cluster slot over two servers, hold_on.lua can confirm our hold from the lock's
+  // key alone. Any other answer needs all the keys, so we alternate it with renew.lua.
   for (Backoff pauses = store_pauses(); !answer && answer.error().cause == Cause::split;) {
     const ScriptCall hold_on{scripts::k_hold_on, {keys_.key}, {}, {token_, ttl}, false, false, true};
     answer = client_.call(hold_on, deadline, interrupt);
@@ -304,7 +309,7 @@ Result<Renewal> ScriptSession::check(Extend extend, Instant deadline, Interrupt 
 Result<Renewal> ScriptSession::renewal(const Reply& answer) {
   const std::string_view word = answer.text_at(0);
   std::optional<StopRequest> request;
-  const bool joined = answer.text_at(3) == "joined";  // then the hold has another id than our token
+  const bool joined = answer.text_at(3) == "joined";  // if so, the hold's id is not that of our token
   if (auto stored = parse_request(answer.text_at(1)); stored && (joined || stored->id == Token{token_}.id()))
     request = std::move(stored->request);
   if (word == "renewed" || word == "reclaimed")
@@ -329,7 +334,8 @@ Io<ReleaseResult> ScriptSession::release_once(const HoldEnd& end, Instant deadli
        min_hold, silent_ ? std::string_view() : event_name(end.kind), end.reason, fence_, hold_mode_,
        details_, entry_state(claim_), result_name(result_of(claim_, command_started_, end.succeeded))},
       false};
-  // A frozen master never answers, and a long lease must not delay the search for its successor.
+  // If another server can take over, limit this try: a frozen master never answers, and a long lease must not
+  // delay the search for its successor.
   const Instant until =
       client_.may_change() ? std::min(deadline, BootClock::now() + k_release_try) : deadline;
   KLOCK_TRY(answer, client_.call_in_order(call, until, interrupt));
@@ -342,7 +348,8 @@ Io<ReleaseResult> ScriptSession::release_once(const HoldEnd& end, Instant deadli
   }
   ReleaseResult result;
   if (auto stored = parse_request(answer.text_at(1))) result.stop = std::move(stored->request);
-  // If the answer to a release was lost, we know only that the hold is over.
+  // If the release was sent twice, the first copy may have ended the hold. So "gone" and "not_mine" mean a
+  // loss only after a single try.
   if (!retry && !client_.sent_again() && answer.text_at(0) != "done")
     result.status = answer.text_at(0) == "gone" ? Released::gone : Released::not_mine;
   return result;

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Acquires, renews and releases one lock with the Lua scripts, on the Redis server that is in charge.
 #pragma once
 
 #include "lease/lock_store.hpp"
@@ -12,9 +13,9 @@
 
 namespace klock::redis {
 
-// A waiter and then a holder, by Lua scripts on the Redis server in charge: see scripts/acquire.lua,
-// renew.lua and release.lua for what is atomic. It also serves as one server's part of a Redlock
-// (store/redlock): then the calls of the second group take the place of begin(), attempt() and cancel().
+// First a waiter and then a holder. See scripts/acquire.lua, renew.lua and release.lua for what is atomic.
+// The class also serves as one server's part of a Redlock (store/redlock), which uses vote() and the
+// functions after it in place of begin(), attempt() and cancel().
 class ScriptSession final : public Hold {
  public:
   ScriptSession(const Topology& topology, const std::string& prefix, Claim claim);
@@ -29,21 +30,22 @@ class ScriptSession final : public Hold {
   Result<ReleaseResult> release(const HoldEnd& end, Instant deadline, Interrupt interrupt) override;
   Status set_command_started(bool started) override;
 
-  // Once the majority has answered a release, nobody waits for this server to ask for the script.
+  // Makes a release send the script's text at once. A Redlock stops waiting once the majority has answered,
+  // so it would miss this server's NOSCRIPT.
   void expect_no_second_try() { client_.expect_no_second_try(); }
-  // This server's vote for us: like attempt() without a place in the queue, and nothing is logged. From then
-  // on a renewal logs no loss, as one server alone does not decide that.
+  // Asks for this server's vote. It is like attempt(), but takes no place in the queue and logs nothing. From
+  // then on a renewal logs no loss, because one server alone does not decide that a hold is lost.
   Result<Attempt> vote(Instant deadline, Interrupt interrupt);
-  // Call it before renew() and release() of a hold that the majority gave us with this fence, because
-  // settle() may not have reached this server. `adds`: both also add the hold if the server has neither
-  // it nor a later one (Renewed::reclaimed).
+  // Tells the session that the majority has given us the lock with this fence. Call it before renew() and
+  // release(), because settle() may not have reached this server. With `adds`, both of them also add the hold
+  // if the server has neither this hold nor a later one (Renewed::reclaimed).
   void hold_as(std::uint64_t fence, bool adds);
-  // The majority has given us the lock: notes its fence and that it was acquired after `waited`. False: this
-  // server has nothing of ours.
+  // Call it when the majority has given us the lock. It stores the fence, and logs that the lock was acquired
+  // after `waited`. Returns false if this server has no vote or hold of ours.
   Result<bool> settle(std::uint64_t fence, Milliseconds waited, Instant deadline, Interrupt interrupt);
   // Gives back a vote that won no majority, even one that is still in flight. Logs nothing.
   Result<Released> take_back(Instant deadline, Interrupt interrupt);
-  // Logs what happened to our claim while it waited.
+  // Logs an event of our claim that the Redlock as a whole has decided, such as the start or end of a wait.
   Status note(EventKind kind, const std::string& reason, Milliseconds waited, Instant deadline,
               Interrupt interrupt);
 
@@ -61,11 +63,11 @@ class ScriptSession final : public Hold {
   bool has_joined() const { return token_ != claim_.token.value; }
   Result<Attempt> take(How how, Instant deadline, Interrupt interrupt);
   Io<void> check_replicas(Instant deadline, Interrupt interrupt);
-  Result<std::optional<Attempt>> hear(const Reply& answer, How how);
+  Result<std::optional<Attempt>> parse_attempt(const Reply& answer, How how);
   Lease held(const Reply& answer);
   Lease joined(const Reply& answer);
   Busy busy(const Reply& answer, How how);
-  Instant when_to_look(const Busy& busy, bool lacks_pubsub, std::int64_t pttl) const;
+  Instant when_to_poll(const Busy& busy, bool lacks_pubsub, std::int64_t pttl) const;
   Result<Renewal> renewal(const Reply& answer);
   Io<ReleaseResult> release_once(const HoldEnd& end, Instant deadline, Interrupt interrupt);
   void try_release(const HoldEnd& end, Instant deadline);
@@ -81,8 +83,8 @@ class ScriptSession final : public Hold {
   const std::string ttl_;
   const std::string waiter_life_;
   const std::string max_waiters_;
-  std::string token_;         // of the hold: ours, or the ancestor's that we joined
-  std::string hold_mode_;     // likewise
+  std::string token_;         // the token of the hold: ours, or that of the ancestor that we joined
+  std::string hold_mode_;     // the mode of the hold that `token_` names
   std::string keep_;          // the marker's lifetime
   std::string number_ = "0";  // our number in the queue
   std::string fence_ = "0";
@@ -91,13 +93,13 @@ class ScriptSession final : public Hold {
   bool one_of_several_ = false;  // part of a Redlock; see vote()
   bool adds_ = false;            // renew() adds the hold if the server lacks it
   bool silent_ = false;          // the release is not logged
-  bool always_probes_;           // false: a single try is one command; the script says if it needs a probe
+  bool always_probes_;           // false: How::once sends no probe, until the script asks for one
   std::optional<How> begun_;
   bool tried_ = false;    // false: any hold with our token is kept by another process
   bool granted_ = false;  // we have a grant and have not claimed it yet
   bool holding_ = false;
   bool release_sent_ = false;
-  Instant look_at_ = k_never;  // as told by whoever handed the lock to a waiter before us
+  Instant poll_at_ = k_never;  // when to poll, as a "next" message has told us
   Client client_;
 };
 

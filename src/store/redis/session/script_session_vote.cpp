@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// The part of Session that votes in a Redlock.
+// The part of ScriptSession that votes in a Redlock.
 #include "store/redis/schema/scripts.hpp"
 #include "store/redis/session/script_session.hpp"
 
@@ -42,7 +42,7 @@ Result<Released> ScriptSession::take_back(Instant deadline, Interrupt interrupt)
   silent_ = true;
   const auto released = release({}, deadline, interrupt);
   silent_ = false;
-  release_sent_ = false;  // even without an answer: the next release is that of another vote
+  release_sent_ = false;  // reset even without an answer: the next release belongs to another vote
   token_ = claim_.token.value;
   hold_mode_ = mode_;
   return released.map([](const ReleaseResult& result) { return result.status; });
@@ -52,10 +52,10 @@ Status ScriptSession::note(EventKind kind, const std::string& reason, Millisecon
                            Interrupt interrupt) {
   const std::string id = claim_.token.id();
   const std::string time = std::to_string(waited.count());
-  auto noted = client_.call(
+  auto logged = client_.call(
       {scripts::k_note, keys_.own(), keys_.common(), {id, event_name(kind), mode_, details_, reason, time}},
       deadline, interrupt);
-  if (!noted) return error_of(std::move(noted).error());
+  if (!logged) return error_of(std::move(logged).error());
   return {};
 }
 

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Code that ScriptSession and TransactionSession share.
 #pragma once
 
 #include "lease/lock_store.hpp"
@@ -10,8 +11,6 @@
 
 namespace klock::redis {
 
-// Code shared by the sessions with and without scripts.
-
 // The time limit for logging an event, which should not delay anybody.
 inline constexpr Duration k_note_time = Milliseconds(300);
 
@@ -22,26 +21,29 @@ inline std::string text(Milliseconds duration) {
   return std::to_string(duration.count());
 }
 
-// Of the entry of a hold (HoldEntry::state).
+// The state (HoldEntry::state) with which a hold of this claim begins.
 const char* entry_state(const Claim& claim);
 
-// For a session with scripts. The scripts check the server's standing too (scripts/common.lua), but only when
-// they take or renew, and with a command that a named user may not be allowed.
+// The role check that a ScriptSession needs for its connections, if any. The scripts check the server's role
+// themselves (scripts/common.lua), but only when they take or renew a lock, and with a command that a named
+// user may lack the right to. So a named user and an attached hold get a check of their own.
 std::optional<RoleCheck> role_check(const Topology& topology, const Claim& claim);
 
-// An interrupt is an outcome; everything else that ends a call is an error.
+// Converts a fault into a result: an interrupt gives the outcome `interrupted`, and any other fault an error.
 template <class Outcome, class Value>
 Result<Outcome> outcome_of(Fault&& fault, Value interrupted) {
   if (fault.cause == Cause::interrupted) return Outcome(interrupted);
   return tl::unexpected(std::move(fault.error));
 }
 
-// Tries again until it is known that the hold is over, with pauses, until the deadline.
+// Calls `once` again and again, with pauses, until it gets an answer or a permanent error. Gives up at the
+// deadline, and at once when interrupted.
 Result<ReleaseResult> release_with_retry(const std::function<Io<ReleaseResult>()>& once, Instant deadline,
                                          Interrupt interrupt);
 
-// Waits for the end of a hold whose run was asked to release it, which it does once its command has ended.
-// Polls `stands`. A fault (system) if the hold still exists at the deadline.
+// Waits for the end of a hold whose run was asked to release it; the run does so once its command has ended.
+// Polls `stands`, which says whether the hold still exists. Returns a fault (ErrorKind::system) if the hold
+// still exists at the deadline.
 Io<ReleaseResult> await_end(const std::function<Io<bool>()>& stands, Instant deadline, Interrupt interrupt);
 
 }  // namespace klock::redis

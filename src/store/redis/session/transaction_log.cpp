@@ -24,7 +24,8 @@ Counting counting_of(const Event& event) {
   return {"l", event.late};
 }
 
-// The field and the value by which the others remember a group: see comes_again() in scripts/log.lua.
+// The field and the value by which the hash LockKeys::other_stats remembers a group that has no hash of its
+// own: see comes_again() in scripts/log.lua.
 std::pair<std::string, std::string> reminder_of(const std::string& stats) {
   const std::string digest = sha1_hex(stats);
   return {"s" + digest.substr(0, 3), digest.substr(3, 8)};
@@ -82,13 +83,13 @@ Client& TransactionLog::client() {
   return *elsewhere_;
 }
 
-std::optional<TransactionLog::Seen> TransactionLog::look(const Event& event, Instant deadline,
-                                                         Interrupt interrupt) {
+std::optional<TransactionLog::Seen> TransactionLog::read_state(const Event& event, Instant deadline,
+                                                               Interrupt interrupt) {
   if (refused_) return std::nullopt;
   enum { multi, exec, time, log_type, score, groups, reminder, own, other = own + 3 };
-  const auto [field, mark] = reminder_of(keys_.stats);
+  const auto [field, digest_part] = reminder_of(keys_.stats);
   Pipeline out;
-  // This ends a WATCH that an earlier look at the lock has left, which could abort our transaction.
+  // The empty transaction ends any WATCH left from reading the lock, which could abort our transaction.
   out.add({"MULTI"});
   out.add({"EXEC"});
   out.add({"TIME"});
@@ -117,11 +118,12 @@ std::optional<TransactionLog::Seen> TransactionLog::look(const Event& event, Ins
             std::nullopt,
             all.number_at(groups)};
   if (all.at(score).type == Reply::Type::string) seen.score = all.at(score).text;
-  seen.came_before = all.text_at(reminder) == mark || seen.own.acquired > 0;
+  seen.came_before = all.text_at(reminder) == digest_part || seen.own.acquired > 0;
   return seen;
 }
 
-// As stats_key() in scripts/log.lua.
+// Chooses the hash that counts the event: the group's own, or the shared one if there are too many groups.
+// The rules are those of stats_key() in scripts/log.lua.
 const TransactionLog::Hash& TransactionLog::choose_hash(const Event& event, const Seen& seen, Pipeline& out,
                                                         Instant deadline, Interrupt interrupt) {
   if (!seen.own.is_usable) return seen.own;
@@ -129,8 +131,8 @@ const TransactionLog::Hash& TransactionLog::choose_hash(const Event& event, cons
   bool regular = is_regular(seen.score.value_or("")) || seen.own.acquired + (acquires ? 1 : 0) > 1;
   if (!seen.score && seen.groups >= static_cast<std::int64_t>(k_most_groups)) {
     if (!acquires || !seen.other.is_usable) return seen.other;
-    const auto [field, mark] = reminder_of(keys_.stats);
-    out.add({"HSET", keys_.other_stats, field, mark});
+    const auto [field, digest_part] = reminder_of(keys_.stats);
+    out.add({"HSET", keys_.other_stats, field, digest_part});
     out.add({"PEXPIRE", keys_.other_stats, text(k_month)});
     const Reply groups =
         client()
@@ -158,9 +160,10 @@ void TransactionLog::commit(const Pipeline& writes, Instant deadline, Interrupt 
 
 void TransactionLog::write(const Event& event, Interrupt interrupt, bool if_open) {
   const Instant deadline = BootClock::now() + time_;
-  const auto seen = look(event, deadline, interrupt);
+  const auto seen = read_state(event, deadline, interrupt);
   if (!seen || (if_open && seen->own.open.empty() && seen->other.open.empty())) return;
-  // Two transactions, so that a missing right leaves neither half written, and the other one whole.
+  // The statistics and the log get a transaction each. A missing right then leaves neither half written, and
+  // does not stop the other.
   Pipeline counts;
   const Hash& hash =
       seen->other.open.empty() ? choose_hash(event, *seen, counts, deadline, interrupt) : seen->other;
@@ -192,7 +195,7 @@ void TransactionLog::write(const Event& event, Interrupt interrupt, bool if_open
 void TransactionLog::extend(const Event& event, Milliseconds life, const std::string& state,
                             Interrupt interrupt) {
   const Instant deadline = BootClock::now() + time_;
-  const auto seen = look(event, deadline, interrupt);
+  const auto seen = read_state(event, deadline, interrupt);
   if (!seen) return;
   const Hash& hash = seen->own.open.empty() ? seen->other : seen->own;
   auto entry = parse_hold_entry(std::string_view(hash.open).substr(hash.open.find(' ') + 1));

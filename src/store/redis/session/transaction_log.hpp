@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Writes the log and the statistics for a TransactionSession, which cannot use scripts/log.lua.
 #pragma once
 
 #include "lease/event.hpp"
@@ -12,19 +13,20 @@
 
 namespace klock::redis {
 
-// Writes the log and the statistics of one claim as scripts/log.lua does, but with plain commands, directly
-// after each change. Best effort: a call takes two round trips, and reports no error. A user who lacks a
-// right writes nothing. One thread at a time.
+// Writes the events of one claim as scripts/log.lua does, but with plain commands, directly after each
+// change. Best effort: a call takes two round trips, and reports no error. Nothing is written where the user
+// lacks a right. One thread at a time.
 class TransactionLog {
  public:
-  // `client`: that of the lock. The references must outlive this object. `time`: the limit for one call.
+  // `client` is the lock's client. The references must outlive this object. `time` is the limit for one call.
   TransactionLog(const Topology& topology, const LockKeys& keys, Client& client, Duration time)
       : topology_(topology), keys_(keys), client_(client), time_(time) {}
 
-  // An event with a ttl opens its hold (scripts/open.lua), unless nobody renews the hold: only scripts clear
-  // such fields away. `if_open`: the event is an end that somebody else may have logged already.
+  // Logs and counts the event. An event with a ttl also records its hold as open (scripts/open.lua), unless
+  // nobody renews the hold: it would then expire, and only scripts remove expired open holds. With `if_open`
+  // the event is written only if its hold is still open, as somebody else may have logged the end already.
   void write(const Event& event, Interrupt interrupt, bool if_open = false);
-  // The lease of the open hold of `event` now lasts for `life`; `state` is that of its entry.
+  // Updates the open hold of `event`: its lease now lasts for `life`, and its entry has the state `state`.
   void extend(const Event& event, Milliseconds life, const std::string& state, Interrupt interrupt);
 
  private:
@@ -33,21 +35,21 @@ class TransactionLog {
     std::string key;
     bool is_usable = false;  // no other program has the key
     std::int64_t acquired = 0;
-    std::int64_t longest = 0;  // of the times that the event counts
-    std::string open;          // the value of the hold's field; "": none
+    std::int64_t longest = 0;  // the maximum so far of the histogram that the event adds to
+    std::string open;          // the value of the open hold's field; "": none
   };
   struct Seen {
     std::int64_t now_ms = 0;
     bool log_is_usable = false;
     Hash own;
     Hash other;
-    std::optional<std::string> score;  // of our group; nullopt: it has no place
+    std::optional<std::string> score;  // our group's score in the set of groups; nullopt: not in the set
     std::int64_t groups = 0;
-    bool came_before = false;  // although it has no place
+    bool came_before = false;  // our group was acquired before, even if it is not in the set
   };
 
   Client& client();
-  std::optional<Seen> look(const Event& event, Instant deadline, Interrupt interrupt);
+  std::optional<Seen> read_state(const Event& event, Instant deadline, Interrupt interrupt);
   const Hash& choose_hash(const Event& event, const Seen& seen, Pipeline& out, Instant deadline,
                           Interrupt interrupt);
   void commit(const Pipeline& writes, Instant deadline, Interrupt interrupt);

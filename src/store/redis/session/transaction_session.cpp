@@ -16,14 +16,14 @@ constexpr auto k_after = Milliseconds(3'600'000);  // as in scripts/common.lua
 constexpr const char* k_fence_life = "86400000";
 constexpr auto k_shortest_request = Milliseconds(60'000);
 constexpr auto k_longest_log = Milliseconds(1000);
-constexpr const char* k_last_byte = "4095";  // that is read of a value, which may be another program's
+constexpr const char* k_last_byte = "4095";  // of a value that we read; another program's value may be huge
 constexpr const char* k_index_life = "2592000000";
 
 bool is_refused_type(const Reply& reply) {
   return reply.is_error() && reply.text.starts_with("WRONGTYPE");
 }
 
-// As in scripts/holds.lua. nullopt: it is too large.
+// Parses the stored fence, like last_fence() in scripts/holds.lua. nullopt: it is too large to count on from.
 std::optional<std::int64_t> last_fence(const std::string& stored) {
   if (std::strtod(stored.c_str(), nullptr) >= static_cast<double>(k_fence_limit)) return std::nullopt;
   return leading_number<std::int64_t>(stored);
@@ -59,11 +59,11 @@ Io<TransactionSession::Seen> TransactionSession::seen_in(const std::vector<Reply
   const std::int64_t now_ms = seen.now_us / 1000;
   seen.type = replies[type].text;
   seen.is_taken = seen.type != "none";
-  // Somebody may have deleted the mark. Holders whose lease has not ended still count.
+  // Somebody may have deleted the lock's key. Readers and slot holders whose lease has not ended still count.
   for (const auto set : {readers, slots})
     if (replies[set].number_at(1) > now_ms) {
       seen.is_taken = true;
-      seen.one = replies[set].text_at(0);
+      seen.sharer = replies[set].text_at(0);
     }
   for (std::size_t i = 0; i + 1 < replies[joined].items.size(); i += 2)
     if (replies[joined].text_at(i).starts_with(claim_.token.value + ":"))
@@ -80,34 +80,34 @@ Io<TransactionSession::Seen> TransactionSession::seen_in(const std::vector<Reply
   return seen;
 }
 
-Io<TransactionSession::Done> TransactionSession::look_and_write(const Decide& decide, bool in_order,
+Io<TransactionSession::Done> TransactionSession::read_and_write(const Decide& decide, bool in_order,
                                                                 Instant deadline, Interrupt interrupt) {
   const std::string id = claim_.token.id();
-  Pipeline look;
-  look.add({"TIME"});
-  look.add({"TYPE", keys_.key});
+  Pipeline reads;
+  reads.add({"TIME"});
+  reads.add({"TYPE", keys_.key});
   if (may_read_part_)
-    look.add({"GETRANGE", keys_.key, "0", k_last_byte});
+    reads.add({"GETRANGE", keys_.key, "0", k_last_byte});
   else
-    look.add({"GET", keys_.key});
-  look.add({"PTTL", keys_.key});
-  look.add({"ZRANGE", keys_.readers, "-1", "-1", "WITHSCORES"});
-  look.add({"ZRANGE", keys_.slots, "-1", "-1", "WITHSCORES"});
-  look.add({"ZRANGE", keys_.joined, "0", "-1", "WITHSCORES"});
-  look.add({"HGET", keys_.holders, claim_.token.value});
-  look.add({"HGET", keys_.requests, id});
-  look.add({"GET", keys_.fence});
-  look.add({"ZRANGE", keys_.queue, "0", "0"});
+    reads.add({"GET", keys_.key});
+  reads.add({"PTTL", keys_.key});
+  reads.add({"ZRANGE", keys_.readers, "-1", "-1", "WITHSCORES"});
+  reads.add({"ZRANGE", keys_.slots, "-1", "-1", "WITHSCORES"});
+  reads.add({"ZRANGE", keys_.joined, "0", "-1", "WITHSCORES"});
+  reads.add({"HGET", keys_.holders, claim_.token.value});
+  reads.add({"HGET", keys_.requests, id});
+  reads.add({"GET", keys_.fence});
+  reads.add({"ZRANGE", keys_.queue, "0", "0"});
   std::vector<std::string_view> watched{keys_.key, keys_.fence, keys_.joined};
   if (claim_.once) {
-    look.add({"GET", once_key_});
-    look.add({"PTTL", once_key_});
+    reads.add({"GET", once_key_});
+    reads.add({"PTTL", once_key_});
     watched.push_back(once_key_);
   }
   Done done;
   std::optional<Fault> fault;
   auto answers = client_.transact(
-      watched, look,
+      watched, reads,
       [&](const std::vector<Reply>& replies) {
         auto seen = seen_in(replies);
         if (!seen) {
@@ -120,9 +120,9 @@ Io<TransactionSession::Done> TransactionSession::look_and_write(const Decide& de
       },
       in_order, deadline, interrupt);
   if (!answers) return tl::unexpected<Fault>(std::move(answers).error());
-  // A lock does not need the right to GETRANGE.
+  // The fault may be a refused GETRANGE, which a lock can do without: try again with GET.
   if (fault && std::exchange(may_read_part_, false))
-    return look_and_write(decide, in_order, deadline, interrupt);
+    return read_and_write(decide, in_order, deadline, interrupt);
   if (fault) return tl::unexpected<Fault>(*std::move(fault));
   done.answers = *std::move(answers);
   return done;
@@ -136,9 +136,9 @@ std::optional<Error> TransactionSession::refusal() const {
   return std::nullopt;
 }
 
-// The entry of a new hold. Its waiters are not told when it ends.
+// The entry of a new hold. Its details say that its release wakes nobody, so that waiters poll.
 HoldEntry TransactionSession::new_entry(const Seen& seen, const std::string& fence) const {
-  // The fence of a hold that is restored tells when it began.
+  // A fence is the time (us) when its hold began, so a restored hold keeps its original start.
   const auto began_us = leading_number<std::int64_t>(fence);
   const std::int64_t since_us = began_us > 0 ? std::min(began_us, seen.now_us) : seen.now_us;
   return {since_us / 1000,
@@ -149,8 +149,8 @@ HoldEntry TransactionSession::new_entry(const Seen& seen, const std::string& fen
           details_json(claim_.lock, claim_.who, true, claim_.ttl)};
 }
 
-// Uses every command that a release needs, so that a missing right shows before the job runs. SET comes
-// first, because a full server refuses it.
+// The writes that take the lock. They use every command that a release needs, so that a missing right shows
+// before the job runs. SET comes first, because a server that is out of memory refuses it.
 Pipeline TransactionSession::writes_of_take(const Seen& seen, const std::string& fence) const {
   const Milliseconds ttl = whole(claim_.ttl);
   Pipeline out;
@@ -172,7 +172,7 @@ Result<Attempt> TransactionSession::attempt(bool enqueue, Instant deadline, Inte
   tried_ = true;
   for (;;) {
     std::string fence;
-    auto done = look_and_write(
+    auto done = read_and_write(
         [&](const Seen& seen) {
           if (is_mine(seen) && seen.entry) {
             fence = seen.entry->fence;
@@ -186,14 +186,15 @@ Result<Attempt> TransactionSession::attempt(bool enqueue, Instant deadline, Inte
     if (!done) {
       if (Error& error = done.error().error; done.error().cause == Cause::no_permission)
         error.what = no_scripts_.what + ", and " + error.what;
-      // Something in the midst of the transaction may have been refused.
+      // The server may have refused only a part of the transaction, so release whatever we may have taken.
       if (done.error().cause != Cause::interrupted)
         try_release(std::min(deadline, BootClock::now() + k_note_time));
       return outcome_of<Attempt>(std::move(done).error(), Interrupted{});
     }
     const Seen& seen = done->seen;
     if (done->answers.empty()) return not_taken(seen, enqueue, deadline, interrupt);
-    // Before Redis 6.0.9, WATCH does not notice that a key has expired.
+    // Check that the first write has worked: before Redis 6.0.9, WATCH does not notice that a key has
+    // expired.
     const Reply& first = done->answers[0];
     const bool is_held = first.type == Reply::Type::integer ? first.integer == 1 : first.text == "OK";
     const Instant until = lease_deadline(client_.sent_at(), claim_.ttl);
@@ -203,7 +204,7 @@ Result<Attempt> TransactionSession::attempt(bool enqueue, Instant deadline, Inte
     }
     fence_ = fence;
     confirmed_at_ = client_.sent_at();
-    note_in_index(whole(claim_.ttl), deadline, interrupt);
+    add_to_index(whole(claim_.ttl), deadline, interrupt);
     log_start(EventKind::acquired, interrupt);
     return Attempt(Lease{.acquired_at = BootClock::now(),
                          .deadline = until,
@@ -228,13 +229,13 @@ Result<Attempt> TransactionSession::not_taken(const Seen& seen, bool enqueue, In
   return attempt;
 }
 
-// The holder's details take another look.
+// Reads the entry of the lock's holder, which takes another round trip. nullopt: the read has failed.
 std::optional<Holder> TransactionSession::holder(const Seen& seen, Instant deadline, Interrupt interrupt) {
   const std::string& token = seen.occupant();
-  Pipeline look;
-  look.add({"HGET", keys_.holders, token});
-  look.add({"HGET", keys_.waiters, token});
-  const auto entries = client_.commands(look, deadline, interrupt);
+  Pipeline reads;
+  reads.add({"HGET", keys_.holders, token});
+  reads.add({"HGET", keys_.waiters, token});
+  const auto entries = client_.commands(reads, deadline, interrupt);
   if (!entries) return std::nullopt;
   KeySnapshot snapshot;
   snapshot.key = keys_.key;
@@ -296,8 +297,8 @@ bool TransactionSession::may_restore(const Seen& seen) const {
          (!seen.is_taken || is_older(seen));
 }
 
-// Whether the lock turns out to be taken by a record from before our hold, which a snapshot has brought back.
-// The look has to be repeated then.
+// Whether the lock turns out to be taken by a stale record from before our hold, which a snapshot has brought
+// back. If so, that record's token is stored in `older_`, and the caller must read the lock again.
 bool TransactionSession::finds_older(const Seen& seen, Instant deadline, Interrupt interrupt) {
   if (!seen.is_taken || is_mine(seen) || seen.occupant() == older_ || !is_newest(seen)) return false;
   if (seen.fence == fence_ && !claim_.reclaim) return false;
@@ -317,7 +318,7 @@ Pipeline TransactionSession::writes_of_restore(const Seen& seen) const {
 Result<Renewal> TransactionSession::check(Extend extension, Instant deadline, Interrupt interrupt) {
   const bool extend = extension == Extend::yes;
   bool reclaims = false;
-  auto done = look_and_write(
+  auto done = read_and_write(
       [&](const Seen& seen) {
         reclaims = false;
         if (is_mine(seen)) return extend && !is_over(seen) ? writes_of_renewal(seen) : Pipeline();
@@ -331,7 +332,7 @@ Result<Renewal> TransactionSession::check(Extend extension, Instant deadline, In
   const std::optional<Reply> first = done->answers.empty() ? std::optional<Reply>() : done->answers[0];
   if (reclaims) {
     confirmed_at_ = client_.sent_at();
-    note_in_index(whole(claim_.ttl), deadline, interrupt);
+    add_to_index(whole(claim_.ttl), deadline, interrupt);
     log_start(EventKind::reclaimed, interrupt);
     return Renewal(Renewed{lease_deadline(confirmed_at_, claim_.ttl), std::nullopt, true});
   }
@@ -347,7 +348,7 @@ Result<Renewal> TransactionSession::check(Extend extension, Instant deadline, In
   renewed.stop = stop_request(seen);
   if (extend) {
     confirmed_at_ = client_.sent_at();
-    note_in_index(life, deadline, interrupt);
+    add_to_index(life, deadline, interrupt);
     log_.extend(event(EventKind::acquired), life, seen.entry ? seen.entry->state : k_run, interrupt);
   }
   return Renewal(std::move(renewed));
@@ -376,7 +377,7 @@ Pipeline TransactionSession::writes_of_release(const Seen& seen) const {
     out.add({"HSET", keys_.requests, id, request});
     out.add({"PEXPIRE", keys_.requests, text(std::max(k_shortest_request, Milliseconds(seen.pttl)))});
   };
-  // The name stays taken.
+  // Keeps the lock taken for `life`, with the entry in this state.
   const auto stay = [&](const char* state, Milliseconds life) {
     HoldEntry entry = *seen.entry;
     entry.state = state;
@@ -387,13 +388,13 @@ Pipeline TransactionSession::writes_of_release(const Seen& seen) const {
     write_marker();
   };
   if (!is_mine(seen)) return out;
-  // A run stops its command first.
+  // Another process's run must stop its command before the lock is released, so we only ask it to release.
   if (is_of_another() && seen.entry && seen.entry->state == k_run) {
     ask();
     return out;
   }
   const Milliseconds now(seen.now_us / 1000);
-  // It stays for those who have joined it; they renew it from now on, and the last one ends it.
+  // The hold stays for the runs that have joined it. They renew it from now on, and the last of them ends it.
   if (seen.entry && seen.joined_until > 0) {
     stay(k_left, Milliseconds(seen.joined_until) - now);
     if (is_of_another()) ask();
@@ -410,7 +411,7 @@ Pipeline TransactionSession::writes_of_release(const Seen& seen) const {
   out.add({"HDEL", keys_.holders, claim_.token.value});
   out.add({"HDEL", keys_.requests, id});
   write_marker();
-  // A renewal of ours that is still on its way must not take the lock back.
+  // Raise the fence, so that a renewal of ours that is still on its way cannot restore the hold.
   if (claim_.reclaim && (!seen.fence.empty() || !fence_.empty()))
     out.add({"SET", keys_.fence,
              std::to_string(
@@ -423,18 +424,19 @@ Pipeline TransactionSession::writes_of_release(const Seen& seen) const {
 Io<ReleaseResult> TransactionSession::release_once(Instant deadline, Interrupt interrupt) {
   const bool retry = std::exchange(release_sent_, true);
   bool over = false;
-  KLOCK_TRY(done, look_and_write(
+  KLOCK_TRY(done, read_and_write(
                       [&](const Seen& seen) {
                         over = is_over(seen);
                         return over ? Pipeline() : writes_of_release(seen);
                       },
                       true, deadline, interrupt));
   const Seen& seen = done.seen;
-  // The server may have forgotten the hold since its last renewal. It then ends like any other.
+  // The server may have forgotten the hold since its last renewal. We restore it, so that it ends like any
+  // other hold.
   if (claim_.reclaim && !lost_ && !is_mine(seen) &&
       (may_restore(seen) || finds_older(seen, deadline, interrupt))) {
     KLOCK_TRY(again,
-              look_and_write(
+              read_and_write(
                   [&](const Seen& now) { return may_restore(now) ? writes_of_restore(now) : Pipeline(); },
                   true, deadline, interrupt));
     release_sent_ = retry;
@@ -447,7 +449,7 @@ Io<ReleaseResult> TransactionSession::release_once(Instant deadline, Interrupt i
   if (is_of_another() && is_mine(seen)) publish(claim_.token.value, "stop", deadline);
   if (is_of_another() && is_mine(seen) && seen.entry && seen.entry->state == k_run) {
     const auto stands = [&]() -> Io<bool> {
-      KLOCK_TRY(now, look_and_write([](const Seen&) { return Pipeline(); }, false, deadline, interrupt));
+      KLOCK_TRY(now, read_and_write([](const Seen&) { return Pipeline(); }, false, deadline, interrupt));
       return is_mine(now.seen);
     };
     return await_end(stands, deadline, interrupt);
@@ -461,7 +463,7 @@ Io<ReleaseResult> TransactionSession::release_once(Instant deadline, Interrupt i
   else
     log_loss(seen, end_.reason);
   if (waiting_since_) log_no_lock(end_.kind, interrupt);
-  // If the answer to a release was lost, we know only that the hold is over.
+  // If the release was sent twice, the first copy may have ended the hold, so a missing hold is no loss.
   if (retry || is_mine(seen)) return ReleaseResult{Released::done, stop_request(seen)};
   return ReleaseResult{seen.is_taken ? Released::not_mine : Released::gone, stop_request(seen)};
 }
@@ -494,8 +496,9 @@ void TransactionSession::try_release(Instant deadline) {
   release_sent_ = false;
 }
 
-// Best effort: `klock list` looks there. On a Cluster it lies elsewhere.
-void TransactionSession::note_in_index(Milliseconds life, Instant deadline, Interrupt interrupt) {
+// Adds the lock to the index that `klock list` reads. Best effort. On a Cluster it does nothing, because the
+// index lies in another slot.
+void TransactionSession::add_to_index(Milliseconds life, Instant deadline, Interrupt interrupt) {
   if (client_.splits_keys()) return;
   const std::string ends = text(Milliseconds(wall_ms()) + life);
   const std::string past = text(Milliseconds(wall_ms() - 1));
@@ -506,7 +509,7 @@ void TransactionSession::note_in_index(Milliseconds life, Instant deadline, Inte
   static_cast<void>(client_.commands(out, std::min(deadline, BootClock::now() + k_note_time), interrupt));
 }
 
-// Best effort too: to whoever may be listening there.
+// Publishes `message` on the channel of `token`, in case its process is listening. Best effort.
 void TransactionSession::publish(const std::string& token, const char* message, Instant deadline) {
   const std::string channel = keys_.channel(Token{token}.id());
   static_cast<void>(client_.command({"PUBLISH", channel, message},

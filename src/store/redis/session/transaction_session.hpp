@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Acquires, renews and releases one exclusive lock with plain commands, for a user who may not run scripts.
 #pragma once
 
 #include "lease/lock_store.hpp"
@@ -14,13 +15,14 @@
 
 namespace klock::redis {
 
-// A waiter and then a holder, for a user who may not run scripts: exclusive locks by SET NX PX, with WATCH,
-// MULTI and EXEC around whatever depends on what is there ("Distributed Locks with Redis"; "Transactions",
-// Optimistic locking). The same keys and entries as the scripts use, so that both see each other. There is no
-// queue: waiters poll, and the first one after a release gets the lock. A grant to our token, from when we
-// could still run scripts, counts as a free lock. TransactionLog writes the log and the statistics. These
-// need scripts and are refused: other modes, Claim::max_waiters, wait_replicas, and joining an ancestor's
-// hold.
+// First a waiter and then a holder. It takes the lock with SET NX PX, and puts WATCH, MULTI and EXEC around
+// every write that depends on a read (see "Distributed Locks with Redis", and optimistic locking under
+// "Transactions", in Redis' documentation). It uses the same keys and entries as the scripts, so clients of
+// both kinds see each other. TransactionLog writes the log and the statistics.
+//
+// There is no queue: waiters poll, and the first to poll after a release gets the lock. A grant to our token,
+// from when we could still run scripts, counts as a free lock. What needs scripts is refused: the other
+// modes, Claim::max_waiters, Claim::wait_replicas, and joining an ancestor's hold.
 class TransactionSession final : public Hold {
  public:
   // `no_scripts`: why scripts are not available.
@@ -42,37 +44,37 @@ class TransactionSession final : public Hold {
     std::int64_t now_us = 0;
     bool is_taken = false;
     std::string type;
-    std::string token;  // what a string holds
-    std::string one;    // the token of one of several holders
+    std::string token;   // the value of the lock's key, if it is a string
+    std::string sharer;  // the token of one reader or slot holder, if there is any
     std::int64_t pttl = -2;
     std::optional<HoldEntry> entry;  // of our hold
-    std::string request;             // an order to stop our hold
-    std::string fence;               // the last one; "": unknown
-    std::string first_waiter;        // its token
+    std::string request;             // the stop request for our hold; "": none
+    std::string fence;               // the last fence; "": unknown
+    std::string first_waiter;        // the token of the first waiter in the queue
     std::int64_t joined_until = 0;   // the latest end of any run that has joined our hold
     std::optional<Marker> marker;
 
-    const std::string& occupant() const { return one.empty() ? token : one; }
+    const std::string& occupant() const { return sharer.empty() ? token : sharer; }
   };
 
   Io<Seen> seen_in(const std::vector<Reply>& replies) const;
-  // What to write after a look.
+  // Decides from a snapshot what to write.
   using Decide = std::function<Pipeline(const Seen&)>;
-  // The last look, and the answers to what was written.
+  // The last snapshot, and the answers to what was written.
   struct Done {
     Seen seen;
     std::vector<Reply> answers;
   };
-  Io<Done> look_and_write(const Decide& decide, bool in_order, Instant deadline, Interrupt interrupt);
+  Io<Done> read_and_write(const Decide& decide, bool in_order, Instant deadline, Interrupt interrupt);
 
   Error needs_scripts(const std::string& what) const;
   std::optional<Error> refusal() const;
   bool is_mine(const Seen& seen) const { return seen.is_taken && seen.token == claim_.token.value; }
-  // Its holder has released it.
+  // Whether our hold was released already, and stays only for its cooldown or for joined runs.
   static bool is_over(const Seen& seen) {
     return seen.entry && (seen.entry->state == k_cooldown || seen.entry->state == k_left);
   }
-  // The process that keeps the hold does not know of our release.
+  // Whether another process keeps the hold, and so does not know of our release.
   bool is_of_another() const { return !tried_ && claim_.by_token; }
   HoldEntry new_entry(const Seen& seen, const std::string& fence) const;
   std::optional<StopRequest> stop_request(const Seen& seen) const;
@@ -97,7 +99,7 @@ class TransactionSession final : public Hold {
   void log_no_lock(EventKind kind, Interrupt interrupt);
   void log_release(const Seen& seen);
   void log_loss(const Seen& seen, const std::string& reason);
-  void note_in_index(Milliseconds life, Instant deadline, Interrupt interrupt);
+  void add_to_index(Milliseconds life, Instant deadline, Interrupt interrupt);
   void publish(const std::string& token, const char* message, Instant deadline);
 
   const Topology topology_;
@@ -106,18 +108,18 @@ class TransactionSession final : public Hold {
   const LockKeys keys_;
   const std::string once_key_;
   bool command_started_ = false;
-  bool may_read_part_ = true;  // of the lock's value
+  bool may_read_part_ = true;  // read the lock's value with GETRANGE; false: with GET
   bool tried_ = false;         // false: any hold with our token is kept by another process
-  bool lost_ = false;          // so a release must not restore the hold
-  bool release_sent_ = false;  // and the answer was lost
+  bool lost_ = false;          // the hold is lost, so a release must not restore it
+  bool release_sent_ = false;  // a release was sent, and no answer has come
   std::string fence_;          // of our hold
-  std::string older_;          // the token of a hold or grant from before ours that has come back
+  std::string older_;          // the token of a stale hold or grant that a snapshot has brought back
   Client client_;
 
   TransactionLog log_;
   std::optional<Instant> waiting_since_;
-  std::optional<Instant> held_since_;  // of our own hold, until its end is logged
-  Instant confirmed_at_{};             // the lease counts from then
+  std::optional<Instant> held_since_;  // when our own hold began; reset once its end is logged
+  Instant confirmed_at_{};             // the start of the current lease
   HoldEnd end_;                        // of the release or cancellation that is under way
 };
 

@@ -23,7 +23,7 @@ Event TransactionSession::event(EventKind kind) const {
   return event;
 }
 
-// `kind`: acquired or reclaimed.
+// Logs the start of a hold. `kind` is acquired or reclaimed.
 void TransactionSession::log_start(EventKind kind, Interrupt interrupt) {
   Event start = event(kind);
   start.ttl = whole(claim_.ttl);
@@ -42,13 +42,13 @@ void TransactionSession::log_no_lock(EventKind kind, Interrupt interrupt) {
   log_.write(end, interrupt);
 }
 
-// `seen`: the lock just before our release changed it.
+// Logs the end of our hold. `seen` is the state of the lock just before our release changed it.
 void TransactionSession::log_release(const Seen& seen) {
-  const auto order = stop_request(seen);
-  const bool forced = order && !order->released;
+  const auto stop = stop_request(seen);
+  const bool forced = stop && !stop->released;
   Event end = event(lost_ ? EventKind::lost : forced ? EventKind::forced : EventKind::released);
-  end.reason = forced && !lost_ ? order->reason : end_.reason;
-  if (forced) end.by = order->by;
+  end.reason = forced && !lost_ ? stop->reason : end_.reason;
+  if (forced) end.by = stop->by;
   end.result = counted_result(result(), end.kind);
   if (seen.entry) {
     end.who = parse_details(seen.entry->details).who;
@@ -62,7 +62,9 @@ void TransactionSession::log_release(const Seen& seen) {
   if (end.result_only) log_.extend(end, Milliseconds(seen.joined_until - seen.now_us / 1000), k_left, {});
 }
 
-// Whoever removes a hold logs that. Whoever acquires the lock after our lease may have logged its expiry.
+// Logs the loss of our hold, unless it was removed by force: whoever removes a hold logs that. If our lease
+// is over and somebody has acquired the lock since, that client may have logged the expiry, so the loss is
+// logged only if the hold is still open.
 void TransactionSession::log_loss(const Seen& seen, const std::string& reason) {
   const std::optional<Instant> since = std::exchange(held_since_, std::nullopt);
   if (!since || !seen.request.empty()) return;

@@ -35,7 +35,7 @@ bool starts_subscription(Asked asked, const Reply& reply) {
   return (asked == Asked::subscribe || asked == Asked::queued_subscribe) && is_push(reply, "subscribe");
 }
 
-// Everything that can be wrong in the configuration is found before there is any traffic.
+// Sets up TLS before dialling, so that a wrong configuration is found before there is any traffic.
 Io<std::unique_ptr<Stream>> open_stream(const RedisUrl& url, Instant deadline, Interrupt interrupt) {
   Result<TlsContext> context;
   if (url.tls) context = tls_context(*url.tls);
@@ -80,7 +80,8 @@ Io<std::unique_ptr<Connection>> Connection::open(const RedisUrl& url, Login logi
   connection->plain_tcp_ = !url.tls && url.socket_path.empty();
   connection->login_advice_ = url.login_advice;
   Pipeline credentials;
-  // A user without a password may not need one. Without AUTH we would act as the default user.
+  // A URL with a user but no password logs in too: that user may need no password, and without AUTH we would
+  // act as the default user.
   const bool logs_in = !url.password.empty() || !url.user.empty();
   if (logs_in && url.user.empty()) credentials.add({"AUTH", url.password.reveal()});
   if (logs_in && !url.user.empty()) credentials.add({"AUTH", url.user, url.password.reveal()});
@@ -91,8 +92,8 @@ Io<std::unique_ptr<Connection>> Connection::open(const RedisUrl& url, Login logi
   if (url.database != 0) owed.push_back(Asked::select);
   Pipeline words;
   if (login == Login::member) {
-    // Every server outside a Cluster refuses ASKING; its effect ends with the next command. HELLO gives the
-    // same fact to a user who may not send ASKING.
+    // ASKING tests for a Cluster: every other server refuses it, and its effect ends with the next command.
+    // HELLO tells the same to a user who may not send ASKING.
     words.add({"ASKING"});
     owed.push_back(Asked::member);
     words.add({"HELLO", "2", "SETNAME", "klock"});
@@ -116,29 +117,30 @@ void Connection::check_role(const RoleCheck& check, std::string_view probe_key) 
   on_stale_read_ = check.on_stale_read;
   Pipeline words;
   if (kind_ != Login::member && !check.in_cluster) {
-    // HELLO needs no right. INFO tells more, and Redis 5 has it too.
+    // HELLO needs no ACL right. INFO tells more, and also works on Redis 5, which has no HELLO.
     words.add({"HELLO", "2"});
     words.add({"INFO", "REPLICATION"});
   }
   words.add({"CLUSTER", "INFO"});
   if (!probe_key.empty()) words.add(probe_of(probe_key));
   login_ += words.bytes();
-  owed_.insert(owed_.end(), words.count(), Asked::standing);
+  owed_.insert(owed_.end(), words.count(), Asked::role_check);
 }
 
 void Connection::add_probe(Request& out, std::string_view key) const {
   out.add(Asked::probe, probe_of(key));
-  if (kind_ == Login::asking) out.add(Asked::member, {"ASKING"});  // it holds for one command
+  // ASKING covers only the next command, so the request after the probe needs it again.
+  if (kind_ == Login::asking) out.add(Asked::member, {"ASKING"});
 }
 
 Io<void> Connection::read_role(const Reply& reply) {
   if (hello_field(reply, "mode") == "sentinel")
     return tl::unexpected<Fault>(Fault{Cause::login, sentinel_as_server()});
   redirects_ |= hello_field(reply, "mode") == "cluster";
-  const auto doubt = why_stale(reply, redirects_);
-  if (!doubt) return {};
-  if (!on_stale_read_) return tl::unexpected<Fault>(Fault{Cause::not_master, *doubt});
-  on_stale_read_(*doubt);
+  const auto stale = why_stale(reply, redirects_);
+  if (!stale) return {};
+  if (!on_stale_read_) return tl::unexpected<Fault>(Fault{Cause::not_master, *stale});
+  on_stale_read_(*stale);
   return {};
 }
 
@@ -190,7 +192,8 @@ void Connection::forget_login() {
 
 Io<Received> Connection::read_and_match(Instant deadline, Interrupt interrupt) {
   KLOCK_TRY(reply, read_reply(deadline, interrupt));
-  // Without a subscription, what looks like a message is a list that begins with that word.
+  // Without a subscription, a reply that looks like a published message is an ordinary list that happens to
+  // begin with "message".
   if (owed_.empty() || (subscribed_ && is_push(reply, "message")))
     return Received{Asked::nothing, std::move(reply)};
   const Asked asked = owed_.front();
@@ -203,7 +206,7 @@ Io<Received> Connection::read_and_match(Instant deadline, Interrupt interrupt) {
 Io<void> Connection::read_login_step(Instant deadline, Interrupt interrupt) {
   KLOCK_TRY(received, read_and_match(deadline, interrupt));
   const auto& [step, reply] = received;
-  if (step == Asked::standing) return read_role(reply);
+  if (step == Asked::role_check) return read_role(reply);
   if (step == Asked::probe && !why_stale(reply, redirects_)) return {};
   if (step == Asked::role && !reply.is_error() && reply.text_at(0) != "master")
     return fault(Cause::later, ErrorKind::not_ready, "the server is not a master",
@@ -217,8 +220,8 @@ Io<void> Connection::read_login_step(Instant deadline, Interrupt interrupt) {
   if (step != Asked::set_name && step != Asked::role && meaning.cause == Cause::final)
     meaning.cause = Cause::login;
   if (step == Asked::member && meaning.cause == Cause::no_permission) return {};
-  // A server that refuses just the name is fine. But it may hang up after this answer: a refusal that it
-  // gives to everything (NOAUTH, DENIED, too many clients) must not be lost.
+  // It does no harm if the server refuses only to set our client name. But a refusal that it gives to every
+  // command (NOAUTH, DENIED, too many clients) must be reported now, as the server may hang up after it.
   const bool name_alone = meaning.cause == Cause::no_permission ||
                           meaning.error.kind == ErrorKind::protocol || reply.text.starts_with("ERR unknown");
   // If the server does not report its role, trust the Sentinels.

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// One connection to a Redis server: the login, and the matching of replies to the commands that were sent.
 #pragma once
 
 #include "config/url/store_url.hpp"
@@ -19,34 +20,38 @@
 
 namespace klock::redis {
 
-// What a new connection requires before any other reply counts. plain: only the login. master: the server
-// must be a master. member: it must belong to a Cluster. asking: the first request is for a slot that is
-// being moved to it (ASKING).
+// What a new connection requires of the server before any other reply counts.
+//   plain:  only that the login succeeds.
+//   master: the server must be a master.
+//   member: the server must belong to a Cluster.
+//   asking: the server must accept ASKING, as the first request is for a slot that is being moved to it.
 enum class Login { plain, master, member, asking };
 
-// Checks a server's standing (role_check.hpp) on the connection that is in use, because one name may lead to
-// several servers. It costs no round trip. A server that does not report its standing is trusted.
+// Asks for a check of the server's role (role_check.hpp). The check runs on the connection that is in use,
+// because one host name may lead to several servers. It costs no round trip. A server that does not report
+// its role is trusted.
 struct RoleCheck {
-  // Called with the reason why the server may be out of date. Empty: that is a fault (not_master).
+  // Called with the reason why the server's answers may be out of date. Without this function a stale read is
+  // a fault (Cause::not_master).
   std::function<void(const Error&)> on_stale_read = {};
-  bool in_cluster = false;  // though it is reached by its own address
+  bool in_cluster = false;  // the server is part of a Cluster, although we connect to it directly
 };
 
 // "host:port", for messages.
 std::string describe_endpoint(const RedisUrl& url);
 // Whether both name the same host and port.
 bool is_same(const RedisUrl& a, const RedisUrl& b);
-// A port as servers write it; nullopt: not a valid port.
+// Parses a port number from a server's reply. nullopt: it is not a valid port.
 std::optional<std::uint16_t> port_of(std::string_view text);
-// When to turn to the next of several equivalent servers: 300 ms, 600 with TLS, whose handshake is a round
-// trip or two more.
+// When to give up on a silent server and try the next of several equivalent ones: in 300 ms, or in 600 ms
+// with TLS, whose handshake takes a round trip or two more. Never later than `deadline`.
 Instant silent_until(const RedisUrl& server, Instant deadline);
 
 // What a reply is the answer to.
 enum class Asked : std::uint8_t {
   nothing,     // not a reply, such as a published message
-  command,     // or script
-  repetition,  // of the script before it, with its text
+  command,     // a plain command or a script
+  repetition,  // the previous script, sent again with its text
   subscribe,
   unsubscribe,
   // A script and a subscription in one transaction:
@@ -59,17 +64,17 @@ enum class Asked : std::uint8_t {
   select,
   set_name,
   role,
-  standing,
+  role_check,
   probe,
   member
 };
 
-// Commands to be written at once, with what each of them asks.
+// Commands that are sent in one write. `asked` has one entry for each command.
 struct Request {
   Pipeline commands;
   std::vector<Asked> asked;
-  // From this time on it is written even if the login has no answer yet. Only for requests that are harmless
-  // as another user or in another database.
+  // From this time on the request is written even if the login has no answer yet. Set it only for a request
+  // that does no harm if it runs as another user or in another database.
   Instant anyway_at = k_never;
 
   void add(Asked what, const std::vector<std::string_view>& words) {
@@ -91,40 +96,43 @@ bool is_push(const Reply& reply, std::string_view kind);
 // first write also sets our client name, and asks for the role where that matters. Every call returns by its
 // deadline and at once when interrupted.
 //
-// Each command has one reply, and replies come in order: a queue of what was asked tells what each one
+// Each command has one reply, and replies come in order: a queue of what was asked tells what each reply
 // answers, however late it comes. So a read that timed out or was interrupted can be taken up again. After a
-// failed write the connection is of no use. It listens on one channel at most.
+// failed write the connection is of no use. A connection listens on one channel at most.
 class Connection {
  public:
-  // Faults: those of dial(); of tls_context() and open_tls(), which the deadline covers too. A server that is
-  // not a master, or not in a Cluster, shows as a fault (later, login) in read().
+  // Connects, including the TLS handshake, by the deadline. Faults: those of dial(), tls_context() and
+  // open_tls(). A server that does not meet `login` shows only later, as a fault of read(): Cause::later if
+  // it is not a master, and Cause::login if it is not in a Cluster.
   static Io<std::unique_ptr<Connection>> open(const RedisUrl& url, Login login, Instant deadline,
                                               Interrupt interrupt);
 
-  // Adds it to the login, with a probe unless `probe_key` is empty. Precondition: nothing has been written.
+  // Adds the role check to the login, with a probe unless `probe_key` is empty. Precondition: nothing has
+  // been written.
   void check_role(const RoleCheck& check, std::string_view probe_key);
-  // Adds a probe (role_check.hpp) to `out`. If it puts the server in doubt, that is a fault of receive().
+  // Adds a probe (role_check.hpp) to `out`. If the answer shows that the server may be out of date, receive()
+  // returns a fault.
   void add_probe(Request& out, std::string_view key) const;
 
   // Faults: those of Stream::write(); the first time also those of receive().
   Io<void> write(const Request& request, Instant deadline, Interrupt interrupt);
-  // Each of them is an Asked::command.
+  // Writes plain commands; each of them counts as an Asked::command.
   Io<void> write(const Pipeline& commands, Instant deadline, Interrupt interrupt);
 
-  // The next reply after those to the login; it may be an error reply. Faults: those of Stream::read();
-  // login; protocol.
+  // Returns the next reply, which may be an error reply. The replies to the login are checked and skipped.
+  // Faults: those of Stream::read(), a refused login, and a violation of the protocol.
   Io<Received> receive(Instant deadline, Interrupt interrupt);
-  // The same, for callers that have sent plain commands only.
+  // Like receive(), for callers that have sent plain commands only.
   Io<Reply> read(Instant deadline, Interrupt interrupt);
-  // The reply to what was written last; all before it is passed over. Precondition: owes_reply().
+  // Returns the reply to the last command written, and skips all earlier replies. Precondition: owes_reply().
   Io<Reply> read_last(Instant deadline, Interrupt interrupt);
 
-  // From now on the answers to the login are replies like any other.
+  // Stops checking the outstanding replies to the login: they now count as replies to plain commands.
   void forget_login();
 
   bool owes_reply() const { return !owed_.empty(); }
   Asked next_owed() const { return owed_.empty() ? Asked::nothing : owed_.front(); }
-  // According to the replies read so far.
+  // Whether the connection is subscribed to a channel, according to the replies read so far.
   bool subscribed() const { return subscribed_; }
 
  private:
@@ -139,13 +147,13 @@ class Connection {
   const std::unique_ptr<Stream> stream_;
   const Login kind_;
   std::function<void(const Error&)> on_stale_read_;
-  bool redirects_ = false;  // it has turned out to be part of a Cluster
+  bool redirects_ = false;  // the server has turned out to be part of a Cluster
   ReplyReader reader_;
   bool plain_tcp_ = false;    // neither TLS nor a Unix socket
-  std::string first_bytes_;   // from the server; they show which protocol it speaks
-  std::string credentials_;   // still to be written, and answered, before anything else
+  std::string first_bytes_;   // the server's first bytes, which show what protocol it speaks
+  std::string credentials_;   // AUTH and SELECT, until written; they are answered before anything else
   std::string login_advice_;  // RedisUrl::login_advice
-  std::string login_;         // still to be written, with the first request
+  std::string login_;         // the rest of the login, until it is written with the first request
   std::deque<Asked> owed_;    // the replies that are to come, oldest first
   bool subscribed_ = false;
 };

@@ -12,7 +12,8 @@ namespace {
 
 constexpr Duration k_longest_explaining = std::chrono::milliseconds(500);
 
-// Any answer counts. It uses no Connection, because a proxy may reject the commands of its login.
+// Sends PING; any answer counts as success. It uses no Connection, because a proxy may reject the commands
+// that a Connection sends at login.
 Io<void> bare_ping(const RedisUrl& url, Instant deadline, Interrupt interrupt) {
   KLOCK_TRY(socket, dial(url, deadline, interrupt));
   SocketStream stream(std::move(socket));
@@ -24,7 +25,8 @@ Io<void> bare_ping(const RedisUrl& url, Instant deadline, Interrupt interrupt) {
   return {};
 }
 
-// A certificate that either side refuses proves TLS too. nullopt: no clear answer.
+// Whether the port speaks TLS. A handshake that fails because either side refuses a certificate also proves
+// that it does. nullopt: no clear answer.
 std::optional<bool> speaks_tls(RedisUrl url, Instant deadline, Interrupt interrupt) {
   if (!url.socket_path.empty()) return false;
   url.tls = TlsSettings{};

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Diagnoses a server that closes the connection without an answer.
 #pragma once
 
 #include "config/url/store_url.hpp"

@@ -9,12 +9,12 @@ namespace klock::redis {
 namespace {
 
 struct Meaning {
-  std::string_view prefix;  // of the error reply
+  std::string_view prefix;  // how the error reply begins
   Cause cause;
   ErrorKind kind;
   const char* what;
   const char* hint;
-  bool quote;  // add the server's words
+  bool quote;  // the message also quotes the server's reply
 };
 
 constexpr const char* k_login_hint =
@@ -27,7 +27,7 @@ constexpr const char* k_acl_hint =
     "klock doctor shows which rights are missing; see Rights in Redis in klock-stores(7)";
 constexpr const char* k_renamed_hint = "was it renamed or disabled? klock doctor shows which one";
 
-// The text after it is the same as after NOPERM (Redis since 7.2, and Valkey).
+// In Redis since 7.2 and in Valkey, this prefix is followed by the same text as NOPERM is.
 constexpr std::string_view k_forbidden_in_script = "ERR ACL failure in script: ";
 
 constexpr Meaning k_meanings[] = {
@@ -99,9 +99,10 @@ constexpr Meaning k_meanings[] = {
      "was it renamed or disabled, or is this a proxy or a Sentinel? klock doctor shows more", true},
 };
 
-// Redis before 7.0 wraps the error of a command in a script: "ERR Error running script (...): @user_script:1:
-// @user_script: 1: -OOM ...", and its own errors without a code. Dragonfly leaves out the places. All wrap
-// the error that aborts a transaction.
+// Strips the wrappers from an error reply. Redis before 7.0 wraps the error of a command in a script, as in
+// "ERR Error running script (...): @user_script:1: @user_script: 1: -OOM ...", and wraps its own errors there
+// without a code. Dragonfly leaves out the "@user_script" parts. All servers wrap the error that aborts a
+// transaction.
 std::string_view unwrap(std::string_view error) {
   const auto skip = [&](std::string_view start, std::string_view end) {
     const auto at = error.starts_with(start) ? error.find(end, start.size()) : error.npos;
@@ -116,13 +117,14 @@ std::string_view unwrap(std::string_view error) {
   return error;
 }
 
-// Within a script some servers leave out "ERR".
+// Whether `error` begins with the prefix of `meaning`. Within a script some servers leave out "ERR ".
 bool has_meaning(std::string_view error, const Meaning& meaning) {
   return error.starts_with(meaning.prefix) ||
          (meaning.prefix.starts_with("ERR ") && error.starts_with(meaning.prefix.substr(4)));
 }
 
-// Removes our arguments, which Redis repeats after an unknown command, and the position in our script.
+// The part of an error reply that may be shown. It leaves out our arguments, which Redis repeats after an
+// unknown command, and the position in our script.
 std::string quoted(std::string_view error) {
   if (error.starts_with(k_forbidden_in_script)) error.remove_prefix(k_forbidden_in_script.size());
   std::size_t end = 200;
@@ -180,8 +182,8 @@ bool is_of_command(const Fault& fault) {
   return fault.cause == Cause::no_permission && fault.error.what.find(" to run the '") != std::string::npos;
 }
 
-// "... to run the 'evalsha' command", "unknown command `EVAL`, with args ...": the text after the comma
-// repeats our arguments.
+// The replies read "... to run the 'evalsha' command" or "unknown command `EVAL`, with args ...". The text
+// after the comma is ignored, because it repeats our arguments.
 bool forbids(std::string_view error_reply, std::string_view command) {
   if (!forbids(error_reply)) return false;
   std::string words(error_reply.substr(0, error_reply.find(',')));

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// The Redis protocol apart from any connection: encodes commands, and interprets error replies.
 #pragma once
 
 #include "net/fault.hpp"
@@ -13,37 +14,38 @@
 
 namespace klock::redis {
 
-// Between attempts at a server that may answer better soon.
+// The pauses between attempts at a server that may soon give a better answer.
 inline Backoff store_pauses() {
   return {std::chrono::milliseconds(20), std::chrono::milliseconds(500)};
 }
 
-// The port is a TLS port, and the URL has no TLS.
+// The error for a port that expects TLS when the URL has no TLS.
 Error wants_tls(ErrorKind kind);
-// The URL names a Sentinel as if it were a server with data.
+// The error for a URL that names a Sentinel as if it were a server with data.
 Error sentinel_as_server();
 
 // What to do about a command that the server does not know. No ACL right helps there.
 inline constexpr const char* k_missing_command_hint =
     "check rename-command in the server's configuration, or ask its provider; a proxy may block commands too";
 
-// The meaning of an error reply. The text shown is the server's, cut, without anything that repeats what we
-// sent.
+// Translates an error reply into a fault. Where the message quotes the server, the quotation is shortened and
+// leaves out anything that repeats what we sent.
 Fault fault_of(std::string_view error_reply);
-// The same for the answer to AUTH: never shows the server's text, which may repeat the password.
+// Like fault_of(), for the answer to AUTH. It never shows the server's text, which may repeat the password.
 Fault login_fault_of(std::string_view error_reply);
-// Whether the server says that this user may not do that, or that it cannot.
+// Whether the reply says that this user lacks a right (NOPERM), or that the command is unknown.
 bool forbids(std::string_view error_reply);
 // Whether the server does not know the command at all, whoever sends it.
 bool is_unknown_command(std::string_view error_reply);
-// Whether it is none of the errors that Redis has: other servers and proxies refuse in words of their own.
+// Whether the fault comes from an error reply that klock does not know. Proxies and other implementations of
+// Redis refuse commands in words of their own.
 bool is_unknown_error(const Fault& fault);
-// Whether the command itself was refused, not one of its keys.
+// Whether the user lacks the right to the command itself, and not to one of its keys.
 bool is_of_command(const Fault& fault);
 // Like forbids(), but only for a command whose name starts with `command` (lower case).
 bool forbids(std::string_view error_reply, std::string_view command);
 
-// Commands to be written at once.
+// Encoded commands that are sent in one write.
 class Pipeline {
  public:
   void add(std::initializer_list<std::string_view> words) { append(words.begin(), words.size()); }

@@ -16,11 +16,12 @@ constexpr long long k_max_elements = 1 << 20;  // in all arrays of one reply
 constexpr std::size_t k_reserved = 32;
 constexpr int k_max_depth = 16;  // hiredis 1.x has no limit, and freeing a Reply is recursive
 
-// Where the reader's next object goes: into its parent's slot, or a new root.
+// Creates the Reply for the parser's next object: a new element of its parent, or a new root.
 Reply* place(const redisReadTask* task) {
   if (task->parent == nullptr) return new (std::nothrow) Reply;
   auto* parent = static_cast<Reply*>(task->parent->obj);
-  // Only now, so that a count alone takes no memory. Earlier elements are complete, and may move.
+  // An element is added only when it arrives, so that an announced count alone takes no memory. The earlier
+  // elements are complete, so the vector may move them.
   return &parent->items.emplace_back();
 }
 
@@ -69,8 +70,9 @@ void free_object(void* root) {
   delete static_cast<Reply*>(root);
 }
 
-// klock never asks for RESP3, so these are errors. Without a function for them hiredis 1.x hands out the
-// number of the type as if it were a pointer. A template, as 0.14 does not have them.
+// Makes the types of RESP3 parse errors, since klock never asks for RESP3. Without a function for such a
+// type, hiredis 1.x hands out the number of the type as if it were a pointer. This is a template because
+// hiredis 0.14 lacks these members.
 template <class Functions>
 void refuse_resp3(Functions& functions) {
   if constexpr (requires { functions.createBool; }) {

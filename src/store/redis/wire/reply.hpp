@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// A reply of a Redis server, and the parser that makes replies from bytes.
 #pragma once
 
 #include "util/result.hpp"
@@ -47,7 +48,7 @@ class ReplyReader {
  private:
   redisReader* reader_;
   std::size_t pending_ = 0;  // bytes fed since the last complete reply
-  long long elements_ = 0;   // that the arrays of the current reply have announced
+  long long elements_ = 0;   // how many elements the arrays of the current reply have announced
 };
 
 }  // namespace klock::redis

@@ -19,7 +19,7 @@ constexpr std::size_t k_most_ancestors = 64;
 constexpr std::string_view k_local = "local:";
 constexpr std::string_view k_unlocked = "none:";
 
-std::string_view mark_of(Fallback fallback) {
+std::string_view prefix_of(Fallback fallback) {
   return fallback == Fallback::local ? k_local : fallback == Fallback::unlocked ? k_unlocked : "";
 }
 
@@ -34,15 +34,17 @@ void add(std::vector<KnownToken>& tokens, std::string_view text) {
   if (known && std::none_of(tokens.begin(), tokens.end(), same)) tokens.push_back(*std::move(known));
 }
 
-// Drops from the middle: the oldest tokens belong to our callers and must stay.
-void thin_out(std::vector<KnownToken>& tokens, std::size_t most) {
+// Shortens `tokens` to `most` by dropping from the middle: the oldest tokens belong to our callers and must
+// stay.
+void drop_from_middle(std::vector<KnownToken>& tokens, std::size_t most) {
   if (tokens.size() <= most) return;
   const auto surplus = static_cast<std::ptrdiff_t>(tokens.size() - most);
   const auto middle = tokens.begin() + static_cast<std::ptrdiff_t>(most / 2);
   tokens.erase(middle, middle + surplus);
 }
 
-// Likewise, but passes over the tokens whose keepers live. Reads all of /proc if there are too many.
+// Like drop_from_middle(), but spares each token whose keeper is alive, so more than `most` may remain. Reads
+// all of /proc if there are more than `most` tokens.
 void drop_unkept(std::vector<KnownToken>& tokens, std::size_t most) {
   if (tokens.size() <= most) return;
   std::vector<pid_t> keepers = all_processes();
@@ -60,15 +62,15 @@ void drop_unkept(std::vector<KnownToken>& tokens, std::size_t most) {
 std::optional<KnownToken> parse_token(std::string_view text) {
   Fallback fallback = Fallback::none;
   for (const Fallback other : {Fallback::local, Fallback::unlocked})
-    if (text.starts_with(mark_of(other))) fallback = other;
-  text.remove_prefix(mark_of(fallback).size());
+    if (text.starts_with(prefix_of(other))) fallback = other;
+  text.remove_prefix(prefix_of(fallback).size());
   if (text.size() != k_token_length || text.find_first_not_of("0123456789abcdef") != std::string_view::npos)
     return std::nullopt;
   return KnownToken{Token{std::string(text)}, fallback};
 }
 
 std::string token_text(const KnownToken& known) {
-  return std::string(mark_of(known.fallback)) + known.token.value;
+  return std::string(prefix_of(known.fallback)) + known.token.value;
 }
 
 std::vector<KnownToken> parse_tokens(std::string_view held) {
@@ -84,7 +86,7 @@ void adopt_tokens(const std::vector<KnownToken>& tokens) {
 std::vector<KnownToken> known_tokens() {
   std::vector<KnownToken> tokens = parse_tokens(adopted_tokens() + variable_text("KLOCK_HELD"));
   add(tokens, variable_text("KLOCK_TOKEN"));
-  thin_out(tokens, k_most_ancestors);
+  drop_from_middle(tokens, k_most_ancestors);
   return tokens;
 }
 
@@ -98,7 +100,7 @@ std::vector<Token> ancestor_tokens() {
 std::string held_tokens(const KnownToken& own) {
   std::vector<KnownToken> tokens = known_tokens();
   drop_unkept(tokens, k_most_ancestors - 1);
-  thin_out(tokens, k_most_ancestors - 1);
+  drop_from_middle(tokens, k_most_ancestors - 1);
   std::string text;
   for (const KnownToken& known : tokens) text += token_text(known) + " ";
   return text + token_text(own);

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: MIT
+// The environment variables (KLOCK_TOKEN, KLOCK_HELD and others) that tell a command or a shell which holds
+// it runs under. This module writes them and reads them back.
 #pragma once
 
 #include "lease/claim.hpp"
@@ -13,8 +15,8 @@
 
 namespace klock {
 
-// The replacement for a store that could not be reached (--if-unavailable): the lock of this host alone, or
-// no lock at all. none: the hold is in that store.
+// What replaced a store that could not be reached (--if-unavailable). local: a lock on this host alone.
+// unlocked: no lock at all. none: there was no fallback, and the hold is in the configured store.
 enum class Fallback { none, local, unlocked };
 
 struct KnownToken {
@@ -22,8 +24,8 @@ struct KnownToken {
   Fallback fallback = Fallback::none;
 };
 
-// The form that scripts see: 32 lower-case hexadecimal digits; "local:" or "none:" in front for the
-// fallbacks.
+// These two convert a token from and to the text that scripts see: 32 lower-case hexadecimal digits, with
+// "local:" or "none:" in front for a fallback.
 std::optional<KnownToken> parse_token(std::string_view text);
 std::string token_text(const KnownToken& known);
 
@@ -33,16 +35,17 @@ std::vector<KnownToken> parse_tokens(std::string_view held);
 // Treats these tokens as if they were still in KLOCK_HELD. For the main thread only.
 void adopt_tokens(const std::vector<KnownToken>& tokens);
 
-// The tokens of the runs that this process is part of and of the holds that its shell has, oldest first:
-// those in KLOCK_HELD, and KLOCK_TOKEN. Anyone may have written these variables: words that are not tokens
-// are skipped. At most 64: shells that acquire in a loop leave behind many whose holds have ended, so those
-// in the middle are dropped.
+// Returns the tokens in KLOCK_HELD and KLOCK_TOKEN, oldest first. They belong to the runs that this process
+// is part of, and to the holds of its shell. Anyone may have written these variables, so words that are not
+// tokens are skipped. A shell that acquires in a loop leaves behind many tokens of ended holds, so beyond 64
+// tokens those in the middle are dropped.
 std::vector<KnownToken> known_tokens();
 
-// known_tokens() without those of runs that have no lock.
+// Like known_tokens(), but leaves out the tokens of runs that went on without a lock.
 std::vector<Token> ancestor_tokens();
 
-// The value of KLOCK_HELD under `own`. Where a token has to go, those of living keepers are the last.
+// The value of KLOCK_HELD for a command that runs under `own`: the known tokens, followed by `own`. If there
+// are too many, the tokens whose keepers are alive are the last to be dropped.
 std::string held_tokens(const KnownToken& own);
 
 // The variables that describe a hold to its command or shell: KLOCK_NAME, KLOCK_TOKEN, KLOCK_FENCE,

@@ -24,9 +24,9 @@ std::string label_name(std::string_view id) {
   return "klock-hold-" + std::string(id);
 }
 
-// Its path in /proc; empty: the process has none of that name.
+// Returns the path in /proc of the process's memory file `name`, or "" if the process has no such file.
 std::string find_memory_file(pid_t pid, const std::string& name) {
-  const std::string wanted = "/memfd:" + name + " ";  // then "(deleted)"
+  const std::string wanted = "/memfd:" + name + " ";  // the kernel appends "(deleted)"
   std::string found;
   any_descriptor(pid, [&](const std::string& path) {
     std::array<char, 128> target{};
@@ -38,7 +38,7 @@ std::string find_memory_file(pid_t pid, const std::string& name) {
   return found;
 }
 
-// Each with a space behind it, the last first.
+// Returns the values of `variable` in an environment file, in reverse order, each followed by a space.
 std::string values_in(const std::string& environment_path, std::string_view variable) {
   const std::string start = std::string(variable) + "=";
   std::string values;
@@ -83,7 +83,8 @@ std::string shown_values(pid_t pid, std::string_view variable) {
 
 std::string values_among_ancestors(std::string_view variable) {
   std::string values;
-  // A guard has the environment of its run, which comes next.
+  // A guard's environment is that of its klock process, which is the next ancestor. So for a guard, read the
+  // variables that its klock process has published instead.
   for (const ProcessFacts& ancestor : ancestor_processes())
     values.insert(0, ancestor.name == k_guard_name ? shown_values(ancestor.parent, variable)
                                                    : values_in(ancestor.path("environ"), variable));

@@ -11,7 +11,8 @@
 namespace klock {
 namespace {
 
-// The store tells the age of a hold by its own clock, and the answer takes a while.
+// How far off the age of a hold may be: the store measures the age by its own clock, and its answer takes a
+// while to arrive.
 constexpr Duration k_age_error = std::chrono::seconds(2);
 constexpr pid_t k_most_forks_in_a_tick = 10'000;
 
@@ -21,7 +22,8 @@ bool started_before(const ProcessFacts& one, const ProcessFacts& other) {
   return (one.pid < other.pid) == (std::abs(one.pid - other.pid) < k_most_forks_in_a_tick);
 }
 
-// `child`: the shell's child that we descend from; nullptr: we have replaced the shell by exec.
+// Checks whether `shell` had the hold `id` before it started us, by looking for the hold's keeper. `child` is
+// the shell's child that we descend from, or nullptr if we have replaced the shell by exec.
 std::optional<HoldingAncestor> holding_shell(const ProcessFacts& shell, const ProcessFacts* child,
                                              const std::string& id, Instant since) {
   std::optional<HoldingAncestor> likely;
@@ -31,7 +33,8 @@ std::optional<HoldingAncestor> holding_shell(const ProcessFacts& shell, const Pr
     const bool in_time = child == nullptr || started_before(*keeper, *child);
     if (has_hold_label(pid, id))
       return in_time ? std::optional(HoldingAncestor{shell, true, pid}) : std::nullopt;
-    // Another user's keeper does not show its mark, but it is as old as its hold.
+    // We cannot see the hold label of another user's keeper. So a keeper counts as a likely match if it
+    // started when the hold began.
     if (in_time && keeper->is_hidden() && started_before(shell, *keeper) &&
         std::chrono::abs(keeper->started - since) < k_age_error)
       likely = HoldingAncestor{shell, true};
@@ -41,11 +44,12 @@ std::optional<HoldingAncestor> holding_shell(const ProcessFacts& shell, const Pr
 
 }  // namespace
 
-std::optional<HoldingAncestor> holding_ancestor(const Holder& holder, const std::vector<ProcessFacts>& line) {
-  const auto found =
-      std::find_if(line.begin(), line.end(), [&](const auto& one) { return one.pid == holder.who.pid; });
-  if (found == line.end() || holder.cooldown || !is_from_here(holder.who)) return std::nullopt;
-  const ProcessFacts* const child = found == line.begin() ? nullptr : &*(found - 1);
+std::optional<HoldingAncestor> holding_ancestor(const Holder& holder,
+                                                const std::vector<ProcessFacts>& ancestors) {
+  const auto found = std::find_if(ancestors.begin(), ancestors.end(),
+                                  [&](const auto& one) { return one.pid == holder.who.pid; });
+  if (found == ancestors.end() || holder.cooldown || !is_from_here(holder.who)) return std::nullopt;
+  const ProcessFacts* const child = found == ancestors.begin() ? nullptr : &*(found - 1);
   const Instant since = BootClock::now() - holder.held.value_or(Milliseconds(0));
   if (child == nullptr || (child->name != k_guard_name && !holder.id.empty()))
     return holding_shell(*found, child, holder.id, since);

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Finds out whether a lock is held by one of our own ancestors, for which we would wait in vain.
 #pragma once
 
 #include "lease/lock_state.hpp"
@@ -12,14 +13,15 @@ namespace klock {
 // A process that holds a lock and has started us under that hold.
 struct HoldingAncestor {
   ProcessFacts process;
-  bool is_shell = false;  // it has used `acquire`; else it is a run
-  pid_t keeper = 0;       // of that shell; 0: not known for sure
+  bool is_shell = false;  // true: a shell that has used `klock acquire`; false: a `klock run`
+  pid_t keeper = 0;       // the pid of the shell's keeper; 0: not known for sure
 };
 
-// Finds the holder among our ancestors. Uses only public facts from the kernel, and needs no token. `line`:
-// this process, then its ancestors. nullopt also for a shell that started us before it had the hold, or whose
-// keeper has gone: that hold can end while we wait. A holder without an id is matched by pid alone. Reads
-// /proc only if that pid is in `line`.
-std::optional<HoldingAncestor> holding_ancestor(const Holder& holder, const std::vector<ProcessFacts>& line);
+// Finds `holder` in `ancestors`, which lists this process and then its ancestors. Uses only public facts from
+// the kernel, and needs no token. Also returns nullopt for a shell that started us before it had the hold, or
+// whose keeper has gone, because such a hold can end while we wait. A holder without an id is matched by pid
+// alone. Reads /proc only if the holder's pid is in `ancestors`.
+std::optional<HoldingAncestor> holding_ancestor(const Holder& holder,
+                                                const std::vector<ProcessFacts>& ancestors);
 
 }  // namespace klock

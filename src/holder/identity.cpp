@@ -36,18 +36,20 @@ std::string origin() {
 }
 
 // The arguments of a klock process, each between NULs.
-std::string words_of(pid_t pid) {
+std::string arguments_of(pid_t pid) {
   return '\0' + read_small_file(in_proc(pid, "cmdline"), std::size_t{1} << 20);
 }
 
-// A guard of some lock `name` whose main is gone is still stopping a command, and will release by itself.
+// Whether `pid` is a guard for the lock `name` whose klock process is gone. Such a guard is still stopping a
+// command, and will release the lock by itself.
 bool is_orphaned_guard(pid_t pid, const std::string& name) {
   if (read_small_file(in_proc(pid, "comm"), 64) != std::string(k_guard_name) + "\n") return false;
-  const std::string words = words_of(pid);
+  const std::string words = arguments_of(pid);
   if (normal_spelling(words).find('\0' + normal_spelling(name) + '\0') == std::string::npos) return false;
-  // A guard has the same arguments as its main process. A process that has adopted it has different ones.
+  // A guard has the same arguments as its klock process. So a parent with different arguments has adopted the
+  // guard.
   const pid_t parent = parent_of(pid);
-  return parent != 0 && words_of(parent) != words;  // 0: it has just ended
+  return parent != 0 && arguments_of(parent) != words;  // 0: the guard has just ended
 }
 
 }  // namespace

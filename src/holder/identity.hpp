@@ -9,20 +9,20 @@
 
 namespace klock {
 
-// The name in /etc/passwd, or else "uid N".
+// The user's name in /etc/passwd. Without an entry there: $LOGNAME for our own user, or else "uid N".
 std::string user_name(uid_t uid);
 
-// This process on this host, running `program`. Cheap enough for every start; never fails (unknown parts stay
-// empty).
+// Describes this process as the one that runs `program`. Cheap enough for every start, and never fails:
+// unknown parts stay empty.
 ProcessInfo describe_self(std::string program, std::string message);
 
 // Whether `who.pid` belongs to our pid namespace and to this boot.
 bool is_from_here(const ProcessInfo& who);
 
 // True only if `who` is_from_here() and all of these are gone: its process, the guard of lock `name`, any
-// process that marks the hold (hold_label.hpp), and anything started under the hold (KLOCK_TOKEN or
-// KLOCK_HELD has the token of `token_id`). False for a hold without a process (pid 0). Reads /proc; false if
-// a process cannot be inspected.
+// process with the hold's label (hold_label.hpp), and any process started under the hold (its KLOCK_TOKEN or
+// KLOCK_HELD has the token of `token_id`). False for a hold without a process (pid 0). Reads /proc, and is
+// false if some process cannot be inspected.
 bool provably_dead(const ProcessInfo& who, const std::string& name, std::string_view token_id);
 
 }  // namespace klock

@@ -17,7 +17,7 @@ struct Busy {
   bool cooldown = false;              // nobody runs; --min-hold keeps the name taken
   std::size_t ahead = 0;              // waiters before us
   Instant look_again = k_never;       // attempt again by then even if nothing has woken us
-  bool full = false;                  // not queued up: Claim::max_waiters are waiting already
+  bool full = false;                  // we were not queued, because Claim::max_waiters others are waiting
   std::string why_polling = {};       // why we must poll instead of being woken
 };
 // The work is done already (Claim::once): nothing is held.
@@ -42,10 +42,10 @@ class Acquisition {
   // start-up work meanwhile. It starts no thread, so the caller may fork. A failure shows in attempt().
   virtual void begin(bool /*enqueue*/, Instant /*deadline*/, Interrupt /*interrupt*/) {}
 
-  // Takes the lock if it is free and it is our turn. A success whose reply was lost is recognised by the
-  // token. After Busy with `enqueue` we are in the queue, and a later attempt keeps our place, even over a
-  // new connection. Without `enqueue`, or if the queue is `full`, nothing is left behind. The marker of
-  // Claim::once is checked in the same atomic step. Errors: unreachable (LOADING and the like are retried
+  // Takes the lock if it is free and no waiter is ahead of us. A success whose reply was lost is recognised
+  // by the token. After Busy with `enqueue` we are in the queue, and a later attempt keeps our place, even
+  // over a new connection. Without `enqueue`, or if the queue is `full`, nothing is left behind. The marker
+  // of Claim::once is checked in the same atomic step. Errors: unreachable (LOADING and the like are retried
   // until `deadline`), refused, protocol, system, unsafe (Claim::wait_replicas; the lock is released again),
   // config (the lock is held with a different Claim::slots, or an ancestor holds it shared and we want it
   // exclusively).

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// The claim: what a run asks of a store (which lock, in which mode, for how long), and who asks.
 #pragma once
 
 #include "lease/name.hpp"
@@ -28,18 +29,18 @@ struct ProcessInfo {
   pid_t pid = 0;             // 0: unknown, or a hold that no process keeps (Claim::detached)
   std::string program;       // the command's name, without its arguments
   std::string message;       // -m
-  std::string origin;        // boot id and pid namespace: equal only where `pid` means the same process
+  std::string origin;        // boot id and pid namespace; `pid` is meaningful only within the same origin
   std::string command = {};  // the whole command line, only with --record-command full
-  // For whoever counts the hold or the waiter in the statistics. An older klock stores neither.
+  // These two let another process count this hold or waiter in the statistics. An older klock stores neither.
   std::string group = {};   // see group_of(); empty: unknown
-  bool has_result = false;  // a run whose failure is to be counted if somebody else finds or ends its hold
+  bool has_result = false;  // a run: counts as failed if somebody else ends its hold or finds it ended
 };
 
 // ProcessInfo::program of a hold of `acquire --for`.
 inline constexpr char k_maintenance_program[] = "maintenance";
 
-// The secret that marks a hold as ours: made before the first byte is sent, so that a retry after a lost
-// reply recognises its own success.
+// The secret that identifies a hold as ours. It is made before the first byte is sent, so that a retry after
+// a lost reply recognises its own success.
 struct Token {
   static constexpr std::size_t k_id_size = 12;
 
@@ -48,11 +49,11 @@ struct Token {
   std::string id() const { return value.substr(0, k_id_size); }
 };
 
-// Work that is to be done once: it is skipped if `key` is marked as completed.
+// Work that is to be done only once (--once): it is skipped if the store has a marker for `key`.
 struct Once {
   std::string key;
   Duration keep{};         // how long the marker lives
-  std::string typed = {};  // `key` before it got its normal spelling
+  std::string typed = {};  // `key` as the user typed it, before its spelling was normalised
 };
 
 // How the command of a run ended, for the statistics. none: no command was started, or the hold is not a
@@ -68,23 +69,23 @@ struct Claim {
   Mode mode = Mode::exclusive;
   std::size_t slots = 0;  // for Mode::slots: 1 to k_most_slots
   Duration ttl{};
-  // Keep the name taken for at least this long since it was acquired, once Hold::set_command_started() says
-  // so.
+  // --min-hold: the lock stays taken for at least this long after it was acquired. Applies only once the
+  // command has started (Hold::set_command_started()).
   Duration min_hold{};
   bool reclaim = false;  // --on-gone reclaim: restore a missing record if nobody held the lock since
   // The hold lives without a process: until its ttl is over or somebody releases it by its token.
   bool detached = false;
   bool for_script = false;                      // held for a script: anyone with the token may end it at once
   bool by_token = false;                        // refers to another process's hold, by its token
-  std::optional<std::size_t> max_waiters = {};  // do not join a queue of this length
-  std::size_t wait_replicas = 0;                // the acquisition counts only when so many replicas have it
+  std::optional<std::size_t> max_waiters = {};  // give up if this many are waiting already
+  std::size_t wait_replicas = 0;                // the lock is ours only once this many replicas have it
   std::optional<Once> once = {};
   std::vector<Token> ancestors = {};  // tokens of the outer runs: we join their holds instead of waiting
   ProcessInfo who;
   std::string group = {};  // for the statistics; empty: derived from the name
 };
 
-// The error (config) of a claim that asks for more than an ancestor holds.
+// The error (config) for a nested run that wants a lock in a stronger mode than the outer run holds it in.
 tl::unexpected<Error> asks_for_more(Mode held, Mode wanted);
 
 inline constexpr std::size_t k_most_slots = 10'000;

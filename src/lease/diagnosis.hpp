@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// The findings that `klock doctor` gets from a store.
 #pragma once
 
 #include "util/clock.hpp"
@@ -19,11 +20,12 @@ enum class Severity : std::uint8_t { ok, unknown, warning, danger };
 // output/ escapes them.
 struct Finding {
   Severity severity = Severity::ok;
-  std::string subject;        // a word or two, the same in every answer: "eviction"
+  std::string subject;        // a fixed word or two that names the check, such as "eviction"
   std::string what;           // what was found, and what follows from it
   std::string remedy = {};    // empty: nothing to be done
   std::string identity = {};  // identifies the server under any host name; not shown
-  // How long the store may be away when it replaces a master. The caller compares this with the lease.
+  // How long the store may be unreachable while it replaces a failed master. The caller compares this time
+  // with the lease.
   std::optional<Duration> failover = {};
 };
 

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// The events of the audit log, and the query with which the log is read page by page.
 #pragma once
 
 #include "lease/claim.hpp"
@@ -17,20 +18,20 @@ namespace klock {
 // forced, lost, expired), each waiter one beginning (waiting) and one end (acquired, timed_out, gave_up,
 // skipped).
 enum class EventKind {
-  waiting,       // it is in the queue
-  acquired,      // after waiting for `waited`
+  waiting,       // the waiter has joined the queue
+  acquired,      // the lock was taken, after waiting for Event::waited
   timed_out,     // busy: not acquired in the time given, without waiting (-n), or with too many waiters
   gave_up,       // interrupted, or ended by an error, while waiting
   skipped,       // the work was done already
-  renewed_late,  // renewed only `late` after the previous confirmation
-  reclaimed,     // its record was missing and has been restored
+  renewed_late,  // the renewal was overdue: it came Event::late after the previous one
+  reclaimed,     // the hold's record was missing and has been restored
   released,
-  forced,         // ended by somebody else's order (`by`)
-  lost,           // noticed by the holder
+  forced,         // somebody else (Event::by) has forced the release
+  lost,           // the holder has noticed that it no longer has the lock
   expired,        // the lease had ended; noticed by the next client, or by a reader
   degraded,       // the store is unreachable: the run goes on with a local lock or none
-  reconnected,    // the store is reachable again after an outage of `late`
-  stop_requested  // a holder has not answered this request (`by`); the statistics do not count it
+  reconnected,    // the store is reachable again after an outage of Event::late
+  stop_requested  // a holder has not answered a stop request; not counted in the statistics
 };
 
 // For example "renewed_late"; "" for an invalid value.
@@ -42,7 +43,8 @@ constexpr bool ends_hold(EventKind kind) {
          kind == EventKind::expired;
 }
 
-// A success counts as a failure unless the hold is simply released.
+// The result that the statistics count: a success becomes a failure unless the hold ended with a normal
+// release.
 constexpr RunResult counted_result(RunResult told, EventKind end) {
   return told == RunResult::succeeded && end != EventKind::released ? RunResult::failed : told;
 }
@@ -60,20 +62,22 @@ struct Event {
   std::optional<Milliseconds> waited = {};
   std::optional<Milliseconds> held = {};
   std::optional<Milliseconds> late = {};  // time since the last confirmation, or length of the outage
-  std::string by = {};                    // who gave the order
+  std::string by = {};                    // who has forced the release or sent the stop request
   std::string reason = {};
   // These are used only by the statistics and are not logged.
-  std::string group = {};                // as chosen (Claim::group)
+  std::string group = {};                // the group that the user chose (Claim::group)
   std::optional<Milliseconds> ttl = {};  // for `acquired`, in stores with leases
   bool unrenewed = false;                // a hold that nobody renews
   RunResult result = RunResult::none;
-  // Only `result` counts: the end of the hold is yet to come, or is counted already.
+  // If true, the statistics count only `result`, because the end of the hold is yet to come or has been
+  // counted already.
   bool result_only = false;
 
   std::int64_t wall_ms() const { return wall_us / 1000; }
 };
 
-// Identifies a hold: a run has the same id for all its locks.
+// Identifies the hold of an event. The id alone is not enough, because a run has the same id for all its
+// locks.
 inline std::string hold_key(const Event& event) {
   return event.id + ' ' + event.lock.key;
 }
@@ -85,16 +89,16 @@ struct EventQuery {
   // Also look for holds that have ended with nobody there to log it, and give each an `expired` event. Such
   // an event may come again on later pages, and the holder may yet log an end of its own.
   bool find_expired = false;
-  std::set<std::string> known_expired = {};  // by hold_key(): these need not be looked at again
+  std::set<std::string> known_expired = {};  // holds, by hold_key(), that need not be checked again
 };
 
 struct EventPage {
   std::vector<Event> events;  // oldest first
   std::string position;       // for the next query
-  bool may_be_cut = false;    // it is the whole of a full log, which may have dropped earlier events
+  bool may_be_cut = false;    // the page covers a log that is full, so earlier events may be missing
 
   void sort_by_time();
-  // Adds events, each at the place of its time.
+  // Adds `more` to the events, and keeps them sorted by time.
   void merge(const std::vector<Event>& more);
 };
 

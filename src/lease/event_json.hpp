@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Converts events to and from lines of JSON.
 #pragma once
 
 #include "lease/event.hpp"
@@ -14,8 +15,8 @@ namespace klock {
 // late_ms, by, reason; for `acquired` also group and has_result. Unknown fields are left out.
 std::string event_json(const Event& event, std::string_view store = {});
 
-// nullopt: not a JSON object, an unknown event, or longer than any event. Fields of the wrong type are
-// ignored.
+// Parses a line that event_json() wrote. Returns nullopt if the line is not a JSON object, names an unknown
+// event, has no valid time, or is longer than any event. Other fields of the wrong type are ignored.
 std::optional<Event> parse_event(std::string_view line);
 
 }  // namespace klock

@@ -27,8 +27,8 @@ Duration renewal_timeout(Duration ttl) {
   return std::clamp<Duration>(ttl / 6, std::chrono::milliseconds(50), std::chrono::seconds(5));
 }
 
-// A try that is under way repeats its first packet
-// after half of its time, and the next try follows after a pause.
+// In the worst case a try is under way when the store comes back. That try repeats its first packet after
+// half of its timeout, and if it fails, the next try follows after a pause.
 Duration time_to_reconnect(Duration ttl) {
   return renewal_timeout(ttl) / 2 + k_longest_renewal_pause;
 }
@@ -39,7 +39,8 @@ Duration survivable_outage(Duration ttl, Duration kill_after) {
 }
 
 Duration ttl_to_survive(Duration outage, Duration kill_after) {
-  // The search starts below the answer: the lease has to cover at least these two and their drift.
+  // The search starts below the answer: the lease has to cover at least `outage`, `kill_after` and the drift
+  // allowance for both.
   const Duration least = outage + kill_after + drift_allowance(outage + kill_after);
   Duration ttl = (least / k_advised_ttl_step + 1) * k_advised_ttl_step;
   while (survivable_outage(ttl, kill_after) < outage) ttl += k_advised_ttl_step;

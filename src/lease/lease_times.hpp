@@ -10,7 +10,7 @@ namespace klock {
 // The longest pause between two tries of a renewal that fails.
 inline constexpr Duration k_longest_renewal_pause = std::chrono::milliseconds(500);
 
-// A safe deadline for a request sent at `sent` that gives the lease `ttl`.
+// The time until which a lease of length `ttl` is sure to last, if the request for it was sent at `sent`.
 Instant lease_deadline(Instant sent, Duration ttl);
 
 // The time between two renewals: a third of the lease, and at most 10 s, so that nearly all of a long lease

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// What a store reports about a lock: its holders, its waiters and its markers.
 #pragma once
 
 #include "lease/claim.hpp"
@@ -13,34 +14,34 @@ namespace klock {
 
 using Milliseconds = std::chrono::milliseconds;
 
-// Someone's order to end a hold.
+// Somebody's request that a holder stop its work and end its hold.
 struct StopRequest {
   std::string by;  // user@host
   std::string reason;
-  bool released = false;  // it came from someone who has the hold's token: a release, not a forced one
+  bool released = false;  // the sender has the hold's token, so this is a normal release and not a forced one
 };
 
 struct Holder {
   std::string id;           // see Token::id; for a foreign holder a digest of what it stored
-  std::string fingerprint;  // opaque: LockStore::ask_stop and remove act only while it still matches
+  std::string fingerprint;  // opaque; LockStore::evict() acts only if the hold still has this value
   ProcessInfo who;
   std::int64_t since_wall_ms = 0;          // 0: unknown
   std::optional<Milliseconds> held;        // by the store's clock
   std::optional<Milliseconds> expires_in;  // nullopt: no lease, or no expiry
   std::uint64_t fence = 0;                 // 0: unknown
   bool cooldown = false;                   // finished, but --min-hold keeps its name or slot taken
-  bool foreign = false;                    // not klock's; `what` says what is known
-  std::string what;                        // foreign: "string \"abc\"", "hash with 1 field", ...
-  std::string client;                      // foreign: the programs that write such locks; a guess, "": none
+  bool foreign = false;                    // the lock belongs to another program; `what` describes it
+  std::string what;                        // if foreign: "string \"abc\"", "hash with 1 field", ...
+  std::string client;                      // if foreign: a guess at the programs that write such locks, or ""
   std::size_t servers = 0;                 // how many of LockState::servers have this hold
   bool shares = false;                     // a reader, or in a slot: there may be other holders
-  bool in_slot = false;                    // of those, in a slot
+  bool in_slot = false;                    // holds a slot (--slots); implies `shares`
   bool file_only = false;                  // has flock(2) on LockName::file, and nothing in the store
   std::optional<Milliseconds> ttl;         // the lease that its process renews; nullopt: none, or unknown
-  std::optional<StopRequest> stop;         // it has been asked to stop; only LockStore::inspect and list tell
+  std::optional<StopRequest> stop;  // a pending stop request; set only by LockStore::inspect() and list()
 
-  // The time since the last renewal, if half an interval more than planned has passed: the holder may be
-  // frozen, cut off or dead.
+  // The time since the last renewal, if the next renewal is overdue by more than half an interval; otherwise
+  // nullopt. Such a holder may be frozen, cut off or dead.
   std::optional<Milliseconds> unrenewed_for() const {
     if (!ttl || !expires_in || *ttl - *expires_in <= renewal_interval(*ttl) * 3 / 2) return std::nullopt;
     return *ttl - *expires_in;
@@ -82,7 +83,7 @@ struct LockState {
 // Records that once-only work was completed (Once).
 struct Marker {
   std::string key;
-  ProcessInfo who;                         // completed it
+  ProcessInfo who;                         // who completed the work
   std::int64_t since_wall_ms = 0;          // 0: unknown
   std::optional<Milliseconds> expires_in;  // nullopt: unknown
 };

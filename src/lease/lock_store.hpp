@@ -46,14 +46,15 @@ struct EvictionRequest {
 
 enum class Eviction {
   done,     // asked, or removed
-  changed,  // somebody else holds it by now: nothing was done
-  gone,     // nobody holds it
+  changed,  // somebody else holds the lock by now, so nothing was done
+  gone,     // nobody holds the lock
   foreign   // another client's lock: it cannot be asked, only removed
 };
 
 struct EvictionResult {
   Eviction outcome = Eviction::done;
-  // An error: another client's lock was removed, but that client's waiters could not be woken. They poll too.
+  // An error here means that another client's lock was removed, but that client's waiters could not be woken.
+  // They also poll, so they will notice later.
   Status woken = {};
 };
 

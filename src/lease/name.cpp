@@ -17,8 +17,8 @@ bool is_refused(char32_t code) {
   return is_control(code) || is_separator(code) || hides;
 }
 
-// Keys such as "{x}:queue" and "a{x}:klock:queue" belong to other locks, or to a prefix
-// (store/redis/schema/keys.hpp).
+// Whether `key` has the form of klock's auxiliary keys. Keys such as "{x}:queue" and "a{x}:klock:queue"
+// belong to other locks, or to a prefix (store/redis/schema/keys.hpp).
 bool looks_auxiliary(std::string_view key) {
   const auto colon = key.rfind(':');
   if (colon == std::string_view::npos || hash_tag(key).empty()) return false;

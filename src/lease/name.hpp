@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Lock names: which are valid, how their spelling is normalised, and which key a name has in the store.
 #pragma once
 
 #include "util/result.hpp"
@@ -13,30 +14,30 @@ namespace klock {
 struct LockName {
   std::string name;
   std::string key;
-  // Both are empty unless the name was typed differently from its normal spelling.
+  // `typed` and `legacy_key` are empty unless the user typed the name differently from its normal spelling.
   std::string typed = {};
   std::string legacy_key = {};  // the key in a klock that does not normalise names; empty: the same key
 
-  std::string file = {};  // when looking at a lock of `klock flock`: the real path that it stands for
+  std::string file = {};  // when inspecting a lock of `klock flock`: the real path of the locked file
 
   // For messages and KLOCK_NAME.
   const std::string& as_typed() const { return typed.empty() ? name : typed; }
 };
 
-// 1-200 bytes of valid UTF-8 without control characters and spaces, as typed or in its normal spelling.
-// Errors: usage, with the reason.
+// Checks that `name`, as typed or in its normal spelling, is 1-200 bytes of valid UTF-8 without control
+// characters and spaces. Errors: usage, with the reason.
 Status check_lock_name(std::string_view name);
 
-// Likewise for the key of once-only work (Once).
+// Checks the key of --once by the same rules as check_lock_name().
 Status check_once_key(std::string_view key);
 
 // The stored form of a checked name, group or key of once-only work: its normal_spelling(), up to 600 bytes.
 // A word of only invisible characters stays unchanged.
 std::string normal_word(std::string_view word);
 
-// Checks `name` and makes the key: names that look the same get the same one, while `prefix` and `key` are
-// exact. A name that is valid as typed but not in its normal spelling stays as typed. Braces are refused
-// unless they form a Cluster hash tag, as they would separate a lock from its queue. Errors: usage.
+// Checks `name` and makes its key. Names that look the same get the same key, but `prefix` and `key` are used
+// byte for byte. A name that is valid as typed but not in its normal spelling stays as typed. Braces are
+// refused unless they form a Cluster hash tag, as they would separate a lock from its queue. Errors: usage.
 Result<LockName> make_lock_name(const std::string& prefix, const std::string& name,
                                 const std::optional<std::string>& key);
 

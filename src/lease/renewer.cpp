@@ -71,7 +71,7 @@ void Renewer::look() {
 
 void Renewer::stop() {
   // If we were frozen before the thread began, the first renewal is overdue.
-  if (!started_) return note_awake(BootClock::now(), first_due());
+  if (!started_) return record_lateness(BootClock::now(), first_due());
   raise_event(stop_requested_.get());
   thread_->join();
 }
@@ -90,8 +90,9 @@ void Renewer::report(RenewalEvent event) {
   raise_event(events_ready_.get());
 }
 
-// Until it is time to renew or to look; false: interrupted.
-bool Renewer::rest(Instant due) {
+// Blocks until the renewal is due, or the store reports a change. Returns false if stop() has interrupted the
+// wait.
+bool Renewer::wait_until_due(Instant due) {
   const Interrupt interrupt{stop_requested_.get()};
   if (in_trouble_) return sleep_until(due, interrupt);
   const auto wake = hold_.wait_for_change(due, interrupt);
@@ -101,20 +102,21 @@ bool Renewer::rest(Instant due) {
   return sleep_until(soon, interrupt);
 }
 
-// Counted from when the lease was asked for: the answer may have been slow, and it may have been renewed
-// before we got it.
+// The interval is counted from when the lease was asked for, not from now: the answer may have been slow, and
+// the lease may have been renewed before it was handed to this object.
 Instant Renewer::first_due() const {
   return due_from(lease_.joined ? lease_.acquired_at : lease_.deadline - ttl_);
 }
 
-// An ancestor renews its lease with its own ttl, so we go by the time that is left.
+// When the renewal after the one at `confirmed` is due. An ancestor renews a joined hold with its own ttl, so
+// for such a hold the interval follows from the time that is left.
 Instant Renewer::due_from(Instant confirmed) const {
   if (lease_.deadline == k_never) return k_never;
   if (!lease_.joined) return confirmed + renewal_interval(ttl_);
   return confirmed + std::max(renewal_interval(lease_.deadline - confirmed), k_shortest_pause);
 }
 
-void Renewer::note_awake(Instant now, Instant due) {
+void Renewer::record_lateness(Instant now, Instant due) {
   const bool late = due != k_never && now - due > k_noticeable && !in_trouble_;
   overslept_ = late ? now - due : Duration::zero();
 }
@@ -129,9 +131,9 @@ void Renewer::run() {
   Instant due = first_due();
   Backoff pauses(k_shortest_pause, k_longest_renewal_pause);
   for (;;) {
-    const bool interrupted = !rest(due);
+    const bool interrupted = !wait_until_due(due);
     const Instant now = BootClock::now();
-    note_awake(now, due);
+    record_lateness(now, due);
     if (interrupted) return;
     // Check this first: after being suspended or frozen we must not assume that we still hold the lock.
     if (now >= lease_.deadline) {
@@ -148,7 +150,7 @@ void Renewer::run() {
   }
 }
 
-// False when there is nothing more to renew.
+// Renews once and reports the outcome. Returns false when renewing should end.
 bool Renewer::renew_once(Instant now) {
   auto renewal =
       hold_.renew(std::min(lease_.deadline, now + renewal_timeout(ttl_)), Interrupt{stop_requested_.get()});

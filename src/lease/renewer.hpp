@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// The thread that keeps a lease alive while the work runs, and the events that it reports.
 #pragma once
 
 #include "lease/lock_store.hpp"
@@ -25,7 +26,7 @@ struct Reclaimed {};  // the record was missing and has been restored
 struct Lost {
   std::string why;
   std::optional<StopRequest> removed = {};
-  std::optional<Holder> now = {};  // who has it instead, if that is known
+  std::optional<Holder> now = {};  // who has the lock now, if that is known
   bool expired = false;            // no renewal was confirmed in time
 };
 struct StopAsked {
@@ -37,7 +38,7 @@ using RenewalEvent = std::variant<Trouble, Recovered, Reclaimed, Lost, StopAsked
 inline constexpr Duration k_start_again = std::chrono::milliseconds(100);
 
 // Keeps a lease alive from its own thread. Renews after renewal_interval() and waits in wait_for_change() in
-// between, so that an order to stop arrives at once. While it exists, nobody else may use the hold. A
+// between, so that a stop request arrives at once. While the Renewer exists, nobody else may use the hold. A
 // failed renewal is retried until the deadline. The hold is lost on NotMine, on Gone, and when the deadline
 // passes.
 class Renewer {
@@ -55,8 +56,8 @@ class Renewer {
   // Reports only Lost and StopAsked. Call it before start().
   void report_ends_only() { ends_only_ = true; }
 
-  // Renews in `thread`, which must outlive this, and which stays parked unless start() is called. Call it
-  // first.
+  // Makes the Renewer use `thread` instead of a thread of its own. `thread` must outlive the Renewer, and
+  // stays parked unless start() is called. Call this before reserve() and start().
   void use_thread(ParkedThread& thread) { thread_ = &thread; }
 
   // Creates the thread in advance, so that start() cannot fail. Call it before anything relies on the lease.
@@ -66,12 +67,13 @@ class Renewer {
   // Starts renewing. Errors: system.
   Status start();
 
-  // Like start(), after reserve(). False: no thread could be created for a hold that needs no renewal, so
-  // this call has checked for orders itself (see take_events()). Call it again after k_start_again.
+  // Like start(), for use after reserve(). Returns false if no thread could be created for a hold that needs
+  // no renewal. In that case this call has checked for stop requests itself (see take_events()), and the
+  // caller should repeat it after k_start_again.
   bool start_or_look();
 
-  // Only checks for orders, while the thread has not started. Takes microseconds. Does nothing for a hold
-  // with a lease.
+  // Checks once for stop requests, in the calling thread; takes microseconds. Does nothing if the renewal
+  // thread has started, or if the hold has a lease.
   void look();
 
   // Interrupts a renewal in flight and joins: when it returns nothing more will be sent. Idempotent.
@@ -82,15 +84,15 @@ class Renewer {
 
   // The last confirmed deadline; call it after stop().
   Instant deadline() const { return lease_.deadline; }
-  // The message for the case that this deadline has passed; call it after stop().
+  // The reason to show to the user if deadline() has passed; call it after stop().
   std::string why_expired() const;
 
  private:
   Status make_thread();
   void run();
-  bool rest(Instant due);
+  bool wait_until_due(Instant due);
   Instant due_from(Instant confirmed) const;
-  void note_awake(Instant now, Instant due);
+  void record_lateness(Instant now, Instant due);
   bool renew_once(Instant now);
   void report(RenewalEvent event);
 

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// The figures behind `klock stats`: counts and histograms for each group of lock names.
 #pragma once
 
 #include "lease/event.hpp"
@@ -14,8 +15,8 @@
 
 namespace klock {
 
-// How often times of each length occurred. Buckets grow by the fourth root of 2, so a percentile is at most
-// 19 % too long; 0: less than a millisecond, i: up to 2^(i/4) ms.
+// A histogram of durations. Bucket 0 counts those below a millisecond, and bucket i those up to 2^(i/4) ms.
+// As the buckets grow by the fourth root of 2, a percentile is at most 19 % too long.
 struct Histogram {
   static constexpr std::size_t k_buckets = 128;  // the last one takes whatever is longer than 41 days
 
@@ -28,23 +29,24 @@ struct Histogram {
 
   void add(Milliseconds time);
   std::uint64_t total() const;
-  // The time that `share` (0 to 1) of them did not exceed; nullopt: there are none.
+  // The duration that `share` (0 to 1) of the samples did not exceed; nullopt if there are no samples.
   std::optional<Milliseconds> percentile(double share) const;
 };
 
-// What happened under the names of one group. Its size does not depend on the number of names.
+// The statistics of all locks in one group. The size of the struct does not depend on the number of lock
+// names.
 struct GroupStatistics {
-  static constexpr std::size_t k_kinds = 13;  // of EventKind, without stop_requested
+  static constexpr std::size_t k_kinds = 13;  // the number of EventKind values, without stop_requested
 
   std::string group;
-  std::int64_t since_wall_ms = 0;               // the first event; 0: unknown
+  std::int64_t since_wall_ms = 0;               // the time of the first event; 0: unknown
   std::array<std::uint64_t, k_kinds> counts{};  // by EventKind
   std::uint64_t refused = 0;                    // timed out without having waited
-  std::uint64_t unrenewed_ttl_ms = 0;           // the last lease among holds that nobody renews
-  std::uint64_t ttl_ms = 0;                     // the last lease; 0: none
-  Histogram waited;                             // before the lock was acquired
-  Histogram held;                               // holds that a process renews, or that need no renewal
-  Histogram unrenewed;                          // holds that nobody renews
+  std::uint64_t unrenewed_ttl_ms = 0;           // the ttl of the latest hold that nobody renews
+  std::uint64_t ttl_ms = 0;                     // the ttl of the latest renewed hold; 0: none
+  Histogram waited;                             // how long the waits for the lock took
+  Histogram held;                               // lengths of holds that are renewed or need no renewal
+  Histogram unrenewed;                          // lengths of holds that nobody renews
   Histogram late;                               // late renewals: time since the last confirmation
 
   std::uint64_t succeeded = 0;  // runs; see RunResult
@@ -69,8 +71,8 @@ struct GroupActivity {
 using Activities = std::map<std::string, GroupActivity>;  // by group
 Activities activities_of(const std::vector<LockState>& states);
 
-// How many groups a store keeps. Events of further groups are counted under k_other_group. When such a group
-// is acquired again, it takes the place of the oldest group that was acquired only once.
+// How many groups a store keeps. Events of further groups are counted under k_other_group. When a lock of
+// such a further group is acquired again, its group replaces the oldest group with only one acquisition.
 inline constexpr std::size_t k_most_groups = 500;
 inline constexpr std::string_view k_other_group = "(other)";
 
@@ -82,7 +84,7 @@ void add_to_groups(std::vector<GroupStatistics>& groups, const std::vector<Event
 
 // The group of a name: `chosen` (--group), else the name up to the first colon.
 std::string group_of(std::string_view name, std::string_view chosen);
-// The claim as a store keeps it: with its group in Claim::who.
+// Returns the claim with its group filled into Claim::who, where a store keeps it.
 Claim with_group(Claim claim);
 
 }  // namespace klock

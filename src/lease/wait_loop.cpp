@@ -10,12 +10,12 @@ namespace {
 
 using std::chrono::milliseconds;
 
-// Enough for one round trip to a store nearby.
+// The least time that a request gets: enough for one round trip to a nearby store.
 constexpr Duration k_least_request_time = milliseconds(150);
 // A request may take this many times as long as the slowest one that was answered.
 constexpr int k_latency_factor = 3;
-// Enough to send the request to a store that does not answer.
-constexpr Duration k_parting_time = milliseconds(20);
+// The time for leaving the queue of a store that does not answer: just enough to send the request.
+constexpr Duration k_cancel_time = milliseconds(20);
 
 constexpr char k_own_hold_reason[] = "its own caller holds the lock";
 
@@ -43,7 +43,7 @@ class Wait {
       pauses_.restart();
       const bool overdue = is_overdue();
       if (!policy_.wait || busy_->full) {
-        is_own();  // for the caller's message
+        is_own();  // the callback remembers its answer for the caller's message
         return AcquireResult(*busy_);
       }
       if (overdue) {
@@ -65,13 +65,14 @@ class Wait {
     return outcome;
   }
 
-  // The limit is reached: who has it now? This leaves the queue as well.
-  Result<AcquireResult> look_last() {
+  // Makes a last attempt when the time limit is reached, to learn who has the lock now. The attempt also
+  // leaves the queue.
+  Result<AcquireResult> final_attempt() {
     auto last = acquisition_.attempt(false, policy_.request_deadline(request_time_), interrupt_);
     if (last && std::holds_alternative<Lease>(*last)) return AcquireResult(std::get<Lease>(*last));
     if (last && std::holds_alternative<Busy>(*last)) {
       busy_ = std::get<Busy>(*std::move(last));
-      is_overdue();  // for the caller's message
+      is_overdue();  // the callback remembers its answer for the caller's message
       return AcquireResult(*busy_);
     }
     end_ = {last ? EventKind::gave_up : EventKind::timed_out, {}};
@@ -80,7 +81,7 @@ class Wait {
     return last ? give_up(Interrupted{}) : give_up(*busy_);
   }
 
-  void is_away(const Error& error) {
+  void report_outage(const Error& error) {
     if (away_since_) return;
     away_since_ = BootClock::now();
     if (policy_.on_away) policy_.on_away(error);
@@ -100,7 +101,8 @@ class Wait {
       if (is_free.value_or(false))
         sleep_until(std::min(policy_.limit, BootClock::now() + policy_.reclaim_time), interrupt_);
       if (is_raised(interrupt_)) return give_up(Interrupted{});
-      // A user who may not look may still lock.
+      // Go on to the attempt after a permanent error too: a user who may not inspect the lock may still be
+      // allowed to take it.
       if (is_free || !may_pass(is_free.error().kind)) break;
       if (auto end = after_failure(std::move(is_free).error(), deadline)) return end;
     }
@@ -113,33 +115,35 @@ class Wait {
       end_ = {EventKind::timed_out, {}};
       return give_up(*busy_);
     }
-    // The earlier error says more than a try that the deadline cut short.
+    // During an outage keep the earlier error, which says more than that of a try that the deadline cut
+    // short.
     const bool silent = BootClock::now() >= deadline;
     if (!silent || !away_since_) error_ = std::move(error);
     has_failed_ = true;
-    return after_error(silent ? k_parting_time : request_time_);
+    return after_error(silent ? k_cancel_time : request_time_);
   }
 
-  // A store that never answered is unreachable. A queued waiter keeps trying to reconnect for a while.
-  End after_error(Duration parting) {
+  // Gives up after an error, or pauses before the next attempt. If the store has never answered, we give up
+  // at once (unless WaitPolicy::outlast is set). A queued waiter keeps trying to reconnect for a while.
+  End after_error(Duration cancel_time) {
     end_ = {EventKind::gave_up, error_.what};
     const bool waits = busy_ || (policy_.outlast && policy_.wait);
     const Instant now = BootClock::now();
-    const bool in_vain = away_since_ && !policy_.outlast && now - *away_since_ >= policy_.reconnect;
-    if (!waits || in_vain || now >= policy_.limit || !may_pass(error_.kind)) {
-      acquisition_.cancel(end_, now + parting);
+    const bool away_too_long = away_since_ && !policy_.outlast && now - *away_since_ >= policy_.reconnect;
+    if (!waits || away_too_long || now >= policy_.limit || !may_pass(error_.kind)) {
+      acquisition_.cancel(end_, now + cancel_time);
       return Result<AcquireResult>(tl::unexpected(std::move(error_)));
     }
-    is_away(error_);
+    report_outage(error_);
     if (!sleep_until(std::min(policy_.limit, now + pauses_.next()), interrupt_))
       return give_up(Interrupted{});
     return std::nullopt;
   }
 
-  // Until it is time for another attempt.
+  // Blocks until it is time for another attempt (nullopt), or returns the result if the wait is over.
   End sleep() {
-    const Instant look = std::min(policy_.limit, busy_->look_again);
-    Instant tell = observer_ ? observer_(*busy_) : k_never;
+    const Instant retry_at = std::min(policy_.limit, busy_->look_again);
+    Instant observe_at = observer_ ? observer_(*busy_) : k_never;
     for (Instant ask_own = policy_.ask_own_from;;) {
       if (BootClock::now() >= ask_own) {
         ask_own = k_never;
@@ -148,17 +152,17 @@ class Wait {
           return give_up(*busy_);
         }
       }
-      auto wake = acquisition_.wait_for_change(std::min({look, tell, ask_own}), interrupt_);
+      auto wake = acquisition_.wait_for_change(std::min({retry_at, observe_at, ask_own}), interrupt_);
       if (!wake) {
-        if (BootClock::now() >= policy_.limit) return look_last();
+        if (BootClock::now() >= policy_.limit) return final_attempt();
         error_ = std::move(wake).error();
         return after_error(request_time_);
       }
       if (*wake == Wake::interrupted) return give_up(Interrupted{});
       const Instant now = BootClock::now();
-      if (now >= policy_.limit) return look_last();
-      if (*wake == Wake::changed || now >= look) return std::nullopt;
-      if (now >= tell) tell = observer_(*busy_);
+      if (now >= policy_.limit) return final_attempt();
+      if (*wake == Wake::changed || now >= retry_at) return std::nullopt;
+      if (now >= observe_at) observe_at = observer_(*busy_);
     }
   }
 
@@ -170,7 +174,7 @@ class Wait {
   std::optional<Busy> busy_;  // set once the store has answered
   std::optional<Instant> away_since_;
   bool has_failed_ = false;                       // an attempt has failed since the last answer
-  Duration request_time_ = k_least_request_time;  // what a request is given even beyond the limit
+  Duration request_time_ = k_least_request_time;  // the time that a request gets even past the limit
   Error error_{ErrorKind::internal, {}};          // why the store is unreachable
   Backoff pauses_{milliseconds(50), milliseconds(1000)};
 };

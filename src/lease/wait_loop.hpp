@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// The whole wait for a lock: repeats the attempts of an Acquisition until it succeeds or the policy gives up.
 #pragma once
 
 #include "lease/lock_store.hpp"
@@ -18,14 +19,16 @@ struct WaitPolicy {
   Duration first_contact{};  // a silent server is unreachable after this (--store-timeout)
   Duration reconnect{};      // how long a queued waiter tries to reconnect
   bool outlast = false;      // also wait for an unreachable store, even at first contact, until `limit`
-  bool falls_back = false;   // the work goes on without a store that is unreachable
+  bool falls_back = false;   // the work will go on without the store if that is unreachable
 
-  // The deadline for a request that is sent now. `limit` leaves the request at least `least`.
+  // The deadline for a request that is sent now. The request gets at least `least`, even if `limit` comes
+  // sooner, and never more than `first_contact`.
   Instant request_deadline(Duration least) const {
     const Instant now = BootClock::now();
     return wait ? std::min(std::max(limit, now + least), now + first_contact) : now + first_contact;
   }
-  // The same for the first request. Before a fallback `limit` does not count, as it is no proof of an outage.
+  // The deadline for the first request. If the run would fall back, the request gets all of `first_contact`
+  // whatever `limit` says, because a short limit is no proof of an outage.
   Instant contact_deadline() const {
     return request_deadline(falls_back ? first_contact : k_least_contact_time);
   }
@@ -35,19 +38,20 @@ struct WaitPolicy {
   std::function<void(const Error& error)> on_away = {};
   std::function<void(Duration away)> on_back = {};
 
-  // With --on-gone reclaim: whether the lock is free, asked without taking it. A waiter that finds it so
-  // after an outage waits for `reclaim_time` more, as the store may have forgotten a holder that is about to
-  // come back.
+  // Set with --on-gone reclaim: asks whether the lock is free, without taking it. A waiter that finds the
+  // lock free after an outage waits for `reclaim_time` more, as the store may have forgotten a holder that is
+  // about to come back.
   std::function<Result<bool>(Instant deadline, Interrupt interrupt)> is_free = {};
   Duration reclaim_time{};
 
-  // Asked whenever the lock is found busy. True: we would wait for ourselves, and the outcome is Busy at
-  // once. The answer is costly, so a waiter asks only from `ask_own_from` on.
+  // Called when the lock is found busy. Returns true if our own caller holds the lock, so that we would wait
+  // for ourselves; the wait then ends with Busy at once. The check is costly, so a waiter makes it only from
+  // `ask_own_from` on.
   std::function<bool(const Busy& busy)> is_own = {};
   Instant ask_own_from{};
 
-  // Asked whenever the lock is found busy. True: the outcome is Busy at once. It may bring Busy::look_again
-  // forward, to be asked again then.
+  // Called whenever the lock is found busy. Returns true if the holder is overdue; the wait then ends with
+  // Busy at once. The callback may make Busy::look_again earlier, in order to be called again at that time.
   std::function<bool(Busy& busy)> is_overdue = {};
 };
 
@@ -58,10 +62,10 @@ using AcquireResult = std::variant<Lease, Busy, Completed, Interrupted>;
 // Called after each failed attempt. Returns the time of its next call (k_never: after the next attempt).
 using WaitObserver = std::function<Instant(const Busy& busy)>;
 
-// Waits for the lock: makes an attempt, sleeps until there is news, and repeats. Blocks until the lock is
-// held, `policy` is exhausted, or the interrupt is raised. Unless the result is a Lease, the acquisition has
-// left the queue. A request that the limit cuts short is no outage: the result is the last Busy. Errors: the
-// store's, once `policy` allows no further try.
+// Waits for the lock: makes an attempt, sleeps until the store reports a change, and repeats. Blocks until
+// the lock is held, `policy` is exhausted, or the interrupt is raised. Unless the result is a Lease, the
+// acquisition has left the queue. A request that the limit cuts short is no outage: the result is the last
+// Busy. Errors: the store's, once `policy` allows no further try.
 Result<AcquireResult> acquire(Acquisition& acquisition, const WaitPolicy& policy, Interrupt interrupt,
                               const WaitObserver& observer);
 

@@ -107,14 +107,15 @@ Io<Fd> connect_to(const Address& address, Instant deadline, Interrupt interrupt)
     if (connect(socket.get(), &address.any, address.size) == 0) return socket;
     if (errno == EINPROGRESS || errno == EINTR) return finish_connect(std::move(socket), deadline, interrupt);
     if (errno != EAGAIN || address.any.sa_family != AF_UNIX) return connect_fault(errno);
-    // A Unix socket whose queue is full cannot be polled for room.
+    // The Unix socket's backlog is full. poll(2) cannot wait for room in it, so pause and try again.
     if (BootClock::now() >= deadline) return timeout_fault();
     const auto pause = std::min(deadline, BootClock::now() + std::chrono::milliseconds(5));
     if (!sleep_until(pause, interrupt)) return interrupted_fault();
   }
 }
 
-// A silent address must leave time for the ones after it.
+// Splits the remaining time evenly among the addresses, so that one that does not answer leaves time for the
+// others.
 Instant share_of(Instant deadline, std::size_t addresses_left) {
   if (deadline == k_never) return deadline;
   const Instant now = BootClock::now();

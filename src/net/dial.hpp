@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Opens a connection to a server, over TCP or a Unix socket, within a deadline.
 #pragma once
 
 #include "config/url/store_url.hpp"
@@ -11,12 +12,12 @@
 
 namespace klock {
 
-// A connected, non-blocking stream socket to the server, over the first of its addresses that answers.
-// Returns by the deadline, look-up included (lookup.hpp): addresses and "localhost" need none. Faults:
-// interrupted, timeout, no_contact, final.
+// Returns a non-blocking socket that is connected to the first of the server's addresses that answers. The
+// deadline includes the name lookup (lookup.hpp), which numeric addresses and "localhost" do not need.
+// Faults: interrupted, timeout, no_contact, final.
 Io<Fd> dial(const RedisUrl& url, Instant deadline, Interrupt interrupt);
 
-// look_up_slow_names() for those of `servers` that need a lookup.
+// Calls look_up_slow_names() for those of `servers` whose host needs a lookup.
 bool look_up_servers(const std::vector<RedisUrl>& servers, Instant deadline, Interrupt interrupt);
 
 }  // namespace klock

@@ -15,12 +15,12 @@ enum class Cause {
   no_contact,     // could not connect
   closed,         // an existing connection ended
   later,          // the server says to retry later (LOADING, BUSY, ...)
-  no_script,      // send the script's text
+  no_script,      // the server does not know the script's hash: send its text
   no_scripting,   // this user may not run scripts, or the server has none
   login,          // AUTH, SELECT or the probe failed, or wrong kind of server; the request may have run
   no_permission,  // the ACL forbids this command, key or channel
   tls,            // TLS failed: certificates or protocol
-  not_master,     // it is a replica, or out of its Cluster: another server is in charge
+  not_master,     // the server is a replica, or has left its Cluster: another server is in charge
   moved,          // another server of the Cluster has the slot (Fault::server)
   ask,            // send only this request to another server
   split,          // the slot is being moved, and its keys are on two servers

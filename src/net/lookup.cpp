@@ -33,13 +33,14 @@ namespace klock {
 namespace {
 
 constexpr std::size_t k_longest_answer = 64UL * 1024;
-// A slower lookup leaves too little of the 300 ms that one of several servers gets.
+// A lookup that takes this long counts as slow: it leaves too little of the 300 ms that each of several
+// servers gets.
 constexpr Duration k_slow_lookup = std::chrono::milliseconds(100);
 constexpr Duration k_lookup_time = std::chrono::milliseconds(10);
 constexpr Duration k_fresh_addresses = std::chrono::seconds(10);
 constexpr int k_no_such_host = 2;  // getent's status
 
-// Both start a process that writes the addresses of `host` to `out`, and return 0 or an errno value.
+// A resolver starts a process that writes the addresses of `host` to `out`. It returns 0 or an errno value.
 using Resolver = int (*)(const std::string& host, Fd out, pid_t& pid);
 
 // No "--" before the host: Alpine's getent would look that up.
@@ -59,13 +60,15 @@ int start_getent(const std::string& host, Fd out, pid_t& pid) {
 int start_own_resolver(const std::string& host, Fd out, pid_t& pid) {
   pid = fork();
   if (pid != 0) return pid < 0 ? errno : 0;
-  // A copy of a lock or of a connection must not outlive klock.
+  // Close the inherited descriptors: this child must not keep a lock or a connection open after klock has
+  // ended.
   out = off_standard(std::move(out));
   close_all_but({out.get()});
   release_standard(out.get());
-  // These two are part of the C library. Other modules would have to be loaded, and may be for another one.
+  // Use only "files" and "dns", which are built into the C library. Other name service modules would have to
+  // be loaded, and may have been built for a different C library.
   __nss_configure_lookup("hosts", "files dns");
-  setenv("RESOLV_MULTI", "on", 0);  // all lines of a name in /etc/hosts, also without an /etc/host.conf
+  setenv("RESOLV_MULTI", "on", 0);  // return every /etc/hosts entry, even without an /etc/host.conf
   addrinfo wanted{};
   wanted.ai_socktype = SOCK_STREAM;
   addrinfo* found = nullptr;
@@ -80,9 +83,9 @@ int start_own_resolver(const std::string& host, Fd out, pid_t& pid) {
 }
 
 // A running resolver. The destructor kills it if it has not ended.
-class Inquiry {
+class ResolverProcess {
  public:
-  ~Inquiry() { end(); }
+  ~ResolverProcess() { end(); }
 
   int start(Resolver resolver, const std::string& host) {
     std::array<int, 2> ends{};
@@ -91,7 +94,8 @@ class Inquiry {
     return resolver(host, Fd(ends[1]), pid_);
   }
 
-  // Reads its output until it ends (Ready::descriptor). Can be taken up again.
+  // Reads the resolver's output, and returns Ready::descriptor at its end. After a timeout or an interrupt,
+  // the next call continues the reading.
   Ready read_all(Instant deadline, Interrupt interrupt) {
     std::array<char, 4096> block;
     while (text_.size() < k_longest_answer) {
@@ -106,19 +110,20 @@ class Inquiry {
   }
   const std::string& text() const { return text_; }
 
-  // Whether it has said that there is no such host. A getent may also fail because it does not know `ahosts`.
+  // Ends the resolver, and returns whether it has said that there is no such host. Other failures do not
+  // count: a getent may simply not know `ahosts`.
   bool denies_host() {
     const int status = end();
     return WIFEXITED(status) && WEXITSTATUS(status) == k_no_such_host;
   }
 
  private:
-  // Returns its wait status; 0: not known.
+  // Kills the resolver if it still runs, and returns its wait status, or 0 if that is not known.
   int end() {
     const pid_t pid = std::exchange(pid_, 0);
     int status = 0;
-    // Whoever takes over from a dead guard may have reaped it (supervise/job.cpp): then its number is not
-    // ours.
+    // After the guard's death the klock process reaps all its children (supervise/job.cpp). If it has reaped
+    // the resolver, the pid may belong to another process by now, and must not be killed.
     if (pid <= 0 || waitpid(pid, &status, WNOHANG) != 0) return status;
     kill(pid, SIGKILL);
     while (waitpid(pid, &status, 0) < 0 && errno == EINTR) {
@@ -131,7 +136,7 @@ class Inquiry {
   std::string text_;
 };
 
-// Lines such as "10.0.0.1  STREAM redis.example".
+// Extracts the addresses from lines such as "10.0.0.1  STREAM redis.example".
 std::vector<std::string> parse(std::string_view text) {
   std::vector<std::string> addresses;
   for (; !text.empty(); text.remove_prefix(std::min(text.find('\n'), text.size() - 1) + 1)) {
@@ -147,21 +152,21 @@ class Lookup {
   explicit Lookup(std::string host) : host_(std::move(host)) {}
   const std::string& host() const { return host_; }
 
-  // As look_up(). After a timeout the next call goes on from there.
+  // Behaves like look_up(). After a timeout, the next call continues the same lookup.
   Io<std::vector<std::string>> await(Instant deadline, Interrupt interrupt) {
     constexpr std::array<Resolver, 2> k_resolvers{start_getent, start_own_resolver};
     if (host_.starts_with('-')) return no_host();  // getent might take it for an option
     int error = 0;
-    for (; tried_ < k_resolvers.size(); ++tried_, inquiry_.reset()) {
-      error = inquiry_ ? 0 : inquiry_.emplace().start(k_resolvers.at(tried_), host_);
+    for (; tried_ < k_resolvers.size(); ++tried_, process_.reset()) {
+      error = process_ ? 0 : process_.emplace().start(k_resolvers.at(tried_), host_);
       if (error != 0) continue;
-      const Ready ready = inquiry_->read_all(deadline, interrupt);
+      const Ready ready = process_->read_all(deadline, interrupt);
       if (ready == Ready::interrupted) return interrupted_fault();
       if (ready == Ready::timeout)
         return fault(Cause::timeout, ErrorKind::unreachable, "looking up " + host_ + " took too long",
                      "check the resolver, give an address, or raise --store-timeout");
-      if (auto addresses = parse(inquiry_->text()); !addresses.empty()) return addresses;
-      if (inquiry_->denies_host()) break;
+      if (auto addresses = parse(process_->text()); !addresses.empty()) return addresses;
+      if (process_->denies_host()) break;
     }
     if (error == 0) return no_host();
     return fault(Cause::final, ErrorKind::system,
@@ -177,7 +182,7 @@ class Lookup {
 
   const std::string host_;
   std::size_t tried_ = 0;
-  std::optional<Inquiry> inquiry_;
+  std::optional<ResolverProcess> process_;
 };
 
 // The addresses of the names that were slow to look up, for all threads.
@@ -195,7 +200,7 @@ class SlowNames {
     return found == entries_.end() ? std::nullopt : std::optional(found->second);
   }
 
-  // Whether these addresses are news.
+  // Stores the addresses of `host`. Returns true if they differ from those stored before.
   bool put(const std::string& host, std::vector<std::string> addresses) {
     const Locked locked(mutex_);
     any_ = true;
@@ -206,7 +211,9 @@ class SlowNames {
   }
 
  private:
-  std::atomic<bool> any_{false};  // a Redlock's threads must not hold the mutex while another thread forks
+  // Lets find() skip the mutex while nothing is stored: a Redlock's threads must not hold the mutex while
+  // another thread forks.
+  std::atomic<bool> any_{false};
   Mutex mutex_;
   std::map<std::string, Entry> entries_ KLOCK_GUARDED_BY(mutex_);
 };
@@ -229,7 +236,7 @@ bool look_up_slow_names(const std::vector<std::string>& hosts, Instant deadline,
   for (const std::string& host : std::set(hosts.begin(), hosts.end()))
     if (const auto known = slow_names().find(host); !known || start - known->found_at > k_fresh_addresses)
       pending.emplace_back(host);
-  bool news = false;
+  bool has_new_addresses = false;
   while (!pending.empty() && BootClock::now() < deadline) {
     Lookup& lookup = pending.front();
     auto found = lookup.await(std::min(deadline, BootClock::now() + k_lookup_time), interrupt);
@@ -241,13 +248,13 @@ bool look_up_slow_names(const std::vector<std::string>& hosts, Instant deadline,
     const Instant now = BootClock::now();
     if (found) {
       if (now - start >= k_slow_lookup || slow_names().find(lookup.host()))
-        news |= slow_names().put(lookup.host(), *std::move(found));
+        has_new_addresses |= slow_names().put(lookup.host(), *std::move(found));
       // A name that hangs must not use up the time for connecting to the others.
       deadline = std::min(deadline, now + std::min(now - start + k_slow_lookup, (deadline - now) / 2));
     }
     pending.pop_front();
   }
-  return news;
+  return has_new_addresses;
 }
 
 }  // namespace klock

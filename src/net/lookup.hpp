@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: MIT
+// Resolves host names within a deadline. getaddrinfo(3) cannot be cancelled, so each lookup runs in a child
+// process that can be killed.
 #pragma once
 
 #include "net/fault.hpp"
@@ -10,16 +12,15 @@
 
 namespace klock {
 
-// The addresses of `host` in numbers, best first, as getent(1) knows them: the name service of this machine
-// with all its modules, which a static klock cannot load. Without a usable getent, as /etc/hosts and DNS know
-// them. Either is asked in a process of its own, which can be killed when the deadline has passed, while
-// getaddrinfo(3) can't be cancelled. Faults: interrupted, timeout, no_contact (no such name), final.
+// Returns the numeric addresses of `host`, best first. Asks getent(1), which uses this machine's name service
+// with all its modules; a static klock cannot load those itself. Without a usable getent, asks /etc/hosts and
+// DNS. Faults: interrupted, timeout, no_contact (no such name), final.
 Io<std::vector<std::string>> look_up(const std::string& host, Instant deadline, Interrupt interrupt);
 
-// For a caller that gave each of several servers only a moment, and reached none. Looks up `hosts` all at
-// once, until the deadline or shortly after the first answer. From then on look_up() answers at once for each
-// name that was slow, with the addresses that this function found last. True: there are new addresses, so
-// another try is worthwhile.
+// For a caller that gave each of several servers only a moment, and reached none. Looks up all `hosts` in
+// parallel, until the deadline or until shortly after the first answer. The addresses of slow names are
+// remembered, and from then on look_up() returns them at once. Returns true if there are new addresses, so
+// that another try is worthwhile.
 bool look_up_slow_names(const std::vector<std::string>& hosts, Instant deadline, Interrupt interrupt);
 
 }  // namespace klock

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// The byte stream to a server: its interface, and the implementation without TLS.
 #pragma once
 
 #include "net/fault.hpp"
@@ -12,9 +13,9 @@
 
 namespace klock {
 
-// The bytes to and from one server. Every call returns by its deadline and at once when interrupted; after a
-// fault other than a timeout or an interrupt of read() the stream is unusable. One thread at a time. Closing
-// sends nothing to the server, because a forked process may still use the stream.
+// Every call returns by its deadline, and at once when interrupted. A read() that timed out or was
+// interrupted leaves the stream usable; any other fault makes it unusable. One thread at a time may use it.
+// Closing sends nothing to the server, because a forked process may still use the stream.
 class Stream {
  public:
   Stream() = default;

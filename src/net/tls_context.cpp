@@ -19,9 +19,9 @@
 #include <optional>
 
 #ifdef KLOCK_STATIC
-// Linked in, OpenSSL looks at the processor before main() begins, which every start would pay for, TLS or
-// not. The linker replaces that call with an empty one (--wrap in CMakeLists.txt); the real call is made when
-// TLS is wanted.
+// When linked statically, OpenSSL probes the processor before main() begins, which would slow down every
+// start, with or without TLS. The linker replaces that call with an empty one (--wrap in CMakeLists.txt), and
+// make_context() makes the real call.
 void klock_no_processor_check() __asm__("__wrap_OPENSSL_cpuid_setup");
 void klock_no_processor_check() {}
 void klock_processor_check() __asm__("__real_OPENSSL_cpuid_setup");
@@ -35,7 +35,7 @@ namespace {
 constexpr std::array k_system_bundles{
     "/etc/ssl/certs/ca-certificates.crt",                 // Debian, Ubuntu, Alpine, Arch, Gentoo
     "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",  // Fedora, RHEL
-    "/etc/pki/tls/certs/ca-bundle.crt",                   // likewise, older ones
+    "/etc/pki/tls/certs/ca-bundle.crt",                   // older Fedora and RHEL
     "/etc/ssl/ca-bundle.pem",                             // openSUSE
     "/etc/pki/tls/cacert.pem",                            // OpenELEC
     "/etc/ssl/cert.pem",                                  // Alpine
@@ -54,7 +54,8 @@ Status wrong_file(const std::string& option, const std::string& path, const std:
   return failure(ErrorKind::config, option + ": " + path + ": " + why, std::move(hint));
 }
 
-// We read the files ourselves: OpenSSL's descriptors would leak to commands that start meanwhile.
+// Parses the text of a PEM file. klock reads these files itself, because OpenSSL's descriptors would leak to
+// commands that start meanwhile.
 class Pem {
  public:
   explicit Pem(std::string text)
@@ -63,7 +64,7 @@ class Pem {
   Pem& operator=(const Pem&) = delete;
   ~Pem() { OPENSSL_cleanse(text_.data(), text_.size()); }
 
-  // The next one; nullptr: there is none, or is_damaged().
+  // Returns the next certificate, or nullptr if there is no more or the next is damaged (see is_damaged()).
   Owned<X509> certificate() { return Owned<X509>(PEM_read_bio_X509_AUX(bio_.get(), nullptr, none, nullptr)); }
   // We cannot ask for a password: klock may run unattended.
   Owned<EVP_PKEY> key() {
@@ -94,10 +95,11 @@ bool is_empty(const char* variable) {
   return std::getenv(variable) != nullptr && variable_text(variable).empty();
 }
 
-// OpenSSL knows only the places of the distribution that klock was built on.
+// Trusts the system's authorities. OpenSSL knows only the paths of the distribution that klock was built on,
+// so the paths of other distributions are tried too.
 void trust_system(SSL_CTX* context) {
   SSL_CTX_set_default_verify_paths(context);
-  // An empty variable keeps OpenSSL from looking in its own place.
+  // If one of these variables is set but empty, OpenSSL skips its default path, so load that path here.
   if (is_empty("SSL_CERT_FILE")) SSL_CTX_load_verify_file(context, X509_get_default_cert_file());
   if (is_empty("SSL_CERT_DIR")) SSL_CTX_load_verify_dir(context, X509_get_default_cert_dir());
   if (!variable_text("SSL_CERT_FILE").empty() || !variable_text("SSL_CERT_DIR").empty()) return;
@@ -132,7 +134,8 @@ Status trust(SSL_CTX* context, const std::string& path) {
   return {};
 }
 
-// Ours, then those of the authorities that have signed it.
+// Loads the client certificate. The file has our own certificate first, and then those of the authorities
+// that have signed it.
 Status use_certificate(SSL_CTX* context, const std::string& path) {
   KLOCK_TRY(text, read_pem("tls-cert", path));
   Pem pem(std::move(text));
@@ -176,7 +179,7 @@ Result<TlsContext> make_context(const TlsSettings& settings) {
   return context;
 }
 
-// What tells that a file has changed.
+// The attributes of a file that are compared to notice that it has changed.
 struct Stamp {
   ino_t inode = 0;
   off_t size = 0;

@@ -41,7 +41,8 @@ std::string text_of_address(const ASN1_OCTET_STRING* address) {
   return text.data();
 }
 
-// The hosts and addresses that it is for; its common name, if it does not say (RFC 6125, 6.4.4).
+// Lists the hosts and addresses that the certificate is for, or its common name if it lists none (RFC 6125,
+// 6.4.4).
 std::string names_in(const X509* certificate) {
   const std::unique_ptr<GENERAL_NAMES, void (*)(GENERAL_NAMES*)> names(
       static_cast<GENERAL_NAMES*>(X509_get_ext_d2i(certificate, NID_subject_alt_name, nullptr, nullptr)),
@@ -87,7 +88,7 @@ constexpr AlertMeaning k_alerts[] = {
     {SSL_AD_ACCESS_DENIED, ErrorKind::refused, k_not_ours, k_own_hint},
     {SSL_AD_PROTOCOL_VERSION, ErrorKind::protocol, "the server and klock have no version of TLS in common",
      "allow 1.2 or 1.3 there"},
-    // What TLS 1.2 says for a certificate that is missing as well as for ciphers.
+    // TLS 1.2 sends this alert both for a missing client certificate and when there is no cipher in common.
     {SSL_AD_HANDSHAKE_FAILURE, ErrorKind::refused, "the server ended the TLS handshake",
      "does it want a certificate (--tls-cert and --tls-key), or other ciphers?"},
 };

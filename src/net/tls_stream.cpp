@@ -19,8 +19,8 @@ struct FreeSsl {
 };
 using Ssl = std::unique_ptr<SSL, FreeSsl>;
 
-// OpenSSL only turns bytes into bytes here, in memory; they travel over the plain stream, which knows about
-// deadlines, interrupts and signals.
+// OpenSSL only encrypts and decrypts in memory here. The encrypted bytes travel over the plain stream, which
+// handles deadlines, interrupts and signals.
 class TlsStream final : public Stream {
  public:
   TlsStream(SSL_CTX* context, std::unique_ptr<Stream> socket, const std::string& name)
@@ -31,7 +31,7 @@ class TlsStream final : public Stream {
     SSL_set_bio(ssl_.get(), in_, out_);
     SSL_set_connect_state(ssl_.get());
     SSL_set_app_data(ssl_.get(), this);
-    SSL_set_verify(ssl_.get(), SSL_VERIFY_PEER, judge);
+    SSL_set_verify(ssl_.get(), SSL_VERIFY_PEER, on_verify);
     expect_name();
   }
 
@@ -41,7 +41,7 @@ class TlsStream final : public Stream {
 
  private:
   void expect_name();
-  static int judge(int accepted, X509_STORE_CTX* checking) noexcept;
+  static int on_verify(int accepted, X509_STORE_CTX* checking) noexcept;
   Io<void> flush(Instant deadline, Interrupt interrupt);
   Io<void> fill(Instant deadline, Interrupt interrupt);
   Fault take_fault();
@@ -51,7 +51,7 @@ class TlsStream final : public Stream {
   const Ssl ssl_;
   BIO* in_ = nullptr;  // owned by ssl_, like out_
   BIO* out_ = nullptr;
-  bool spoken_ = false;  // the server has said anything
+  bool has_received_ = false;  // the server has sent at least one byte
   std::optional<Error> refusal_;
 };
 
@@ -60,7 +60,8 @@ void TlsStream::expect_name() {
   X509_VERIFY_PARAM* const expected = SSL_get0_param(ssl_.get());
   bool done = X509_VERIFY_PARAM_set1_ip_asc(expected, name_.c_str()) == 1;
   if (!done) {
-    // An address is never sent as a server's name (RFC 6066, 3).
+    // The name is not an IP address, so it is also sent to the server (SNI). RFC 6066, 3 forbids that for
+    // addresses.
     X509_VERIFY_PARAM_set_hostflags(expected, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS);
     done = X509_VERIFY_PARAM_set1_host(expected, name_.data(), name_.size()) == 1 &&
            SSL_ctrl(ssl_.get(), SSL_CTRL_SET_TLSEXT_HOSTNAME, TLSEXT_NAMETYPE_host_name, name_.data()) == 1;
@@ -69,7 +70,7 @@ void TlsStream::expect_name() {
 }
 
 // Called by OpenSSL for each certificate of the chain.
-int TlsStream::judge(int accepted, X509_STORE_CTX* checking) noexcept {
+int TlsStream::on_verify(int accepted, X509_STORE_CTX* checking) noexcept {
   if (accepted == 1) return 1;
   auto* const ssl =
       static_cast<SSL*>(X509_STORE_CTX_get_ex_data(checking, SSL_get_ex_data_X509_STORE_CTX_idx()));
@@ -98,7 +99,7 @@ Io<void> TlsStream::fill(Instant deadline, Interrupt interrupt) {
   constexpr char k_handshake_record = 22;
   std::array<char, 16 * 1024> buffer;
   KLOCK_TRY(size, socket_->read(buffer, deadline, interrupt));
-  if (!std::exchange(spoken_, true) && buffer[0] != k_handshake_record && buffer[0] != k_alert_record)
+  if (!std::exchange(has_received_, true) && buffer[0] != k_handshake_record && buffer[0] != k_alert_record)
     return tl::unexpected<Fault>(no_tls_fault());
   if (BIO_write(in_, buffer.data(), static_cast<int>(size)) != static_cast<int>(size)) throw std::bad_alloc();
   return {};
@@ -145,7 +146,7 @@ Io<std::size_t> TlsStream::read(std::span<char> buffer, Instant deadline, Interr
     const int error = SSL_get_error(ssl_.get(), result);
     if (error == SSL_ERROR_ZERO_RETURN) return closed_fault();
     if (error != SSL_ERROR_WANT_READ) return tl::unexpected<Fault>(take_fault());
-    KLOCK_CHECK(flush(deadline, interrupt));  // the answer to a change of keys
+    KLOCK_CHECK(flush(deadline, interrupt));  // OpenSSL may have to answer a key update
     KLOCK_CHECK(fill(deadline, interrupt));
   }
 }

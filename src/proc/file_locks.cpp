@@ -10,7 +10,6 @@
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
-
 #include <unistd.h>
 
 #include <algorithm>
@@ -39,7 +38,7 @@ std::vector<FileLock> parse_file_locks(std::string_view text) {
 std::string file_identity(const std::string& path) {
   struct stat info {};
   if (stat(path.c_str(), &info) != 0) return {};
-  const auto mount = mount_of(path);  // locks are listed with its device
+  const auto mount = mount_of(path);  // /proc lists locks with the device of the mount
   const dev_t device = mount ? mount->device : info.st_dev;
   std::array<char, 32> text{};
   std::snprintf(text.data(), text.size(), "%02x:%02x:", major(device), minor(device));
@@ -83,7 +82,7 @@ std::vector<FileLockUser> users_of(const std::string& file, pid_t pid) {
   const auto inode = number_after<ino_t>(file, ":");
   std::vector<FileLockUser> users;
   any_descriptor(pid, [&](const std::string& link) {
-    // Only cached facts: the server of some other file may be down.
+    // Use only cached attributes: the descriptor may be for a file on a network server that is down.
     struct statx info {};
     if (statx(AT_FDCWD, link.c_str(), AT_STATX_DONT_SYNC, STATX_INO, &info) == 0 && info.stx_ino != inode)
       return false;

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Finds the holders and waiters of flock(2) locks through /proc.
 #pragma once
 
 #include <sys/types.h>
@@ -14,12 +15,12 @@ namespace klock {
 // the descriptor.
 struct FileLock {
   std::string file;  // "fe:00:4711": device and inode
-  pid_t locker = 0;  // called flock(2), and may have ended since; in a container it is 0 then
+  pid_t locker = 0;  // who called flock(2); it may have ended since, and a container then shows 0
   bool shared = false;
   bool waits = false;  // not granted yet
 
-  // As device_of() tells it; 0: unknown, as in /proc/locks. Files of different btrfs subvolumes, or of
-  // different layers of an overlay, may have the same `file`.
+  // The result of device_of(), or 0 if unknown, as in /proc/locks. It is needed because files in different
+  // btrfs subvolumes, or in different layers of an overlay, may have the same `file`.
   dev_t device = 0;
 
   bool is_on_file_of(const FileLock& other) const {
@@ -40,27 +41,27 @@ struct FileLockUser {
 // The flock(2) locks in a text like /proc/locks or /proc/PID/fdinfo/FD. Other lines are skipped.
 std::vector<FileLock> parse_file_locks(std::string_view text);
 
-// FileLock::file of what `path` leads to; empty: there is no such file.
+// Returns the FileLock::file value for `path`, or "" if there is no such file.
 std::string file_identity(const std::string& path);
 
-// FileLock::device of what `path` leads to. Uses only cached facts, so that it does not hang on a dead
-// server.
+// Returns the FileLock::device value for `path`. Uses only cached attributes, so that it does not hang on a
+// dead file server.
 dev_t device_of(const std::string& path);
 
-// Holders and waiters, from /proc/locks. Blocks for up to some 20 ms. Locks whose locker is 0 are left out,
-// and a list that changes while it is read may lack a line.
+// The holders and waiters of `file` (a file_identity()), from /proc/locks. Blocks for up to some 20 ms. The
+// kernel leaves out locks whose locker is 0, and a lock may be missed if the list changes while it is read.
 std::vector<FileLock> locks_on(const std::string& file);
 
-// The lock that a descriptor holds; `pid` 0: one of ours. nullopt: none, or we may not look. Takes
-// microseconds.
+// The lock that descriptor `fd` of process `pid` holds; `pid` 0 means this process. Returns nullopt if there
+// is no lock, or we may not inspect the process. Takes microseconds.
 std::optional<FileLock> lock_of_descriptor(pid_t pid, int fd);
 
-// All locks that the descriptors of one process hold; none if we may not look.
+// All locks that the descriptors of one process hold; empty if we may not inspect the process.
 std::vector<FileLock> locks_of_process(pid_t pid);
 
-// The descriptors of one process that hold a lock on `file`; none if we may not look.
+// The descriptors of one process that hold a lock on `file`; empty if we may not inspect the process.
 std::vector<FileLockUser> users_of(const std::string& file, pid_t pid);
-// The same for all processes but this one. Reads all of /proc.
+// The descriptors of all other processes that hold a lock on `file`. Reads all of /proc.
 std::vector<FileLockUser> users_of(const std::string& file);
 
 }  // namespace klock

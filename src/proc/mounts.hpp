@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Finds the mount that a path is on.
 #pragma once
 
 #include <sys/types.h>
@@ -10,7 +11,7 @@ namespace klock {
 
 // A line of /proc/self/mountinfo.
 struct Mount {
-  dev_t device = 0;  // on btrfs and overlayfs stat(2) gives another one
+  dev_t device = 0;  // on btrfs and overlayfs this differs from the device that stat(2) reports
   std::string type;  // "ext4", "fuse.sshfs"
 };
 

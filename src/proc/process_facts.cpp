@@ -36,7 +36,7 @@ std::optional<ProcessFacts> facts_of(pid_t pid) {
   if (name_end == std::string::npos) return std::nullopt;
   const std::vector<std::string> rest = split_at(std::string_view(text).substr(name_end + 1), ' ');
   if (rest.size() < 31) return std::nullopt;
-  // As proc(5) counts them.
+  // The fields are numbered as in proc(5).
   const auto field = [&](std::size_t number) { return leading_number<std::int64_t>(rest[number - 3]); };
   facts.name = text.substr(name_at, name_end - name_at);
   facts.state = rest[0][0];
@@ -49,14 +49,15 @@ std::optional<ProcessFacts> facts_of(pid_t pid) {
 }
 
 std::vector<ProcessFacts> ancestor_processes() {
-  std::vector<ProcessFacts> line;
-  if (!is_our_proc()) return line;
+  std::vector<ProcessFacts> ancestors;
+  if (!is_our_proc()) return ancestors;
   for (auto next = facts_of(getppid()); next; next = facts_of(next->parent)) {
-    // Younger than its child: the parent has just ended, and another process has got its pid.
-    if (!line.empty() && next->started > line.back().started) break;
-    line.push_back(*next);
+    // A parent cannot be younger than its child: the real parent has just ended, and another process has got
+    // its pid.
+    if (!ancestors.empty() && next->started > ancestors.back().started) break;
+    ancestors.push_back(*next);
   }
-  return line;
+  return ancestors;
 }
 
 std::vector<ProcessFacts> child_processes(const ProcessFacts& parent) {

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Snapshots of processes from /proc, and walks to their ancestors and children.
 #pragma once
 
 #include "util/clock.hpp"
@@ -20,9 +21,9 @@ struct ProcessFacts {
   std::string name;  // of its program or script; at most 15 bytes
   char state = 0;    // as in ps(1): 'S' waits for something
   std::int64_t threads = 0;
-  bool only_forked = false;   // it still runs the program of its parent, as a subshell does
+  bool only_forked = false;   // it has not called exec since its fork, like a subshell
   Instant started{};          // rounded down to a clock tick, 10 ms
-  std::uint64_t ignored = 0;  // a bit for each signal from 1 to 31
+  std::uint64_t ignored = 0;  // the ignored signals, with a bit for each from 1 to 31
 
   bool ignores(int signal) const { return signal < 32 && ((ignored >> (signal - 1)) & 1) != 0; }
   std::string path(std::string_view file) const;  // /proc/PID/FILE
@@ -37,14 +38,15 @@ std::optional<ProcessFacts> facts_of(pid_t pid);
 std::vector<ProcessFacts> ancestor_processes();
 
 std::vector<ProcessFacts> child_processes(const ProcessFacts& parent);
-// Also the children that /proc lists but hides (hidepid); of those only the pid and the parent are known.
+// Like child_processes(), but includes the children that /proc hides (hidepid). Of a hidden child only the
+// pid and the parent are known.
 std::vector<ProcessFacts> all_children(pid_t parent);
 
 // Whether two snapshots are of one process. If /proc hid the process from one of them, the pid decides.
 bool is_same_process(const ProcessFacts& one, const ProcessFacts& other);
 
-// Whether the process of this snapshot has ended by now. A process that /proc hides lives while its pid
-// exists.
+// Whether the process of this snapshot has ended by now. A process that /proc hides counts as alive while its
+// pid exists.
 bool has_ended(const ProcessFacts& process);
 
 }  // namespace klock

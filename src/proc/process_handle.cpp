@@ -13,14 +13,14 @@
 
 #include <cerrno>
 
-extern "C" {  // which the header of glibc 2.36 forgot (bug 29655)
+extern "C" {  // the header of glibc 2.36 lacks this wrapper (bug 29655)
 #include <sys/pidfd.h>
 }
 
 namespace klock {
 namespace {
 
-constexpr Duration k_look_without_pidfd = std::chrono::milliseconds(100);
+constexpr Duration k_poll_without_pidfd = std::chrono::milliseconds(100);
 
 tl::unexpected<Error> no_process(pid_t pid) {
   return failure(ErrorKind::usage, "there is no process " + std::to_string(pid));
@@ -31,7 +31,7 @@ tl::unexpected<Error> no_process(pid_t pid) {
 Result<ProcessHandle> ProcessHandle::open(pid_t pid) {
   Fd fd(pidfd_open(pid, 0));
   if (fd) return ProcessHandle(pid, std::move(fd));
-  // EINVAL, ENOENT: a thread's number.
+  // EINVAL and ENOENT mean that `pid` is the id of a thread, not of a process.
   if (errno == ESRCH || errno == EINVAL || errno == ENOENT) return no_process(pid);
   return open_by_pid(pid);
 }
@@ -40,7 +40,7 @@ Result<ProcessHandle> ProcessHandle::open_by_pid(pid_t pid) {
   ProcessHandle process(pid, Fd(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)));
   if (!process.fd_) return system_failure("cannot watch process " + std::to_string(pid), errno);
   process.has_pidfd_ = false;
-  // To kill(2), 0 and less mean many processes.
+  // Reject a pid of 0 or less, which kill(2) would take for a whole group of processes.
   if (pid <= 0 || process.has_ended()) return no_process(pid);
   if (const auto facts = is_our_proc() ? facts_of(pid) : std::nullopt) process.started_ = facts->started;
   return process;
@@ -49,7 +49,7 @@ Result<ProcessHandle> ProcessHandle::open_by_pid(pid_t pid) {
 Instant ProcessHandle::look() const {
   if (has_pidfd_) return k_never;
   if (has_ended()) eventfd_write(fd_.get(), 1);
-  return BootClock::now() + k_look_without_pidfd;
+  return BootClock::now() + k_poll_without_pidfd;
 }
 
 bool ProcessHandle::has_ended() const {

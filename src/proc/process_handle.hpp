@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Watches and signals a process that is not our child.
 #pragma once
 
 #include "util/clock.hpp"
@@ -12,22 +13,23 @@
 
 namespace klock {
 
-// A process that is not our child. It is known by a pidfd, so that a later process with the same pid is never
-// mistaken for it. Where there are none (before Linux 5.3, or denied to a container) it is known by its pid
-// and the time of its start, and has to be looked at again and again.
+// The handle uses a pidfd, so that a later process with the same pid is never mistaken for this one. Without
+// pidfds (before Linux 5.3, or denied to a container) it goes by the pid and the start time, and has to be
+// polled with look().
 class ProcessHandle {
  public:
-  // Errors: usage if there is none, else system.
+  // Errors: usage if there is no such process, otherwise system.
   static Result<ProcessHandle> open(pid_t pid);
 
   pid_t pid() const { return pid_; }
-  // Readable once it has ended, as long as look() is called when that asks for it.
+  // The descriptor becomes readable once the process has ended, provided that look() is called at the times
+  // that it returns.
   int fd() const { return fd_.get(); }
-  // Returns when to call it again; k_never with a pidfd.
+  // Polls the process if there is no pidfd, and returns when to poll next. With a pidfd it returns k_never.
   Instant look() const;
   bool has_ended() const;
-  std::string program() const;  // its name, without its arguments; "" if unknown
-  bool send(int signal) const;  // false: it is gone, or another user's
+  std::string program() const;  // the process's name, without arguments; "" if unknown
+  bool send(int signal) const;  // false: the process is gone, or belongs to another user
 
  private:
   ProcessHandle(pid_t pid, Fd fd) : pid_(pid), fd_(std::move(fd)) {}
@@ -35,8 +37,8 @@ class ProcessHandle {
 
   pid_t pid_;
   Fd fd_;
-  bool has_pidfd_ = true;           // else `fd_` is an eventfd, which look() raises
-  std::optional<Instant> started_;  // without a pidfd, if /proc shows the process
+  bool has_pidfd_ = true;           // if false, `fd_` is an eventfd, which look() makes readable
+  std::optional<Instant> started_;  // set only without a pidfd, and if /proc shows the process
 };
 
 }  // namespace klock

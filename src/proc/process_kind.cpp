@@ -20,8 +20,8 @@ bool is_any_of(std::string_view word, std::initializer_list<std::string_view> wo
 
 // How a shell was started.
 struct ShellCall {
-  std::string letters;  // of its options
-  std::string operand;  // the first: a script, or the text of -c
+  std::string letters;  // its single-letter options, joined together
+  std::string operand;  // its first operand: a script, or the text of -c
 
   bool has(char letter) const { return letters.find(letter) != std::string::npos; }
 };
@@ -39,7 +39,7 @@ ShellCall call_of(const ProcessFacts& shell) {
   for (std::size_t i = 1; i < words.size() && call.operand.empty(); ++i) {
     const std::string& word = words[i];
     if (is_any_of(word, {"-o", "+o", "-O", "+O", "--rcfile", "--init-file"}))
-      ++i;  // their values
+      ++i;  // skip the option's value
     else if (!word.starts_with('-') && !word.starts_with('+'))
       call.operand = word;
     else if (!word.starts_with("--"))
@@ -51,7 +51,7 @@ ShellCall call_of(const ProcessFacts& shell) {
 }  // namespace
 
 bool is_shell(const ProcessFacts& process) {
-  // Not by its name, which may be that of a script.
+  // Go by argv[0], because the process name may be that of a script.
   const std::vector<std::string> words = program_words(process);
   if (words.empty()) return false;
   std::string_view program = std::string_view(words[0]).substr(words[0].rfind('/') + 1);

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Basic queries of /proc: processes, their children and descriptors, and namespaces.
 #pragma once
 
 #include <sys/types.h>
@@ -12,21 +13,23 @@
 
 namespace klock {
 
-// What the guard of a command calls itself (PR_SET_NAME), for whoever looks for it.
+// The process names (PR_SET_NAME) by which others recognise the guard of a command and the keeper of a
+// script's hold.
 inline constexpr const char* k_guard_name = "lock-guard";
-inline constexpr const char* k_keeper_name = "klock-keeper";  // likewise, of a script's hold
+inline constexpr const char* k_keeper_name = "klock-keeper";
 
 // The path of `file` in the directory that /proc has for this process.
 std::string in_proc(pid_t pid, std::string_view file);
 
-// This boot of this kernel; empty if /proc does not tell. It is asked once.
+// The kernel's id for the current boot; empty if /proc does not tell. It is read only once.
 const std::string& boot_id();
 
-// Whether /proc is that of our pid namespace. In another one our numbers mean other processes.
+// Whether /proc belongs to our pid namespace. If it does not, the pids that we know mean other processes
+// there.
 bool is_our_proc();
 
-// The number of this process in /proc; 0: /proc does not show it. It differs from getpid() unless
-// is_our_proc().
+// The pid under which /proc shows this process, or 0 if /proc does not show it. It differs from getpid()
+// unless is_our_proc().
 pid_t pid_in_proc();
 
 // Whether the process is in our namespace of this `kind` ("pid", "mnt"). False if /proc does not tell.
@@ -41,8 +44,8 @@ pid_t parent_of(pid_t pid);
 // The processes that /proc shows.
 std::vector<pid_t> all_processes();
 
-// Finds the children of processes. Most kernels have a list for each thread; otherwise this reads every
-// process, once.
+// Finds the children of processes. Most kernels list the children of each thread in /proc. On other kernels
+// the constructor reads the parent of every process, once.
 class ProcessTree {
  public:
   ProcessTree();
@@ -52,8 +55,8 @@ class ProcessTree {
   std::map<pid_t, std::vector<pid_t>> by_parent_;
 };
 
-// Whether `matches` is true for any descriptor of the process, by the path of its link in /proc. False where
-// we may not look.
+// Calls `matches` with the /proc path of each descriptor of the process, and returns true at the first match.
+// False if we may not inspect the process.
 bool any_descriptor(pid_t pid, const std::function<bool(const std::string& path)>& matches);
 
 }  // namespace klock

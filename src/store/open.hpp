@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Opens the store that a URL names. Code outside store/ needs to know no kind of store.
 #pragma once
 
 #include "config/settings.hpp"
@@ -8,11 +9,12 @@
 
 namespace klock {
 
-// The store that a URL names. Touches nothing: no directory is made and no byte sent before the first call.
-// `prefix` bounds what list() shows.
+// Touches nothing: no directory is made and no byte is sent before the store's first call. The store's list()
+// shows only the locks under `prefix`.
 std::unique_ptr<LockStore> open_store(const StoreUrl& url, const std::string& prefix);
 
-// Why this store's locks do not exclude everyone they should, as far as this host knows. Creates nothing.
+// Explains why this store's locks do not exclude everyone they should; nullopt if this host knows of no such
+// gap. Creates nothing.
 std::optional<Finding> gap_of(const StoreUrl& url);
 
 }  // namespace klock

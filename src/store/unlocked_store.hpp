@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: MIT
+// A store that grants every lock and keeps nothing, for runs that go on without a lock (--if-unavailable
+// run).
 #pragma once
 
 #include "lease/lock_store.hpp"
@@ -7,8 +9,7 @@
 
 namespace klock {
 
-// Grants everything to everyone, and keeps nothing: for those who go on without a lock (--if-unavailable
-// run). The leases have no end, and the fence is 0, below all that were ever given.
+// The store's leases never end, and its fence is 0, which is below every fence of a real store.
 std::unique_ptr<LockStore> open_unlocked_store();
 
 }  // namespace klock

@@ -34,8 +34,8 @@ using std::chrono::milliseconds;
 
 constexpr int k_settled_ms = k_short_wait / milliseconds(1);
 
-// A signal that comes to the guard and to main within this time was sent once.
-constexpr Duration k_twin_time = milliseconds(1000);
+// If the same signal reaches both the guard and the klock process within this time, it counts as one signal.
+constexpr Duration k_duplicate_window = milliseconds(1000);
 
 int wait_status(const siginfo_t& info) {
   if (info.si_code == CLD_EXITED) return (info.si_status & 0xff) << 8;
@@ -45,202 +45,205 @@ int wait_status(const siginfo_t& info) {
 // The state of one command, from its start until its processes have ended.
 struct CommandState {
   ProcessGroup group_;  // the processes that get forwarded signals
-  ProcessGroup all_;    // those that must be dead in the end; with --tree that is more
+  ProcessGroup all_;    // the processes that must be dead in the end; more than `group_` with --tree
   bool own_group_ = true;
-  bool keep_leader_ = true;  // as a zombie, so that the group's number stays ours
+  bool keep_leader_ = true;  // leave the dead command unreaped, so that its group id is not reused
   pid_t command_ = 0;
   bool command_dead_ = false;
   int status_ = 0;
   StopCause cause_ = StopCause::none;
-  bool asked_to_end_ = false;  // a signal that asks for it was forwarded
+  bool asked_to_end_ = false;  // a HUP, INT, QUIT or TERM was forwarded to the command
   Instant kill_at_ = k_never;
   bool killing_ = false;
-  std::optional<SignalDenied> refusal_;  // of the stop
-  int last_refused_ = 0;                 // of the forwarded signals
-  Instant look_at_ = k_never;            // while waiting for the rest to die
-  Backoff looks_{milliseconds(1), milliseconds(20)};
+  std::optional<SignalDenied> refusal_;  // set once a process has refused a signal of the stop
+  int last_refused_ = 0;                 // the last forwarded signal that a process has refused
+  Instant poll_at_ = k_never;            // when to check again whether the remaining processes are dead
+  Backoff poll_pauses_{milliseconds(1), milliseconds(20)};
 };
 
 class Guard : private CommandState {
  public:
-  Guard(Fd line, GuardState& page, const JobOptions& options)
-      : line_(std::move(line)), page_(page), options_(options) {}
+  Guard(Fd socket, GuardState& shared, const JobOptions& options)
+      : socket_(std::move(socket)), shared_(shared), options_(options) {}
   [[noreturn]] void run();
 
  private:
-  void settle();
-  Duration kill_after() const { return page_.kill_after(options_); }
+  void set_up();
+  Duration kill_after() const { return shared_.kill_after(options_); }
   Duration margin() const { return kill_margin(kill_after()); }
-  std::vector<int> ours() const;
-  void close_mains();
+  std::vector<int> own_descriptors() const;
+  void close_klock_descriptors();
   void make_room();
-  bool take_holds(const msghdr& message, std::size_t count);
-  void hear(short events);
-  void start(const GuardMessage& order);
+  bool take_holds(const msghdr& packet, std::size_t count);
+  void read_messages(short events);
+  void start(const GuardMessage& message);
   [[noreturn]] void not_started(int error);
   void take_signal();
   void forward_once(int signal, bool direct);
   void forward(int signal);
-  void lose_main();
+  void on_klock_gone();
   [[noreturn]] void leave();
 
-  void tend();
+  void supervise_command();
   void collect();
   void on_child(const siginfo_t& info);
   void reap(pid_t pid) const;
   StopCause stop_due(Instant now) const;
-  Instant next_stop() const { return stop_begins(page_, options_); }
+  Instant next_stop() const { return stop_begins(shared_, options_); }
   Instant kill_due() const;
   Instant next_due() const;
   void begin_stop(StopCause cause, Instant now);
   bool is_lock_going(Instant now) const;
-  void note_refusal(pid_t pid, int signal);
-  void tell_outlived();
-  void settle_rest(Instant now);
+  void report_refusal(pid_t pid, int signal);
+  void report_outlived();
+  void finish_when_all_dead(Instant now);
   void finish();
   void report(ReportKind kind, int value, SignalDenied refusal = {}) const;
 
-  bool closed_ = false;  // main's descriptors
-  Fd line_;              // closed: main is gone
+  bool closed_ = false;  // the descriptors of the klock process have been closed
+  Fd socket_;            // to the klock process; closed once that process is gone
   Fd signals_;
   Fd timer_;
   Fd stderr_;  // for on_outlived
   bool outlived_ = false;
-  std::vector<Fd> holds_;  // while they are open the locks are held (kernel locks)
-  GuardState& page_;
+  std::vector<Fd> holds_;  // descriptors that keep kernel locks held while they are open
+  GuardState& shared_;
   const JobOptions& options_;
-  std::optional<Instant> armed_for_ = k_never;  // nullopt: it has fired
+  std::optional<Instant> armed_for_ = k_never;  // when `timer_` fires; nullopt: it has fired
   Instant max_hold_at_ = k_never;
   struct {
     int signal = 0;
     bool direct = false;
     Instant time{};
-  } last_;                                      // the signal that was forwarded last
-  bool check_comes_ = !options_.check.empty();  // before the command
+  } last_;                                   // the signal that was forwarded last
+  bool at_check_ = !options_.check.empty();  // JobOptions::check runs, or is still to run
 };
 
 void Guard::run() {
-  settle();
+  set_up();
   for (;;) {
     if (const Instant due = next_due(); due != armed_for_) {
       arm_timer(timer_.get(), due);
       armed_for_ = due;
     }
-    std::array<pollfd, 3> fds{pollfd{line_.get(), POLLIN, 0}, pollfd{signals_.get(), POLLIN, 0},
+    std::array<pollfd, 3> fds{pollfd{socket_.get(), POLLIN, 0}, pollfd{signals_.get(), POLLIN, 0},
                               pollfd{timer_.get(), POLLIN, 0}};
-    // Main's descriptors are closed when there is time: usually the start comes first, and closes all.
+    // Close the klock process's descriptors only after a short idle time. Usually the start message comes
+    // before that, and start() closes them anyway.
     const int ready = poll_or_exit(fds, closed_ ? -1 : k_settled_ms);
-    if (ready == 0) close_mains();
+    if (ready == 0) close_klock_descriptors();
     if (ready > 0) {
-      if (fds[2].revents != 0) armed_for_.reset();  // arming it anew makes it unreadable
+      if (fds[2].revents != 0) armed_for_.reset();  // re-arm the timer, which clears its readiness
       if (fds[1].revents != 0) take_signal();
-      if (fds[0].revents != 0) hear(fds[0].revents);
+      if (fds[0].revents != 0) read_messages(fds[0].revents);
     }
-    if (command_ != 0) tend();
+    if (command_ != 0) supervise_command();
   }
 }
 
-void Guard::settle() {
-  // A group of its own: what the terminal or a shell sends to klock's whole group (KILL, STOP, Ctrl-Z) must
-  // not take the guard along. A name of its own protects it from `killall klock`.
+void Guard::set_up() {
+  // The guard gets its own process group, so that signals from the terminal or a shell to klock's whole group
+  // (KILL, STOP, Ctrl-Z) do not hit it. Its own name protects it from `killall klock`.
   prctl(PR_SET_NAME, k_guard_name);
   setpgid(0, 0);
   prctl(PR_SET_CHILD_SUBREAPER, 1);
   const sigset_t all = all_signals();
   sigprocmask(SIG_SETMASK, &all, nullptr);
-  line_ = off_standard(std::move(line_));
+  socket_ = off_standard(std::move(socket_));
   for (int round = 0; round < 2 && (!signals_ || !timer_); ++round) {
-    if (round > 0) close_mains();  // out of descriptors
+    if (round > 0) close_klock_descriptors();  // the first round has run out of descriptors
     sigset_t heard = only(SIGCHLD);
     for (const int signal : {SIGHUP, SIGINT, SIGQUIT, SIGTERM}) sigaddset(&heard, signal);
     signals_ = off_standard(Fd(signalfd(-1, &heard, SFD_CLOEXEC | SFD_NONBLOCK)));
     timer_ = off_standard(Fd(timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK)));
   }
-  if (!line_ || !signals_ || !timer_) _exit(1);  // main notices
+  if (!socket_ || !signals_ || !timer_) _exit(1);  // the klock process notices our exit
 }
 
-std::vector<int> Guard::ours() const {
-  std::vector<int> kept{line_.get(), signals_.get(), timer_.get(), stderr_.get(), options_.kept_fd};
+std::vector<int> Guard::own_descriptors() const {
+  std::vector<int> kept{socket_.get(), signals_.get(), timer_.get(), stderr_.get(), options_.kept_fd};
   for (const Fd& hold : holds_) kept.push_back(hold.get());
   return kept;
 }
 
-void Guard::close_mains() {
-  close_descriptors_of_main(ours());
+void Guard::close_klock_descriptors() {
+  close_descriptors_of_main(own_descriptors());
   closed_ = true;
 }
 
-// Before a command starts: descriptors that come with an order are lost if our table is full.
+// Makes room for the descriptors that come with the next message: the kernel drops them if our descriptor
+// table is full. Called only while no command runs.
 void Guard::make_room() {
-  GuardMessage order;
-  if (recv(line_.get(), &order, sizeof order, MSG_DONTWAIT | MSG_PEEK) <= 0 || order.holds == 0) return;
-  holds_.clear();  // main has them too
+  GuardMessage message;
+  if (recv(socket_.get(), &message, sizeof message, MSG_DONTWAIT | MSG_PEEK) <= 0 || message.holds == 0)
+    return;
+  holds_.clear();  // safe, as the klock process has them open too
   std::vector<Fd> places;
-  for (std::int32_t i = 0; i < order.holds; ++i)
-    if (!places.emplace_back(fcntl(line_.get(), F_DUPFD_CLOEXEC, 0))) return close_mains();
+  for (std::int32_t i = 0; i < message.holds; ++i)
+    if (!places.emplace_back(fcntl(socket_.get(), F_DUPFD_CLOEXEC, 0))) return close_klock_descriptors();
 }
 
-// False: not all of them are here.
-bool Guard::take_holds(const msghdr& message, std::size_t count) {
-  const cmsghdr* header = CMSG_FIRSTHDR(&message);
+// Keeps the lock descriptors that came with a message. Returns false if not all `count` of them have arrived.
+bool Guard::take_holds(const msghdr& packet, std::size_t count) {
+  const cmsghdr* header = CMSG_FIRSTHDR(&packet);
   if (header == nullptr || header->cmsg_type != SCM_RIGHTS) return count == 0;
   std::vector<int> fds((header->cmsg_len - CMSG_LEN(0)) / sizeof(int));
   std::memcpy(fds.data(), CMSG_DATA(header), fds.size() * sizeof(int));
-  if (fds.size() == count) holds_.clear();  // those that came before
+  if (fds.size() == count) holds_.clear();  // the new descriptors replace the earlier ones
   for (const int fd : fds) holds_.push_back(off_standard(Fd(fd)));
   return fds.size() == count &&
          std::all_of(holds_.begin(), holds_.end(), [](const Fd& hold) { return bool(hold); });
 }
 
-void Guard::hear(short events) {
-  const bool main_is_there = (events & (POLLHUP | POLLERR)) == 0;
+void Guard::read_messages(short events) {
+  const bool klock_is_alive = (events & (POLLHUP | POLLERR)) == 0;
   for (;;) {
     if (command_ == 0) make_room();
-    GuardMessage order;
-    iovec data{&order, sizeof order};
+    GuardMessage message;
+    iovec data{&message, sizeof message};
     alignas(cmsghdr) std::array<char, CMSG_SPACE(sizeof(int) * k_most_hold_fds)> control{};
-    msghdr message{};
-    message.msg_iov = &data;
-    message.msg_iovlen = 1;
-    message.msg_control = control.data();
-    message.msg_controllen = control.size();
-    const ssize_t got = recvmsg(line_.get(), &message, MSG_DONTWAIT | MSG_CMSG_CLOEXEC);
+    msghdr packet{};
+    packet.msg_iov = &data;
+    packet.msg_iovlen = 1;
+    packet.msg_control = control.data();
+    packet.msg_controllen = control.size();
+    const ssize_t got = recvmsg(socket_.get(), &packet, MSG_DONTWAIT | MSG_CMSG_CLOEXEC);
     if (got < 0 && errno == EINTR) continue;
     if (got < 0 && errno == EAGAIN) return;
-    if (got <= 0) return lose_main();
-    const bool taken = take_holds(message, static_cast<std::size_t>(order.holds));
-    if (!taken && order.kind == GuardMessageKind::start) return not_started(EMFILE);
-    if (order.kind == GuardMessageKind::start && main_is_there) start(order);
-    if (order.kind == GuardMessageKind::forward) forward_once(order.value, false);
-    if (order.kind == GuardMessageKind::spread && command_ != 0) all_.signal_other_groups(order.value);
+    if (got <= 0) return on_klock_gone();
+    const bool taken = take_holds(packet, static_cast<std::size_t>(message.holds));
+    if (!taken && message.kind == GuardMessageKind::start) return not_started(EMFILE);
+    if (message.kind == GuardMessageKind::start && klock_is_alive) start(message);
+    if (message.kind == GuardMessageKind::forward) forward_once(message.value, false);
+    if (message.kind == GuardMessageKind::spread && command_ != 0) all_.signal_other_groups(message.value);
   }
 }
 
-void Guard::start(const GuardMessage& order) {
+void Guard::start(const GuardMessage& message) {
   const Instant now = BootClock::now();
-  if (options_.stop_at_deadline && now >= page_.deadline() - margin()) {
-    // Suspended or starved since the lock was acquired.
+  if (options_.stop_at_deadline && now >= shared_.deadline() - margin()) {
+    // Too little of the lease is left to start: klock was suspended or starved after it acquired the lock.
     holds_.clear();
     report(ReportKind::too_late, 0);
     _exit(0);
   }
   if (options_.max_hold > Duration::zero() && max_hold_at_ == k_never) max_hold_at_ = now + options_.max_hold;
-  const Program program = check_comes_ ? Program{options_.check, options_.check_program, true}
-                                       : Program{options_.argv, options_.program};
-  const int error = spawn_command(program, options_, order.value, page_);
+  const Program program = at_check_ ? Program{options_.check, options_.check_program, true}
+                                    : Program{options_.argv, options_.program};
+  const int error = spawn_command(program, options_, message.value, shared_);
   if (error != 0) not_started(error);
-  command_ = page_.command.load();
-  own_group_ = order.value == 0;
+  command_ = shared_.command.load();
+  own_group_ = message.value == 0;
   keep_leader_ = own_group_ && !options_.tree;
-  const pid_t group = own_group_ ? command_ : order.value;
+  const pid_t group = own_group_ ? command_ : message.value;
   group_ = ProcessGroup(own_group_ ? Scope::own_group : Scope::shared_group, command_, group);
   all_ = options_.tree ? ProcessGroup(Scope::tree, command_, group) : group_;
   if (options_.tell_start) report(ReportKind::started, command_);
-  if (check_comes_) return close_mains();
-  if (options_.on_outlived && !may_signal_all() && fcntl(STDERR_FILENO, F_GETFD) == 0)  // the caller's own
+  if (at_check_) return close_klock_descriptors();
+  if (options_.on_outlived && !may_signal_all() && fcntl(STDERR_FILENO, F_GETFD) == 0)  // the caller's stderr
     stderr_.reset(fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1));
   release_standard(signals_.get());
-  close_all_but(ours());
+  close_all_but(own_descriptors());
   closed_ = true;
 }
 
@@ -250,84 +253,91 @@ void Guard::not_started(int error) {
   _exit(0);
 }
 
-// People end a stuck job by a signal to the child of its wrapper, and we are that child.
+// Forwards a termination signal that was sent to the guard itself. People end a stuck job by signalling the
+// child of its wrapper, and the guard is that child.
 void Guard::take_signal() {
   signalfd_siginfo info{};
   if (read(signals_.get(), &info, sizeof info) != sizeof info || info.ssi_code == SI_KERNEL) return;
   if (const int signal = static_cast<int>(info.ssi_signo); asks_to_end(signal)) forward_once(signal, true);
 }
 
-// `direct`: the signal came to us, not by way of main. Whoever signals a whole tree or cgroup reaches both.
+// Forwards a signal unless it duplicates the previous one: whoever signals a whole process tree or cgroup
+// reaches both the guard and the klock process. `direct` is true if the signal came to the guard itself, and
+// false if the klock process passed it on.
 void Guard::forward_once(int signal, bool direct) {
   const Instant now = BootClock::now();
-  const bool is_twin = signal == last_.signal && direct != last_.direct && now < last_.time + k_twin_time;
-  last_ = {is_twin ? 0 : signal, direct, now};
-  if (!is_twin) forward(signal);
+  const bool is_duplicate =
+      signal == last_.signal && direct != last_.direct && now < last_.time + k_duplicate_window;
+  last_ = {is_duplicate ? 0 : signal, direct, now};
+  if (!is_duplicate) forward(signal);
 }
 
 void Guard::forward(int signal) {
   if (command_ == 0) return;
-  // Without --tree they are the same, and `all_` has to remember which processes refuse the signal.
+  // Without --tree, `all_` and `group_` have the same members. Use `all_` then, because it has to remember
+  // which processes refuse the signal.
   const pid_t other = (command_dead_ || !options_.tree || asks_to_end(signal) ? all_ : group_).signal(signal);
   if (other != 0 && ends_waiting(signal) && std::exchange(last_refused_, signal) != signal)
     report(ReportKind::refused, 0, {other, signal, SignalDenied::Of::forwarding});
   if (!asks_to_end(signal)) return;
   asked_to_end_ = true;
-  look_at_ = k_never;
+  poll_at_ = k_never;
   if (options_.bound_forwarded && !command_dead_)
     kill_at_ = std::min(kill_at_, BootClock::now() + kill_after());
 }
 
-void Guard::lose_main() {
-  line_.reset();
+void Guard::on_klock_gone() {
+  socket_.reset();
   if (command_ == 0) leave();
 }
 
-// Main is gone, and nothing of the command lives.
+// Ends the guard when the klock process is gone and no process of the command is alive.
 void Guard::leave() {
-  if (!closed_) close_mains();
+  if (!closed_) close_klock_descriptors();
   release_standard(signals_.get());
   stderr_.reset();
   holds_.clear();
-  if (options_.on_main_gone) options_.on_main_gone(command_ != 0 && !check_comes_);
+  if (options_.on_main_gone) options_.on_main_gone(command_ != 0 && !at_check_);
   _exit(0);
 }
 
-// Acts on timers, the shared page and child events. The deadline comes first: we may just have been resumed.
-void Guard::tend() {
+// Acts on timers, the shared state and child events. The deadline is checked first, because the guard may
+// just have been resumed after a suspension.
+void Guard::supervise_command() {
   const Instant now = BootClock::now();
   if (cause_ == StopCause::none)
     if (const StopCause cause = stop_due(now); cause != StopCause::none) begin_stop(cause, now);
-  if (BootClock::now() >= kill_due()) killing_ = true;  // the stop signal takes time too
+  if (BootClock::now() >= kill_due()) killing_ = true;  // not `now`: begin_stop() has taken time
   if (killing_ && is_lock_going(now)) all_.include_inner_runs();
   if (killing_)
-    note_refusal(all_.end_with(SIGKILL), SIGKILL);  // each time: a member may have been forked meanwhile
+    report_refusal(all_.end_with(SIGKILL), SIGKILL);  // repeated, as a process may have forked meanwhile
   collect();
-  if (command_dead_) settle_rest(now);
-  // Not before all else is killed: a write to stderr may block.
-  if (refusal_ && killing_ && !line_) tell_outlived();
+  if (command_dead_) finish_when_all_dead(now);
+  // Report this only after everything else has been killed, because a write to stderr may block.
+  if (refusal_ && killing_ && !socket_) report_outlived();
 }
 
-// Whether the lock is lost or about to expire, so that there is no time left to wait. Twice the margin, as
-// the next look may be that far off.
+// Whether the lock is lost or about to expire, so that there is no time left to wait. It allows for twice the
+// margin, because the next check may come up to one margin later.
 bool Guard::is_lock_going(Instant now) const {
-  return cause_ == StopCause::lost || (options_.stop_at_deadline && now >= page_.deadline() - 2 * margin());
+  return cause_ == StopCause::lost || (options_.stop_at_deadline && now >= shared_.deadline() - 2 * margin());
 }
 
-void Guard::note_refusal(pid_t pid, int signal) {
+void Guard::report_refusal(pid_t pid, int signal) {
   if (pid == 0 || refusal_) return;
   refusal_ = SignalDenied{pid, signal, SignalDenied::Of::stop};
   report(ReportKind::refused, 0, *refusal_);
 }
 
-void Guard::tell_outlived() {
+void Guard::report_outlived() {
   if (std::exchange(outlived_, true) || !options_.on_outlived) return;
   if (stderr_) dup2(stderr_.get(), STDERR_FILENO);
-  options_.on_outlived(*refusal_, page_.deadline());
+  options_.on_outlived(*refusal_, shared_.deadline());
 }
 
 void Guard::collect() {
-  // The leader of the command's own group stays a zombie to the end, and would be shown each time.
+  // Stop once the dead command is kept as a zombie (`keep_leader_`): waitid() would return that zombie again
+  // and again.
   while (!(command_dead_ && keep_leader_)) {
     siginfo_t info{};
     const int suspended = own_group_ ? WSTOPPED : 0;
@@ -361,21 +371,22 @@ void Guard::reap(pid_t pid) const {
 }
 
 StopCause Guard::stop_due(Instant now) const {
-  if (!line_) return StopCause::main_gone;
-  if (const StopCause wish = page_.stop.load(); wish != StopCause::none) return wish;
+  if (!socket_) return StopCause::main_gone;
+  if (const StopCause requested = shared_.stop.load(); requested != StopCause::none) return requested;
   if (now >= max_hold_at_) return StopCause::max_hold;
   if (now >= next_stop()) return StopCause::deadline;
   return StopCause::none;
 }
 
 Instant Guard::kill_due() const {
-  if (cause_ == StopCause::none || !options_.stop_at_deadline || page_.deadline() == k_never) return kill_at_;
-  return std::min(kill_at_, page_.deadline() - margin());
+  if (cause_ == StopCause::none || !options_.stop_at_deadline || shared_.deadline() == k_never)
+    return kill_at_;
+  return std::min(kill_at_, shared_.deadline() - margin());
 }
 
 Instant Guard::next_due() const {
   if (command_ == 0) return k_never;
-  Instant due = look_at_;
+  Instant due = poll_at_;
   if (cause_ == StopCause::none) due = std::min({due, next_stop(), max_hold_at_});
   if (!killing_) due = std::min(due, kill_due());
   return due;
@@ -383,49 +394,51 @@ Instant Guard::next_due() const {
 
 void Guard::begin_stop(StopCause cause, Instant now) {
   cause_ = cause;
-  look_at_ = k_never;
+  poll_at_ = k_never;
   kill_at_ = std::min(kill_at_, now + kill_after());
   if (now >= kill_due()) return;
-  note_refusal(all_.end_with(options_.stop_signal), options_.stop_signal);
+  report_refusal(all_.end_with(options_.stop_signal), options_.stop_signal);
   all_.signal(SIGCONT);
 }
 
-// The command itself has ended; does anything else keep us?
-void Guard::settle_rest(Instant now) {
+// Called once the command itself has ended. Finishes unless some of its other processes must be waited for.
+void Guard::finish_when_all_dead(Instant now) {
   if (cause_ == StopCause::none && !asked_to_end_) {
-    // What it left in the background is none of our business, except with --tree: then the last one's end
-    // wakes us. For a run that has joined our hold the store keeps it.
+    // After a normal end, the command's background processes are waited for only with --tree, and then the
+    // end of the last one wakes us. If one of them is a run that has joined our hold, the store keeps the
+    // hold for that run.
     if (!options_.tree || !all_.alive()) finish();
     return;
   }
   if (kill_at_ == k_never) kill_at_ = now + kill_after();
-  if (look_at_ != k_never && now < look_at_) return;
+  if (poll_at_ != k_never && now < poll_at_) return;
   if (!all_.alive()) return finish();
-  // A relay has ended, and left behind what it had started.
+  // Report a process that we may not signal, if the relay (such as sudo) that passed our signals on to it has
+  // ended.
   if (cause_ != StopCause::none && !refusal_)
     if (const auto other = all_.unstoppable(getpid()); other && !other->relayed)
-      note_refusal(other->pid, options_.stop_signal);
-  look_at_ = now + (refusal_ && killing_ ? k_patient_look : looks_.next());
+      report_refusal(other->pid, options_.stop_signal);
+  poll_at_ = now + (refusal_ && killing_ ? k_unstoppable_poll : poll_pauses_.next());
 }
 
 void Guard::finish() {
   if (keep_leader_) reap(command_);
-  if (!line_) leave();
-  if (!check_comes_) holds_.clear();
+  if (!socket_) leave();
+  if (!at_check_) holds_.clear();
   report(ReportKind::ended, status_);
-  if (!std::exchange(check_comes_, false)) _exit(0);
+  if (!std::exchange(at_check_, false)) _exit(0);
   static_cast<CommandState&>(*this) = CommandState{};
 }
 
 void Guard::report(ReportKind kind, int value, SignalDenied refusal) const {
-  const Report message{kind, value, static_cast<std::int32_t>(cause_), refusal};
-  send(line_.get(), &message, sizeof message, MSG_DONTWAIT | MSG_NOSIGNAL);
+  const Report packet{kind, value, static_cast<std::int32_t>(cause_), refusal};
+  send(socket_.get(), &packet, sizeof packet, MSG_DONTWAIT | MSG_NOSIGNAL);
 }
 
 }  // namespace
 
-void be_the_guard(Fd line, GuardState& page, const JobOptions& options) {
-  Guard(std::move(line), page, options).run();
+void be_the_guard(Fd socket, GuardState& shared, const JobOptions& options) {
+  Guard(std::move(socket), shared, options).run();
 }
 
 }  // namespace klock

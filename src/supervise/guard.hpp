@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: MIT
+// The guard: the process between klock and the command, which starts the command and stops it before the
+// lease ends, even if klock is frozen or dead. job.hpp is the klock process's side.
 #pragma once
 
 #include "supervise/guard_ipc.hpp"
@@ -6,9 +8,9 @@
 
 namespace klock {
 
-// The guard's main function, called right after the fork. `line` is its end of the socket to main. It uses
-// the memory that `options` refers to. It closes main's descriptors, and keeps the inherited ones for the
-// command.
-[[noreturn]] void be_the_guard(Fd line, GuardState& page, const JobOptions& options);
+// The guard's main function, called right after the fork. `socket` is the guard's end of the socket to the
+// klock process. The guard goes on using the memory that `options` refers to. It closes the descriptors that
+// klock has opened, and keeps the inherited ones for the command.
+[[noreturn]] void be_the_guard(Fd socket, GuardState& shared, const JobOptions& options);
 
 }  // namespace klock

@@ -28,17 +28,17 @@
 namespace klock {
 namespace {
 
-constexpr Duration k_look = std::chrono::milliseconds(2);
-constexpr Duration k_birth_look = std::chrono::microseconds(100);
-constexpr Duration k_longest_birth = std::chrono::seconds(1);
+constexpr Duration k_poll_interval = std::chrono::milliseconds(2);
+constexpr Duration k_start_poll = std::chrono::microseconds(100);
+constexpr Duration k_longest_start = std::chrono::seconds(1);
 
-void pause_briefly(Duration pause = k_look) {
+void pause_briefly(Duration pause = k_poll_interval) {
   const timespec time{0, pause.count()};
   nanosleep(&time, nullptr);
 }
 
-// Whether the terminal sent this to our whole group. A hang-up (HUP, CONT) goes only to the session leader,
-// which would pass it on by dying.
+// Whether the terminal sent this signal to our whole process group. A hang-up (HUP, CONT) is the exception:
+// it goes only to the session leader, and would reach the group only when the leader dies.
 bool sent_to_group(const signalfd_siginfo& info) {
   if (info.ssi_code != SI_KERNEL) return false;
   const bool may_be_hang_up = info.ssi_signo == SIGHUP || info.ssi_signo == SIGCONT;
@@ -60,40 +60,40 @@ struct Job::Impl {
   struct Unmap {
     void operator()(GuardState* mapped) const { munmap(mapped, sizeof *mapped); }
   };
-  using SharedPage = std::unique_ptr<GuardState, Unmap>;
+  using SharedState = std::unique_ptr<GuardState, Unmap>;
 
-  static Result<SharedPage> share_page() {
+  static Result<SharedState> map_shared_state() {
     void* memory =
         mmap(nullptr, sizeof(GuardState), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     if (memory == MAP_FAILED) return system_failure("cannot get memory for the guard", errno);
-    return SharedPage(new (memory) GuardState);
+    return SharedState(new (memory) GuardState);
   }
 
-  Impl(JobOptions with, SharedPage shared) : options(std::move(with)), page(std::move(shared)) {}
+  Impl(JobOptions with, SharedState mapping) : options(std::move(with)), shared(std::move(mapping)) {}
 
   void resume_guard() const;
-  Status write_message(GuardMessage order, const std::vector<int>& fds) const;
-  Status send(GuardMessage order, const std::vector<int>& fds = {}) const;
+  Status write_message(GuardMessage message, const std::vector<int>& fds) const;
+  Status send(GuardMessage message, const std::vector<int>& fds = {}) const;
   void pass_on(int signal) const;
-  void await_birth();
+  void await_command_in_group();
   std::optional<JobEvent> on_report(const Report& report, const OnSignalDenied& on_refusal,
                                     const OnSuspend& on_suspend);
   void on_suspended(int signal, const OnSuspend& on_suspend);
   bool hand_over_terminal();
   ProcessGroup group_of(pid_t command) const;
   JobEvent take_over(const OnSignalDenied& on_refusal);
-  void stop_ourselves(ProcessGroup group, const OnSignalDenied& on_refusal) const;
+  void stop_without_guard(ProcessGroup group, const OnSignalDenied& on_refusal) const;
   void take_terminal_back();
 
   const JobOptions options;
-  const SharedPage page;
-  Fd line;
+  const SharedState shared;
+  Fd socket;
   pid_t guard = 0;
-  std::vector<int> early_signals;  // came before start()
-  sigset_t before_birth{};         // came before the command was in our group
+  std::vector<int> early_signals;  // signals that came before start()
+  sigset_t pending_at_start{};     // signals that came before the command was in our group
   bool start_called = false;
   bool shares_group = false;  // the command runs in our own group
-  bool over = false;          // the last event of this start has been given out
+  bool over = false;          // next_event() has returned the last event of this start
   bool terminal_handed_over = false;
 };
 
@@ -106,15 +106,15 @@ Result<std::unique_ptr<Job>> Job::prepare(JobOptions options) {
   std::array<int, 2> ends{};
   if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, ends.data()) != 0)
     return system_failure("cannot create a socket to the guard", errno);
-  Fd line(ends[0]);
+  Fd socket(ends[0]);
   Fd guards_end(ends[1]);
-  KLOCK_TRY(page, Impl::share_page());
-  auto impl = std::make_unique<Impl>(std::move(options), std::move(page));
+  KLOCK_TRY(shared, Impl::map_shared_state());
+  auto impl = std::make_unique<Impl>(std::move(options), std::move(shared));
   impl->guard = fork();
-  if (impl->guard == 0) be_the_guard(std::move(guards_end), *impl->page, impl->options);
+  if (impl->guard == 0) be_the_guard(std::move(guards_end), *impl->shared, impl->options);
   if (impl->guard < 0) return system_failure("cannot start the guard", errno);
-  impl->line = std::move(line);
-  // If the guard dies, what it left behind comes to us.
+  impl->socket = std::move(socket);
+  // If the guard dies, its orphans become our children, so that we can stop them.
   prctl(PR_SET_CHILD_SUBREAPER, 1);
   return std::unique_ptr<Job>(new Job(std::move(impl)));
 }
@@ -123,8 +123,8 @@ Job::~Job() {
   if (impl_->guard == 0) return;
   // An idle or finished guard can simply be killed, which works even if it is frozen.
   if (!impl_->start_called || impl_->over) kill(impl_->guard, SIGKILL);
-  impl_->line.reset();
-  kill(impl_->guard, SIGCONT);  // see send()
+  impl_->socket.reset();
+  kill(impl_->guard, SIGCONT);  // a frozen guard would never exit
   reap(impl_->guard);
 }
 
@@ -133,71 +133,74 @@ Status Job::start(const std::vector<std::string>& environment, Instant deadline,
   Impl& impl = *impl_;
   impl.start_called = true;
   impl.over = false;
-  GuardState& page = *impl.page;
-  page.command.store(0);  // that of the check
-  page.in_group.store(false);
+  GuardState& shared = *impl.shared;
+  shared.command.store(0);  // forget the pid of the check, if one has run
+  shared.in_group.store(false);
   std::size_t used = 0;
   for (const std::string& variable : environment) {
     const std::size_t size = variable.size() + 1;
-    if (size > page.environment.size() - used)
+    if (size > shared.environment.size() - used)
       return failure(ErrorKind::system, "the command's environment is too large");
-    std::memcpy(page.environment.data() + used, variable.c_str(), size);
+    std::memcpy(shared.environment.data() + used, variable.c_str(), size);
     used += size;
   }
-  page.environment_size.store(static_cast<std::uint32_t>(used));
+  shared.environment_size.store(static_cast<std::uint32_t>(used));
   extend(deadline);
   impl.shares_group = in_foreground();
   KLOCK_CHECK(impl.send({GuardMessageKind::start, impl.shares_group ? getpgrp() : 0}, hold_fds));
-  sigemptyset(&impl.before_birth);
-  if (impl.shares_group) impl.await_birth();
+  sigemptyset(&impl.pending_at_start);
+  if (impl.shares_group) impl.await_command_in_group();
   for (const int signal : std::exchange(impl.early_signals, {})) impl.pass_on(signal);
   return {};
 }
 
-// What was pending for us when the command had just come into our group is passed on, whoever sent it:
-// 1. Ctrl-C: we have it alone  2. the command comes into our group  3. we read the signal, and it looks as if
-// the command had got it too.
-void Job::Impl::await_birth() {
-  const Instant limit = BootClock::now() + k_longest_birth;
-  while (!page->in_group.load() && BootClock::now() < limit) {
-    pollfd report{line.get(), POLLIN, 0};
-    if (poll(&report, 1, 0) > 0) break;  // it could not be started, or the guard is dead
-    pause_briefly(k_birth_look);
+// Waits until the command is in our process group, and records the signals that were pending for us at that
+// moment. forward() passes those on whoever sent them, because of this race: (1) Ctrl-C reaches only us; (2)
+// the command enters our group; (3) we read the signal, and would wrongly assume that the terminal sent it to
+// the command too.
+void Job::Impl::await_command_in_group() {
+  const Instant limit = BootClock::now() + k_longest_start;
+  while (!shared->in_group.load() && BootClock::now() < limit) {
+    pollfd report{socket.get(), POLLIN, 0};
+    if (poll(&report, 1, 0) > 0) break;  // the command did not start, or the guard is dead
+    pause_briefly(k_start_poll);
   }
-  sigpending(&before_birth);
-  if (!page->in_group.load()) return;
-  // On a busy machine we look late: what has come since then reached the command as well.
-  const std::bitset<64> missed(page->missed.load());
+  sigpending(&pending_at_start);
+  if (!shared->in_group.load()) return;
+  // On a busy machine we get here late. Signals that came after the command had entered the group have
+  // reached it too, so keep only those that it has missed.
+  const std::bitset<64> missed(shared->missed.load());
   for (std::size_t bit = 0; bit < missed.size(); ++bit)
-    if (!missed[bit]) sigdelset(&before_birth, static_cast<int>(bit + 1));
+    if (!missed[bit]) sigdelset(&pending_at_start, static_cast<int>(bit + 1));
 }
 
 void Job::bound_kill_after(Duration most) {
-  impl_->page->most_kill_after_ns.store(most.count(), std::memory_order_relaxed);
+  impl_->shared->most_kill_after_ns.store(most.count(), std::memory_order_relaxed);
 }
 
 void Job::extend(Instant deadline) {
-  impl_->page->deadline_ns.store(deadline.time_since_epoch().count(), std::memory_order_relaxed);
+  impl_->shared->deadline_ns.store(deadline.time_since_epoch().count(), std::memory_order_relaxed);
 }
 
 Instant Job::safe_until() const {
-  return std::min(impl_->page->deadline(), stop_begins(*impl_->page, impl_->options));
+  return std::min(impl_->shared->deadline(), stop_begins(*impl_->shared, impl_->options));
 }
 
 void Job::keep_open(const std::vector<int>& hold_fds) const {
-  // Not by send(): the guard's pid is the main thread's. A dead guard shows in next_event().
-  if (!hold_fds.empty()) (void)impl_->write_message({GuardMessageKind::look, 0}, hold_fds);
+  // This may run on any thread, so it avoids send(), which reads the guard's pid: only the main thread may do
+  // that. A dead guard shows in next_event().
+  if (!hold_fds.empty()) (void)impl_->write_message({GuardMessageKind::wake, 0}, hold_fds);
 }
 
 void Job::forward(const signalfd_siginfo& info) {
   Impl& impl = *impl_;
   const int signal = static_cast<int>(info.ssi_signo);
   if (!impl.start_called) return impl.early_signals.push_back(signal);
-  // Unless it has made a group of its own by now, as an interactive shell does.
+  // The command may have moved to a group of its own by now, as an interactive shell does.
   const bool in_our_group =
-      impl.shares_group && impl.page->in_group.load() && getpgid(impl.page->command.load()) == getpgrp();
-  const bool was_before = sigismember(&impl.before_birth, signal) == 1;
-  sigdelset(&impl.before_birth, signal);
+      impl.shares_group && impl.shared->in_group.load() && getpgid(impl.shared->command.load()) == getpgrp();
+  const bool was_before = sigismember(&impl.pending_at_start, signal) == 1;
+  sigdelset(&impl.pending_at_start, signal);
   if (in_our_group && !was_before && sent_to_group(info)) {
     if (asks_to_end(signal)) (void)impl.send({GuardMessageKind::spread, signal});
     return;
@@ -208,12 +211,12 @@ void Job::forward(const signalfd_siginfo& info) {
 
 void Job::stop(StopCause cause) {
   StopCause none = StopCause::none;
-  if (impl_->page->stop.compare_exchange_strong(none, cause))
-    (void)impl_->send({GuardMessageKind::look, 0});  // a dead guard shows in next_event()
+  if (impl_->shared->stop.compare_exchange_strong(none, cause))
+    (void)impl_->send({GuardMessageKind::wake, 0});  // a dead guard shows in next_event()
 }
 
 pid_t Job::find_unstoppable() const {
-  const pid_t command = impl_->page->command.load();
+  const pid_t command = impl_->shared->command.load();
   if (command == 0 || impl_->over) return 0;
   return impl_->group_of(command).unstoppable(impl_->guard).value_or(Unstoppable{}).pid;
 }
@@ -223,7 +226,7 @@ void Job::resume_guard() const {
 }
 
 int Job::event_fd() const {
-  return impl_->line.get();
+  return impl_->socket.get();
 }
 
 Result<std::optional<JobEvent>> Job::next_event(const OnSignalDenied& on_refusal,
@@ -231,9 +234,9 @@ Result<std::optional<JobEvent>> Job::next_event(const OnSignalDenied& on_refusal
   Impl& impl = *impl_;
   while (!impl.over) {
     Report report;
-    const ssize_t got = recv(impl.line.get(), &report, sizeof report, MSG_DONTWAIT);
-    // ECONNRESET: it ended before it read all that we sent. The kernel reports this once, before the guard's
-    // remaining messages.
+    const ssize_t got = recv(impl.socket.get(), &report, sizeof report, MSG_DONTWAIT);
+    // ECONNRESET means that the guard ended before it had read all our messages. The kernel reports this
+    // once, and the guard's remaining reports can still be read afterwards.
     if (got < 0 && (errno == EINTR || errno == ECONNRESET)) continue;
     if (got < 0 && errno == EAGAIN) return std::nullopt;
     if (got < 0) return system_failure("cannot read from the guard process", errno);
@@ -243,40 +246,38 @@ Result<std::optional<JobEvent>> Job::next_event(const OnSignalDenied& on_refusal
   return std::nullopt;
 }
 
-// ---------------------------------------------------------------------------------------------------------------------
-
-// The guard blocks all signals: this has no effect unless someone has frozen it.
+// The guard blocks all signals, so SIGCONT has no effect unless somebody has frozen the guard.
 void Job::Impl::resume_guard() const {
   if (guard > 0) kill(guard, SIGCONT);
 }
 
-Status Job::Impl::send(GuardMessage order, const std::vector<int>& fds) const {
+Status Job::Impl::send(GuardMessage message, const std::vector<int>& fds) const {
   resume_guard();
-  return write_message(order, fds);
+  return write_message(message, fds);
 }
 
-Status Job::Impl::write_message(GuardMessage order, const std::vector<int>& fds) const {
-  iovec data{&order, sizeof order};
-  msghdr message{};
-  message.msg_iov = &data;
-  message.msg_iovlen = 1;
+Status Job::Impl::write_message(GuardMessage message, const std::vector<int>& fds) const {
+  iovec data{&message, sizeof message};
+  msghdr packet{};
+  packet.msg_iov = &data;
+  packet.msg_iovlen = 1;
   alignas(cmsghdr) std::array<char, CMSG_SPACE(sizeof(int) * k_most_hold_fds)> control{};
   std::vector<int> sent;
   std::copy_if(fds.begin(), fds.end(), std::back_inserter(sent), [](int fd) { return fd >= 0; });
   if (sent.size() > k_most_hold_fds) return failure(ErrorKind::system, "too many locks for the guard");
   if (!sent.empty()) {
     const std::size_t size = sizeof(int) * sent.size();
-    message.msg_control = control.data();
-    message.msg_controllen = CMSG_SPACE(size);
-    cmsghdr* header = CMSG_FIRSTHDR(&message);
+    packet.msg_control = control.data();
+    packet.msg_controllen = CMSG_SPACE(size);
+    cmsghdr* header = CMSG_FIRSTHDR(&packet);
     header->cmsg_level = SOL_SOCKET;
     header->cmsg_type = SCM_RIGHTS;
     header->cmsg_len = CMSG_LEN(size);
     std::memcpy(CMSG_DATA(header), sent.data(), size);
   }
-  order.holds = static_cast<std::int32_t>(sent.size());
+  message.holds = static_cast<std::int32_t>(sent.size());
   for (;;) {
-    if (sendmsg(line.get(), &message, MSG_DONTWAIT | MSG_NOSIGNAL) >= 0) return {};
+    if (sendmsg(socket.get(), &packet, MSG_DONTWAIT | MSG_NOSIGNAL) >= 0) return {};
     if (errno != EINTR) return system_failure("the guard process is gone", errno);
   }
 }
@@ -310,12 +311,14 @@ std::optional<JobEvent> Job::Impl::on_report(const Report& report, const OnSigna
   return CommandEnded{report.value, static_cast<StopCause>(report.stopped)};
 }
 
-// The command, in a group of its own, was stopped by job control.
+// Called when job control has suspended a command that runs in a process group of its own.
 void Job::Impl::on_suspended(int signal, const OnSuspend& on_suspend) {
-  if (signal == SIGTSTP && !terminal_handed_over) return;  // not from our terminal: leave it to the sender
-  // It wanted the terminal, and by now the user has brought us to the front.
+  if (signal == SIGTSTP && !terminal_handed_over) return;  // not from our terminal: its sender must resume it
+  // The command was suspended for using the terminal. If the user has brought klock to the foreground by now,
+  // give the command the terminal and resume it.
   if (signal != SIGTSTP && hand_over_terminal()) return pass_on(SIGCONT);
-  // Otherwise our caller must see a suspended job. What continues us comes as SIGCONT and is forwarded.
+  // Otherwise klock suspends itself too, so that its caller sees a suspended job. The SIGCONT that resumes
+  // klock is forwarded to the command.
   on_suspend();
   if (suspend_like(signal)) return;
   // Nobody can continue us, so do what the kernel does with an orphaned group.
@@ -324,14 +327,14 @@ void Job::Impl::on_suspended(int signal, const OnSuspend& on_suspend) {
 }
 
 bool Job::Impl::hand_over_terminal() {
-  const pid_t command = page->command.load();
+  const pid_t command = shared->command.load();
   const bool passed = command > 0 && pass_terminal(getpgrp(), command);
   terminal_handed_over = terminal_handed_over || passed;
   return passed;
 }
 
 void Job::Impl::take_terminal_back() {
-  if (std::exchange(terminal_handed_over, false)) pass_terminal(page->command.load(), getpgrp());
+  if (std::exchange(terminal_handed_over, false)) pass_terminal(shared->command.load(), getpgrp());
 }
 
 ProcessGroup Job::Impl::group_of(pid_t command) const {
@@ -339,14 +342,15 @@ ProcessGroup Job::Impl::group_of(pid_t command) const {
   return {scope, command, shares_group ? getpgrp() : command};
 }
 
-// The guard is dead. EOF comes only when no forked child has the socket open either. So either the page names
-// the command, or there is none.
+// Stops the command after the guard has died. EOF on the socket comes only when no forked child of the guard
+// has the socket open either. So by now either the shared state has the command's pid, or no command was
+// started.
 JobEvent Job::Impl::take_over(const OnSignalDenied& on_refusal) {
   over = true;
   reap(std::exchange(guard, 0));
-  const pid_t command = page->command.load();
+  const pid_t command = shared->command.load();
   if (command == 0) return CommandEnded{std::nullopt, StopCause::guard_gone};
-  stop_ourselves(group_of(command), on_refusal);
+  stop_without_guard(group_of(command), on_refusal);
   const auto status = reap(command);
   while (waitpid(-1, nullptr, WNOHANG) > 0) {
   }
@@ -354,16 +358,17 @@ JobEvent Job::Impl::take_over(const OnSignalDenied& on_refusal) {
   return CommandEnded{status.value_or(SIGKILL), StopCause::guard_gone};
 }
 
-void Job::Impl::stop_ourselves(ProcessGroup group, const OnSignalDenied& on_refusal) const {
-  const Duration kill_after = page->kill_after(options);
+void Job::Impl::stop_without_guard(ProcessGroup group, const OnSignalDenied& on_refusal) const {
+  const Duration kill_after = shared->kill_after(options);
   Instant kill_at = BootClock::now() + kill_after;
-  if (options.stop_at_deadline) kill_at = std::min(kill_at, page->deadline() - kill_margin(kill_after));
+  if (options.stop_at_deadline) kill_at = std::min(kill_at, shared->deadline() - kill_margin(kill_after));
   bool refused = false;
   const auto end_with = [&](int signal) {
     const pid_t other = group.end_with(signal);
     if (other != 0 && !std::exchange(refused, true)) on_refusal({other, signal, SignalDenied::Of::stop});
   };
-  // The guard may have killed a sudo already, and it alone knew what that had started.
+  // The guard may have killed a sudo already, and only the guard knew which processes that sudo had started.
+  // So count every descendant that we may not signal.
   group.claim_unstoppable();
   if (BootClock::now() < kill_at) {
     end_with(options.stop_signal);
@@ -371,9 +376,9 @@ void Job::Impl::stop_ourselves(ProcessGroup group, const OnSignalDenied& on_refu
   }
   while (group.alive()) {
     const bool killing = BootClock::now() >= kill_at;
-    if (killing && page->deadline() != k_never) group.include_inner_runs();  // the lease may end meanwhile
+    if (killing && shared->deadline() != k_never) group.include_inner_runs();  // the lease may end meanwhile
     if (killing) end_with(SIGKILL);
-    pause_briefly(killing && refused ? k_patient_look : k_look);
+    pause_briefly(killing && refused ? k_unstoppable_poll : k_poll_interval);
   }
 }
 

@@ -26,8 +26,10 @@
 namespace klock {
 namespace {
 
-constexpr std::size_t k_looks_before_kill = 64;  // processes: a kill must not be late
-constexpr std::size_t k_looks_before_stop = 1000;
+// How many processes are checked at most before a signal is sent. Before SIGKILL they are few, as it must not
+// be late.
+constexpr std::size_t k_checks_before_kill = 64;
+constexpr std::size_t k_checks_before_stop = 1000;
 
 struct Process {
   pid_t pid = 0;
@@ -37,7 +39,7 @@ struct Process {
   bool is_guard = false;
 };
 
-enum class Look { there, gone, unknown };
+enum class Presence { there, gone, unknown };
 
 std::optional<pid_t> parse_pid(std::string_view text) {
   const auto pid = to_number<pid_t>(text);
@@ -45,9 +47,9 @@ std::optional<pid_t> parse_pid(std::string_view text) {
   return pid;
 }
 
-// The system's processes. The pids are read at once, the details on first use. That is enough to tell
-// ancestry, because a descendant of a subreaper always remains one. Takes one descriptor at a time, as a
-// command's limit may leave no more.
+// A view of the system's processes. The pids are read at once, and the details of each on first use. Details
+// from different moments are enough to tell ancestry, because a descendant of a subreaper always remains its
+// descendant. Opens only one descriptor at a time, as the descriptor limit may leave no more.
 class Processes {
  public:
   Processes() {
@@ -61,33 +63,34 @@ class Processes {
   bool usable() const { return usable_; }
   const std::vector<pid_t>& pids() const { return pids_; }
 
-  Look look(pid_t pid, Process& process) {
+  Presence presence(pid_t pid, Process& process) {
     const auto known = seen_.find(pid);
-    if (known == seen_.end()) return look_again(pid, process);
+    if (known == seen_.end()) return reread(pid, process);
     process = known->second.process;
-    return known->second.look;
+    return known->second.presence;
   }
 
-  Look look_again(pid_t pid, Process& process) {
-    const Look look = read_stat(pid, process);
-    seen_[pid] = {look, process};
-    return look;
+  Presence reread(pid_t pid, Process& process) {
+    const Presence presence = read_stat(pid, process);
+    seen_[pid] = {presence, process};
+    return presence;
   }
 
  private:
   struct Seen {
-    Look look = Look::unknown;
+    Presence presence = Presence::unknown;
     Process process;
   };
 
-  static Look read_stat(pid_t pid, Process& process) {
+  static Presence read_stat(pid_t pid, Process& process) {
     std::array<char, 32> path{};
     std::snprintf(path.data(), path.size(), "/proc/%d/stat", pid);
     const Fd file(open(path.data(), O_RDONLY | O_CLOEXEC));
     std::array<char, 512> text{};
     const ssize_t length = file ? read(file.get(), text.data(), text.size() - 1) : -1;
-    if (length <= 0) return length == 0 || errno == ENOENT || errno == ESRCH ? Look::gone : Look::unknown;
-    return parse(text.data(), pid, process) ? Look::there : Look::unknown;
+    if (length <= 0)
+      return length == 0 || errno == ENOENT || errno == ESRCH ? Presence::gone : Presence::unknown;
+    return parse(text.data(), pid, process) ? Presence::there : Presence::unknown;
   }
 
   static bool parse(const char* text, pid_t pid, Process& process) {
@@ -115,44 +118,45 @@ class Processes {
 
 enum class Member { no, yes, unknown };
 
-// Goes up from `process` to `root`. When an ancestor is not there any more it has just died, and its child
-// has a new parent by now; if the child still names it, we are not allowed to see it.
+// Whether `process` descends from `root`. If an ancestor is missing from /proc, it has usually just died, so
+// its child is read again to find the new parent. If the child still names the missing parent, /proc hides
+// that parent from us.
 Member descends(Processes& processes, Process process, pid_t root) {
   while (process.parent != root) {
     if (process.parent <= 1) return Member::no;
     const pid_t above = process.parent;
     Process parent;
-    Look seen = processes.look(above, parent);
-    if (seen == Look::there) {
+    Presence seen = processes.presence(above, parent);
+    if (seen == Presence::there) {
       process = parent;
-    } else if (seen == Look::gone) {
-      seen = processes.look_again(process.pid, process);
-      if (seen == Look::gone || process.parent == above) return Member::no;
+    } else if (seen == Presence::gone) {
+      seen = processes.reread(process.pid, process);
+      if (seen == Presence::gone || process.parent == above) return Member::no;
     }
-    if (seen == Look::unknown) return Member::unknown;
+    if (seen == Presence::unknown) return Member::unknown;
   }
   return Member::yes;
 }
 
-// Checks a process that may belong to the command.
+// Whether `pid`, for which may_belong() is true, is a living process of the command. Fills in `process`.
 Member examine(Processes& processes, Scope scope, pid_t pid, Process& process) {
   const pid_t self = getpid();
   if (pid == self) return Member::no;
-  const Look seen = processes.look(pid, process);
-  if (seen == Look::gone) return Member::no;
-  if (seen == Look::unknown) return Member::unknown;
+  const Presence seen = processes.presence(pid, process);
+  if (seen == Presence::gone) return Member::no;
+  if (seen == Presence::unknown) return Member::unknown;
   if (!process.alive) return Member::no;
   return scope == Scope::own_group ? Member::yes : descends(processes, process, self);
 }
 
-// The guard of a klock that ran within the command and has been killed: it still stops what that one ran, in
-// a group that is not ours. Example: in `klock run a -- klock run b -- work` the outer klock is killed. We
-// kill the inner klock after our grace period, and then `work` gets the inner one's. Only we can keep `a`
-// held until then.
+// Whether `pid` is the guard of an inner klock that has been killed. Such a guard is still stopping the inner
+// command, in a process group that is not ours. Example: in `klock run a -- klock run b -- work` the outer
+// klock is killed. We kill the inner klock after our grace period, and then `work` gets the inner klock's
+// grace period. Only we can keep `a` held until `work` has ended.
 bool is_orphaned_guard(Processes& processes, pid_t pid) {
   if (pid == getpid() || getpgid(pid) != pid) return false;
   Process process;
-  return processes.look(pid, process) == Look::there && process.is_guard && process.alive &&
+  return processes.presence(pid, process) == Presence::there && process.is_guard && process.alive &&
          process.parent == getpid();
 }
 
@@ -166,16 +170,18 @@ bool is_relay(pid_t pid) {
   return facts && changes_user(*facts);
 }
 
-// Whether the other group of `child` is still at work for `parent`. A process that leaves the session by
-// itself wants to be a daemon; and the guard of a klock within the command stops its command itself.
+// Whether `child`, which is in another process group than `parent`, still counts as part of the command. It
+// does not if it has left the terminal session by itself, as a daemon does. Nor does the guard of an inner
+// klock, which stops its own command.
 bool is_subgroup(pid_t parent, pid_t child) {
   return !is_a_guard(child) && (getsid(child) == getsid(parent) || is_relay(parent));
 }
 
-// Whether a klock within the command passes signals on to it. To a daemon it does not.
+// Whether an inner klock passes signals on to `process`. An inner klock does not do that for a daemon, which
+// has left its terminal session.
 bool is_of_inner_run(Processes& processes, Process process) {
   const pid_t session = getsid(process.pid);
-  while (process.parent != getpid() && processes.look(process.parent, process) == Look::there)
+  while (process.parent != getpid() && processes.presence(process.parent, process) == Presence::there)
     if (process.is_guard) return getsid(process.pid) == session;
   return false;
 }
@@ -189,8 +195,9 @@ Children children() {
   return info.si_pid == 0 ? Children::living : Children::some_dead;
 }
 
-// The usual end of a stopped command, which needs no look at every process of the host. In this order: the
-// children of a process are ours by the time it is dead, and none leaves our list until we reap it.
+// Whether `pid` is dead and is our only child. That is the usual end of a stopped command, and saves reading
+// every process of the host. The death must be checked first: by the time a process is dead, its children
+// have become ours, and none leaves our list of children until we reap it.
 bool is_only_child_and_dead(pid_t pid) {
   siginfo_t info{};
   if (pid <= 0 || waitid(P_PID, static_cast<id_t>(pid), &info, WEXITED | WNOHANG | WNOWAIT) != 0)
@@ -200,7 +207,7 @@ bool is_only_child_and_dead(pid_t pid) {
 
 }  // namespace
 
-// Dismisses most processes by one call.
+// A cheap first test, which rules out most processes with one system call.
 bool ProcessGroup::may_belong(pid_t pid) const {
   if (scope_ == Scope::tree || pid == command_) return true;
   const pid_t group = getpgid(pid);
@@ -209,21 +216,22 @@ bool ProcessGroup::may_belong(pid_t pid) const {
 
 void ProcessGroup::find_subgroups(std::size_t most) const {
   if (scope_ == Scope::tree || !is_our_proc()) return;
-  ProcessTree family;
-  std::vector<pid_t> members = family.children_of(getpid());
+  ProcessTree tree;
+  std::vector<pid_t> members = tree.children_of(getpid());
   const auto leads_on = [this](pid_t pid) {
     return may_belong(pid) || (with_inner_runs_ && is_a_guard(pid));
   };
   std::erase_if(members, [&](pid_t pid) { return !leads_on(pid); });
   for (std::size_t i = 0; i < std::min(members.size(), most); ++i)
-    for (const pid_t child : family.children_of(members[i])) {
+    for (const pid_t child : tree.children_of(members[i])) {
       const pid_t group = getpgid(child);
       if (group > 0 && !may_belong(child) && is_subgroup(members[i], child)) subgroups_.insert(group);
       if (leads_on(child)) members.push_back(child);
     }
 }
 
-// A subgroup's id may be reused by unrelated processes.
+// A subgroup's id may be reused by unrelated processes. So its members get Scope::shared_group, under which
+// their ancestry is checked too.
 Scope ProcessGroup::scope_of(pid_t pid) const {
   return subgroups_.contains(getpgid(pid)) ? Scope::shared_group : scope_;
 }
@@ -238,16 +246,17 @@ void ProcessGroup::claim_unstoppable() {
 }
 
 pid_t ProcessGroup::end_with(int signal) {
-  // First: the signal may end the parents by which we know them.
-  find_subgroups(signal == SIGKILL ? k_looks_before_kill : k_looks_before_stop);
+  // Find the subgroups before sending: the signal may end the parents through which we find them.
+  find_subgroups(signal == SIGKILL ? k_checks_before_kill : k_checks_before_stop);
   return send(signal, true);
 }
 
 pid_t ProcessGroup::signal(int signal) const {
-  if (asks_to_end(signal)) find_subgroups(k_looks_before_stop);
-  // The subgroups of a tree are the commands of inner runs, which get it from their own klock.
+  if (asks_to_end(signal)) find_subgroups(k_checks_before_stop);
+  // With Scope::tree the subgroups are the commands of inner runs. They get a termination signal from their
+  // own klock, and not from us.
   if (scope_ == Scope::tree) return send(signal, !asks_to_end(signal));
-  // A HUP or INT may well be one that the command lives through.
+  // Subgroups get only TERM and CONT, because the command may well survive a HUP or an INT.
   return send(signal, signal == SIGTERM || signal == SIGCONT);
 }
 
@@ -262,8 +271,9 @@ void ProcessGroup::signal_other_groups(int signal) const {
 }
 
 pid_t ProcessGroup::send(int signal, bool to_subgroups) const {
-  // First: the signal may end the parent by which we know that it belongs to the command.
-  const auto other = unstoppable(getpid(), signal == SIGKILL ? k_looks_before_kill : SIZE_MAX);
+  // Search before sending: the signal may end the parent that shows that an unstoppable process belongs to
+  // the command.
+  const auto other = unstoppable(getpid(), signal == SIGKILL ? k_checks_before_kill : SIZE_MAX);
   deliver(signal, to_subgroups);
   return other && (signal == SIGKILL || !other->relayed) ? other->pid : 0;
 }
@@ -275,7 +285,8 @@ void ProcessGroup::deliver(int signal, bool to_subgroups) const {
     if (elsewhere) kill(command_, signal);
     if (!to_subgroups || subgroups_.empty()) return;
   }
-  // Most are in its group, and a kill with a deadline should not wait until we have read /proc.
+  // Kill the command and its group first. Most processes are in that group, and a kill with a deadline should
+  // not wait until we have read /proc.
   if (scope_ == Scope::tree && signal == SIGKILL && command_ > 0) {
     kill(command_, signal);
     if (group_ == command_) kill(-group_, signal);
@@ -287,7 +298,7 @@ void ProcessGroup::deliver(int signal, bool to_subgroups) const {
   }
   for (const pid_t pid : processes.pids()) {
     Process process;
-    if (!may_belong(pid) || scope_of(pid) == Scope::own_group) continue;  // that group has got it
+    if (!may_belong(pid) || scope_of(pid) == Scope::own_group) continue;  // signalled above, as a group
     if (examine(processes, scope_of(pid), pid, process) != Member::yes) continue;
     if (scope_ == Scope::tree && !to_subgroups && is_of_inner_run(processes, process)) continue;
     // sudo and su forward termination signals themselves.
@@ -300,8 +311,8 @@ void ProcessGroup::deliver(int signal, bool to_subgroups) const {
     deliver_to_hidden(signal, to_subgroups);
 }
 
-// With hidepid, /proc leaves out even our own user's processes if they are set-ID or not dumpable. Their
-// parents still list them.
+// Signals the members that /proc does not list. With hidepid, /proc leaves out even our own user's processes
+// if they are set-ID or not dumpable. Their parents still list them as children.
 void ProcessGroup::deliver_to_hidden(int signal, bool to_subgroups) const {
   std::vector<ProcessFacts> descendants = all_children(getpid());
   while (!descendants.empty()) {
@@ -325,7 +336,7 @@ bool ProcessGroup::alive() const {
 bool ProcessGroup::any_alive() const {
   const Children ours = children();
   if (ours == Children::none) return false;
-  // Every descendant is our child, or is below one.
+  // With Scope::tree every descendant counts, so one living child is proof enough.
   if (ours == Children::living && scope_ == Scope::tree) return true;
   if (ours == Children::some_dead && is_only_child_and_dead(command_)) return false;
   Processes processes;

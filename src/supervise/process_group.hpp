@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Finds and signals the processes that belong to a command, and tells whether any of them is still alive.
 #pragma once
 
 #include "supervise/signal_permission.hpp"
@@ -12,57 +13,60 @@ namespace klock {
 
 // Which processes belong to the command.
 enum class Scope : std::uint8_t {
-  // The command, and the group `group`, which is the command's alone.
+  // The command, and the process group `group`, which belongs to the command alone.
   own_group,
-  // The command, and the descendants of `root` in `group`, which also holds our caller, or in a group that
-  // the command made for itself, as an interactive shell does.
+  // The command, and those descendants of the calling process that are in `group`, which our caller is in
+  // too, or in a group that the command has made for itself, as an interactive shell does.
   shared_group,
-  // Every descendant of `root`.
+  // Every descendant of the calling process.
   tree
 };
 
-// The command and what it started. `root` is the calling process: a subreaper, so that orphans stay its
-// descendants. In own_group the caller leaves the group's leader unreaped as long as this is used: then the
-// group's id can't be reused.
+// The command and the processes that it has started. The calling process must be a subreaper, so that orphans
+// stay its descendants. With Scope::own_group the caller must leave the group's leader unreaped while it uses
+// this object, so that the group's id cannot be reused.
 //
-// Reads /proc. Where that can't be done (not mounted, of another pid namespace) own_group works without; the
-// other scopes then reach only the command itself.
+// Reads /proc. If /proc is not mounted or belongs to another pid namespace, Scope::own_group still works, but
+// the other scopes reach only the command itself.
 class ProcessGroup {
  public:
   ProcessGroup() = default;
   ProcessGroup(Scope scope, pid_t command, pid_t group)
       : scope_(scope), command_(command), group_(group), led_(command) {}
 
-  // Sends `signal` to each living member once. Outside own_group a member that is forked meanwhile may be
-  // missed, and CONT is sent only to members that are stopped: a shell's `fg` has sent it to the whole group
-  // already. Returns a process that it does not get to, not even through a relay; 0: none.
+  // Sends `signal` once to each living member. Returns a process that the signal cannot reach, not even
+  // through a relay such as sudo, or 0 if there is none. Except with Scope::own_group, a member that is
+  // forked meanwhile may be missed, and CONT goes only to stopped members, as a shell's `fg` has sent it to
+  // the whole group already.
   //
-  // After the first termination signal, the subgroups count as members too: those that timeout(1), su(1) or a
-  // shell with job control have made below a living member. Here they get only TERM and CONT.
+  // After the first termination signal, subgroups count as members too. These are the process groups that
+  // timeout(1), su(1) or a shell with job control have made below a living member. This function sends them
+  // only TERM and CONT.
   pid_t signal(int signal) const;
 
   // With Scope::tree, signals the members outside `group`. Otherwise does nothing.
   void signal_other_groups(int signal) const;
 
-  // As signal(), for a stop: whatever the signal, the subgroups count and get it.
+  // Like signal(), but for a stop: the subgroups get the signal too, whichever signal it is.
   pid_t end_with(int signal);
 
-  // From now on end_with() also reaches the commands of klocks within the command, which otherwise have the
-  // time that their own guards give them.
+  // From now on end_with() also reaches the commands of inner klocks (those that the command has started).
+  // Otherwise such commands get the time that their own guards give them.
   void include_inner_runs() { with_inner_runs_ = true; }
 
-  // A living process of the command that we may not signal. It counts for alive() from then on, whatever its
-  // group. Here `root` may be another process than the caller.
+  // Returns a living process of the command that we may not signal, searching at most `most` descendants of
+  // `root`, which need not be the calling process. From then on alive() counts the process, whatever its
+  // group.
   std::optional<Unstoppable> unstoppable(pid_t root, std::size_t most = SIZE_MAX) const;
 
-  // Every descendant that we may not signal counts from now on, daemons too.
+  // From now on every descendant that we may not signal counts as a member, even a daemon.
   void claim_unstoppable();
 
-  // Whether any member lives (zombies don't), or the guard of a klock among them still does its work. True if
-  // that cannot be checked for lack of descriptors.
+  // Whether any member is alive (a zombie is not), or the guard of an inner klock is still stopping its
+  // command. Also true if that cannot be checked for lack of descriptors.
   bool alive() const;
 
-  // The command has been reaped: its pid may be reused now.
+  // Call it once the command has been reaped, because its pid may be reused from then on.
   void forget_command() { command_ = 0; }
 
  private:
@@ -80,7 +84,7 @@ class ProcessGroup {
   pid_t led_ = 0;  // the group that the command leads if it makes one
   mutable std::set<pid_t> subgroups_;
   bool with_inner_runs_ = false;
-  mutable UnstoppableSearch search_;  // remembers what it has seen
+  mutable UnstoppableSearch search_;  // remembers the unstoppable processes found so far
 };
 
 }  // namespace klock

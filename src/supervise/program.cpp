@@ -44,7 +44,7 @@ std::variant<std::string, ProgramMissing> find_program(const std::string& name) 
     path += name;
     const int found = check_executable(path);
     if (found == 0) return path;
-    // A later directory may still have it. If none does, EACCES says more than ENOENT.
+    // A later directory may still have the program. If none does, EACCES says more than ENOENT.
     if (found == EACCES) error = EACCES;
     if (colon == std::string_view::npos) return ProgramMissing{error};
     rest.remove_prefix(colon + 1);

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Finds the program of a command before the lock is taken, so that a mistyped command fails without waiting.
 #pragma once
 
 #include <string>
@@ -10,8 +11,8 @@ struct ProgramMissing {
   int error;
 };  // errno: ENOENT (status 127), EACCES and others (status 126)
 
-// Looks `name` up the way execvp(3) would: as a path if it has a slash, else in $PATH, so that a
-// mistake shows before anything is acquired. Returns the path to execute.
+// Looks `name` up as execvp(3) would: as a path if it has a slash, and otherwise in $PATH. Returns the path
+// to execute.
 std::variant<std::string, ProgramMissing> find_program(const std::string& name);
 
 }  // namespace klock

@@ -43,7 +43,7 @@ std::vector<long long> numbers_in(const std::string& path) {
 
 // Whether our user namespace knows this user.
 bool is_mapped(uid_t user) {
-  const auto map = numbers_in("/proc/self/uid_map");  // first inside, first outside, count
+  const auto map = numbers_in("/proc/self/uid_map");  // triples: first inner uid, first outer uid, count
   for (std::size_t i = 0; i + 2 < map.size(); i += 3)
     if (user >= map[i] && user < map[i] + map[i + 2]) return true;
   return map.empty();
@@ -53,7 +53,8 @@ bool refuses_signals(pid_t pid) {
   return kill(pid, 0) != 0 && errno == EPERM;
 }
 
-// Also true for a zombie, which still refuses signals. A pidfd tells that even where /proc hides other users.
+// Whether the process has ended. A zombie counts as ended, although it still refuses signals. A pidfd shows
+// this even where /proc hides other users' processes.
 bool has_died(pid_t pid) {
   const Fd process(static_cast<int>(syscall(SYS_pidfd_open, pid, 0)));
   if (process) return wait_ready(process.get(), POLLIN, BootClock::now(), {}) == Ready::descriptor;
@@ -61,7 +62,7 @@ bool has_died(pid_t pid) {
   return !facts || facts->state == 'Z';
 }
 
-// With the mount option hidepid.
+// Whether /proc hides the process from us, as it does with the mount option hidepid.
 bool is_hidden(pid_t pid) {
   return parent_of(pid) == 0;
 }
@@ -97,30 +98,31 @@ bool runs_out_of_reach(const std::string& path) {
 
 std::optional<Unstoppable> UnstoppableSearch::find(pid_t root, const IsMember& is_member, std::size_t most) {
   if (may_signal_all() || !is_our_proc()) return std::nullopt;
-  ProcessTree family;
+  ProcessTree tree;
   std::optional<Unstoppable> found;
   std::set<pid_t> roots_children;
   std::vector<Descendant> queue;
   std::size_t next = 0;
-  // A process whose parent dies while we read becomes a child of `root`: so we look there again.
+  // A process whose parent dies during the search becomes a child of `root`, so each round reads the children
+  // of `root` again.
   for (int round = 0; round < k_most_rounds; ++round) {
-    for (const pid_t pid : family.children_of(root))
+    for (const pid_t pid : tree.children_of(root))
       if (roots_children.insert(pid).second) queue.push_back({pid, false, false});
     if (next == queue.size()) break;
     for (; next < queue.size() && next < most; ++next) {
       const auto [pid, below_member, below_relay] = queue[next];
       const pid_t group = getpgid(pid);
       const bool belongs = below_member || is_member(pid) || groups_.contains(group);
-      // Where a hidden one came from cannot be known.
+      // The origin of a hidden process cannot be known, so it is taken to belong to the command.
       if (refuses_signals(pid) && (belongs || is_hidden(pid)) && !has_died(pid)) {
-        groups_.insert({group, pid});  // it may be just about to make a group of its own
+        groups_.insert({group, pid});  // `pid` too: the process may be about to lead a new group
         if (!found || found->pid == 0 || (found->relayed && !below_relay))
           found = Unstoppable{pid, below_relay};
       } else if (!found && is_member(pid) && is_hidden(pid) && !has_died(pid)) {
         found = Unstoppable{0, true};
       }
       const bool relays = below_relay || can_relay(pid);
-      for (const pid_t child : family.children_of(pid)) queue.push_back({child, belongs, relays});
+      for (const pid_t child : tree.children_of(pid)) queue.push_back({child, belongs, relays});
     }
   }
   return found;

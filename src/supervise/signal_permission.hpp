@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Finds the processes of a command that klock cannot stop, because they run as another user.
 #pragma once
 
 #include <sys/types.h>
@@ -22,18 +23,19 @@ bool runs_out_of_reach(const std::string& path);
 // A process of the command to which we may not send signals: it runs as another user.
 struct Unstoppable {
   pid_t pid = 0;         // 0: there may be one below a member that /proc hides
-  bool relayed = false;  // its parent takes our signals and has the rights to pass them on, as sudo does
+  bool relayed = false;  // an ancestor such as sudo accepts our signals and may pass them on
 };
 
-// Finds such processes below a subreaper. sudo and su put their child into a session of its own, and leave it
-// there when they are killed. So a process that was once found below a process of the command belongs to the
-// command from then on, and so does its process group. A daemon that had left before does not.
+// Finds Unstoppable processes below a subreaper. sudo and su put their child into a terminal session of its
+// own, and leave it there when they are killed. So a process that was once found below a process of the
+// command belongs to the command from then on, and so does its process group. A daemon that had detached
+// itself before the search does not.
 class UnstoppableSearch {
  public:
   using IsMember = std::function<bool(pid_t)>;
 
-  // Returns a living one, preferably one that is not relayed. Reads /proc for at most `most` descendants of
-  // `root`, the nearest first; without /proc it finds nothing.
+  // Returns a living unstoppable process, preferably one that is not relayed. Reads /proc for at most `most`
+  // descendants of `root`, the nearest first; without /proc it finds nothing.
   std::optional<Unstoppable> find(pid_t root, const IsMember& is_member, std::size_t most = SIZE_MAX);
 
  private:

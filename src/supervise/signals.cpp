@@ -23,18 +23,18 @@ bool exists(int signal) {
 bool can_be_forwarded(int signal) {
   switch (signal) {
     case SIGKILL:
-    case SIGSTOP:  // cannot be caught
+    case SIGSTOP:  // these two cannot be caught
     case SIGSEGV:
     case SIGBUS:
     case SIGFPE:
     case SIGILL:
     case SIGTRAP:
     case SIGSYS:
-    case SIGABRT:  // our own faults
+    case SIGABRT:  // these seven report faults of klock itself
     case SIGCHLD:
     case SIGTSTP:
     case SIGTTIN:
-    case SIGTTOU:  // must act on us
+    case SIGTTOU:  // these four concern the klock process itself
       return false;
     default:
       return exists(signal);
@@ -50,7 +50,7 @@ bool same_name(std::string_view text, std::string_view name) {
   return text.size() == name.size() && strncasecmp(text.data(), name.data(), name.size()) == 0;
 }
 
-// "RTMIN", "RTMIN+n", "RTMAX", "RTMAX-n"
+// Parses "RTMIN", "RTMIN+n", "RTMAX" and "RTMAX-n".
 std::optional<int> parse_real_time(std::string_view text) {
   const auto base = text.substr(0, 5);
   const auto rest = text.size() > 5 ? text.substr(5) : std::string_view{};
@@ -136,8 +136,8 @@ std::string signal_name(int signal) {
 
 void die_of(int signal) {
   if (is_ignored(signal)) return;
-  // A core file would be of klock, which is not what anyone wants to look at; the limit is not enough where
-  // core_pattern names a program.
+  // Write no core file: it would show klock and not the command. The limit alone is not enough where
+  // core_pattern names a program, so the process is also made non-dumpable.
   const rlimit no_core{0, 0};
   setrlimit(RLIMIT_CORE, &no_core);
   prctl(PR_SET_DUMPABLE, 0);

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: MIT
+// Receives klock's signals through a descriptor, classifies them, and converts between their names and
+// numbers.
 #pragma once
 
 #include "util/fd.hpp"
@@ -13,12 +15,12 @@
 
 namespace klock {
 
-// Blocks, before anything else happens, each signal that can be caught and forwarded and makes it readable
-// from fd(). Not touched: the synchronous faults (SEGV, BUS, FPE, ILL, TRAP, SYS, ABRT), TSTP,
-// TTIN, TTOU, and whatever was ignored when klock was started (nohup): that stays ignored. SIGCHLD is blocked
-// but not read, and set to its default (an inherited SIG_IGN would make wait(2) fail). The command gets the
-// original mask and dispositions back. Call open() while the process has one thread. A signal that arrives
-// once is taken once; for main only.
+// Blocks each signal that can be caught and forwarded, and makes it readable from fd(). It leaves alone the
+// synchronous faults (SEGV, BUS, FPE, ILL, TRAP, SYS, ABRT), TSTP, TTIN, TTOU, and any signal that was
+// ignored when klock started (nohup). SIGCHLD is blocked but not read, and is reset to its default, as an
+// inherited SIG_IGN would make wait(2) fail. The command gets the original mask and dispositions back. Call
+// open() before anything else, while the process has one thread. take() returns each signal once. Only for
+// the klock process.
 class SignalReader {
  public:
   // At first only signals that end a wait (ends_waiting) show in fd(); the others stay pending until
@@ -27,11 +29,11 @@ class SignalReader {
   void watch_all();
 
   int fd() const { return fd_.get(); }
-  // Does not block. A SIGPIPE that we caused ourselves (a message into a closed pipe) is dropped: nobody sent
-  // it.
+  // Returns the next pending signal, if any, without blocking. A SIGPIPE that we caused ourselves, by writing
+  // to a closed pipe, is dropped.
   std::optional<signalfd_siginfo> take();
 
-  // What the command must get back.
+  // The signal state that klock started with, which the command must get back.
   const sigset_t& original_mask() const { return original_mask_; }
   bool chld_was_ignored() const { return chld_was_ignored_; }
 
@@ -46,11 +48,11 @@ class SignalReader {
 // end a process), as opposed to CONT, WINCH, URG and the like.
 bool ends_waiting(int signal);
 
-// HUP, INT, QUIT and TERM: whoever sends them wants the command to end.
+// True for HUP, INT, QUIT and TERM, whose sender wants the command to end.
 bool asks_to_end(int signal);
 
-// "TERM", "SIGTERM", "RTMIN+1" (in either case) or a number -> signal number; nullopt if there is no such
-// signal.
+// Parses "TERM", "SIGTERM", "RTMIN+1" (in upper or lower case) or a number. Returns nullopt if there is no
+// such signal.
 std::optional<int> parse_signal(std::string_view text);
 std::string signal_name(int signal);  // "TERM", "RTMIN+1"; "signal 99" if there is none
 

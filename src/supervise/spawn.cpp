@@ -20,7 +20,7 @@
 namespace klock {
 namespace {
 
-constexpr std::size_t k_stack = 64UL * 1024;  // of the child until it is the command; little of it is touched
+constexpr std::size_t k_stack = 64UL * 1024;  // the child's stack until its exec; little of it is touched
 
 using Pointers = std::vector<char*>;
 
@@ -29,11 +29,11 @@ bool same_variable(std::string_view a, std::string_view b) {
   return !name.empty() && b.substr(0, name.size()) == name;
 }
 
-// Our environment with the page's variables in place of those of the same name.
-Pointers merge_environment(GuardState& page) {
+// Our environment plus the variables in `shared`, which replace any of the same name.
+Pointers merge_environment(GuardState& shared) {
   Pointers merged;
-  char* const end = page.environment.data() + page.environment_size.load();
-  for (char* text = page.environment.data(); text < end; text += std::strlen(text) + 1)
+  char* const end = shared.environment.data() + shared.environment_size.load();
+  for (char* text = shared.environment.data(); text < end; text += std::strlen(text) + 1)
     merged.push_back(text);
   const auto added = merged.size();
   for (char** variable = environ; variable != nullptr && *variable != nullptr; ++variable) {
@@ -62,11 +62,12 @@ struct ChildArguments {
   const JobOptions& options;
   const pid_t guard;
   const pid_t group;
-  GuardState& page;
-  const int mains_status;  // its file in /proc, where the command is to share its group
+  GuardState& shared;
+  const int klock_status;  // klock's /proc/PID/status, open only if the command shares klock's group
 };
 
-// The signals pending for the process with this status file; all, where that is not known.
+// The signals that are pending for the process whose /proc status file is open as `status`. Returns all
+// signals if the file cannot be read.
 std::uint64_t pending_signals(int status) {
   constexpr std::string_view k_field = "\nShdPnd:\t";
   std::array<char, 4096> buffer;
@@ -84,40 +85,41 @@ bool point_stdin_to_nothing() {
   return fd >= 0 && dup2(fd, STDIN_FILENO) >= 0;
 }
 
-// In the child, which still shares the memory of its parent: system calls only.
-int become(void* argument) {
-  const ChildArguments& birth = *static_cast<const ChildArguments*>(argument);
-  birth.page.command.store(getpid());
-  if (setpgid(0, birth.group) == 0) {
-    if (birth.group != 0) birth.page.missed.store(pending_signals(birth.mains_status));
-    birth.page.in_group.store(true);
-    // Should main and guard both be killed, the command itself at least goes with them.
+// Runs in the child, which shares its parent's memory until the exec, and so may only make system calls.
+int child_main(void* argument) {
+  const ChildArguments& setup = *static_cast<const ChildArguments*>(argument);
+  setup.shared.command.store(getpid());
+  if (setpgid(0, setup.group) == 0) {
+    if (setup.group != 0) setup.shared.missed.store(pending_signals(setup.klock_status));
+    setup.shared.in_group.store(true);
+    // If the klock process and the guard are both killed, at least the command itself dies with them.
     prctl(PR_SET_PDEATHSIG, SIGKILL);
-    if (getppid() != birth.guard) _exit(127);  // it was killed before the line above
-    if (birth.options.ignore_chld) signal(SIGCHLD, SIG_IGN);
-    sigprocmask(SIG_SETMASK, &birth.options.original_mask, nullptr);
-    if (!birth.image.reads_nothing || point_stdin_to_nothing())
-      execve(birth.image.program, birth.image.argv, birth.image.environment);
+    if (getppid() != setup.guard) _exit(127);  // the guard died before the prctl() above
+    if (setup.options.ignore_chld) signal(SIGCHLD, SIG_IGN);
+    sigprocmask(SIG_SETMASK, &setup.options.original_mask, nullptr);
+    if (!setup.image.reads_nothing || point_stdin_to_nothing())
+      execve(setup.image.program, setup.image.argv, setup.image.environment);
   }
-  birth.page.exec_error.store(errno);
+  setup.shared.exec_error.store(errno);
   _exit(127);
 }
 
-int run_image(const Image& image, const JobOptions& options, pid_t group, GuardState& page) {
+int run_image(const Image& image, const JobOptions& options, pid_t group, GuardState& shared) {
   Fd status;
   if (group != 0)
     status.reset(open(("/proc/" + std::to_string(getppid()) + "/status").c_str(), O_RDONLY | O_CLOEXEC));
-  ChildArguments birth{image, options, getpid(), group, page, status.get()};
-  page.exec_error.store(0);
-  // As vfork(2), which the thread sanitizer replaces by a plain fork: then we would go on before the command
-  // is there.
+  ChildArguments setup{image, options, getpid(), group, shared, status.get()};
+  shared.exec_error.store(0);
+  // This clone(2) works like vfork(2). vfork() itself is avoided because the thread sanitizer replaces it
+  // with a plain fork, after which we would go on before the child's exec.
   alignas(16) std::array<char, k_stack> stack;
-  const pid_t child = clone(become, stack.data() + stack.size(), CLONE_VM | CLONE_VFORK | SIGCHLD, &birth);
+  const pid_t child =
+      clone(child_main, stack.data() + stack.size(), CLONE_VM | CLONE_VFORK | SIGCHLD, &setup);
   if (child < 0) return errno;
-  page.command.store(child);  // qemu-user lets us go on before the child has written it
-  const int error = page.exec_error.load();
+  shared.command.store(child);  // qemu-user lets us go on before the child has written it
+  const int error = shared.exec_error.load();
   if (error == 0) return 0;
-  page.command.store(0);
+  shared.command.store(0);
   while (waitpid(child, nullptr, 0) < 0 && errno == EINTR) {
   }
   return error;
@@ -125,20 +127,20 @@ int run_image(const Image& image, const JobOptions& options, pid_t group, GuardS
 
 }  // namespace
 
-int spawn_command(const Program& program, const JobOptions& options, pid_t group, GuardState& page) {
-  const Pointers environment = merge_environment(page);
+int spawn_command(const Program& program, const JobOptions& options, pid_t group, GuardState& shared) {
+  const Pointers environment = merge_environment(shared);
   Pointers argv;
   argv.reserve(program.argv.size() + 2);
   for (const std::string& word : program.argv) argv.push_back(pointer_to(word));
   argv.push_back(nullptr);
   const int error = run_image({program.path.c_str(), argv.data(), environment.data(), program.reads_nothing},
-                              options, group, page);
+                              options, group, shared);
   if (error != ENOEXEC) return error;
   std::string shell = "/bin/sh";
   argv[0] = pointer_to(program.path);
   argv.insert(argv.begin(), shell.data());
   return run_image({shell.c_str(), argv.data(), environment.data(), program.reads_nothing}, options, group,
-                   page);
+                   shared);
 }
 
 }  // namespace klock

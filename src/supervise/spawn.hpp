@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Starts the command's process. Only the guard uses this.
 #pragma once
 
 #include "supervise/guard_ipc.hpp"
@@ -14,11 +15,11 @@ struct Program {
   bool reads_nothing = false;  // its stdin is /dev/null
 };
 
-// Runs `program` as a child of the calling process, in process group `group` (0: one of its own), with what
-// `page` has in `environment` added to ours. Returns 0 or the errno of fork or exec; the pid is in
-// page.command (0 after a failure). Like execvp(3), a file that is not of any known format is given to
-// /bin/sh. Blocks until the exec is done. Preconditions: single-threaded, all signals blocked, all
-// descriptors of ours close-on-exec.
-int spawn_command(const Program& program, const JobOptions& options, pid_t group, GuardState& page);
+// Runs `program` as a child of the calling process, in process group `group` (0: a new group), with the
+// variables of `shared.environment` added to ours. Returns 0, or the errno of the fork or exec. The child's
+// pid is in `shared.command` (0 after a failure). As with execvp(3), a file of no known format is given to
+// /bin/sh. Blocks until the exec is done. Preconditions: the process has one thread, all signals are blocked,
+// and all our own descriptors are close-on-exec.
+int spawn_command(const Program& program, const JobOptions& options, pid_t group, GuardState& shared);
 
 }  // namespace klock

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Turns SIGTSTP (Ctrl-Z) into a readable descriptor, for a process that has something to do before it stops.
 #pragma once
 
 #include "util/fd.hpp"
@@ -6,8 +7,8 @@
 
 namespace klock {
 
-// SIGTSTP (Ctrl-Z) as a descriptor, for a process that has something to do before it stops. Blocked
-// until this object is gone; one that was ignored or blocked before stays so. For main only.
+// SIGTSTP is blocked while this object lives. If SIGTSTP was ignored or blocked before, it stays so, and is
+// never reported. Only for the klock process.
 class Suspension {
  public:
   // Errors: system.
@@ -16,11 +17,12 @@ class Suspension {
   Suspension& operator=(Suspension&&) = default;
   ~Suspension();
 
-  // Readable when a SIGTSTP is pending; -1 if never.
+  // Readable when a SIGTSTP is pending; -1 if SIGTSTP was ignored or blocked before open().
   int fd() const { return fd_.get(); }
-  // Whether a SIGTSTP is pending; true once for each time. Does not block.
+  // Consumes a pending SIGTSTP, and returns whether there was one. Does not block.
   bool take();
-  // Stops, and returns when we are continued, or at once where nobody could continue us (see suspend_like).
+  // Suspends our process group and returns when it is continued, or at once if nobody could continue it (see
+  // suspend_like()).
   void stop();
 
  private:

@@ -25,7 +25,7 @@ bool in_foreground() {
 bool pass_terminal(pid_t from, pid_t to) {
   const Fd terminal = open_terminal();
   if (!terminal || tcgetpgrp(terminal.get()) != from) return false;
-  // From a background group this raises SIGTTOU, which would suspend us instead.
+  // Called from a background group, tcsetpgrp() raises SIGTTOU, which would suspend us unless it is blocked.
   const Blocked blocked(only(SIGTTOU));
   return tcsetpgrp(terminal.get(), to) == 0;
 }
@@ -38,8 +38,8 @@ void obey_pending(int signal) {
 }
 
 bool suspend_like(int signal) {
-  // A stop signal takes back any SIGCONT that is pending (also when it then has no effect), and SIGCONT is
-  // blocked in main: so if one is pending afterwards, we were stopped and continued.
+  // A stop signal discards any pending SIGCONT, even if it stops nothing, and the klock process keeps SIGCONT
+  // blocked. So a SIGCONT that is pending afterwards proves that we were stopped and continued.
   kill(0, signal);
   obey_pending(signal);
   sigset_t pending;

@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: MIT
+// Job control for the klock process: who has the terminal, and suspending our process group. Each call that
+// needs the terminal opens it anew, as that is rare, and quietly does nothing without a terminal.
 #pragma once
 
 #include <sys/types.h>
 
 namespace klock {
 
-// The controlling terminal, for main's process group. Each call opens and closes it: it is rarely needed.
-// None of them blocks or fails loudly; without a terminal there is nothing to do.
-
 // Whether our group is the terminal's foreground group.
 bool in_foreground();
 
-// Makes `to` the foreground group if `from` is that now; false if it was not, or there is no terminal.
+// Makes `to` the terminal's foreground group, provided that `from` is the foreground group now. Returns false
+// if `from` is not, or if there is no terminal.
 bool pass_terminal(pid_t from, pid_t to);
 
 // Suspends our whole group with the job-control stop `signal`, as the kernel does for a group that touches

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Exponential backoff: each pause between two attempts is twice as long as the one before, up to a limit.
 #pragma once
 
 #include "util/clock.hpp"
@@ -8,14 +9,13 @@
 
 namespace klock {
 
-// The pauses between attempts at one thing: each is twice as long as the one before, up to `longest`.
 class Backoff {
  public:
   constexpr Backoff(Duration first, Duration longest) : first_(first), longest_(longest), pause_(first) {}
 
-  // The pause that comes now, without taking it.
+  // Returns the current pause without advancing.
   constexpr Duration pause() const { return pause_; }
-  // The pause that comes now; the next one is longer.
+  // Returns the current pause, and doubles it for the next call.
   constexpr Duration next() { return std::exchange(pause_, std::min(2 * pause_, longest_)); }
   constexpr void restart() { pause_ = first_; }
 

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: MIT
+// The boot clock, by which klock measures all leases and deadlines, and the wall clock, which is only for
+// display.
 #pragma once
 
 #include <chrono>
@@ -11,9 +13,9 @@ namespace klock {
 
 using Duration = std::chrono::nanoseconds;
 
-// CLOCK_BOOTTIME: monotonic, and it goes on while the machine is suspended. The only clock for leases,
-// deadlines and waiting; the wall clock is only for display. It is the host's, without the offset of a time
-// namespace, so that all who share a lock directory agree on it. The first call reads that offset from /proc.
+// CLOCK_BOOTTIME, which is monotonic and goes on while the machine is suspended. now() gives the host's time,
+// without the offset of a time namespace, so that all who share a lock directory agree on it. The first call
+// reads that offset from /proc.
 struct BootClock {
   using duration = Duration;
   using rep = duration::rep;
@@ -26,18 +28,21 @@ struct BootClock {
 using Instant = BootClock::time_point;
 inline constexpr Instant k_never = Instant::max();
 
-// To and from CLOCK_BOOTTIME as the kernel shows it to this process. Precondition: `when` is not k_never.
+// These convert between an Instant and CLOCK_BOOTTIME as the kernel shows it to this process, which includes
+// the offset of our time namespace. Precondition: `when` is not k_never.
 Instant from_kernel(Duration since_boot);
 timespec for_kernel(Instant when);
 
-// Many waits for a lock are over within this time. What only a longer one needs is put off until then.
+// Many waits for a lock are over within this time. Work that only a longer wait needs is put off until this
+// time has passed.
 inline constexpr Duration k_short_wait = std::chrono::milliseconds(30);
 
 // Wall clock, milliseconds since 1970: only to tell people when something happened.
 std::int64_t wall_ms();
 std::int64_t wall_us();  // microseconds
 
-// What is left until `when` for poll(2): rounded up to whole milliseconds, 0 when past, -1 for k_never.
+// The time left until `when`, as a timeout for poll(2): rounded up to whole milliseconds, 0 if `when` has
+// passed, and -1 for k_never.
 int poll_timeout(Instant when);
 
 // Arms timerfd `fd` (made with CLOCK_BOOTTIME) for the absolute time `when`; k_never disarms it. A failure

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Reads environment variables.
 #pragma once
 
 #include <cstdlib>

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: MIT
+// klock's exit statuses, as listed under EXIT STATUS in klock(1), and the status for each kind of error.
 #pragma once
 
 #include "util/result.hpp"
 
 namespace klock {
 
-// The table of EXIT STATUS in klock(1).
 enum ExitStatus : int {
   k_exit_ok = 0,
   k_exit_no = 1,       // the plain "no" of status, release and the like

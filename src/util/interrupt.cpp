@@ -10,7 +10,8 @@ namespace klock {
 Ready wait_ready(int fd, short events, Instant deadline, Interrupt interrupt) {
   for (;;) {
     std::array<pollfd, 2> fds{pollfd{fd, events, 0}, pollfd{interrupt.fd, POLLIN, 0}};
-    // poll(2) does not count time in suspend; whoever must notice a suspension compares BootClock afterwards.
+    // The timeout of poll(2) stands still while the machine is suspended. A caller that must notice a
+    // suspension checks BootClock afterwards.
     const int ready = poll_or_exit(fds, poll_timeout(deadline));
     if (ready > 0) {
       if (fds[1].revents != 0) return Ready::interrupted;

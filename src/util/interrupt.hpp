@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Blocking waits that end at a deadline, or early when an interrupt is raised.
 #pragma once
 
 #include "util/clock.hpp"
@@ -15,7 +16,7 @@ enum class Ready { descriptor, interrupted, timeout };
 
 // Blocks until `fd` has one of `events` (poll(2); errors and hang-ups count), the interrupt is raised, or
 // `deadline` has passed, whichever is first. An interrupt wins over a ready descriptor. EINTR is retried.
-// fd -1: only the interrupt and the deadline.
+// With `fd` -1 it waits only for the interrupt and the deadline.
 Ready wait_ready(int fd, short events, Instant deadline, Interrupt interrupt);
 
 // Blocks until `time`. False: the interrupt was raised first.

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Combines several descriptors into one Interrupt.
 #pragma once
 
 #include "util/fd.hpp"
@@ -7,14 +8,13 @@
 
 namespace klock {
 
-// Several descriptors as one interrupt, which is raised as long as any of them is readable. It owns none of
-// them.
+// The interrupt is raised as long as any of the descriptors is readable. The set owns none of them.
 class InterruptSet {
  public:
   // Errors: system.
   Status add(int fd);
 
-  // Valid as long as the set, once something was added.
+  // Call add() first. The returned interrupt is valid as long as this set lives.
   Interrupt interrupt() const { return Interrupt{epoll_.get()}; }
 
  private:

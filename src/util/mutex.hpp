@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: MIT
+// A mutex and a scoped lock whose use clang can check at compile time.
 #pragma once
 
 #include <condition_variable>
 #include <mutex>
 
 // Each guarded member names its mutex, and clang refuses code that forgets it ("Thread Safety Analysis" in
-// its documentation; the fuzz preset is built by clang). For other compilers these are comments.
+// its documentation; the fuzz preset is built by clang). For other compilers these macros expand to nothing.
 #ifdef __clang__
 #define KLOCK_ANALYSED(attribute) __attribute__((attribute))
 #else
@@ -32,13 +33,13 @@ class KLOCK_ANALYSED(scoped_lockable) Locked {
   void unlock() KLOCK_ANALYSED(release_capability()) { lock_.unlock(); }
   void lock() KLOCK_ANALYSED(acquire_capability()) { lock_.lock(); }
 
-  // Unlocks the mutex while it waits.
-  void wait(std::condition_variable& news) { news.wait(lock_); }
+  // Waits for `condition` to be notified. The mutex is unlocked during the wait.
+  void wait(std::condition_variable& condition) { condition.wait(lock_); }
 
-  // Likewise. False: the time is up.
+  // Like wait(), but returns false once `time` is reached.
   template <class Time>
-  bool wait_until(std::condition_variable& news, Time time) {
-    return news.wait_until(lock_, time) == std::cv_status::no_timeout;
+  bool wait_until(std::condition_variable& condition, Time time) {
+    return condition.wait_until(lock_, time) == std::cv_status::no_timeout;
   }
 
  private:

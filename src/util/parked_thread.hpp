@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// A thread that is created in advance and sleeps until it gets work, so that starting the work cannot fail.
 #pragma once
 
 #include "util/mutex.hpp"
@@ -9,12 +10,11 @@
 
 namespace klock {
 
-// The advice where a thread cannot be made.
+// The hint for the user when a thread cannot be created.
 inline constexpr char k_thread_hint[] =
     "check the limits (ulimit -u, -n, -v), and that a container allows clone3";
 
-// A thread that is made while there is time, and sleeps until it gets work. All its signals are blocked.
-// For one owning thread.
+// All signals are blocked in the parked thread. Only the thread that owns this object may call its functions.
 class ParkedThread {
  public:
   ParkedThread() = default;
@@ -22,13 +22,14 @@ class ParkedThread {
   ParkedThread(const ParkedThread&) = delete;
   ParkedThread& operator=(const ParkedThread&) = delete;
 
-  // Makes the thread, unless it is there. Returns 0 or an errno value.
+  // Creates the thread, unless it exists already. Returns 0 or an errno value.
   int reserve();
-  // Precondition: it is reserved, and has no work yet.
+  // Hands `work` to the thread. Precondition: reserve() has succeeded, and the thread has no work yet.
   void run(std::function<void()> work);
   // Blocks until the work, if any, has returned. Afterwards there is no thread.
   void join();
-  // For a process that is about to exit: the kernel ends a parked thread faster than join(). The last call.
+  // Detaches a thread that is still parked, for a process that is about to exit: the kernel ends the thread
+  // faster than join() does. No other call may follow.
   void abandon();
 
  private:
@@ -41,7 +42,7 @@ class ParkedThread {
     std::function<void()> work KLOCK_GUARDED_BY(mutex);
   };
 
-  std::shared_ptr<Inbox> inbox_;  // an abandoned thread keeps it
+  std::shared_ptr<Inbox> inbox_;  // shared, because an abandoned thread outlives this object
   bool parked_ = false;
   std::thread thread_;
 };

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Random values from the kernel, for tokens and for jitter.
 #pragma once
 
 #include "util/result.hpp"
@@ -12,7 +13,8 @@ namespace klock {
 // seeded.
 Result<std::string> random_hex128();
 
-// Uniform in [0, limit), for pauses that must not fall into step; limit > 0. Not for secrets.
+// Returns a random number in [0, limit), where limit > 0. It is for varying pauses, so that clients do not
+// retry in step, and not for secrets.
 std::uint64_t random_below(std::uint64_t limit);
 
 }  // namespace klock

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// How klock reports failures: Error, Result<T>, and the macros that pass an error on to the caller.
 #pragma once
 
 #include <tl/expected.hpp>
@@ -8,14 +9,14 @@
 
 namespace klock {
 
-// The few kinds of failure that someone can act on; cli/ maps each to one exit status.
-// What a lock can answer (held, busy, not mine, gone) is never an error: those are values.
+// The few kinds of failure that someone can act on, each with its exit status (exit_status.hpp). What a lock
+// can answer (held, busy, not mine, gone) is never an error: those are values.
 enum class ErrorKind {
   usage,           // the command line is wrong                      64
   config,          // a file or the environment is wrong             78
   unreachable,     // the store gave no usable answer in time        69
   not_ready,       // the store is there, but takes no locks now     69
-  unsafe,          // it does not keep the lock as well as asked     69
+  unsafe,          // the store keeps the lock less safely than asked 69
   refused,         // the store understood us and said no            77
   protocol,        // the other side does not speak our protocol     69
   forced,          // somebody ended the hold                        79
@@ -51,7 +52,8 @@ tl::unexpected<Error> system_failure(const std::string& what, int code);
 
 }  // namespace klock
 
-// Hands an error of `expression` to our caller; otherwise binds the value to `name`.
+// If `expression` gives an error, KLOCK_TRY and KLOCK_CHECK return that error from the enclosing function.
+// Otherwise KLOCK_TRY binds the value to `name`.
 #define KLOCK_CONCAT_(a, b) a##b
 #define KLOCK_CONCAT(a, b) KLOCK_CONCAT_(a, b)
 #define KLOCK_TRY_IMPL(temp, name, expression)                 \

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Sets of signals, and blocking them for the length of a scope.
 #pragma once
 
 #include <signal.h>
@@ -19,8 +20,8 @@ inline sigset_t all_signals() {
   return set;
 }
 
-// While one of these lives the signals of `set` are blocked in this thread, and permanently in the threads
-// that it starts.
+// While this object lives, the signals of `set` are blocked in this thread. They stay blocked for good in
+// threads that are started meanwhile.
 class Blocked {
  public:
   explicit Blocked(const sigset_t& set) { pthread_sigmask(SIG_BLOCK, &set, &before_); }

@@ -39,7 +39,8 @@ Status check_calls_for_waiting() {
   siginfo_t child{};
   if (poll(nullptr, 0, 0) < 0 && errno != EINTR) return denied("poll");
   if (waitid(P_ALL, 0, &child, WEXITED | WNOHANG | WNOWAIT) != 0 && errno != ECHILD) return denied("waitid");
-  // The C library takes these two for calls that cannot fail, and returns their errors as they are.
+  // The C library assumes that getpid() and getppid() cannot fail, so a denied call returns the negated error
+  // number and does not set errno.
   const pid_t self = getpid();
   if (self < 0) return tl::unexpected(denied_call("getpid", -self));
   if (const pid_t parent = getppid(); parent < 0) return tl::unexpected(denied_call("getppid", -parent));

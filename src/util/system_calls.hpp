@@ -10,10 +10,11 @@
 
 namespace klock {
 
-// Says that `call` has failed with errno, and exits with status 71. A guard stops the command then.
+// Prints that `call` has failed with errno, and exits with status 71. If a command is running, its guard then
+// stops it.
 [[noreturn]] void exit_for_call(const char* call);
 
-// As poll(2), but 0 after EINTR or a lack of memory. Any other error ends in exit_for_call().
+// Like poll(2), but returns 0 after EINTR or a lack of memory. Any other error ends in exit_for_call().
 int poll_or_exit(std::span<pollfd> fds, int timeout_ms);
 
 // Tries the calls with which processes are watched and stopped, before any work relies on them. Errors:

@@ -6,10 +6,11 @@
 namespace klock::redlock {
 namespace {
 
-// Those that the user can do something about, most certain first.
-constexpr std::array<ErrorKind, 3> k_weighty{ErrorKind::refused, ErrorKind::config, ErrorKind::system};
+// The kinds of error that the user can do something about, the most certain first.
+constexpr std::array<ErrorKind, 3> k_actionable_kinds{ErrorKind::refused, ErrorKind::config,
+                                                      ErrorKind::system};
 
-// The servers that gave no answer at all.
+// The end of a message that names the servers that gave no answer at all; "" if there are none.
 std::string silent_ones(const std::vector<std::string>& servers,
                         const std::vector<std::optional<Error>>& errors) {
   std::string text;
@@ -31,9 +32,9 @@ Error no_quorum(const std::vector<std::string>& servers, const std::vector<std::
     return error && error->kind != ErrorKind::unreachable;
   });
   ErrorKind kind = somebody_says_no ? ErrorKind::not_ready : ErrorKind::unreachable;
-  for (const ErrorKind weighty : k_weighty)
-    if (servers.size() - of_kind(weighty) < quorum) {
-      kind = weighty;
+  for (const ErrorKind actionable : k_actionable_kinds)
+    if (servers.size() - of_kind(actionable) < quorum) {
+      kind = actionable;
       break;
     }
   const auto answered = static_cast<std::size_t>(std::count(errors.begin(), errors.end(), std::nullopt));

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Counts the answers of a Redlock's servers, and explains why there is no majority.
 #pragma once
 
 #include "store/redlock/servers.hpp"
@@ -12,12 +13,13 @@
 
 namespace klock::redlock {
 
-// How many of `servers` are a majority: of those that were configured, whether they can be reached or not.
+// How many servers are a majority. `servers` counts all configured servers, whether they can be reached or
+// not.
 constexpr std::size_t quorum_of(std::size_t servers) {
   return servers / 2 + 1;
 }
 
-// The state of a question of yes or no to all servers.
+// The tally of a yes-or-no question that was put to all servers.
 struct Ballot {
   std::size_t servers = 0;
   std::size_t yes = 0;
@@ -26,11 +28,12 @@ struct Ballot {
 
   std::size_t open() const { return servers - yes - no - failed; }
   bool is_carried() const { return yes >= quorum_of(servers); }
-  // So many have said no that those who are silent cannot outvote them.
+  // So many servers have said no that yes cannot get a majority, even with all the failed and open answers.
   bool is_rejected() const { return yes + failed + open() < quorum_of(servers); }
   // A majority has answered, with yes or no.
   bool is_quorate() const { return yes + no >= quorum_of(servers); }
-  // No outstanding answer can still make a majority for yes, or complete a majority of answers.
+  // Whether waiting for the open answers is pointless: yes has a majority already, or those answers can
+  // neither give yes a majority nor make the ballot quorate.
   bool is_decided() const {
     if (is_carried() || open() == 0) return true;
     const bool may_be_carried = yes + open() >= quorum_of(servers);
@@ -69,10 +72,11 @@ Value quorum_value(std::vector<Value> values, std::size_t servers, Value least) 
   return *at;
 }
 
-// Why there is no majority: `errors` are in the servers' order (nullopt: it answered; unreachable with an
-// empty text: silent). Refused only where the refusals alone prevent a majority; unreachable only where
-// nobody says no, else not_ready: a refusal must not count as an outage. `confirmed`: how many said yes,
-// where a majority has answered but not with yes.
+// Builds the error that explains why there is no majority. `errors` has one entry for each server: nullopt if
+// the server answered, and `unreachable` with an empty text if it was silent. The kind is `refused`, `config`
+// or `system` only if the errors of that kind alone prevent a majority. It is `unreachable` only if all the
+// errors are, and otherwise `not_ready`, as a refusal must not count as an outage. Pass `confirmed`, the
+// number of yes answers, if a majority has answered but too few with yes.
 Error no_quorum(const std::vector<std::string>& servers, const std::vector<std::optional<Error>>& errors,
                 std::optional<std::size_t> confirmed = std::nullopt);
 

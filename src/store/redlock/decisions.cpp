@@ -91,7 +91,8 @@ RenewalBallot judge_renewal(const Answers<Renewal>& answers, const std::vector<b
   });
   if (result.ballot.is_carried()) {
     renewed.deadline = quorum_value(std::move(deadlines), answers.size(), Instant{});
-    // A restore on some servers is not reported if a majority has had the hold all the time.
+    // Do not report the hold as reclaimed if only some servers had to restore it, while a majority has had it
+    // all the time.
     const std::size_t kept = count(answers, [](const Renewal& answer, std::size_t) {
                                const auto* yes = std::get_if<Renewed>(&answer);
                                return yes != nullptr && !yes->reclaimed;
@@ -112,13 +113,15 @@ RenewalBallot judge_renewal(const Answers<Renewal>& answers, const std::vector<b
 Enough enough_of(const Answers<Released>& answers) {
   const Ballot done = count_done(answers);
   if (done.is_carried() || done.is_rejected() || done.open() == 0) return Enough::yes;
-  // Silent servers may keep the hold until its lease ends, but they are not a majority.
+  // Once a majority is free of the hold, the release has worked. The silent servers may keep the hold until
+  // its lease ends, but they are a minority.
   const Ballot free =
       count(answers, [](const Released& answer, std::size_t) { return answer != Released::not_mine; });
   return free.is_carried() ? Enough::nearly : Enough::no;
 }
 
-// A server without the hold does not mean a loss, as long as a majority may have had it.
+// A server that did not have the hold does not prove that the hold was lost, as long as a majority may have
+// had it.
 std::optional<Released> judge_release(const Answers<Released>& answers) {
   const Ballot done = count_done(answers);
   if (done.is_carried()) return Released::done;

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: MIT
+// Decides what the answers of a Redlock's servers amount to, for an attempt, a renewal, a release and an
+// eviction. All functions are pure.
 #pragma once
 
 #include "lease/lock_store.hpp"
@@ -11,42 +13,42 @@
 
 namespace klock::redlock {
 
-// What the answers of several servers amount to. All pure.
-
 // How the servers voted for a claim.
 struct Election {
-  Ballot held;                               // yes: the vote is ours
-  Ballot joined;                             // yes: it is the hold of an ancestor, which we have joined
-  std::uint64_t fence = 0;                   // the greatest proposed, or that of the joined hold
+  Ballot held;                               // yes: the server has granted us the lock
+  Ballot joined;                             // yes: the server has let us join an ancestor's hold
+  std::uint64_t fence = 0;                   // the greatest proposed fence, or that of the joined hold
   std::optional<Instant> joined_until = {};  // a majority has the joined hold until then
-  std::optional<Holder> holder = {};         // who has most of the other votes
+  std::optional<Holder> holder = {};         // the other client with the most votes
   bool cooldown = false;
   std::size_t most_of_another = 0;  // that holder's votes
 
-  // Nobody can have a majority: several came at once.
+  // Whether no other client can have a majority, as happens when several clients ask at once.
   bool is_split() const { return most_of_another + held.failed + held.open() < quorum_of(held.servers); }
 };
 Election elect(const Answers<Attempt>& votes);
-// nearly: no majority is possible any more, and further answers only improve the message; or we have joined a
-// hold, which all servers should learn.
+// Whether an attempt has enough votes to be decided. Enough::nearly has two causes: no majority is possible
+// any more, and further answers only improve the message; or we have joined a hold, which all servers should
+// learn.
 Enough enough_of(const Answers<Attempt>& votes);
 
-// What a renewal or confirmation amounts to. `lacking[i]`: server i did not have it at the last one. Any
-// other that adds it again (Renewed::reclaimed) may have lost it since: that counts only with `reclaim`. No
-// outcome: no majority says anything.
+// What a renewal or confirmation amounts to; `outcome` is nullopt if no majority agrees. `lacking[i]` means
+// that server i did not have the hold at the previous renewal, and is expected to add it now. If any other
+// server has to add the hold (Renewed::reclaimed), that server may have lost it meanwhile, so its answer
+// counts as yes only with `reclaim`.
 struct RenewalBallot {
   Ballot ballot;
   std::optional<Renewal> outcome;
 };
 RenewalBallot judge_renewal(const Answers<Renewal>& answers, const std::vector<bool>& lacking, bool reclaim);
 
-// nearly: a majority no longer has the hold, and further answers can only tell whether it was lost before the
-// release.
+// Whether a release has enough answers. Enough::nearly: a majority no longer has the hold, and further
+// answers can only tell whether the hold was lost before the release.
 Enough enough_of(const Answers<Released>& answers);
 // nullopt: no majority has answered.
 std::optional<Released> judge_release(const Answers<Released>& answers);
 
-// Of ask_stop() and remove().
+// The combined outcome of LockStore::evict() on all servers; nullopt if no majority has answered.
 std::optional<Eviction> judge_eviction(const Answers<Eviction>& answers);
 
 }  // namespace klock::redlock

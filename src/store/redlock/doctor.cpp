@@ -42,7 +42,8 @@ void explain_scripts(std::vector<redis::ServerFindings>& servers, std::size_t co
     for (Finding& finding : server.findings) {
       if (!forbids_scripts(finding)) continue;
       finding.severity = enough ? Severity::warning : Severity::danger;
-      // Unlike a single server, a Redlock has no locks without scripts.
+      // Replace the end of the text, which is about a single server: a Redlock has no fallback that works
+      // without scripts.
       finding.what.erase(std::min(finding.what.rfind(": "), finding.what.size()));
       finding.what +=
           enough ? ": it takes no part" : ": it takes no part, and without a majority no lock can be taken";

@@ -10,12 +10,12 @@ namespace klock::redlock {
 namespace {
 
 constexpr char k_between_positions = ',';
-constexpr std::size_t k_most_counts = 100'000;  // of claims whose events are remembered
+constexpr std::size_t k_most_counts = 100'000;  // the most entries that EventMerger remembers
 
 // One hold as several servers have it.
 struct KeySnapshot {
   std::vector<const Holder*> seen;
-  const LockState* state = nullptr;  // where it was seen first
+  const LockState* state = nullptr;  // the answer of the first server that has the hold
 };
 
 // How long a majority has had the hold, or will have it. Without a majority, the shortest time.
@@ -48,7 +48,8 @@ std::string event_key(const Event& event) {
   return std::string(event_name(event.kind)) + ' ' + event.id + ' ' + event.lock.key;
 }
 
-// A server that has missed a release or some renewals counts an expiry that did not happen.
+// Whether `one` is more complete than `other`. Expiries count against a server, because a server that has
+// missed a release or some renewals counts an expiry that did not happen.
 bool has_counted_more(const GroupStatistics& one, const GroupStatistics& other) {
   const auto sure = [](const GroupStatistics& group) {
     return std::accumulate(group.counts.begin(), group.counts.end(), std::uint64_t{0}) -
@@ -64,7 +65,7 @@ LockState merge_states(const LockName& lock, const std::vector<std::optional<Loc
   LockState merged;
   merged.lock = lock;
   merged.servers = answers.size();
-  std::map<std::string, KeySnapshot> sightings;  // by the holder's fingerprint
+  std::map<std::string, KeySnapshot> snapshots;  // by the holder's fingerprint
   std::size_t taken = 0;
   for (const auto& answer : answers) {
     if (!answer) continue;
@@ -72,7 +73,7 @@ LockState merge_states(const LockName& lock, const std::vector<std::optional<Loc
     if (merged.lock.name.empty()) merged.lock.name = answer->lock.name;
     if (!answer->holders.empty()) ++taken;
     for (const Holder& holder : answer->holders) {
-      KeySnapshot& snapshot = sightings[holder.fingerprint.empty() ? holder.id : holder.fingerprint];
+      KeySnapshot& snapshot = snapshots[holder.fingerprint.empty() ? holder.id : holder.fingerprint];
       snapshot.seen.push_back(&holder);
       if (snapshot.state == nullptr) snapshot.state = &*answer;
     }
@@ -82,9 +83,9 @@ LockState merge_states(const LockName& lock, const std::vector<std::optional<Loc
   const std::size_t silent = merged.servers - merged.answered;
   const auto may_hold = [&](const KeySnapshot& snapshot) { return snapshot.seen.size() + silent >= quorum; };
   const bool is_held =
-      std::any_of(sightings.begin(), sightings.end(), [&](const auto& one) { return may_hold(one.second); });
+      std::any_of(snapshots.begin(), snapshots.end(), [&](const auto& one) { return may_hold(one.second); });
   const bool blocked = !is_held && merged.servers - taken < quorum;
-  for (const auto& [id, snapshot] : sightings) {
+  for (const auto& [id, snapshot] : snapshots) {
     if (!may_hold(snapshot) && !blocked) continue;
     merged.holders.push_back(merge_holder(snapshot.seen, merged.servers));
     if (merged.occupancy == Occupancy::held) continue;
@@ -121,9 +122,9 @@ std::vector<LockState> merge_lists(const std::vector<std::optional<std::vector<L
 }
 
 std::vector<Event> EventMerger::merge(const std::vector<std::optional<std::vector<Event>>>& pages) {
-  // A forgotten event may be shown twice if a server was silent for long.
+  // This bounds the memory. The price is that an event may be shown twice if a server was silent for long.
   if (counts_.size() > k_most_counts) counts_.clear();
-  std::map<std::string, std::size_t> at;  // in `merged`: of each event that is told now
+  std::map<std::string, std::size_t> at;  // the index in `merged` of each event that this call returns
   std::vector<Event> merged;
   const auto silent = static_cast<std::size_t>(std::count(pages.begin(), pages.end(), std::nullopt));
   for (std::size_t server = 0; server < pages.size(); ++server) {
@@ -133,18 +134,19 @@ std::vector<Event> EventMerger::merge(const std::vector<std::optional<std::vecto
       Count& count = counts_[key];
       const std::size_t number = ++count.seen[server];
       const std::string numbered = key + ' ' + std::to_string(number);
-      // The hold has not expired while a majority may still have it, or have seen its release.
+      // Skip an `expired` event while a majority of the servers may still have the hold, or may have seen its
+      // release.
       if (event.kind == EventKind::expired &&
           count.seen.size() + silent + quorum_of(pages.size()) <= pages.size())
         continue;
-      if (number > count.told) {
-        count.told = number;
+      if (number > count.returned) {
+        count.returned = number;
         at[numbered] = merged.size();
         merged.push_back(event);
       } else if (const auto known = at.find(numbered); known != at.end()) {
-        Event& told = merged[known->second];
-        told.wall_us = std::min(told.wall_us, event.wall_us);
-        told.fence = std::max(told.fence, event.fence);  // a late vote has no fence
+        Event& returned = merged[known->second];
+        returned.wall_us = std::min(returned.wall_us, event.wall_us);
+        returned.fence = std::max(returned.fence, event.fence);  // a late vote has no fence
       }
     }
   }

@@ -1,4 +1,7 @@
 // SPDX-License-Identifier: MIT
+// Merges the lock states, logs and statistics of a Redlock's servers into one view. `answers` always has one
+// entry for each server, nullopt if that server did not answer, and a majority must have answered. Everything
+// but EventMerger is pure.
 #pragma once
 
 #include "lease/event.hpp"
@@ -13,28 +16,25 @@
 
 namespace klock::redlock {
 
-// Merges the answers of several servers. `answers`: one for each server, nullopt if it did not answer; a
-// majority has answered. All pure, except for the state of EventMerger.
-
 // A hold is shown if a majority has it, or may have it when the silent servers are counted. If there is no
 // such hold, but so many servers are taken that nobody could get a majority, all holds are shown. Times are
 // those that a majority reaches; the fence is the greatest.
 LockState merge_states(const LockName& lock, const std::vector<std::optional<LockState>>& answers);
 
-// The same of all locks that any server names, sorted by name.
+// Applies merge_states() to every lock that any server lists. The result is sorted by name.
 std::vector<LockState> merge_lists(const std::vector<std::optional<std::vector<LockState>>>& answers);
 
-// Each server writes its own log, so most events are in several: the n-th of one kind that happened to one
-// claim is the same everywhere.
+// Removes the duplicates from the servers' logs. Each server writes its own log, so most events appear in
+// several. The n-th event of one kind for one claim is taken to be the same event on every server.
 class EventMerger {
  public:
-  // Those of `pages` (one for each server) that were not returned before, oldest first.
+  // Returns the events in `pages` (one page for each server) that no earlier call has returned, oldest first.
   std::vector<Event> merge(const std::vector<std::optional<std::vector<Event>>>& pages);
 
  private:
   struct Count {
-    std::map<std::size_t, std::size_t> seen;  // by server
-    std::size_t told = 0;
+    std::map<std::size_t, std::size_t> seen;  // how many such events each server has logged
+    std::size_t returned = 0;
   };
   std::map<std::string, Count> counts_;
 };

@@ -16,16 +16,18 @@ constexpr Duration k_longest_time = Milliseconds(2000);
 constexpr Duration k_first_pause = Milliseconds(40);  // between attempts
 constexpr Duration k_longest_pause = Milliseconds(320);
 constexpr int k_tries_when_split = 4;
-constexpr int k_silent_rounds = 16;              // do not wait for a silent server for this many answer times
-constexpr Duration k_grace = Milliseconds(100);  // for those that a release may yet reach
-// A renewal finds out who lacks a new hold, and the next gives it to them.
+// After a server has been silent, votes do not wait for it for this many times `server_time_`.
+constexpr int k_silent_rounds = 16;
+constexpr Duration k_grace = Milliseconds(100);  // for slow servers, once nearly enough have answered
+// A new hold that some servers lack is renewed early twice: the first renewal finds out which servers lack
+// the hold, and the second gives it to them.
 constexpr int k_early_renewals = 2;
 constexpr Duration k_longest_before_early = Milliseconds(1000);
 
 std::vector<std::unique_ptr<redis::ScriptSession>> sessions_of(const RedlockUrl& url,
                                                                const std::string& prefix,
                                                                const Claim& claim) {
-  // The majority decides what happens to a missing record.
+  // No server may restore a missing record by itself: the majority decides that.
   Claim part = claim;
   part.reclaim = false;
   std::vector<std::unique_ptr<redis::ScriptSession>> sessions;
@@ -52,8 +54,8 @@ bool contains(const std::vector<bool>& all, bool one) {
   return std::find(all.begin(), all.end(), one) != all.end();
 }
 
-// From half of `pause` to one and a half.
-Duration about(Duration pause) {
+// A random duration between 0.5 and 1.5 times `pause`.
+Duration with_jitter(Duration pause) {
   return pause / 2 +
          Duration(static_cast<Duration::rep>(random_below(static_cast<std::uint64_t>(pause.count()))));
 }
@@ -76,14 +78,15 @@ Result<Attempt> RedlockSession::attempt(bool enqueue, Instant deadline, Interrup
     auto outcome = try_once(deadline, interrupt);
     if (!outcome) return tl::unexpected(std::move(outcome).error());
     if (*outcome) return **std::move(outcome);
-    const Instant again = BootClock::now() + about(k_first_pause * tries / 2);
+    const Instant again = BootClock::now() + with_jitter(k_first_pause * tries / 2);
     if (holder_ || tries == k_tries_when_split || again >= deadline) return busy(enqueue, deadline);
     if (!sleep_until(again, interrupt)) return Attempt(Interrupted{});
   }
 }
 
-// A client keeps its votes while it waits for a silent server. If all clients always did that, they would
-// take turns at single servers, and none would ever get a majority.
+// Once a majority has answered, do not wait for servers that were silent recently. A client keeps its votes
+// while it waits. If all clients always waited, each would occupy a few servers, and none would ever get a
+// majority.
 Enough RedlockSession::enough_votes(const Answers<Attempt>& votes) const {
   const Enough enough = enough_of(votes);
   if (enough != Enough::no || !is_quorate(votes)) return enough;
@@ -92,7 +95,7 @@ Enough RedlockSession::enough_votes(const Answers<Attempt>& votes) const {
   return Enough::yes;
 }
 
-void RedlockSession::note_silent(const Answers<Attempt>& votes) {
+void RedlockSession::remember_silent(const Answers<Attempt>& votes) {
   for (std::size_t i = 0; i < votes.size(); ++i)
     if (!votes[i] || !*votes[i]) silent_until_[i] = BootClock::now() + k_silent_rounds * server_time_;
 }
@@ -108,7 +111,7 @@ RedlockSession::Try RedlockSession::try_once(Instant deadline, Interrupt interru
                                     Interrupt over) { return session.vote(until, over); },
                             [this](const Answers<Attempt>& some) { return enough_votes(some); },
                             {until, k_grace}, interrupt, interrupted);
-  if (BootClock::now() >= sent + server_time_) note_silent(votes);
+  if (BootClock::now() >= sent + server_time_) remember_silent(votes);
   for (std::size_t i = 0; i < votes.size(); ++i) {
     ours_[i] = votes[i] && *votes[i] && std::holds_alternative<Lease>(**votes[i]);
     unheard_[i] = !votes[i];
@@ -121,7 +124,8 @@ RedlockSession::Try RedlockSession::try_once(Instant deadline, Interrupt interru
   return_votes(deadline);
   if (!election.held.is_quorate()) {
     auto none = no_quorum_of(names_, votes);
-    // Some servers know of a holder: nobody may run beside it just because the others are unreachable.
+    // Some server has answered that the lock is busy. Do not report an outage then, or a fallback
+    // (--if-unavailable) could run beside that holder.
     if (election.held.no > 0 && none.value().kind == ErrorKind::unreachable)
       none.value().kind = ErrorKind::not_ready;
     return none;
@@ -131,8 +135,8 @@ RedlockSession::Try RedlockSession::try_once(Instant deadline, Interrupt interru
   return std::nullopt;
 }
 
-// The majority is ours: before anything runs a majority has to know the fence, so that whoever comes next
-// gets a greater one.
+// Completes an attempt that has won a majority. A majority must store the fence before anything runs, so that
+// the next holder gets a greater fence.
 RedlockSession::Try RedlockSession::settle(const Election& election, Instant sent, Interrupt interrupt) {
   Lease lease{BootClock::now(), lease_deadline(sent, claim_.ttl), holding_ ? fence_ : election.fence};
   lease.fence_restarted = fence_restarted_;
@@ -165,7 +169,8 @@ RedlockSession::Try RedlockSession::settle(const Election& election, Instant sen
 Lease RedlockSession::joined(const Answers<Attempt>& votes, const Election& election) {
   holding_ = joined_ = true;
   waiting_since_.reset();
-  // Where the ancestor's record was missing the vote made one of our own.
+  // On a server that lacked the ancestor's record, our vote has created a record of our own. Take those votes
+  // back.
   for (std::size_t i = 0; i < votes.size(); ++i) ours_[i] = ours_[i] && std::get<Lease>(**votes[i]).joined;
   bool interrupted = false;
   const Instant until = BootClock::now() + server_time_;
@@ -180,12 +185,12 @@ Result<Attempt> RedlockSession::busy(bool enqueue, Instant deadline) {
   Busy result;
   result.holder = holder_;
   result.cooldown = cooldown_;
-  result.look_again = BootClock::now() + about(pauses_.next());
+  result.look_again = BootClock::now() + with_jitter(pauses_.next());
   if (!enqueue) {
-    note(EventKind::timed_out, {}, deadline);
+    log_event(EventKind::timed_out, {}, deadline);
     waiting_since_.reset();
   } else if (!waiting_since_) {
-    note(EventKind::waiting, {}, deadline);
+    log_event(EventKind::waiting, {}, deadline);
     waiting_since_ = BootClock::now();
   }
   return Attempt(std::move(result));
@@ -196,33 +201,34 @@ Result<Wake> RedlockSession::wait_for_change(Instant until, Interrupt interrupt)
     const bool interrupted = !sleep_until(until, interrupt);
     return interrupted ? Wake::interrupted : Wake::timeout;
   }
-  // Whatever ends this is followed by a renewal.
+  // The caller renews after this wait, however it ends. So ending the wait early causes an early renewal.
   const Instant early = BootClock::now() + std::min(claim_.ttl / 10, k_longest_before_early);
   const bool is_early = early_renewals_ > 0 && early < until;
   if (is_early) until = early;
   early_renewals_ = std::max(early_renewals_ - 1, 0);
-  const auto is_news = [](Wake wake, std::size_t) { return wake == Wake::changed; };
+  const auto is_change = [](Wake wake, std::size_t) { return wake == Wake::changed; };
   bool interrupted = false;
   const auto wakes = servers_.ask<Wake>(
       [until](redis::ScriptSession& session, std::size_t, Interrupt over) {
         return session.wait_for_change(until, over);
       },
       [&](const Answers<Wake>& answers) {
-        const Ballot changed = count(answers, is_news);
+        const Ballot changed = count(answers, is_change);
         const bool few_are_left = changed.servers - changed.failed < quorum_of(changed.servers);
         return changed.yes > 0 || few_are_left ? Enough::yes : Enough::no;
       },
       {until}, interrupt, interrupted);
   servers_.interrupt();
   if (interrupted) return Wake::interrupted;
-  const Ballot changed = count(wakes, is_news);
+  const Ballot changed = count(wakes, is_change);
   if (changed.yes > 0) return Wake::changed;
   if (changed.servers - changed.failed < quorum_of(changed.servers)) return no_quorum_of(names_, wakes);
   return is_early ? Wake::changed : Wake::timeout;
 }
 
-// Gives back every vote that we may have, even without an answer. Waits for each server that has or may have
-// voted for us: if we exited before telling it, the vote would stay for a whole lease.
+// Gives back every vote that we may have, even on servers that have not answered. Waits for each server that
+// has or may have voted for us: if we exited before telling that server, the vote would stay for a whole
+// lease.
 Instant RedlockSession::return_votes(Instant deadline) {
   servers_.interrupt();
   const Instant until = std::min(deadline, BootClock::now() + server_time_);
@@ -242,7 +248,7 @@ Instant RedlockSession::return_votes(Instant deadline) {
 void RedlockSession::cancel(const WaitEnd& end, Instant deadline) {
   if (std::exchange(asked_, false)) return_votes(deadline);
   if (!waiting_since_) return;
-  note(end.kind, end.reason, deadline);
+  log_event(end.kind, end.reason, deadline);
   waiting_since_.reset();
 }
 
@@ -255,8 +261,8 @@ Milliseconds RedlockSession::waited() const {
   return std::chrono::floor<Milliseconds>(BootClock::now() - *waiting_since_);
 }
 
-// For the log alone: best effort.
-void RedlockSession::note(EventKind kind, const std::string& reason, Instant deadline) {
+// Writes an event to the servers' logs. Best effort.
+void RedlockSession::log_event(EventKind kind, const std::string& reason, Instant deadline) {
   const Instant until = std::min(deadline, BootClock::now() + redis::k_note_time);
   bool interrupted = false;
   servers_.ask<bool>(
@@ -282,7 +288,8 @@ Result<Renewal> RedlockSession::check(Extend extend, Instant deadline, Interrupt
         if (settled) session.hold_as(*settled, lacking[i] || reclaim);
         return extends ? session.renew(deadline, over) : session.confirm(deadline, over);
       },
-      // All servers should get it, so that a different majority gives the same answer later.
+      // After a success, give the other servers the grace time: all should get the renewal, so that a
+      // different majority gives the same answer later.
       [&](const Answers<Renewal>& some) {
         const auto outcome = judge(some).outcome;
         if (!outcome) return Enough::no;
@@ -295,7 +302,8 @@ Result<Renewal> RedlockSession::check(Extend extend, Instant deadline, Interrupt
     const bool quorate = judged.ballot.is_quorate();
     return no_quorum_of(names_, answers, quorate ? std::optional(judged.ballot.yes) : std::nullopt);
   }
-  // One that does not have it gets it at the next renewal, now that a majority has confirmed it.
+  // Remember which servers lack the hold. They get it at the next renewal, now that a majority has confirmed
+  // the hold.
   for (std::size_t i = 0; extends && holding_ && !joined_ && i < answers.size(); ++i) {
     if (!answers[i] || !*answers[i]) continue;
     ours_[i] = std::holds_alternative<Renewed>(**answers[i]);
@@ -303,15 +311,17 @@ Result<Renewal> RedlockSession::check(Extend extend, Instant deadline, Interrupt
     unheard_[i] = false;
   }
   if (!contains(ours_, false)) early_renewals_ = 0;
-  // A server that gets the hold does not log that, as it cannot know whether the majority had lost it.
+  // Log the reclaim from here. A server that adds the hold does not log it, as one server cannot know whether
+  // the majority had lost the hold.
   const auto* renewed = std::get_if<Renewed>(&*judged.outcome);
-  if (renewed != nullptr && renewed->reclaimed) note(EventKind::reclaimed, {}, deadline);
+  if (renewed != nullptr && renewed->reclaimed) log_event(EventKind::reclaimed, {}, deadline);
   return *std::move(judged.outcome);
 }
 
-// yes needs answers from all servers that have, or may have, something of ours. Without them: nearly.
+// Returns Enough::yes if every server that has, or may have, our vote or hold has answered, and
+// Enough::nearly otherwise.
 Enough RedlockSession::with_all_of_ours(const std::vector<bool>& answered) const {
-  bool all = holding_ || asked_;  // else we don't know
+  bool all = holding_ || asked_;  // otherwise we do not know which servers have the hold
   for (std::size_t i = 0; i < answered.size(); ++i) all &= answered[i] || !(ours_[i] || unheard_[i]);
   return all ? Enough::yes : Enough::nearly;
 }

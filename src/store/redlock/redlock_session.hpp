@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Takes, renews and releases one lock on several independent Redis servers, of which a majority decides.
 #pragma once
 
 #include "config/url/store_url.hpp"
@@ -14,17 +15,17 @@
 
 namespace klock::redlock {
 
-// A waiter and then a holder, on several independent servers: a majority of the configured servers decides.
-// There is no queue: whoever waits tries again after pauses of random length. The lock is held only once a
-// majority has stored its fence (the greatest that they proposed); otherwise the votes are given back at
-// once. The lease is counted from before the first server was asked. Source: "Distributed Locks with Redis"
-// (the Redlock algorithm), redis.io.
+// A session is first a waiter and then a holder. There is no queue: a waiter tries again after pauses of
+// random length. The lock is held only once a majority of the configured servers has stored its fence (the
+// greatest that they proposed); otherwise the votes are given back at once. The lease is counted from before
+// the first server was asked. Source: "Distributed Locks with Redis" (the Redlock algorithm), redis.io.
 class RedlockSession final : public Hold {
  public:
   RedlockSession(const RedlockUrl& url, const std::string& prefix, Claim claim);
 
-  // For SessionAcquisition.
-  void begin(bool, Instant, Interrupt) {}  // votes need threads, and the caller may still fork
+  // SessionAcquisition calls these three. begin() does nothing, because voting needs threads and the caller
+  // may still fork.
+  void begin(bool, Instant, Interrupt) {}
   Result<Attempt> attempt(bool enqueue, Instant deadline, Interrupt interrupt);
   void cancel(const WaitEnd& end, Instant deadline);
 
@@ -39,33 +40,33 @@ class RedlockSession final : public Hold {
   using Try = Result<std::optional<Attempt>>;
 
   Enough enough_votes(const Answers<Attempt>& votes) const;
-  void note_silent(const Answers<Attempt>& votes);
+  void remember_silent(const Answers<Attempt>& votes);
   Try try_once(Instant deadline, Interrupt interrupt);
   Try settle(const Election& election, Instant sent, Interrupt interrupt);
   Lease joined(const Answers<Attempt>& votes, const Election& election);
   Result<Attempt> busy(bool enqueue, Instant deadline);
   Instant return_votes(Instant deadline);
-  void note(EventKind kind, const std::string& reason, Instant deadline);
+  void log_event(EventKind kind, const std::string& reason, Instant deadline);
   void release_lost(const HoldEnd& end, Instant deadline);
   Milliseconds waited() const;
-  std::optional<std::uint64_t> settled_fence() const;  // of a hold of our own
+  std::optional<std::uint64_t> settled_fence() const;  // nullopt unless we have a hold that is not joined
   Enough with_all_of_ours(const std::vector<bool>& answered) const;
 
   const Claim claim_;
   const std::vector<std::string> names_;  // of the servers
   const Duration server_time_;            // the time limit for one server's answer
   Servers<redis::ScriptSession> servers_;
-  std::vector<bool> ours_;             // which servers have confirmed our vote, hold, or what we have joined
-  std::vector<bool> unheard_;          // which have not answered yet: they may have something of ours too
-  std::vector<Instant> silent_until_;  // until then a split vote does not wait for it
-  std::vector<bool> lacking_;          // which lacked the hold at a confirmed renewal
-  std::optional<Holder> holder_;       // as the last try saw it
+  std::vector<bool> ours_;             // for each server: it has confirmed our vote, hold or join
+  std::vector<bool> unheard_;          // for each server: no answer yet, so it may have our vote too
+  std::vector<Instant> silent_until_;  // for each server: votes do not wait for it before this time
+  std::vector<bool> lacking_;          // for each server: it lacked the hold at a confirmed renewal
+  std::optional<Holder> holder_;       // the other holder that the last try has found
   bool cooldown_ = false;
   bool holding_ = false;
   bool fence_restarted_ = false;
   std::uint64_t fence_ = 0;  // while holding
-  int early_renewals_ = 0;   // how many remain, for a new hold that some servers lack
-  bool joined_ = false;      // an ancestor's hold
+  int early_renewals_ = 0;   // early renewals still to make, for a new hold that some servers lack
+  bool joined_ = false;      // we have joined an ancestor's hold
   bool asked_ = false;       // we have asked for votes, so there may be some to give back
   std::optional<Instant> waiting_since_;
   Backoff pauses_;

@@ -17,8 +17,8 @@ namespace redlock {
 namespace {
 
 constexpr Duration k_server_time = Milliseconds(2000);  // the time limit for one server's answer
-constexpr Duration k_examination = Milliseconds(4000);  // the same for the doctor
-constexpr Duration k_query_grace = Milliseconds(200);   // for the others once a majority has answered
+constexpr Duration k_examination = Milliseconds(4000);  // that limit for `klock doctor`
+constexpr Duration k_query_grace = Milliseconds(200);   // extra time once a majority has answered
 
 constexpr Capabilities k_capabilities{
     .name = "a Redlock",
@@ -57,8 +57,8 @@ class Store final : public LockStore, History, Diagnostics {
     return std::make_unique<RedlockSession>(url_, prefix_, with_group(std::move(claim)));
   }
 
-  // Every server's answer, as far as it comes in time. `call(store, index, until, interrupt)`. Errors: no
-  // majority, or interrupted.
+  // Runs `call(store, index, until, interrupt)` for every server, and returns the answers that come in time.
+  // Errors: no majority has answered, or the call was interrupted.
   template <class Answer, class Call>
   Result<Answers<Answer>> ask(Call call, Instant deadline, Interrupt interrupt,
                               Duration server_time = k_server_time, Duration grace = k_query_grace) const;
@@ -128,7 +128,8 @@ Result<std::vector<LockState>> Store::list(const std::string& pattern, Instant d
   return merge_lists(values_of(std::move(answers)));
 }
 
-// What was shown has the same fingerprint everywhere: the same token is stored.
+// A holder from inspect() can be passed to every server as it is: all servers store the same token, so its
+// fingerprint is the same on each.
 std::vector<Result<EvictionResult>> Store::evict(const EvictionRequest& request,
                                                  std::span<const Holder> holders) {
   return evict_each(request, holders, [&](const Holder& holder, Instant deadline) -> Result<EvictionResult> {

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// The Redlock store, whose locks a majority of independent Redis servers keeps. See redlock_session.hpp.
 #pragma once
 
 #include "config/url/store_url.hpp"
@@ -9,7 +10,6 @@
 
 namespace klock {
 
-// Locks that a majority of independent servers keeps. See redlock_session.hpp.
 std::unique_ptr<LockStore> open_redlock_store(const RedlockUrl& url, const std::string& prefix);
 
 }  // namespace klock

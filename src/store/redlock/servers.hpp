@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Puts one question to all servers of a Redlock in parallel, and collects the answers.
 #pragma once
 
 #include "store/redlock/worker.hpp"
@@ -22,30 +23,31 @@
 
 namespace klock::redlock {
 
-// What each server answered, in their order; nullopt: nothing yet.
+// The answer of each server, in the order of the servers; nullopt: that server has not answered yet.
 template <class Answer>
 using Answers = std::vector<std::optional<Result<Answer>>>;
 
-// For a call that returns only success or an error.
+// Turns a Status into an answer, for a call that has no value to return.
 inline Result<bool> answer_of(Status status) {
   if (!status) return tl::unexpected(std::move(status).error());
   return true;
 }
 
-// Whether the answers so far are enough. nearly: wait for the others only for the grace time.
+// Whether the answers so far are enough. `nearly` means: wait for the remaining servers, but only for the
+// grace time.
 enum class Enough { no, nearly, yes };
 
-// How long to wait for answers: until `deadline`, or for `grace` once there are nearly enough. interrupt()
-// drops questions that a server has not started yet, unless they are `pressing`: a release must follow the
-// request that took the lock.
-struct Patience {
+// How long to wait for answers: until `deadline`, or for `grace` once there are nearly enough.
+// Servers::interrupt() drops a question that a server's thread has not started yet, unless `must_run` is set.
+// A release sets it, because the release must follow the request that took the lock.
+struct WaitLimits {
   Instant deadline;
   Duration grace{};
-  bool pressing = false;
+  bool must_run = false;
 };
 
-// Several servers, each with a Subject (a session, a store) of its own and a worker that deals with it, so
-// that none waits for another. One thread at a time.
+// Each server has its own Subject (a session or a store) and its own worker thread, so that no server waits
+// for another. One thread at a time may use this class.
 template <class Subject>
 class Servers {
  public:
@@ -59,18 +61,18 @@ class Servers {
   }
   Servers(const Servers&) = delete;
   Servers& operator=(const Servers&) = delete;
-  // What is still under way is interrupted; see interrupt().
+  // Interrupts the calls that are still running, and waits for their threads.
   ~Servers() { stop(); }
 
   std::size_t size() const { return members_.size(); }
 
-  // Calls `question(subject, index, interrupt)`, which returns a Result<Answer>, for all at once, and waits
-  // until `enough(answers)` (asked after each answer) is yes, all have answered, the patience ends or the
-  // caller is interrupted (then `interrupted` is set). A call that has not finished by then keeps running,
-  // and that server's next question waits for it. So `question` must own what it works with, and bound its
-  // own time.
+  // Calls `question(subject, index, interrupt)` for all servers at once. Returns when `enough(answers)`,
+  // which is asked after each answer, says yes, when all servers have answered, when `limits` are reached, or
+  // when the caller is interrupted (which sets `interrupted`). A call that has not finished by then keeps
+  // running, and that server's next question waits for it. So `question` must own what it works with, and
+  // limit its own time.
   template <class Answer>
-  Answers<Answer> ask(const Question<Answer>& question, const IsEnough<Answer>& enough, Patience patience,
+  Answers<Answer> ask(const Question<Answer>& question, const IsEnough<Answer>& enough, WaitLimits limits,
                       Interrupt interrupt, bool& interrupted) {
     const auto round = std::make_shared<Round<Answer>>(members_.size());
     if (!renew_interrupt() || !round->changed) {
@@ -79,26 +81,26 @@ class Servers {
     }
     for (std::size_t i = 0; i < members_.size(); ++i) {
       Member& member = *members_[i];
-      const bool posted =
-          member.worker.post([round, question, i, &member, over = over_, pressing = patience.pressing] {
-            const Interrupt raised{over->get()};
-            if (!pressing && is_raised(raised))
+      const bool posted = member.worker.post(
+          [round, question, i, &member, event = calls_interrupt_, must_run = limits.must_run] {
+            const Interrupt raised{event->get()};
+            if (!must_run && is_raised(raised))
               round->put(i, failure(ErrorKind::unreachable, "interrupted"));
             else
               round->put(i, question(*member.subject, i, raised));
           });
       if (!posted) round->put(i, failure(ErrorKind::system, "cannot start a thread for each server"));
     }
-    return wait<Answer>(*round, enough, patience, interrupt, interrupted);
+    return wait<Answer>(*round, enough, limits, interrupt, interrupted);
   }
 
   // Makes running calls give up at once. Requests that were sent are not undone.
   void interrupt() {
-    if (over_) eventfd_write(over_->get(), 1);
-    over_.reset();
+    if (calls_interrupt_) eventfd_write(calls_interrupt_->get(), 1);
+    calls_interrupt_.reset();
   }
 
-  // The same, and waits for it: after that there is no thread.
+  // Calls interrupt(), and waits until all worker threads have ended.
   void stop() {
     interrupt();
     for (const auto& member : members_) member->worker.stop();
@@ -108,10 +110,10 @@ class Servers {
   struct Member {
     explicit Member(std::unique_ptr<Subject> its) : subject(std::move(its)) {}
     const std::unique_ptr<Subject> subject;
-    Worker worker;  // ends before the subject does
+    Worker worker;  // declared last, so that its thread ends before `subject` is destroyed
   };
 
-  // Lives until the last one has answered.
+  // The answers to one question. The workers share it, so it lives until the last server has answered.
   template <class Answer>
   struct Round {
     explicit Round(std::size_t count) : answers(count), changed(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {}
@@ -128,16 +130,16 @@ class Servers {
   };
 
   bool renew_interrupt() {
-    if (!over_) over_ = std::make_shared<Fd>(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK));
-    return static_cast<bool>(*over_);
+    if (!calls_interrupt_) calls_interrupt_ = std::make_shared<Fd>(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK));
+    return static_cast<bool>(*calls_interrupt_);
   }
 
   template <class Answer>
-  static Answers<Answer> wait(Round<Answer>& round, const IsEnough<Answer>& enough, Patience patience,
+  static Answers<Answer> wait(Round<Answer>& round, const IsEnough<Answer>& enough, WaitLimits limits,
                               Interrupt interrupt, bool& interrupted) {
-    std::optional<Instant> end;  // of the grace
+    std::optional<Instant> end;  // when the grace time ends
     for (;;) {
-      const Instant until = end ? std::min(*end, patience.deadline) : patience.deadline;
+      const Instant until = end ? std::min(*end, limits.deadline) : limits.deadline;
       const Ready ready = wait_ready(round.changed.get(), POLLIN, until, interrupt);
       const Locked locked(round.mutex);
       eventfd_t count = 0;
@@ -149,11 +151,11 @@ class Servers {
       if (all) return round.answers;
       const Enough there = enough(std::as_const(round.answers));
       if (there == Enough::yes) return round.answers;
-      if (there == Enough::nearly && !end) end = BootClock::now() + patience.grace;
+      if (there == Enough::nearly && !end) end = BootClock::now() + limits.grace;
     }
   }
 
-  std::shared_ptr<Fd> over_;  // interrupts what has been asked since it was made
+  std::shared_ptr<Fd> calls_interrupt_;  // an eventfd that interrupts all calls made since it was created
   std::vector<std::unique_ptr<Member>> members_;
 };
 

@@ -9,7 +9,8 @@
 namespace klock::redlock {
 namespace {
 
-// A hold asks several times within a moment.
+// How long an idle thread waits for another task, because a hold often sends several requests in quick
+// succession.
 constexpr auto k_linger = std::chrono::milliseconds(20);
 
 }  // namespace
@@ -19,10 +20,10 @@ bool Worker::post(std::function<void()> task) {
   tasks_.push_back(std::move(task));
   if (running_) {
     locked.unlock();
-    news_.notify_one();
+    has_work_.notify_one();
     return true;
   }
-  if (thread_.joinable()) thread_.join();  // it has nothing more to do
+  if (thread_.joinable()) thread_.join();  // the previous thread has finished its tasks
   try {
     const Blocked blocked(all_signals());  // the main thread handles signals
     thread_ = std::thread([this] { run(); });
@@ -38,7 +39,7 @@ void Worker::run() {
   Locked locked(mutex_);
   for (;;) {
     const auto end = std::chrono::steady_clock::now() + k_linger;
-    while (!stopping_ && tasks_.empty() && locked.wait_until(news_, end)) {
+    while (!stopping_ && tasks_.empty() && locked.wait_until(has_work_, end)) {
     }
     if (tasks_.empty()) break;
     const std::function<void()> task = std::move(tasks_.front());
@@ -55,7 +56,7 @@ void Worker::stop() {
     const Locked locked(mutex_);
     stopping_ = true;
   }
-  news_.notify_one();
+  has_work_.notify_one();
   if (thread_.joinable()) thread_.join();
   const Locked locked(mutex_);
   stopping_ = false;

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// A thread that runs tasks one after the other, and exists only while it has work.
 #pragma once
 
 #include "util/mutex.hpp"
@@ -10,9 +11,8 @@
 
 namespace klock::redlock {
 
-// Runs tasks in a thread, one after the other. The thread lives only while there is something to do and a
-// moment longer, so a process that waits has none, and can fork after stop(). All signals are blocked there.
-// One thread at a time may post and stop.
+// The thread ends a moment after its last task, so a process that only waits has no thread, and a process can
+// fork after stop(). All signals are blocked in the thread. One thread at a time may call post() and stop().
 class Worker {
  public:
   Worker() = default;
@@ -20,8 +20,8 @@ class Worker {
   Worker& operator=(const Worker&) = delete;
   ~Worker() { stop(); }
 
-  // After everything posted before. False: no thread could be started, and the task is dropped. A task must
-  // not throw.
+  // Queues `task` behind all earlier tasks. Returns false, and drops the task, if no thread could be started.
+  // A task must not throw.
   bool post(std::function<void()> task);
 
   // Blocks until everything posted has been done and the thread has ended.
@@ -31,7 +31,7 @@ class Worker {
   void run();
 
   Mutex mutex_;
-  std::condition_variable news_;
+  std::condition_variable has_work_;
   std::deque<std::function<void()>> tasks_ KLOCK_GUARDED_BY(mutex_);
   bool running_ KLOCK_GUARDED_BY(mutex_) = false;
   bool stopping_ KLOCK_GUARDED_BY(mutex_) = false;

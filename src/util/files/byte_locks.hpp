@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Locks on byte ranges of a file: the kernel's open-file-description locks (fcntl(2), F_OFD_*).
 #pragma once
 
 #include <fcntl.h>
@@ -8,10 +9,9 @@
 
 namespace klock {
 
-// Open-file-description locks of the kernel (fcntl(2), F_OFD_*). They belong to the open file description:
-// every copy of the descriptor, in whatever process, shares them; they end with an explicit unlock, or when
-// the last copy is closed. Locks of one description never conflict with each other and are not reported to
-// it.
+// A lock belongs to the open file description, so every copy of the descriptor shares it, in whatever
+// process. The lock ends with an explicit unlock, or when the last copy is closed. The locks of one
+// description never conflict with each other, and find_lock() does not report them to that description.
 enum class ByteLock : short { shared = F_RDLCK, exclusive = F_WRLCK };
 
 struct ByteRange {
@@ -19,7 +19,8 @@ struct ByteRange {
   off_t length = 0;  // 0: up to the largest offset
 };
 
-// 0: locked. EAGAIN: another description has a lock in the way. Else an errno. Does not block.
+// Returns 0 if the range is now locked, EAGAIN if another description has a conflicting lock, or another
+// errno. Does not block.
 int try_lock_bytes(int fd, ByteRange range, ByteLock kind);
 
 // Blocks, without a limit, until locked. 0 or an errno; EINTR when a signal handler ran.
@@ -34,8 +35,9 @@ struct ForeignLock {
   ByteLock kind;
 };
 
-// Sets `found` to some lock of another description that `kind` would conflict with: with `shared` only
-// exclusive ones are seen. 0 or an errno. Does not block, takes nothing, works on a read-only descriptor.
+// Sets `found` to some lock of another description that conflicts with `kind`, so with `shared` only
+// exclusive locks are found. Returns 0 or an errno. Does not block, takes no lock, and works on a read-only
+// descriptor.
 int find_lock(int fd, ByteRange range, ByteLock kind, std::optional<ForeignLock>& found);
 
 }  // namespace klock

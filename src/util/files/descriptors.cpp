@@ -15,12 +15,12 @@
 namespace klock {
 namespace {
 
-// False: the kernel does not know it (before Linux 5.9), or does not let us.
+// Returns false if the kernel lacks close_range(2), as before Linux 5.9, or denies it to us.
 bool close_between(int first, int last) {
   return first > last || close_range(static_cast<unsigned>(first), static_cast<unsigned>(last), 0) == 0;
 }
 
-bool is_mains(int fd) {
+bool is_close_on_exec(int fd) {
   const int flags = fcntl(fd, F_GETFD);
   return flags >= 0 && (flags & FD_CLOEXEC) != 0;
 }
@@ -48,7 +48,7 @@ bool close_each(Predicate unwanted) {
   return size == 0;
 }
 
-// The same for descriptors above 2. Without /proc it tries every possible number.
+// Like close_each(), but only for descriptors above 2. Without /proc it tries every possible number.
 template <class Predicate>
 void close_each_above_standard(Predicate unwanted) {
   if (close_each([&](int fd) { return fd > STDERR_FILENO && unwanted(fd); })) return;
@@ -69,13 +69,13 @@ Fd off_standard(Fd fd) {
 }
 
 void close_descriptors_of_main(const std::vector<int>& kept) {
-  const auto unwanted = [&](int fd) { return !is_among(kept, fd) && is_mains(fd); };
-  // Without /proc we cannot list them, so the inherited ones are closed too.
+  const auto unwanted = [&](int fd) { return !is_among(kept, fd) && is_close_on_exec(fd); };
+  // Without /proc we cannot list the descriptors, so the inherited ones are closed too.
   if (!close_each(unwanted)) close_all_but(kept);
 }
 
 void close_descriptors_of_caller() {
-  close_each_above_standard([](int fd) { return !is_mains(fd); });
+  close_each_above_standard([](int fd) { return !is_close_on_exec(fd); });
 }
 
 void close_all_but(const std::vector<int>& kept) {

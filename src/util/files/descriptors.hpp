@@ -1,4 +1,7 @@
 // SPDX-License-Identifier: MIT
+// Closes the descriptors that a forked process must not keep. The guard keeps those that klock was given for
+// the command (0-2, a make job server, a script's `exec 3>`) only until the command has them, so that it
+// holds no pipe open after the command. A shell's keeper keeps none of them.
 #pragma once
 
 #include "util/fd.hpp"
@@ -7,24 +10,23 @@
 
 namespace klock {
 
-// Descriptor handling for forked processes. The guard keeps what klock was given for the command (0-2, a make
-// job server, a script's `exec 3>`) until the command has it, and not longer: a guard that outlives the
-// command must not hold a pipe open. A shell's keeper keeps nothing of it.
-
-// The same descriptor at a number above 2: klock may have been started without stdin, stdout or stderr.
+// Moves `fd` to a number above 2. A new descriptor can be 0, 1 or 2 if klock was started without stdin,
+// stdout or stderr.
 Fd off_standard(Fd fd);
 
-// Closes every close-on-exec descriptor except `kept`: they are all main's (its connection, above all, must
-// break when main dies). The others were inherited.
+// Closes every close-on-exec descriptor except `kept`. The klock process has opened all of those, and its
+// connection above all must break when that process dies. Inherited descriptors stay open.
 void close_descriptors_of_main(const std::vector<int>& kept);
 
-// The opposite: closes what was inherited, above 2. Close-on-exec descriptors stay open.
+// Closes the descriptors above 2 that klock has inherited from its caller. Close-on-exec descriptors stay
+// open.
 void close_descriptors_of_caller();
 
-// Closes everything above 2 but these (-1 is skipped).
+// Closes every descriptor above 2 except `kept`, in which -1 is ignored.
 void close_all_but(const std::vector<int>& kept);
 
-// Points 0-2 at /dev/null; where there is none, at `harmless`, which nothing can be written to.
+// Points descriptors 0-2 at /dev/null. If /dev/null cannot be opened, uses `harmless`, a descriptor that
+// nothing can be written to.
 void release_standard(int harmless);
 
 }  // namespace klock

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// A directory stream that closes itself.
 #pragma once
 
 #include <dirent.h>
@@ -14,7 +15,7 @@ struct CloseDirectory {
 // Owns a directory that is being read.
 using Directory = std::unique_ptr<DIR, CloseDirectory>;
 
-// nullptr: it can't be read; errno tells why.
+// Returns nullptr if the directory cannot be read; errno tells why.
 inline Directory open_directory(const std::string& path) {
   return Directory(opendir(path.c_str()));
 }

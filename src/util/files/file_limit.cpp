@@ -16,13 +16,13 @@ bool is_pending() {
 
 NoFileLimitSignal::NoFileLimitSignal() : came_before_(is_pending()), blocked_(only(SIGXFSZ)) {}
 
-// The kernel sends it to the thread that writes.
+// Discards a SIGXFSZ that our own writes have raised. The kernel sends that signal to the thread that writes.
 NoFileLimitSignal::~NoFileLimitSignal() {
   const int error = errno;
   const sigset_t set = only(SIGXFSZ);
   const timespec at_once{};
   if (!came_before_ && is_pending()) sigtimedwait(&set, nullptr, &at_once);
-  errno = error;  // what follows leaves it alone
+  errno = error;  // the destructor of `blocked_`, which runs next, leaves errno alone
 }
 
 }  // namespace klock

@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: MIT
+// Keeps klock's own writes beyond the file size limit (ulimit -f) from raising a signal.
 #pragma once
 
 #include "util/signal_set.hpp"
 
 namespace klock {
 
-// While one of these lives, this thread's own writes beyond RLIMIT_FSIZE fail with EFBIG and raise no
-// SIGXFSZ: that would be taken for a signal to be passed on to the command.
+// While this object lives, this thread's writes beyond RLIMIT_FSIZE fail with EFBIG and raise no SIGXFSZ.
+// klock would otherwise mistake that signal for one to forward to the command.
 class NoFileLimitSignal {
  public:
   NoFileLimitSignal();
@@ -16,7 +17,7 @@ class NoFileLimitSignal {
 
  private:
   const bool came_before_;  // the signal was pending already, from somebody else
-  const Blocked blocked_;   // for our lifetime
+  const Blocked blocked_;   // blocks SIGXFSZ while this object lives
 };
 
 }  // namespace klock

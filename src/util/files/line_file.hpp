@@ -1,4 +1,7 @@
 // SPDX-License-Identifier: MIT
+// Appends lines to a file that several processes write at once. Each line takes one write(2), so lines never
+// mix. If the writers reopen the file for each line, it may be renamed at any time. No call blocks on a pipe
+// whose reader is slow.
 #pragma once
 
 #include "util/fd.hpp"
@@ -10,15 +13,11 @@
 
 namespace klock {
 
-// Files to which several processes append lines at once, each line with one write(2): they never mix, and
-// whoever opens the file anew for each line may rename it away at any time. None of these blocks on a pipe
-// whose reader is slow.
-
 // Creates the file with `mode` if it is missing. On failure the descriptor is not open: see errno.
 Fd open_for_lines(const std::string& path, mode_t mode);
 
-// Appends `line` and a newline. Returns 0 or an errno. A line that a full disk cut short is removed, or else
-// ended.
+// Appends `line` and a newline. Returns 0 or an errno. If a full disk cuts the line short, the fragment is
+// removed, or failing that, ended with a newline.
 int append_line(const Fd& file, std::string_view line);
 
 }  // namespace klock

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Creates files regardless of the umask.
 #pragma once
 
 #include "util/mutex.hpp"
@@ -9,8 +10,9 @@ namespace klock {
 
 inline Mutex umask_mutex;
 
-// Calls `make`, whose new file has exactly the mode that it asks for, from its first moment. Leaves errno as
-// `make` does. The umask is the process's: files that other threads make meanwhile have none either.
+// Calls `make` with a umask of 0, so that a new file has exactly the requested mode from its first moment.
+// errno stays as `make` has left it. The umask belongs to the whole process, so it is also 0 for files that
+// other threads create meanwhile.
 template <class Make>
 auto without_umask(Make make) {
   const Locked locked(umask_mutex);

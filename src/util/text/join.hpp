@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Joins strings with a separator.
 #pragma once
 
 #include <cstddef>
@@ -8,7 +9,6 @@
 
 namespace klock {
 
-// The items one after another, with `between` between each two.
 template <class Text = std::string_view>
 std::string join(const std::vector<Text>& items, std::string_view between) {
   std::string text;

@@ -9,7 +9,7 @@
 namespace klock {
 namespace {
 
-// How many characters at the start stand for themselves and are one byte long.
+// The number of leading characters that are ASCII and need no escape in JSON.
 std::size_t plain_length(std::string_view text) {
   std::size_t length = 0;
   while (length < text.size()) {

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Writes flat JSON objects without a library. A run that finds its lock free needs no other JSON code.
 #pragma once
 
 #include <cstddef>
@@ -8,7 +9,7 @@
 
 namespace klock {
 
-// Writes one flat JSON object member by member. An uncontended start needs no more of JSON than this.
+// Builds one object member by member; take() returns its text.
 class JsonText {
  public:
   static constexpr std::size_t k_whole = SIZE_MAX / 2;
@@ -29,7 +30,8 @@ class JsonText {
   std::string text_ = "{";
 };
 
-// The same JSON in printable ASCII: other characters as \uNNNN. Precondition: JsonText has made it.
+// Rewrites `json` in printable ASCII, with other characters as \uNNNN. Precondition: JsonText has made
+// `json`.
 std::string in_ascii(std::string_view json);
 
 }  // namespace klock

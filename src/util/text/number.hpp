@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Parses decimal numbers in text, without exceptions.
 #pragma once
 
 #include <charconv>
@@ -7,7 +8,8 @@
 
 namespace klock {
 
-// The decimal number that is all of `text`; nullopt: it is something else, or does not fit.
+// Parses the whole of `text` as a decimal number. Returns nullopt if the text is anything else, or the number
+// does not fit.
 template <class Number>
 std::optional<Number> to_number(std::string_view text) {
   Number value = 0;
@@ -24,11 +26,11 @@ Number leading_number(std::string_view text) {
   return value;
 }
 
-// The number after the last `mark` in `text`; 0 if there is none.
+// The number after the last `separator` in `text`; 0 if there is none.
 template <class Number>
-Number number_after(std::string_view text, std::string_view mark) {
-  const std::size_t at = text.rfind(mark);
-  return at == text.npos ? 0 : leading_number<Number>(text.substr(at + mark.size()));
+Number number_after(std::string_view text, std::string_view separator) {
+  const std::size_t at = text.rfind(separator);
+  return at == text.npos ? 0 : leading_number<Number>(text.substr(at + separator.size()));
 }
 
 }  // namespace klock

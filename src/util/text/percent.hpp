@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Percent-encoding, as in URLs and in the names of lock files.
 #pragma once
 
 #include <charconv>
@@ -8,14 +9,16 @@
 
 namespace klock {
 
-// '/' is "%2F". In capitals: the names of lock files are made of it.
+// Encodes one byte: '/' becomes "%2F". The digits must stay upper case, because the names of lock files
+// contain them.
 inline std::string percent_escape(char c) {
   constexpr std::string_view k_digits = "0123456789ABCDEF";
   const auto byte = static_cast<unsigned char>(c);
   return {'%', k_digits[byte / 16], k_digits[byte % 16]};
 }
 
-// "%2F" and "%2f" are "/". nullopt: a % without two hexadecimal digits.
+// Decodes `text`: both "%2F" and "%2f" become "/". Returns nullopt if a % is not followed by two hexadecimal
+// digits.
 inline std::optional<std::string> percent_decode(std::string_view text) {
   std::string decoded;
   for (std::size_t i = 0; i < text.size(); ++i) {

@@ -7,14 +7,14 @@
 
 namespace klock {
 
-// One word that means exactly `text`, whatever bytes it has but NUL.
+// Quotes `text` as one shell word. Any byte but NUL is preserved.
 inline std::string single_quoted(std::string_view text) {
   std::string quoted = "'";
   for (const char c : text) quoted += c == '\'' ? std::string("'\\''") : std::string(1, c);
   return quoted + "'";
 }
 
-// For commands that messages suggest: quoted only if it has to be.
+// Quotes `text` only if a shell needs that. For the commands that klock's messages suggest.
 inline std::string shell_word(std::string_view text) {
   constexpr std::string_view k_plain =
       "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-+=.,:/@";

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+// Splits text at a separator.
 #pragma once
 
 #include <algorithm>

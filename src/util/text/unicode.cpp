@@ -29,7 +29,8 @@ bool is_kept_for_invisible(char32_t code) {
   return code == 0x2065 || (code >= 0xfff0 && code <= 0xfff8) || (code >= 0xe0000 && code <= 0xe0fff);
 }
 
-// Likewise for Chinese characters.
+// Unicode reserves this range for Chinese characters, which are wide even if libutf8proc does not know them
+// yet.
 bool is_kept_for_wide(char32_t code) {
   return code >= 0x20000 && code <= 0x3fffd;
 }
@@ -106,14 +107,16 @@ std::string normal_spelling(std::string_view text) {
   if (std::all_of(text.begin(), text.end(), is_ascii)) return std::string(text);
   // This Korean vowel composes with nothing, but libutf8proc 2.8 swallows it after a syllable.
   constexpr char32_t k_swallowed = 0x11a7;
-  // The time to sort the marks of a letter grows with the square of their number. No name has room for as
-  // many.
+  // Sorting the combining marks of a letter takes quadratic time, so their number is limited. No lock name is
+  // long enough to reach the limit.
   constexpr std::size_t k_most_marks = 256;
   const std::string_view whole = text;
   std::size_t marks = 0;
   std::string done;
   std::string to_compose;
-  bool after_stray_byte = false;  // nothing is dropped there, or two such bytes might become a character
+  // An invisible character that follows an invalid byte is kept. Dropping it might join two invalid bytes
+  // into a valid character.
+  bool after_stray_byte = false;
   while (!text.empty()) {
     const CodePoint point = decode_utf8(text);
     const std::string_view bytes = text.substr(0, std::max<std::size_t>(point.length, 1));
@@ -135,11 +138,12 @@ std::size_t columns_of(char32_t code) {
   switch (properties.category) {
     case UTF8PROC_CATEGORY_CN:
       return is_kept_for_wide(code) ? 2 : 1;
-    case UTF8PROC_CATEGORY_MC:  // vowel signs and the like have a place of their own,
-    case UTF8PROC_CATEGORY_CF:  // and so do the visible format characters
+    case UTF8PROC_CATEGORY_MC:  // vowel signs and the like take a column of their own
+    case UTF8PROC_CATEGORY_CF:  // visible format characters take a column too
       return 1;
     default:
-      // The vowel and the last consonant of a Korean syllable that is written in parts.
+      // In a Korean syllable that is written in parts, the vowel and the last consonant take no column of
+      // their own.
       if (properties.boundclass == UTF8PROC_BOUNDCLASS_V || properties.boundclass == UTF8PROC_BOUNDCLASS_T)
         return 0;
       return properties.charwidth;
@@ -156,7 +160,7 @@ std::string_view first_bytes(std::string_view text, std::size_t limit) {
   if (text.size() <= limit) return text;
   std::size_t end = limit;
   while (end > 0 && limit - end < 3 && continues_character(text[end])) --end;
-  // Where no character begins that near it is not UTF-8 anyway.
+  // If no character begins within three bytes of the limit, the text is not UTF-8, and is cut at the limit.
   return text.substr(0, continues_character(text[end]) ? limit : end);
 }
 

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: MIT
+// Decodes, normalises, measures and shortens text that is meant to be UTF-8, but may be invalid. Character
+// properties come from libutf8proc, which is not called for plain ASCII.
 #pragma once
 
 #include <cstddef>
@@ -6,9 +8,6 @@
 #include <string_view>
 
 namespace klock {
-
-// Text from people, from other hosts and from other programs: UTF-8, or meant to be. Character properties
-// come from libutf8proc, which is not called for plain ASCII.
 
 struct CodePoint {
   char32_t value = 0;
@@ -37,13 +36,14 @@ bool is_invisible(char32_t code);
 // text with more than 256 combining marks in a row.
 std::string normal_spelling(std::string_view text);
 
-// The columns that a character that can be seen takes on a terminal: 2 for a wide East Asian one or an emoji,
-// 0 for one that is drawn over or into the one before.
+// The number of terminal columns that a visible character takes: 2 for a wide East Asian character or an
+// emoji, 0 for a character that combines with the previous one, and otherwise 1.
 std::size_t columns_of(char32_t code);
 
 // At most `limit` bytes from the start of `text`, cut between characters.
 std::string_view first_bytes(std::string_view text, std::size_t limit);
-// Likewise, but a text that is cut ends in "...", within `limit` (at least 3).
+// Like first_bytes(), but a text that is cut ends in "...". The dots count towards `limit`, which must be at
+// least 3.
 std::string shortened(std::string_view text, std::size_t limit);
 
 }  // namespace klock

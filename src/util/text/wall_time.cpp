@@ -12,7 +12,7 @@ namespace {
 
 constexpr std::int64_t k_year_10000_ms = 253'402'300'800'000;
 
-// "2026-11-29 17:53:00" with `between` in the middle.
+// Formats a time like "2026-11-29 17:53:00", with `between` separating the date from the time of day.
 std::string date_text(const tm& parts, char between) {
   std::array<char, 96> text{};
   std::snprintf(text.data(), text.size(), "%04d-%02d-%02d%c%02d:%02d:%02d", parts.tm_year + 1900,
@@ -24,7 +24,7 @@ bool has_four_digit_year(std::int64_t wall_ms) {
   return wall_ms >= 0 && wall_ms < k_year_10000_ms;
 }
 
-// Not gmtime_r(): that reads the local time zone's file.
+// Avoids gmtime_r(), which reads the file of the local time zone.
 tm utc_parts(std::int64_t wall_ms) {
   const std::chrono::sys_time<std::chrono::milliseconds> time{std::chrono::milliseconds(wall_ms)};
   const auto day = std::chrono::floor<std::chrono::days>(time);
@@ -40,7 +40,7 @@ tm utc_parts(std::int64_t wall_ms) {
   return parts;
 }
 
-// `part` of a second, in `digits`.
+// Formats a UTC time. `part` is the fraction of the second, which is written with `digits` digits.
 std::string utc_text(std::int64_t wall_ms, std::int64_t part, int digits) {
   if (!has_four_digit_year(wall_ms)) return {};
   std::array<char, 32> fraction{};
@@ -75,7 +75,8 @@ std::optional<std::int64_t> parse_utc_time_us(std::string_view text) {
   parts.tm_year -= 1900;
   parts.tm_mon -= 1;
   const std::int64_t wall_us = static_cast<std::int64_t>(timegm(&parts)) * 1'000'000 + us;
-  // An invalid date (month 13) has been turned into another day.
+  // timegm() turns an invalid date, such as month 13, into a valid one. Formatting the result again reveals
+  // that.
   if (utc_time_us(wall_us) != text) return std::nullopt;
   return wall_us;
 }

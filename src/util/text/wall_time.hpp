@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: MIT
+// Formats and parses times of the wall clock. A time may be any number, even an untrusted one: outside the
+// years 1970 to 9999 its text is "".
 #pragma once
 
 #include <cstdint>
@@ -8,14 +10,13 @@
 
 namespace klock {
 
-// "2026-11-29 17:53:00", local time. `wall_ms`: milliseconds since 1970, from anywhere; "" if no calendar has
-// it.
+// Formats milliseconds since 1970 as local time: "2026-11-29 17:53:00".
 std::string local_time(std::int64_t wall_ms);
 
-// "2026-11-29T16:53:00.123Z"; "" likewise.
+// Formats milliseconds since 1970 as UTC: "2026-11-29T16:53:00.123Z".
 std::string utc_time(std::int64_t wall_ms);
 
-// "2026-11-29T16:53:00.123456Z", of microseconds since 1970.
+// Formats microseconds since 1970 as UTC: "2026-11-29T16:53:00.123456Z".
 std::string utc_time_us(std::int64_t wall_us);
 // Parses what utc_time_us() wrote; nullopt: anything else.
 std::optional<std::int64_t> parse_utc_time_us(std::string_view text);

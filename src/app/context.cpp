@@ -28,7 +28,7 @@ void tell_once(const Messenger& say, const std::string& text) {
 std::unique_ptr<LockStore> open_recorded_store(const StoreUrl& url, const Settings& settings,
                                                const Messenger& say) {
   auto store = open_store(url, settings.prefix.value);
-  if (const auto gap = say.verbose() ? gap_of(url) : std::nullopt)
+  if (const auto gap = say.verbose() ? exclusion_gap(url) : std::nullopt)
     say.explain(about({}, gap->what, store->describe(), gap->remedy));
   const std::string& file = settings.audit_file.value;
   if (store->capabilities().logs_events && file.empty()) return store;

@@ -41,7 +41,7 @@ std::optional<Warning> warn_of_program(const std::string& program,
                                        const std::optional<std::string>& shell_command) {
   if (may_signal_all()) return std::nullopt;
   const std::string path = shell_command ? first_program_of(*shell_command) : program;
-  if (!runs_out_of_reach(path)) return std::nullopt;
+  if (!runs_as_other_user(path)) return std::nullopt;
   return Warning{path + " is set-user-ID, and klock cannot stop what runs as another user" + k_may_overlap,
                  how_to_reach()};
 }
@@ -61,7 +61,7 @@ Warning warn_of_denied_signal(const SignalDenied& refusal) {
           "klock waits until it ends; end it with '" + by_hand + "', and next time " + how_to_reach()};
 }
 
-Status GuardsRenewal::keep(LockStore& store, Claim claim, Instant deadline) {
+Status GuardRenewal::keep(LockStore& store, Claim claim, Instant deadline) {
   if (!store.capabilities().leases) return {};
   claim.reclaim = false;  // reclaiming needs the fence, which only the klock process knew
   holds_.push_back(store.attach(claim));

@@ -27,7 +27,7 @@ Warning warn_of_denied_signal(const SignalDenied& refusal);
 
 // Renews the leases while this object lives. The guard uses it if the klock process is dead and the command
 // still runs.
-class GuardsRenewal {
+class GuardRenewal {
  public:
   // Starts renewing the hold of `claim`, whose last confirmed deadline is `deadline`. Does not block. Errors:
   // system.

@@ -33,7 +33,7 @@ WaitPolicy wait_policy(const Settings& settings, Instant begun) {
   if (policy.limit - begun > std::chrono::seconds(1)) policy.ask_own_from = begun + k_short_wait;
   policy.first_contact = settings.store_timeout.value;
   policy.reconnect = std::max(k_reconnect, settings.ttl.value);
-  policy.outlast = settings.if_unavailable.value == IfUnavailable::wait;
+  policy.waits_for_store = settings.if_unavailable.value == IfUnavailable::wait;
   return policy;
 }
 
@@ -50,12 +50,12 @@ void report_busy(const Context& context, const std::string& name, const Busy& bu
     context.say.tell(text);
 }
 
-Interruption interruption(int signal) {
+ExitResult interruption(int signal) {
   const bool by_dying = signal == SIGINT || signal == SIGQUIT || signal == SIGTERM;
   return {k_exit_signal + signal, by_dying ? signal : 0};
 }
 
-Interruption report_interruption(const Context& context, const std::string& name, SignalReader& signals) {
+ExitResult report_interruption(const Context& context, const std::string& name, SignalReader& signals) {
   const auto signal = signals.take();
   const int number = signal ? static_cast<int>(signal->ssi_signo) : SIGTERM;
   context.say.explain(

@@ -19,12 +19,12 @@ WaitPolicy wait_policy(const Settings& settings, Instant begun);
 void report_busy(const Context& context, const std::string& name, const Busy& busy, bool waited, int status);
 
 // How a subcommand ends, above all after a signal has ended its wait.
-struct Interruption {
+struct ExitResult {
   int status;      // the exit status; after a signal, 128 + its number
   int die_of = 0;  // if not 0, klock dies of this signal, so that a calling shell sees it
 };
-Interruption interruption(int signal);
-Interruption report_interruption(const Context& context, const std::string& name, SignalReader& signals);
+ExitResult interruption(int signal);
+ExitResult report_interruption(const Context& context, const std::string& name, SignalReader& signals);
 
 // Converts `state` into the Busy that a waiter for this lock would get.
 Busy to_busy(LockState state);

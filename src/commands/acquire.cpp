@@ -56,7 +56,7 @@ class ShellAcquisition {
         shell_(shell),
         fallback_policy_(context) {}
 
-  Result<Interruption> run() {
+  Result<ExitResult> run() {
     KLOCK_CHECK(prepare());
     InterruptSet interrupts;
     KLOCK_CHECK(interrupts.add(signals_.fd()));
@@ -77,7 +77,7 @@ class ShellAcquisition {
         return tl::unexpected(std::move(told).error());
       }
       tell_person(*lease);
-      return Interruption{k_exit_ok};
+      return ExitResult{k_exit_ok};
     }
     return hand_over(*lease);
   }
@@ -134,7 +134,7 @@ class ShellAcquisition {
 
   int busy_status() const { return settings_.conflict_exit_code.value; }
 
-  Interruption not_acquired(const AcquireResult& acquisition) {
+  ExitResult not_acquired(const AcquireResult& acquisition) {
     if (const auto* busy = std::get_if<Busy>(&acquisition)) {
       if (own_) {
         context().say.tell(about(request_.name, "this shell or its caller holds it already",
@@ -152,7 +152,7 @@ class ShellAcquisition {
     return interruption(SIGHUP);
   }
 
-  Result<Interruption> hand_over(const Lease& lease) {
+  Result<ExitResult> hand_over(const Lease& lease) {
     std::unique_ptr<RecoveryProbe> probe;  // set only in the keeper process
     auto keeper = ScriptKeeper::start(
         {context(), request_.name, *hold_, lease, claim_.token.id(), [&] { probe = probe_for_recovery(); }},
@@ -164,7 +164,7 @@ class ShellAcquisition {
     KLOCK_CHECK(tell_shell(lease));
     KLOCK_CHECK(keeper->confirm());
     tell_person(lease);
-    return Interruption{k_exit_ok};
+    return ExitResult{k_exit_ok};
   }
 
   // Runs in the keeper. A keeper that went on without any lock exits once the store is back.
@@ -281,9 +281,9 @@ Result<ProcessHandle> find_shell(const AcquireRequest& request) {
   return shell || is_kept(request) ? std::move(shell) : ProcessHandle::open(getpid());
 }
 
-Interruption acquire_for_shell(const AcquireRequest& request) {
+ExitResult acquire_for_shell(const AcquireRequest& request) {
   const auto fail = [&](const Error& error) {
-    return Interruption{report_failure(request.flags, request.name, error)};
+    return ExitResult{report_failure(request.flags, request.name, error)};
   };
   auto signals = SignalReader::open();
   if (!signals) return fail(signals.error());
@@ -300,7 +300,7 @@ Interruption acquire_for_shell(const AcquireRequest& request) {
 }  // namespace
 
 int acquire(const AcquireRequest& request) {
-  Interruption end{k_exit_internal};
+  ExitResult end{k_exit_internal};
   try {
     end = acquire_for_shell(request);
   } catch (const std::exception& fault) {

@@ -58,17 +58,17 @@ class Flock {
   Flock(const FlockRequest& request, const Context& context, FlockFile& file)
       : request_(request), context_(context), file_(file) {}
 
-  Interruption go() { return report_if_failed(command_of(request_).empty() ? lock_in_keeper() : lock()); }
+  ExitResult go() { return report_if_failed(command_of(request_).empty() ? lock_in_keeper() : lock()); }
 
  private:
-  Interruption report_if_failed(const Result<Interruption>& end) const {
+  ExitResult report_if_failed(const Result<ExitResult>& end) const {
     if (end) return *end;
     return {report_failure(context_.say, request_.name, context_.store->describe(), end.error())};
   }
 
   // The keeper does all the locking itself: in a container /proc/locks shows a lock only while the process
   // that took it lives.
-  Result<Interruption> lock_in_keeper() {
+  Result<ExitResult> lock_in_keeper() {
     KLOCK_CHECK(check_calls_for_waiting());
     const pid_t front = getpid();
     if (is_our_proc()) shell_ = facts_of(getppid()).value_or(ProcessFacts{});
@@ -84,7 +84,7 @@ class Flock {
       ready_ = std::move(keeper.socket);
       _exit(getppid() == front ? report_if_failed(lock()).status : k_exit_system);
     }
-    std::optional<Interruption> interrupted;
+    std::optional<ExitResult> interrupted;
     if (wait_ready(keeper.socket.get(), POLLIN, k_never, Interrupt{signals.fd()}) == Ready::interrupted) {
       interrupted = report_interruption(context_, request_.name, signals);
       kill(keeper.pid, k_give_up);
@@ -94,17 +94,17 @@ class Flock {
     const auto left = WIFSIGNALED(status) ? lock_of_descriptor(0, file_.fd()) : std::nullopt;
     if (left && left->locker == keeper.pid) file_.unlock();
     if (interrupted) return *interrupted;
-    return Interruption{WIFEXITED(status) ? WEXITSTATUS(status) : k_exit_signal + WTERMSIG(status)};
+    return ExitResult{WIFEXITED(status) ? WEXITSTATUS(status) : k_exit_signal + WTERMSIG(status)};
   }
 
-  Result<Interruption> lock() {
+  Result<ExitResult> lock() {
     KLOCK_TRY(signal, stop_signal(context_.settings));
     FlockInvocation invocation(request_, context_, file_, signal);
     KLOCK_TRY(busy, invocation.lock_file());
-    if (busy) return Interruption{*busy};
+    if (busy) return ExitResult{*busy};
     if (!invocation.needs_store()) {
       invocation.on_acquired();
-      return Interruption{become_command(request_)};
+      return ExitResult{become_command(request_)};
     }
     KLOCK_TRY(signals, SignalReader::open());
     if (ready_) return acquire_and_keep(invocation, signals);
@@ -112,7 +112,7 @@ class Flock {
     const int status = outcome.report.exit_status;
     const bool not_run =
         outcome.report.outcome == "error" && (status == k_exit_not_found || status == k_exit_cannot_execute);
-    return Interruption{not_run ? k_exit_unavailable : status, outcome.die_of};
+    return ExitResult{not_run ? k_exit_unavailable : status, outcome.die_of};
   }
 
   Result<Claim> claim_for_shell(const FlockInvocation& invocation) const {
@@ -126,7 +126,7 @@ class Flock {
   }
 
   // Runs in the child that becomes the keeper. Returns only if there is no hold to keep.
-  Result<Interruption> acquire_and_keep(FlockInvocation& invocation, SignalReader& signals) {
+  Result<ExitResult> acquire_and_keep(FlockInvocation& invocation, SignalReader& signals) {
     KLOCK_TRY(claim, claim_for_shell(invocation));
     const Interrupt interrupt{signals.fd()};
     FallbackPolicy fallback(context_, invocation.is_host_only());
@@ -148,9 +148,9 @@ class Flock {
     KLOCK_TRY(acquisition, fallback.acquire_or_fall_back({claim}, take));
     if (const auto* busy = std::get_if<Busy>(&acquisition)) {
       const auto own_status = own.report(context_, lock.name, true, request_.busy_status);
-      if (!own_status && overdue.found()) return Interruption{overdue.report(fallback.context(), request_)};
+      if (!own_status && overdue.found()) return ExitResult{overdue.report(fallback.context(), request_)};
       invocation.on_busy(*busy);
-      return Interruption{own_status.value_or(request_.busy_status)};
+      return ExitResult{own_status.value_or(request_.busy_status)};
     }
     if (!std::holds_alternative<Lease>(acquisition)) return interruption(SIGTERM);
     lock.hold = attempts->take_hold();
@@ -158,7 +158,7 @@ class Flock {
     fallback.tell_fallback();
     fallback.log_fallback();
     invocation.on_acquired();
-    if (!fallback.is_locked()) return Interruption{k_exit_ok};
+    if (!fallback.is_locked()) return ExitResult{k_exit_ok};
     Error error = invocation.become_keeper_of(fallback.context(), lock, claim.token, shell_.pid, ready_);
     static_cast<void>(lock.hold->release({}, store_deadline(context_.settings), {}));
     return tl::unexpected(std::move(error));
@@ -185,7 +185,7 @@ int flock_command(const FlockRequest& request) {
   // With a store of this host only, the file's lock does the excluding, so a missing record is simply
   // restored.
   if (context->store->capabilities().host_only) settings.on_gone.value = OnGone::reclaim;
-  const Interruption end = Flock(request, *context, *file).go();
+  const ExitResult end = Flock(request, *context, *file).go();
   context->settings_list.show();
   if (end.die_of != 0) die_of(end.die_of);
   return end.status;

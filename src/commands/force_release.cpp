@@ -46,7 +46,7 @@ class ForcedRelease {
  private:
   // Chooses between the lock and its legacy lock. If both are held, --id decides.
   Result<LockState> choose_spelling() {
-    KLOCK_TRY(states, inspect_spellings(store_, lock_, store_deadline(context_.settings), {}));
+    KLOCK_TRY(states, inspect_with_legacy(store_, lock_, store_deadline(context_.settings), {}));
     const std::vector<Holder>& last = states.back().holders;
     const auto is_named = [&](const Holder& holder) { return holder.id == request_.id; };
     LockState& state = std::any_of(last.begin(), last.end(), is_named) ? states.back() : states.front();

@@ -80,7 +80,7 @@ class Log {
   // Prints the new events. A temporary error does not end --follow, as the store may come back.
   Status follow() {
     auto more = next();
-    if (!more && may_pass(more.error().kind)) {
+    if (!more && is_transient(more.error().kind)) {
       if (!std::exchange(away_, true))
         context_.say.tell(about({}, more.error().what, context_.store->describe(), "trying again"));
       return {};

@@ -22,7 +22,7 @@ Result<std::vector<LockState>> inspect_locks(const Context& context, const Statu
   std::optional<std::vector<LockState>> listed;
   for (const std::string& name : request.names) {
     KLOCK_TRY(lock, lock_to_inspect(context.settings.prefix.value, name, request.key));
-    KLOCK_TRY(found, inspect_spellings(*context.store, lock, store_deadline(context.settings), {}));
+    KLOCK_TRY(found, inspect_with_legacy(*context.store, lock, store_deadline(context.settings), {}));
     if (!request.key && found.front().occupancy == Occupancy::free) {
       const Instant deadline = store_deadline(context.settings);
       KLOCK_TRY(others, lists_once ? locks_listed_as(context, lock, deadline, listed)

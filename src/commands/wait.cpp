@@ -35,17 +35,17 @@ class FreedomWatch {
         policy_(wait_policy(settings_, begun_)),
         progress_(context.say, name, context.store->describe(), begun_) {}
 
-  Result<Interruption> run() {
+  Result<ExitResult> run() {
     for (Backoff pauses(k_first_wait_pause, k_longest_wait_pause);;) {
       KLOCK_TRY(state, poll_store());
-      if (state && state->occupancy == Occupancy::free) return Interruption{k_exit_ok};
+      if (state && state->occupancy == Occupancy::free) return ExitResult{k_exit_ok};
       if (!state && !away_) return report_interruption(context_, name_, signals_);
       const Instant now = BootClock::now();
       Instant again = std::min(now + pauses.next(), policy_.limit);
       if (state) {
         if (policy_.wait && own_.is_in_the_way(context_, *state))
           if (const auto status = own_.report(context_, name_, true, settings_.conflict_exit_code.value))
-            return Interruption{*status};
+            return ExitResult{*status};
         busy_ = to_busy(std::move(*state));
         progress_(busy_);
         if (busy_.holder && busy_.holder->expires_in)
@@ -56,7 +56,7 @@ class FreedomWatch {
       if (!policy_.wait || now >= policy_.limit) {
         const int status = settings_.conflict_exit_code.value;
         report_busy(context_, name_, busy_, true, status);
-        return Interruption{status};
+        return ExitResult{status};
       }
       if (!sleep_until(again, Interrupt{signals_.fd()}))
         return report_interruption(context_, name_, signals_);
@@ -68,7 +68,7 @@ class FreedomWatch {
   // the same name under another key, if there is one.
   Result<LockState> inspect() const {
     const Interrupt interrupt{signals_.fd()};
-    KLOCK_TRY(states, inspect_spellings(*context_.store, lock_, policy_.contact_deadline(), interrupt));
+    KLOCK_TRY(states, inspect_with_legacy(*context_.store, lock_, policy_.contact_deadline(), interrupt));
     if (exact_ || states.front().occupancy != Occupancy::free) return std::move(states.front());
     KLOCK_TRY(others, locks_listed_as(context_, lock_, store_deadline(settings_), interrupt));
     for (LockState& other : others)
@@ -88,7 +88,7 @@ class FreedomWatch {
       return std::optional<LockState>(*std::move(state));
     }
     const bool interrupted = is_raised(Interrupt{signals_.fd()});
-    const bool passing = may_pass(state.error().kind) && seen_at_ && now - *seen_at_ < policy_.reconnect;
+    const bool passing = is_transient(state.error().kind) && seen_at_ && now - *seen_at_ < policy_.reconnect;
     if (interrupted) {
       away_.reset();
       return std::nullopt;

@@ -42,7 +42,7 @@ class Watch {
   }
 
   // Returns when a key or a signal ends the watch. The destructor restores the terminal.
-  Result<Interruption> run() {
+  Result<ExitResult> run() {
     auto states = context_.store->list(request_.pattern, store_deadline(context_.settings), {signals_.fd()});
     if (const int signal = signal_to_end()) return interruption(signal);
     if (!states) return tl::unexpected(std::move(states).error());
@@ -56,7 +56,7 @@ class Watch {
       if (!shown_ && !in_foreground() && suspend_like(SIGTTOU)) continue;
       KLOCK_CHECK(show());
       KLOCK_TRY(go_on, wait_and_act());
-      if (!go_on) return Interruption{k_exit_ok};
+      if (!go_on) return ExitResult{k_exit_ok};
     }
   }
 
@@ -137,7 +137,7 @@ class Watch {
         return {};
       }
       const ErrorKind kind = states.error().kind;
-      if (!may_pass(kind) && kind != ErrorKind::system) return tl::unexpected(std::move(states).error());
+      if (!is_transient(kind) && kind != ErrorKind::system) return tl::unexpected(std::move(states).error());
       if (picture_.failed_wall_ms == 0) picture_.failed_wall_ms = wall_ms();
       picture_.failure = states.error().what;
     }

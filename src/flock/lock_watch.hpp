@@ -23,7 +23,8 @@ class LockWatch {
     locked_unseen  // the file is locked, but /proc does not show by whom
   };
 
-  // `link` is a path that leads to the file, and `path` is the file's real name. `likely_user` is a process that has the lock and probably keeps it; if its pid is 0, the watch searches for such a process.
+  // `link` is a path that leads to the file, and `path` is the file's real name. `likely_user` is a process
+  // that has the lock and probably keeps it; if its pid is 0, the watch searches for such a process.
   LockWatch(const std::string& link, const std::string& path, const FileLockUser& likely_user);
 
   // Call check_if_due() when fd() is readable, or when the time next_check() has come.
@@ -58,8 +59,8 @@ class LockWatch {
   const Instant begun_ = facts_of(getpid()).value_or(ProcessFacts{}).started;
   const FileReference file_;
   std::optional<ProcessHandle> first_user_;  // known by its pidfd, even if /proc hides it later
-  std::optional<LockProbe> probe_;  // open only while /proc shows no user of the lock
-  Fd closes_;  // inotify: reports when a descriptor of the file is closed
+  std::optional<LockProbe> probe_;           // open only while /proc shows no user of the lock
+  Fd closes_;                                // inotify: reports when a descriptor of the file is closed
   Backoff pauses_{std::chrono::milliseconds(4), std::chrono::milliseconds(500)};
   Instant next_check_{};
 };

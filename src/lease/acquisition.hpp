@@ -16,7 +16,7 @@ struct Busy {
   std::optional<Holder> holder = {};  // nullopt: taken, but nothing is known of the holder
   bool cooldown = false;              // nobody runs; --min-hold keeps the name taken
   std::size_t ahead = 0;              // waiters before us
-  Instant look_again = k_never;       // attempt again by then even if nothing has woken us
+  Instant retry_at = k_never;         // attempt again by then even if nothing has woken us
   bool full = false;                  // we were not queued, because Claim::max_waiters others are waiting
   std::string why_polling = {};       // why we must poll instead of being woken
 };

@@ -32,7 +32,6 @@ Status LockStore::accepts(const Claim& claim) const {
   if (claim.mode == Mode::shared && can.no_shared) return refuse("--shared", can.no_shared);
   if (claim.mode == Mode::slots && can.no_slots) return refuse("--slots", can.no_slots);
   if (claim.max_waiters && can.no_queue) return refuse("--max-waiters", can.no_queue);
-  if (claim.wait_replicas > 0 && can.no_replicas) return refuse("--wait-replicas", can.no_replicas);
   if (claim.once && can.no_markers) return refuse("--once", can.no_markers);
   return {};
 }

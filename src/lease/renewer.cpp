@@ -59,12 +59,12 @@ Status Renewer::start() {
   return {};
 }
 
-bool Renewer::start_or_look() {
-  if (!started_ && !start()) look();
+bool Renewer::start_or_poll() {
+  if (!started_ && !start()) poll_now();
   return started_;
 }
 
-void Renewer::look() {
+void Renewer::poll_now() {
   if (!started_ && lease_.deadline == k_never)
     started_ = !renew_once(BootClock::now());  // a lost hold needs no more checks
 }

@@ -70,11 +70,11 @@ class Renewer {
   // Like start(), for use after reserve(). Returns false if no thread could be created for a hold that needs
   // no renewal. In that case this call has checked for stop requests itself (see take_events()), and the
   // caller should repeat it after k_start_again.
-  bool start_or_look();
+  bool start_or_poll();
 
   // Checks once for stop requests, in the calling thread; takes microseconds. Does nothing if the renewal
   // thread has started, or if the hold has a lease.
-  void look();
+  void poll_now();
 
   // Interrupts a renewal in flight and joins: when it returns nothing more will be sent. Idempotent.
   void stop();

@@ -103,7 +103,7 @@ class Wait {
       if (is_raised(interrupt_)) return give_up(Interrupted{});
       // Go on to the attempt after a permanent error too: a user who may not inspect the lock may still be
       // allowed to take it.
-      if (is_free || !may_pass(is_free.error().kind)) break;
+      if (is_free || !is_transient(is_free.error().kind)) break;
       if (auto end = after_failure(std::move(is_free).error(), deadline)) return end;
     }
     return std::nullopt;
@@ -111,7 +111,7 @@ class Wait {
 
   End after_failure(Error error, Instant deadline) {
     // The limit may have cut this attempt short, so it takes an earlier failure to prove an outage.
-    if (busy_ && !has_failed_ && may_pass(error.kind) && BootClock::now() >= policy_.limit) {
+    if (busy_ && !has_failed_ && is_transient(error.kind) && BootClock::now() >= policy_.limit) {
       end_ = {EventKind::timed_out, {}};
       return give_up(*busy_);
     }
@@ -127,10 +127,11 @@ class Wait {
   // at once (unless WaitPolicy::outlast is set). A queued waiter keeps trying to reconnect for a while.
   End after_error(Duration cancel_time) {
     end_ = {EventKind::gave_up, error_.what};
-    const bool waits = busy_ || (policy_.outlast && policy_.wait);
+    const bool waits = busy_ || (policy_.waits_for_store && policy_.wait);
     const Instant now = BootClock::now();
-    const bool away_too_long = away_since_ && !policy_.outlast && now - *away_since_ >= policy_.reconnect;
-    if (!waits || away_too_long || now >= policy_.limit || !may_pass(error_.kind)) {
+    const bool away_too_long =
+        away_since_ && !policy_.waits_for_store && now - *away_since_ >= policy_.reconnect;
+    if (!waits || away_too_long || now >= policy_.limit || !is_transient(error_.kind)) {
       acquisition_.cancel(end_, now + cancel_time);
       return Result<AcquireResult>(tl::unexpected(std::move(error_)));
     }
@@ -142,7 +143,7 @@ class Wait {
 
   // Blocks until it is time for another attempt (nullopt), or returns the result if the wait is over.
   End sleep() {
-    const Instant retry_at = std::min(policy_.limit, busy_->look_again);
+    const Instant retry_at = std::min(policy_.limit, busy_->retry_at);
     Instant observe_at = observer_ ? observer_(*busy_) : k_never;
     for (Instant ask_own = policy_.ask_own_from;;) {
       if (BootClock::now() >= ask_own) {

@@ -14,12 +14,12 @@ namespace klock {
 inline constexpr Duration k_least_contact_time = std::chrono::seconds(1);
 
 struct WaitPolicy {
-  bool wait = true;          // false: one attempt (-n)
-  Instant limit = k_never;   // give up at this time (-w)
-  Duration first_contact{};  // a silent server is unreachable after this (--store-timeout)
-  Duration reconnect{};      // how long a queued waiter tries to reconnect
-  bool outlast = false;      // also wait for an unreachable store, even at first contact, until `limit`
-  bool falls_back = false;   // the work will go on without the store if that is unreachable
+  bool wait = true;              // false: one attempt (-n)
+  Instant limit = k_never;       // give up at this time (-w)
+  Duration first_contact{};      // a silent server is unreachable after this (--store-timeout)
+  Duration reconnect{};          // how long a queued waiter tries to reconnect
+  bool waits_for_store = false;  // also wait for an unreachable store, even at first contact, until `limit`
+  bool falls_back = false;       // the work will go on without the store if that is unreachable
 
   // The deadline for a request that is sent now. The request gets at least `least`, even if `limit` comes
   // sooner, and never more than `first_contact`.
@@ -51,7 +51,7 @@ struct WaitPolicy {
   Instant ask_own_from{};
 
   // Called whenever the lock is found busy. Returns true if the holder is overdue; the wait then ends with
-  // Busy at once. The callback may make Busy::look_again earlier, in order to be called again at that time.
+  // Busy at once. The callback may make Busy::retry_at earlier, in order to be called again at that time.
   std::function<bool(Busy& busy)> is_overdue = {};
 };
 

@@ -140,7 +140,7 @@ Io<Fd> dial(const RedisUrl& url, Instant deadline, Interrupt interrupt) {
     auto one = connect_to(addresses[i], share_of(deadline, addresses.size() - i), interrupt);
     if (one || one.error().cause == Cause::interrupted) return one;
     // A temporary error at one address matters more than a permanent one at another.
-    if (i == 0 || may_pass(one.error().error.kind) || !may_pass(socket.error().error.kind))
+    if (i == 0 || is_transient(one.error().error.kind) || !is_transient(socket.error().error.kind))
       socket = std::move(one);
   }
   return socket;

@@ -62,9 +62,9 @@ int start_own_resolver(const std::string& host, Fd out, pid_t& pid) {
   if (pid != 0) return pid < 0 ? errno : 0;
   // Close the inherited descriptors: this child must not keep a lock or a connection open after klock has
   // ended.
-  out = off_standard(std::move(out));
+  out = above_stdio(std::move(out));
   close_all_but({out.get()});
-  release_standard(out.get());
+  detach_stdio(out.get());
   // Use only "files" and "dns", which are built into the C library. Other name service modules would have to
   // be loaded, and may have been built for a different C library.
   __nss_configure_lookup("hosts", "files dns");

@@ -15,7 +15,7 @@ std::unique_ptr<LockStore> open_store(const StoreUrl& url, const std::string& pr
   return open_redis_store(std::get<RedisUrl>(url), prefix);
 }
 
-std::optional<Finding> gap_of(const StoreUrl& url) {
+std::optional<Finding> exclusion_gap(const StoreUrl& url) {
   const auto* local = std::get_if<LocalUrl>(&url);
   return local != nullptr ? missing_exclusion(local->directory) : std::nullopt;
 }

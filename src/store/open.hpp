@@ -15,6 +15,6 @@ std::unique_ptr<LockStore> open_store(const StoreUrl& url, const std::string& pr
 
 // Explains why this store's locks do not exclude everyone they should; nullopt if this host knows of no such
 // gap. Creates nothing.
-std::optional<Finding> gap_of(const StoreUrl& url);
+std::optional<Finding> exclusion_gap(const StoreUrl& url);
 
 }  // namespace klock

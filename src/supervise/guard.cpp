@@ -149,13 +149,13 @@ void Guard::set_up() {
   prctl(PR_SET_CHILD_SUBREAPER, 1);
   const sigset_t all = all_signals();
   sigprocmask(SIG_SETMASK, &all, nullptr);
-  socket_ = off_standard(std::move(socket_));
+  socket_ = above_stdio(std::move(socket_));
   for (int round = 0; round < 2 && (!signals_ || !timer_); ++round) {
     if (round > 0) close_klock_descriptors();  // the first round has run out of descriptors
     sigset_t heard = only(SIGCHLD);
     for (const int signal : {SIGHUP, SIGINT, SIGQUIT, SIGTERM}) sigaddset(&heard, signal);
-    signals_ = off_standard(Fd(signalfd(-1, &heard, SFD_CLOEXEC | SFD_NONBLOCK)));
-    timer_ = off_standard(Fd(timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK)));
+    signals_ = above_stdio(Fd(signalfd(-1, &heard, SFD_CLOEXEC | SFD_NONBLOCK)));
+    timer_ = above_stdio(Fd(timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK)));
   }
   if (!socket_ || !signals_ || !timer_) _exit(1);  // the klock process notices our exit
 }
@@ -167,7 +167,7 @@ std::vector<int> Guard::own_descriptors() const {
 }
 
 void Guard::close_klock_descriptors() {
-  close_descriptors_of_main(own_descriptors());
+  close_descriptors_of_klock(own_descriptors());
   closed_ = true;
 }
 
@@ -190,7 +190,7 @@ bool Guard::take_holds(const msghdr& packet, std::size_t count) {
   std::vector<int> fds((header->cmsg_len - CMSG_LEN(0)) / sizeof(int));
   std::memcpy(fds.data(), CMSG_DATA(header), fds.size() * sizeof(int));
   if (fds.size() == count) holds_.clear();  // the new descriptors replace the earlier ones
-  for (const int fd : fds) holds_.push_back(off_standard(Fd(fd)));
+  for (const int fd : fds) holds_.push_back(above_stdio(Fd(fd)));
   return fds.size() == count &&
          std::all_of(holds_.begin(), holds_.end(), [](const Fd& hold) { return bool(hold); });
 }
@@ -238,11 +238,11 @@ void Guard::start(const GuardMessage& message) {
   const pid_t group = own_group_ ? command_ : message.value;
   group_ = ProcessGroup(own_group_ ? Scope::own_group : Scope::shared_group, command_, group);
   all_ = options_.tree ? ProcessGroup(Scope::tree, command_, group) : group_;
-  if (options_.tell_start) report(ReportKind::started, command_);
+  if (options_.report_start) report(ReportKind::started, command_);
   if (at_check_) return close_klock_descriptors();
   if (options_.on_outlived && !may_signal_all() && fcntl(STDERR_FILENO, F_GETFD) == 0)  // the caller's stderr
     stderr_.reset(fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1));
-  release_standard(signals_.get());
+  detach_stdio(signals_.get());
   close_all_but(own_descriptors());
   closed_ = true;
 }
@@ -294,10 +294,10 @@ void Guard::on_klock_gone() {
 // Ends the guard when the klock process is gone and no process of the command is alive.
 void Guard::leave() {
   if (!closed_) close_klock_descriptors();
-  release_standard(signals_.get());
+  detach_stdio(signals_.get());
   stderr_.reset();
   holds_.clear();
-  if (options_.on_main_gone) options_.on_main_gone(command_ != 0 && !at_check_);
+  if (options_.on_klock_gone) options_.on_klock_gone(command_ != 0 && !at_check_);
   _exit(0);
 }
 
@@ -371,7 +371,7 @@ void Guard::reap(pid_t pid) const {
 }
 
 StopCause Guard::stop_due(Instant now) const {
-  if (!socket_) return StopCause::main_gone;
+  if (!socket_) return StopCause::klock_gone;
   if (const StopCause requested = shared_.stop.load(); requested != StopCause::none) return requested;
   if (now >= max_hold_at_) return StopCause::max_hold;
   if (now >= next_stop()) return StopCause::deadline;

@@ -46,12 +46,12 @@ struct JobOptions {
   bool tree = false;             // every descendant counts (--tree), not only the command's group
   sigset_t original_mask{};      // the command's signal mask: SignalReader::original_mask()
   bool ignore_chld = false;      // SignalReader::chld_was_ignored()
-  bool tell_start = true;        // false: no CommandStarted event, which spares klock a wake-up
-  int kept_fd = -1;              // an inherited descriptor that the guard keeps open for on_main_gone
+  bool report_start = true;      // false: no CommandStarted event, which spares klock a wake-up
+  int kept_fd = -1;              // an inherited descriptor that the guard keeps open for on_klock_gone
   // The guard calls this once the command is dead, if the klock process has died before. `started` is true if
   // the command itself was started, and not only its check.
-  std::function<void(bool started)> on_main_gone;
-  // The guard calls this once, before on_main_gone, if the klock process is gone and the command cannot be
+  std::function<void(bool started)> on_klock_gone;
+  // The guard calls this once, before on_klock_gone, if the klock process is gone and the command cannot be
   // stopped. The callback may write to stderr, and start threads.
   std::function<void(const SignalDenied& refusal, Instant deadline)> on_outlived;
 };
@@ -60,7 +60,7 @@ inline constexpr std::size_t k_most_holds = 64;
 inline constexpr std::size_t k_most_hold_fds = 2 * k_most_holds;
 
 // Why klock ended the command; `none` when it did not.
-enum class StopCause : std::uint8_t { none, lost, forced, max_hold, deadline, main_gone, guard_gone };
+enum class StopCause : std::uint8_t { none, lost, forced, max_hold, deadline, klock_gone, guard_gone };
 
 struct CommandStarted {
   pid_t pid;
@@ -89,7 +89,7 @@ class Job {
   static Result<std::unique_ptr<Job>> prepare(JobOptions options);
 
   // Closes the socket to the guard and waits until the guard has ended. If a command still runs, the guard
-  // stops it and then calls on_main_gone, as if this process had died. The guard also calls on_main_gone
+  // stops it and then calls on_klock_gone, as if this process had died. The guard also calls on_klock_gone
   // after a failed start(). Otherwise the guard just ends.
   ~Job();
   Job(const Job&) = delete;

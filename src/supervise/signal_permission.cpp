@@ -86,7 +86,7 @@ bool may_signal_all() {
   return syscall(SYS_capget, &header, sets.data()) == 0 && (sets[0].effective & (1U << CAP_KILL)) != 0;
 }
 
-bool runs_out_of_reach(const std::string& path) {
+bool runs_as_other_user(const std::string& path) {
   struct stat file {};
   if (stat(path.c_str(), &file) != 0 || (file.st_mode & S_ISUID) == 0) return false;
   if (file.st_uid == getuid() || file.st_uid == geteuid() || may_signal_all()) return false;

@@ -18,7 +18,7 @@ bool may_signal_all();
 
 // Whether the program at `path`, started by us, gets the rights of a user whose processes we may not signal:
 // it is set-user-ID, and the bit has an effect here.
-bool runs_out_of_reach(const std::string& path);
+bool runs_as_other_user(const std::string& path);
 
 // A process of the command to which we may not send signals: it runs as another user.
 struct Unstoppable {

@@ -43,7 +43,7 @@ inline tl::unexpected<Error> failure(ErrorKind kind, std::string what, std::stri
 }
 
 // Whether the error may be temporary, so that a retry makes sense.
-constexpr bool may_pass(ErrorKind kind) {
+constexpr bool is_transient(ErrorKind kind) {
   return kind == ErrorKind::unreachable || kind == ErrorKind::not_ready;
 }
 

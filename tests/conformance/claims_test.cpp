@@ -136,7 +136,7 @@ TEST_P(FullClaimConformance, TwentyAtOnceDoItOnce) {
             EXPECT_EQ(*mine->complete(end, {}), Released::done);
             return;
           }
-          (void)mine->wait_for_change(std::min(end, std::get<Busy>(*attempt).look_again), {});
+          (void)mine->wait_for_change(std::min(end, std::get<Busy>(*attempt).retry_at), {});
         }
       });
     for (auto& thread : threads) thread.join();

@@ -51,7 +51,7 @@ class StoreConformance : public testing::TestWithParam<PlaceMaker> {
       if (!attempt) continue;
       if (const auto* lease = std::get_if<Lease>(&*attempt)) return *lease;
       if (const auto* busy = std::get_if<Busy>(&*attempt)) {
-        const auto wake = session.wait_for_change(std::min(end, busy->look_again), {});
+        const auto wake = session.wait_for_change(std::min(end, busy->retry_at), {});
         (void)wake;
       }
     }

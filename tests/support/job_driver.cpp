@@ -6,7 +6,7 @@
 //                  to the deadline)
 //   lease=MS       deadline, counted from the start; renew=1 extends it every third of it
 //   kill_after=MS  max_hold=MS  signal=N  bound=1  warn=1  tree=1: as in JobOptions
-//   will=FILE      on_main_gone appends "will"; hold=FILE is opened, and its descriptor is the hold
+//   will=FILE      on_klock_gone appends "will"; hold=FILE is opened, and its descriptor is the hold
 //   check=SCRIPT   is the check; the command is started when it has ended by itself with another status than
 //   0 stop=MS        stops the job (cause: forced) after that time; start_after=MS starts it only then;
 //   pause=MS:
@@ -81,7 +81,7 @@ class Driver {
     options_.original_mask = signals.original_mask();
     options_.ignore_chld = signals.chld_was_ignored();
     if (has("will"))
-      options_.on_main_gone = [this](bool started) {
+      options_.on_klock_gone = [this](bool started) {
         if (started && has("started")) append(settings_["started"], "started");
         append(settings_["will"], "will");
       };

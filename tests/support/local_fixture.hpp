@@ -59,7 +59,7 @@ inline bool wait_for_lock(Contender& session) {
     const auto attempt = session.attempt(true, deadline, {});
     if (!attempt) return false;
     if (std::holds_alternative<Lease>(*attempt)) return true;
-    if (!session.wait_for_change(std::min(std::get<Busy>(*attempt).look_again, deadline), {})) return false;
+    if (!session.wait_for_change(std::min(std::get<Busy>(*attempt).retry_at, deadline), {})) return false;
   }
   return false;
 }

@@ -47,7 +47,7 @@ inline bool wait_for_lock(Contender& session, int limit_ms) {
   while (BootClock::now() < end) {
     const auto attempt = session.attempt(true, end, {});
     if (!is_busy(attempt)) return is_held(attempt);
-    if (!session.wait_for_change(std::min(end, busy_of(attempt).look_again), {})) return false;
+    if (!session.wait_for_change(std::min(end, busy_of(attempt).retry_at), {})) return false;
   }
   return false;
 }

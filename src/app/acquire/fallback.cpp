@@ -26,7 +26,7 @@ Result<AcquireResult> FallbackPolicy::acquire_or_fall_back(
   claims_ = std::move(claims);
   since_ = BootClock::now();
   auto acquisition = acquire();
-  if (only_shows_ && (!acquisition || std::holds_alternative<Busy>(*acquisition))) {
+  if (is_display_only_ && (!acquisition || std::holds_alternative<Busy>(*acquisition))) {
     use(Fallback::unlocked);
     return acquire();
   }
@@ -87,7 +87,7 @@ bool FallbackPolicy::wants_fallback() const {
 // Switches to the fallback if `error`, which ended the acquisition, allows one. Otherwise logs that we gave
 // up, may improve the hint of `error`, and returns false.
 bool FallbackPolicy::fall_back(Error& error) {
-  if (!may_pass(error.kind)) {
+  if (!is_transient(error.kind)) {
     end(error.what);
     return false;
   }

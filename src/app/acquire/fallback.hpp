@@ -19,11 +19,11 @@ namespace klock {
 // time may use this object; while the thread of probe_for_recovery() runs, only that thread may.
 class FallbackPolicy {
  public:
-  // `context` must outlive this object. Nothing is touched until the store is found unreachable. `only_shows`
-  // means that another lock does the excluding, and the store only displays the hold. In that case a busy or
-  // failing store is ignored without a message.
-  explicit FallbackPolicy(const Context& context, bool only_shows = false)
-      : context_(context), only_shows_(only_shows) {}
+  // `context` must outlive this object. Nothing is touched until the store is found unreachable.
+  // `is_display_only` means that another lock does the excluding, and the store only displays the hold. In
+  // that case a busy or failing store is ignored without a message.
+  explicit FallbackPolicy(const Context& context, bool is_display_only = false)
+      : context_(context), is_display_only_(is_display_only) {}
 
   // Calls `acquire`, which must acquire in the store of context(). If that store cannot be reached and
   // --if-unavailable asks for a fallback, calls `acquire` a second time, for the fallback. There is no
@@ -56,7 +56,7 @@ class FallbackPolicy {
   bool wants_fallback() const;
   bool fall_back(Error& error);
   void use(Fallback fallback);
-  bool is_degraded() const { return fallback_ != Fallback::none && !only_shows_; }
+  bool is_degraded() const { return fallback_ != Fallback::none && !is_display_only_; }
   void end(const std::string& why);
   Status log_event(EventKind kind, const Claim& claim, const std::string& reason,
                    std::optional<Duration> away = std::nullopt);
@@ -69,7 +69,7 @@ class FallbackPolicy {
   const Claim& first() const { return claims_.front(); }
 
   const Context& context_;
-  const bool only_shows_;
+  const bool is_display_only_;
   std::vector<Claim> claims_;
   std::unique_ptr<LockStore> host_;       // the local store, opened to log the first event
   Instant since_{};                       // start of the outage

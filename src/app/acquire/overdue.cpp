@@ -43,7 +43,7 @@ bool Overdue::check(const Context& context, const Claim& claim, Busy& busy, Inte
     state.lock = claim.lock;
     if (check(context, state, claim.mode)) return true;
   }
-  busy.look_again = std::min(busy.look_again, next_check_);
+  busy.retry_at = std::min(busy.retry_at, next_check_);
   return false;
 }
 

@@ -19,7 +19,7 @@ void release_in_rounds(std::size_t count, Instant limit,
 }
 
 bool needs_another_round(const Result<ReleaseResult>& released, Instant until, Instant limit) {
-  return !released && until < limit && (may_pass(released.error().kind) || BootClock::now() >= until);
+  return !released && until < limit && (is_transient(released.error().kind) || BootClock::now() >= until);
 }
 
 void release_unused(const std::vector<Hold*>& holds, Instant limit, const std::string& why) {

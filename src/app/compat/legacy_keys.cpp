@@ -39,7 +39,7 @@ class LegacyLockWatch final : public Acquisition {
     // If the store refuses us the legacy lock, an older klock of this user cannot hold that lock either.
     if (!seen && seen.error().kind == ErrorKind::refused) return Lease{};
     if (auto* busy = seen ? std::get_if<Busy>(&*seen) : nullptr) {
-      busy->look_again = BootClock::now() + pauses_.next();
+      busy->retry_at = BootClock::now() + pauses_.next();
       busy->full = enqueue && claim_.max_waiters && busy->ahead >= *claim_.max_waiters;
     }
     return seen;
@@ -120,8 +120,8 @@ LockName legacy_lock(const LockName& lock) {
   return lock.legacy_key.empty() ? lock : LockName{lock.typed, lock.legacy_key};
 }
 
-Result<std::vector<LockState>> inspect_spellings(LockStore& store, const LockName& lock, Instant deadline,
-                                                 Interrupt interrupt) {
+Result<std::vector<LockState>> inspect_with_legacy(LockStore& store, const LockName& lock, Instant deadline,
+                                                   Interrupt interrupt) {
   KLOCK_TRY(state, lock.file.empty() ? store.inspect(lock, deadline, interrupt)
                                      : inspect_file(store, lock, deadline, interrupt));
   std::vector<LockState> states;

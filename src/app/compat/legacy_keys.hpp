@@ -19,8 +19,8 @@ LockName legacy_lock(const LockName& lock);
 
 // Returns the states of `lock` and of its legacy_lock(), in that order, without those that are free. If both
 // are free, returns only the state of `lock`.
-Result<std::vector<LockState>> inspect_spellings(LockStore& store, const LockName& lock, Instant deadline,
-                                                 Interrupt interrupt);
+Result<std::vector<LockState>> inspect_with_legacy(LockStore& store, const LockName& lock, Instant deadline,
+                                                   Interrupt interrupt);
 
 // Whether klock before 0.1.0 stores the marker of this work under another key, which is made of legacy_lock()
 // and Once::typed.

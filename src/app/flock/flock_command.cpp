@@ -10,7 +10,7 @@ namespace {
 // caller's descriptor is still locked, and releases the hold otherwise.
 void end_in_guard(Run& run, FlockInvocation& invocation, bool started) {
   if (started) invocation.stop_left_behind(BootClock::now());
-  run.guards_renewal.reset();
+  run.guard_renewal.reset();
   if (started && run.fallback.is_locked() &&
       invocation.hand_over_in_guard(run.context(), run.plan.claims.front()))
     return;
@@ -30,7 +30,7 @@ Status flock_steps(Run& run, FlockInvocation& invocation) {
   KLOCK_TRY(can_start, plan_run(run));
   if (!can_start) return {};
   if (invocation.is_inherited()) run.plan.job.kept_fd = invocation.fd();
-  run.plan.job.on_main_gone = [&](bool started) { end_in_guard(run, invocation, started); };
+  run.plan.job.on_klock_gone = [&](bool started) { end_in_guard(run, invocation, started); };
 
   const AcquireOptions options{.purpose = SelfDeadlockCheck::Purpose::flock,
                                .descriptor = invocation.fd(),

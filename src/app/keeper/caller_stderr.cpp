@@ -84,7 +84,7 @@ void CallerStderr::write(std::vector<pid_t> processes, std::function<void()> wri
         if (!file) file = kept;
         if (!file || dup2(file->get(), STDERR_FILENO) < 0) return file;
         write();
-        release_standard(harmless);
+        detach_stdio(harmless);
         return file;
       });
   std::future<Shared> written = task->get_future();

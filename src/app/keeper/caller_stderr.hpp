@@ -22,7 +22,7 @@ class CallerStderr {
 
   // Calls `write` with descriptor 2 pointing at the current standard error of the first reachable process in
   // `processes`. If none is reachable, uses the destination of the last call that had `keep` set. Afterwards
-  // descriptor 2 is as release_standard(harmless) leaves it. Returns by `deadline`, even if a file system
+  // descriptor 2 is as detach_stdio(harmless) leaves it. Returns by `deadline`, even if a file system
   // hangs; in that case another thread may still call `write` later.
   void write(std::vector<pid_t> processes, std::function<void()> write, bool keep, int harmless,
              Instant deadline);

@@ -44,11 +44,11 @@ class Keeper {
 
   Status prepare() {
     KLOCK_CHECK(check_calls_for_waiting());
-    timer_ = off_standard(Fd(timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK)));
-    if (timer_) terminate_ = off_standard(open_terminate());
+    timer_ = above_stdio(Fd(timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK)));
+    if (timer_) terminate_ = above_stdio(open_terminate());
     if (!timer_ || !terminate_) return system_failure("the keeper could not start", errno);
     arm_timer(timer_.get(), k_never);  // if a sandbox denies the call, we exit before anybody relies on us
-    hold_label_ = off_standard(label_hold(options_.id));
+    hold_label_ = above_stdio(label_hold(options_.id));
     if (!hold_label_) return system_failure("the keeper could not start: memfd_create", errno);
     return renewer_.reserve();
   }
@@ -73,7 +73,7 @@ class Keeper {
       for (const RenewalEvent& event : renewer_.take_events())
         std::visit([this](const auto& one) { on(one); }, event);
       const Instant now = BootClock::now();
-      if (now >= start_at_) start_at_ = renewer_.start_or_look() ? k_never : now + k_start_again;
+      if (now >= start_at_) start_at_ = renewer_.start_or_poll() ? k_never : now + k_start_again;
       if (now >= stop_time()) stop_for_outage();
       if (stop_) tend_stop();
     }
@@ -247,8 +247,8 @@ Result<KeeperFork> KeeperFork::make() {
   std::array<int, 2> ends{};
   if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends.data()) != 0)
     return system_failure("cannot start the keeper", errno);
-  Fd parents = off_standard(Fd(ends[0]));
-  Fd childs = off_standard(Fd(ends[1]));
+  Fd parents = above_stdio(Fd(ends[0]));
+  Fd childs = above_stdio(Fd(ends[1]));
   const pid_t child = fork();
   if (child < 0) return system_failure("cannot start the keeper", errno);
   return KeeperFork{child, std::move(child == 0 ? childs : parents)};

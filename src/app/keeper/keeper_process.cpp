@@ -18,7 +18,7 @@ Fd open_terminate() {
 void become_keeper(int harmless) {
   setsid();
   prctl(PR_SET_NAME, k_keeper_name);
-  release_standard(harmless);
+  detach_stdio(harmless);
   close_descriptors_of_caller();
   // Leave the working directory, so that its file system can be unmounted.
   [[maybe_unused]] const int moved = chdir("/");

@@ -11,7 +11,7 @@ namespace klock {
 Fd open_terminate();
 
 // Gives this process a process session and a name of its own, closes the caller's descriptors, and blocks all
-// signals. For `harmless` see release_standard().
+// signals. For `harmless` see detach_stdio().
 void become_keeper(int harmless);
 
 }  // namespace klock

@@ -28,7 +28,7 @@ HoldAdvice advise_without_token(const Context& context, const HoldingRequest& re
       suggest_command("force-release", context, request.flags, request.name, request.key);
   const Instant deadline =
       std::min(store_deadline(context.settings), BootClock::now() + std::chrono::seconds(2));
-  const auto states = inspect_spellings(*context.store, lock, deadline, {});
+  const auto states = inspect_with_legacy(*context.store, lock, deadline, {});
   if (!states || states->front().occupancy != Occupancy::held || states->front().holders.empty())
     return {{}, force};
   const std::vector<Holder>& holders = states->front().holders;

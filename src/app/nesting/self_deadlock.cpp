@@ -81,8 +81,8 @@ bool SelfDeadlockCheck::is_in_the_way(const Context& context, const Claim& claim
   if (busy.holder->shares) {
     state.mode = Mode::shared;
     if (std::exchange(inspected_, claim.lock.key) != claim.lock.key)
-      if (auto all =
-              inspect_spellings(*context.store, claim.lock, BootClock::now() + k_inspection_time, interrupt_))
+      if (auto all = inspect_with_legacy(*context.store, claim.lock, BootClock::now() + k_inspection_time,
+                                         interrupt_))
         state = std::move(all->back());
   }
   if (can_join(context, state))

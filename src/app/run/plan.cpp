@@ -88,7 +88,7 @@ Result<JobOptions> make_job_options(const RunRequest& request, const Settings& s
   job.max_hold = settings.max_hold.value;
   job.stop_at_deadline = settings.on_lost.value == OnLost::stop;
   job.tree = settings.tree.value;
-  job.tell_start = false;
+  job.report_start = false;
   return job;
 }
 

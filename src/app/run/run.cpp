@@ -12,9 +12,9 @@ constexpr Duration k_guard_release = std::chrono::seconds(10);
 
 // Runs in the guard if the klock process is dead and the command cannot be stopped: keeps the leases alive.
 void renew_in_guard(Run& run, const SignalDenied& denied, Instant deadline) {
-  run.guards_renewal.emplace();
+  run.guard_renewal.emplace();
   for (const Claim& claim : run.plan.claims)
-    if (const auto kept = run.guards_renewal->keep(*run.context().store, claim, deadline); !kept)
+    if (const auto kept = run.guard_renewal->keep(*run.context().store, claim, deadline); !kept)
       run.tell(claim.lock.as_typed(), kept.error().what, "the lock ends with its lease");
   run.warn(warn_of_denied_signal(denied));
 }
@@ -44,8 +44,8 @@ bool Run::warn(const std::optional<Warning>& warning) const {
 }
 
 RunOutcome perform_run(const RunRequest& request, const Context& context, SignalReader& signals,
-                       const std::function<Status(Run&)>& steps, bool only_shows) {
-  Run run{request, context.settings, signals, FallbackPolicy(context, only_shows)};
+                       const std::function<Status(Run&)>& steps, bool is_display_only) {
+  Run run{request, context.settings, signals, FallbackPolicy(context, is_display_only)};
   const Status ended = steps(run);
   run.job.reset();
   if (!ended)
@@ -72,7 +72,7 @@ Result<bool> plan_run(Run& run) {
   JobOptions& job = run.plan.job;
   job.original_mask = run.signals.original_mask();
   job.ignore_chld = run.signals.chld_was_ignored();
-  job.on_main_gone = [&run](bool started) { release_in_guard(run, started); };
+  job.on_klock_gone = [&run](bool started) { release_in_guard(run, started); };
   job.on_outlived = [&run](auto& denied, Instant deadline) { renew_in_guard(run, denied, deadline); };
   return true;
 }
@@ -80,7 +80,7 @@ Result<bool> plan_run(Run& run) {
 // The guard attaches to the holds anew, because replies on the inherited connections were meant for the klock
 // process.
 void release_in_guard(Run& run, bool started) {
-  run.guards_renewal.reset();
+  run.guard_renewal.reset();
   std::vector<std::unique_ptr<Hold>> attached;
   std::vector<Hold*> holds;
   for (const Claim& claim : run.plan.claims) {

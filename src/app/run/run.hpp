@@ -29,7 +29,7 @@ struct Run {
   std::optional<LockSet> locks = {};
   std::string asked_name = request.name;  // the lock that was asked for last, while `locks` is empty
   Fd shown_variables = {};                // lets a nested klock that has lost its environment find the hold
-  std::optional<GuardsRenewal> guards_renewal = {};  // only in the guard
+  std::optional<GuardRenewal> guard_renewal = {};  // only in the guard
   std::unique_ptr<Job> job = {};
 
   // The context of the configured store, or of the fallback once there is one.
@@ -46,9 +46,9 @@ struct Run {
 };
 
 // Makes a Run, calls `steps` with it, and reports the error if they fail. The guard has ended on return. For
-// `only_shows` see FallbackPolicy.
+// `is_display_only` see FallbackPolicy.
 RunOutcome perform_run(const RunRequest& request, const Context& context, SignalReader& signals,
-                       const std::function<Status(Run&)>& steps, bool only_shows = false);
+                       const std::function<Status(Run&)>& steps, bool is_display_only = false);
 
 // Makes all checks that need no answer from the store. Returns false if the program is missing or not
 // executable. Errors: usage, config, system.

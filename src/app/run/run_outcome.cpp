@@ -63,7 +63,7 @@ void RunOutcome::acquired(std::uint64_t fence) {
   report.fence = fence;
 }
 
-void RunOutcome::interrupted(const Interruption& end) {
+void RunOutcome::interrupted(const ExitResult& end) {
   settle("interrupted", end.status);
   die_of = end.die_of;
 }
@@ -81,7 +81,7 @@ void RunOutcome::command_ended(int wait_status) {
   }
   const int signal = WTERMSIG(wait_status);
   report.command_signal = signal_name(signal);
-  const Interruption end = interruption(signal);
+  const ExitResult end = interruption(signal);
   settle("completed", end.status);
   die_of = end.die_of;
 }

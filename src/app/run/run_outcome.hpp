@@ -33,7 +33,7 @@ struct RunOutcome {
 
   void settle(const std::string& outcome, int status);
   void acquired(std::uint64_t fence);
-  void interrupted(const Interruption& end);
+  void interrupted(const ExitResult& end);
   void failed(const Error& error, int status);
   void found_lost_at_release() { lost_at_release_ = true; }
   void found_free() { free_ = true; }  // the release has left every lock free

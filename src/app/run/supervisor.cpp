@@ -126,14 +126,14 @@ Instant Supervisor::next_due() const {
 }
 
 void Supervisor::check_files() {
-  for (const auto& renewer : renewers_) renewer->look();
+  for (const auto& renewer : renewers_) renewer->poll_now();
   on_renewal_events();
 }
 
 void Supervisor::start_renewing() {
   renewing_from_ = k_never;
   for (const auto& renewer : renewers_)
-    if (!renewer->start_or_look()) renewing_from_ = BootClock::now() + k_start_again;
+    if (!renewer->start_or_poll()) renewing_from_ = BootClock::now() + k_start_again;
   on_renewal_events();
 }
 

@@ -155,8 +155,8 @@ class Script final : public KeptWork {
   const ProcessHandle& shell_;
   const int signal_;
   Fd& socket_;
-  const std::vector<ProcessFacts> earlier_;     // the shell's children from before the hold
-  std::vector<ProcessFacts> awaited_;           // the children that the shell was waiting for at the last check
+  const std::vector<ProcessFacts> earlier_;  // the shell's children from before the hold
+  std::vector<ProcessFacts> awaited_;        // the children that the shell was waiting for at the last check
   std::vector<ProcessFacts> all_at_last_wait_;  // all the shell's children at that time, awaited or not
   std::vector<ProcessFacts> interrupted_;       // steps that the shell has stopped waiting for
   bool is_releasing_ = false;  // only `interrupted_` is to be stopped, as the shell has asked for the release

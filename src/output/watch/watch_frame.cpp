@@ -160,10 +160,10 @@ FrameLine top_line(const WatchPicture& picture, std::size_t width) {
   std::string text = time_of_day(picture.wall_ms) + "  " + std::to_string(held) + " held, " +
                      std::to_string(waiting) + " waiting  ";
   if (failed) text += "not reachable since " + time_of_day(picture.failed_wall_ms) + "  ";
-  if (!failed && !picture.doubt.empty()) text += picture.doubt + "  ";
+  if (!failed && !picture.stale_reason.empty()) text += picture.stale_reason + "  ";
   text += picture.store;
   if (failed) text += ": " + picture.failure;
-  return {fit_to_width(terminal_safe(text), width), failed || !picture.doubt.empty()};
+  return {fit_to_width(terminal_safe(text), width), failed || !picture.stale_reason.empty()};
 }
 
 std::string_view sort_name(WatchSort sort) {

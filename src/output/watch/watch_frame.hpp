@@ -19,7 +19,7 @@ struct WatchPicture {
   std::int64_t wall_ms = 0;         // when the snapshot was taken
   std::int64_t failed_wall_ms = 0;  // since when the store has been unreachable; 0 while it is reachable
   std::string failure;              // why the store is unreachable
-  std::string doubt = {};           // why the states may be out of date although the store answers
+  std::string stale_reason = {};    // why the states may be out of date although the store answers
 };
 
 struct FrameLine {

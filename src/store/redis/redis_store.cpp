@@ -111,9 +111,9 @@ Result<std::vector<LockState>> Store::list(const std::string& pattern, Instant d
     auto some = reader.read({from, to}, deadline, interrupt);
     if (!some) return tl::unexpected(plain_error(std::move(some).error()));
     for (auto& state : *some) {
-      if (!state && is_of_command(state.error()))
+      if (!state && is_command_refused(state.error()))
         return tl::unexpected(plain_error(std::move(state).error()));
-      if (!state && may_pass(state.error().error.kind)) {
+      if (!state && is_transient(state.error().error.kind)) {
         const Error& why = state.error().error;
         if (!role_check_.on_stale_read) return tl::unexpected(why);
         role_check_.on_stale_read({why.kind, "a lock that may be held is left out: " + why.what, why.hint});

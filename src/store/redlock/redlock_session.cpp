@@ -176,7 +176,7 @@ Lease RedlockSession::joined(const Answers<Attempt>& votes, const Election& elec
   const Instant until = BootClock::now() + server_time_;
   servers_.ask<Released>(
       [ours = ours_, until](redis::ScriptSession& session, std::size_t i, Interrupt over)
-          -> Result<Released> { return ours[i] ? Released::gone : session.take_back(until, over); },
+          -> Result<Released> { return ours[i] ? Released::gone : session.return_vote(until, over); },
       [](const auto&) { return Enough::yes; }, {until, {}, true}, Interrupt{}, interrupted);
   return Lease{BootClock::now(), *election.joined_until, election.fence, true};
 }
@@ -185,7 +185,7 @@ Result<Attempt> RedlockSession::busy(bool enqueue, Instant deadline) {
   Busy result;
   result.holder = holder_;
   result.cooldown = cooldown_;
-  result.look_again = BootClock::now() + with_jitter(pauses_.next());
+  result.retry_at = BootClock::now() + with_jitter(pauses_.next());
   if (!enqueue) {
     log_event(EventKind::timed_out, {}, deadline);
     waiting_since_.reset();
@@ -235,7 +235,7 @@ Instant RedlockSession::return_votes(Instant deadline) {
   bool interrupted = false;
   servers_.ask<Released>(
       [until](redis::ScriptSession& session, std::size_t, Interrupt over) {
-        return session.take_back(until, over);
+        return session.return_vote(until, over);
       },
       [this](const Answers<Released>& answers) { return with_all_of_ours(has_answered(answers)); },
       {until, k_grace, true}, Interrupt{}, interrupted);
@@ -263,7 +263,7 @@ Milliseconds RedlockSession::waited() const {
 
 // Writes an event to the servers' logs. Best effort.
 void RedlockSession::log_event(EventKind kind, const std::string& reason, Instant deadline) {
-  const Instant until = std::min(deadline, BootClock::now() + redis::k_note_time);
+  const Instant until = std::min(deadline, BootClock::now() + redis::k_log_time);
   bool interrupted = false;
   servers_.ask<bool>(
       [=, time = waited()](redis::ScriptSession& session, std::size_t, Interrupt over) {
@@ -285,7 +285,7 @@ Result<Renewal> RedlockSession::check(Extend extend, Instant deadline, Interrupt
        reclaim = claim_.reclaim](redis::ScriptSession& session, std::size_t i,
                                  Interrupt over) -> Result<Renewal> {
         if (joined && !ours[i]) return Renewal(Gone{});
-        if (settled) session.hold_as(*settled, lacking[i] || reclaim);
+        if (settled) session.assume_hold(*settled, lacking[i] || reclaim);
         return extends ? session.renew(deadline, over) : session.confirm(deadline, over);
       },
       // After a success, give the other servers the grace time: all should get the renewal, so that a
@@ -338,7 +338,7 @@ Result<ReleaseResult> RedlockSession::release(const HoldEnd& end, Instant deadli
   const auto answers = servers_.ask<Released>(
       [deadline, stops, end, settled = settled_fence(), started = command_started_, reclaim = claim_.reclaim](
           redis::ScriptSession& session, std::size_t index, Interrupt over) -> Result<Released> {
-        if (settled) session.hold_as(*settled, reclaim);
+        if (settled) session.assume_hold(*settled, reclaim);
         KLOCK_CHECK(session.set_command_started(started));
         KLOCK_TRY(answer, session.release(end, deadline, over));
         (*stops)[index] = std::move(answer.stop);
@@ -371,13 +371,13 @@ void RedlockSession::release_lost(const HoldEnd& end, Instant deadline) {
   servers_.ask<bool>(
       [end, settled = settled_fence(), started = command_started_](redis::ScriptSession& session, std::size_t,
                                                                    Interrupt) -> Result<bool> {
-        if (settled) session.hold_as(*settled, false);
+        if (settled) session.assume_hold(*settled, false);
         KLOCK_CHECK(session.set_command_started(started));
         session.release_as_lost(end.reason);
         return true;
       },
       [this](const Answers<bool>& answers) { return with_all_of_ours(has_answered(answers)); },
-      {deadline, redis::k_note_time, true}, Interrupt{}, interrupted);
+      {deadline, redis::k_log_time, true}, Interrupt{}, interrupted);
 }
 
 }  // namespace klock::redlock

@@ -63,12 +63,12 @@ bool is_among(const std::vector<int>& kept, int fd) {
 
 }  // namespace
 
-Fd off_standard(Fd fd) {
+Fd above_stdio(Fd fd) {
   if (!fd || fd.get() > STDERR_FILENO) return fd;
   return Fd(fcntl(fd.get(), F_DUPFD_CLOEXEC, STDERR_FILENO + 1));
 }
 
-void close_descriptors_of_main(const std::vector<int>& kept) {
+void close_descriptors_of_klock(const std::vector<int>& kept) {
   const auto unwanted = [&](int fd) { return !is_among(kept, fd) && is_close_on_exec(fd); };
   // Without /proc we cannot list the descriptors, so the inherited ones are closed too.
   if (!close_each(unwanted)) close_all_but(kept);
@@ -91,7 +91,7 @@ void close_all_but(const std::vector<int>& kept) {
   close_each_above_standard([&](int fd) { return !is_among(kept, fd); });
 }
 
-void release_standard(int harmless) {
+void detach_stdio(int harmless) {
   Fd null(open("/dev/null", O_RDWR | O_CLOEXEC));
   const int source = null ? null.get() : harmless;
   for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; ++fd)

@@ -12,11 +12,11 @@ namespace klock {
 
 // Moves `fd` to a number above 2. A new descriptor can be 0, 1 or 2 if klock was started without stdin,
 // stdout or stderr.
-Fd off_standard(Fd fd);
+Fd above_stdio(Fd fd);
 
 // Closes every close-on-exec descriptor except `kept`. The klock process has opened all of those, and its
 // connection above all must break when that process dies. Inherited descriptors stay open.
-void close_descriptors_of_main(const std::vector<int>& kept);
+void close_descriptors_of_klock(const std::vector<int>& kept);
 
 // Closes the descriptors above 2 that klock has inherited from its caller. Close-on-exec descriptors stay
 // open.
@@ -27,6 +27,6 @@ void close_all_but(const std::vector<int>& kept);
 
 // Points descriptors 0-2 at /dev/null. If /dev/null cannot be opened, uses `harmless`, a descriptor that
 // nothing can be written to.
-void release_standard(int harmless);
+void detach_stdio(int harmless);
 
 }  // namespace klock

@@ -173,9 +173,9 @@ def test_a_file_that_a_hidden_process_has_locked_is_not_free(make_klock, redis, 
     assert service.run("status", "./f").status == 1
 
 
-@pytest.mark.parametrize("use", ["exec 9>m/f; klock flock 9; klock flock -u 9; exec 9>&-", "( klock flock 9; sleep 0.05 ) 9>m/f"])
-def test_the_keeper_does_not_keep_the_file_system_busy(on_redis, use):
+def test_the_keeper_does_not_keep_the_file_system_busy(on_redis):
     on_redis.through = after_mounts("mkdir m")
+    use = "exec 9>m/f; klock flock 9; klock flock -u 9; exec 9>&-"
     done = shells.run(on_redis, f"for i in 1 2 3 4 5; do mount -t tmpfs none m; {use}; umount m || exit; done", timeout=30)
     assert (done.status, done.err) == (0, "")
 

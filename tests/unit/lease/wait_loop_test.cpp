@@ -56,7 +56,7 @@ TEST(WaitLoop, AttemptsAgainOnAChange) {
 TEST(WaitLoop, PollsWithoutAChangeWhenTheStoreSaidSo) {
   FakeSession session;
   session.attempts = {
-      [](Instant, Interrupt) -> Result<Attempt> { return Busy{.look_again = BootClock::now() + 10ms}; },
+      [](Instant, Interrupt) -> Result<Attempt> { return Busy{.retry_at = BootClock::now() + 10ms}; },
       k_held};
   session.wakes = {no_news};
   EXPECT_TRUE(std::holds_alternative<Lease>(*acquire(session, patient(), {}, {})));
@@ -155,7 +155,7 @@ TEST(WaitLoop, WaitsOutAnOutageWhenToldTo) {
   FakeSession session;
   session.attempts = {k_away, k_away, k_held};
   auto policy = patient();
-  policy.outlast = true;
+  policy.waits_for_store = true;
   std::vector<std::string> told;
   policy.on_away = [&](const Error& error) { told.push_back(error.what); };
   policy.on_back = [&](Duration away) { told.push_back(away >= 100ms ? "back" : "too soon"); };
@@ -180,7 +180,7 @@ TEST(WaitLoop, TheLimitNonblockOrARefusalEndsTheWaitForTheStore) {
     FakeSession session;
     session.attempts = one.attempts;
     auto policy = patient();
-    policy.outlast = true;
+    policy.waits_for_store = true;
     policy.wait = one.wait;
     policy.limit = BootClock::now() + one.limit;
     const auto got = acquire(session, policy, {}, {});
@@ -196,7 +196,7 @@ TEST(WaitLoop, AnInterruptEndsTheWaitForTheStore) {
   FakeSession session;
   session.attempts = {k_away};
   auto policy = patient();
-  policy.outlast = true;
+  policy.waits_for_store = true;
   EXPECT_TRUE(std::holds_alternative<Interrupted>(*acquire(session, policy, {interrupt.get()}, {})));
   EXPECT_EQ(session.calls().back(), "cancel");
 }

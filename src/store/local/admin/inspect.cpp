@@ -171,7 +171,7 @@ Result<std::vector<LockState>> inspect_all(const LockDirectory& directory, const
 void collect_garbage(const LockDirectory& directory, const std::string& file_name) {
   const std::string path = directory.path() + "/" + file_name;
   const auto file = LockFile::open(path, LockFile::Open::look);
-  if (!file || !*file || (*file)->is_engaged().value_or(true)) return;
+  if (!file || !*file || (*file)->is_held_or_contested().value_or(true)) return;
   // Other programs have lock files too, of any name. Only a record of klock's shows that we may remove this
   // file.
   const auto record = some_record(**file);

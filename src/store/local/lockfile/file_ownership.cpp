@@ -68,10 +68,10 @@ void tidy_up(const std::string& path) {
   const auto opened = LockFile::open(path, LockFile::Open::existing);
   if (!opened || !*opened) return;
   LockFile& file = **opened;
-  if (file.is_engaged().value_or(true) || !refuse_foreign(file)) return;
-  // Call try_close() before try_hold(): a newcomer that finds `hold` locked by us then sees that the file is
-  // being removed, and does not report the lock as busy.
-  if (!file.try_close().value_or(false) || !file.try_hold().value_or(false)) return;
+  if (file.is_held_or_contested().value_or(true) || !refuse_foreign(file)) return;
+  // Call try_lock_for_unlink() before try_hold(): a newcomer that finds `hold` locked by us then sees that
+  // the file is being removed, and does not report the lock as busy.
+  if (!file.try_lock_for_unlink().value_or(false) || !file.try_hold().value_or(false)) return;
   if (!file.condition() || !file.is_current().value_or(false)) return;
   if (file.is_joined().value_or(true) || is_reserved_against(file, Mode::exclusive)) return;
   dispose_of(file);

@@ -101,7 +101,7 @@ Result<std::optional<HolderIndex>> take_index(LockFile& file, Mode mode, std::si
   if (mode == Mode::slots) {
     reserved = shared_reservations(file);
     limit = static_cast<HolderIndex>(slots);
-    KLOCK_CHECK(file.try_cap(slots));
+    KLOCK_CHECK(file.try_lock_slot_count(slots));
     KLOCK_TRY(other, others_slot_count(file, slots, reserved));
     if (other != slots) return other_slots(other, slots);
   }

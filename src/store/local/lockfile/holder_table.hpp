@@ -55,8 +55,8 @@ Result<NextFence> next_fence(LockFile& file, Mode mode, std::uint64_t last, cons
 // If b comes before 1, the holder sees the run and does step 2. If b comes after 1 and c before 3, the run
 // has joined unseen; the next process to take the holder's byte finds the run, does step 2 and unlocks the
 // byte again, as it would for a killed holder. If c comes after 2 or 3, the run is refused. A holder that
-// found no runs in step 1 may have called try_close() in order to remove the file; step c detects that. A
-// holder that dies between 2 and 3, or leaves a guard behind, has the lock until the last copy of its
+// found no runs in step 1 may have called try_lock_for_unlink() in order to remove the file; step c detects
+// that. A holder that dies between 2 and 3, or leaves a guard behind, has the lock until the last copy of its
 // descriptor is closed. A detached hold ends with its record, so its release always does step 2, and does it
 // first.
 

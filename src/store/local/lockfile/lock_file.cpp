@@ -129,7 +129,7 @@ Result<bool> LockFile::try_share() {
 Result<bool> LockFile::try_lock_index(HolderIndex index) {
   return try_lock({k_indexes + index, 1}, ByteLock::exclusive);
 }
-Result<bool> LockFile::try_cap(std::size_t slots) {
+Result<bool> LockFile::try_lock_slot_count(std::size_t slots) {
   return try_lock({k_caps + static_cast<off_t>(slots), 1}, ByteLock::shared);
 }
 Result<bool> LockFile::try_fence() {
@@ -141,7 +141,7 @@ Result<bool> LockFile::try_join(HolderIndex index, Joiner joiner) {
 Result<bool> LockFile::try_edit() {
   return try_lock(k_edit_byte, ByteLock::exclusive);
 }
-Result<bool> LockFile::try_close() {
+Result<bool> LockFile::try_lock_for_unlink() {
   return try_lock(k_from_edit, ByteLock::shared);
 }
 Result<bool> LockFile::try_flag_ticket(Ticket ticket) {
@@ -232,7 +232,7 @@ ByteRange LockFile::join_bytes() {
   return k_all_joins;
 }
 
-Result<bool> LockFile::is_engaged() const {
+Result<bool> LockFile::is_held_or_contested() const {
   KLOCK_TRY(found, find(k_from_hold, ByteLock::shared));
   return found.has_value();
 }

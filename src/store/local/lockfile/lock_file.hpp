@@ -87,12 +87,12 @@ class LockFile {
   Result<bool> try_hold();
   Result<bool> try_share();  // locks `hold` shared
   Result<bool> try_lock_index(HolderIndex index);
-  Result<bool> try_cap(std::size_t slots);
+  Result<bool> try_lock_slot_count(std::size_t slots);
   Result<bool> try_fence();
   Result<bool> try_join(HolderIndex index, Joiner joiner);
   Result<bool> try_flag_ticket(Ticket ticket);
   Result<bool> try_edit();
-  Result<bool> try_close();  // locks [edit, join) shared
+  Result<bool> try_lock_for_unlink();  // locks [edit, join) shared
   // nullopt: another process is just taking a ticket, or is about to unlink the file; try again.
   Result<std::optional<Ticket>> take_ticket();
 
@@ -120,8 +120,8 @@ class LockFile {
   // The holder indexes whose holds have joined runs, ascending; this may include k_exclusive_index.
   Result<std::vector<HolderIndex>> joined_indexes() const;
   // Whether the lock is held exclusively, edited or waited for.
-  Result<bool> is_engaged() const;
-  // Like is_engaged(), but shared locks count too, such as those of readers and slot holders.
+  Result<bool> is_held_or_contested() const;
+  // Like is_held_or_contested(), but shared locks count too, such as those of readers and slot holders.
   Result<bool> is_in_use() const;
   Result<bool> is_edited() const;
   Result<bool> is_closing() const;
@@ -136,8 +136,8 @@ class LockFile {
   // before `until`. This may also wake the processes that watch the file.
   void keep_fresh(Instant until);
 
-  // Precondition: is_current() is true, and either try_edit() or both try_hold() and try_close() have
-  // succeeded.
+  // Precondition: is_current() is true, and either try_edit() or both try_hold() and try_lock_for_unlink()
+  // have succeeded.
   Status unlink_now();
 
   // Reads the content up to the first NUL, or `limit` bytes. An error or an empty region gives "".

@@ -174,7 +174,7 @@ ReleaseResult KernelHold::end_hold() {
   state_.guest = false;
   bool closing = false;
   if (current && local_->is_exclusive() && !state_.joined) {
-    const bool closed = !cooling && file->try_close().value_or(false);
+    const bool closed = !cooling && file->try_lock_for_unlink().value_or(false);
     // Only an exclusive holder sets `left` here. For a slot, the next process that locks the slot's byte sets
     // it, as no other process touches that byte.
     const bool kept = record_left(*file, k_exclusive_index).value_or(true);

@@ -85,7 +85,7 @@ Result<Attempt> LocalAcquisition::enter(bool enqueue, Instant deadline, Interrup
     if (attempt) return *std::move(attempt);
   }
   Busy unsettled;
-  unsettled.look_again = BootClock::now() + k_poll;
+  unsettled.retry_at = BootClock::now() + k_poll;
   return unsettled;
 }
 
@@ -108,7 +108,7 @@ Result<std::optional<Attempt>> LocalAcquisition::enter_once(bool enqueue, Instan
 
 // Takes the lock if nobody holds it or waits for it. Waiters whose timeouts have run out do not count.
 Result<Step> LocalAcquisition::try_newcomer(LockFile& file, bool enqueue) {
-  KLOCK_TRY(engaged, file.is_engaged());
+  KLOCK_TRY(engaged, file.is_held_or_contested());
   if (engaged) {
     KLOCK_TRY(closing, file.is_closing());
     if (closing) return Step::again;
@@ -199,13 +199,13 @@ Result<Attempt> LocalAcquisition::advance(Instant deadline, Interrupt interrupt)
   place_.cooldown = step == Step::cooldown;
   place_.no_room = step == Step::no_room;
   if (place_.watch) {
-    busy.look_again = k_never;
+    busy.retry_at = k_never;
   } else if (step == Step::must_poll) {
-    busy.look_again = std::min(busy.look_again, now + k_poll);
+    busy.retry_at = std::min(busy.retry_at, now + k_poll);
   } else if (place_.no_room) {
-    busy.look_again = std::min(busy.look_again, now + k_room_poll);
+    busy.retry_at = std::min(busy.retry_at, now + k_room_poll);
   } else if (!place_.cooldown) {
-    busy.look_again = now + k_pause;
+    busy.retry_at = now + k_pause;
   }
   return busy;
 }

@@ -26,7 +26,7 @@ Result<Busy> LocalAcquisition::describe_busy(LockFile& file) {
   } else if (const auto reserved = reservation(file, local_->claim.mode)) {
     busy.holder = to_holder(reserved->record, reserved->until);
     busy.cooldown = !kind && !reserved->record.detached;
-    busy.look_again = reserved->until;
+    busy.retry_at = reserved->until;
   }
   KLOCK_TRY(kept, kept_indexes(file));
   if (kind != ByteLock::exclusive && !kept.empty()) {
@@ -54,7 +54,7 @@ void LocalAcquisition::name_other_user(Busy& busy) {
   const PublicHold& shown = runs != holds->end() ? *runs : holds->front();
   busy.holder = as_holder(shown);
   busy.cooldown = shown.cooldown;
-  busy.look_again = shown.until.value_or(k_never);
+  busy.retry_at = shown.until.value_or(k_never);
 }
 
 }  // namespace klock

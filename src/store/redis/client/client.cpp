@@ -187,7 +187,7 @@ template <class Commands>
 Io<void> Client::write_whole(const Commands& out, Instant deadline, Interrupt interrupt) {
   auto sent = connection_->write(out, deadline, interrupt);
   if (!sent) drop();
-  was_refused_ = !sent && !may_pass(sent.error().error.kind);
+  was_refused_ = !sent && !is_transient(sent.error().error.kind);
   return sent;
 }
 

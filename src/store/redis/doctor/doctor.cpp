@@ -48,7 +48,7 @@ Io<ServerFacts> ask_facts(Client& client, Instant deadline, Interrupt interrupt)
   ServerFacts facts;
   facts.add_info(replies[0].is_error() ? std::string_view() : replies[0].text);
   const auto record_answer = [&](const char* command, const Reply& answer) {
-    if (!answer.text.starts_with("NOPERM")) facts.note_allowed(command, !answer.is_error());
+    if (!answer.text.starts_with("NOPERM")) facts.record_allowed(command, !answer.is_error());
   };
   record_answer("INFO", replies[0]);
   record_answer("CONFIG", replies[1]);

@@ -23,7 +23,7 @@ class ServerFacts {
   void add_setting(std::string_view name, std::string_view value);
   // Records that no ACL forbids `command` ("INFO" or "CONFIG"), so that more rights would not help. `works`
   // says whether the server has the command.
-  void note_allowed(const std::string& command, bool works) { allowed_[command] = works; }
+  void record_allowed(const std::string& command, bool works) { allowed_[command] = works; }
   // Whether `command` has turned out to be renamed or disabled.
   bool lacks(const std::string& command) const { return allowed_.contains(command) && !allowed_.at(command); }
   // The finding for a subject that cannot be judged, because `command` did not deliver its facts.

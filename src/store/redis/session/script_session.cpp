@@ -174,9 +174,9 @@ Busy ScriptSession::busy(const Reply& answer, How how) {
   result.ahead = static_cast<std::size_t>(std::max<std::int64_t>(answer.number_at(2), 0));
   result.full = answer.text_at(5) == "full";
   if (how == How::enqueue && !result.full) number_ = answer.text_at(1);
-  result.look_again = when_to_poll(result, holder.lacks_pubsub, pttl);
+  result.retry_at = when_to_poll(result, holder.lacks_pubsub, pttl);
   if (const std::int64_t answer_in = std::min<std::int64_t>(answer.number_at(6), 86'400'000); answer_in > 0)
-    result.look_again = std::min(result.look_again, BootClock::now() + Milliseconds(answer_in) + k_slack);
+    result.retry_at = std::min(result.retry_at, BootClock::now() + Milliseconds(answer_in) + k_slack);
   if (!client_.can_listen()) result.why_polling = "the server does not let us subscribe";
   return result;
 }

@@ -39,12 +39,12 @@ class ScriptSession final : public Hold {
   // Tells the session that the majority has given us the lock with this fence. Call it before renew() and
   // release(), because settle() may not have reached this server. With `adds`, both of them also add the hold
   // if the server has neither this hold nor a later one (Renewed::reclaimed).
-  void hold_as(std::uint64_t fence, bool adds);
+  void assume_hold(std::uint64_t fence, bool adds);
   // Call it when the majority has given us the lock. It stores the fence, and logs that the lock was acquired
   // after `waited`. Returns false if this server has no vote or hold of ours.
   Result<bool> settle(std::uint64_t fence, Milliseconds waited, Instant deadline, Interrupt interrupt);
   // Gives back a vote that won no majority, even one that is still in flight. Logs nothing.
-  Result<Released> take_back(Instant deadline, Interrupt interrupt);
+  Result<Released> return_vote(Instant deadline, Interrupt interrupt);
   // Logs an event of our claim that the Redlock as a whole has decided, such as the start or end of a wait.
   Status note(EventKind kind, const std::string& reason, Milliseconds waited, Instant deadline,
               Interrupt interrupt);

@@ -17,7 +17,7 @@ Result<Attempt> ScriptSession::vote(Instant deadline, Interrupt interrupt) {
   return take(How::vote, deadline, interrupt);
 }
 
-void ScriptSession::hold_as(std::uint64_t fence, bool adds) {
+void ScriptSession::assume_hold(std::uint64_t fence, bool adds) {
   one_of_several_ = tried_ = holding_ = true;
   fence_ = std::to_string(fence);
   adds_ = adds;
@@ -27,10 +27,10 @@ Result<bool> ScriptSession::settle(std::uint64_t fence, Milliseconds waited, Ins
                                    Interrupt interrupt) {
   if (has_joined()) {
     // This server still has an ancestor's hold that the majority no longer has.
-    KLOCK_CHECK(take_back(deadline, interrupt));
+    KLOCK_CHECK(return_vote(deadline, interrupt));
     return false;
   }
-  hold_as(fence, false);
+  assume_hold(fence, false);
   const std::string time = std::to_string(waited.count());
   auto answer = client_.call({scripts::k_settle, keys_.own(), keys_.common(), {token_, fence_, time, ttl_}},
                              deadline, interrupt);
@@ -38,7 +38,7 @@ Result<bool> ScriptSession::settle(std::uint64_t fence, Milliseconds waited, Ins
   return answer->text_at(0) == "done";
 }
 
-Result<Released> ScriptSession::take_back(Instant deadline, Interrupt interrupt) {
+Result<Released> ScriptSession::return_vote(Instant deadline, Interrupt interrupt) {
   silent_ = true;
   const auto released = release({}, deadline, interrupt);
   silent_ = false;

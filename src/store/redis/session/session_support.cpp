@@ -23,7 +23,7 @@ Result<ReleaseResult> release_with_retry(const std::function<Io<ReleaseResult>()
     Io<ReleaseResult> released = once();
     if (released) return *released;
     const Fault& fault = released.error();
-    const bool hopeless = fault.cause == Cause::interrupted || !may_pass(fault.error.kind);
+    const bool hopeless = fault.cause == Cause::interrupted || !is_transient(fault.error.kind);
     const Instant again = BootClock::now() + pauses.next();
     if (hopeless || again >= deadline)
       return outcome_of<ReleaseResult>(std::move(released).error(), ReleaseResult{Released::interrupted});

@@ -12,7 +12,7 @@
 namespace klock::redis {
 
 // The time limit for logging an event, which should not delay anybody.
-inline constexpr Duration k_note_time = Milliseconds(300);
+inline constexpr Duration k_log_time = Milliseconds(300);
 
 inline Milliseconds whole(Duration duration) {
   return std::chrono::ceil<Milliseconds>(duration);

@@ -188,7 +188,7 @@ Result<Attempt> TransactionSession::attempt(bool enqueue, Instant deadline, Inte
         error.what = no_scripts_.what + ", and " + error.what;
       // The server may have refused only a part of the transaction, so release whatever we may have taken.
       if (done.error().cause != Cause::interrupted)
-        try_release(std::min(deadline, BootClock::now() + k_note_time));
+        try_release(std::min(deadline, BootClock::now() + k_log_time));
       return outcome_of<Attempt>(std::move(done).error(), Interrupted{});
     }
     const Seen& seen = done->seen;
@@ -258,7 +258,7 @@ Result<Attempt> TransactionSession::busy(const Seen& seen, Instant deadline, Int
   result.why_polling = no_scripts_.what;
   Milliseconds wait = k_poll + Milliseconds(random_below(k_poll_spread));
   if (seen.pttl >= 0) wait = std::min(wait, Milliseconds(seen.pttl + 2));
-  result.look_again = BootClock::now() + wait;
+  result.retry_at = BootClock::now() + wait;
   return Attempt(std::move(result));
 }
 
@@ -506,14 +506,14 @@ void TransactionSession::add_to_index(Milliseconds life, Instant deadline, Inter
   out.add({"ZADD", keys_.index, ends, keys_.key});
   out.add({"ZREMRANGEBYSCORE", keys_.index, "-inf", past});
   out.add({"PEXPIRE", keys_.index, k_index_life});
-  static_cast<void>(client_.commands(out, std::min(deadline, BootClock::now() + k_note_time), interrupt));
+  static_cast<void>(client_.commands(out, std::min(deadline, BootClock::now() + k_log_time), interrupt));
 }
 
 // Publishes `message` on the channel of `token`, in case its process is listening. Best effort.
 void TransactionSession::publish(const std::string& token, const char* message, Instant deadline) {
   const std::string channel = keys_.channel(Token{token}.id());
   static_cast<void>(client_.command({"PUBLISH", channel, message},
-                                    std::min(deadline, BootClock::now() + k_note_time), Interrupt{}));
+                                    std::min(deadline, BootClock::now() + k_log_time), Interrupt{}));
 }
 
 }  // namespace klock::redis

@@ -178,7 +178,7 @@ bool is_unknown_error(const Fault& fault) {
   return fault.cause == Cause::final && fault.error.kind == ErrorKind::protocol;
 }
 
-bool is_of_command(const Fault& fault) {
+bool is_command_refused(const Fault& fault) {
   return fault.cause == Cause::no_permission && fault.error.what.find(" to run the '") != std::string::npos;
 }
 

@@ -41,7 +41,7 @@ bool is_unknown_command(std::string_view error_reply);
 // Redis refuse commands in words of their own.
 bool is_unknown_error(const Fault& fault);
 // Whether the user lacks the right to the command itself, and not to one of its keys.
-bool is_of_command(const Fault& fault);
+bool is_command_refused(const Fault& fault);
 // Like forbids(), but only for a command whose name starts with `command` (lower case).
 bool forbids(std::string_view error_reply, std::string_view command);
 

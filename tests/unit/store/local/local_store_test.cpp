@@ -78,7 +78,7 @@ TEST_F(LocalStoreTest, MinHoldKeepsTheNameTaken) {
   const auto attempt = attempt_once("x");
   ASSERT_TRUE(attempt);
   EXPECT_TRUE(std::get<Busy>(*attempt).cooldown);
-  EXPECT_NE(std::get<Busy>(*attempt).look_again, k_never);
+  EXPECT_NE(std::get<Busy>(*attempt).retry_at, k_never);
   EXPECT_EQ(waiters_of("x"), 0U);
 
   Child second = queued("x", "second");

@@ -58,7 +58,7 @@ TEST_F(RedisAcl, UserWithoutChannelsPolls) {
     auto waiter = contend(*store, make_claim("a"));
     const auto busy = waiter->attempt(true, in_ms(1000), {});
     ASSERT_TRUE(is_busy(busy)) << missing;
-    EXPECT_LT(busy_of(busy).look_again, in_ms(260));
+    EXPECT_LT(busy_of(busy).retry_at, in_ms(260));
     EXPECT_EQ(mine->wait_for_change(in_ms(1200), {}), Wake::timeout);
     ASSERT_TRUE(is_busy(waiter->attempt(true, in_ms(1000), {})));
     EXPECT_EQ(mine->release(in_ms(1000), {}), Released::done);
@@ -82,7 +82,7 @@ TEST_F(RedisAcl, AWaiterPollsIfTheHolderMayNotPublish) {
     auto waiter = session("a", 60000);
     const auto busy = waiter->attempt(true, in_ms(1000), {});
     ASSERT_TRUE(is_busy(busy));
-    EXPECT_LT(busy_of(busy).look_again, in_ms(1000));
+    EXPECT_LT(busy_of(busy).retry_at, in_ms(1000));
     EXPECT_EQ(lacks_pubsub->release(in_ms(1000), {}), Released::done);
     EXPECT_TRUE(wait_for_lock(*waiter, 10000));
     EXPECT_EQ(waiter->release(in_ms(1000), {}), Released::done);

@@ -117,7 +117,7 @@ TEST_F(RedisQueue, FarBehindAWaiterLooksAfterASecondForEachBeforeIt) {
   auto mine = holder("a", 3'600'000);
   std::vector<std::unique_ptr<Contender>> waiters(41);
   for (auto& one : waiters) one = waiter("a", 3'600'000);
-  const Instant look = busy_of(waiters.back()->attempt(true, soon(), {})).look_again;
+  const Instant look = busy_of(waiters.back()->attempt(true, soon(), {})).retry_at;
   EXPECT_LE(look - BootClock::now(), std::chrono::seconds(41));
 }
 

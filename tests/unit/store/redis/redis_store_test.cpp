@@ -78,7 +78,7 @@ TEST_F(RedisStore, ForeignLocksOfEveryTypeAreBusyShownAndRemovedExactly) {
     ASSERT_TRUE(is_busy(attempt)) << one.what;
     EXPECT_TRUE(busy_of(attempt).holder->foreign);
     EXPECT_EQ(busy_of(attempt).holder->what, one.what);
-    EXPECT_LT(busy_of(attempt).look_again, in_ms(150)) << one.what;
+    EXPECT_LT(busy_of(attempt).retry_at, in_ms(150)) << one.what;
     const LockState shown = state("a");
     ASSERT_EQ(shown.holders.size(), 1u) << one.what;
     EXPECT_EQ(shown.holders[0].what, one.what + one.members);

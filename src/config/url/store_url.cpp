@@ -7,6 +7,7 @@
 #include "util/text/number.hpp"
 #include "util/text/percent.hpp"
 
+#include <strings.h>
 #include <sys/un.h>
 
 #include <algorithm>
@@ -217,7 +218,7 @@ Parsed parse_redlock(std::string_view rest) {
     return malformed(wrong);
   for (auto one = url.servers.begin(); one != url.servers.end(); ++one)
     if (std::any_of(url.servers.begin(), one, [&](const RedisUrl& other) {
-          return other.host == one->host && other.port == one->port;
+          return strcasecmp(other.host.c_str(), one->host.c_str()) == 0 && other.port == one->port;
         }))
       return malformed("a server is named twice");
   if (url.servers.size() < k_fewest_redlock_servers)

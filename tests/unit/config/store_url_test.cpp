@@ -252,8 +252,9 @@ TEST(StoreUrl, RedlockWithTls) {
 }
 
 TEST(StoreUrl, ARedlockNeedsDifferentServersAndEnough) {
-  for (const char* text : {"redlock://h1:1,h2:2", "redlock://h1:1", "redlock://h1:1,h2:2,h1:1",
-                           "redlock://h1,h2,h3/x", "redlock://a@h1,b@h2,c@h3", "redlock://"}) {
+  for (const char* text :
+       {"redlock://h1:1,h2:2", "redlock://h1:1", "redlock://h1:1,h2:2,h1:1", "redlock://h1,h2,h3/x",
+        "redlock://h1,H1,h2", "redlock://a@h1,b@h2,c@h3", "redlock://"}) {
     const auto url = parse_store_url(text);
     ASSERT_FALSE(url.has_value()) << text;
     EXPECT_EQ(url.error().kind, ErrorKind::usage) << text;

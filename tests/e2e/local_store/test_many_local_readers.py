@@ -4,14 +4,15 @@ counted, as times depend on the machine."""
 import os
 
 import pytest
+from support.proc import wait_until
 from test_cross_user_locks import reserve
 
 FEW, MANY = 10, 100
 
 
-def calls(klock, *words):
+def calls(klock, *words, of="%file,%desc"):
     """How many system calls on files klock makes."""
-    traced = klock.start_program("strace", "-e", "trace=%file,%desc", klock.path, *words,
+    traced = klock.start_program("strace", "-e", f"trace={of}", klock.path, *words,
                                  env={"ASAN_OPTIONS": "detect_leaks=0"})
     assert traced.wait(30) == 0, traced.err[-1000:]
     return traced.err.count("\n")
@@ -41,6 +42,34 @@ def test_one_more_reader_does_not_read_the_records_of_all_others(local):
     among_many = calls(local, "acquire", "-s", "--for", "10m", "n")
     take(local, 2 * MANY)
     assert calls(local, "acquire", "-s", "--for", "10m", "n") < among_many + 4 * MANY
+
+
+def test_every_slot_is_found_without_trying_all_that_are_taken(local):
+    def start(count, slots):
+        script = f'for i in $(seq {count}); do "$0" run -n --slots {slots} n{slots} sleep 1000 & done; wait'
+        local.start_program("sh", "-c", script, local.path)
+        wait_until(lambda: len(local.state(f"n{slots}")["holders"]) == count, timeout=30, what="all hold")
+
+    start(20, 20)
+    assert local.run("run", "-n", "--slots", "20", "n20", "true").status == 75
+    start(20, 10000)
+    among_few = calls(local, "run", "--slots", "10000", "n10000", "true")
+    start(MANY, 9999)
+    assert calls(local, "run", "--slots", "9999", "n9999", "true") < among_few + MANY
+
+
+@pytest.mark.parametrize("user, options", [("nobody", ["--now"]), ("root", []), ("root", ["--now"])])
+def test_running_readers_are_ended_together(host, user, options):
+    """One by one, each would cost a look at all the others, and a wait."""
+    costs = []
+    for count in FEW // 2, MANY // 2:
+        script = f'for i in $(seq {count}); do klock run -s n sleep 1000 & done; wait'
+        readers = host.nobody.start_program("sh", "-c", script)
+        wait_until(lambda: len(host.nobody.state("n")["holders"]) == count, timeout=30, what="all hold")
+        costs.append(calls(getattr(host, user), "force-release", "-q", "--yes", *options, "n", of="openat"))
+        readers.wait()
+        assert host.nobody.is_free("n")
+    assert costs[1] <= 12 * costs[0] + 500, "a slow machine polls more often"
 
 
 def test_a_huge_lock_file(on_local, local_directory):

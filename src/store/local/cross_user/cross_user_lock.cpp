@@ -130,7 +130,9 @@ Result<bool> CrossUserLock::find_room(PublicHold& me, bool lock_slot) {
   if (auto one = any_holder_tag(file_.get(), Mode::slots)) others.push_back(*std::move(one));
   for (const PublicHold& other : others)
     if (other.mode == Mode::slots && other.slots != me.slots) return other_slots(other.slots, me.slots);
-  for (me.slot = 0; me.slot < me.slots; ++me.slot) {
+  SlotOrder order(me.slots);
+  for (std::size_t count = 0; count < me.slots; ++count) {
+    me.slot = order.at(count);
     if (is_excluded(me, others)) continue;
     if (!lock_slot) return true;
     // If the slot's file cannot be opened, the holder tag alone keeps others out of the slot.

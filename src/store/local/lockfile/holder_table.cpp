@@ -37,6 +37,15 @@ Result<bool> has_holder(const LockFile& file, HolderIndex index) {
   return kind == ByteLock::exclusive;
 }
 
+// The --slots number of any reserved slot; nullopt: no slot is reserved.
+std::optional<std::size_t> reserved_slot_count(const LockFile& file) {
+  for (const HolderIndex index : written_indexes(file))
+    if (const auto record = is_slot(index) ? read_hold(file, index) : std::nullopt;
+        record && reserved_until(file, *record, index))
+      return record->slots;
+  return std::nullopt;
+}
+
 // How far to advance in the search for a free holder index. A reader needs any free index, not the first, so
 // it skips ahead: among a thousand readers it tries fewer than a hundred indexes.
 HolderIndex step_after(Mode mode, HolderIndex number) {
@@ -45,6 +54,13 @@ HolderIndex step_after(Mode mode, HolderIndex number) {
 }
 
 }  // namespace
+
+std::size_t SlotOrder::at(std::size_t count) {
+  constexpr std::size_t k_in_order = 16;
+  if (count < k_in_order) return count;
+  if (!offset_) offset_ = random_below(slots_ - k_in_order);
+  return k_in_order + (count + *offset_) % (slots_ - k_in_order);
+}
 
 std::vector<Reservation> shared_reservations(const LockFile& file) {
   std::vector<Reservation> reserved;
@@ -80,11 +96,10 @@ bool is_reserved_against(const LockFile& file, Mode mode, std::optional<HolderIn
 // The --slots number that the other holders use; `ours` if there are none. A slot that is only reserved, or
 // kept only by joined runs, has no locked `cap` byte, so its number comes from its record.
 Result<std::size_t> others_slot_count(const LockFile& file, std::size_t ours,
-                                      const std::vector<Reservation>& reserved) {
+                                      std::optional<std::size_t> reserved) {
   KLOCK_TRY(cap, file.other_cap(ours));
   if (cap) return *cap;
-  for (const Reservation& one : reserved)
-    if (is_slot(one.index)) return one.record.slots;
+  if (reserved) return *reserved;
   KLOCK_TRY(joined, file.joined_indexes());
   for (const HolderIndex index : joined)
     if (const auto record = is_slot(index) ? read_hold(file, index) : std::nullopt;
@@ -97,17 +112,20 @@ Result<std::size_t> others_slot_count(const LockFile& file, std::size_t ours,
 // --slots numbers, at least one sees the other.
 Result<std::optional<HolderIndex>> take_index(LockFile& file, Mode mode, std::size_t slots) {
   HolderIndex limit = LockFile::k_index_limit / 2;
-  std::vector<Reservation> reserved;
+  std::optional<std::size_t> reserved;
+  SlotOrder order(slots);
   if (mode == Mode::slots) {
-    reserved = shared_reservations(file);
+    reserved = reserved_slot_count(file);
     limit = static_cast<HolderIndex>(slots);
     KLOCK_CHECK(file.try_lock_slot_count(slots));
     KLOCK_TRY(other, others_slot_count(file, slots, reserved));
     if (other != slots) return other_slots(other, slots);
   }
   for (HolderIndex number = 0; number < limit; number += step_after(mode, number)) {
-    const HolderIndex index = index_at(mode, number);
-    if ((mode == Mode::shared || !reserved.empty()) && is_reserved(file, index)) continue;
+    const HolderIndex index = index_at(
+        mode,
+        mode == Mode::slots ? static_cast<HolderIndex>(order.at(static_cast<std::size_t>(number))) : number);
+    if ((mode == Mode::shared || reserved) && is_reserved(file, index)) continue;
     KLOCK_TRY(taken, file.try_lock_index(index));
     if (!taken) continue;
     // Check for joined runs only after locking the index: a joining run locks its `join` byte first and then

@@ -38,6 +38,19 @@ Result<std::optional<HolderIndex>> take_index(LockFile& file, Mode mode, std::si
 tl::unexpected<Error> other_slots(std::size_t theirs, std::size_t ours);
 Result<bool> has_free_slot(const LockFile& file, std::size_t slots);
 
+// The order in which a claim tries its slots. Beyond the first few it starts anywhere, so that each new
+// holder does not have to pass all the holders before it.
+class SlotOrder {
+ public:
+  explicit SlotOrder(std::size_t slots) : slots_(slots) {}
+  // The slot for try number `count`, from 0 to the number of slots - 1.
+  std::size_t at(std::size_t count);
+
+ private:
+  const std::size_t slots_;
+  std::optional<std::size_t> offset_;
+};
+
 // A fence above all earlier fences. next_fence() requires that we have locked `hold`, shared or exclusively.
 struct NextFence {
   std::uint64_t value;

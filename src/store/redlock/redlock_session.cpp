@@ -79,7 +79,9 @@ Result<Attempt> RedlockSession::attempt(bool enqueue, Instant deadline, Interrup
     if (!outcome) return tl::unexpected(std::move(outcome).error());
     if (*outcome) return **std::move(outcome);
     const Instant again = BootClock::now() + with_jitter(k_first_pause * tries / 2);
-    if (holder_ || tries == k_tries_when_split || again >= deadline) return busy(enqueue, deadline);
+    // A rival without a fence has only votes. If a server is down, it may be giving up just as we are.
+    const bool is_taken = holder_ && (holder_->fence != 0 || holder_->foreign || holder_->cooldown);
+    if (is_taken || tries == k_tries_when_split || again >= deadline) return busy(enqueue, deadline);
     if (!sleep_until(again, interrupt)) return Attempt(Interrupted{});
   }
 }

@@ -336,3 +336,10 @@ def test_a_minority_that_is_no_redis_is_obeyed(site, make_klock):
         done = store.run("run", "--if-unavailable", "run", "n", "--", "touch", "ran", timeout=60)
     assert done.status == 69 and "1 of 3 servers take part" in done.err
     assert not os.path.exists(os.path.join(store.directory, "ran"))
+
+
+def test_with_a_server_down_one_of_those_who_start_together_runs(store, site):
+    site.servers[0].kill()
+    tick = 'for j in 1 2 3; do "$0" run -n -E 0 --min-hold 1m t$i echo $i & done; wait'
+    done = store.start_program("sh", "-c", f"for i in $(seq 60); do {tick}; done", store.path)
+    assert done.wait(120) == 0 and done.out.split() == [str(i) for i in range(1, 61)]

@@ -112,6 +112,10 @@ bool only_acquires(const ProcessFacts& process) {
   return call.has('c') && has(" acquire ") && !has(";") && !has("&&") && !has("& ") && !has("\n");
 }
 
+bool is_init(const ProcessFacts& process) {
+  return is_any_of(process.name, {"init", "systemd", "tini", "dumb-init", "docker-init", "catatonit"});
+}
+
 bool is_ssh_server(const ProcessFacts& process) {
   return is_any_of(process.name, {"sshd", "sshd-session", "dropbear"});
 }

@@ -36,6 +36,9 @@ bool is_wrapper(const ProcessFacts& process);
 // Whether the process is a shell that does nothing but acquire a lock, as in `sh -c 'klock acquire NAME'`.
 bool only_acquires(const ProcessFacts& process);
 
+// Whether the process has the name of a well-known init program, of a host or of a container.
+bool is_init(const ProcessFacts& process);
+
 bool is_ssh_server(const ProcessFacts& process);
 
 }  // namespace klock

@@ -63,6 +63,13 @@ Result<ProcessFacts> find_caller(const std::vector<ProcessFacts>& ancestors) {
   return *caller;
 }
 
+// An orphan becomes the child of init, or of a user's systemd. A stop would hit that process and its
+// services. A program that is pid 1 of a container may really call us, but then we are in its session.
+bool has_adopted_us(const ProcessFacts& caller) {
+  if (is_shell(caller) || (caller.pid != 1 && caller.name != "systemd")) return false;
+  return getsid(caller.pid) != getsid(0) || is_init(caller);
+}
+
 }  // namespace
 
 Result<ProcessHandle> calling_shell() {
@@ -72,6 +79,7 @@ Result<ProcessHandle> calling_shell() {
   if (ancestors.empty()) return ProcessHandle::open(parent);  // without /proc nothing more is known
   KLOCK_TRY(caller, find_caller(ancestors));
   if (is_ssh_server(caller)) return called_over_ssh();
+  if (has_adopted_us(caller)) return no_calling_shell("the calling process has ended");
   auto shell = ProcessHandle::open(caller.pid);
   // Check that the pid was not reused before we opened it.
   const auto now = facts_of(caller.pid);

@@ -4,9 +4,11 @@ import json
 import os
 import pathlib
 import signal
+import sys
 
 import pytest
 from support import shells
+from support.mounts import need_mount_namespace
 from support.proc import SLOW, alive, holds_for, wait_until
 
 ACQUIRE = 'lock=$(klock acquire {} n) && eval "$lock" || exit'
@@ -199,3 +201,12 @@ def test_a_script_reclaims_its_lock(on_redis, client):
     client.delete("klock:n")
     wait_until(lambda: client.get("klock:n") == script.token, what="the record is back")
     assert shells.finish(script) == 0 and "over" in script.out
+
+
+def test_an_orphan_does_not_give_its_hold_to_init(on_local):
+    need_mount_namespace()
+    orphan = 'until [ $(ps -o ppid= -p $$) = 1 ]; do sleep 0.01; done; exec "$0" acquire n >lock.env'
+    init = ("import os, subprocess, sys; subprocess.run(['setsid', '-f', 'sh', '-c', *sys.argv[1:]]); "
+            "print(os.waitstatus_to_exitcode(os.wait()[1]))")
+    done = on_local.start_program("unshare", "--pid", "--fork", "--mount-proc", sys.executable, "-c", init, orphan, on_local.path)
+    assert (done.wait(), done.out) == (0, "64\n") and "the calling process has ended" in done.err

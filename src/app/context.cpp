@@ -24,7 +24,8 @@ void tell_once(const Messenger& say, const std::string& text) {
   if (!told.exchange(true)) say.tell(text);
 }
 
-// To keep start-up fast, a store that logs events itself is wrapped only if there is an audit file.
+// Opens the store, and wraps it so that its events are logged. To keep start-up fast, a store that logs
+// events itself is wrapped only if there is an audit file.
 std::unique_ptr<LockStore> open_recorded_store(const StoreUrl& url, const Settings& settings,
                                                const Messenger& say) {
   auto store = open_store(url, settings.prefix.value);

@@ -39,8 +39,8 @@ int report_failure(const Messenger& say, const std::string& name, const std::str
 // Like the function above, for use before the settings are loaded: -q is taken from `flags`.
 int report_failure(const RawValues& flags, const std::string& name, const Error& error);
 
-// Prints `what` and names the store, because an empty answer may only mean that the wrong store was asked.
-// Prints only if standard output is a terminal, or with -v.
+// For an empty result: prints the message `what` and names the store, because an empty answer may only mean
+// that the wrong store was asked. Prints only if standard output is a terminal, or with -v.
 void tell_nothing_found(const Context& context, const std::string& name, const std::string& what);
 
 // The deadline for one request to the store that is sent now.
@@ -52,8 +52,8 @@ Result<int> stop_signal(const Settings& settings);
 // Returns user@host of this process, which names the sender of a stop request.
 std::string who_am_i();
 
-// Warns that the details of a hold could not be stored (Lease::unwritten). Prints nothing if `why` is empty,
-// and at most once in a process. For the main thread only.
+// Warns that the details of a hold could not be stored (Lease::unwritten). Does nothing if `why` is empty, or
+// if this process has warned before. For the main thread only.
 void tell_unwritten(const Context& context, const std::string& name, const std::string& why);
 
 // Warns of every flaw of a lease that is still usable: unwritten details, a gap in the exclusion, and a

@@ -9,7 +9,8 @@
 namespace klock {
 namespace {
 
-// Enough for a restart of the server, and for a failover with its default settings.
+// The shortest outage that the advised ttl must survive. It is enough for a restart of the server, and for a
+// failover with the default settings.
 constexpr Duration k_usual_outage = std::chrono::seconds(90);
 
 }  // namespace

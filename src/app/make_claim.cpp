@@ -23,7 +23,8 @@ Result<std::string> chosen_group(const Setting<std::string>& group) {
                  "1 to 200 bytes of UTF-8 without spaces and control characters");
 }
 
-// Returns the value of --wait-replicas. Asking for replicas is an error if the store has none.
+// Returns the value of --wait-replicas. A value above 0 is an error if this kind of store cannot wait for
+// replicas.
 Result<std::size_t> chosen_replicas(const Setting<std::size_t>& replicas, const Capabilities& store) {
   if (replicas.value == 0 || store.no_replicas == nullptr) return replicas.value;
   return failure(kind_of_mistake(replicas.origin), replicas.where + ": " + store.no_replicas);

@@ -28,7 +28,7 @@ struct LockRequest {
 
 struct RunRequest : LockRequest {
   std::vector<std::string> also;             // names of the other locks
-  std::optional<std::string> once;           // --once, its key
+  std::optional<std::string> once;           // --once, the key of the work
   std::optional<std::string> unless;         // --unless, a shell command
   std::vector<std::string> command;          // argv of the command; empty with -c
   std::optional<std::string> shell_command;  // -c
@@ -55,7 +55,7 @@ struct OnceRequest {
 
 struct StatusRequest {
   RawValues flags;
-  std::vector<std::string> names;  // empty: all that list shows
+  std::vector<std::string> names;  // empty: every lock that `klock list` shows
   std::optional<std::string> key;  // --key; allowed only with exactly one name
   bool json = false;
 };
@@ -71,9 +71,9 @@ struct ListRequest {
 struct LogRequest {
   RawValues flags;
   std::string pattern;                // empty: all
-  std::optional<std::string> key;     // instead of a pattern
-  std::int64_t since_ms = 0;          // since 1970
-  std::int64_t until_ms = INT64_MAX;  // inclusive
+  std::optional<std::string> key;     // --key: selects one lock, in place of `pattern`
+  std::int64_t since_ms = 0;          // --since, in milliseconds since 1970
+  std::int64_t until_ms = INT64_MAX;  // --until, in the same unit; inclusive
   bool follow = false;
   bool json = false;
   bool timeline = false;

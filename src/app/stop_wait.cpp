@@ -171,7 +171,7 @@ class StopWait {
   LockStore& store_;
   const Settings& settings_;
   const Instant begun_ = BootClock::now();
-  std::int64_t asked_wall_ms_ = INT64_MAX;  // by the store's clock; INT64_MAX: unknown
+  std::int64_t asked_wall_ms_ = INT64_MAX;  // when the holders were read, by the store's clock
   std::vector<AskedHold> holds_;
 };
 

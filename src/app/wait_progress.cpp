@@ -20,7 +20,7 @@ constexpr Duration k_silent = milliseconds(500);
 constexpr std::string_view k_clear_line = "\r\033[K";
 
 void draw(std::string_view text) {
-  // A lost status line is no reason to end a wait.
+  // A write error is ignored: the wait goes on without its progress line.
   if (write(STDERR_FILENO, text.data(), text.size()) < 0) return;
 }
 

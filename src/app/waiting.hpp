@@ -18,7 +18,7 @@ WaitPolicy wait_policy(const Settings& settings, Instant begun);
 // and cron must not mail the message.
 void report_busy(const Context& context, const std::string& name, const Busy& busy, bool waited, int status);
 
-// How a subcommand ends, above all after a signal has ended its wait.
+// How the klock process is to end: with an exit status, or by dying of a signal.
 struct ExitResult {
   int status;      // the exit status; after a signal, 128 + its number
   int die_of = 0;  // if not 0, klock dies of this signal, so that a calling shell sees it

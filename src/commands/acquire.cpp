@@ -39,7 +39,7 @@ bool is_kept(const AcquireRequest& request) {
   return request.keeper && !request.maintenance;
 }
 
-// Whether `claim` could be granted at once, beside the present holders.
+// For a lock that is held: whether `claim` could be granted at once, beside the present holders.
 bool has_room(const LockState& state, const Claim& claim) {
   if (claim.mode == Mode::exclusive || state.mode == Mode::exclusive || !state.waiters.empty()) return false;
   return claim.mode == Mode::shared || state.holders.size() < claim.slots;
@@ -97,7 +97,8 @@ class ShellAcquisition {
     claim_.for_script = true;
     claim_.who = describe_self(request_.maintenance ? k_maintenance_program : shell_.program(),
                                settings_.message.value);
-    // The pid that an administrator should look for. A detached hold has none, because it outlives the shell.
+    // The store shows the shell's pid, which is the one that an administrator should look for. A detached
+    // hold has none, because it outlives the shell.
     claim_.who.pid = claim_.detached ? 0 : shell_.pid();
     return context().store->accepts(claim_);
   }
@@ -231,7 +232,9 @@ class ShellAcquisition {
     return local_time(wall_ms() + (length - age).count()) + ", for " + human_duration(length);
   }
 
-  // A shell command that fails if the hold's owner has ended before the text is evaluated.
+  // Returns a shell command that fails if the hold's owner has ended before our output is evaluated. Returns
+  // "" for a detached hold, with --pid, for fish, and if the owner cannot be passing our output on to another
+  // shell.
   std::string owner_check() const {
     if (claim_.detached || request_.pid || request_.shell == Shell::fish || !may_pass_text_on(shell_.pid()))
       return {};
@@ -244,8 +247,8 @@ class ShellAcquisition {
            shell_quoted(message, request_.shell) + " >&2; (exit " + std::to_string(k_exit_usage) + "); };\n";
   }
 
-  // The Unix time until which an unrenewed lease is sure to last. The allowance for drift must not round a
-  // lease of one second down to the past.
+  // The Unix time until which an unrenewed lease is sure to last. The first second of a lease counts in full,
+  // so that the allowance for drift does not round a lease of one second down to the past.
   std::int64_t end_of(const Lease& lease) const {
     const Instant end =
         std::clamp(lease.deadline, lease.acquired_at + std::min<Duration>(claim_.ttl, seconds(1)),
@@ -273,8 +276,8 @@ class ShellAcquisition {
   SelfDeadlockCheck without_token_{SelfDeadlockCheck::Purpose::acquire, Interrupt{signals_.fd()}};
 };
 
-// The process that owns the hold. A hold without a keeper needs no owner, so then it is no error if the shell
-// cannot be found.
+// Returns the process that owns the hold: that of --pid, or else the calling shell. A hold without a keeper
+// needs no owner, so if its shell cannot be found, this process stands in.
 Result<ProcessHandle> find_shell(const AcquireRequest& request) {
   if (request.pid) return ProcessHandle::open(*request.pid);
   auto shell = calling_shell();

@@ -1,7 +1,6 @@
-// SPDX-License-Identifier: MIT
-// The subcommands. Each has a file of its name in this folder. Each function does the whole job, reports
-// failures on stderr and returns the exit status (util/exit_status.hpp). Preconditions: the process has one
-// thread, and no descriptors of its own.
+// SPDX-License-Identifier: MIT The subcommands. Each has a file of its name in this folder. Each function
+// does the whole job, reports failures on stderr and returns the exit status (util/exit_status.hpp).
+// Preconditions: the process has one thread, and has not opened any descriptors itself.
 #pragma once
 
 #include "app/requests.hpp"

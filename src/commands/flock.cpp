@@ -66,8 +66,9 @@ class Flock {
     return {report_failure(context_.say, request_.name, context_.store->describe(), end.error())};
   }
 
-  // The keeper does all the locking itself: in a container /proc/locks shows a lock only while the process
-  // that took it lives.
+  // For an invocation without a command: forks a child that takes both locks and becomes the keeper, and
+  // waits until the child is ready. The child has to lock the file itself: in a container /proc/locks shows a
+  // lock only while the process that took it lives.
   Result<ExitResult> lock_in_keeper() {
     KLOCK_CHECK(check_calls_for_waiting());
     const pid_t front = getpid();

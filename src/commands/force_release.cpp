@@ -44,7 +44,8 @@ class ForcedRelease {
   }
 
  private:
-  // Chooses between the lock and its legacy lock. If both are held, --id decides.
+  // Chooses between the lock and its legacy lock. If both are held, chooses the legacy lock only if --id
+  // names one of its holders.
   Result<LockState> choose_spelling() {
     KLOCK_TRY(states, inspect_with_legacy(store_, lock_, store_deadline(context_.settings), {}));
     const std::vector<Holder>& last = states.back().holders;
@@ -123,10 +124,11 @@ class ForcedRelease {
                               : "without --stale it is released";
   }
 
-  // A maintenance hold has no process.
+  // Whether the hold names a process. A detached hold (--for, --no-keeper) does not.
   static bool is_process(const Holder& holder) { return holder.who.pid > 0; }
 
-  // Returns the holders that were asked to stop, and have to be waited for.
+  // Asks the holders to stop, or with --now or --stale removes their holds. Returns the holders that were
+  // asked, and have to be waited for.
   Result<std::vector<Holder>> evict() {
     using How = EvictionRequest::How;
     const How how = request_.now || request_.stale ? How::remove : How::ask;

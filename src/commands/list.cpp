@@ -14,7 +14,7 @@
 namespace klock {
 namespace {
 
-constexpr std::size_t k_longest_shown = 800;  // bytes; only names written by other programs are longer
+constexpr std::size_t k_longest_shown = 800;  // bytes of a name; only other programs write longer names
 
 Result<std::vector<LockState>> list_matching(const Context& context, const std::string& pattern) {
   KLOCK_TRY(states, context.store->list(pattern, store_deadline(context.settings), {}));

@@ -60,9 +60,9 @@ class Log {
     return wanted;
   }
 
-  // Returns false for an event that repeats the end of a hold. An expiry may be found again
-  // (EventQuery::find_expired), or be found by a server that has missed the real end. And the holder may log
-  // its loss after we have shown the expiry.
+  // Returns false for the expiry of a hold whose end we have seen, and for any end of a hold whose expiry we
+  // have seen. An expiry may be found again (EventQuery::find_expired), or be found by a server that has
+  // missed the real end. And the holder may log its loss after we have shown the expiry.
   bool is_new_event(const Event& event) {
     if (ended_.size() > k_most_ends) ended_.clear();
     const std::string hold = hold_key(event);
@@ -115,8 +115,8 @@ class Log {
   const Context& context_;
   const std::optional<LockName> of_file_ = file_lock_for(context_.settings.prefix.value, request_.pattern);
   EventQuery query_;
-  // The time from which events are still wanted, to warn if the log has dropped some. 0 means that whatever
-  // the log has is enough.
+  // The time of the last read, or before the first read that of --since. If the log may have dropped later
+  // events, a warning names this time. 0 means that there is no warning.
   std::int64_t read_until_ms_ = request_.since_ms;
   std::set<std::string> ended_;  // the hold_key() of each hold whose end we have seen
   bool away_ = false;

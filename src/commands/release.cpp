@@ -16,7 +16,8 @@
 namespace klock {
 namespace {
 
-// Whether our shell has another child that it has not put into the background.
+// Whether our parent is a non-interactive shell with another live child that does not look like a background
+// job.
 bool has_foreground_sibling() {
   const auto shell = is_our_proc() ? facts_of(getppid()) : std::nullopt;
   return shell && is_shell(*shell) && !is_interactive_shell(*shell) &&
@@ -27,7 +28,8 @@ bool has_foreground_sibling() {
 
 // Leaves the release to the keeper if a step may still run. A trap may call us while the step that it has
 // interrupted still runs, during a forced release or after a signal to the shell, and only the keeper knows
-// that step. Returns false if there is no such step, or the keeper is not on this host.
+// that step. We suspect such a step if a forced release is under way, or if has_foreground_sibling(). Returns
+// false if we suspect none, or the keeper is not on this host.
 bool release_through_keeper(const ScriptHold& held, const Renewal& renewal) {
   const auto* state = std::get_if<Renewed>(&renewal);
   if (state == nullptr || !(state->stop ? !state->stop->released : has_foreground_sibling())) return false;

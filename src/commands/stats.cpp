@@ -12,7 +12,8 @@
 namespace klock {
 namespace {
 
-// Returns nullopt after a warning if the locks cannot be listed, as the other metrics are still useful.
+// Returns the current holds and waiters of the groups that match `pattern`. Returns nullopt after a warning
+// if the locks cannot be listed, as the other metrics are still useful.
 std::optional<Activities> read_activities(const Context& context, const std::string& pattern) {
   // List all locks: the pattern selects groups, and a lock of any name may be in a matching group.
   const auto states = context.store->list({}, store_deadline(context.settings), {});

@@ -32,7 +32,8 @@ WatchPicture picture_of(std::vector<LockState> states, const Context& context, s
   return {std::move(states), context.store->describe(), wall_ms(), 0, {}, std::move(stale_read)};
 }
 
-// The live screen. A key or signal interrupts a query, so that a slow store does not delay it.
+// The live screen. A key or signal interrupts a query, so that the screen reacts at once even if the store is
+// slow.
 class Watch {
  public:
   Watch(const WatchRequest& request, const Context& context, SignalReader& signals)

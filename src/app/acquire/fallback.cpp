@@ -73,7 +73,8 @@ void FallbackPolicy::observe(WaitPolicy& policy) {
   };
 }
 
-// Call this when we stop waiting for an unreachable store. Logs that we gave up.
+// Call this when the acquisition has ended without a lock. If we were waiting for an unreachable store, logs
+// that we gave up.
 void FallbackPolicy::end(const std::string& why) {
   if (away_) static_cast<void>(log_event(EventKind::gave_up, first(), why));
   away_ = false;

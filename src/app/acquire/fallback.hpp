@@ -37,19 +37,21 @@ class FallbackPolicy {
   // the callbacks that report and log an outage of the store.
   void observe(WaitPolicy& policy);
 
-  // The context of the store, or of the fallback once there is one.
+  // The context of the configured store, or of the fallback once there is one.
   const Context& context() const { return fallback_context_ ? *fallback_context_ : context_; }
   Fallback fallback() const { return fallback_; }
   bool is_locked() const { return fallback_ != Fallback::unlocked; }  // false: we go on without any lock
 
   // tell_fallback() tells the user that we continue without the store, and log_fallback() logs the same. Both
-  // do nothing if there is no fallback.
+  // do nothing if there is no fallback, or with `is_display_only`.
   void tell_fallback() const;
   void log_fallback();
-  // Logs that the command was not started after all. Does nothing unless we went on without any lock.
+  // Logs that the command was not started after all. Does nothing unless --if-unavailable has let us go on
+  // without any lock.
   void log_failure(const std::string& why);
-  // Polls the store in a thread. When the store is back, tells the user, logs the outage (in the store too)
-  // and calls `then`, once. Returns nullptr if there is no fallback or the thread cannot be started.
+  // Polls the store in a thread. When the store is back, tells the user, logs the outage (in the store too),
+  // calls `then`, and stops polling. Returns nullptr if there is no fallback, with `is_display_only`, or if
+  // the thread cannot be started.
   std::unique_ptr<RecoveryProbe> probe_for_recovery(std::function<void()> then = {});
 
  private:
@@ -74,7 +76,7 @@ class FallbackPolicy {
   std::unique_ptr<LockStore> host_;       // the local store, opened to log the first event
   Instant since_{};                       // start of the outage
   std::size_t logged_claims_ = 0;         // how many claims have their fallback in the store's log
-  Error error_{ErrorKind::internal, {}};  // why there is a fallback
+  Error error_{ErrorKind::internal, {}};  // the store's error that caused the fallback
   Fallback fallback_ = Fallback::none;
   std::optional<Context> fallback_context_;
   bool away_ = false;  // the store is unreachable, and we are waiting for it

@@ -22,8 +22,8 @@ std::optional<StopRequest> stop_request_of(const RenewalEvent& event) {
   return std::nullopt;
 }
 
-// Renews the locks that are held already while we wait for another one. Its threads start only when we have
-// to wait, so an uncontended run does not pay for them.
+// Renews the locks that are held already while we wait for another one. Its threads start only with keep(),
+// which is normally called when we have to wait, so an uncontended run does not pay for them.
 class InterimRenewal {
  public:
   InterimRenewal(std::vector<HeldLock>& locks, Duration ttl, Interrupt signals)

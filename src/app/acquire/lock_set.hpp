@@ -18,7 +18,7 @@ struct HeldLock {
   std::string name;
   std::unique_ptr<Hold> hold = {};
   Lease lease = {};        // lease.deadline is the last one that the store has confirmed
-  bool lost = false;       // the hold is lost, so there is nothing left to release
+  bool lost = false;       // the hold counts as lost, and is ended with Hold::release_as_lost()
   bool succeeded = false;  // HoldEnd::succeeded, for a keeper that takes the hold over
   std::unique_ptr<ParkedThread> thread = std::make_unique<ParkedThread>();  // runs the renewals
 };
@@ -26,7 +26,7 @@ struct HeldLock {
 // The locks are taken in the order of their keys, which prevents deadlock between runs.
 class LockSet {
  public:
-  // Called with the holder that we wait for; see WaitObserver.
+  // Called while we wait for the lock `name`. Returns when to call it again, like a WaitObserver.
   using Observer = std::function<Instant(const std::string& name, const Busy& busy)>;
 
   // `claims` has one claim for each key, beginning with the claim for NAME. All have the same token, ttl and
@@ -43,11 +43,12 @@ class LockSet {
   // in lease/wait_loop.hpp.
   Result<AcquireResult> acquire(const WaitPolicy& policy, Interrupt interrupt, const Observer& observer);
 
-  // Releases all locks after a Lease that will not be used. Best effort: a lock that can't be released ends
-  // with its lease.
+  // Releases all locks if acquire() has returned a Lease that the caller will not use. Best effort: a lock
+  // that can't be released ends with its lease.
   void give_up(const std::string& why);
 
-  // The name of the lock at which the last acquire() ended, for messages.
+  // For messages: the name of the lock that acquire() has asked for last, or whose stop request ended the
+  // wait.
   const std::string& last_name() const { return last_name_; }
 
   // The locks, in the order in which they were taken. Valid once acquire() has returned a Lease.
@@ -56,7 +57,7 @@ class LockSet {
   bool is_first(const HeldLock& lock) const { return &lock == &locks_[first_]; }
   const Lease& lease() const { return locks_[first_].lease; }
   Instant deadline() const;                        // the earliest deadline of all leases
-  void add_descriptor(int fd) { other_fd_ = fd; }  // adds a kernel lock that is outside the store
+  void add_descriptor(int fd) { other_fd_ = fd; }  // descriptors() also returns this `fd`
 
   // These call the functions of the same names for each Hold.
   std::vector<int> descriptors() const;

@@ -10,7 +10,8 @@
 namespace klock {
 namespace {
 
-// Without this, a tiny --overdue would make a waiter ask the store without a pause.
+// The shortest time between two checks. Without it, a tiny --overdue would make a waiter ask the store
+// without a pause.
 constexpr Duration k_least_overdue_pause = std::chrono::milliseconds(100);
 
 // Whether `holder` is a cooldown or a maintenance hold (--for), which are never overdue. An empty program
@@ -20,8 +21,8 @@ bool has_planned_end(const Holder& holder) {
   return holder.cooldown || (holder.who.pid == 0 && (program == k_maintenance_program || program.empty()));
 }
 
-// Whether `holder` keeps out a claim in `mode`. A reader does not keep out a claim for a slot, unless a
-// writer is waiting in the queue.
+// Whether `holder` keeps out a claim in `mode`. The answer is yes in all cases but one: a reader does not
+// keep out a claim for a slot while no writer is waiting in the queue.
 bool is_in_the_way(const Holder& holder, const LockState& state, Mode mode) {
   if (mode != Mode::slots || !holder.shares || holder.in_slot) return true;
   return std::any_of(state.waiters.begin(), state.waiters.end(),

@@ -14,9 +14,9 @@ namespace klock {
 // thread only.
 class Overdue {
  public:
-  // Implements WaitPolicy::is_overdue. If no hold is overdue yet, moves the waiter's next check in `busy` up
-  // to the earliest time at which a hold can be overdue. If the lock may have several holders, blocks while
-  // it asks the store for all of them.
+  // Implements WaitPolicy::is_overdue. If no hold is overdue yet, lowers `busy.retry_at` to the earliest time
+  // at which a hold can be overdue. If the lock may have several holders, blocks while it asks the store for
+  // all of them.
   bool check(const Context& context, const Claim& claim, Busy& busy, Interrupt interrupt);
 
   // Whether `state` has an overdue hold that keeps out a claim in `mode`. If not, next_check() is the

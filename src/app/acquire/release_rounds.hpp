@@ -16,7 +16,8 @@ namespace klock {
 void release_in_rounds(std::size_t count, Instant limit,
                        const std::function<bool(std::size_t index, Instant until)>& release);
 
-// Whether a release that had until `until` and gave `released` should be tried again before `limit`.
+// Whether a release should be tried again: it has failed with a temporary error or has run out of time, and
+// its round's deadline `until` was earlier than the overall `limit`.
 bool needs_another_round(const Result<ReleaseResult>& released, Instant until, Instant limit);
 
 // Releases unused holds, the last one first; `why` is for the log. Blocks until `limit` at most. Best effort:

@@ -13,7 +13,7 @@ namespace klock {
 namespace {
 
 constexpr Duration k_one_attempt = Milliseconds(150);
-constexpr Duration k_longest_trial = std::chrono::seconds(15);  // bounds the ttl in try_out(), in case we die
+constexpr Duration k_longest_trial = std::chrono::seconds(15);  // the longest lease that try_out() takes
 
 bool has_legacy_key(const Claim& claim) {
   return !claim.lock.legacy_key.empty() || (claim.once && has_legacy_marker_key(claim.lock, *claim.once));
@@ -27,7 +27,8 @@ Claim legacy_claim(Claim claim) {
 }
 
 // Lets acquire() wait for a legacy lock, with its usual handling of time limits and outages. A Lease from
-// this class is no hold: it only means that the legacy lock is not in the way.
+// this class is no hold: it only means that the legacy lock is not in the way. If an ancestor holds the
+// legacy lock, attempt() changes `claim` to that lock.
 class LegacyLockWatch final : public Acquisition {
  public:
   LegacyLockWatch(LockStore& store, Claim& claim) : store_(store), claim_(claim) {}

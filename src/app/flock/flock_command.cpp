@@ -6,8 +6,9 @@
 namespace klock {
 namespace {
 
-// Runs in the guard once the klock process and the command are dead. Hands the hold to a keeper if the
-// caller's descriptor is still locked, and releases the hold otherwise.
+// Runs in the guard once the klock process and the command are dead. Stops the processes that the command has
+// left behind. Then hands the hold to a keeper if the caller's descriptor is still locked and the store has
+// leases, and releases the hold otherwise.
 void end_in_guard(Run& run, FlockInvocation& invocation, bool started) {
   if (started) invocation.stop_left_behind(BootClock::now());
   run.guard_renewal.reset();
@@ -17,7 +18,8 @@ void end_in_guard(Run& run, FlockInvocation& invocation, bool started) {
   release_in_guard(run, started);
 }
 
-// Returns true if other processes still have the locked file, and a keeper has taken the hold over.
+// Hands the hold to a keeper if other processes may still have the locked file. Returns true if a keeper has
+// taken the hold over, so that the caller must not release it.
 bool hand_over(Run& run, FlockInvocation& invocation, const Work& work) {
   if (!run.fallback.is_locked()) return false;
   run.job.reset();

@@ -7,7 +7,7 @@
 
 namespace klock {
 
-// Blocks until the command has ended. Failures have been reported. For the main thread.
+// Blocks until the command has ended. Prints the messages for all failures itself. For the main thread.
 RunOutcome run_flock_command(FlockInvocation& invocation, const Context& context, SignalReader& signals);
 
 }  // namespace klock

@@ -42,7 +42,8 @@ bool is_our_caller(pid_t pid) {
   return std::ranges::any_of(ancestor_processes(), [pid](const ProcessFacts& one) { return one.pid == pid; });
 }
 
-// A subshell or wrapper may have called us for a script that has opened the descriptor.
+// Returns the outermost process, from `shell` up through its parents, that has the same locked descriptor
+// `fd`. A subshell or wrapper may have called us for a script that has opened the descriptor.
 pid_t outermost_user(pid_t shell, int fd) {
   const auto lock = shell != 0 ? lock_of_descriptor(shell, fd) : std::nullopt;
   for (pid_t parent = lock ? parent_of(shell) : 0; parent != 0 && lock_of_descriptor(parent, fd) == lock;
@@ -51,8 +52,8 @@ pid_t outermost_user(pid_t shell, int fd) {
   return shell;
 }
 
-// Whether another klock, which is not our ancestor, has locked this very descriptor and has not started a
-// keeper for it yet.
+// Whether `lock` was taken by another klock that is still running and is not our ancestor. Such a klock has
+// yet to get the store's lock and hand it to a keeper.
 bool is_being_taken(const FileLock& lock) {
   const auto locker = is_our_proc() ? facts_of(lock.locker) : std::nullopt;
   if (!locker || locker->state == 'Z' || !is_klock(*locker)) return false;
@@ -144,7 +145,7 @@ Result<std::optional<int>> FlockInvocation::await_descriptor() {
 
 // Waits until the keepers of ended file locks have released. A keeper that cannot see who has locked the file
 // would mistake our lock for the lock that it watches, and we would wait for each other. So we unlock the
-// file until that keeper has released, and then lock it again.
+// file until that keeper has released, but for k_longest_step_back at most, and then lock it again.
 Result<std::optional<int>> FlockInvocation::await_old_keepers(const Keepers& keepers) {
   if (keepers.settle(is_shared()) || !give_back_) return std::nullopt;
   file_.unlock();
@@ -256,7 +257,7 @@ Error FlockInvocation::become_keeper_of(const Context& context, HeldLock& lock, 
       {"KLOCK_HELD=" + held_tokens({token}), k_taker_variable + ("=" + std::to_string(shell))});
   file_.close();
   if (file_.is_inherited()) fcntl(fd(), F_SETFD, 0);  // the keeper closes only what is not close-on-exec
-  give_back_ = true;                                  // takes effect only if keep_hold() fails
+  give_back_ = true;                                  // unlocks the file if keep_hold() fails
   return keep_hold({context, lock.name, *lock.hold, lock.lease, token.id(), {}, lock.succeeded}, work, ready);
 }
 

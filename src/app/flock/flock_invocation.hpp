@@ -36,9 +36,11 @@ class FlockInvocation {
   bool is_host_only() const { return context_.store->capabilities().host_only; }
   bool is_inherited() const { return file_.is_inherited(); }
 
-  // Limits the wait for the store's lock to the part of -w that the wait for the file has not used up.
+  // Limits the wait for the store's lock to the part of -w that the wait for the file has not used up. If
+  // is_host_only(), `policy` does not wait at all.
   void fit(WaitPolicy& policy) const;
-  // Like flock(1), these print nothing unless verbose output was asked for.
+  // These report that the lock is busy, or has been acquired; like flock(1), they print only if verbose
+  // output was asked for. After on_acquired() the destructor leaves the file locked.
   void on_busy(const Busy& busy) const;
   void on_acquired();
 
@@ -47,18 +49,18 @@ class FlockInvocation {
   Error become_keeper_of(const Context& context, HeldLock& lock, const Token& token, pid_t shell,
                          const Fd& ready);
 
-  // Call this after the command has ended. Returns true if other processes still have the file's lock, and a
-  // keeper has taken `lock` over. If klock has stopped the command, those processes are stopped too, which
-  // can block for kill-after. Precondition: the guard has been reaped.
+  // Call this after the command has ended. If other processes may still have the file's lock, hands `lock` to
+  // a keeper. Returns true if a keeper has taken it over. If klock has stopped the command, those processes
+  // are stopped too, which can block for kill-after. Precondition: the guard has been reaped.
   bool hand_over(const Context& context, HeldLock& lock, const Token& token, const JobOutcome& end);
 
-  // Runs in the guard once the klock process and the command are dead. Returns true if the caller's
-  // descriptor is still locked, and a keeper has taken the hold over. If no keeper can take over, unlocks the
-  // descriptor.
+  // Runs in the guard once the klock process and the command are dead. If the caller's descriptor is still
+  // locked and the store has leases, hands the hold to a keeper; if that fails, unlocks the descriptor.
+  // Returns true if a keeper has taken the hold over.
   bool hand_over_in_guard(const Context& context, const Claim& claim);
 
   // Stops the processes that the command has left behind and that still have the file's lock. They are killed
-  // by `deadline`. The guard may call this too.
+  // by `deadline`. Does nothing if the descriptor is the caller's. The guard may call this too.
   void stop_left_behind(Instant deadline) const;
 
  private:

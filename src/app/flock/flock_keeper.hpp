@@ -9,8 +9,8 @@
 
 namespace klock {
 
-// How to stop the processes that work under `lock`: those that have its descriptor, and their descendants in
-// the same session, since ksh and Python do not pass descriptors on.
+// Returns the plan for stopping the processes that work under `lock`: those that have its descriptor, and
+// their descendants in the same session, since ksh and Python do not pass descriptors on.
 StopPlan stop_plan_for_file(const FileLock& lock, int signal, Duration grace);
 
 // The work that runs under a file's lock. A file's lock cannot be taken away from its processes, so the

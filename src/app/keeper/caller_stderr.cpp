@@ -50,7 +50,8 @@ Fd open_stderr_anew(pid_t pid) {
       ::open(("/proc/self/fd/" + number).c_str(), O_WRONLY | O_APPEND | O_NONBLOCK | O_NOCTTY | O_CLOEXEC));
 }
 
-// Opens the standard error of the first reachable process. Writing a line to the result does not block,
+// Opens the standard error of the first reachable process. If that is the file `inherited`, returns
+// `inherited`, or nullptr if the file cannot take output now. Writing a line to the result does not block,
 // unless the file system hangs.
 std::shared_ptr<const Fd> open_stderr(const std::vector<pid_t>& processes,
                                       std::shared_ptr<const Fd> inherited) {

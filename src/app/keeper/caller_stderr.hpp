@@ -21,9 +21,10 @@ class CallerStderr {
   CallerStderr();
 
   // Calls `write` with descriptor 2 pointing at the current standard error of the first reachable process in
-  // `processes`. If none is reachable, uses the destination of the last call that had `keep` set. Afterwards
-  // descriptor 2 is as detach_stdio(harmless) leaves it. Returns by `deadline`, even if a file system
-  // hangs; in that case another thread may still call `write` later.
+  // `processes`. With `keep`, that file stays open, and later calls write to it if they reach no process. If
+  // there is no file to write to, `write` is not called. Afterwards descriptor 2 is as detach_stdio(harmless)
+  // leaves it. Returns by `deadline`, even if a file system hangs; in that case another thread may still call
+  // `write` later.
   void write(std::vector<pid_t> processes, std::function<void()> write, bool keep, int harmless,
              Instant deadline);
 

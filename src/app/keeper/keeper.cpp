@@ -54,8 +54,8 @@ class Keeper {
   }
 
   [[noreturn]] void run(const Fd& ready) {
-    // A shell's standard error is compared with ours only this once, because the shell may later redirect it
-    // temporarily.
+    // Close our copy of the inherited standard error unless the main process uses it. For this first main
+    // process we check only once, because a shell may later redirect its standard error temporarily.
     const pid_t first_process = work_.main_process();
     if (first_process != 0) stderr_.forget_unless_used_by(first_process);
     become_keeper(timer_.get());
@@ -113,8 +113,9 @@ class Keeper {
     on_release(sender && is_klock(*sender) ? "klock release" : "the keeper was ended by TERM");
   }
 
-  // Releases at once, unless a stop is under way. A shell's trap may ask for the release while the step that
-  // we are stopping still runs; in that case the shell is spared, and the release waits for that step.
+  // Releases at once, unless a stop is under way or KeptWork::prepare_release() asks for one. A shell's trap
+  // may ask for the release while the step that we are stopping still runs; in that case the shell is spared,
+  // and the release waits for that step.
   void on_release(const char* why) {
     if (!stop_ && !work_.prepare_release()) release_and_exit(why);
     if (!stop_)
@@ -179,8 +180,9 @@ class Keeper {
     if (stop_->is_stuck() && lost_) release_and_exit(why_);
   }
 
-  // A message must never delay a stop, so the write has a deadline. The destination of a stop's message is
-  // kept, because the work may lose its standard error during the stop.
+  // Prints a message on the work's standard error. A message must never delay a stop, so the write has a
+  // deadline. Once a stop has begun, we keep the work's standard error open, so that later messages arrive
+  // even after its processes have died.
   void tell(const std::string& what, const std::string& hint) {
     const auto write = [say = options_.context.say,
                         text = about(options_.name, what, options_.context.store->describe(), hint)] {
@@ -194,7 +196,7 @@ class Keeper {
     const auto released = options_.hold.release({EventKind::released, why, options_.succeeded}, limit, {});
     const bool was_gone =
         released && (released->status == Released::gone || released->status == Released::not_mine);
-    // A stop request explains the end: somebody has released or removed the hold on purpose.
+    // Do not warn if the release has found a stop request: then somebody has ended the hold on purpose.
     if (was_gone && !released->stop && !stop_ && options_.context.store->capabilities().leases)
       tell("the lock turned out to be lost before its release",
            "another holder may have run at the same time");

@@ -17,7 +17,8 @@
 
 namespace klock {
 
-// What a keeper holds its lock for. No call may block for long.
+// The work for which a keeper holds its lock: a script, or the processes that have a locked file. No call may
+// block for long.
 class KeptWork {
  public:
   virtual ~KeptWork() = default;
@@ -33,8 +34,8 @@ class KeptWork {
   // After end(): whether the work was cut short, and has left processes behind that have to be stopped.
   virtual bool was_cut_short() const { return false; }
 
-  // Called when SIGTERM or a release by token ends the hold. True: stop_plan() now names processes that have
-  // to be stopped first.
+  // Called when SIGTERM or a release by token ends the hold. Returns true if some processes have to be
+  // stopped before the release; stop_plan() then finds only those.
   virtual bool prepare_release() { return false; }
 
   // Whether the work may go on without the lock when SIGTERM or a release by token ends the hold.

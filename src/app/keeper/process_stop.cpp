@@ -16,6 +16,7 @@ namespace {
 // The pause between checks of processes that cannot be stopped. It is long, as they may run for hours.
 constexpr Duration k_stuck_pause = std::chrono::milliseconds(500);
 constexpr Duration k_inner_release_time = std::chrono::seconds(1);
+// An orphan that seems to have started up to this long before the stop counts as started during the stop:
 // /proc rounds the start of a process down, and a fork may have been under way when the stop began.
 constexpr Duration k_start_tolerance = std::chrono::milliseconds(20);
 constexpr Duration k_longest_exec = std::chrono::milliseconds(100);
@@ -105,8 +106,8 @@ void ProcessStop::send_first_signal(Member& member) const {
   kill(member.facts.pid, SIGCONT);
 }
 
-// When the steps get SIGKILL. A shell runs its trap only after its step has ended, so the steps get at most
-// half of the time until `limit`, which leaves the other half to the trap.
+// When the steps get SIGKILL. A shell runs its trap only after its step has ended, so while the shell lives
+// the steps get at most half of the time until `limit`, which leaves the other half to the trap.
 Instant ProcessStop::kill_time(Instant limit) const {
   if (limit != k_never && limit > begun_ && is_shell_alive()) limit = begun_ + (limit - begun_) / 2;
   return std::min(begun_ + plan_.grace, limit);

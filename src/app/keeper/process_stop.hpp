@@ -19,8 +19,8 @@ struct StopPlan {
   // Returns the processes to stop; their descendants are stopped too. The function is called repeatedly, and
   // may skip a costly search unless `thorough` is true.
   std::function<std::vector<ProcessFacts>(bool thorough)> find;
-  // Optional. Whether a process that has lost its parent during the stop was started by a process that is
-  // being stopped.
+  // Optional. Called for a process that began and lost its parent during the stop. Returns true if that
+  // process belongs to the work, and has to be stopped too.
   std::function<bool(const ProcessFacts&)> owns_orphan = {};
   bool spares_daemons = false;  // descendants in another process session are left alone
   int signal = SIGTERM;
@@ -33,7 +33,8 @@ struct StopPlan {
   Duration shell_grace{};
 };
 
-// Interactive shells ignore TERM, so they get HUP instead.
+// Returns the signal to send to `process`: `signal`, but HUP in place of TERM for an interactive shell, which
+// ignores TERM.
 int signal_for(const ProcessFacts& process, int signal);
 
 // Carries out one StopPlan. No call blocks, except to read /proc; without /proc only the shell is stopped.
@@ -52,8 +53,8 @@ class ProcessStop {
 
   // The next three functions report what the last tend() has found.
   bool any_alive() const { return !members_.empty() || has_seen_shell_ || is_shell_alive(); }
-  // Whether SIGKILL was due for all processes but reached none, because those that are left run as another
-  // user.
+  // Whether SIGKILL was due for all processes but reached none: either those that are left run as another
+  // user, or none could be found.
   bool is_stuck() const { return stuck_; }
   // A process to which we were not permitted to send SIGKILL, or 0 if there is none.
   pid_t refused() const { return refused_; }
@@ -63,8 +64,8 @@ class ProcessStop {
  private:
   struct Member {
     ProcessFacts facts;
-    bool of_trap = false;       // the shell started this process after the signal
-    bool of_inner_run = false;  // a nested `klock run` forwards the first signal to this process
+    bool of_trap = false;       // the shell started this process after the stop began
+    bool of_inner_run = false;  // below a nested `klock run`, which forwards the first signal to it
     bool is_inner_run = false;  // this process is a nested `klock run`
     bool signalled = false;
   };
@@ -83,7 +84,8 @@ class ProcessStop {
   StopPlan plan_;
   const Instant begun_ = BootClock::now();
   bool has_signalled_ = false;
-  // The shell was alive after the last search, so what it has started since is still to be found.
+  // Whether the shell was still alive after the last search. If so, it may have started processes that we
+  // have not found yet.
   bool has_seen_shell_ = false;
   // The processes to stop, parents first. They are remembered because an orphan is hard to find again.
   std::vector<Member> members_;

@@ -16,8 +16,8 @@
 namespace klock {
 namespace {
 
-// A name without a slash counts only if it is a regular file that is not executable: a lock called "backup"
-// has nothing to do with a script or a directory of that name.
+// "." and every name with a slash count as a lock file. Another name counts only if it is a regular file that
+// is not executable: a lock called "backup" has nothing to do with a script or a directory of that name.
 bool looks_like_lock_file(const std::string& name) {
   struct stat info {};
   if (name == "." || name.find('/') != name.npos) return true;
@@ -57,8 +57,8 @@ std::vector<FileLockUser> locks_with_users(const std::string& path) {
   return found;
 }
 
-// Whether the store's holder or waiter `who` corresponds to the file lock `lock`. A keeper takes the file
-// lock itself, but appears in the store as its shell.
+// Guesses whether the store's holder or waiter `who` is the owner of the file lock `lock`. A keeper takes the
+// file lock itself, but appears in the store as its shell, so a keeper's lock matches any `who` of this host.
 bool stands_for(const ProcessInfo& who, const FileLock& lock) {
   if (!is_from_here(who)) return false;
   if (who.pid == lock.locker || (lock.locker == 0 && !facts_of(who.pid))) return true;
@@ -95,14 +95,15 @@ void add_file_locks(LockState& state, const std::string& path) {
           {describe_process(user.pid), user.lock.shared ? Mode::shared : Mode::exclusive, {}});
 }
 
-// A container is not shown the locks of processes outside, and a sandbox may hide the whole list.
+// Whether /proc/locks lists all file locks of this host. A container is not shown the locks of processes
+// outside, and a sandbox may hide the whole list.
 bool shows_all_locks() {
   struct stat info {};
   return is_initial_pid_namespace() && stat("/proc/locks", &info) == 0 && S_ISREG(info.st_mode);
 }
 
-// Asks the kernel for a lock that /proc does not show. This is the last resort, because the probe locks a
-// free file for a moment.
+// If `state` shows the file as free and /proc may hide locks, probes the file, and adds an unknown holder if
+// the file is locked. This is the last resort, because the probe locks a free file for a moment.
 void add_hidden_lock(LockState& state, const std::string& path) {
   if (state.occupancy != Occupancy::free || !state.waiters.empty() || shows_all_locks()) return;
   const LockProbe probe(path);

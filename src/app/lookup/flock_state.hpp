@@ -7,16 +7,17 @@
 
 namespace klock {
 
-// Returns the lock of the file that `name` refers to, with LockName::file set. Returns nullopt if `name` does
-// not look like a lock file.
+// Returns the lock of the file that `name` refers to, with LockName::file set. Returns nullopt unless `name`
+// is a file's lock name ("flock:/..."), is ".", contains a slash, or names a regular file that is not
+// executable.
 std::optional<LockName> file_lock_for(const std::string& prefix, const std::string& name);
 
-// Turns a pattern of paths into a pattern of their lock names. Returns nullopt if `pattern` does not look
-// like a path.
+// Turns a pattern of paths into a pattern of their lock names. Returns nullopt unless `pattern` begins with
+// "/" or "./".
 std::optional<std::string> file_pattern_for(const std::string& pattern);
 
-// Like make_lock_name(), but returns file_lock_for() in two cases: `name` is a path that is no valid lock
-// name, or it is a file's lock name as `list` shows it ("flock:/..."). Errors: usage.
+// Like make_lock_name(), but without a `key` it returns file_lock_for() in two cases: `name` is a path that
+// is no valid lock name, or it is a file's lock name as `list` shows it ("flock:/..."). Errors: usage.
 Result<LockName> lock_to_inspect(const std::string& prefix, const std::string& name,
                                  const std::optional<std::string>& key);
 

@@ -11,7 +11,7 @@
 namespace klock {
 namespace {
 
-// The locks that were taken with --key, under a name that matches `pattern`.
+// Returns the locks that were taken with --key under a name that matches `pattern`, except `lock` itself.
 Result<std::vector<LockState>> under_other_keys(const Context& context, const LockName& lock,
                                                 const std::string& pattern, Instant deadline,
                                                 Interrupt interrupt) {

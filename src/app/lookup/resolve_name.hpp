@@ -9,9 +9,9 @@
 
 namespace klock {
 
-// Returns the locks that have the same name as `lock` but another key. Blocks until `deadline` at most. A
-// user who may not list locks gets an empty result. Errors: the store's; after an error the caller must not
-// report the name as free.
+// Returns the locks that have the same name as `lock` but another key. If the name is the path of a locked
+// file, returns only that file's lock. Blocks until `deadline` at most. A user who may not list locks gets an
+// empty result. Errors: the store's; after an error the caller must not report the name as free.
 Result<std::vector<LockState>> locks_listed_as(const Context& context, const LockName& lock, Instant deadline,
                                                Interrupt interrupt);
 

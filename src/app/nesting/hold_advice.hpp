@@ -20,7 +20,8 @@ struct HoldAdvice {
   std::string hint;    // how to end the hold without its token
 };
 
-// For a request that has no token, or the wrong one. Asks the store, and blocks for 2 s at most.
+// Tells who holds `lock` and how to end that hold, for a request that has no token or the wrong one. Asks the
+// store, and blocks for 2 s at most.
 HoldAdvice advise_without_token(const Context& context, const HoldingRequest& request, const LockName& lock);
 
 }  // namespace klock

@@ -15,10 +15,11 @@ namespace klock {
 namespace {
 
 constexpr char k_places_variable[] = "KLOCK_PLACES";
-// Bytes for places, in each of the two variables. klock adds at most 32 KiB to a command's environment.
+// The most bytes that places may take in KLOCK_PLACES, and again in KLOCK_HELD. klock adds at most 32 KiB to
+// a command's environment.
 constexpr std::size_t k_room_for_places = 14'000;
 
-// Escapes everything that a shell would split or expand.
+// Returns ",NAME=VALUE", with % escapes in the value for everything that a shell would split or expand.
 std::string field_text(std::string_view name, std::string_view value) {
   std::string text = "," + std::string(name) + "=";
   for (const char c : value) {
@@ -110,7 +111,7 @@ std::vector<std::pair<std::string, std::string>> variables_with_place(const Lock
                                                                       std::uint64_t fence) {
   HoldPlace own{claims.front().token.id(), {}, request.key, place_of(settings)};
   for (const Claim& claim : claims) own.names.push_back(normal_word(claim.lock.name));
-  if (fallback != Fallback::none) own.store.erase("url");  // the token tells where the hold is instead
+  if (fallback != Fallback::none) own.store.erase("url");  // the token's text names the fallback
   std::vector<HoldPlace> all = known_places();
   std::vector<HoldPlace> chosen = parse_places(held_variable());
   if (options_choose_the_place(request)) chosen.push_back(own);

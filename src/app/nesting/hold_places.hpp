@@ -26,8 +26,9 @@ struct HoldPlace {
   StorePlace store;
 };
 
-// Returns the places in KLOCK_PLACES and KLOCK_HELD. If KLOCK_PLACES is not set, its value is read from our
-// ancestors through /proc. Anyone may have written the variables, so malformed words are skipped.
+// Returns the places in KLOCK_PLACES and KLOCK_HELD, but only those of holds whose token we have. If
+// KLOCK_PLACES is not set, its value is read from our ancestors through /proc. Anyone may have written the
+// variables, so malformed words are skipped.
 std::vector<HoldPlace> known_places();
 
 // Returns hold_variables() with the place of this hold added. `claims` begins with the claim for NAME.

@@ -18,8 +18,9 @@ struct InheritedHold {
   std::optional<std::string> key;
 };
 
-// Whether `place` covers all of `names`. It must, because a command uses only one store. A name that the hold
-// has under a --key must be the first of `names`, because only the first can have a key.
+// Whether the hold at `place` has every lock in `names`. Some of them would not be enough, because a command
+// uses only one store. A name that the hold has under a --key must be the first of `names`, because only the
+// first can have a key.
 bool has_names(const HoldPlace& place, const std::vector<std::string>& names) {
   return !names.empty() && std::all_of(names.begin(), names.end(), [&](const std::string& name) {
     const auto found = std::find(place.names.begin(), place.names.end(), normal_word(name));
@@ -28,8 +29,9 @@ bool has_names(const HoldPlace& place, const std::vector<std::string>& names) {
   });
 }
 
-// Returns the holds that have `names`, in the order of `tokens`. With `heed_variables`, a changed variable
-// counts as the user's choice: `KLOCK_URL=other klock run NAME` asks for another lock.
+// Returns the holds that have `names`, in the order of `tokens`, or none if `flags` and `key` already lead to
+// all of them. With `heed_variables`, an environment variable that has changed since the hold began counts as
+// the user's choice: `KLOCK_URL=other klock run NAME` asks for another lock.
 std::vector<InheritedHold> holds_named(const std::vector<std::string>& names,
                                        const std::vector<KnownToken>& tokens, const RawValues& flags,
                                        const std::optional<std::string>& key, bool heed_variables) {
@@ -62,8 +64,9 @@ Result<bool> still_stands(const InheritedHold& hold, const std::string& name) {
   return is_held_with(*store, lock, hold.known.token, store_deadline(settings), {});
 }
 
-// A shell's variables outlive its holds, so the stores are asked. A hold whose store does not answer counts
-// as held, because asking another store instead would report the lock as free.
+// Returns the first of `holds` that still exists, or nullptr. A shell's variables outlive its holds, so the
+// stores are asked. A hold whose store does not answer counts as held, because asking another store instead
+// would report the lock as free.
 const InheritedHold* first_still_held(const std::vector<InheritedHold>& holds, const std::string& name) {
   for (const InheritedHold& hold : holds)
     if (still_stands(hold, name).value_or(true)) return &hold;
@@ -89,9 +92,9 @@ std::optional<bool> is_host_only(const RawValues& flags) {
   return open_store(settings->url, settings->prefix.value)->capabilities().host_only;
 }
 
-// For `run` and `acquire`, which may mean another lock of the same name and must not run beside that lock's
-// holder. So nothing is inherited if --url is given and our hold has another prefix or key, or if our hold is
-// in the local store and the configured store is not local.
+// Like inherit_for_names(), but more cautious: `run` and `acquire` may mean another lock of the same name,
+// and must not run beside that lock's holder. So nothing is inherited if --url is given and our hold has
+// another prefix or key, or if our hold is in the local store and the configured store is not local.
 void inherit_for_acquisition(const std::vector<std::string>& names, LockRequest& request) {
   if (known_tokens().empty()) return;
   RawValues flags = request.flags;

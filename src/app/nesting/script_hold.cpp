@@ -15,7 +15,8 @@ std::string removed_by(const std::optional<StopRequest>& stop_request) {
   return ", removed " + describe_stop_request(*stop_request);
 }
 
-// Finds the store that a token belongs to.
+// Gives the store for a token's Fallback: the configured store, or a fallback store that is opened on first
+// use.
 class Stores {
  public:
   explicit Stores(const Context& context) : context_(context) {}
@@ -34,7 +35,8 @@ class Stores {
 };
 
 // Chooses the token that holds the lock, else one that has joined the hold (the original holder may be gone),
-// else the first. Local holds are found even if the store is unreachable.
+// else the first. If the configured store fails, the tokens of fallback holds are still tried, and the error
+// is returned only if none of them holds the lock.
 Result<KnownToken> choose(const Context& context, Stores& stores, Claim claim,
                           const std::vector<KnownToken>& tokens) {
   if (tokens.size() == 1) return tokens.front();

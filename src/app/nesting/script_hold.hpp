@@ -12,7 +12,8 @@
 
 namespace klock {
 
-// The hold may have ended, or may never have existed: only a call to `hold` tells.
+// The hold that a script's token refers to. It may have ended, or may never have existed: only a request
+// through the member `hold` finds that out.
 struct ScriptHold {
   const HoldingRequest& request;
   const Context& context;
@@ -23,7 +24,7 @@ struct ScriptHold {
 
   // Formats a message about this lock.
   std::string message(const std::string& what, const std::string& hint) const;
-  // Both print a message and return the exit status for "no". refuse_quietly() prints only with -v.
+  // Both print a message and return k_exit_no. refuse_quietly() prints only with -v.
   int refuse(const std::string& what, const std::string& hint) const;
   int refuse_quietly(const std::string& what) const;
 };

@@ -25,7 +25,8 @@ std::optional<Token> known_token_of(const std::string& id) {
   return std::nullopt;
 }
 
-// sudo, su and env -i take all variables away. A caller that removes only the tokens does not want to join.
+// Whether the environment has KLOCK_FENCE but no tokens. sudo, su and env -i take all variables away, so a
+// caller that has removed only the tokens does not want us to join its hold.
 bool dropped_on_purpose() {
   return std::getenv("KLOCK_FENCE") != nullptr && known_tokens().empty();
 }
@@ -44,8 +45,8 @@ bool is_left_behind(const std::vector<ProcessFacts>& ancestors, const ProcessFac
          std::find(words.begin(), words.end(), "--tree") == words.end();
 }
 
-// Whether `holder` has released already. The store still shows a released hold under its first holder while a
-// run that has joined the hold goes on.
+// Whether `holder` has released already; false if we do not have its token, or the store does not answer. The
+// store still shows a released hold under its first holder while a run that has joined the hold goes on.
 bool was_released(const Context& context, const LockName& lock, const Holder& holder, Interrupt interrupt) {
   const auto token = known_token_of(holder.id);
   if (!token) return false;
@@ -53,8 +54,8 @@ bool was_released(const Context& context, const LockName& lock, const Holder& ho
   return held && !*held;
 }
 
-// Whether `claim` can never be granted while `own` of the holders, our callers, keep the lock. `ahead` is the
-// number of waiters before us.
+// Whether `claim` can never be granted as long as our callers keep their holds. `own` is the number of
+// holders that are our callers, and `ahead` is the number of waiters before us.
 bool waits_for_ever(const Claim& claim, const LockState& state, std::size_t own, std::size_t ahead) {
   if (own == 0) return false;
   if (claim.mode == Mode::exclusive || state.mode == Mode::exclusive) return true;
@@ -129,8 +130,9 @@ std::size_t SelfDeadlockCheck::count_own(const Context& context, const LockState
   return own;
 }
 
-// Whether we merely compete with our ancestor `holder`, which does not wait for us: we were sent to the
-// background in order to go on after its hold.
+// Guesses whether our ancestor `holder` can end its hold without waiting for us, so that we may wait like any
+// other process. That is so if we belong to a daemon that its command has left behind, or seem to be its
+// background job.
 bool SelfDeadlockCheck::is_contender(const Context& context, const ProcessFacts& holder, bool of_a_shell) {
   // If a configuration file sets --tree for us, it has set --tree for the holder's run too.
   const bool tree = context.settings.tree.value && context.settings.tree.from_file();

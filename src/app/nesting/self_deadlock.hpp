@@ -20,8 +20,9 @@ class SelfDeadlockCheck {
 
   SelfDeadlockCheck(Purpose purpose, Interrupt interrupt) : purpose_(purpose), interrupt_(interrupt) {}
 
-  // Implements WaitPolicy::is_own. Reads /proc. If the lock may have several holders, blocks to ask the store
-  // for them, once for each lock; without an answer it uses only the holder in `busy`.
+  // Implements WaitPolicy::is_own. Returns true if our caller's hold would keep `claim` out for ever, or if a
+  // run can join that hold (see adopt()). Reads /proc. If the lock may have several holders, blocks to ask
+  // the store for them, once for each lock; without an answer it uses only the holder in `busy`.
   bool is_in_the_way(const Context& context, const Claim& claim, const Busy& busy);
 
   // For `klock wait`: whether one of the holders in `state` is our own caller.
@@ -33,7 +34,8 @@ class SelfDeadlockCheck {
   bool adopt(std::vector<Claim>& claims);
 
   // If our caller's hold is in the way, prints that with a remedy and returns the exit status; otherwise
-  // returns nullopt. The status is `busy_status`, but never 0 if the user wanted to wait (`waits`).
+  // returns nullopt. The status is `busy_status`. If that is 0, the result is k_exit_busy if the user wanted
+  // to wait (`waits`), and otherwise nullopt without a message.
   std::optional<int> report(const Context& context, const std::string& name, bool waits,
                             int busy_status) const;
 

@@ -33,7 +33,8 @@ std::string command_line(const std::vector<std::string>& argv) {
   return line;
 }
 
-// These values are valid, but almost surely not what the user has meant.
+// Warns of values of --once, --also and the message that are valid, but almost surely not what the user has
+// meant.
 void warn_of_slips(const RunRequest& request, const Context& context) {
   const auto warn = [&](const std::string& what, const char* hint) {
     context.say.tell(about(request.name, "warning: " + what, {}, hint));
@@ -102,8 +103,9 @@ std::optional<Plan::Missing> find(const std::vector<std::string>& argv, std::str
   return std::nullopt;
 }
 
-// Without a terminal the command leads a process group, so setsid(1) would fork and return at once, and the
-// job would run without the lock. Only --tree reaches a job in another session.
+// If the command is `setsid PROGRAM`, turns on --tree, which alone reaches a job in another session, and
+// gives setsid the option -w. Without a terminal the command leads a process group, so setsid(1) would fork
+// and return at once, and the job would run without the lock.
 void wait_for_setsid(JobOptions& job) {
   if (base_name(job.program) != "setsid" || job.argv.size() < 2 || job.argv[1].starts_with('-')) return;
   job.tree = true;

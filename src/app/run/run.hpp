@@ -34,7 +34,8 @@ struct Run {
 
   // The context of the configured store, or of the fallback once there is one.
   const Context& context() const { return fallback.context(); }
-  // The lock that a failure is about.
+  // The lock to name in an error message: NAME once the locks are held, and before that the lock that was
+  // asked for last.
   const std::string& failed_name() const;
 
   // Messages about the lock `name`. explain() prints only with -v.
@@ -63,7 +64,7 @@ struct AcquireOptions {
   SelfDeadlockCheck::Purpose purpose = SelfDeadlockCheck::Purpose::run;
   int descriptor = -1;  // a kernel lock outside the store, which the guard is to keep open
   std::function<void(WaitPolicy&)> adjust_policy = {};
-  std::function<void(const Busy&)> on_busy = {};  // in place of the usual message
+  std::function<void(const Busy&)> on_busy = {};  // prints the message for a busy lock, if set
 };
 
 // Forks the guard, and blocks until all locks are held. Returns false if a lock is busy, the work of --once

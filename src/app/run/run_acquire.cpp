@@ -66,7 +66,8 @@ class LockWait {
     return policy;
   }
 
-  // Ends the guard too, because the guard of an earlier attempt may know another store, or other claims.
+  // Discards the LockSet of an earlier attempt. Ends that attempt's guard too, because the guard may have
+  // been forked with another store, or other claims.
   void drop_locks() {
     run_.job.reset();
     run_.locks.reset();

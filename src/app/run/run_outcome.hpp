@@ -13,9 +13,9 @@ namespace klock {
 
 // What the check of --unless says once the lock is held.
 enum class Answer {
-  work_is_done,  // skip the command
-  not_done,      // run it
-  none           // the check could not be run, or the hold ended meanwhile: the command must not run
+  work_is_done,  // the check has exited with 0: skip the command
+  not_done,      // the check has exited with another status: run the command
+  none           // the check could not be run, or a signal, stop or loss disturbed it: run nothing
 };
 
 Answer answer_of(const JobOutcome& check);
@@ -44,8 +44,8 @@ struct RunOutcome {
   // Reports that `program` could not be started. `error` is the errno value.
   void cannot_run(const std::string& program, int error, const std::string& hint, const Teller& tell);
 
-  // Decides the outcome once the command has ended. Prints a message for every ending except the command's
-  // own exit.
+  // Decides the outcome once the command has ended. Prints a message if the command could not be started, the
+  // hold was lost or forced, --max-hold ran out, or the guard died.
   void decide(const JobOutcome& end, const Settings& settings, const std::string& program,
               const Teller& tell);
 

@@ -19,8 +19,8 @@ class Release {
   enum class End {
     free,     // the lock is free for others, apart from a cooldown
     kept,     // the run or shell whose hold we had joined keeps the lock
-    unknown,  // the hold was lost, or its release is unconfirmed
-    not_ours  // the lock was lost before the release
+    unknown,  // we knew already that the hold was lost or expired, or the release is unconfirmed
+    not_ours  // only the release revealed that the hold was lost
   };
 
   // Releases `lock`, and adds a stop request that it finds to `job`. Reports an unconfirmed release. Returns

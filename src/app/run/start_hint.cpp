@@ -23,7 +23,7 @@ bool is_shell_builtin(const std::string& word) {
   return word.find(' ') == std::string::npos && k_builtins.find(" " + word + " ") != std::string_view::npos;
 }
 
-// Returns 0 if there is no such file.
+// Returns the file's type and permissions (st_mode), or 0 if stat(2) fails.
 mode_t file_mode_of(const std::string& path) {
   struct stat file {};
   return stat(path.c_str(), &file) == 0 ? file.st_mode : 0;
@@ -36,7 +36,7 @@ std::string permission_hint(const std::string& path) {
   return "this user may not execute " + path + ", or its file system is mounted noexec";
 }
 
-// For a word that only a shell would understand.
+// Returns a hint if only a shell would understand `word`, or if it ends in a carriage return; otherwise "".
 std::string shell_syntax_hint(const std::string& word) {
   if (is_shell_builtin(word)) return "'" + word + "' is a shell builtin: use -c '" + word + " ...'";
   if (word.ends_with('\r')) return "the calling script has Windows line endings (CRLF): run dos2unix on it";

@@ -12,7 +12,8 @@ namespace klock {
 // The hint for a program that find_program() has not found.
 std::string missing_program_hint(const std::string& word);
 
-// A further hint for a program that was not found, if the lock's `name` looks like a part of the command.
+// A further hint for a program that was not found, if the lock's `name` was probably not meant as a name: it
+// is "flock", a number, or a program.
 std::string mistaken_name_hint(const std::string& name);
 
 // The hint for an execve(2) that has failed with the errno value `error`.

@@ -61,7 +61,7 @@ Supervisor::Supervisor(Job& job, LockSet& locks, SignalReader& signals, const Se
 }
 
 Status Supervisor::prepare() {
-  // If this fails, Ctrl-Z works without a message.
+  // If Suspension::open() fails, Ctrl-Z still suspends klock, but without the warning about the lease.
   if (std::any_of(locks_.begin(), locks_.end(), [](auto& lock) { return lock.lease.deadline != k_never; }))
     if (auto suspension = Suspension::open()) suspension_.emplace(*std::move(suspension));
   for (const auto& renewer : renewers_) {
@@ -137,8 +137,8 @@ void Supervisor::start_renewing() {
   on_renewal_events();
 }
 
-// The guard gets the earliest deadline. Two threads may race here, and the slower one may write a stale
-// value. So each checks again after writing.
+// Records the new deadline of one lock, and gives the guard the earliest deadline of all locks. Two renewal
+// threads may race here, and the slower one may write a stale value. So each checks again after writing.
 void Supervisor::extend(std::size_t lock, Instant deadline) {
   deadlines_[lock] = deadline.time_since_epoch().count();
   const auto earliest = [this] { return std::min_element(deadlines_.begin(), deadlines_.end())->load(); };
@@ -168,8 +168,8 @@ void Supervisor::on_refusal(const SignalDenied& refusal) {
   tell_(name_, warning.what, warning.hint);
 }
 
-// Warns at once that the lock is lost while the command still runs, because the outcome is reported only when
-// the command has ended.
+// If a lock is lost and the command could not be stopped, warns of that once. The warning cannot wait for the
+// outcome, which is reported only when the command has ended.
 void Supervisor::tell_overlap() {
   const auto lost =
       std::find_if(locks_.begin(), locks_.end(), [](const HeldLock& lock) { return lock.lost; });
@@ -241,7 +241,7 @@ void Supervisor::on(HeldLock& lock, const Reclaimed&) {
   tell_(lock.name, k_reclaimed_text, {});
 }
 
-// True when the command has ended.
+// Handles the job's pending events. Returns true if the command has ended, or could not be started.
 Result<bool> Supervisor::on_job_event() {
   for (;;) {
     KLOCK_TRY(event, job_.next_event([this](const SignalDenied& refusal) { on_refusal(refusal); },

@@ -24,7 +24,7 @@ namespace klock {
 
 // How the time under the locks ended.
 struct JobOutcome {
-  // Does nothing if a stop request or a loss has been recorded already.
+  // Records a stop request for the lock `name`, unless a stop request or a loss has been recorded already.
   void record_stop_request(const std::string& name, StopRequest request);
 
   std::optional<int> wait_status;           // the command's status; nullopt: it was not started
@@ -90,9 +90,9 @@ class Supervisor {
 
   std::vector<std::atomic<Instant::rep>> deadlines_;  // one for each lock; written by its renewal thread
   std::vector<std::unique_ptr<Renewer>> renewers_;    // one for each lock
-  Fd child_signals_;                                  // readable: the guard may have been frozen
+  Fd child_signals_;                                  // SIGCHLD: the guard may have been frozen
   Instant next_resume_;
-  Instant renewing_from_;  // k_never once the threads run
+  Instant renewing_from_;  // when to start the renewal threads; k_never once they run
   Backoff unstoppable_pauses_{std::chrono::milliseconds(100), std::chrono::seconds(30)};
   Instant next_unstoppable_check_ = k_never;
   bool warned_ = false;

@@ -63,8 +63,9 @@ Result<ProcessFacts> find_caller(const std::vector<ProcessFacts>& ancestors) {
   return *caller;
 }
 
-// An orphan becomes the child of init, or of a user's systemd. A stop would hit that process and its
-// services. A program that is pid 1 of a container may really call us, but then we are in its session.
+// Whether `caller` is not our real caller, but has adopted us as an orphan, as init and a user's systemd do.
+// It must not own the hold, because a stop would hit it and its services. A program that is pid 1 of a
+// container may really call us, but then we are in its session.
 bool has_adopted_us(const ProcessFacts& caller) {
   if (is_shell(caller) || (caller.pid != 1 && caller.name != "systemd")) return false;
   return getsid(caller.pid) != getsid(0) || is_init(caller);

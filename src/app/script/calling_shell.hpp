@@ -6,9 +6,9 @@
 
 namespace klock {
 
-// Returns the process that evaluates our output. A script's hold ends with that process: see "Which shell
-// owns a hold" in klock-nesting(7). Blocks like find_output_reader(). Errors: usage if there is no such
-// process, or it cannot be seen from here; else system.
+// Returns the process that will presumably evaluate our output. A script's hold ends with that process: see
+// "Which shell owns a hold" in klock-nesting(7). Blocks like find_output_reader(). Errors: usage if there is
+// no such process, or it cannot be seen from here; else system.
 Result<ProcessHandle> calling_shell();
 
 // Whether `shell` might only capture our output, print it for another shell, and end. That applies to a

@@ -97,7 +97,7 @@ class Script final : public KeptWork {
 
   std::vector<ProcessFacts> children() const {
     std::vector<ProcessFacts> found = all_children(shell_.pid());
-    if (shell_.has_ended()) found.clear();  // its pid may be another process's by now
+    if (shell_.has_ended()) found.clear();  // the shell's pid may have been reused
     return found;
   }
 
@@ -110,8 +110,9 @@ class Script final : public KeptWork {
     return is_earlier(child) || child.ignores(SIGHUP);
   }
 
-  // A shell starts nothing new while it waits for a step. If it has done so and the step still runs, then the
-  // shell is in a trap for a fatal signal, and will never come back to that step.
+  // Adds to `interrupted_` the steps that the shell has stopped waiting for; `now` has its current children.
+  // A shell starts nothing new while it waits for a step. So if it has a new child and the step still runs,
+  // we assume that the shell is in a trap for a fatal signal, and will never come back to that step.
   void find_interrupted(const std::vector<ProcessFacts>& now) {
     const auto was_awaited = [this](const ProcessFacts& child) {
       return std::ranges::any_of(all_at_last_wait_,

@@ -20,7 +20,7 @@ using Ancestors = std::vector<ProcessFacts>;
 using OpenFile = struct stat;  // all zero: unknown
 
 constexpr Duration k_pipeline_time = std::chrono::seconds(5);
-constexpr int k_longest_pipeline = 32;  // named pipes can form a circle
+constexpr int k_longest_pipeline = 32;  // limits the search, as named pipes can form a circle
 constexpr char k_our_output[] = "/proc/self/fd/1";
 
 OpenFile file_behind(const std::string& link) {
@@ -67,7 +67,8 @@ bool is_at_rest(pid_t pid) {
   return !now || now->state == 'S';
 }
 
-// A process with an empty command line is in the middle of an exec.
+// Whether `process` is a shell, or might be one: a process with an empty command line is in the middle of an
+// exec.
 bool may_build_pipelines(const ProcessFacts& process) {
   return is_shell(process) || process.words().empty();
 }
@@ -102,7 +103,8 @@ PipeEnd end_of_pipe(const Ancestors& ancestors, const OpenFile& pipe, Instant li
   }
 }
 
-// ksh93 collects the output of `$(...)` in a file without a name.
+// Returns the ancestor shell that reads `file`, if that is a regular file without a name; otherwise nullptr.
+// ksh93 collects the output of `$(...)` in such a file.
 const ProcessFacts* collecting_shell(const Ancestors& ancestors, const OpenFile& file) {
   if (!S_ISREG(file.st_mode) || file.st_nlink != 0) return nullptr;
   const ProcessFacts* const reader = reading_ancestor(ancestors, file);

@@ -20,7 +20,7 @@ namespace klock {
 namespace redis {
 namespace {
 
-constexpr std::size_t k_batch = 1000;  // locks that are read at once
+constexpr std::size_t k_batch = 1000;  // list() reads this many locks in one batch
 
 Error plain_error(Fault&& fault) {
   if (fault.cause == Cause::interrupted) return Error{ErrorKind::unreachable, "interrupted"};
@@ -235,6 +235,7 @@ Result<Eviction> Store::evict_one(const EvictionRequest& request, const Holder& 
 }
 
 // Wakes the waiters of another program whose lock we have removed, as that program's release would have done.
+// Only the signals of python-redis-lock and Redisson are known.
 Status Store::wake_others(const LockName& lock, const Holder& removed, Instant deadline) {
   if (const auto list = signal_list_of(lock.key)) {
     Client client(topology_, *list);

@@ -30,8 +30,8 @@ Io<Reply> script_reply(Received&& received) {
   return std::move(reply.items[0]);
 }
 
-// Whether an error reply with this cause fails the whole pipeline. If not, the caller gets the error reply,
-// and may send that one command to another server.
+// Whether an error reply with this cause fails a whole pipeline of `commands` commands. If not, the caller
+// gets the error reply, and may send that one command to another server.
 bool concerns_all(Cause cause, std::size_t commands) {
   return cause == Cause::later || cause == Cause::moved ||
          (commands == 1 && (cause == Cause::ask || cause == Cause::not_master));
@@ -43,7 +43,8 @@ bool may_have_run(Cause cause) {
   return cause == Cause::interrupted || cause == Cause::timeout || cause == Cause::login;
 }
 
-// When to stop waiting for an answer that may be lost, early enough to leave time for going on without it.
+// When to stop waiting for an answer that may be lost: after k_longest_silence, or halfway to the deadline if
+// that is sooner, so that time is left to go on without the answer.
 Instant end_of_silence(Instant deadline) {
   const Instant now = BootClock::now();
   return now + std::min(k_longest_silence, (deadline - now) / 2);
@@ -182,7 +183,8 @@ Io<void> Client::send(const ScriptCall& call, Tried tried, Instant deadline, Int
   return write_whole(out, deadline, interrupt);
 }
 
-// Drops the connection if the write fails, because it is unusable after a partial write.
+// Writes `out`. Drops the connection if the write fails, because a connection is unusable after a partial
+// write.
 template <class Commands>
 Io<void> Client::write_whole(const Commands& out, Instant deadline, Interrupt interrupt) {
   auto sent = connection_->write(out, deadline, interrupt);
@@ -252,8 +254,8 @@ bool Client::gives_up_transaction(const Received& received, Tried& tried) {
   return !can_listen_ || tried.no_transaction;
 }
 
-// Adapts the next try to the fault. False: nothing can be done about this fault. Each change is made at most
-// once.
+// Returns whether to try again after this fault. A closed connection and NOSCRIPT each allow one more try.
+// After a missing right, the next try leaves out more of the common keys, until none is left.
 bool Client::adapt(const Fault& fault, Tried& tried) {
   switch (fault.cause) {
     case Cause::closed:
@@ -370,7 +372,7 @@ Io<Reply> Client::command(const std::vector<std::string_view>& words, Instant de
   return std::move(replies[0]);
 }
 
-// Reads and discards the outstanding replies. If the connection is broken, it is dropped with them.
+// Reads and discards the outstanding replies. Drops the connection if it turns out to be broken.
 Io<void> Client::finish_owed(Instant deadline, Interrupt interrupt) {
   Io<Reply> last = connection_->read_last(deadline, interrupt);
   if (last) return {};
@@ -381,7 +383,7 @@ Io<void> Client::finish_owed(Instant deadline, Interrupt interrupt) {
 Io<std::vector<Reply>> Client::transact(const std::vector<std::string_view>& watched, const Pipeline& reads,
                                         const Act& act, bool in_order, Instant deadline,
                                         Interrupt interrupt) {
-  // A WATCH left over from an earlier call costs one more round at most.
+  // No UNWATCH is needed: a WATCH left over from an earlier call can abort the transaction only once.
   Pipeline first;
   std::vector<std::string_view> watch{"WATCH"};
   watch.insert(watch.end(), watched.begin(), watched.end());

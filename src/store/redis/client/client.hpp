@@ -27,15 +27,16 @@ struct ScriptCall {
   // script has run can be missed.
   bool subscribe = false;
   bool patient = true;  // retry while the slot is being moved (Cause::split)
-  // Send a probe (role_check.hpp) before the script, and fail if the server refuses it. A server before Redis
-  // 6.2.7 then runs the script all the same, whatever min-replicas-to-write says; the fault is Cause::login.
+  // Send a probe (role_check.hpp) before the script, and fail if the server refuses it. If the refusal is for
+  // too few replicas, the fault is Cause::login, and a server before Redis 6.2.7 has run the script all the
+  // same.
   bool probe = false;
   bool must_run = false;  // the script must run even if no answer gets through; see call_in_order()
 };
 
 // Runs scripts over a connection of its own, which it opens when needed, and listens on one channel between
-// calls. It learns which of the server's abilities (script cache, pub/sub, the keys of log and index) are
-// available, and works without the others.
+// calls. It finds out whether it can use the script cache, pub/sub and the keys of the prefix, and works
+// without those that it cannot use.
 //
 // Every call returns by its deadline, and at once when interrupted. On a Cluster a call may take 300 ms more
 // in both cases, to write the index, the log and the statistics to their own server. One thread at a time may
@@ -98,7 +99,7 @@ class Client {
   // usable too.
   Io<std::string> next_message(Instant until, Interrupt interrupt);
 
-  // The send time of the last answered request.
+  // When the last script or pipeline of commands was sent, whether or not it has been answered.
   Instant sent_at() const { return sent_at_; }
   // Whether the last request was sent more than once, so that an earlier copy may have had its effect too.
   bool sent_again() const { return sent_again_; }
@@ -115,11 +116,12 @@ class Client {
   bool listening() const {
     return subscribed() || (owes_reply() && connection_->next_owed() == Asked::subscribe);
   }
-  // Forgets what begin() sent.
+  // Closes the connection, so that the next call() sends its own script and does not read the answer to
+  // begin().
   void drop_begun();
 
  private:
-  // What has been tried to get one script through.
+  // The workarounds that have been tried for one call of a script. Each is tried only once.
   struct Tried {
     bool new_connection = false;
     bool no_transaction = false;
@@ -162,12 +164,12 @@ class Client {
 
   // What we have learnt of the server.
   bool with_text_ = false;    // send EVAL, not EVALSHA, until it is answered: the script may not be cached
-  bool was_refused_ = false;  // the server refused our last login
+  bool was_refused_ = false;  // our last write failed for good, as after a refused login
   bool can_listen_ = true;
   std::optional<Error> no_scripts_;
-  bool may_examine_hang_up_ = true;  // only until the first call succeeds
+  bool may_examine_hang_up_ = true;  // explain_hang_up() may run: once, before any success or release
   std::optional<Error> hang_up_;     // the result of explain_hang_up()
-  std::size_t left_out_ = 0;         // an index into k_common_counts; it grows with each refusal
+  std::size_t left_out_ = 0;  // index into k_common_counts; grows with each refusal for lack of a right
 };
 
 }  // namespace klock::redis

@@ -54,7 +54,8 @@ class SlotMap {
 };
 
 // Asks one server after another for its slot map, each for 300 ms at most (600 with TLS), and returns the
-// first answer. The server `except`, if given, is not asked.
+// first map that names any server, or else the last server's answer or fault. The server `except`, if given,
+// is not asked.
 Io<SlotMap> ask_slots(const std::vector<RedisUrl>& servers, const RedisUrl* except, Instant deadline,
                       Interrupt interrupt);
 
@@ -85,8 +86,8 @@ class ClusterRoute final : public Route {
   const std::uint16_t slot_;
   std::optional<RedisUrl> owner_;  // the master of the slot, as far as we know
   std::optional<RedisUrl> asked_;  // after ASK: the server for the next request only
-  std::optional<RedisUrl> last_;   // the server that was opened last
-  bool for_once_ = false;          // `last_` was opened for one request only
+  std::optional<RedisUrl> last_;   // the server that we last tried as the slot's master
+  bool for_once_ = false;          // the last connection followed an ASK, and serves one request only
 };
 
 // Returns a finding of severity danger if some of `hosts` belong to another Cluster than that of `slots`, or

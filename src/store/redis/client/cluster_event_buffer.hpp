@@ -17,8 +17,9 @@ namespace klock::redis {
 class Client;
 
 // A lock's script cannot write to the slot of the index, the log and the statistics. So it returns its
-// updates, and this class writes them with scripts/notes.lua. Updates that cannot be written are kept for the
-// next write(), up to a limit; a late event is logged with its original time. One thread at a time.
+// updates, and this class writes them with scripts/notes.lua. Updates that certainly were not written are
+// kept for the next write(), up to a limit; in doubt they are dropped, and a late event is logged with its
+// original time. One thread at a time.
 class ClusterEventBuffer {
  public:
   // `common_keys`: LockKeys::common().

@@ -28,7 +28,7 @@ class Route {
   // reason why that server cannot be found.
   virtual Io<std::unique_ptr<Connection>> open(Instant deadline, Interrupt interrupt) = 0;
 
-  // Whether another server may take over, so that we must look it up again.
+  // Whether another server may ever take over, as with Sentinels and in a Cluster.
   virtual bool may_change() const { return false; }
 
   // Whether the server that open() led to is still in charge, as far as we know. Call it before sending: a

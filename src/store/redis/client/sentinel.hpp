@@ -21,7 +21,7 @@ namespace klock::redis {
 //
 // A replaced master goes on acting as a master until it learns of the failover, which takes about 10 s even
 // if it is not cut off. So before each request the Sentinels are asked again, unless they were asked within
-// the last 100 ms.
+// the last 100 ms (2 s if none of them named a master then).
 class SentinelRoute final : public Route {
  public:
   explicit SentinelRoute(const SentinelUrl& url) : url_(url), sentinels_(url.sentinels) {}
@@ -47,8 +47,8 @@ class SentinelRoute final : public Route {
   bool is_replaced(Instant deadline, Interrupt interrupt);
 
   const SentinelUrl url_;
-  std::vector<RedisUrl> sentinels_;  // silent ones move to the end
-  RedisUrl master_;                  // the current master
+  std::vector<RedisUrl> sentinels_;  // in the order of asking; those that fail move to the end
+  RedisUrl master_;                  // the server that open() last tried to connect to
   Instant ask_again_{};
 };
 

@@ -25,7 +25,7 @@ using std::chrono::seconds;
 constexpr std::size_t k_samples = 100;
 constexpr Duration k_longest_sampling = seconds(1);
 constexpr Duration k_clock_tolerance = seconds(1);
-constexpr Duration k_tick = milliseconds(1);  // both readings are rounded down
+constexpr Duration k_tick = milliseconds(1);  // both wall clocks are read in whole milliseconds
 
 std::string fraction(Duration value, Duration unit, const char* name) {
   char text[40];
@@ -34,7 +34,7 @@ std::string fraction(Duration value, Duration unit, const char* name) {
   return text;
 }
 
-// The reading at `percent` of the sorted samples.
+// The `percent`th percentile of the sorted samples, by the nearest rank.
 Duration percentile(const std::vector<Duration>& sorted, std::size_t percent) {
   const std::size_t rank = (sorted.size() * percent + 99) / 100;
   return sorted[rank == 0 ? 0 : rank - 1];
@@ -224,13 +224,13 @@ Io<std::vector<Finding>> examine(const Topology& topology, const std::string& pr
   if (sentinel != nullptr) {
     const std::vector<Vote> votes = ask_sentinels(*sentinel, deadline, interrupt);
     sentinels = judge_sentinels(votes);
-    if (is_tied(votes)) return std::vector<Finding>{*sentinels};  // there is no master to look at
+    if (is_tied(votes)) return std::vector<Finding>{*sentinels};  // a tie leaves no master to examine
   }
   const auto* const cluster = std::get_if<ClusterUrl>(&topology);
   auto findings = cluster != nullptr ? examine_cluster(*cluster, ttl, deadline, interrupt)
                                      : examine_server(topology, false, ttl, deadline, interrupt);
   if (!findings) return findings;
-  if (cluster == nullptr && findings->size() == 1) return findings;  // a Sentinel: rights do not matter
+  if (cluster == nullptr && findings->size() == 1) return findings;  // a single finding: it is a Sentinel
   KLOCK_TRY(permissions, try_permissions(topology, prefix, deadline, interrupt));
   std::move(permissions.begin(), permissions.end(), std::back_inserter(*findings));
   complete_grants(*findings, user_of(topology));

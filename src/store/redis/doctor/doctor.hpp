@@ -34,8 +34,9 @@ struct ServerFindings {
   std::string server;  // "host:port"
   std::vector<Finding> findings;
 };
-// Merges the findings of several servers by subject. Keeps every finding that is not OK; if all are OK, keeps
-// the first. The longest failover is always kept. Does no I/O.
+// Merges the findings of several servers by subject. For each subject it keeps every finding that is not OK,
+// or the first finding if all are OK. The finding with the longest Finding::failover is always kept. Does no
+// I/O.
 std::vector<Finding> merge_findings(const std::vector<ServerFindings>& servers);
 
 // Implements Diagnostics::examine().

@@ -208,7 +208,7 @@ void Trials::try_locks() {
     add(Need::queue, shown_.queue, {command, keys_.queue, "doctor"});
 }
 
-// The commands that write and read the index, log and statistics.
+// Adds the probes for the index, the log and the statistics, and for `klock status` and `klock list`.
 void Trials::try_index_and_log() {
   add(Need::index, shown_.index, {"EVALSHA", k_no_script, "1", keys_.index});
   add(Need::index, shown_.index, {"ZSCORE", keys_.index, keys_.key});
@@ -240,7 +240,8 @@ void Trials::try_channels() {
   add(Need::channels, "", {"EXEC"});
 }
 
-// The finding for a probe that fails whatever the user's rights, because the server only resembles Redis.
+// The finding for a probe that fails whatever the user's rights: the server refuses a script over several
+// slots, or SUBSCRIBE in a transaction. nullopt for any other reply.
 std::optional<Finding> judge_difference(const AclProbe& trial, const Reply& reply) {
   if (!reply.is_error()) return std::nullopt;
   if (trial.need == Need::one_shard && reply.text.starts_with("CROSSSLOT"))

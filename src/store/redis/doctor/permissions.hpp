@@ -16,18 +16,18 @@ namespace klock::redis {
 // What a command is needed for.
 enum class Need : std::uint8_t {
   lock,       // taking, renewing and releasing
-  scripts,    // running the scripts that do so
-  queue,      // commands that the scripts use for the queue
+  scripts,    // running scripts at all (EVAL and EVALSHA)
+  queue,      // the queue; only the scripts use these commands
   plain,      // the transactions that are used instead of scripts
-  one_shard,  // a script over the keys of the lock and of the prefix; not with the URL of a Cluster
+  one_shard,  // one script over keys of both the lock and the prefix; not probed with a Cluster's URL
   channels,   // waking those who wait
   index,      // adding the lock to the index, for `klock list`
   log,        // logging events, and `klock log`
   status      // `klock status` and `klock list`
 };
 
-// A command that klock uses, in a form that has no effect on a server without the key. The server looks at
-// the user's rights first, so its answer reveals them even if ACL DRYRUN is missing or forbidden.
+// A command that klock uses, in a form that changes nothing as long as its key does not exist. The server
+// looks at the user's rights first, so its answer reveals them even if ACL DRYRUN is missing or forbidden.
 struct AclProbe {
   Need need;
   std::vector<std::string> words;
@@ -37,8 +37,7 @@ struct AclProbe {
 };
 
 // The probes for all that klock needs. `name` must be a lock name that nobody uses. Send the probes in this
-// order, as the last commands of a connection, because those for the lock end with a transaction that
-// subscribes.
+// order, as the last commands of a connection, because the last probes are a transaction that subscribes.
 std::vector<AclProbe> trials(const std::string& prefix, const std::string& name);
 
 // The findings on the user's rights, and on whether the server accepts writes. `replies` has one reply for

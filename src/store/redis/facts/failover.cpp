@@ -8,7 +8,8 @@
 namespace klock::redis {
 namespace {
 
-// The servers agree on the failure, vote, promote a replica and announce it, each within about a second.
+// The time that a failover takes once the failure is noticed. The servers agree on the failure, vote, promote
+// a replica and announce it, and each step takes about a second.
 constexpr Duration k_election = std::chrono::seconds(5);
 // The server's number is untrusted, and must neither overflow nor lead to a ttl that klock refuses.
 constexpr std::int64_t k_longest_timeout_ms = std::int64_t{100} * 86'400'000;

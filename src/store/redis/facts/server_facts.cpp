@@ -121,7 +121,8 @@ Number most_memory(const ServerFacts& facts) {
   return told ? told : facts.setting_number("maxmemory");
 }
 
-// Divides first: the server's numbers are untrusted, and a product could overflow.
+// Whether more than k_full_percent of `limit` is used; false without a limit. Divides first: the server's
+// numbers are untrusted, and a product could overflow.
 bool is_full(std::int64_t used, std::int64_t limit) {
   return limit > 0 && used > limit / 100 * k_full_percent;
 }
@@ -166,7 +167,8 @@ Finding judge_memory(const ServerFacts& facts) {
   if (limit > 0) what += " of " + human_bytes(limit);
   what += *most > 0 ? " (maxmemory)" : ", maxmemory not set";
   if (!is_full(*used, limit)) return {Severity::ok, "memory", what};
-  // A snapshot may need as much memory again as the data.
+  // Suggest a maxmemory of 1.5 times the present use, but only if that fits into half of the host's memory: a
+  // snapshot may need as much memory again as the data.
   const std::int64_t wanted_mib = (*used >> 20) * 3 / 2 + 2;
   const bool fits = *most > 0 && wanted_mib <= (system.value_or(0) >> 20) / 2;
   return {Severity::warning, "memory", what + ": a full server refuses new locks",
@@ -237,7 +239,7 @@ bool scripts_ignore_min_replicas(const ServerFacts& facts) {
   return version[0] > 0 && version < std::array{6, 2, 7};
 }
 
-// The replicas that would count for min-replicas-to-write now.
+// How many replicas would count for min-replicas-to-write now, with the default min-replicas-max-lag.
 std::int64_t good_replicas(const ServerFacts& facts) {
   std::int64_t good = 0;
   for (int i = 0; i < k_most_replicas; ++i) {
@@ -373,7 +375,7 @@ std::vector<std::string_view> wanted_settings() {
 std::vector<Finding> judge_server(const ServerFacts& facts, Duration ttl) {
   std::vector<Finding> findings{judge_version(facts), judge_persistence(facts), judge_eviction(facts),
                                 judge_memory(facts), judge_role(facts)};
-  // A replica's own replicas do not matter.
+  // Skip these checks on a replica (judge_role() gave danger): its own replicas do not matter.
   if (findings.back().severity != Severity::danger) {
     findings.push_back(judge_replication(facts, ttl));
     findings.push_back(judge_min_replicas(facts));

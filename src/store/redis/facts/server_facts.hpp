@@ -22,7 +22,7 @@ class ServerFacts {
   // Adds a setting from an answer to CONFIG GET.
   void add_setting(std::string_view name, std::string_view value);
   // Records that no ACL forbids `command` ("INFO" or "CONFIG"), so that more rights would not help. `works`
-  // says whether the server has the command.
+  // is false if the server answered with an error; the command then counts as renamed or disabled.
   void record_allowed(const std::string& command, bool works) { allowed_[command] = works; }
   // Whether `command` has turned out to be renamed or disabled.
   bool lacks(const std::string& command) const { return allowed_.contains(command) && !allowed_.at(command); }
@@ -55,7 +55,8 @@ Finding without_command(std::string subject, const std::string& command);
 std::vector<std::string_view> wanted_settings();
 
 // Returns one finding each for server, persistence, eviction, memory, role, replication, min-replicas and
-// restart, except for subjects that do not apply. The "server" finding has the server's run_id. Does no I/O.
+// restart, but for a replica none for replication and min-replicas. The "server" finding has the server's
+// run_id. Does no I/O.
 std::vector<Finding> judge_server(const ServerFacts& facts, Duration ttl);
 
 }  // namespace klock::redis

@@ -14,7 +14,7 @@ constexpr std::size_t k_events_kept = 10'000;  // as in log.lua
 constexpr std::size_t k_events_at_once = 1000;
 constexpr std::int64_t k_latest_ms = 253'402'300'799'999;  // the year 9999
 
-// The smallest id above `id`: servers before 6.2 know no exclusive ranges.
+// Returns the smallest stream id above `id`. We need it because servers before 6.2 know no exclusive ranges.
 std::string id_after(const std::string& id) {
   const auto dash = std::min(id.find('-'), id.size());
   const std::string_view sequence = std::string_view(id).substr(std::min(dash + 1, id.size()));

@@ -12,9 +12,9 @@ namespace klock::redis {
 
 // Finds out which of the `overdue` holds (Counted::overdue) have expired. It only reads, so every caller gets
 // the same answer until a script logs the end (close_expired() in scripts/log.lua). A hold is left out if it
-// is still held, or if its lock or the log cannot be read. A hold whose end was logged without its failure
-// being counted is returned with Event::result_only set. `client` is for the keys of the prefix. Blocks until
-// the deadline at most.
+// is still held or was logged as released, or if its lock or the log cannot be read. A hold with any other
+// end in the log is returned with Event::result_only set, as only its failure remains to be counted. `client`
+// is for the keys of the prefix. Blocks until the deadline at most.
 std::vector<Event> confirm_expired(std::vector<Event> overdue, LockReader& reader, Client& client,
                                    const std::string& prefix, Instant deadline, Interrupt interrupt);
 

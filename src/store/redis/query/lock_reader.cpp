@@ -14,10 +14,10 @@
 namespace klock::redis {
 namespace {
 
-// A lock that changes hands between two commands is read again.
+// A lock that changes hands while we read it is read again, up to this many times in all.
 constexpr int k_tries = 5;
 constexpr Duration k_pause = std::chrono::milliseconds(50);
-constexpr std::string_view k_longest_value = "4095";  // the last byte that is read; as in holds.lua
+constexpr std::string_view k_longest_value = "4095";  // offset of the last byte read; see holds.lua
 
 // A hash as HGETALL gives it; empty for any other reply.
 using Entries = std::unordered_map<std::string_view, std::string_view>;
@@ -53,7 +53,8 @@ Occupant occupant_of(std::string_view key, std::string_view token, std::int64_t 
       {key, "string", token, size, digest, {}, pttl, find(holders, token), find(waiters, token), now_ms});
 }
 
-// The fields of a hash or the members of a sorted set, as far as they were requested.
+// Collects the field names from `fields`, an answer to HSCAN, and the members from `members`, an answer to
+// ZRANGE.
 std::vector<std::string_view> members_of(const Reply& fields, const Reply& members) {
   std::vector<std::string_view> texts;
   const std::vector<Reply>& pairs = fields.at(1).items;
@@ -84,7 +85,7 @@ enum {
 // The second round asks for the size of a key that is not a string. Only the command for its type succeeds.
 constexpr std::string_view k_sizes[] = {"HLEN", "LLEN", "SCARD", "ZCARD", "XLEN"};
 enum { b_type, b_sizes };
-// The value of such a key is read only if it is within these limits, as in scripts/holds.lua.
+// The value of a key that is not a string is read only if it is within these limits, as in scripts/holds.lua.
 constexpr std::int64_t k_most_items = 1000;
 constexpr std::int64_t k_most_bytes = 262'144;
 
@@ -107,8 +108,8 @@ struct LockReader::Reading {
   std::optional<Fault> fault;
   bool settled = false;
   bool other_type = false;  // the key is not a string
-  std::string type;         // of such a key
-  std::int64_t size = -1;   // how many items such a key has; -1: unknown
+  std::string type;         // the key's type, if it is not a string
+  std::int64_t size = -1;   // how many items the key has, if it is not a string; -1: unknown
   std::int64_t pttl = 0;
   struct Listener {
     std::size_t waiter;  // in state.waiters
@@ -202,7 +203,8 @@ void LockReader::Reading::ask_details(Pipeline& out) const {
   out.add(words);
 }
 
-// Returns where the next lock's answers begin.
+// Applies this lock's answers to ask_details(): stores the key's type and size, and removes the waiters that
+// are not connected. Returns where the next lock's answers begin.
 const Reply* LockReader::Reading::take_details(const Reply* answers) {
   if (other_type) {
     type = answers[b_type].text;

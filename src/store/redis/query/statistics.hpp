@@ -11,7 +11,7 @@
 namespace klock::redis {
 
 struct Counted {
-  std::vector<GroupStatistics> groups;  // sorted
+  std::vector<GroupStatistics> groups;  // sorted by name
   // The open holds (scripts/open.lua) whose leases seem to have ended, each as its `expired` event.
   std::vector<Event> overdue;
 };

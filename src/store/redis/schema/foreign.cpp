@@ -121,7 +121,8 @@ std::string counted(std::string_view type, std::int64_t size) {
   return text + " with " + std::to_string(size) + unit;
 }
 
-// Returns `before` followed by "{KEY}", or by the key as it is if it has a hash tag of its own.
+// Returns `before` followed by "{KEY}", or by the key as it is if it contains a '{'. That is how Redisson
+// names its channels.
 std::string tagged(const char* before, std::string_view key) {
   const bool has_tag = key.find('{') != std::string_view::npos;
   return before + (has_tag ? std::string(key) : "{" + std::string(key) + "}");

@@ -15,7 +15,7 @@ struct ForeignKey {
   std::string_view key;
   std::string_view type;                       // as TYPE says
   std::string_view value;                      // of a string: the whole value, or its start
-  std::int64_t size = -1;                      // of what the key holds; -1: unknown
+  std::int64_t size = -1;                      // bytes of a string, or items of another type; -1: unknown
   std::vector<std::string_view> members = {};  // some fields of a hash, or members of a sorted set
 };
 
@@ -33,7 +33,8 @@ struct Signal {
 };
 std::optional<Signal> signal_of(std::string_view key, std::string_view client);
 // The key of the list through which python-redis-lock wakes its waiters. It is derived from the lock's key
-// alone, because that program lets users choose the value. nullopt: `key` is not named as its keys are.
+// alone, because that program lets users choose the value. nullopt: `key` does not begin with "lock:", as
+// that program's keys do.
 std::optional<std::string> signal_list_of(std::string_view key);
 
 }  // namespace klock::redis

@@ -8,7 +8,7 @@
 
 namespace klock::redis {
 
-// The part of a key that decides about its Cluster slot: its hash tag, if it has one, else the whole.
+// The part of a key that decides about its Cluster slot: its hash tag, if it has one, else the whole key.
 std::string_view slot_part(std::string_view key);
 
 // The keys of one lock, in the order in which the scripts expect them (see scripts/common.lua). Except for
@@ -28,11 +28,11 @@ struct LockKeys {
   std::string readers;
   std::string slots;
   std::string joined;
-  std::string index;   // the list of all locks of the prefix
-  std::string events;  // the log of the prefix
-  std::string groups;  // the list of the prefix's groups that have statistics
-  std::string stats;   // the statistics of the lock's group
-  std::string other_stats;
+  std::string index;        // the list of all locks of the prefix
+  std::string events;       // the log of the prefix
+  std::string groups;       // the list of the prefix's groups that have statistics
+  std::string stats;        // the statistics of the lock's group
+  std::string other_stats;  // the statistics shared by the groups that found no room in `groups`
   std::string channel_prefix;
   std::string once_prefix;
 
@@ -48,7 +48,8 @@ struct LockKeys {
 };
 
 // The sorted set that lists the locks of a prefix. A member is a lock's key, and its score is the time when
-// the entry may be removed. The set's name does not begin with the prefix, so no lock can have that name.
+// the entry may be removed. The set's name begins with '{', so no lock under an ordinary prefix can have that
+// name.
 std::string index_key(std::string_view prefix);
 // The stream with the audit log of a prefix.
 std::string events_key(std::string_view prefix);

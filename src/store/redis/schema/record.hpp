@@ -59,8 +59,8 @@ struct HoldEntry {
   std::string state;  // one of the constants below
   std::string details;
 };
-constexpr const char* k_run = "0";
-constexpr const char* k_cooldown = "1";
+constexpr const char* k_run = "0";       // held by a run
+constexpr const char* k_cooldown = "1";  // released, but kept for the rest of its --min-hold
 constexpr const char* k_left = "2";      // released by its holder, but kept for the runs that have joined it
 constexpr const char* k_script = "3";    // held for a shell script, by a keeper
 constexpr const char* k_detached = "4";  // held without any process
@@ -97,10 +97,10 @@ struct KeySnapshot {
   std::string_view key;
   std::string_view type;   // of the key
   std::string_view value;  // of a string: a klock token or a foreign value, or only its start
-  std::int64_t size = -1;  // of what the key holds; -1: unknown
+  std::int64_t size = -1;  // bytes of a string, or items of another type; -1: unknown
   std::string_view digest;
   std::vector<std::string_view> members = {};  // some fields of a hash, or members of a sorted set
-  std::int64_t pttl = -1;                      // as the server gives it
+  std::int64_t pttl = -1;                      // time left of the lease (ms); negative: none
   std::string_view hold_entry = {};            // from the hash of holders; "": none
   std::string_view wait_entry = {};            // from the hash of waiters, for an unclaimed grant; "": none
   std::int64_t now_ms = 0;                     // by the server's clock

@@ -22,7 +22,7 @@
 --   {'joined', fence, left (ms), token, mode}     we have joined an ancestor's hold, which these values describe
 --   {'completed', marker, left (ms)}              the marker of --once exists
 --   {'upgrade', mode}                             we ask for more than an ancestor's hold, which has this mode
---   {'slots', count}                              the holders use this other number of slots
+--   {'slots', count}                              the holders use `count` slots, not our number
 --   {'probe'}                                     this server needs a probe before the script; nothing was done
 --   {'busy', number, ahead, wait, holder, full, answer_due}
 --       number      our number in the queue
@@ -41,7 +41,7 @@ if how == 'unprobed' then
   how = 'once'
 end
 
--- Removes the entries of holders whose lease has ended unnoticed.
+-- Removes the entries of other holders whose lease has ended unnoticed, and logs each as expired.
 local function drop_entries()
   local entries, ended = redis.pcall('HGETALL', HOLDERS), now + redis.call('PTTL', HOLDERS) - after
   for i = 1, #entries, 2 do
@@ -53,15 +53,17 @@ local function drop_entries()
   end
 end
 
--- The release of a user who may not publish wakes nobody. Waiters must know that, so that they poll.
+-- Whether this user may PUBLISH. If not, our release wakes nobody, and waiters must know that they have to
+-- poll.
 local function may_publish()
   if not redis.acl_check_cmd then return type(redis.pcall('PUBLISH', channel_of(token), '')) == 'number' end
   local asked, answer = pcall(redis.acl_check_cmd, 'PUBLISH', channel_of(token), '')
   return asked and answer
 end
 
--- Makes us a holder. `place` is the key that has our token already, or nil. This function uses every command that a release
--- needs, so that a missing right shows before the job runs.
+-- Makes us a holder, and returns the reply 'held'. `place` is the key that had our token before this script
+-- ran, or nil if the caller has just stored the token. This function uses every command that a release needs,
+-- so that a missing right shows before the job runs.
 local function hold(place)
   local waiter = waiter_of(token)
   local waited = waiter and now - waiter.since or 0
@@ -110,8 +112,9 @@ local function others_hold()
 end
 
 -- Takes the lock, which is now available to us. If the server refuses a step (a key of another type, a forbidden command),
--- nothing may stay held, and an immediate retry must not find a hold. If the forbidden command is DEL, ZREM or ZREVRANGE, the
--- undo uses commands that have worked before. The first write is a command that a server out of memory refuses.
+-- nothing may stay held, and an immediate retry must not find a hold. The forbidden command may be DEL, ZREM
+-- or ZREVRANGE, so the undo can do without them: it makes our hold expire at once. For a new hold the first
+-- write is a command that a server out of memory refuses.
 local function hold_or_undo(place)
   local set = place_for(mode)
   local done, answer = pcall(function()
@@ -138,7 +141,8 @@ local function is_connected(other)
   return waiter and waiter.alive and (waiter.polls or listens(other))
 end
 
--- Whether at least `most` other waiters are in the queue already. Waiters that are dead or disconnected do not count.
+-- Whether the queue has no room for us: we are not in it yet, and at least `most` others are (nil: no limit).
+-- Waiters that are dead or disconnected do not count.
 local function is_full(most)
   if not most or redis.call('ZSCORE', QUEUE, token) then return false end
   if redis.call('ZCARD', QUEUE) < most then return false end
@@ -188,6 +192,7 @@ local function log_no_lock(what)
 end
 
 -- The number of waiters ahead of us, not counting dead or disconnected waiters at the front of the queue.
+-- Removes those dead waiters from the queue.
 local function ahead_of_us()
   local at = 0
   while true do

@@ -1,5 +1,5 @@
--- Sends a stop request to the holder that was shown to the user. A detached hold that no run has joined has no process to stop,
--- so it is removed at once.
+-- Sends a stop request to the holder that was shown to the user. If that hold is detached and no run has
+-- joined it, there is no process to stop, so it is removed at once.
 -- ARGV:
 --   1  the fingerprint of the holder that was shown
 --   2  the stop request (JSON)

@@ -6,10 +6,11 @@ local now = (now_us - now_us % 1000) / 1000
 
 -- How long (ms) the entry of an expired hold is kept, so that its end can be logged.
 local after = 3600000
--- The log and the statistics expire after a month without use. Their expiry is renewed only when less than `fresh` ms are left,
--- which is once a minute and not with each event.
+-- The log and the statistics expire after a `month` (ms) without use. Their expiry is renewed only when at
+-- most `fresh` ms are left, so once a minute at most and not with each event.
 local month, fresh = '2592000000', 2592000000 - 60000
--- Matches the time at which a waiter was told to poll, at the start of its details: see waiter_of() in common.lua.
+-- Matches the time (ms) at which a waiter's next poll is due, at the start of its details: see waiter_of() in
+-- common.lua.
 local DUE = '{"due":(%d+),'
 
 -- Formats a whole number. tostring() would write 1.7e+15, '%.0f' is slow, and '%d' has only 32 bits on some servers. With Lua

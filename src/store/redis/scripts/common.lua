@@ -56,7 +56,8 @@ local function keep_mark(life)
   end
 end
 
--- Sets the expiry of the token at `place`, and adds the token if it is missing.
+-- Makes the lease of `token` at `place` (K, READERS or SLOTS) end in `life` ms. Stores the token there if it
+-- is missing.
 local function lease(token, place, life)
   if place == K then
     if value == token then redis.call('PEXPIRE', K, text(life))
@@ -118,7 +119,8 @@ local function joined_by(own)
   return nil
 end
 
--- The tokens of the runs that have joined the hold of `token`, and when the last of them would end.
+-- The tokens of the runs that have joined the hold of `token`, and the latest time (ms) at which one of their
+-- records in JOINED expires (0: there is no such run).
 local function joiners_of(token)
   local found, last = {}, 0
   if not joined then return found, last end
@@ -135,7 +137,8 @@ end
 
 -- Returns an error reply if this server must not give locks, although it may let a script write. That is a writable replica, or
 -- (before Redis 6.2.7) a master with min-replicas-to-write and no replica. Otherwise returns nil, and whether the client must
--- send a probe (a plain write) to learn if the server has enough replicas: scripts cannot read that setting.
+-- send a probe (a plain write) to learn if the server has enough replicas: scripts cannot read
+-- min-replicas-to-write.
 local function not_in_charge()
   local asked, may = pcall(redis.acl_check_cmd, 'INFO')
   local info = (may or not asked) and redis.pcall('INFO', 'replication')
@@ -189,7 +192,8 @@ local function waiter_of(token)
           mode = mode, details = due and '{' .. rest or details, due = tonumber(due)}
 end
 
--- The result that the calling run has reported, under its token: 'succeeded', 'failed', or '' if its command was not started.
+-- Maps the caller's token to the result that its run has reported: 'succeeded', 'failed', or '' if its
+-- command was not started.
 local results = {}
 
 -- The result that the statistics count with the event `what`, or '' for none. A run's result is counted when the run ends, so
@@ -220,7 +224,7 @@ end
 
 -- Logs a loss that the holder has noticed. If the hold's entry is gone, its end may be in the log already: from an earlier call
 -- whose answer came too late, or as 'expired' from the next client. But the end is missing if the hold never reached this
--- server before a failover, so write_event() checks the log.
+-- server before a failover, so write_event() logs the loss only if the log has no end of this hold.
 local function log_loss(token, fence, entry, reason)
   local holder = holder_of(token)
   if holder then

@@ -77,7 +77,8 @@ local function find_shown(digest)
   return shown and shown[4] == digest and shown or nil
 end
 
--- Removes a hold, whatever the type of K. The first write is a command that a server out of memory accepts.
+-- Removes the hold of `token`, and its entries. Unless the lock has readers or slot holders, this deletes K,
+-- whatever its type and value. The first write is a command that a server out of memory accepts.
 local function evict(token)
   local place = token and held == 'several' and place_of(token)
   if place then

@@ -10,12 +10,12 @@ end
 
 local function number_at(key, field) return tonumber(redis.pcall('HGET', key, field)) or 0 end
 
--- Whether a group with this score in GROUPS is in regular use. The score is the time of the group's last use, and ends in .5
--- once the group has been acquired twice.
+-- Whether a group with this score in GROUPS is in regular use. The score is the time of the group's last use,
+-- and ends in .5 once locks of the group have been acquired at least twice.
 local function is_regular(score) return type(score) == 'string' and string.find(score, '.', 1, true) end
 
--- Whether our group, which is not in GROUPS, was acquired before. OTHER_STATS remembers up to 4096 such groups by their
--- digests, and ours is added there.
+-- Whether our group, which is not in GROUPS, was acquired before. OTHER_STATS remembers up to 4096 such
+-- groups by their digests. If the answer is no, ours is added there.
 local function comes_again()
   local digest = redis.sha1hex(STATS)
   local field, mark = 's' .. string.sub(digest, 1, 3), string.sub(digest, 4, 11)
@@ -25,7 +25,8 @@ local function comes_again()
   return false
 end
 
--- Removes from GROUPS the oldest group that was acquired only once. That group's hash is not in KEYS, so it is left to expire.
+-- Removes from GROUPS the least recently used group that is not in regular use, and returns whether there was
+-- one. That group's hash is not in KEYS, so it is left to expire.
 local function drop_one_off()
   local groups = redis.pcall('ZRANGE', GROUPS, '0', '-1', 'WITHSCORES')
   for i = 1, #groups, 2 do
@@ -34,7 +35,8 @@ local function drop_one_off()
   return false
 end
 
--- The statistics key of our group, or OTHER_STATS if there are too many groups.
+-- Returns the hash that counts the event `what`: STATS, after noting our group's use in GROUPS, or
+-- OTHER_STATS if GROUPS has no room for our group. Returns nil if GROUPS cannot be read.
 local function stats_key(what)
   local known = redis.pcall('ZSCORE', GROUPS, STATS)
   if type(known) == 'table' then return nil end
@@ -90,8 +92,9 @@ end
 
 local ends = {expired = true, forced = true, lost = true, released = true}
 
--- Returns the last event of each hold in a part of the log, or nil if the log cannot be read. The arguments are those of
--- XREVRANGE. The table is indexed by 'ID KEY', because a run has the same id for all its locks.
+-- Returns the name of each hold's last event in a part of the log, not counting stop_requested, or nil if the
+-- log cannot be read. The arguments are those of XREVRANGE. The table is indexed by 'ID KEY', because a run
+-- has the same id for all its locks.
 local function last_events(...)
   local entries = EVENTS and redis.pcall('XREVRANGE', EVENTS, ...)
   if not entries or entries.err then return nil end
@@ -105,7 +108,8 @@ local function last_events(...)
   return found
 end
 
--- Returns the last event of one hold, '' if it has none among the latest 500 events, or nil if the log cannot be read.
+-- Returns the name of one hold's last event (see last_events()), '' if it has none among the latest 500
+-- events, or nil if the log cannot be read.
 local function last_event(key, id)
   local found = last_events('+', '-', 'COUNT', '500')
   return found and (found[id .. ' ' .. key] or '')
@@ -113,8 +117,8 @@ end
 
 -- Closes the open holds (see open.lua) in the statistics hash `key` that expired so long ago that their entries in HOLDERS are
 -- gone: logs and counts each as expired. Until that happens, `klock log` and `klock stats` find such holds themselves (see
--- expired_holds.hpp). The log is checked first, because an older klock, or one that uses another group, may have logged the end
--- and left the field.
+-- expired_holds.hpp). The log is checked first, because an older klock, or one that uses another group, may
+-- have logged the end without removing the open hold's field.
 local function close_expired(key)
   local fields, over, from, to = redis.pcall('HGETALL', key), {}, now, 0
   for i = 1, #fields, 2 do
@@ -139,7 +143,8 @@ local function close_expired(key)
   end
 end
 
--- Creates the statistics hash `key`, or does its upkeep, which is due once a minute. Returns false if we cannot count there.
+-- Creates the statistics hash `key`, or does its upkeep, which is due once a minute: renews its expiry and
+-- closes expired open holds. Returns false if we cannot count there.
 local function keep_up(key)
   -- Another program's key must not get our expiry.
   if type(redis.pcall('HINCRBY', key, 'acquired', '0')) == 'table' then return false end
@@ -153,7 +158,8 @@ end
 
 local function open_hold(key, field, entry) redis.pcall('HSET', key, field, entry) end
 
--- Removes the field of an open hold. Returns the key that had it, and the end of the lease (ms).
+-- Removes the field of an open hold. Returns the statistics hash that had the field, and the end of the lease
+-- (ms); or nil if no hash had it.
 local function close_open(field)
   for _, key in ipairs(STATS and {STATS, OTHER_STATS} or {}) do
     local entry = redis.pcall('HGET', key, field)

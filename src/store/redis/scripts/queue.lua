@@ -55,15 +55,17 @@ local function wait_for(mode)
   return redis.call('PTTL', K)
 end
 
--- The waiter's timeout: how long (ms) its grant lasts. If the lock was already free (`lay_free`), the timeout counts from the
--- time when the waiter was told to poll. So the timeouts of frozen waiters overlap instead of adding up.
+-- The waiter's timeout: how long (ms) its grant lasts; 0 or less if the timeout is over. If the lock was
+-- already free (`lay_free`), the timeout counts from the time when the waiter's poll was due. So the timeouts
+-- of frozen waiters overlap instead of adding up.
 local function turn_of(waiter, lay_free)
   local late = lay_free and waiter.due and math.max(now - waiter.due, 0) or 0
   return math.min(TURN - late, waiter.polls and TURN or waiter.ttl)
 end
 
--- Grants the lock to a waiter for `life` ms. Returns false if the waiter is not listening. The waiter gets the message even if
--- its timeout is over, so that it asks for the lock as soon as it runs again.
+-- Grants the lock to a waiter for `life` ms. Returns false, and grants nothing, if the waiter neither polls
+-- nor listens. If `life` is 0 or less, the waiter gets no grant and leaves the queue, but still gets the
+-- message, so that it asks for the lock as soon as it runs again.
 local function grant(token, waiter, life)
   if not waiter.polls and not tell(token, 'grant') then return false end
   if life > 0 then lease(token, place_for(waiter.mode), life) end
@@ -78,7 +80,8 @@ local function time_to_answer(waiter) return waiter.polls and 2 * TURN or TURN e
 
 local function is_silent(waiter) return waiter.due and now >= waiter.due + time_to_answer(waiter) end
 
--- Tells the waiter to poll at once, as a sign of life. Returns when that poll is due (ms from now).
+-- Tells the waiter to poll at once, as a sign of life. Returns the time (ms) that it has left to do so before
+-- it counts as frozen.
 local function ask_for_sign(token, waiter)
   call_waiter(token, 0)
   return math.min((waiter.due or now) - now, 0) + time_to_answer(waiter)
@@ -94,8 +97,8 @@ local function has_answered(waiter, me)
   return looked >= math.max(mine.since, now - 3 * TURN)
 end
 
--- If waiters behind position `at` could share the lock now, asks the waiter at `at` for a sign of life, and tells those behind
--- it to poll when its answer is due.
+-- If waiters behind position `at` could share the lock now, asks the waiter at `at` for a sign of life, and
+-- tells those waiters to poll when its answer is due. Looks at the next CALLED waiters only.
 local function ask_for_those_behind(at, token, waiter)
   local wait
   for _, other in ipairs(redis.call('ZRANGE', QUEUE, text(at + 1), text(at + CALLED))) do
@@ -126,8 +129,8 @@ local function hand_over(me, my_mode, my_number)
       drop_waiter(token, waiter)
     elseif not admits(waiter.mode) then
       if not is_silent(waiter) and (waiter.polls or listens(token)) then
-        -- Give the remaining waiters a new time to poll: waiters ahead of them got a grant and may be frozen, or the hold with
-        -- the longest lease may have ended.
+        -- Give the remaining waiters a new time to poll. They need one if waiters ahead of them got a grant
+        -- and may be frozen, or if the hold with the longest lease may have ended.
         local news = granted or (not me and wait_for(waiter.mode))
         if news then call_waiters(at, news) end
         -- A waiter whose --slots differs from that of the holders must get its error at once.

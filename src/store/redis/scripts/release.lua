@@ -45,7 +45,8 @@ if reclaims and not (place and holder) and may_restore(token, ARGV[9], ARGV[10])
   place = place_of(token)
 end
 local request = redis.call('HGET', REQUESTS, id_of(token)) or nil
--- The caller wants nothing logged. But if settle.lua has logged the start of the hold, its end must be logged too.
+-- Turn logging off if the caller wants nothing logged, unless the start of the hold is logged already (the
+-- entry has a fence): its end must then be logged too.
 if ARGV[7] == '' and not (holder and holder.fence ~= '0') then log = function() end end
 -- The --min-hold of a nested run is ignored.
 if holder and not ancestor then holder.min_hold = tonumber(ARGV[6]) end
@@ -135,8 +136,8 @@ end
 evict(token)
 mark()
 if place or (waiter and not holder) then log_it(waiter) end
--- Raise the fence, so that a renewal of ours that is still on its way cannot restore the hold, or add it to this server of a
--- Redlock.
+-- Raise the stored fence, so that a renewal of ours that is still on its way can neither restore the hold nor
+-- add it to this server of a Redlock.
 local last = last_fence()
 local fence = (ARGV[2] > '1' or (ARGV[2] == '1' and holder)) and math.max(last, tonumber(holder and holder.fence or 0), tonumber(ARGV[9]))
 if fence then redis.call('SET', FENCE, text(fence + 1), 'PX', '86400000') end

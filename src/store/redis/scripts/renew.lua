@@ -34,8 +34,9 @@ if joiner ~= '' and string.find(request, '"released":true', 1, true) then reques
 local state_of_entry = joiner ~= '' and '2' or ARGV[8]
 local mine = {mode = mode, fence = fence, details = ARGV[6]}
 
--- Logs the loss if the holder itself tried to renew. If there is a stop request, whoever removed the hold has logged the end.
--- In a Redlock one server alone does not decide that a hold is lost.
+-- Logs the loss if the holder itself tried to renew. Logs nothing if there is a stop request, as whoever
+-- removed the hold has logged the end. Logs nothing in a Redlock either, where one server alone does not
+-- decide that a hold is lost.
 local function tell_loss(reason)
   if ttl == 0 or joiner ~= '' or ARGV[9] == 'other' or request ~= '' or ARGV[4] > '1' then return end
   log_loss(token, fence, mine, reason)
@@ -94,7 +95,8 @@ local function nobody_later()
   return (held == 'none' and last_fence() <= tonumber(fence)) or is_newest(token, fence)
 end
 
--- A hold that was removed on purpose stays removed.
+-- Restore the hold if the caller asks for that. A hold with a stop request was removed on purpose, and stays
+-- removed.
 if ttl > 0 and request == '' and ((ARGV[4] == '1' and may_restore(token, fence, mode)) or (ARGV[4] == '3' and nobody_later())) then
   mine.state = state_of_entry
   restore(token, mine, ttl)

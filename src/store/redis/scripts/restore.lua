@@ -35,8 +35,8 @@ local function has_witness(token, fence, mode)
       -- An exclusive holder removes all entries. This entry is as old as our hold or older, so no exclusive holder has come
       -- since our hold began.
       if mode == 'shared' and tonumber(holder.fence) <= tonumber(fence) then return true end
-      -- The holder with the last fence has shared the lock with us if it was restored too (its entry is newer than its fence),
-      -- or if our own entry is still beside its entry.
+      -- The holder with the last fence has shared the lock with us if its hold is a restored one (the entry's
+      -- start is later than the time in its fence), or if our own entry is still beside its entry.
       local restored = tonumber(holder.fence) < holder.since * 1000
       if holder.fence == last and (restored or (holders[token] and admits(mode))) then return true end
     end

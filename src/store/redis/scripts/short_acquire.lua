@@ -13,8 +13,9 @@ if how == 'claim' then
 elseif redis.call('EXISTS', K, HOLDERS, WAITERS, QUEUE, READERS, SLOTS, JOINED) > 0 then
   break
 end
--- Leave it to acquire.lua if the details must be shortened (open.lua) or the statistics need their upkeep. That is one half of
--- is_kept_up() in log.lua; short_release.lua checks the other half, that the keys exist.
+-- Leave it to acquire.lua if the details must be shortened (open.lua) or the statistics need their upkeep.
+-- Unlike is_kept_up() in log.lua, this tests only the expiry of STATS; short_release.lua tests that the keys
+-- of the log and the statistics exist.
 if #details > 400 or (tonumber(redis.pcall('PTTL', STATS)) or 0) <= fresh then break end
 
 -- Check the rights that the hold and its release need, because a missing right has to show before the job runs. Check the
@@ -27,8 +28,8 @@ local asked, fit = pcall(function()
          (not may('INFO') or string.find(redis.pcall('INFO', 'replication'), 'role:master', 1, true))
 end)
 if not asked or not fit then break end
--- This is the first write, which a server refuses if it is out of memory or not in charge. The write is undone if the last
--- fence is ahead of the clock.
+-- This is the first write, which a server refuses if it is out of memory or not in charge. The write is
+-- undone unless the last fence is behind the clock.
 local fence = text(now_us)
 local last = redis.pcall('SET', FENCE, fence, 'PX', '86400000', 'GET')
 if type(last) == 'table' then break end

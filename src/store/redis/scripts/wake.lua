@@ -18,11 +18,13 @@ end
 -- The waiter's timeout (ms): how long a grant waits to be claimed. If the waiter is frozen, the next waiter has the lock within
 -- a second.
 local TURN = 950
--- This many waiters at the front are told when to poll. The others poll by themselves, after one second for each waiter ahead.
+-- At most this many waiters at the front of the queue are told when to poll. The others poll by themselves,
+-- after one second for each waiter ahead.
 local CALLED = 32
 
--- Tells a waiter to poll in `wait` ms at the latest. Returns false if the waiter is not listening. A waiter that will poll by
--- then anyway gets no message, so each waiter is told only once when the lock changes hands quickly.
+-- Tells a waiter to poll in `wait` ms at the latest. Notes that time in the waiter's entry. Returns false if
+-- a message was needed and nobody received it. A waiter that cannot listen gets no message. Nor does one that
+-- was told to poll by then already, so each waiter is told only once when the lock changes hands quickly.
 local function call_waiter(token, wait)
   local entry = redis.call('HGET', WAITERS, token) or ''
   local due = string.match(entry, '^[%w ]+' .. DUE)

@@ -20,7 +20,7 @@ constexpr std::size_t k_called = 32;                // this many waiters are tol
 constexpr auto k_own_poll = Milliseconds(250);      // the poll interval when no message can wake us
 constexpr auto k_quiet_start = Milliseconds(1000);  // a holder subscribes only after this long
 constexpr auto k_longest_sleep = Milliseconds(15000);
-constexpr auto k_shortest_life = Milliseconds(30000);  // a waiter's entry must outlive a reconnection
+constexpr auto k_shortest_life = Milliseconds(30000);  // of a waiter's entry, to outlive a reconnection
 constexpr std::string_view k_confirm_only = "0";
 constexpr auto k_shortest_watch = Milliseconds(500);
 constexpr auto k_release_try = Milliseconds(10000);
@@ -89,7 +89,7 @@ Result<Attempt> ScriptSession::take(How how, Instant deadline, Interrupt interru
     Io<Reply> answer = client_.call(acquire_call(how), deadline, interrupt);
     if (!answer) {
       // A server that failed the login or the probe may have run the script all the same, so undo it. The
-      // undoing of a vote is not logged.
+      // undo is logged, except for a vote.
       silent_ = how == How::vote;
       if (answer.error().cause == Cause::login)
         try_release({}, std::min(deadline, BootClock::now() + k_undo_time));
@@ -109,8 +109,9 @@ Result<Attempt> ScriptSession::take(How how, Instant deadline, Interrupt interru
   }
 }
 
-// Waits until enough replicas have the hold, and releases the hold if too few do. WAIT covers what this
-// connection has written: the new hold, or its renewal if the hold was ours already.
+// Waits, for k_replica_time at most, until Claim::wait_replicas replicas have the hold, and releases the hold
+// if too few do. WAIT covers what this connection has written: the new hold, or its renewal if the hold was
+// ours already.
 Io<void> ScriptSession::check_replicas(Instant deadline, Interrupt interrupt) {
   const Milliseconds limit = std::min(k_replica_time, whole(claim_.ttl) / 3);
   const Instant until = std::max(deadline, BootClock::now() + limit + k_undo_time);
@@ -185,7 +186,7 @@ Instant ScriptSession::when_to_poll(const Busy& busy, bool lacks_pubsub, std::in
   const Instant now = BootClock::now();
   if (pttl == 0) return now + Milliseconds(2);
   const bool head = busy.ahead == 0;
-  // Our own entry must be refreshed long before it expires.
+  // Never wait longer than this: each poll refreshes our entry in the queue, which must not expire.
   Milliseconds wait = std::max<Milliseconds>(whole(claim_.ttl), k_longest_sleep);
   if (pttl > 0) {
     const auto step =
@@ -290,7 +291,7 @@ Result<Renewal> ScriptSession::check(Extend extend, Instant deadline, Interrupt 
   const std::string_view ttl = extend == Extend::yes ? std::string_view(ttl_) : k_confirm_only;
   Io<Reply> answer = client_.call(renew_call(ttl), deadline, interrupt);
   // While a move splits the Cluster slot over two servers, hold_on.lua can confirm our hold from the lock's
-  // key alone. Any other answer needs all the keys, so we alternate it with renew.lua.
+  // key alone. It cannot tell why a hold is missing, so we try it and renew.lua in turn.
   for (Backoff pauses = store_pauses(); !answer && answer.error().cause == Cause::split;) {
     const ScriptCall hold_on{scripts::k_hold_on, {keys_.key}, {}, {token_, ttl}, false, false, true};
     answer = client_.call(hold_on, deadline, interrupt);
@@ -377,7 +378,7 @@ void ScriptSession::cancel(const WaitEnd& end, Instant deadline) {
   try_release({end.kind, end.reason}, deadline);
 }
 
-// Sends the release once. The same script also takes a waiter out of the queue.
+// Tries the release once, and ignores the outcome. release.lua also takes a waiter out of the queue.
 void ScriptSession::try_release(const HoldEnd& end, Instant deadline) {
   holding_ = granted_ = false;
   static_cast<void>(release_once(end, deadline, Interrupt{}));

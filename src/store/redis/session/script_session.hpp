@@ -33,17 +33,20 @@ class ScriptSession final : public Hold {
   // Makes a release send the script's text at once. A Redlock stops waiting once the majority has answered,
   // so it would miss this server's NOSCRIPT.
   void expect_no_second_try() { client_.expect_no_second_try(); }
-  // Asks for this server's vote. It is like attempt(), but takes no place in the queue and logs nothing. From
-  // then on a renewal logs no loss, because one server alone does not decide that a hold is lost.
+  // Asks for this server's vote. It is like attempt(), but takes no place in the queue and logs neither an
+  // acquisition nor a timeout. From then on a renewal logs no loss, because one server alone does not decide
+  // that a hold is lost.
   Result<Attempt> vote(Instant deadline, Interrupt interrupt);
   // Tells the session that the majority has given us the lock with this fence. Call it before renew() and
-  // release(), because settle() may not have reached this server. With `adds`, both of them also add the hold
-  // if the server has neither this hold nor a later one (Renewed::reclaimed).
+  // release(), because settle() may not have reached this server. With `adds`, renew() and release() also add
+  // the hold to this server if the server has neither this hold nor a later one (Renewed::reclaimed).
   void assume_hold(std::uint64_t fence, bool adds);
   // Call it when the majority has given us the lock. It stores the fence, and logs that the lock was acquired
-  // after `waited`. Returns false if this server has no vote or hold of ours.
+  // after `waited`. Returns false if this server has no vote or hold of ours. If our vote here has joined an
+  // ancestor's hold, it gives the vote back and returns false too.
   Result<bool> settle(std::uint64_t fence, Milliseconds waited, Instant deadline, Interrupt interrupt);
-  // Gives back a vote that won no majority, even one that is still in flight. Logs nothing.
+  // Gives back a vote that won no majority, even one that is still in flight. Logs nothing, unless settle()
+  // has logged the acquisition on this server.
   Result<Released> return_vote(Instant deadline, Interrupt interrupt);
   // Logs an event of our claim that the Redlock as a whole has decided, such as the start or end of a wait.
   Status note(EventKind kind, const std::string& reason, Milliseconds waited, Instant deadline,
@@ -85,17 +88,17 @@ class ScriptSession final : public Hold {
   const std::string max_waiters_;
   std::string token_;         // the token of the hold: ours, or that of the ancestor that we joined
   std::string hold_mode_;     // the mode of the hold that `token_` names
-  std::string keep_;          // the marker's lifetime
+  std::string keep_;          // the lifetime (ms) of the marker of --once
   std::string number_ = "0";  // our number in the queue
   std::string fence_ = "0";
   bool command_started_ = false;
-  bool loss_told_ = false;       // a renewal has logged the loss
+  bool loss_told_ = false;       // a renewal has found the hold lost, so release() need not log that
   bool one_of_several_ = false;  // part of a Redlock; see vote()
   bool adds_ = false;            // renew() adds the hold if the server lacks it
   bool silent_ = false;          // the release is not logged
   bool always_probes_;           // false: How::once sends no probe, until the script asks for one
   std::optional<How> begun_;
-  bool tried_ = false;    // false: any hold with our token is kept by another process
+  bool tried_ = false;    // this session has tried to take the lock; see whose()
   bool granted_ = false;  // we have a grant and have not claimed it yet
   bool holding_ = false;
   bool release_sent_ = false;

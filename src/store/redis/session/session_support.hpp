@@ -11,7 +11,8 @@
 
 namespace klock::redis {
 
-// The time limit for logging an event, which should not delay anybody.
+// The time limit for best-effort requests that should delay nobody, such as updating the index or publishing
+// a message.
 inline constexpr Duration k_log_time = Milliseconds(300);
 
 inline Milliseconds whole(Duration duration) {
@@ -25,8 +26,9 @@ inline std::string text(Milliseconds duration) {
 const char* entry_state(const Claim& claim);
 
 // The role check that a ScriptSession needs for its connections, if any. The scripts check the server's role
-// themselves (scripts/common.lua), but only when they take or renew a lock, and with a command that a named
-// user may lack the right to. So a named user and an attached hold get a check of their own.
+// themselves (scripts/common.lua), but only when they take or renew a lock, and with a command (INFO) that an
+// ACL user may not be allowed to run. So a check is returned for an attached hold, and, except on a Cluster,
+// if the URL names a user.
 std::optional<RoleCheck> role_check(const Topology& topology, const Claim& claim);
 
 // Converts a fault into a result: an interrupt gives the outcome `interrupted`, and any other fault an error.
@@ -36,8 +38,8 @@ Result<Outcome> outcome_of(Fault&& fault, Value interrupted) {
   return tl::unexpected(std::move(fault.error));
 }
 
-// Calls `once` again and again, with pauses, until it gets an answer or a permanent error. Gives up at the
-// deadline, and at once when interrupted.
+// Calls `once`, which makes one try at the release, again and again with pauses until it returns an answer or
+// a permanent error. Gives up at the deadline, and at once when interrupted.
 Result<ReleaseResult> release_with_retry(const std::function<Io<ReleaseResult>()>& once, Instant deadline,
                                          Interrupt interrupt);
 

@@ -14,8 +14,8 @@
 namespace klock::redis {
 
 // Writes the events of one claim as scripts/log.lua does, but with plain commands, directly after each
-// change. Best effort: a call takes two round trips, and reports no error. Nothing is written where the user
-// lacks a right. One thread at a time.
+// change. Best effort: a call usually takes two round trips, and reports no error. Nothing is written where
+// the user lacks a right. One thread at a time.
 class TransactionLog {
  public:
   // `client` is the lock's client. The references must outlive this object. `time` is the limit for one call.
@@ -23,8 +23,9 @@ class TransactionLog {
       : topology_(topology), keys_(keys), client_(client), time_(time) {}
 
   // Logs and counts the event. An event with a ttl also records its hold as open (scripts/open.lua), unless
-  // nobody renews the hold: it would then expire, and only scripts remove expired open holds. With `if_open`
-  // the event is written only if its hold is still open, as somebody else may have logged the end already.
+  // the hold is detached (Event::unrenewed). A detached hold is likely to expire, and only scripts remove
+  // expired open holds. With `if_open` the event is written only if its hold is still open, as somebody else
+  // may have logged the end already.
   void write(const Event& event, Interrupt interrupt, bool if_open = false);
   // Updates the open hold of `event`: its lease now lasts for `life`, and its entry has the state `state`.
   void extend(const Event& event, Milliseconds life, const std::string& state, Interrupt interrupt);
@@ -33,7 +34,7 @@ class TransactionLog {
   // The state of one hash of statistics.
   struct Hash {
     std::string key;
-    bool is_usable = false;  // no other program has the key
+    bool is_usable = false;  // we can read both this hash and the set of groups
     std::int64_t acquired = 0;
     std::int64_t longest = 0;  // the maximum so far of the histogram that the event adds to
     std::string open;          // the value of the open hold's field; "": none

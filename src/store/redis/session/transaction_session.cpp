@@ -11,12 +11,12 @@ namespace klock::redis {
 namespace {
 
 constexpr auto k_poll = Milliseconds(200);
-constexpr std::uint64_t k_poll_spread = 100;       // ms, so that waiters don't fall into step
+constexpr std::uint64_t k_poll_spread = 100;       // random extra ms, so that waiters poll at different times
 constexpr auto k_after = Milliseconds(3'600'000);  // as in scripts/common.lua
 constexpr const char* k_fence_life = "86400000";
 constexpr auto k_shortest_request = Milliseconds(60'000);
 constexpr auto k_longest_log = Milliseconds(1000);
-constexpr const char* k_last_byte = "4095";  // of a value that we read; another program's value may be huge
+constexpr const char* k_last_byte = "4095";  // offset of the last byte read; a foreign value may be huge
 constexpr const char* k_index_life = "2592000000";
 
 bool is_refused_type(const Reply& reply) {
@@ -48,7 +48,7 @@ Error TransactionSession::needs_scripts(const std::string& what) const {
 Io<TransactionSession::Seen> TransactionSession::seen_in(const std::vector<Reply>& replies) const {
   enum { time, type, value, pttl, readers, slots, joined, entry, request, fence, queue, marker, marker_pttl };
   for (std::size_t i = 0; i < replies.size(); ++i) {
-    // TIME may be forbidden, and the key may be another program's.
+    // Two errors do no harm: a refused TIME, and WRONGTYPE for the value of another program's key.
     const bool matters = i != time && !(i == value && is_refused_type(replies[i]));
     if (matters && replies[i].is_error()) return tl::unexpected<Fault>(fault_of(replies[i].text));
   }
@@ -266,7 +266,8 @@ Result<Wake> TransactionSession::wait_for_change(Instant until, Interrupt interr
   return sleep_until(until, interrupt) ? Wake::timeout : Wake::interrupted;
 }
 
-// A renewal never shortens a lease that somebody relies on; see scripts/renew.lua.
+// The length of the lease after a renewal: the ttl, or the time left if that is longer. Only a detached hold
+// always gets the ttl, so its lease can get shorter. Unlike scripts/renew.lua, this ignores joined runs.
 Milliseconds TransactionSession::renewed_life(const Seen& seen) const {
   const bool relied_on = !seen.entry || seen.entry->state != k_detached;
   return relied_on ? std::max(whole(claim_.ttl), Milliseconds(seen.pttl)) : whole(claim_.ttl);
@@ -291,7 +292,8 @@ bool TransactionSession::is_newest(const Seen& seen) const {
   return *last == 0 || *last == ours || seen.now_us >= ours;
 }
 
-// A hold that was removed on purpose stays removed.
+// Whether we may restore our missing hold (Claim::reclaim): nobody has acquired the lock since, and the lock
+// is free or has only a stale record. A hold that was released or asked to stop is never restored.
 bool TransactionSession::may_restore(const Seen& seen) const {
   return claim_.reclaim && seen.request.empty() && !is_over(seen) && is_newest(seen) &&
          (!seen.is_taken || is_older(seen));
@@ -459,7 +461,7 @@ Io<ReleaseResult> TransactionSession::release_once(Instant deadline, Interrupt i
   if (is_mine(seen) && !over && (held_since_ || !tried_))
     log_release(seen);
   else if (retry && !lost_ && held_since_ && seen.request.empty() && (over || !seen.entry))
-    log_release(Seen{});  // the answer to our release was lost
+    log_release(Seen{});  // an earlier try has released the hold, but its answer was lost
   else
     log_loss(seen, end_.reason);
   if (waiting_since_) log_no_lock(end_.kind, interrupt);
@@ -490,7 +492,7 @@ void TransactionSession::cancel(const WaitEnd& end, Instant deadline) {
   try_release(deadline);
 }
 
-// Sends the release once.
+// Tries the release once, and ignores the outcome.
 void TransactionSession::try_release(Instant deadline) {
   static_cast<void>(release_once(deadline, Interrupt{}));
   release_sent_ = false;

@@ -51,7 +51,7 @@ class TransactionSession final : public Hold {
     std::string request;             // the stop request for our hold; "": none
     std::string fence;               // the last fence; "": unknown
     std::string first_waiter;        // the token of the first waiter in the queue
-    std::int64_t joined_until = 0;   // the latest end of any run that has joined our hold
+    std::int64_t joined_until = 0;   // when (ms) the last record of a joined run expires; 0: none
     std::optional<Marker> marker;
 
     const std::string& occupant() const { return sharer.empty() ? token : sharer; }
@@ -74,7 +74,8 @@ class TransactionSession final : public Hold {
   static bool is_over(const Seen& seen) {
     return seen.entry && (seen.entry->state == k_cooldown || seen.entry->state == k_left);
   }
-  // Whether another process keeps the hold, and so does not know of our release.
+  // Whether this is an attached hold: we have only its token, and a process that keeps it does not know of
+  // our release.
   bool is_of_another() const { return !tried_ && claim_.by_token; }
   HoldEntry new_entry(const Seen& seen, const std::string& fence) const;
   std::optional<StopRequest> stop_request(const Seen& seen) const;
@@ -109,7 +110,7 @@ class TransactionSession final : public Hold {
   const std::string once_key_;
   bool command_started_ = false;
   bool may_read_part_ = true;  // read the lock's value with GETRANGE; false: with GET
-  bool tried_ = false;         // false: any hold with our token is kept by another process
+  bool tried_ = false;         // attempt() has tried to take the lock; see is_of_another()
   bool lost_ = false;          // the hold is lost, so a release must not restore it
   bool release_sent_ = false;  // a release was sent, and no answer has come
   std::string fence_;          // of our hold
@@ -120,7 +121,7 @@ class TransactionSession final : public Hold {
   std::optional<Instant> waiting_since_;
   std::optional<Instant> held_since_;  // when our own hold began; reset once its end is logged
   Instant confirmed_at_{};             // the start of the current lease
-  HoldEnd end_;                        // of the release or cancellation that is under way
+  HoldEnd end_;                        // the reason for the release or cancellation that is under way
 };
 
 }  // namespace klock::redis

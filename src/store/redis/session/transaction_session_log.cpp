@@ -23,7 +23,7 @@ Event TransactionSession::event(EventKind kind) const {
   return event;
 }
 
-// Logs the start of a hold. `kind` is acquired or reclaimed.
+// Logs the start of a hold. `kind` is acquired, which is logged only once for a hold, or reclaimed.
 void TransactionSession::log_start(EventKind kind, Interrupt interrupt) {
   Event start = event(kind);
   start.ttl = whole(claim_.ttl);
@@ -62,9 +62,9 @@ void TransactionSession::log_release(const Seen& seen) {
   if (end.result_only) log_.extend(end, Milliseconds(seen.joined_until - seen.now_us / 1000), k_left, {});
 }
 
-// Logs the loss of our hold, unless it was removed by force: whoever removes a hold logs that. If our lease
-// is over and somebody has acquired the lock since, that client may have logged the expiry, so the loss is
-// logged only if the hold is still open.
+// Logs the loss of our hold, unless its end is logged already or it has a stop request: whoever removes a
+// hold by force logs that. If our lease is over and somebody has acquired the lock since, that client may
+// have logged the expiry, so the loss is logged only if the hold is still open.
 void TransactionSession::log_loss(const Seen& seen, const std::string& reason) {
   const std::optional<Instant> since = std::exchange(held_since_, std::nullopt);
   if (!since || !seen.request.empty()) return;

@@ -31,7 +31,7 @@ enum class Login { plain, master, member, asking };
 // because one host name may lead to several servers. It costs no round trip. A server that does not report
 // its role is trusted.
 struct RoleCheck {
-  // Called with the reason why the server's answers may be out of date. Without this function a stale read is
+  // Called with the reason why the server's answers may be out of date. If it is not set, such a server gives
   // a fault (Cause::not_master).
   std::function<void(const Error&)> on_stale_read = {};
   bool in_cluster = false;  // the server is part of a Cluster, although we connect to it directly
@@ -39,7 +39,7 @@ struct RoleCheck {
 
 // "host:port", for messages.
 std::string describe_endpoint(const RedisUrl& url);
-// Whether both name the same host and port.
+// Whether both URLs have the same host and port. Hosts are compared as text, without a lookup.
 bool is_same(const RedisUrl& a, const RedisUrl& b);
 // Parses a port number from a server's reply. nullopt: it is not a valid port.
 std::optional<std::uint16_t> port_of(std::string_view text);
@@ -63,10 +63,10 @@ enum class Asked : std::uint8_t {
   auth,
   select,
   set_name,
-  role,
-  role_check,
-  probe,
-  member
+  role,        // ROLE, for Login::master
+  role_check,  // any of the commands that check_role() adds
+  probe,       // the write that add_probe() adds
+  member       // ASKING, for Login::member and Login::asking
 };
 
 // Commands that are sent in one write. `asked` has one entry for each command.
@@ -151,9 +151,9 @@ class Connection {
   ReplyReader reader_;
   bool plain_tcp_ = false;    // neither TLS nor a Unix socket
   std::string first_bytes_;   // the server's first bytes, which show what protocol it speaks
-  std::string credentials_;   // AUTH and SELECT, until written; they are answered before anything else
+  std::string credentials_;   // the encoded AUTH and SELECT; empty once they are written
   std::string login_advice_;  // RedisUrl::login_advice
-  std::string login_;         // the rest of the login, until it is written with the first request
+  std::string login_;         // the other encoded login commands; written with the first request
   std::deque<Asked> owed_;    // the replies that are to come, oldest first
   bool subscribed_ = false;
 };

@@ -31,7 +31,8 @@ inline constexpr const char* k_missing_command_hint =
 // Translates an error reply into a fault. Where the message quotes the server, the quotation is shortened and
 // leaves out anything that repeats what we sent.
 Fault fault_of(std::string_view error_reply);
-// Like fault_of(), for the answer to AUTH. It never shows the server's text, which may repeat the password.
+// Translates an error reply to AUTH into a fault. It never shows the server's text, which may repeat the
+// password.
 Fault login_fault_of(std::string_view error_reply);
 // Whether the reply says that this user lacks a right (NOPERM), or that the command is unknown.
 bool forbids(std::string_view error_reply);
@@ -42,7 +43,8 @@ bool is_unknown_command(std::string_view error_reply);
 bool is_unknown_error(const Fault& fault);
 // Whether the user lacks the right to the command itself, and not to one of its keys.
 bool is_command_refused(const Fault& fault);
-// Like forbids(), but only for a command whose name starts with `command` (lower case).
+// Like forbids(error_reply), but true only if the reply names a command whose name starts with `command`
+// (lower case).
 bool forbids(std::string_view error_reply, std::string_view command);
 
 // Encoded commands that are sent in one write.

@@ -70,9 +70,9 @@ void free_object(void* root) {
   delete static_cast<Reply*>(root);
 }
 
-// Makes the types of RESP3 parse errors, since klock never asks for RESP3. Without a function for such a
-// type, hiredis 1.x hands out the number of the type as if it were a pointer. This is a template because
-// hiredis 0.14 lacks these members.
+// Makes the parser fail on the doubles and booleans of RESP3, since klock never asks for RESP3. Without a
+// function for such a type, hiredis 1.x hands out the number of the type as if it were a pointer. This is a
+// template because hiredis 0.14 lacks these members.
 template <class Functions>
 void refuse_resp3(Functions& functions) {
   if constexpr (requires { functions.createBool; }) {

@@ -20,9 +20,9 @@ namespace klock::redis {
 struct Reply {
   enum class Type : std::uint8_t { nil, status, error, string, integer, array };
   Type type = Type::nil;
-  std::string text;          // status, error, string
-  std::int64_t integer = 0;  // integer
-  std::vector<Reply> items;  // array
+  std::string text;          // set for the types status, error and string
+  std::int64_t integer = 0;  // set for the type integer
+  std::vector<Reply> items;  // set for the type array
 
   bool is_error() const { return type == Type::error; }
   // Typed access to the items. What a server sends is untrusted: anything missing or of another type is empty

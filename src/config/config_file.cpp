@@ -101,10 +101,18 @@ void bind_password_file(const std::string& config_path, Origin origin, RawValues
   if (file == values.end() || file->second.origin != origin) return;
   values[k_password_url].value = values.contains("url") ? values["url"].value : "";
   std::string& path = file->second.value;
-  if (const char* const home = std::getenv("HOME"); home && path.starts_with("~/"))
-    path = home + path.substr(1);
-  else if (!path.empty() && !path.starts_with('/'))
+  if (!path.empty() && !path.starts_with('/'))
     path = absolute_path(config_path.substr(0, config_path.rfind('/') + 1) + path);
+}
+
+// Replaces a leading "~/" in the paths that the file of `origin` has set, as no shell has seen them.
+void expand_home(Origin origin, RawValues& values) {
+  const char* const home = std::getenv("HOME");
+  for (const char* key : {"password-file", "audit-file", "tls-ca", "tls-cert", "tls-key"})
+    if (const auto given = values.find(key); home && given != values.end() &&
+                                             given->second.origin == origin &&
+                                             given->second.value.starts_with("~/"))
+      given->second.value.replace(0, 1, home);
 }
 
 }  // namespace
@@ -134,6 +142,7 @@ Status add_config_file(std::string_view text, const std::string& path, Origin or
     else
       KLOCK_CHECK(put_switch(values, *key, *value == "1", origin, where));
   }
+  expand_home(origin, values);
   bind_password_file(path, origin, values);
   return {};
 }

@@ -108,9 +108,8 @@ Result<Settings> load_settings(const RawValues& flags, std::string_view subcomma
   warn_of_accident(settings.url_text, "URL", settings);
   warn_of_accident(settings.prefix, "prefix", settings);
   // Reading the file now would move the locks of an existing service to another store.
-  if (const std::string file = overlooked_user_file(flags); !file.empty() && !settings.url_text.given())
-    settings.warnings.push_back("warning: HOME is not set, so " + file +
-                                " is not read; set HOME or KLOCK_CONFIG");
+  if (const std::string why = settings.url_text.given() ? "" : why_user_file_is_skipped(flags); !why.empty())
+    settings.warnings.push_back("warning: " + why + "; set HOME or KLOCK_CONFIG");
   fit_waiting(settings, subcommand);
   fit_kill_after(settings);
   return settings;

@@ -65,6 +65,14 @@ std::string user_file() {
   return {};
 }
 
+// setpriv, `sudo -E` and many supervisors change the user and leave HOME as it was.
+bool is_in_others_home(const std::string& path) {
+  const char* const home = environment("HOME");
+  struct stat info {};
+  return home != nullptr && path.starts_with(home) && geteuid() != 0 && stat(path.c_str(), &info) != 0 &&
+         errno == EACCES && stat(home, &info) == 0 && info.st_uid != geteuid();
+}
+
 Status add_named_file(const Setting<std::string>& path, RawValues& values) {
   if (path.value.empty()) return failure(ErrorKind::usage, path.where + ": the file name is empty");
   if (path.origin == Origin::flag)
@@ -78,7 +86,7 @@ Status add_usual_files(RawValues& values) {
   KLOCK_CHECK(
       add_file(k_system_file, Origin::system_file, Need::optional, ErrorKind::config, k_hint, values));
   const std::string path = user_file();
-  if (path.empty()) return {};
+  if (path.empty() || is_in_others_home(path)) return {};
   return add_file(path, Origin::user_file, Need::optional, ErrorKind::config, k_hint, values);
 }
 
@@ -232,10 +240,14 @@ std::vector<std::string> config_paths(const RawValues& flags) {
   return {k_system_file, user_file()};
 }
 
-std::string overlooked_user_file(const RawValues& flags) {
-  if (!user_file().empty() || flags.contains("config") || environment("KLOCK_CONFIG")) return {};
-  const std::string path = account_of(geteuid()).home + "/.config/klock/klock.toml";
-  return access(path.c_str(), F_OK) == 0 ? path : "";
+std::string why_user_file_is_skipped(const RawValues& flags) {
+  if (flags.contains("config") || environment("KLOCK_CONFIG")) return {};
+  const std::string wanted = user_file();
+  if (!wanted.empty() && !is_in_others_home(wanted)) return {};
+  const std::string own = account_of(geteuid()).home + "/.config/klock/klock.toml";
+  if (access(own.c_str(), F_OK) != 0) return {};
+  return (wanted.empty() ? "HOME is not set" : "HOME is another user's directory") + (", so " + own) +
+         " is not read";
 }
 
 tl::unexpected<Error> password_in_flag() {

@@ -13,8 +13,9 @@ Result<RawValues> collect_values(const RawValues& flags);
 // The configuration files that collect_values() looks for.
 std::vector<std::string> config_paths(const RawValues& flags);
 
-// The file in the home directory of /etc/passwd that is not read only because HOME is not set; else empty.
-std::string overlooked_user_file(const RawValues& flags);
+// Explains why the user's file in the home directory of /etc/passwd exists but is not read: HOME is not set,
+// or is another user's closed directory. Empty in all other cases.
+std::string why_user_file_is_skipped(const RawValues& flags);
 
 // The error for a --url that contains a password.
 tl::unexpected<Error> password_in_flag();

@@ -126,7 +126,11 @@ std::string with_separators(std::string_view text) {
   std::string result;
   const std::size_t digits = count_digits(text);
   // A number with 00 in the place of the day is not a date. It may well be whole hours, written in seconds.
-  if ((digits == 8 || digits == 12 || digits == 14) && text.starts_with("20") && text.substr(6, 2) != "00") {
+  // Ten digits from 202 on would be seconds since 1970 in the year 2034 or later, so they are a date and an
+  // hour.
+  const bool has_hour_only = digits == 10 && digits == text.size() && text >= "202";
+  if ((digits == 8 || has_hour_only || digits == 12 || digits == 14) && text.starts_with("20") &&
+      text.substr(6, 2) != "00") {
     result.append(text.substr(0, 4))
         .append("-")
         .append(text.substr(4, 2))
@@ -135,6 +139,7 @@ std::string with_separators(std::string_view text) {
     text.remove_prefix(8);
     if (text.empty()) return result;
     result += ' ';
+    if (has_hour_only) return result.append(text).append(":00");
     if (!skip_over(text, "t")) skip_over(text, " ");
   } else if (!text.starts_with('0') || digits != text.size()) {
     return std::string(text);

@@ -155,3 +155,9 @@ def test_a_password_on_standard_input_leaves_the_rest_to_the_command(make_redis,
     done = klock.start_program("sh", "-c", 'printf "s3cret\\ndata\\n" | "$0" run n cat', klock.path,
                                env={"KLOCK_PASSWORD_FILE": "/dev/stdin"})
     assert (done.wait(), done.out, done.err) == (0, "data\n", "")
+
+
+def test_a_path_in_the_configuration_may_begin_at_home(on_local, tmp_path):
+    (tmp_path / "klock.toml").write_text("audit-file = '~/audit.jsonl'\n")
+    done = on_local.run("run", "n", "true", env={"KLOCK_CONFIG": str(tmp_path / "klock.toml"), "HOME": str(tmp_path)})
+    assert (done.status, done.err) == (0, "") and "acquired" in (tmp_path / "audit.jsonl").read_text()

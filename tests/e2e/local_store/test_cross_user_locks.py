@@ -359,8 +359,12 @@ def test_a_keeper_writes_to_a_pipe_that_root_has_made(host):
 def test_a_file_that_is_skipped_for_want_of_home_is_named(host):
     shell(host.root, "echo 'nobody:x:65534:65534::/var/lib/work:/bin/sh' >passwd; mount --bind passwd /etc/passwd")
     without_home = ["env", "-u", "HOME", "klock", "run", "n", "true"]
-    quiet = host.nobody.start_program(*without_home)
-    assert (quiet.wait(), quiet.err) == (0, "")
+    shell(host.root, "mkdir -m 700 root")
+    with_roots_home = ["env", "HOME=/var/lib/work/root", "klock", "run", "n", "true"]
+    for words in without_home, with_roots_home:
+        quiet = host.nobody.start_program(*words)
+        assert (quiet.wait(), quiet.err) == (0, "")
     shell(host.root, "mkdir -p .config/klock; touch .config/klock/klock.toml")
-    told = host.nobody.start_program(*without_home)
-    assert told.wait() == 0 and "/var/lib/work/.config/klock/klock.toml is not read" in told.err
+    for words in without_home, with_roots_home:
+        told = host.nobody.start_program(*words)
+        assert told.wait() == 0 and "/var/lib/work/.config/klock/klock.toml is not read" in told.err

@@ -62,7 +62,8 @@ TEST_F(MomentTest, ReadsTheFormsOfOtherPrograms) {
 }
 
 TEST_F(MomentTest, ANumberIsSecondsUnlessItCanOnlyBeATimeOrADate) {
-  for (const char* text : {"3600", "0200", "020000", "202701010200", "20270101020000", "20270101T010000Z"})
+  for (const char* text :
+       {"3600", "0200", "020000", "2027010102", "202701010200", "20270101020000", "20270101T010000Z"})
     EXPECT_EQ(first(text), "2027-01-01 02:00:00") << text;
   EXPECT_EQ(first("20261227"), "2026-12-27 00:00:00");
   EXPECT_EQ(first("1200"), "2027-01-01 02:40:00");

@@ -119,7 +119,7 @@ def test_host_by_host(redis_kitchen):
 
 
 def test_cron(kitchen):
-    first, second = blocks("A cron job on one host")
+    first, second = blocks("A cron job on one of several hosts")
     kitchen.logs("nightly-report")
     for host in [kitchen.start("sh", "-c", cron_command(first)) for _ in range(4)]:
         assert host.wait() == 0 and host.out == "" and (host.err == "" or "busy" in host.err)
@@ -129,7 +129,7 @@ def test_cron(kitchen):
     for host in [kitchen.start("sh", "-c", again) for _ in range(4)]:
         assert host.wait() == 0 and host.out + host.err == ""
     assert kitchen.logged() == ["nightly-report"] * 2
-    assert not kitchen.left_out("A cron job on one host")
+    assert not kitchen.left_out("A cron job on one of several hosts")
 
 
 def test_every_n_hours(kitchen):

@@ -14,7 +14,8 @@ namespace {
 
 constexpr std::string_view k_key_space = "flock:";
 constexpr std::size_t k_longest_flock_name = 200;  // the limit for every lock name
-constexpr std::size_t k_kept_end = 80;  // a longer name keeps this much of each end, around a digest
+// A name above that limit is shortened to this many bytes of each end, with a digest of the path between.
+constexpr std::size_t k_kept_end = 80;
 
 // All bytes outside ASCII are escaped, because lock names that look alike are normalized to one lock, whereas
 // paths that look alike are two files.

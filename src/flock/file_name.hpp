@@ -12,7 +12,8 @@ namespace klock {
 std::string real_path(const std::string& path);
 
 // The name of the lock that stands for a file in the store: "flock:/run/lock/my%20job". It is a valid lock
-// name for any real path. Hosts exclude each other only while they agree on it, so it must never change.
+// name for any real path. Hosts exclude each other only if they compute the same name, so this encoding must
+// never change.
 std::string flock_name(std::string_view path);
 
 // The inverse of flock_name(). Returns nullopt if `name` is not a file's lock name, or was shortened.

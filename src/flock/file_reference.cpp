@@ -18,7 +18,8 @@ bool is_same_inode(const struct stat& a, const struct stat& b) {
 
 FileReference::FileReference(const std::string& link, std::string path) : path_(std::move(path)) {
   stat(link.c_str(), &identity_);
-  // overlayfs may change the inode number at the first write.
+  // Keep the file open if its path and inode number cannot identify it: the path leads elsewhere already, or
+  // the file is on overlayfs, which may change the inode number at the first write.
   struct statfs system {};
   if (statfs(link.c_str(), &system) != 0 || system.f_type == OVERLAYFS_SUPER_MAGIC || current_path().empty())
     file_.reset(open(link.c_str(), O_PATH | O_CLOEXEC));

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
-// Remembers which file is locked without keeping it open, so that its file system can be unmounted as soon as
-// the script has closed the file. Nothing here blocks, unless the file system hangs.
+// Remembers which file is locked, if possible without keeping it open, so that its file system can be
+// unmounted as soon as the script has closed the file. Nothing here blocks, unless the file system hangs.
 #pragma once
 
 #include "util/fd.hpp"
@@ -13,18 +13,18 @@ namespace klock {
 
 class FileReference {
  public:
-  // `link` leads to the file now, and `path` is its real name.
+  // `link` is any path that leads to the file now, such as /proc/self/fd/N. `path` is the file's real name.
   FileReference(const std::string& link, std::string path);
 
-  // A path that leads to the file; empty if the file was removed or renamed.
+  // A path that leads to the file. Empty if the file was removed or renamed, unless `file_` keeps it open.
   std::string current_path() const;
-  // Whether its name is gone, or leads to another file by now. False in doubt.
+  // Whether the file's real name is gone, or leads to another file by now. False if that cannot be told.
   bool has_lost_name() const;
 
  private:
   const std::string path_;
   struct stat identity_ {};
-  Fd file_;  // only where the name or the inode number would not do
+  Fd file_;  // open only if the name and the inode number cannot identify the file
 };
 
 }  // namespace klock

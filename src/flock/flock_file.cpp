@@ -58,7 +58,8 @@ class Alarm {
   sigset_t old_mask_{};
 };
 
-// Returns 0 or an errno value.
+// Waits for the flock(2) lock until `limit`, and then tries once more without waiting. Returns 0 or an errno
+// value.
 int flock_until(int fd, int operation, Instant limit) {
   if (BootClock::now() < limit) {
     const Alarm alarm(limit);
@@ -98,8 +99,9 @@ Result<FlockFile> FlockFile::inherit(int fd) {
   return file;
 }
 
-// With fs.protected_regular, O_CREAT fails on another user's file in /tmp, even for root. So plain O_CREAT
-// comes last: only a dangling symbolic link needs it.
+// Tries to open the file, to create it with O_EXCL, and to open it again. Plain O_CREAT comes last, and only
+// a dangling symbolic link needs it: with fs.protected_regular it fails on another user's file in /tmp, even
+// for root.
 Status FlockFile::open_as(int access) {
   opened_.reset();
   for (const int creation : {0, O_CREAT | O_EXCL, 0, O_CREAT}) {

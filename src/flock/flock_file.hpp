@@ -10,7 +10,8 @@
 
 namespace klock {
 
-// Unlike all other descriptors of klock, this file's descriptor is inherited by the command.
+// Unlike all other descriptors of klock, this file's descriptor is inherited by the command, unless
+// hide_from_command() is called.
 class FlockFile {
  public:
   // Opens the file, and creates it if it is missing. Errors: no_file, no_room, system.
@@ -27,8 +28,10 @@ class FlockFile {
   void unlock() const;
   // Closes only our copy of the descriptor: the lock stays while another process has a copy.
   void close() { opened_.reset(); }
-  // Like close(), but opens the file anew, without a lock. Returns whether another process still has the old
-  // descriptor, however it got it; true if the kernel does not tell and the file is locked. Does not block.
+  // Replaces our descriptor by a new one without a lock, and returns whether another process still has a copy
+  // of the old one. If the kernel does not tell, returns true unless the file is free. Does not block. The
+  // old descriptor stays if the file is a device or a FIFO (returns false), or cannot be reopened (returns
+  // true).
   bool reopen_and_check_for_copies(bool shared);
   void hide_from_command() const;
 

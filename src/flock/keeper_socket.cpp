@@ -20,7 +20,8 @@ constexpr Duration k_answer_time = std::chrono::seconds(2);
 constexpr char k_held = 'h';
 constexpr char k_unsure = '?';
 
-// An address is "klock-flock/NAME/MODE/FILE/PLACE/ID". MODE is "x", or "s" and the locker's pid.
+// An address is "klock-flock/NAME/MODE/FILE/PLACE/ID". NAME and PLACE are digests, and FILE is
+// FileLock::file. MODE is "x" for an exclusive lock, and "s" followed by the locker's pid for a shared one.
 constexpr std::string_view k_address_prefix = "klock-flock/";
 
 std::string name_part(const std::string& name) {
@@ -50,7 +51,8 @@ struct KeeperAnswer {
   ucred keeper{};
 };
 
-// Returns nullopt if the keeper has released, or has not answered by `deadline`.
+// Returns the keeper's answer that its file is still locked. Returns nullopt if the keeper has released,
+// cannot be reached, or has not answered by `deadline`.
 std::optional<KeeperAnswer> ask_keeper(const std::string& address, Instant deadline) {
   const Fd connection = socket_at(address, connect);
   if (!connection || wait_ready(connection.get(), POLLIN, deadline, {}) != Ready::descriptor)
@@ -126,7 +128,8 @@ std::vector<pid_t> Keepers::of_removed_files(const FileLock& lock) const {
 }
 
 void await_keeper_of(const FileLock& lock) {
-  // A container does not show a locker that has ended, so we cannot tell which reader's keeper is ours.
+  // Inside a container /proc shows no pid for a locker that has ended. We then cannot tell which keeper of a
+  // shared lock is ours, and ask all keepers.
   if (lock.shared && lock.locker == 0)
     Keepers().settle(false);
   else

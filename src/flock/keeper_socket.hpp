@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
-// Lets klock ask the keepers of this host to check their file locks at once. A keeper releases its hold in
-// the store some milliseconds after the file's lock has ended, and the script's next flock invocation must
-// not find the store busy meanwhile.
+// Lets klock ask the keepers of this host to check their file locks at once. Unasked, a keeper releases its
+// hold in the store some milliseconds after the file's lock has ended, and the script's next flock invocation
+// must not find the store busy meanwhile.
 #pragma once
 
 #include "proc/file_locks.hpp"
@@ -63,7 +63,8 @@ class Keepers {
   std::set<std::string> addresses_;
 };
 
-// Call this after giving up the file lock `lock`. Blocks until its keeper has released the hold.
+// Call this after giving up the file lock `lock`. Blocks until its keeper has released the hold, or has
+// answered that the lock is still held, but for two seconds at most.
 void await_keeper_of(const FileLock& lock);
 
 }  // namespace klock

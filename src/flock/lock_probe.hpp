@@ -17,7 +17,7 @@ class LockProbe {
   bool is_possible() const { return bool(file_); }  // false: the file could not be opened
 
   // Whether the file has an exclusive lock, or with `shared_too` any lock. nullopt: the kernel cannot be
-  // asked. Does not block. A free file is locked for a microsecond, in which somebody's `flock -n` would
+  // asked. Does not block. The test locks a free file for a microsecond, in which somebody's `flock -n` would
   // fail.
   std::optional<bool> is_locked(bool shared_too) const;
 

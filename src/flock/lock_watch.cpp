@@ -97,8 +97,8 @@ LockWatch::Seen LockWatch::check_without_user() {
   if (is_locked == false) return Seen::ended;
   const Seen seen = check_in_proc();
   if (seen != Seen::locked_unseen || is_locked) return seen;
-  // If the kernel cannot be asked, the lock counts as held only while a hidden process lives that may have
-  // the descriptor.
+  // If the probe cannot tell whether the file is locked, the lock counts as held only while a hidden process
+  // lives that may have the descriptor.
   return has_hidden_heir() ? Seen::held : Seen::ended;
 }
 
@@ -106,14 +106,14 @@ std::optional<ProcessFacts> LockWatch::hidden_user() const {
   auto process = user_.pid != 0 && is_our_proc() ? facts_of(user_.pid) : std::nullopt;
   if (!process && first_user_ && first_user_->pid() == user_.pid && !first_user_->has_ended())
     return ProcessFacts{.pid = user_.pid, .name = {}};  // hidepid hides the whole process
-  // A process that started after we last saw the user is another process with a reused pid.
+  // If the process started after we last saw the lock's user, it is another process with a reused pid.
   if (process && (process->started > user_seen_at_ || process->state == 'Z' || !process->is_hidden()))
     process.reset();
   return process;
 }
 
-// Whether /proc hides the descriptors of the last known user, or of a process that was started in the
-// caller's process session since the lock was taken.
+// Whether a living process may have the lock unseen: /proc hides its descriptors, and it is either the last
+// known user of the lock, or was started in the caller's process session since this klock began.
 bool LockWatch::has_hidden_heir() const {
   const std::vector<pid_t> processes = all_processes();
   return hidden_user() || std::any_of(processes.begin(), processes.end(), [this](pid_t pid) {
@@ -122,7 +122,8 @@ bool LockWatch::has_hidden_heir() const {
          });
 }
 
-// The file is locked. Finds out whether that is still the watched lock, or already the next one.
+// Called when the file is locked, or the probe cannot tell. Finds out from /proc whether the watched lock is
+// still held, or has ended and perhaps been followed by another.
 LockWatch::Seen LockWatch::check_in_proc() {
   std::vector<FileLock> holders = listed_holders(lock_);
   const bool is_listed = std::find(holders.begin(), holders.end(), lock_) != holders.end();
@@ -131,7 +132,7 @@ LockWatch::Seen LockWatch::check_in_proc() {
   // lock once the process that took it has ended.
   if (!is_listed && !holders.empty() && (lock_.locker == pid_in_proc() || is_initial_pid_namespace()))
     return Seen::ended;
-  for (int search = 0; search < 2; ++search)  // a daemon may have forked and ended during the first
+  for (int search = 0; search < 2; ++search)  // twice, as a forking daemon may escape one search
     for (FileLockUser& user : users_of(lock_.file)) {
       if (is_same_lock(lock_, user.lock)) {
         user_ = std::move(user);

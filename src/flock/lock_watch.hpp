@@ -14,7 +14,7 @@
 
 namespace klock {
 
-// For one thread.
+// Watches one flock(2) lock. Only one thread may use the object.
 class LockWatch {
  public:
   enum class Seen {
@@ -33,11 +33,12 @@ class LockWatch {
 
   // Calls check() if a descriptor of the file was closed or next_check() has come; otherwise returns `held`.
   Seen check_if_due();
-  // Checks now whether the lock is still held. Blocks like locks_on() if the process that was known to have
-  // the lock no longer has it.
+  // Checks now whether the lock is still held. If the process that was known to have the lock no longer has
+  // it, this may search /proc, which takes some 20 ms or more.
   Seen check();
 
-  // Returns the process user() if it has meanwhile executed a program whose descriptors /proc hides.
+  // Returns the process user() if it still lives but /proc now hides its descriptors, as after it has
+  // executed a set-user-ID program.
   std::optional<ProcessFacts> hidden_user() const;
 
   const FileReference& file() const { return file_; }
@@ -58,14 +59,15 @@ class LockWatch {
   const pid_t session_ = getsid(0);  // the caller's process session, which the keeper leaves only later
   const Instant begun_ = facts_of(getpid()).value_or(ProcessFacts{}).started;
   const FileReference file_;
-  std::optional<ProcessHandle> first_user_;  // known by its pidfd, even if /proc hides it later
+  std::optional<ProcessHandle> first_user_;  // `likely_user`, watched even if /proc hides it later
   std::optional<LockProbe> probe_;           // open only while /proc shows no user of the lock
   Fd closes_;                                // inotify: reports when a descriptor of the file is closed
   Backoff pauses_{std::chrono::milliseconds(4), std::chrono::milliseconds(500)};
   Instant next_check_{};
 };
 
-// The other processes that have `lock`, as far as we may see them, each once. Reads all of /proc.
+// The processes besides this one that have a descriptor with `lock`, as far as we may see them. Each process
+// is listed once. Reads all of /proc.
 std::vector<FileLockUser> users_of(const FileLock& lock);
 
 }  // namespace klock

@@ -54,7 +54,7 @@ bool outlasts_us(const FileLock& lock) {
   pid_t child = getpid();
   for (const ProcessFacts& caller : callers)
     if (!only_waits_for(caller, std::exchange(child, caller.pid))) return false;
-  // Any other process that has the descriptor may unlock it.
+  // A process that has the descriptor and is not one of our callers might unlock the file.
   const std::vector<FileLockUser> users = users_of(lock);
   const auto is_caller = [&](const FileLockUser& user) {
     return std::any_of(callers.begin(), callers.end(), [&](auto& caller) { return caller.pid == user.pid; });

@@ -15,12 +15,13 @@ namespace klock {
 // the descriptor.
 struct FileLock {
   std::string file;  // "fe:00:4711": device and inode
-  pid_t locker = 0;  // who called flock(2); it may have ended since, and a container then shows 0
+  // The process that called flock(2). It may have ended since; inside a container /proc then shows 0.
+  pid_t locker = 0;
   bool shared = false;
-  bool waits = false;  // not granted yet
+  bool waits = false;  // the locker still waits for the lock
 
-  // The result of device_of(), or 0 if unknown, as in /proc/locks. It is needed because files in different
-  // btrfs subvolumes, or in different layers of an overlay, may have the same `file`.
+  // The result of device_of(), or 0 if unknown, as for every lock from /proc/locks. It is needed because
+  // files in different btrfs subvolumes, or in different layers of an overlay, may have the same `file`.
   dev_t device = 0;
 
   bool is_on_file_of(const FileLock& other) const {
@@ -31,7 +32,7 @@ struct FileLock {
   }
 };
 
-// A descriptor of some process that holds a lock.
+// A "user" of a lock: a process, and its descriptor through which it holds the lock.
 struct FileLockUser {
   pid_t pid = 0;
   int fd = -1;
@@ -44,12 +45,13 @@ std::vector<FileLock> parse_file_locks(std::string_view text);
 // Returns the FileLock::file value for `path`, or "" if there is no such file.
 std::string file_identity(const std::string& path);
 
-// Returns the FileLock::device value for `path`. Uses only cached attributes, so that it does not hang on a
-// dead file server.
+// Returns the FileLock::device value for `path`, or 0 on failure. Uses only cached attributes, so that it
+// does not hang on a dead file server.
 dev_t device_of(const std::string& path);
 
 // The holders and waiters of `file` (a file_identity()), from /proc/locks. Blocks for up to some 20 ms. The
-// kernel leaves out locks whose locker is 0, and a lock may be missed if the list changes while it is read.
+// list may be incomplete: inside a container the kernel leaves out a lock whose locker has ended or is
+// outside, and a lock may be missed if the list changes while it is read.
 std::vector<FileLock> locks_on(const std::string& file);
 
 // The lock that descriptor `fd` of process `pid` holds; `pid` 0 means this process. Returns nullopt if there
@@ -61,7 +63,8 @@ std::vector<FileLock> locks_of_process(pid_t pid);
 
 // The descriptors of one process that hold a lock on `file`; empty if we may not inspect the process.
 std::vector<FileLockUser> users_of(const std::string& file, pid_t pid);
-// The descriptors of all other processes that hold a lock on `file`. Reads all of /proc.
+// The descriptors that hold a lock on `file`, in all processes that we may inspect except this one. Reads all
+// of /proc.
 std::vector<FileLockUser> users_of(const std::string& file);
 
 }  // namespace klock

@@ -18,11 +18,11 @@ namespace klock {
 struct ProcessFacts {
   pid_t pid = 0;
   pid_t parent = 0;
-  std::string name;  // of its program or script; at most 15 bytes
-  char state = 0;    // as in ps(1): 'S' waits for something
+  std::string name;  // the name of its program or script; at most 15 bytes
+  char state = 0;    // as in ps(1), such as 'S' for sleeping; 0 if /proc hides the process
   std::int64_t threads = 0;
   bool only_forked = false;   // it has not called exec since its fork, like a subshell
-  Instant started{};          // rounded down to a clock tick, 10 ms
+  Instant started{};          // when the process started, rounded down to a clock tick (10 ms)
   std::uint64_t ignored = 0;  // the ignored signals, with a bit for each from 1 to 31
 
   bool ignores(int signal) const { return signal < 32 && ((ignored >> (signal - 1)) & 1) != 0; }
@@ -42,7 +42,8 @@ std::vector<ProcessFacts> child_processes(const ProcessFacts& parent);
 // pid and the parent are known.
 std::vector<ProcessFacts> all_children(pid_t parent);
 
-// Whether two snapshots are of one process. If /proc hid the process from one of them, the pid decides.
+// Whether two snapshots are of the same process: the pid and the start time are equal. If /proc hid the
+// process when either snapshot was taken, only the pids are compared.
 bool is_same_process(const ProcessFacts& one, const ProcessFacts& other);
 
 // Whether the process of this snapshot has ended by now. A process that /proc hides counts as alive while its

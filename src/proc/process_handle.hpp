@@ -22,8 +22,8 @@ class ProcessHandle {
   static Result<ProcessHandle> open(pid_t pid);
 
   pid_t pid() const { return pid_; }
-  // The descriptor becomes readable once the process has ended, provided that look() is called at the times
-  // that it returns.
+  // The descriptor becomes readable once the process has ended. Without a pidfd that happens only in look(),
+  // so call look() again at each time that it returns.
   int fd() const { return fd_.get(); }
   // Polls the process if there is no pidfd, and returns when to poll next. With a pidfd it returns k_never.
   Instant look() const;

@@ -8,32 +8,35 @@ namespace klock {
 
 bool is_shell(const ProcessFacts& process);
 
-// A shell that takes its commands from a person.
+// Guesses whether the process is a shell that takes its commands from a person: it has the option -i, or it
+// has neither a script nor a -c text, and its stdin is not a file or a pipe. A subshell never counts.
 bool is_interactive_shell(const ProcessFacts& process);
 
-// Whether the process ignores INT and QUIT, which is how a script starts `command &`. A shell with job
-// control does not do that, so its background jobs are not recognised.
+// Whether the process ignores INT and QUIT, as does a command that a script has started with `&`. A shell
+// with job control does not make its background jobs ignore them, so those are not recognised.
 bool looks_like_background(const ProcessFacts& process);
 
-// Whether the process is named "klock", "flock", or like this process. A "flock" may be a link to klock, or
-// the real flock(1).
+// Whether the process is named "klock" or "flock", or has the same name as our own process. A "flock" may be
+// a link to klock, or the real flock(1).
 bool is_klock(const ProcessFacts& process);
 
-// Whether the process sleeps until one of its children ends. False if /proc does not tell.
+// Whether the process has only one thread, and that thread sleeps until a child ends. False if /proc does not
+// tell.
 bool waits_for_a_child(const ProcessFacts& process);
 
 // Whether `shell` sleeps until `child` has written all its output, as in `out=$(step)`. False if /proc does
 // not tell.
 bool captures_output_of(const ProcessFacts& shell, const ProcessFacts& child);
 
-// Whether the process is sudo, su or a similar program.
+// Whether the process is named sudo, doas, su or runuser.
 bool changes_user(const ProcessFacts& process);
 
-// Whether the process ends together with the command that it runs or whose output it copies: timeout, sudo,
-// xargs, tee and the like.
+// Whether the process has the name of a well-known program that ends together with the command that it runs
+// or whose output it copies: timeout, sudo, xargs, tee and the like.
 bool is_wrapper(const ProcessFacts& process);
 
-// Whether the process is a shell that does nothing but acquire a lock, as in `sh -c 'klock acquire NAME'`.
+// Guesses from the arguments whether this is `sh -c 'klock acquire NAME'`: the -c text has " acquire " and no
+// `;`, `&&`, `& ` or newline. Does not check that the process is a shell.
 bool only_acquires(const ProcessFacts& process);
 
 // Whether the process has the name of a well-known init program, of a host or of a container.

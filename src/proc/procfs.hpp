@@ -18,7 +18,7 @@ namespace klock {
 inline constexpr const char* k_guard_name = "lock-guard";
 inline constexpr const char* k_keeper_name = "klock-keeper";
 
-// The path of `file` in the directory that /proc has for this process.
+// Returns "/proc/PID/FILE" for the given `pid` and `file`.
 std::string in_proc(pid_t pid, std::string_view file);
 
 // The kernel's id for the current boot; empty if /proc does not tell. It is read only once.
@@ -38,7 +38,7 @@ bool shares_namespace(pid_t pid, const char* kind);
 // Whether this is the pid namespace of the host, and not that of a container. False if /proc does not tell.
 bool is_initial_pid_namespace();
 
-// 0: there is no such process, or it cannot be known.
+// Returns the pid of the parent, or 0 if there is no such process or /proc does not show its parent.
 pid_t parent_of(pid_t pid);
 
 // The processes that /proc shows.
@@ -55,8 +55,8 @@ class ProcessTree {
   std::map<pid_t, std::vector<pid_t>> by_parent_;
 };
 
-// Calls `matches` with the /proc path of each descriptor of the process, and returns true at the first match.
-// False if we may not inspect the process.
+// Calls `matches` with the path of each entry of /proc/PID/fd, "." and ".." included, and returns true at the
+// first match. False if nothing matches, or if we may not inspect the process.
 bool any_descriptor(pid_t pid, const std::function<bool(const std::string& path)>& matches);
 
 }  // namespace klock

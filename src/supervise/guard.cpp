@@ -34,7 +34,8 @@ using std::chrono::milliseconds;
 
 constexpr int k_settled_ms = k_short_wait / milliseconds(1);
 
-// If the same signal reaches both the guard and the klock process within this time, it counts as one signal.
+// If the same signal reaches both the guard and the klock process within this time, it is forwarded only
+// once.
 constexpr Duration k_duplicate_window = milliseconds(1000);
 
 int wait_status(const siginfo_t& info) {
@@ -104,19 +105,19 @@ class Guard : private CommandState {
   Fd socket_;            // to the klock process; closed once that process is gone
   Fd signals_;
   Fd timer_;
-  Fd stderr_;  // for on_outlived
+  Fd stderr_;  // a copy of the caller's stderr, to which on_outlived writes
   bool outlived_ = false;
   std::vector<Fd> holds_;  // descriptors that keep kernel locks held while they are open
   GuardState& shared_;
   const JobOptions& options_;
-  std::optional<Instant> armed_for_ = k_never;  // when `timer_` fires; nullopt: it has fired
+  std::optional<Instant> armed_for_ = k_never;  // the time `timer_` is set to; nullopt once it has fired
   Instant max_hold_at_ = k_never;
   struct {
     int signal = 0;
     bool direct = false;
     Instant time{};
   } last_;                                   // the signal that was forwarded last
-  bool at_check_ = !options_.check.empty();  // JobOptions::check runs, or is still to run
+  bool at_check_ = !options_.check.empty();  // true until the check (JobOptions::check) has ended
 };
 
 void Guard::run() {
@@ -274,8 +275,9 @@ void Guard::forward_once(int signal, bool direct) {
 
 void Guard::forward(int signal) {
   if (command_ == 0) return;
-  // Without --tree, `all_` and `group_` have the same members. Use `all_` then, because it has to remember
-  // which processes refuse the signal.
+  // With --tree, a signal other than HUP, INT, QUIT and TERM goes only to `group_` while the command lives.
+  // Without --tree both have the same members, and `all_` is used because it has to remember which processes
+  // refuse the signal.
   const pid_t other = (command_dead_ || !options_.tree || asks_to_end(signal) ? all_ : group_).signal(signal);
   if (other != 0 && ends_waiting(signal) && std::exchange(last_refused_, signal) != signal)
     report(ReportKind::refused, 0, {other, signal, SignalDenied::Of::forwarding});
@@ -291,7 +293,8 @@ void Guard::on_klock_gone() {
   if (command_ == 0) leave();
 }
 
-// Ends the guard when the klock process is gone and no process of the command is alive.
+// Calls on_klock_gone and ends the guard. Called when the klock process is gone and no process of the command
+// is left to wait for.
 void Guard::leave() {
   if (!closed_) close_klock_descriptors();
   detach_stdio(signals_.get());
@@ -301,8 +304,8 @@ void Guard::leave() {
   _exit(0);
 }
 
-// Acts on timers, the shared state and child events. The deadline is checked first, because the guard may
-// just have been resumed after a suspension.
+// Begins or continues a stop if one is due, collects child events, and finishes once the command has ended.
+// The deadline is checked first, because the guard may just have been resumed after a suspension.
 void Guard::supervise_command() {
   const Instant now = BootClock::now();
   if (cause_ == StopCause::none)
@@ -313,12 +316,13 @@ void Guard::supervise_command() {
     report_refusal(all_.end_with(SIGKILL), SIGKILL);  // repeated, as a process may have forked meanwhile
   collect();
   if (command_dead_) finish_when_all_dead(now);
-  // Report this only after everything else has been killed, because a write to stderr may block.
+  // Report the unstoppable process only after all others have been killed, because a write to stderr may
+  // block.
   if (refusal_ && killing_ && !socket_) report_outlived();
 }
 
-// Whether the lock is lost or about to expire, so that there is no time left to wait. It allows for twice the
-// margin, because the next check may come up to one margin later.
+// Whether the lock is lost, or its lease ends within two kill margins, so that there is no time left to wait
+// for inner runs. Two margins, because the next check may come up to one margin later.
 bool Guard::is_lock_going(Instant now) const {
   return cause_ == StopCause::lost || (options_.stop_at_deadline && now >= shared_.deadline() - 2 * margin());
 }
@@ -336,8 +340,8 @@ void Guard::report_outlived() {
 }
 
 void Guard::collect() {
-  // Stop once the dead command is kept as a zombie (`keep_leader_`): waitid() would return that zombie again
-  // and again.
+  // Leave the loop once the dead command is kept as a zombie (`keep_leader_`): waitid() would return that
+  // zombie again and again.
   while (!(command_dead_ && keep_leader_)) {
     siginfo_t info{};
     const int suspended = own_group_ ? WSTOPPED : 0;
@@ -413,8 +417,8 @@ void Guard::finish_when_all_dead(Instant now) {
   if (kill_at_ == k_never) kill_at_ = now + kill_after();
   if (poll_at_ != k_never && now < poll_at_) return;
   if (!all_.alive()) return finish();
-  // Report a process that we may not signal, if the relay (such as sudo) that passed our signals on to it has
-  // ended.
+  // Report a process that we may not signal, unless a relay (such as sudo) is still there to pass our signals
+  // on to it.
   if (cause_ != StopCause::none && !refusal_)
     if (const auto other = all_.unstoppable(getpid()); other && !other->relayed)
       report_refusal(other->pid, options_.stop_signal);

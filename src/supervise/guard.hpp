@@ -9,8 +9,8 @@
 namespace klock {
 
 // The guard's main function, called right after the fork. `socket` is the guard's end of the socket to the
-// klock process. The guard goes on using the memory that `options` refers to. It closes the descriptors that
-// klock has opened, and keeps the inherited ones for the command.
+// klock process. `options` is not copied, so it must stay valid. The guard closes the descriptors that klock
+// has opened, and keeps the inherited ones until the command has got them.
 [[noreturn]] void be_the_guard(Fd socket, GuardState& shared, const JobOptions& options);
 
 }  // namespace klock

@@ -19,13 +19,14 @@ namespace klock {
 // because the other may be frozen or dead.
 struct GuardState {
   std::atomic<std::int64_t> deadline_ns{INT64_MAX};  // the end of the lease, as an Instant
-  std::atomic<StopCause> stop{StopCause::none};      // a stop request by the klock process; the first counts
+  std::atomic<StopCause> stop{StopCause::none};      // why the klock process wants a stop; set only once
   std::atomic<std::int64_t> most_kill_after_ns{INT64_MAX};  // see Job::bound_kill_after()
   // The command's process writes the next four members itself, between its fork and its exec.
   std::atomic<pid_t> command{0};
-  std::atomic<bool> in_group{false};     // it has entered its process group
-  std::atomic<std::uint64_t> missed{0};  // the signals pending for klock at that moment; HUP is bit 0
-  std::atomic<int> exec_error{0};        // the errno of a failed exec
+  std::atomic<bool> in_group{false};  // the command has entered its process group
+  // The signals that were pending for klock when the command entered klock's group; HUP is bit 0.
+  std::atomic<std::uint64_t> missed{0};
+  std::atomic<int> exec_error{0};                  // the errno of a failed exec
   std::atomic<std::uint32_t> environment_size{0};  // used bytes of `environment`
   std::array<char, 32 * 1024> environment;         // NAME=VALUE\0...; only the used part takes up memory
 
@@ -50,7 +51,8 @@ enum class ReportKind : std::int32_t { started, not_started, too_late, suspended
 struct Report {
   ReportKind kind{};
   // `value` is the pid for `started`, the errno for `not_started`, the signal for `suspended`, and the wait
-  // status for `ended`.
+  // status for `ended`. It is unused for `too_late` (too little of the lease was left to start the command)
+  // and for `refused` (a process could not be signalled).
   std::int32_t value = 0;
   std::int32_t stopped = 0;  // for `ended`: a StopCause
   SignalDenied refusal{};    // for `refused`
@@ -59,16 +61,17 @@ struct Report {
 // The pause between checks of a process that cannot be stopped. It is long, as the process may run for hours.
 inline constexpr Duration k_unstoppable_poll = std::chrono::milliseconds(200);
 
-// The bounds of the kill margin, the time by which SIGKILL precedes the deadline. The margin leaves room for
-// a late wake-up on a busy machine, and for the kernel to end the processes. It is taken out of `kill_after`
-// if that is long enough.
+// The bounds of the kill margin. SIGKILL is sent this long before the lease's deadline, which leaves room for
+// a late wake-up on a busy machine, and for the kernel to end the processes. The margin shortens the
+// command's `kill_after`; the stop begins earlier only if `kill_after` is shorter than the margin.
 inline constexpr Duration k_least_margin = std::chrono::milliseconds(20);
 inline constexpr Duration k_most_margin = std::chrono::milliseconds(100);
 inline Duration kill_margin(Duration kill_after) {
   return std::clamp(kill_after / 5, k_least_margin, k_most_margin);
 }
 
-// When a stop has to begin, so that the command is dead by the deadline.
+// When a stop has to begin, so that the command is dead by the deadline. Returns k_never if there is no
+// deadline, or if the command may outlive it (--on-lost warn).
 inline Instant stop_begins(const GuardState& shared, const JobOptions& options) {
   const Instant deadline = shared.deadline();
   if (!options.stop_at_deadline || deadline == k_never) return k_never;

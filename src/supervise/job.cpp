@@ -37,8 +37,9 @@ void pause_briefly(Duration pause = k_poll_interval) {
   nanosleep(&time, nullptr);
 }
 
-// Whether the terminal sent this signal to our whole process group. A hang-up (HUP, CONT) is the exception:
-// it goes only to the session leader, and would reach the group only when the leader dies.
+// Whether the terminal sent this signal to our whole process group, which we assume of every signal that
+// comes from the kernel. The exception is a HUP or CONT while we lead the terminal session: a hang-up goes
+// only to the leader, and would reach the group only when the leader dies.
 bool sent_to_group(const signalfd_siginfo& info) {
   if (info.ssi_code != SI_KERNEL) return false;
   const bool may_be_hang_up = info.ssi_signo == SIGHUP || info.ssi_signo == SIGCONT;
@@ -90,7 +91,7 @@ struct Job::Impl {
   Fd socket;
   pid_t guard = 0;
   std::vector<int> early_signals;  // signals that came before start()
-  sigset_t pending_at_start{};     // signals that came before the command was in our group
+  sigset_t pending_at_start{};     // signals that reached us before the command had entered our group
   bool start_called = false;
   bool shares_group = false;  // the command runs in our own group
   bool over = false;          // next_event() has returned the last event of this start
@@ -313,7 +314,8 @@ std::optional<JobEvent> Job::Impl::on_report(const Report& report, const OnSigna
 
 // Called when job control has suspended a command that runs in a process group of its own.
 void Job::Impl::on_suspended(int signal, const OnSuspend& on_suspend) {
-  if (signal == SIGTSTP && !terminal_handed_over) return;  // not from our terminal: its sender must resume it
+  // The TSTP did not come from our terminal, so its sender must resume the command.
+  if (signal == SIGTSTP && !terminal_handed_over) return;
   // The command was suspended for using the terminal. If the user has brought klock to the foreground by now,
   // give the command the terminal and resume it.
   if (signal != SIGTSTP && hand_over_terminal()) return pass_on(SIGCONT);
@@ -321,7 +323,7 @@ void Job::Impl::on_suspended(int signal, const OnSuspend& on_suspend) {
   // klock is forwarded to the command.
   on_suspend();
   if (suspend_like(signal)) return;
-  // Nobody can continue us, so do what the kernel does with an orphaned group.
+  // Nobody can continue us, so hang the command up, as the kernel does with a suspended orphaned group.
   pass_on(SIGHUP);
   pass_on(SIGCONT);
 }
@@ -342,9 +344,9 @@ ProcessGroup Job::Impl::group_of(pid_t command) const {
   return {scope, command, shares_group ? getpgrp() : command};
 }
 
-// Stops the command after the guard has died. EOF on the socket comes only when no forked child of the guard
-// has the socket open either. So by now either the shared state has the command's pid, or no command was
-// started.
+// Called when the guard has died: stops the command, and returns its last event. EOF on the socket comes only
+// when no forked child of the guard has the socket open either. So by now either the shared state has the
+// command's pid, or no command was started.
 JobEvent Job::Impl::take_over(const OnSignalDenied& on_refusal) {
   over = true;
   reap(std::exchange(guard, 0));
@@ -368,7 +370,7 @@ void Job::Impl::stop_without_guard(ProcessGroup group, const OnSignalDenied& on_
     if (other != 0 && !std::exchange(refused, true)) on_refusal({other, signal, SignalDenied::Of::stop});
   };
   // The guard may have killed a sudo already, and only the guard knew which processes that sudo had started.
-  // So count every descendant that we may not signal.
+  // So every descendant that we may not signal counts as part of the command.
   group.claim_unstoppable();
   if (BootClock::now() < kill_at) {
     end_with(options.stop_signal);
@@ -376,7 +378,8 @@ void Job::Impl::stop_without_guard(ProcessGroup group, const OnSignalDenied& on_
   }
   while (group.alive()) {
     const bool killing = BootClock::now() >= kill_at;
-    if (killing && shared->deadline() != k_never) group.include_inner_runs();  // the lease may end meanwhile
+    // Kill the commands of inner runs too: the lease might end while we wait for their guards.
+    if (killing && shared->deadline() != k_never) group.include_inner_runs();
     if (killing) end_with(SIGKILL);
     pause_briefly(killing && refused ? k_unstoppable_poll : k_poll_interval);
   }

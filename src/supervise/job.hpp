@@ -24,7 +24,9 @@ namespace klock {
 // Reports that a signal could not be sent to a process of the command, because that process runs as another
 // user.
 struct SignalDenied {
-  enum class Of : std::int32_t { forwarding, stop };  // after `stop`, klock waits for the process to end
+  // `forwarding`: klock was passing on a signal that it had received. `stop`: klock was stopping the command,
+  // and now waits for the process to end.
+  enum class Of : std::int32_t { forwarding, stop };
 
   pid_t pid;
   int signal;
@@ -38,18 +40,18 @@ struct JobOptions {
   // `argv`. Everything that this header says of the command also holds for the check.
   std::vector<std::string> check;
   std::string check_program;
-  Duration kill_after{};         // between `stop_signal` and SIGKILL of a stop; 0: SIGKILL at once
-  bool bound_forwarded = false;  // kill_after also bounds a forwarded TERM, INT, QUIT or HUP
+  Duration kill_after{};         // the time from `stop_signal` to SIGKILL; 0: SIGKILL at once
+  bool bound_forwarded = false;  // SIGKILL also comes `kill_after` after a forwarded TERM, INT, QUIT or HUP
   int stop_signal = SIGTERM;
   Duration max_hold{};           // the time limit, counted from the first start(); 0: none
-  bool stop_at_deadline = true;  // false: --on-lost warn
+  bool stop_at_deadline = true;  // false: the command may outlive the lease (--on-lost warn)
   bool tree = false;             // every descendant counts (--tree), not only the command's group
   sigset_t original_mask{};      // the command's signal mask: SignalReader::original_mask()
-  bool ignore_chld = false;      // SignalReader::chld_was_ignored()
+  bool ignore_chld = false;      // the command starts with SIGCHLD ignored, because klock did
   bool report_start = true;      // false: no CommandStarted event, which spares klock a wake-up
   int kept_fd = -1;              // an inherited descriptor that the guard keeps open for on_klock_gone
-  // The guard calls this once the command is dead, if the klock process has died before. `started` is true if
-  // the command itself was started, and not only its check.
+  // If the klock process has died, the guard calls this just before it exits, when no command runs any more.
+  // `started` is true if the command itself was started, and not only its check.
   std::function<void(bool started)> on_klock_gone;
   // The guard calls this once, before on_klock_gone, if the klock process is gone and the command cannot be
   // stopped. The callback may write to stderr, and start threads.
@@ -59,7 +61,9 @@ struct JobOptions {
 inline constexpr std::size_t k_most_holds = 64;
 inline constexpr std::size_t k_most_hold_fds = 2 * k_most_holds;
 
-// Why klock ended the command; `none` when it did not.
+// Why the command was stopped; `none` if it was not. `lost`: klock has found that the hold is lost. `forced`:
+// a stop request has come. `max_hold`: the time limit is over. `deadline`: the lease was about to end without
+// a renewal. `klock_gone`, `guard_gone`: that process has died.
 enum class StopCause : std::uint8_t { none, lost, forced, max_hold, deadline, klock_gone, guard_gone };
 
 struct CommandStarted {
@@ -95,12 +99,14 @@ class Job {
   Job(const Job&) = delete;
   Job& operator=(const Job&) = delete;
 
-  // Tells the guard to run the command with `environment` (NAME=VALUE) added. The command will be dead by
-  // `deadline`, unless extend() moves that. The guard keeps copies of `hold_fds` (at most k_most_hold_fds; -1
-  // is skipped) open as long as any process of the command may live. If `deadline` is too near to run
-  // anything, the only event is CommandEnded{nullopt, deadline}; if the guard has no room for the copies, it
-  // is CommandNotStarted{EMFILE}. Does not block, except that in the foreground group of a terminal it waits
-  // up to a second for the command's process to exist. Errors: system; nothing was started then.
+  // Tells the guard to run the command with `environment` (NAME=VALUE) added. With `stop_at_deadline` the
+  // command will be dead by `deadline`, unless extend() moves that. The guard keeps copies of `hold_fds` (at
+  // most k_most_hold_fds; -1 is skipped) open until it reports the command's end.
+  //
+  // If `deadline` is too near to run anything, the only event is CommandEnded{nullopt, StopCause::deadline};
+  // if the guard has no room for the copies, it is CommandNotStarted{EMFILE}. Does not block, except that in
+  // the foreground group of a terminal it waits up to a second for the command's process to exist. Errors:
+  // system; nothing was started then.
   Status start(const std::vector<std::string>& environment, Instant deadline,
                const std::vector<int>& hold_fds);
 
@@ -108,22 +114,22 @@ class Job {
   // hold that we have joined may be shorter than we asked for.
   void bound_kill_after(Duration most);
 
-  // Sets the deadline after which no process of the command may live. Thread-safe and wait-free.
+  // Replaces the `deadline` that was given to start(). Thread-safe and wait-free.
   void extend(Instant deadline);
   // The time at which the guard will begin to stop the command unless extend() is called again. If the guard
   // does not stop commands at the deadline (--on-lost warn), this is the deadline itself.
   Instant safe_until() const;
 
-  // Makes the guard keep these descriptors open in place of the `hold_fds` of start(). Any thread may call
-  // it.
+  // Makes the guard keep these descriptors open in place of the `hold_fds` of start(). An empty list changes
+  // nothing. Any thread may call it.
   void keep_open(const std::vector<int>& hold_fds) const;
 
   // Passes a signal that the klock process has received on to the command's group, unless the terminal has
   // sent it to that group too. A signal from before start() is kept, and passed on right after the start.
   void forward(const signalfd_siginfo& info);
 
-  // Stops the command: sends the stop signal and CONT, and KILL after `kill_after`. Only the first cause is
-  // kept.
+  // Asks the guard to stop the command, and returns at once. The guard sends the stop signal and CONT, and
+  // KILL after `kill_after`. Only the first cause is kept.
   void stop(StopCause cause);
 
   // Returns a process of the running command that klock would be unable to stop, or 0 if there is none just
@@ -135,11 +141,14 @@ class Job {
   void resume_guard() const;
 
   int event_fd() const;  // readable when next_event() has something to do
-  // Returns the next event, or nullopt if there is none yet. Blocks only if it finds the guard dead: this
+  // Returns the next event, or nullopt if there is none yet. If it finds the guard dead, it blocks: this
   // process then stops the command's processes and waits for them, for little more than `kill_after`, and
   // returns CommandEnded with guard_gone. If one of them refuses the signals, that wait lasts until it has
-  // ended. `on_refusal` is called for each forwarded signal that was refused, and at most once for a stop.
-  // `on_suspend` is called before this process suspends itself because job control has suspended the command.
+  // ended.
+  //
+  // `on_refusal` is called when a forwarded signal was refused (not for CONT, WINCH or URG, nor twice in a
+  // row for the same signal), and at most once for a stop. `on_suspend` is called before this process
+  // suspends itself because job control has suspended the command.
   using OnSignalDenied = std::function<void(const SignalDenied&)>;
   using OnSuspend = std::function<void()>;
   Result<std::optional<JobEvent>> next_event(

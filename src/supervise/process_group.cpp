@@ -26,8 +26,8 @@
 namespace klock {
 namespace {
 
-// How many processes are checked at most before a signal is sent. Before SIGKILL they are few, as it must not
-// be late.
+// The most processes that a search in /proc visits before a signal is sent. The limit is low before SIGKILL,
+// which must not be late.
 constexpr std::size_t k_checks_before_kill = 64;
 constexpr std::size_t k_checks_before_stop = 1000;
 
@@ -149,10 +149,10 @@ Member examine(Processes& processes, Scope scope, pid_t pid, Process& process) {
   return scope == Scope::own_group ? Member::yes : descends(processes, process, self);
 }
 
-// Whether `pid` is the guard of an inner klock that has been killed. Such a guard is still stopping the inner
-// command, in a process group that is not ours. Example: in `klock run a -- klock run b -- work` the outer
-// klock is killed. We kill the inner klock after our grace period, and then `work` gets the inner klock's
-// grace period. Only we can keep `a` held until `work` has ended.
+// Whether `pid` is a living guard that has become our child, because its own (inner) klock has died. Such a
+// guard is still stopping the inner command, in a process group that is not ours. Example: in `klock run a --
+// klock run b -- work` the outer klock is killed. We kill the inner klock after our grace period, and then
+// `work` gets the inner klock's grace period. Only we can keep `a` held until `work` has ended.
 bool is_orphaned_guard(Processes& processes, pid_t pid) {
   if (pid == getpid() || getpgid(pid) != pid) return false;
   Process process;
@@ -171,14 +171,14 @@ bool is_relay(pid_t pid) {
 }
 
 // Whether `child`, which is in another process group than `parent`, still counts as part of the command. It
-// does not if it has left the terminal session by itself, as a daemon does. Nor does the guard of an inner
-// klock, which stops its own command.
+// does not if it has left the terminal session, as a daemon does, unless `parent` is a relay such as sudo,
+// which starts a new session. Nor does the guard of an inner klock, which stops its own command.
 bool is_subgroup(pid_t parent, pid_t child) {
   return !is_a_guard(child) && (getsid(child) == getsid(parent) || is_relay(parent));
 }
 
-// Whether an inner klock passes signals on to `process`. An inner klock does not do that for a daemon, which
-// has left its terminal session.
+// Whether `process` descends from the guard of an inner klock and is in that guard's terminal session. The
+// inner klock passes signals on to such a process, but not to a daemon, which has left the session.
 bool is_of_inner_run(Processes& processes, Process process) {
   const pid_t session = getsid(process.pid);
   while (process.parent != getpid() && processes.presence(process.parent, process) == Presence::there)
@@ -195,9 +195,9 @@ Children children() {
   return info.si_pid == 0 ? Children::living : Children::some_dead;
 }
 
-// Whether `pid` is dead and is our only child. That is the usual end of a stopped command, and saves reading
-// every process of the host. The death must be checked first: by the time a process is dead, its children
-// have become ours, and none leaves our list of children until we reap it.
+// Whether `pid` is dead and is our only child. A stopped command usually ends like that, and this test then
+// saves reading every process of the host. The death must be checked first: by the time a process is dead,
+// its children have become ours, and none leaves our list of children until we reap it.
 bool is_only_child_and_dead(pid_t pid) {
   siginfo_t info{};
   if (pid <= 0 || waitid(P_PID, static_cast<id_t>(pid), &info, WEXITED | WNOHANG | WNOWAIT) != 0)
@@ -207,7 +207,8 @@ bool is_only_child_and_dead(pid_t pid) {
 
 }  // namespace
 
-// A cheap first test, which rules out most processes with one system call.
+// A cheap first test, by the process group alone. False proves that `pid` is no member; true does not prove
+// that it is one.
 bool ProcessGroup::may_belong(pid_t pid) const {
   if (scope_ == Scope::tree || pid == command_) return true;
   const pid_t group = getpgid(pid);
@@ -253,10 +254,10 @@ pid_t ProcessGroup::end_with(int signal) {
 
 pid_t ProcessGroup::signal(int signal) const {
   if (asks_to_end(signal)) find_subgroups(k_checks_before_stop);
-  // With Scope::tree the subgroups are the commands of inner runs. They get a termination signal from their
-  // own klock, and not from us.
+  // With Scope::tree, `to_subgroups` decides whether the commands of inner runs get the signal. They get a
+  // termination signal from their own klock, and not from us.
   if (scope_ == Scope::tree) return send(signal, !asks_to_end(signal));
-  // Subgroups get only TERM and CONT, because the command may well survive a HUP or an INT.
+  // Subgroups get only TERM and CONT. A HUP or an INT must not end them, as the command may well survive it.
   return send(signal, signal == SIGTERM || signal == SIGCONT);
 }
 
@@ -328,8 +329,8 @@ void ProcessGroup::deliver_to_hidden(int signal, bool to_subgroups) const {
 }
 
 bool ProcessGroup::alive() const {
-  // One reading of /proc is no proof: a member may be forked with a pid that we have passed already, and its
-  // parent may die before we reach it.
+  // Read /proc twice, as one reading is no proof: a member may be forked with a pid that we have passed
+  // already, and its parent may die before we reach it.
   return any_alive() || any_alive() || unstoppable(getpid());
 }
 

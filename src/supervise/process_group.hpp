@@ -15,8 +15,9 @@ namespace klock {
 enum class Scope : std::uint8_t {
   // The command, and the process group `group`, which belongs to the command alone.
   own_group,
-  // The command, and those descendants of the calling process that are in `group`, which our caller is in
-  // too, or in a group that the command has made for itself, as an interactive shell does.
+  // The command, and those descendants of the calling process that are in one of two process groups: `group`,
+  // which the command shares with klock, or a group that the command has made for itself, as an interactive
+  // shell does.
   shared_group,
   // Every descendant of the calling process.
   tree
@@ -39,19 +40,22 @@ class ProcessGroup {
   // forked meanwhile may be missed, and CONT goes only to stopped members, as a shell's `fg` has sent it to
   // the whole group already.
   //
-  // After the first termination signal, subgroups count as members too. These are the process groups that
-  // timeout(1), su(1) or a shell with job control have made below a living member. This function sends them
-  // only TERM and CONT.
+  // After the first termination signal (HUP, INT, QUIT or TERM), subgroups count as members too. These are
+  // the process groups that timeout(1), su(1) or a shell with job control have made below a living member.
+  // This function sends them only TERM and CONT. With Scope::tree every descendant gets every signal, except
+  // that the commands of inner klocks get termination signals from their own klock.
   pid_t signal(int signal) const;
 
-  // With Scope::tree, signals the members outside `group`. Otherwise does nothing.
+  // With Scope::tree, signals the members outside `group`, except the commands of inner klocks. With the
+  // other scopes it does nothing.
   void signal_other_groups(int signal) const;
 
   // Like signal(), but for a stop: the subgroups get the signal too, whichever signal it is.
   pid_t end_with(int signal);
 
-  // From now on end_with() also reaches the commands of inner klocks (those that the command has started).
-  // Otherwise such commands get the time that their own guards give them.
+  // From now on end_with() also reaches the commands of inner klocks, that is, of klocks that our command has
+  // started. Until then their own guards stop them, in their own time. With Scope::tree, end_with() always
+  // reaches them.
   void include_inner_runs() { with_inner_runs_ = true; }
 
   // Returns a living process of the command that we may not signal, searching at most `most` descendants of
@@ -59,11 +63,11 @@ class ProcessGroup {
   // group.
   std::optional<Unstoppable> unstoppable(pid_t root, std::size_t most = SIZE_MAX) const;
 
-  // From now on every descendant that we may not signal counts as a member, even a daemon.
+  // Searches now for descendants that we may not signal, and makes them all members, even daemons.
   void claim_unstoppable();
 
   // Whether any member is alive (a zombie is not), or the guard of an inner klock is still stopping its
-  // command. Also true if that cannot be checked for lack of descriptors.
+  // command. In doubt, as when there is no free descriptor to read /proc, the answer is true.
   bool alive() const;
 
   // Call it once the command has been reaped, because its pid may be reused from then on.
@@ -81,7 +85,7 @@ class ProcessGroup {
   Scope scope_ = Scope::own_group;
   pid_t command_ = 0;
   pid_t group_ = 0;
-  pid_t led_ = 0;  // the group that the command leads if it makes one
+  pid_t led_ = 0;  // the id that a group made by the command would have: the command's pid
   mutable std::set<pid_t> subgroups_;
   bool with_inner_runs_ = false;
   mutable UnstoppableSearch search_;  // remembers the unstoppable processes found so far

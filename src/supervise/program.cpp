@@ -16,7 +16,8 @@ namespace {
 // What PATH means when it is not set at all (execvp(3)).
 constexpr const char* k_default_path = "/bin:/usr/bin";
 
-// 0, or the errno that execve(2) would give before it reads the file.
+// Returns 0 if `path` is a regular file that we may execute, and otherwise the errno that execve(2) would
+// give.
 int check_executable(const std::string& path) {
   struct stat info {};
   if (stat(path.c_str(), &info) != 0) return errno;

@@ -7,9 +7,10 @@
 
 namespace klock {
 
+// `error` is the errno of the failed lookup. ENOENT leads to exit status 127, and any other to 126.
 struct ProgramMissing {
   int error;
-};  // errno: ENOENT (status 127), EACCES and others (status 126)
+};
 
 // Looks `name` up as execvp(3) would: as a path if it has a slash, and otherwise in $PATH. Returns the path
 // to execute.

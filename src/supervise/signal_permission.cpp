@@ -24,7 +24,7 @@
 namespace klock {
 namespace {
 
-constexpr int k_most_rounds = 8;  // a command may make orphans without end
+constexpr int k_most_rounds = 8;  // limits a search, as a command may make orphans without end
 
 std::string proc_path(pid_t pid) {
   return "/proc/" + std::to_string(pid);
@@ -41,7 +41,7 @@ std::vector<long long> numbers_in(const std::string& path) {
   }
 }
 
-// Whether our user namespace knows this user.
+// Whether our user namespace maps this user id. Also true if the map cannot be read.
 bool is_mapped(uid_t user) {
   const auto map = numbers_in("/proc/self/uid_map");  // triples: first inner uid, first outer uid, count
   for (std::size_t i = 0; i + 2 < map.size(); i += 3)
@@ -62,7 +62,7 @@ bool has_died(pid_t pid) {
   return !facts || facts->state == 'Z';
 }
 
-// Whether /proc hides the process from us, as it does with the mount option hidepid.
+// Whether /proc does not show the process: the mount option hidepid hides it, or it is gone.
 bool is_hidden(pid_t pid) {
   return parent_of(pid) == 0;
 }
@@ -115,7 +115,7 @@ std::optional<Unstoppable> UnstoppableSearch::find(pid_t root, const IsMember& i
       const bool belongs = below_member || is_member(pid) || groups_.contains(group);
       // The origin of a hidden process cannot be known, so it is taken to belong to the command.
       if (refuses_signals(pid) && (belongs || is_hidden(pid)) && !has_died(pid)) {
-        groups_.insert({group, pid});  // `pid` too: the process may be about to lead a new group
+        groups_.insert({group, pid});  // also `pid`, as the process may be about to lead a new group
         if (!found || found->pid == 0 || (found->relayed && !below_relay))
           found = Unstoppable{pid, below_relay};
       } else if (!found && is_member(pid) && is_hidden(pid) && !has_died(pid)) {

@@ -13,7 +13,7 @@
 
 namespace klock {
 
-// Whether this process may send signals to those of every user (CAP_KILL).
+// Whether this process may signal the processes of every user (CAP_KILL).
 bool may_signal_all();
 
 // Whether the program at `path`, started by us, gets the rights of a user whose processes we may not signal:
@@ -22,14 +22,14 @@ bool runs_as_other_user(const std::string& path);
 
 // A process of the command to which we may not send signals: it runs as another user.
 struct Unstoppable {
-  pid_t pid = 0;         // 0: there may be one below a member that /proc hides
+  pid_t pid = 0;         // 0: none was seen, but one may be below a member that /proc hides
   bool relayed = false;  // an ancestor such as sudo accepts our signals and may pass them on
 };
 
 // Finds Unstoppable processes below a subreaper. sudo and su put their child into a terminal session of its
-// own, and leave it there when they are killed. So a process that was once found below a process of the
-// command belongs to the command from then on, and so does its process group. A daemon that had detached
-// itself before the search does not.
+// own, and leave it there when they are killed. So an unstoppable process that was once found below a process
+// of the command belongs to the command from then on, and so does its process group. A daemon that had
+// detached itself before the search does not belong to the command.
 class UnstoppableSearch {
  public:
   using IsMember = std::function<bool(pid_t)>;

@@ -15,7 +15,8 @@
 namespace klock {
 namespace {
 
-// The kernel's highest signal number is 64; glibc keeps the first two real-time ones for itself.
+// Whether `signal` is a usable signal number. The numbers from 32 to below SIGRTMIN are not: glibc keeps them
+// for itself.
 bool exists(int signal) {
   return (signal >= 1 && signal < 32) || (signal >= SIGRTMIN && signal <= SIGRTMAX);
 }

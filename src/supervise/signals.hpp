@@ -44,8 +44,8 @@ class SignalReader {
   bool chld_was_ignored_ = false;
 };
 
-// Whether `signal`'s arrival ends a wait for the lock (INT, TERM, HUP, QUIT, and others whose default is to
-// end a process), as opposed to CONT, WINCH, URG and the like.
+// Whether the arrival of `signal` ends a wait for the lock. True for every signal except CONT, WINCH and URG,
+// which by default do not end a process.
 bool ends_waiting(int signal);
 
 // True for HUP, INT, QUIT and TERM, whose sender wants the command to end.
@@ -54,9 +54,10 @@ bool asks_to_end(int signal);
 // Parses "TERM", "SIGTERM", "RTMIN+1" (in upper or lower case) or a number. Returns nullopt if there is no
 // such signal.
 std::optional<int> parse_signal(std::string_view text);
-std::string signal_name(int signal);  // "TERM", "RTMIN+1"; "signal 99" if there is none
+std::string signal_name(int signal);  // "TERM", "RTMIN+1", or "signal 99" for an unknown number
 
-// Dies of `signal` as if klock had never caught it (no core file). Returns if the signal was ignored.
+// Ends this process by `signal`, as if klock had never caught it, but writes no core file. Returns only if
+// the signal is ignored or does not end a process.
 void die_of(int signal);
 
 }  // namespace klock

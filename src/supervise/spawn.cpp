@@ -66,8 +66,8 @@ struct ChildArguments {
   const int klock_status;  // klock's /proc/PID/status, open only if the command shares klock's group
 };
 
-// The signals that are pending for the process whose /proc status file is open as `status`. Returns all
-// signals if the file cannot be read.
+// Returns the signals that are pending for the process whose /proc status file is open as `status`, as a mask
+// in which HUP is bit 0. All bits are set if the file cannot be read.
 std::uint64_t pending_signals(int status) {
   constexpr std::string_view k_field = "\nShdPnd:\t";
   std::array<char, 4096> buffer;
@@ -116,7 +116,7 @@ int run_image(const Image& image, const JobOptions& options, pid_t group, GuardS
   const pid_t child =
       clone(child_main, stack.data() + stack.size(), CLONE_VM | CLONE_VFORK | SIGCHLD, &setup);
   if (child < 0) return errno;
-  shared.command.store(child);  // qemu-user lets us go on before the child has written it
+  shared.command.store(child);  // under qemu-user we get here before the child has stored its pid
   const int error = shared.exec_error.load();
   if (error == 0) return 0;
   shared.command.store(0);

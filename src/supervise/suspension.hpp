@@ -8,7 +8,7 @@
 namespace klock {
 
 // SIGTSTP is blocked while this object lives. If SIGTSTP was ignored or blocked before, it stays so, and is
-// never reported. Only for the klock process.
+// never reported. Only the klock process may use this class, not the guard.
 class Suspension {
  public:
   // Errors: system.

@@ -19,7 +19,8 @@ bool pass_terminal(pid_t from, pid_t to);
 // is orphaned and nobody could ever continue it.
 bool suspend_like(int signal);
 
-// Lets a blocked stop `signal` that is pending suspend this process; returns when it is continued.
+// Unblocks the stop `signal` for a moment. If that signal is pending, it suspends this process, and the call
+// returns when the process is continued.
 void obey_pending(int signal);
 
 }  // namespace klock

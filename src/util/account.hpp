@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
-// Looks a user up in /etc/passwd. The name service is not asked, as its modules cost more than the rest of a
-// start.
+// Looks a user up in /etc/passwd. The name service (NSS) is not asked, because loading its modules takes
+// longer than all the rest of klock's start.
 #pragma once
 
 #include <sys/types.h>

@@ -15,7 +15,7 @@ class Backoff {
 
   // Returns the current pause without advancing.
   constexpr Duration pause() const { return pause_; }
-  // Returns the current pause, and doubles it for the next call.
+  // Returns the current pause, and doubles it for the next call, up to `longest`.
   constexpr Duration next() { return std::exchange(pause_, std::min(2 * pause_, longest_)); }
   constexpr void restart() { pause_ = first_; }
 

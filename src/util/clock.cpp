@@ -15,7 +15,7 @@
 namespace klock {
 namespace {
 
-// A line is "boottime SECONDS NANOSECONDS", or "7 ..." in Linux 5.6.
+// The line for the boot clock is "boottime SECONDS NANOSECONDS"; Linux 5.6 writes "7" for "boottime".
 Duration read_namespace_offset() {
   for (const std::string& line : split_at(read_small_file("/proc/self/timens_offsets", 256), '\n'))
     if (const auto words = split_at(line, ' ');

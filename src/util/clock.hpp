@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
-// The boot clock, by which klock measures all leases and deadlines, and the wall clock, which is only for
-// display.
+// The boot clock, by which klock measures all leases and deadlines, and the wall clock, which gives
+// timestamps.
 #pragma once
 
 #include <chrono>
@@ -37,7 +37,8 @@ timespec for_kernel(Instant when);
 // time has passed.
 inline constexpr Duration k_short_wait = std::chrono::milliseconds(30);
 
-// Wall clock, milliseconds since 1970: only to tell people when something happened.
+// The wall clock, in milliseconds since 1970. It can jump, so it is for timestamps and not for timing a
+// lease.
 std::int64_t wall_ms();
 std::int64_t wall_us();  // microseconds
 

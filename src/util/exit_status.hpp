@@ -9,8 +9,8 @@ namespace klock {
 enum ExitStatus : int {
   k_exit_ok = 0,
   k_exit_no = 1,       // the plain "no" of status, release and the like
-  k_exit_warning = 1,  // doctor
-  k_exit_danger = 2,   // doctor
+  k_exit_warning = 1,  // `klock doctor` has found a warning
+  k_exit_danger = 2,   // `klock doctor` has found a danger
   k_exit_usage = 64,
   k_exit_bad_descriptor = 65,
   k_exit_no_file = 66,

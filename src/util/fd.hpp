@@ -8,7 +8,8 @@
 
 namespace klock {
 
-// Owns one file descriptor. Every descriptor of klock is opened close-on-exec, so the command inherits none.
+// Owns one file descriptor. klock opens its descriptors close-on-exec, so that the command does not inherit
+// them; the exception is the file of `klock flock`.
 class Fd {
  public:
   Fd() = default;

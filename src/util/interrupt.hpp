@@ -24,7 +24,7 @@ inline bool sleep_until(Instant time, Interrupt interrupt) {
   return wait_ready(-1, 0, time, interrupt) != Ready::interrupted;
 }
 
-// Does not block.
+// Whether the interrupt is raised now. Does not block.
 inline bool is_raised(Interrupt interrupt) {
   return !sleep_until(Instant{}, interrupt);
 }

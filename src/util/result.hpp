@@ -9,8 +9,8 @@
 
 namespace klock {
 
-// The few kinds of failure that someone can act on, each with its exit status (exit_status.hpp). What a lock
-// can answer (held, busy, not mine, gone) is never an error: those are values.
+// The few kinds of failure that someone can act on. The number after each is its exit status
+// (exit_status.hpp). What a lock can answer (held, busy, not mine, gone) is never an error: those are values.
 enum class ErrorKind {
   usage,           // the command line is wrong                      64
   config,          // a file or the environment is wrong             78

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
-// System calls whose failure no loop can get past. They fail only where a seccomp profile denies them.
+// Handles the failure of basic system calls, such as poll(2), which no retry can cure. They fail only where a
+// seccomp profile denies them.
 #pragma once
 
 #include "util/result.hpp"
@@ -10,8 +11,8 @@
 
 namespace klock {
 
-// Prints that `call` has failed with errno, and exits with status 71. If a command is running, its guard then
-// stops it.
+// Prints that `call` has failed with errno, and exits with status 71. If a command is running, the survivor
+// of the klock process and the guard then stops it.
 [[noreturn]] void exit_for_call(const char* call);
 
 // Like poll(2), but returns 0 after EINTR or a lack of memory. Any other error ends in exit_for_call().

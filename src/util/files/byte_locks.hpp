@@ -23,11 +23,11 @@ struct ByteRange {
 // errno. Does not block.
 int try_lock_bytes(int fd, ByteRange range, ByteLock kind);
 
-// Blocks, without a limit, until locked. 0 or an errno; EINTR when a signal handler ran.
+// Blocks until the range is locked, with no time limit. Returns 0 or an errno; EINTR if a signal handler ran.
 int wait_lock_bytes(int fd, ByteRange range, ByteLock kind);
 
-// Cannot fail on a valid descriptor, unless there is no kernel memory to split a range, which klock never
-// does.
+// Returns no error, because on a valid descriptor an unlock can fail only when it splits a locked range in
+// two, which klock never does.
 void unlock_bytes(int fd, ByteRange range);
 
 struct ForeignLock {

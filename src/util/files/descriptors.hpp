@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
-// Closes the descriptors that a forked process must not keep. The guard keeps those that klock was given for
-// the command (0-2, a make job server, a script's `exec 3>`) only until the command has them, so that it
-// holds no pipe open after the command. A shell's keeper keeps none of them.
+// Closes the descriptors that a forked process must not keep. Some descriptors come from klock's caller and
+// are meant for the command (0-2, a make job server, a script's `exec 3>`). The guard keeps these only until
+// the command has them, so that it holds no pipe open after the command. A keeper keeps none of them.
 #pragma once
 
 #include "util/fd.hpp"
@@ -10,12 +10,13 @@
 
 namespace klock {
 
-// Moves `fd` to a number above 2. A new descriptor can be 0, 1 or 2 if klock was started without stdin,
-// stdout or stderr.
+// Moves `fd` to a number above 2, unless it has one already. A new descriptor can be 0, 1 or 2 if klock was
+// started without stdin, stdout or stderr.
 Fd above_stdio(Fd fd);
 
-// Closes every close-on-exec descriptor except `kept`. The klock process has opened all of those, and its
-// connection above all must break when that process dies. Inherited descriptors stay open.
+// Closes every close-on-exec descriptor except `kept`. Those are the ones that the klock process has opened;
+// a forked copy would keep its connection to the store open after its death. Inherited descriptors stay open,
+// except that without /proc those above 2 are closed too.
 void close_descriptors_of_klock(const std::vector<int>& kept);
 
 // Closes the descriptors above 2 that klock has inherited from its caller. Close-on-exec descriptors stay

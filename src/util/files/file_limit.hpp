@@ -16,7 +16,7 @@ class NoFileLimitSignal {
   NoFileLimitSignal& operator=(const NoFileLimitSignal&) = delete;
 
  private:
-  const bool came_before_;  // the signal was pending already, from somebody else
+  const bool came_before_;  // a SIGXFSZ was pending before this object, and must stay pending
   const Blocked blocked_;   // blocks SIGXFSZ while this object lives
 };
 

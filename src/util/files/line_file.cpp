@@ -11,7 +11,8 @@
 namespace klock {
 namespace {
 
-// Removes the `count` bytes that we have just appended, unless more has come after them.
+// Removes the `count` bytes that we have just appended, unless another writer has appended more since.
+// Returns whether they were removed.
 bool return_vote(const Fd& file, off_t count) {
   const off_t end = lseek(file.get(), 0, SEEK_CUR);
   struct stat info {};

@@ -13,7 +13,8 @@
 
 namespace klock {
 
-// Creates the file with `mode` if it is missing. On failure the descriptor is not open: see errno.
+// Opens the file for appending, and creates it with `mode` if it is missing. On failure the returned
+// descriptor is not open, and errno tells why.
 Fd open_for_lines(const std::string& path, mode_t mode);
 
 // Appends `line` and a newline. Returns 0 or an errno. If a full disk cuts the line short, the fragment is

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// Quoting for POSIX shells. Pure.
+// Quotes text for POSIX shells.
 #pragma once
 
 #include <string>
@@ -14,7 +14,8 @@ inline std::string single_quoted(std::string_view text) {
   return quoted + "'";
 }
 
-// Quotes `text` only if a shell needs that. For the commands that klock's messages suggest.
+// Quotes `text` unless it is a word of plainly harmless characters. For the commands that klock's messages
+// suggest.
 inline std::string shell_word(std::string_view text) {
   constexpr std::string_view k_plain =
       "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-+=.,:/@";

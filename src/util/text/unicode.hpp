@@ -31,9 +31,9 @@ bool is_separator(char32_t code);
 // (Default_Ignorable_Code_Point). Not the variation selectors, which give an emoji its colours.
 bool is_invisible(char32_t code);
 
-// The common spelling of all texts that look like `text`: invisible characters are removed and the rest is
-// composed (NFC). Up to three times as long. Bytes that are not UTF-8 stay as they are, and so does a
-// text with more than 256 combining marks in a row.
+// Normalises `text`: invisible characters are removed and the rest is composed (NFC). The result may be up to
+// three times as long. Bytes that are not UTF-8 stay as they are, and so does a text with more than 256
+// combining marks in a row.
 std::string normal_spelling(std::string_view text);
 
 // The number of terminal columns that a visible character takes: 2 for a wide East Asian character or an

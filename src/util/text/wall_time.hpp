@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
-// Formats and parses times of the wall clock. A time may be any number, even an untrusted one: outside the
-// years 1970 to 9999 its text is "".
+// Formats and parses times of the wall clock. The formatting functions accept any number, even an untrusted
+// one, and return "" for a time outside the years 1970 to 9999.
 #pragma once
 
 #include <cstdint>

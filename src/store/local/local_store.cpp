@@ -28,8 +28,8 @@ namespace {
 // entry before it logs the hold as expired.
 constexpr Duration k_time_to_log = std::chrono::milliseconds(250);
 
-// Whether `pid` is a live klock process. Such a process logs the end of its hold itself, however long it is
-// frozen.
+// Whether `pid` is a live process with the same process name as ours, and so presumably a klock. A klock logs
+// the end of its hold itself, however long it is frozen.
 bool is_live_klock(pid_t pid) {
   const auto process = pid > 0 ? facts_of(pid) : std::nullopt;
   return process && process->state != 'Z' &&
@@ -131,7 +131,8 @@ Result<LockState> LocalStore::inspect(const LockName& lock, Instant, Interrupt) 
   return state;
 }
 
-// Returns an `expired` event for each hold that has no end in the log but no longer holds its lock.
+// Returns an `expired` event for each hold that `is_wanted` accepts, that has no end in the log, that no
+// longer has its lock, and whose klock process is gone.
 std::vector<Event> LocalStore::find_expired(const std::function<bool(const Event&)>& is_wanted) {
   // Several hosts may share a home directory, and with it the log of the default store.
   const std::string host = directory_->cross_user().empty() ? "" : describe_self({}, {}).host;

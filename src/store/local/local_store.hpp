@@ -19,7 +19,8 @@ std::unique_ptr<LockStore> open_local_store(const std::string& directory, const 
 std::unique_ptr<LockStore> open_local_store(const std::string& directory, const std::string& prefix,
                                             const std::string& cross_user);
 
-// Why the locks in `directory` do not exclude other users though they should; nullopt: all is well.
+// If `directory` is a default directory whose locks fail to exclude other users, returns the reason.
+// Otherwise returns nullopt.
 std::optional<Finding> missing_exclusion(const std::string& directory);
 
 }  // namespace klock

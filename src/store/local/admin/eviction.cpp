@@ -35,14 +35,15 @@ Result<std::shared_ptr<LockFile>> open_edited(const std::string& path, Instant d
   }
 }
 
-// Where the hold that the caller wants to end is in the lock file.
+// A hold that was shown to the caller and is to be ended, as we find it in the lock file now.
 struct Shown {
   HolderIndex index = k_exclusive_index;
-  bool kept = false;    // a process keeps the hold
+  bool kept = false;    // a process keeps the hold; false: it is only a reservation
   bool others = false;  // others hold the lock too
 };
 
-// `shared` says that a process has the byte `hold` locked shared.
+// Returns the hold at `index`, or nullopt if neither a process nor a reservation keeps one there. `shared`
+// says that a process has the byte `hold` locked shared.
 Result<std::optional<Shown>> find_at(const LockFile& file, HolderIndex index, bool shared) {
   KLOCK_TRY(kept, file.is_kept(index, index + 1));
   const auto record = read_hold(file, index);
@@ -72,8 +73,8 @@ Result<std::optional<Shown>> find_shown(const LockFile& file, const Holder& show
   return std::nullopt;
 }
 
-// Waits until the hold has ended. If the lock file has to stay, a hold cannot be taken from its process; the
-// process can only be told that it has lost the lock.
+// Waits until the hold has ended; it is an error if the deadline comes first. A hold can be taken from its
+// process only by removing the lock file. If that file has to stay, we must wait for the process to let go.
 Result<Eviction> await_departure(const LockFile& file, const Holder& shown, Instant deadline) {
   for (;;) {
     KLOCK_TRY(still, find_shown(file, shown));
@@ -168,8 +169,9 @@ Result<Eviction> evict_cross_user(CrossUserLock& cross_user, const PublicHold& h
 
 using EvictionResults = std::vector<Result<EvictionResult>>;
 
-// Tells the processes of several holds at once that their holds are removed, and returns the ids of those
-// holds. Each process may need a second to notice, and telling them one by one would add up those waits.
+// For the removal of two or more holds: tells all their processes at once that they have lost the lock, and
+// returns the ids of the holds that were told. Each process may need a second to notice, and telling them one
+// by one would add up those waits.
 std::set<std::string> announce_removal(const LockDirectory& directory, const EvictionRequest& request,
                                        std::span<const Holder> holders) {
   std::set<std::string> told;
@@ -250,7 +252,8 @@ class CrossUserEviction {
     return {};
   }
 
-  // Returns nullptr if the hold has ended. Another program's lock has no fence, and is identified by its pid.
+  // Returns the public hold with the fence of `shown`, or nullptr if there is none. Another program's lock
+  // has no fence, and is identified by its pid.
   Result<const PublicHold*> find(const Holder& shown) {
     const auto key = [](std::uint64_t fence, pid_t pid) { return std::pair(fence, fence == 0 ? pid : 0); };
     if (!holds_) {
@@ -264,7 +267,8 @@ class CrossUserEviction {
 
   using ResultsByFence = std::map<std::uint64_t, Result<EvictionResult>*>;
 
-  // Ends the holds in the directory of the user who has taken them.
+  // Ends the `wanted` holds in the lock directory `path`, with the file rights of their user `uid`. Only
+  // errors are stored in their results.
   void evict_as(uid_t uid, const std::string& path, const ResultsByFence& wanted) const {
     const AsUser user(uid);
     const LockDirectory theirs(path);

@@ -87,8 +87,8 @@ bool is_regular(const std::string& path) {
   return lstat(path.c_str(), &info) == 0 && S_ISREG(info.st_mode);
 }
 
-// The lock that `file_name` belongs to. If the file name is shortened, the key comes from the record, which
-// must match the file name.
+// The lock that `file_name` belongs to; nullopt: it is unknown, or is not listed under `prefix`. If the file
+// name is shortened, the key comes from the record, which must match the file name.
 std::optional<LockName> name_of(const std::string& file_name, const std::optional<HoldRecord>& record,
                                 const std::string& prefix) {
   const bool fits = record && belongs_to(*record, file_name);
@@ -105,8 +105,8 @@ std::optional<LockName> name_of(const std::string& file_name, const std::optiona
   return LockName{record->name.empty() ? *key : record->name, *key};
 }
 
-// Returns nullopt if the lock is free, the file is not klock's, or the lock does not match prefix and
-// pattern.
+// Returns nullopt if the lock is free and has no waiters, if the file is not klock's, or if the lock does not
+// match prefix and pattern.
 Result<std::optional<LockState>> inspect_entry(const LockDirectory& directory, const std::string& file_name,
                                                const std::string& prefix, const std::string& pattern) {
   const std::string path = directory.path() + "/" + file_name;

@@ -23,8 +23,8 @@ Result<LockState> inspect_lock(const LockDirectory& directory, const LockName& l
 Result<std::vector<LockState>> inspect_all(const LockDirectory& directory, const std::string& prefix,
                                            const std::string& pattern, Instant deadline, Interrupt interrupt);
 
-// Removes the file of a lock that nobody uses any more, as is left after a cooldown or a crash. A file
-// without a record of klock's stays. Best effort, never blocks.
+// Removes the lock file if nobody uses it any more, as after a cooldown or a crash. A file without a record
+// of klock's stays. Best effort, never blocks.
 void collect_garbage(const LockDirectory& directory, const std::string& file_name);
 // Calls collect_garbage() for every lock file, except those of the locks that are known to be `in_use`.
 void collect_all_garbage(const LockDirectory& directory, const std::vector<LockState>& in_use);

@@ -23,8 +23,8 @@ namespace {
 // unless the machine is busy.
 constexpr Duration k_settling = std::chrono::milliseconds(80);
 
-// Whether the errno means that we can never use the path. After a temporary failure we must not run without
-// excluding the other users.
+// Whether the errno means that the path is missing or forbidden to us, so that we go on without it. Other
+// failures may be temporary, and must not let us run without excluding the other users.
 bool is_closed_to_us(int code) {
   return code == ENOENT || code == EACCES || code == EPERM || code == EROFS || code == ENOTDIR;
 }
@@ -36,8 +36,8 @@ tl::unexpected<Error> cross_user_failure(const std::string& path, int code) {
 }
 
 // A stop request is stored in the file's times, which its owner and root may set. The access time is 0, and
-// the modification time in microseconds is the fence of the hold to stop.
-// In place of a fence, this value says that the file was removed on purpose and must not be restored.
+// the modification time in microseconds is the fence of the hold to stop. k_evicted in place of that fence
+// says that the file was removed on purpose and must not be restored.
 constexpr std::uint64_t k_evicted = 0;
 
 timespec time_of(std::uint64_t fence) {
@@ -123,7 +123,8 @@ bool CrossUserLock::is_excluded(const PublicHold& me, const std::vector<PublicHo
          (file_ && has_conflicting_tag(file_.get(), me));
 }
 
-// Whether there is room for `me`. With Mode::slots, also sets `me.slot` to a free slot.
+// Whether there is room for `me`. With Mode::slots, also sets `me.slot` to a free slot, and with `lock_slot`
+// takes flock(2) on that slot's file.
 Result<bool> CrossUserLock::find_room(PublicHold& me, bool lock_slot) {
   std::vector<PublicHold> others = reservations_for(me);
   if (me.mode != Mode::slots) return !is_excluded(me, others);
@@ -169,7 +170,7 @@ Result<bool> CrossUserLock::has_room(PublicHold me) {
   KLOCK_TRY(room, find_room(me, false));
   if (!room || !file_) return room;
   // Another program that has locked the file has no holder tag, so test flock(2) as well.
-  if (!lock_file(me.mode)) return errno != EWOULDBLOCK;  // take() reports an error
+  if (!lock_file(me.mode)) return errno != EWOULDBLOCK;  // take() will report any other error
   flock(file_.get(), LOCK_UN);
   return true;
 }
@@ -284,7 +285,7 @@ void CrossUserLock::leave(const std::function<bool()>& is_wanted) {
 }
 
 // Removes the reservation of `hold`. We join the hold first, so that we do not remove the next holder's link
-// or file. Another program's lock (empty id) cannot be joined.
+// or file; the caller must leave() afterwards. Another program's lock (empty id) cannot be joined.
 Status CrossUserLock::enter_to_end(const PublicHold& hold) {
   KLOCK_CHECK(open(Want::existing));
   if (!hold.id.empty()) KLOCK_CHECK(enter(as_temporary_joiner(hold)));

@@ -53,17 +53,18 @@ class CrossUserLock {
   // Takes a new hold, in any free slot. Returns false if others are in the way. Errors: also config, if the
   // lock is held with a different number of slots.
   Result<bool> take(PublicHold me);
-  // Joins the hold that has the fence of `me`. Returns false if that hold is not in the cross-user file and a
-  // conflicting hold is.
+  // Joins the hold that has the fence of `me`, or takes the lock anew if the cross-user file no longer has
+  // that hold. Returns false if a conflicting hold is in the way.
   Result<bool> enter(PublicHold me);
 
-  // Whether the file of our lock was removed.
+  // Whether we hold the cross-user lock, but its file has been removed or replaced.
   bool has_vanished() const;
   // If the file was removed, creates it again and takes our lock there; fd() keeps its number. Returns false
   // if another user was faster, or if we were evicted.
   Result<bool> restore();
 
-  // Keeps our lock taken until `until`, even after we exit. A time in the past ends the reservation.
+  // Keeps our lock taken until `until`, even after we exit. A time in the past ends the reservation. Does
+  // nothing if we hold nothing.
   Status reserve(const std::string& id, Instant until, bool cooldown);
 
   // Unlocks, and removes the file if it is unused. `is_wanted` is called after the unlocking. If it returns
@@ -77,12 +78,13 @@ class CrossUserLock {
   Status tell_to_stop(std::uint64_t fence);
   bool is_asked_to_stop() const;
 
-  // Takes `hold` away, even from a frozen process. Returns false if the hold stays until its process lets go,
-  // because others hold the lock too or because we may not remove the file.
+  // Takes `hold` away, even from a frozen process, by removing the cross-user file. Returns true if the hold
+  // is gone. Returns false if it stays until its process lets go, because others hold the lock too or because
+  // we may not remove the file.
   Result<bool> evict(const PublicHold& hold);
 
-  // Removes the files if nobody uses them, including those of `slots` slots. Best effort. Precondition: we
-  // hold nothing.
+  // If nobody uses the lock, removes its cross-user file, its expired links, and the files of its first
+  // `slots` slots. Best effort. Precondition: we hold nothing.
   void tidy(std::size_t slots = 0);
 
  private:
@@ -118,7 +120,8 @@ class CrossUserLock {
   std::optional<PublicHold> reservation_;  // the reservation that we have made during this hold
 };
 
-// A copy of `hold` for a process that joins it briefly, perhaps at the same time as others.
+// A copy of `hold` for a process that joins it briefly. The copy has a random id, so that several processes
+// can join at once.
 PublicHold as_temporary_joiner(PublicHold hold);
 
 }  // namespace klock

@@ -16,19 +16,22 @@ namespace klock {
 // The PublicHold::pid_namespace of `who`.
 std::uint32_t pid_namespace_of(const ProcessInfo& who);
 
-// The holders to show: each hold once, and other programs that have the file locked, as /proc/locks names
-// them (with an empty id). Errors: system.
+// The holders to show, each hold once. If klock has no hold there but the file is locked, returns instead the
+// other programs that /proc/locks names, each with an empty id. Errors: system.
 Result<std::vector<PublicHold>> holds_of(CrossUserLock& lock);
 
 Holder as_holder(const PublicHold& public_hold);
 
-// Whether `state` has several holders, and holds_of() would add none. Much cheaper than calling holds_of().
+// A cheap test for whether holds_of() would add no holder to `state`. It is always false if `state` has fewer
+// than two holders, or a holder without an id.
 bool has_every_hold(const LockState& state, CrossUserLock& lock);
 
-// Adds to `state` the `holds` that it does not have yet.
+// Adds to `state` the `holds` whose fences it does not have yet. Unless `holds` is empty, also drops the
+// holders without an id from `state`.
 void add_holds(LockState& state, const std::vector<PublicHold>& holds);
 
-// The file names of the locks in the cross-user directory `path`, each with the number of its slots.
+// The file names of the locks in the cross-user directory `path`. The number with each name is one more than
+// the highest slot that has a file there, or 0 if no slot has one.
 std::map<std::string, std::size_t> cross_user_locks(const std::string& path);
 
 // The lock directories that may contain the record of `hold`. The hold's user controls these paths, and only

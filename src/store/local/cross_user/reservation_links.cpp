@@ -45,7 +45,8 @@ bool is_id(const std::string& text) {
   return text.size() == Token::k_id_size && text.find_first_not_of("0123456789abcdef") == std::string::npos;
 }
 
-// A link whose text cannot be read excludes everybody until its date: see make_link().
+// A link whose text cannot be read counts as an exclusive reservation until its modification time, which
+// make_link() has set to the end of the reservation.
 PublicHold unreadable_reservation(const std::string& name, const struct stat& link) {
   const Instant until = BootClock::now() + Milliseconds(link.st_mtime * 1000 - wall_ms());
   return {.id = is_id(name) ? name : std::string(Token::k_id_size, '0'), .uid = link.st_uid, .until = until};

@@ -40,7 +40,8 @@ time_t date_after(Duration time) {
   return wall_ms() / 1000 + std::chrono::ceil<std::chrono::seconds>(time).count();
 }
 
-// The access time is the later one, so that reading the file does not set it back (relatime).
+// The access time is set a second after the modification time. Otherwise reading the file would reset the
+// access time to the present (relatime).
 std::array<timespec, 2> times_ahead(time_t time) {
   return {timespec{time + 1, 0}, timespec{time, 0}};
 }

@@ -20,7 +20,7 @@ struct Access {
     gid_t group;
   };
   mode_t mode = 0600;
-  std::optional<Owner> owner = {};  // nullopt: the file stays its creator's
+  std::optional<Owner> owner = {};  // nullopt: the file's creator stays its owner
 
   // Makes `owner` the owner of a file that we have created. Best effort.
   void hand_over(int fd) const;
@@ -37,7 +37,7 @@ mode_t mode_of_directory_in(const std::string& parent);
 // Calls mkdir(2) with exactly `mode`. An existing directory is a success. On false, errno has the reason.
 bool make_directory(const std::string& path, mode_t mode);
 
-// The wall-clock time after `time` from now, in seconds since 1970.
+// The wall-clock time at which `time` will have passed from now, in seconds since 1970.
 time_t date_after(Duration time);
 std::array<timespec, 2> times_ahead(time_t time);  // for utimensat(2)
 

@@ -33,7 +33,8 @@ void take_over(const Fd& fd, const struct stat& info, mode_t mode) {
   if (info.st_uid == 0 || fchown(fd.get(), 0, 0) == 0) fchmod(fd.get(), mode);
 }
 
-// Frees the name. A directory or a file with content is only renamed, so that no data is lost.
+// Frees the name by removing the file. A directory or a file with content is renamed instead, so that no data
+// is lost.
 bool clear_away(int parent, const std::string& name, const struct stat& info) {
   const bool has_content = S_ISDIR(info.st_mode) || (S_ISREG(info.st_mode) && info.st_size > 0);
   if (!has_content) return unlinkat(parent, name.c_str(), 0) == 0;

@@ -15,8 +15,9 @@ namespace klock {
 // is not open, and errno has the reason.
 inline constexpr char k_cross_user_directory[] = "/run/lock/klock.all";
 
-// Want::make creates a missing file or directory. For root it also takes over another user's file and removes
-// a file of the wrong type, so that no user can take root's lock away.
+// Want::existing only opens. Want::make also creates a missing file or directory. For root, Want::make also
+// takes over another user's file and clears away a file of the wrong type, so that no user can take root's
+// lock away.
 enum class Want { existing, make };
 
 // A new directory gets mode 1777.

@@ -11,8 +11,8 @@ namespace {
 
 constexpr int k_most_needed_files = 8;
 constexpr int k_most_other_files = 256;
-// A call checks all files with a chance of this number divided by the directory's size. A directory grows by
-// 20 to 50 bytes with each entry, so it grows by about a quarter between two full collections.
+// On average, one call in (the directory's size in bytes / k_bytes_per_call) checks all files. A directory
+// grows by 20 to 50 bytes with each entry, so it grows by about a quarter between two full collections.
 constexpr off_t k_bytes_per_call = 128;
 
 }  // namespace

@@ -27,9 +27,9 @@ constexpr char k_roots[] = "/run/lock/klock";
 constexpr char k_users[] = "/run/lock/klock-";
 constexpr char k_users_in_cross_user[] = "/run/lock/klock.all/.klock-";
 
-// The lock directory under XDG_RUNTIME_DIR, unless that is the login session's /run/user/UID. Cron jobs do
-// not see the session's directory, which would let a command run twice, and it is deleted with all its locks
-// when the user logs out.
+// The lock directory under XDG_RUNTIME_DIR. Returns nullopt for root, if the variable is not an absolute
+// path, or if it is the login session's /run/user/UID. Cron jobs do not see the session's directory, which
+// would let a command run twice, and it is deleted with all its locks when the user logs out.
 std::optional<std::string> runtime_directory(uid_t uid) {
   const char* runtime = std::getenv("XDG_RUNTIME_DIR");
   if (uid == 0 || runtime == nullptr || runtime[0] != '/' || runtime == "/run/user/" + std::to_string(uid))

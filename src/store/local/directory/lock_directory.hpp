@@ -15,8 +15,7 @@
 
 namespace klock {
 
-// The object touches the file system only where a comment says so. It is immutable, and so safe to use from
-// several threads.
+// The object is immutable, and so safe to use from several threads.
 class LockDirectory {
  public:
   // An empty `chosen` means this user's default directory (see local_store.hpp), which must belong to this
@@ -43,7 +42,7 @@ class LockDirectory {
   // For a directory that does not exist yet: checks the file system of its parent. Errors: refused.
   Status check_parent() const;
 
-  // What to do if a default directory cannot be made; empty: there is no special advice.
+  // The advice for the user if a default directory cannot be created; empty: there is no special advice.
   std::string advice_to_create() const;
 
  private:

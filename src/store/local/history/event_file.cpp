@@ -99,7 +99,7 @@ Position parse_position(std::string_view text) {
   return position;
 }
 
-// Recognises an event by its first JSON members.
+// Whether the k_sample bytes from `offset` on contain the first JSON members of an event.
 bool has_event_at(const Fd& file, off_t offset) {
   std::array<char, k_sample> block;
   const ssize_t got = pread(file.get(), block.data(), block.size(), offset);
@@ -110,7 +110,8 @@ bool has_event_at(const Fd& file, off_t offset) {
   return at != std::string_view::npos;
 }
 
-// Checks both ends of the file, as either may be damaged.
+// Whether there is an event near the start or near the end of the file. One is enough, as the other end may
+// be damaged.
 bool is_event_log(const Fd& file, off_t size) {
   return has_event_at(file, 0) || (size > k_sample && has_event_at(file, size - k_sample));
 }
@@ -119,8 +120,8 @@ bool is_event_log(const Fd& file, off_t size) {
 
 EventFile::EventFile(const std::string& chosen) : file_(chosen, "events.log", "log", is_event_log) {}
 
-// The process that finds the file full and gets its lock renames it. A line that another process is about to
-// write goes to the renamed file, which read() reads too.
+// Rotates the full log, unless another process has locked it or rotated it already. A line that another
+// process is about to write goes to the renamed file, which read() reads too.
 void EventFile::make_room(const Fd& file) const {
   if (flock(file.get(), LOCK_EX | LOCK_NB) != 0) return;
   if (inode_of(open_to_read(file_.path())) != inode_of(file)) return;
@@ -136,8 +137,8 @@ void EventFile::make_room(const Fd& file) const {
     lines += read_lines(*part, start, last).value_or("");
   }
   if (!renamed && ftruncate(file.get(), 0) != 0) return;
-  // The open holds are appended to the old file. In the new file such a line could outlast the line that ends
-  // its hold.
+  // Carry the open holds over by appending "open" lines to the file that we have just rotated. In the new
+  // file such a line could outlast the line that ends its hold.
   for (const std::string& line : OpenHolds(lines).lines(k_most_carried)) append_line(file, line);
 }
 

@@ -24,7 +24,8 @@ class EventFile {
   // Whether append() is likely to succeed. Creates the file if needed.
   bool takes_events() const;
 
-  // Skips lines that are not events. A missing file has no events. Errors as above.
+  // Returns the events that `query` asks for, sorted by time. Skips lines that are not events. A missing file
+  // has no events. Errors: refused, system.
   Result<EventPage> read(const EventQuery& query) const;
 
   // The holds without an end; see OpenHolds::events(). Empty if the log cannot be read.

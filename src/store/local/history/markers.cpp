@@ -139,8 +139,8 @@ Status Markers::put(const std::string& lock_key, const Once& once, const Process
   KLOCK_TRY(paths, places(lock_key, once.key));
   KLOCK_CHECK(prepare());
   collect_garbage();
-  // Users who share the locks must see which work is done. Otherwise the marker is private: it reveals as
-  // much as the log.
+  // In a chosen lock directory all may read the marker, as users who share the locks must see which work is
+  // done. In the state directory the marker is private, as it reveals as much as the log.
   const Access access = in_lock_directory_ ? Access{0644, access_in(directory_).owner} : Access{};
   std::string temporary = directory_ + "/.mark-XXXXXX";
   const Fd file(mkostemp(temporary.data(), O_CLOEXEC));

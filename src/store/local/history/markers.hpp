@@ -28,11 +28,12 @@ class Markers {
   // The marker is on disk when the call returns. Also removes some expired markers. Errors: as for find().
   Status put(const std::string& lock_key, const Once& once, const ProcessInfo& who) const;
 
-  // Removes the marker. Returns false if there was none.
+  // Removes the marker. Returns false if there was none, or only an expired one.
   Result<bool> clear(const std::string& lock_key, const std::string& once_key) const;
 
-  // For the doctor: whether other users own or can write to the state directory. Markers that belong to other
-  // users do not count there.
+  // For the doctor: a warning if another user owns, or can write to, the state directory or its folder of
+  // markers. Returns nullopt for a chosen lock directory. In the state directory, find() accepts only markers
+  // that belong to us or to root.
   std::optional<Finding> examine() const;
 
  private:

@@ -58,8 +58,8 @@ void OpenHolds::take(std::string_view line) {
   const auto ended = ended_.find({id, key});
   if (ended != ended_.end() && (!kind || ended->second == fence)) return;
   if (!kind) {
-    // A line without `has_result` says that the run's result is counted already, so no later line may undo
-    // that.
+    // An "open" line without `has_result` says that the run's result is counted already. So such a line
+    // replaces the hold's earlier line, and an "open" line with `has_result` never does.
     OpenHold& hold = holds.try_emplace(id, OpenHold{line}).first->second;
     if (line.find(R"("has_result":true)") == line.npos) hold.line = line;
     return;

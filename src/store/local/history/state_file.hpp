@@ -52,8 +52,8 @@ class StateFile {
   IsOurs is_ours_;
 };
 
-// Whether an eighth of the file system, or 16 MiB, is free. That much is left for lock files, which may be on
-// the same file system.
+// Whether at least an eighth of the file system, or at least 16 MiB, is free; also true if that is unknown.
+// Log and statistics leave that much for lock files, which may be on the same file system.
 bool has_room(const Fd& file);
 
 }  // namespace klock

@@ -25,7 +25,7 @@ namespace {
 constexpr std::uint64_t k_version = 0x6b6c6f636b000002;  // "klock", 2
 constexpr std::size_t k_slot_size = 8192;
 constexpr std::size_t k_longest_name = 200;
-constexpr std::size_t k_first_kinds = 13;  // the kinds of event whose counts are in Slot::counts
+constexpr std::size_t k_first_kinds = 13;  // Slot::counts has this many kinds; SlotExtension has the rest
 constexpr std::size_t k_most_kinds = 32;
 constexpr std::size_t k_reminders = 1531;
 constexpr std::int64_t k_forget_after_ms = std::int64_t{30} * 86'400'000;
@@ -136,8 +136,9 @@ std::int64_t last_use_of(const Slot& slot) {
 }
 
 // Whether the group in `slot` must give the slot to a new group. `to_regular` says that the new group has
-// been acquired before. A group that only an older klock has used has no time of last use, so unless it is a
-// one-off it gives way only to such a regular group.
+// been acquired before. A one-off group (acquired at most once) gives way to such a regular group at once,
+// and to any group after 30 days without use. Other groups give way only after those 30 days. If only an
+// older klock has used them, their last use is unknown, and they give way only to a regular group.
 bool gives_way(const Slot& slot, std::int64_t now_ms, bool to_regular) {
   const bool unused = last_use_of(slot) < now_ms - k_forget_after_ms;
   if (is_one_off(slot)) return unused || to_regular;
@@ -159,11 +160,11 @@ struct Reminder {
 struct Place {
   std::size_t number = 0;    // 0: the slot of k_other_group
   bool comes_again = false;  // the group had found no slot before
-  bool replaces = false;     // another group has the slot
+  bool replaces = false;     // another group has the slot, and must give way
 };
 
-// Finds the slot of `group`, or else a free slot, or else the slot of a group that gives way. Slots are never
-// freed, so the search ends at the first free slot.
+// Finds the slot of `group`, or else a free slot, or else (only for an `acquired` event) the slot of a group
+// that gives way, or else slot 0. Slots are never freed, so the search ends at the first free slot.
 Place find_slot(const Fd& file, const std::string& group, const Event& event) {
   const Reminder reminder(group);
   const bool acquires = event.kind == EventKind::acquired && !event.result_only;

@@ -31,7 +31,8 @@ class ByteWatch {
   bool took_byte() const { return finished() && code_ == 0 && what_ != For::learn; }
   bool failed() const { return finished() && code_ != 0; }
 
-  // From now on the thread keeps no lock. If it has locked the byte already, the caller must unlock it.
+  // Makes a thread that is still waiting unlock the byte as soon as it gets it. If took_byte() is true
+  // already, the caller must unlock the byte.
   void abandon();
 
  private:

@@ -32,7 +32,8 @@ std::int64_t boot_us() {
   return std::chrono::duration_cast<std::chrono::microseconds>(BootClock::now().time_since_epoch()).count();
 }
 
-// Returns the boot time that the link stores. nullopt with errno 0 means that klock did not make the link.
+// Returns the boot time that the link stores. After nullopt, errno is that of readlink(2), or 0 if the link's
+// target is not a plausible time.
 std::optional<std::int64_t> read_link(const std::string& path) {
   std::array<char, 32> target{};
   const ssize_t length = readlink(path.c_str(), target.data(), target.size());

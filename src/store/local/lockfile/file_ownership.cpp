@@ -11,13 +11,13 @@
 namespace klock {
 namespace {
 
-// Whether the file contains nothing but klock's records. Records are far apart and each ends with a NUL, so
-// text that another program has added is noticed too.
+// Guesses whether the file contains nothing but klock's records, from its last byte and the places of its
+// first records. Each record ends with a NUL, so text that another program has appended is noticed too.
 bool has_records_alone(const LockFile& file, off_t size, bool made_by_klock) {
   if (!file.read(size - 1, 1).empty()) return false;
   if (was_hold_written(file, k_exclusive_index)) return true;
   if (file.read_bytes(0, 4096).find_first_not_of('\0') != std::string::npos) return false;
-  // Check the locks first: a process that has unlocked has written its record.
+  // Check the byte locks before the records: a process that has unlocked has written its record by then.
   return made_by_klock || file.is_borrowed() || file.is_in_use().value_or(false) ||
          was_hold_written(file, k_exclusive_index) || was_hold_written(file, 0) || was_hold_written(file, 1);
 }
@@ -32,7 +32,8 @@ FileOwnership ownership_of(const LockFile& file) {
   struct stat info {};
   if (fstat(file.fd(), &info) != 0) return FileOwnership::foreign;
   const bool made = (info.st_mode & S_ISVTX) != 0;
-  // No other program writes to these files, so unreadable content is damage.
+  // In the next two cases no other program writes to the file, so even a file with unreadable content is
+  // ours.
   if (made && has_klocks_name(file)) return FileOwnership::klock;
   if (is_default_directory(file.path().substr(0, file.path().rfind('/') + 1))) return FileOwnership::klock;
   if (info.st_size == 0) return made ? FileOwnership::klock : FileOwnership::borrowed;

@@ -14,19 +14,21 @@ enum class FileOwnership {
 };
 
 // A file that klock creates has the sticky bit, which takes no disk space and is there from the start. A file
-// without the bit is klock's if it has records (klock before 0.1.0 sets no such bit), or lies in a default
-// directory.
+// without the bit is klock's if it has records and is not borrowed (klock before 0.1.0 sets no such bit). A
+// file with other content is foreign, unless it has the bit and a name that begins with "klock:". Every file
+// in a default directory is klock's.
 FileOwnership ownership_of(const LockFile& file);
 
 // Errors: refused, if the file is foreign.
 Status refuse_foreign(const LockFile& file);
 
-// Removes or empties the file, as its ownership allows. Best effort. The precondition is that of
+// Removes a file of klock's, and empties a borrowed one. A file of klock's on which another program has
+// flock(2) is only emptied, unless its name begins with "klock:". Best effort. The precondition is that of
 // LockFile::unlink_now().
 void dispose_of(LockFile& file);
 
-// Disposes of the file at `path` if nobody holds it, waits for it or is kept out by its cooldown. Best
-// effort, never blocks.
+// Calls dispose_of() on the file at `path` if no process holds the lock or waits for it, and no cooldown or
+// detached hold reserves it. Best effort, never blocks.
 void tidy_up(const std::string& path);
 
 }  // namespace klock

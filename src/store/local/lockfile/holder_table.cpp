@@ -37,7 +37,7 @@ Result<bool> has_holder(const LockFile& file, HolderIndex index) {
   return kind == ByteLock::exclusive;
 }
 
-// The --slots number of any reserved slot; nullopt: no slot is reserved.
+// The --slots number in the record of the first reserved slot; nullopt: no slot is reserved.
 std::optional<std::size_t> reserved_slot_count(const LockFile& file) {
   for (const HolderIndex index : written_indexes(file))
     if (const auto record = is_slot(index) ? read_hold(file, index) : std::nullopt;

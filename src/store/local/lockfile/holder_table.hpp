@@ -25,8 +25,8 @@ struct Reservation {
 
 std::vector<Reservation> shared_reservations(const LockFile& file);
 
-// The longest reservation that blocks a claim of `mode` although no process holds the lock. Reserved slots do
-// not count here: see take_index().
+// Of the reservations that block a claim of `mode`, the one that ends last. A claim that is not exclusive is
+// blocked only by an exclusive reservation; take_index() deals with reserved slots.
 std::optional<Reservation> reservation(const LockFile& file, Mode mode);
 
 // Whether reservation() would find one, ignoring the holder index `except`. Stops at the first it finds.
@@ -38,8 +38,8 @@ Result<std::optional<HolderIndex>> take_index(LockFile& file, Mode mode, std::si
 tl::unexpected<Error> other_slots(std::size_t theirs, std::size_t ours);
 Result<bool> has_free_slot(const LockFile& file, std::size_t slots);
 
-// The order in which a claim tries its slots. Beyond the first few it starts anywhere, so that each new
-// holder does not have to pass all the holders before it.
+// The order in which a claim tries the slots: the first 16 in order, and then the rest from a random one on,
+// so that each new holder does not have to pass all the holders before it.
 class SlotOrder {
  public:
   explicit SlotOrder(std::size_t slots) : slots_(slots) {}
@@ -92,12 +92,13 @@ Result<bool> record_left(LockFile& file, HolderIndex index);
 // k_exclusive_index is included only if runs have joined the exclusive hold.
 Result<std::vector<HolderIndex>> kept_indexes(const LockFile& file);
 
-// The reservations that no process keeps, including one at k_exclusive_index. `kept` is the result of
-// kept_indexes().
+// The reservations whose holder index is not in `kept`, which is the result of kept_indexes(). A reservation
+// at k_exclusive_index is included.
 std::vector<Reservation> unkept_reservations(const LockFile& file, const std::vector<HolderIndex>& kept);
 
 // The holder indexes that have a record with this hold id, even if the hold has ended. There may be several,
-// as a token that takes the lock again may get another index.
+// as a token that takes the lock again may get another index. If k_exclusive_index has such a record, only
+// that index is returned.
 std::vector<HolderIndex> indexes_of(const LockFile& file, const std::string& id);
 std::optional<HolderIndex> index_of(const LockFile& file, const std::string& id);
 
@@ -111,7 +112,7 @@ bool is_reclaiming(const LockFile& file, HolderIndex index);
 // a second, or be frozen.
 inline constexpr Duration k_reclaim_time = std::chrono::seconds(2);
 
-// Returns a hold record of the file, from which the caller can tell which lock the file belongs to.
+// Returns the first hold record at k_exclusive_index, 0 or 1. It tells which lock the file belongs to.
 std::optional<HoldRecord> some_record(const LockFile& file);
 
 }  // namespace klock

@@ -80,7 +80,7 @@ class LockFile {
   // Whether path() still leads to the open file.
   Result<bool> is_current();
   off_t size() const;
-  // Takes over the file of `other` and its locks. fd() keeps its number.
+  // Makes fd() refer to the open file of `other`, with its byte locks. The number of fd() stays the same.
   Status become(const LockFile& other);
 
   // Each try_ function returns true if we now have the byte lock that it names.
@@ -93,7 +93,8 @@ class LockFile {
   Result<bool> try_flag_ticket(Ticket ticket);
   Result<bool> try_edit();
   Result<bool> try_lock_for_unlink();  // locks [edit, join) shared
-  // nullopt: another process is just taking a ticket, or is about to unlink the file; try again.
+  // Locks and returns the ticket after the last one in the queue. nullopt: another process is just taking a
+  // ticket, or is about to unlink the file; try again.
   Result<std::optional<Ticket>> take_ticket();
 
   void drop_hold();  // unlocks `hold` and the holder's other bytes, but not its ticket
@@ -119,7 +120,8 @@ class LockFile {
   Result<bool> is_joined(HolderIndex index, Joiner joiner) const;  // whether this run has joined
   // The holder indexes whose holds have joined runs, ascending; this may include k_exclusive_index.
   Result<std::vector<HolderIndex>> joined_indexes() const;
-  // Whether the lock is held exclusively, edited or waited for.
+  // Whether `hold`, `edit` or a ticket is locked exclusively. Readers, slot holders, joined runs and
+  // reservations do not count.
   Result<bool> is_held_or_contested() const;
   // Like is_held_or_contested(), but shared locks count too, such as those of readers and slot holders.
   Result<bool> is_in_use() const;
@@ -127,13 +129,14 @@ class LockFile {
   Result<bool> is_closing() const;
   Result<bool> is_contested() const;  // whether `edit` or a ticket is locked
   Result<std::optional<Ticket>> last_ticket_before(Ticket limit) const;
-  Result<std::vector<Ticket>> tickets_before(Ticket limit) const;  // ascending, the holder's included
+  Result<std::vector<Ticket>> tickets_before(Ticket limit) const;  // ascending, with the holder's ticket
   Result<std::optional<Ticket>> holder_ticket() const;
 
   // Changes the file's times, which wakes every process that watches the file with inotify. Best effort.
   void touch() const;
-  // Sets the file's date into the future, so that cleaners of temporary files do not consider it unused
-  // before `until`. This may also wake the processes that watch the file.
+  // Sets the file's date beyond `until` if needed, so that cleaners of temporary files leave the file alone
+  // until then. Another user's file only gets the present date. This may wake the processes that watch the
+  // file.
   void keep_fresh(Instant until);
 
   // Precondition: is_current() is true, and either try_edit() or both try_hold() and try_lock_for_unlink()
@@ -142,7 +145,7 @@ class LockFile {
 
   // Reads the content up to the first NUL, or `limit` bytes. An error or an empty region gives "".
   std::string read(off_t offset, std::size_t limit) const;
-  Status write(off_t offset, std::string_view text);              // appends a NUL to `text`
+  Status write(off_t offset, std::string_view text);              // writes `text` and a closing NUL
   std::string read_bytes(off_t offset, std::size_t limit) const;  // does not stop at a NUL
   // The first offset from `offset` on that is not in a hole; nullopt: there is none.
   std::optional<off_t> next_data(off_t offset) const;
@@ -170,7 +173,7 @@ class LockFile {
   std::string path_;
   Fd fd_;
   std::optional<Identity> identity_;  // set by condition()
-  bool ahead_refused_ = false;        // keep_fresh() was not allowed to set a future date
+  bool ahead_refused_ = false;        // keep_fresh() could not set a future date last time
 };
 
 }  // namespace klock

@@ -25,7 +25,7 @@ int write_with_nul(int fd, off_t offset, std::string_view text) {
   do put = pwrite(fd, bytes.c_str(), bytes.size() + 1, offset);
   while (put < 0 && errno == EINTR);
   if (put > static_cast<ssize_t>(bytes.size())) return 0;
-  if (put > 0) put = pwrite(fd, "", 1, offset + put - 1);  // a partial write ends with a NUL too
+  if (put > 0) put = pwrite(fd, "", 1, offset + put - 1);  // makes a partial text end with a NUL too
   return put < 0 ? errno : ENOSPC;
 }
 

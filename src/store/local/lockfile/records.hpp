@@ -24,7 +24,7 @@ namespace klock {
 //   from 8192      the waiters' records, 512 bytes each, at ticket % 1024
 //   from 532480    for each holder index, 4096 bytes for the holder's record and 4096 for its stop request
 
-// A record with a longer reservation than this counts as damaged.
+// A reservation that ends further in the future than this counts as damaged, and is ignored.
 inline constexpr Duration k_longest_reservation = std::chrono::hours(24 * 366);
 
 struct HoldRecord {
@@ -73,8 +73,8 @@ Status write_hold(LockFile& file, const HoldRecord& record, HolderIndex index = 
 // The fallback when write_hold() fails. Keeps the facts that others need to join, show and end the hold in
 // byte locks (enospc_fallback.hpp), for as long as `file` holds the lock.
 void put_hold_in_locks(LockFile& file, HoldRecord record, HolderIndex index);
-// If the record at `index` is kept in byte locks, takes the same byte locks, so that the record outlives its
-// holder.
+// If the record at `index` is kept in byte locks, takes the same byte locks, so that the record stays
+// readable after its holder has gone.
 void share_hold_in_locks(LockFile& file, HolderIndex index);
 Status clear_hold(LockFile& file, HolderIndex index = k_exclusive_index);
 std::optional<HoldRecord> read_hold(const LockFile& file, HolderIndex index = k_exclusive_index);
@@ -94,7 +94,8 @@ std::uint64_t read_fence(const LockFile& file);  // 0: none
 Status write_wait(LockFile& file, const WaitRecord& record);
 std::optional<WaitRecord> read_wait(const LockFile& file, Ticket ticket);
 
-// `in_byte_locks` means a full disk: the stop request is kept in byte locks, and only while `file` is open.
+// Where put_stop() has put the stop request. `in_byte_locks`: the write failed, as on a full disk, so the
+// request is kept in byte locks, and only while `file` is open.
 enum class Delivery { written, in_byte_locks };
 Delivery put_stop(LockFile& file, const StopRecord& record, HolderIndex index = k_exclusive_index);
 // Returns nullopt if there is no stop request at `index` for the hold with this id.
@@ -102,23 +103,23 @@ std::optional<StopRecord> read_stop(const LockFile& file, const std::string& id,
                                     HolderIndex index = k_exclusive_index);
 
 // Whether a hold that began at `since`, in the boot with the id `boot`, may belong to the current boot. If
-// either boot id is unknown, the hold counts as from an earlier boot only if `since` is in the future.
+// either boot id is unknown, the answer is true unless `since` is in the future.
 bool may_be_this_boot(const std::string& boot, Instant since);
 
-// The end of the record's reservation, if it is in the future. A hold that was asked to stop reserves
-// nothing.
+// When the record's reservation ends. nullopt: there is none, it has ended, it is from another boot or
+// implausibly long, or there is a stop request for the hold.
 std::optional<Instant> reserved_until(const LockFile& file, const HoldRecord& record,
                                       HolderIndex index = k_exclusive_index);
 
 // Until when a detached hold lasts; nullopt: it is over, or the hold is not detached.
 std::optional<Instant> detached_until(const LockFile& file, const HoldRecord& record, HolderIndex index);
 
-// Makes `record` reserve the lock until `until`.
+// Sets the fields of `record` that reserve the lock until `until`. The caller must still write the record.
 void reserve(HoldRecord& record, Instant until);
 
 // The holder as `record` describes it; without a record, a holder without details.
 Holder to_holder(const std::optional<HoldRecord>& record);
-// The same for a holder whose reservation ends at `until`.
+// The holder as `record` describes it, with Holder::expires_in set to the time left until `until`.
 Holder to_holder(const HoldRecord& record, Instant until);
 
 // Whether the record is for the lock with this file name, which shows that the file is klock's.

@@ -42,10 +42,13 @@ struct Offers {
   bool all_written = true;  // false: some waiter has no offer, and so cannot answer
 };
 
-// Offers the free lock to the waiters that have no offer yet, or have cleared it.
+// Offers the free lock to the waiters that are not overtaken and have no open offer. At first only the first
+// of them gets an offer; the others get theirs once the first is known to be stopped, or its answer is
+// overdue.
 Offers offer_lock(LockFile& file, const std::vector<Ticket>& waiters, Instant now, const std::string& origin);
 
-// The sum of the timeouts of `waiters`. A waiter that was already overtaken adds nothing.
+// How long to wait before overtaking all of `waiters`: k_waiter_timeout for each that is not overtaken yet,
+// or longer if some of them are of an older klock.
 Duration total_timeout(const LockFile& file, const std::vector<Ticket>& waiters, const std::string& origin);
 
 // Records that the timeouts of `waiters` have run out, so that nobody waits for them again.

@@ -10,15 +10,16 @@
 
 namespace klock {
 
-// The result of one step towards the lock. With no_room, cooldown and joined the byte `hold` itself was free.
+// The result of one step towards the lock. With no_room, cooldown and joined, what keeps us out is not the
+// byte `hold`.
 enum class Step {
-  held,
-  busy,
+  held,       // we have the lock
+  busy,       // a holder or an earlier waiter is in our way
   no_room,    // all slots are taken, or another user holds the lock
   cooldown,   // a reservation keeps the lock taken
   joined,     // runs that have joined the last hold still keep the lock
   completed,  // the work of Claim::once is done already
-  again,      // the file is just being changed or removed
+  again,      // another process is just changing, removing or queueing in the file; try again
   must_poll   // the lock is busy, and there is no thread or descriptor to wake us
 };
 
@@ -32,8 +33,9 @@ class Admission {
   // `skips_queue`, a caller without a ticket is admitted even if others wait.
   Result<Step> admit(LockFile& file, std::optional<Ticket> ticket, bool skips_queue = false);
 
-  // Joins the hold of one of Claim::ancestors. Step::busy: there is no such hold. Errors: also config, if the
-  // claim asks for more than that hold has.
+  // Joins the hold of one of Claim::ancestors. Step::held: we have joined, or as a reader have got our own
+  // hold beside it. Step::busy: there is no hold that we can join. Errors: also config, if the claim asks for
+  // more than that hold has.
   Result<Step> join(LockFile& file);
 
   // Checks for the marker of Claim::once. If there is one, completed() returns it afterwards.

@@ -14,8 +14,9 @@
 namespace klock {
 namespace {
 
-// A stop request to one reader wakes all readers. So after a change that was not for us, we ignore further
-// changes for this long. The pause grows up to k_unwatched_interval while such changes keep coming.
+// A stop request to one reader or slot holder wakes them all. So after a change that was not for us, we put
+// off the next check for this long. The pause grows up to k_unwatched_interval while such changes keep
+// coming.
 constexpr std::chrono::milliseconds k_quiet_time{50};
 
 }  // namespace
@@ -190,8 +191,8 @@ ReleaseResult KernelHold::end_hold() {
   file_.reset();
   if (local_->claim.mode == Mode::slots) file->touch();
   if (current && !cooling && !closing) tidy_up(local_->path);
-  // Our lock file stays for the cooldown. Earlier runs have probably left such files too, so remove expired
-  // ones.
+  // Our lock file stays for the cooldown, and no process will remove it afterwards. So remove some files that
+  // the expired cooldowns of earlier runs have left.
   if (cooling) collect_some_garbage(*local_->directory);
   result.status = undisturbed ? Released::done : Released::gone;
   return result;

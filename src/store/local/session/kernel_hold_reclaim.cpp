@@ -14,8 +14,9 @@ constexpr Duration k_newcomer_time = std::chrono::milliseconds(100);
 
 }  // namespace
 
-// Whether a conflicting hold may have come and gone since our file was removed, which only the log can show.
-// Unless our hold is exclusive, only an exclusive hold counts as a conflict.
+// Whether a conflicting hold may have come and gone since our file was removed. Only the log can show that,
+// so the answer is true if the log cannot be written. Unless our hold is exclusive, only an exclusive hold
+// counts as a conflict.
 bool KernelHold::may_have_had_rival() const {
   if (!local_->events.takes_events()) return true;
   const std::vector<Event> events = local_->events.read({}).value_or(EventPage{}).events;
@@ -63,7 +64,8 @@ Result<bool> KernelHold::reclaim_once() {
   return true;
 }
 
-// Returns false if the hold is lost. A joined run waits for its holder to reclaim, and then joins again.
+// Takes our hold back in a new lock file. Returns false if the hold is lost. A joined run waits for its
+// holder to reclaim, and then joins again.
 bool KernelHold::reclaim() {
   if (!(state_.joined ? is_reclaiming(*file_, state_.index) : local_->claim.reclaim)) return false;
   const Instant limit = BootClock::now() + (state_.joined ? k_reclaim_time : k_newcomer_time);

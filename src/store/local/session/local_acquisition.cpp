@@ -19,8 +19,8 @@ using std::chrono::milliseconds;
 
 // How often a waiter polls if it cannot get a thread or a descriptor to wait with.
 constexpr milliseconds k_poll{50};
-// While others are removing the file, a newcomer tries k_rounds times. It only yields the processor before
-// the first k_yields rounds, and sleeps for k_pause before the later ones.
+// While others are removing the file, a newcomer tries k_rounds times. Between the first k_yields tries it
+// only yields the processor; before each later one it sleeps for k_pause.
 constexpr int k_yields = 8;
 constexpr int k_rounds = 40;
 constexpr milliseconds k_pause{2};
@@ -89,7 +89,8 @@ Result<Attempt> LocalAcquisition::enter(bool enqueue, Instant deadline, Interrup
   return unsettled;
 }
 
-// Returns nullopt if the file or its directory is just being removed, so that the caller must try again.
+// One try of enter(). Returns nullopt if the caller must try again, as another process is just changing or
+// removing the file or its directory.
 Result<std::optional<Attempt>> LocalAcquisition::enter_once(bool enqueue, Instant deadline,
                                                             Interrupt interrupt) {
   KLOCK_CHECK(local_->directory->prepare());
@@ -106,7 +107,8 @@ Result<std::optional<Attempt>> LocalAcquisition::enter_once(bool enqueue, Instan
   return after_newcomer_step(std::move(file), *step, enqueue, deadline, interrupt);
 }
 
-// Takes the lock if nobody holds it or waits for it. Waiters whose timeouts have run out do not count.
+// Takes the lock without queueing, if no holder conflicts with us and nobody waits. A claim that will not
+// queue (`enqueue` is false) also overtakes waiters whose timeouts have all run out.
 Result<Step> LocalAcquisition::try_newcomer(LockFile& file, bool enqueue) {
   KLOCK_TRY(engaged, file.is_held_or_contested());
   if (engaged) {

@@ -41,8 +41,8 @@ struct LocalClaim {
 
   // Returns the cross-user lock with the claim's key, not yet taken.
   std::unique_ptr<CrossUserLock> open_cross_user() const;
-  // Our hold as other users see it. An attached hold knows only its token, so it uses the overload that takes
-  // the other facts from the record.
+  // Our hold as other users see it. The second overload takes fence, mode, slots and start from `record`, as
+  // the claim of an attached hold has only the token.
   PublicHold as_public_hold(std::uint64_t fence) const;
   PublicHold as_public_hold(const HoldRecord& record) const;
   // Whether the holds of other users are likely to leave room for a holder of `mode`. Returns true after an
@@ -51,7 +51,8 @@ struct LocalClaim {
   // Finds a hold with one of these tokens whose record is in another lock directory than ours.
   Result<std::optional<PublicHold>> find_elsewhere(CrossUserLock& cross_user,
                                                    const std::vector<Token>& tokens) const;
-  // The result of a renewal that finds the cross-user lock gone for good.
+  // The result of a renewal that has lost the cross-user lock: NotMine if somebody else has it, and otherwise
+  // Gone.
   Renewal lost_to_others() const;
 };
 

@@ -179,8 +179,9 @@ Result<Wake> QueuePlace::sleep(const LocalClaim& local, CrossUserLock& cross_use
       if (fds[0].revents != 0) return Wake::interrupted;
       if (fds[1].revents != 0) return Wake::changed;
       const std::uint32_t changes = events.drain();
-      // A changed file may mean that the hold ends earlier than announced. IN_CLOSE_NOWRITE alone only makes
-      // us check the lock, because every process that reads the cross-user file causes that event.
+      // A changed file may mean that the holder's reservation ends earlier than we expected, so the caller
+      // makes a new attempt. IN_CLOSE_NOWRITE alone only makes us check the lock here, because every process
+      // that reads the cross-user file causes that event.
       if ((changes & ~std::uint32_t{IN_CLOSE_NOWRITE}) != 0) return Wake::changed;
       must_check = changes != 0;
       if (fds[3].revents != 0) KLOCK_CHECK(move_up());

@@ -20,7 +20,7 @@ struct QueuePlace {
   std::shared_ptr<ByteWatch> watch;        // wakes us when the byte that we wait for is free
   std::shared_ptr<ByteWatch> front_watch;  // far back in the queue: wakes us when we get near the front
   FileEvents events;
-  std::size_t ahead = 0;       // tickets before ours, the holder's included, at the last check
+  std::size_t ahead = 0;       // how many tickets were before ours at the last check, with the holder's
   bool behind_holder = false;  // the only ticket before ours is the holder's
   bool cooldown = false;       // we are first, and wait for a reservation, which has no byte to sleep on
   bool no_room = false;        // we are first, and wait for a slot or for another user
@@ -30,8 +30,9 @@ struct QueuePlace {
   Instant overtake_at = k_never;                   // when we stop waiting for the `idle` waiters
   bool overtake = false;                           // `overtake_at` has passed
   Instant checked_at = BootClock::now();           // when we last checked whether we could take the lock
-  Instant watch_from = checked_at + k_short_wait;  // `events` is opened only if the wait lasts this long
-  // Set once the lock file is found removed. Until this time we let its holder reclaim the new file first.
+  Instant watch_from = checked_at + k_short_wait;  // a wait on `watch` opens `events` only from then on
+  // Set once the lock file is found removed. Until this time at the latest, we stay in the removed file so
+  // that its holder can take the lock in the new file first (Claim::reclaim).
   Instant move_at = k_never;
 
   // Unlocks all our bytes of the file, and resets this object.
@@ -40,7 +41,8 @@ struct QueuePlace {
   // Starts `front_watch` if we are far back, because a long queue may be served between two of our polls.
   // `before` are the tickets ahead of ours.
   void watch_front(const std::vector<Ticket>& before);
-  // Whether we must queue in a new file now: our file was removed, and no waiter in it is ahead of us.
+  // Whether we must queue in a new file now: our file was removed, no waiter in it is ahead of us, and we are
+  // not waiting for its holder to reclaim the lock (see `move_at`).
   Result<bool> must_move();
   // See Acquisition::wait_for_change().
   Result<Wake> wait_for_change(const LocalClaim& local, CrossUserLock& cross_user, Instant until,
@@ -54,8 +56,9 @@ struct QueuePlace {
   Result<Wake> sleep(const LocalClaim& local, CrossUserLock& cross_user, Instant until, Interrupt interrupt);
 };
 
-// For a newcomer: whether the timeouts of all waiters have run out (waiter_timeout.hpp). This call starts the
-// timeouts if needed. They keep running after the newcomer has left, so a later newcomer can overtake.
+// For a newcomer: whether the lock is free for it, but there are waiters, whose timeouts have all run out
+// (waiter_timeout.hpp). If so, records them as overtaken. This call starts the timeouts if needed. They keep
+// running after the newcomer has left, so a later newcomer can overtake.
 Result<bool> is_queue_frozen(const LocalClaim& local, CrossUserLock& cross_user, LockFile& file);
 
 }  // namespace klock

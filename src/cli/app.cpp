@@ -98,8 +98,8 @@ CLI::Option* add(CLI::App& app, const Option& option) {
   return option.is_switch() ? app.add_flag(names) : app.add_option(names);
 }
 
-// CLI11 compares each new option with all earlier options, which slows down klock's start. So only the
-// options that `word` may contain are registered.
+// Whether `word` could contain `option`, judging only by its name or letter. Only such options are registered
+// with CLI11: it compares each new option with all earlier ones, which slows down klock's start.
 bool may_be_in(std::string_view word, const Option& option) {
   if (word.starts_with("--")) return !option.name.empty() && word.substr(2).starts_with(option.name);
   return option.letter != 0 && word.find(option.letter) != std::string_view::npos;

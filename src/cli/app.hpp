@@ -32,7 +32,8 @@ struct OptionWord {
 // not tell which word it has reached. Errors (usage): a value that is missing or not wanted.
 Result<OptionWord> parse_option_word(const Syntax& syntax, const std::string& word, const std::string* next);
 
-// What `--help` prints: usage, examples, own options by heading, the names of the common options, notes.
+// What `--help` prints: the usage line, examples, the subcommand's own options under their headings, the
+// names of the options that all subcommands share, and notes.
 std::string help_text(const Syntax& syntax);
 
 }  // namespace klock

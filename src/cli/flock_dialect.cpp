@@ -32,7 +32,7 @@ Result<Duration> seconds_of(const GivenOption& given) {
   return std::chrono::ceil<Duration>(std::chrono::duration<double>(std::min(number, k_longest_timeout)));
 }
 
-// flock(1) reads whole numbers with strtol(3), which allows leading blanks and a plus sign.
+// Removes leading blanks and a plus sign. flock(1) allows them, as it reads whole numbers with strtol(3).
 std::string without_padding(const std::string& number) {
   std::size_t start = std::min(number.find_first_not_of(" \t"), number.size());
   if (number[start] == '+') ++start;

@@ -11,7 +11,8 @@ namespace klock {
 // lock.
 Result<std::string> unabbreviate_for_flock(const std::string& word);
 
-// In `klock flock`, --verbose has the meaning that it has in flock(1), while -v keeps klock's own meaning.
+// Replaces klock's own --verbose in `klock flock`, where --verbose prints what flock(1) prints. -v keeps
+// klock's own meaning.
 inline constexpr Option k_flock_verbose{.name = "verbose"};
 
 }  // namespace klock

@@ -31,7 +31,8 @@ bool is_interpreter(std::string_view name) {
   return has_item("python, python3, perl, ruby, node, php, java", without_bin_directory(name));
 }
 
-// Whether `name` is the path of an executable file, such as "./job.sh". A lock file is not executable.
+// Whether `name` contains a '/' and names an executable file, such as "./job.sh". A lock file is not
+// executable.
 bool is_script(const std::string& name) {
   struct stat info {};
   return name.find('/') != std::string::npos && stat(name.c_str(), &info) == 0 && S_ISREG(info.st_mode) &&

@@ -16,8 +16,9 @@ bool is_wrapper(std::string_view name);
 // The message for a lock name that is probably the start of the command, such as "sudo".
 std::string no_name_given(const std::string& name);
 
-// Checks whether the first operand of `klock run` is a program rather than a lock name; `words` must have
-// that operand. The rule is in klock-syntax(7), "A forgotten name". May print a warning. Errors: usage.
+// Guesses whether the first operand of `klock run` is a program rather than a lock name; `words` must have
+// that operand. If so, fails with a usage error, or only prints a warning if the operand came after `--`. The
+// rule is in klock-syntax(7), "A forgotten name".
 Status check_name_is_given(const ParsedWords& words);
 
 }  // namespace klock

@@ -36,7 +36,7 @@ Result<std::optional<std::string>> key_of(const ParsedWords& words);
 // Sets the request's mode from -x, -s or --slots, which exclude each other. Errors: usage.
 Status add_mode(const ParsedWords& words, LockRequest& request);
 
-// Errors: usage, if both options were given.
+// Fails with a usage error if the options `one` and `other` were both given.
 Status check_not_both(const ParsedWords& words, std::string_view one, std::string_view other);
 
 // Makes a request with the parts that all requests for one lock share: flags, name and key. Errors: usage.

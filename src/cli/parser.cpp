@@ -30,8 +30,9 @@ void reserve_standard_descriptors() {
 
 using CommandLine = std::span<const std::string>;
 
-// Whether the user meant `klock acquire`, even if it is misspelled. After a usage error, acquire must print a
-// failing shell command: `eval "$(klock aquire ...)"` would succeed if klock printed nothing.
+// Guesses whether the user meant `klock acquire`. If no subcommand was recognised, any word that resembles
+// "acquire" counts. After a usage error, acquire must print a failing shell command: `eval "$(klock aquire
+// ...)"` would succeed if klock printed nothing.
 bool means_acquire(const Syntax& syntax, CommandLine args) {
   if (!syntax.command.empty()) return syntax.command == "acquire";
   return std::any_of(args.begin(), args.end(),

@@ -26,7 +26,7 @@ struct Syntax {
   std::string_view command = {};  // empty: klock itself
   std::string_view usage;         // the text after "klock COMMAND" in the usage line
   std::string_view summary;
-  std::string_view examples;    // the start of --help: whole lines, indented
+  std::string_view examples;    // the "Examples:" part of --help: whole lines, indented
   std::string_view notes = {};  // the end of --help; {} is replaced by the settings' variables
   Words words = Words::operands;
   ShortList<ValueForm, 3> operands = {};  // what shell completion offers for each operand
@@ -40,7 +40,8 @@ struct Syntax {
 const Syntax* find_syntax(std::string_view command);
 std::span<const Syntax> subcommands();
 
-// For subcommands that only print: writes to standard output, reports a failure, returns the exit status.
+// Writes `text` to standard output, and a message to stderr if that fails. Returns the exit status. For
+// subcommands that only print.
 int print_text(const std::string& text);
 
 }  // namespace klock

@@ -13,8 +13,8 @@ namespace {
 // Advice for options that users know from other programs (flock, consul lock, etcdctl, GNU sem, timeout,
 // redis-cli, journalctl) or often guess.
 struct OptionHabit {
-  std::string_view typed;        // a comma-separated list of option names, without dashes
-  std::string_view ours;         // the row applies to the subcommands that have this option
+  std::string_view typed;        // the option names that users try, comma-separated and without dashes
+  std::string_view ours;         // one of klock's options; the row applies to the subcommands that have it
   std::string_view advice = {};  // if empty, the advice is "did you mean" with the option `ours`
 };
 
@@ -108,8 +108,8 @@ std::string option_advice(const Syntax& syntax, std::string_view name) {
   return close.empty() ? std::string() : option_advice(syntax, close);
 }
 
-// Finds the subcommand in `words` by skipping the leading options and their possible values. Returns nullptr
-// if there is no subcommand.
+// Finds the subcommand in `words`, which begin with an unknown option. Skips options, and any word that
+// follows an option and so may be its value. Returns nullptr if the first other word is not a subcommand.
 const Syntax* subcommand_among(std::span<const std::string> words) {
   for (std::size_t i = 1; i < words.size(); ++i) {
     if (const Syntax* const syntax = words[i].empty() ? nullptr : find_syntax(words[i])) return syntax;
@@ -151,7 +151,7 @@ std::string unknown_option(const Syntax& syntax, const std::string& option,
                            std::span<const std::string> words) {
   const std::string& word = words.front();
   std::string name = option.substr(option.starts_with("--") ? 2 : 1);
-  if (word.starts_with("-n=")) name = "n=";  // consul's number of holders
+  if (word.starts_with("-n=")) name = "n=";  // consul's -n=N sets the number of holders, unlike our -n
   std::string text = "unknown option '" + option + "'";
   const bool may_have_password = has_item("a, p, u", name);
   if (option.size() == 2 && word.size() > 2 && !may_have_password)

@@ -96,7 +96,8 @@ class Splitter {
     if (option.size() == 2) what = "unknown option '" + option + "'";
     const std::string& name = split_.operands.front();
     if (is_wrapper(name)) return failure(ErrorKind::usage, followed_by(what, no_name_given(name)));
-    // A mistyped option must not become the command.
+    // Fail even if the word may belong to the command: otherwise a mistyped option would be run as the
+    // command.
     return failure(
         ErrorKind::usage,
         followed_by(

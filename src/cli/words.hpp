@@ -14,12 +14,12 @@ namespace klock {
 // A command line, taken apart.
 struct ParsedWords {
   const Syntax* syntax = nullptr;
-  std::vector<GivenOption> options;     // in the order given
-  std::vector<std::string> operands;    // none for Words::subcommand; at most NAME for `klock run`
-  std::vector<std::string> command;     // unchanged; for `klock flock`, all words after the options
+  std::vector<GivenOption> options;   // in the order given
+  std::vector<std::string> operands;  // none for Words::subcommand; at most NAME for `klock run`
+  std::vector<std::string> command;   // the command as typed; for `klock flock`, all words after the options
   bool name_after_double_dash = false;  // NAME came after a `--`, and no second `--` follows NAME
-  std::size_t used = 0;                 // words consumed; Words::subcommand stops before the subcommand
-  bool has_double_dash = false;         // a `--` ended the options
+  std::size_t used = 0;          // how many words were consumed; Words::subcommand leaves the subcommand
+  bool has_double_dash = false;  // a `--` ended the options
 
   // Whether parsing has stopped at --help or --version.
   bool asks_about_klock() const {

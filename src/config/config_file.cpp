@@ -68,12 +68,14 @@ std::string syntax_mistake(std::string_view text, const toml::parse_error& error
   if (std::string advice = line_advice(line);
       !advice.empty() && (line_of_too_many_dots(line) != 0 || !toml::parse(line)))
     return advice;
-  // The parser's message quotes what it has read. Cut the quote off, as it may be part of a password.
+  // The parser's message ends by quoting the text that it has read. Cut that text off, as it may be part of a
+  // password.
   const std::string_view why = error.description();
   return std::string(why.substr(0, std::min(why.find(", saw"), why.find(" '\\"))));
 }
 
-// Fails if one file sets the same setting under two names ("quiet" and "verbose").
+// Stores `value` under the name of the setting that `key` sets. Fails if the same file has set that setting
+// already under another name ("quiet" and "verbose").
 Status put(RawValues& values, const Option& key, std::string_view value, Origin origin,
            const std::string& where) {
   const std::string_view name = key.stands_for.setting.empty() ? key.name : key.stands_for.setting;

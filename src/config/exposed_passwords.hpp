@@ -16,7 +16,8 @@ struct ExposedPasswords {
   std::set<std::string> password_files;
 };
 
-// Also finds passwords that another setting overrides. Blocking: reads files only.
+// Checks the configuration files, their password-file, and the files in KLOCK_PASSWORD_FILE and
+// KLOCK_SENTINEL_PASSWORD_FILE, even if another setting overrides their password. Blocking: reads files only.
 ExposedPasswords exposed_passwords(const RawValues& flags);
 
 }  // namespace klock

@@ -8,12 +8,13 @@
 
 namespace klock {
 
-// With first_line the rest of a pipe stays unread, as it may be the input of the command.
+// How much of a pipe to read. With first_line the rest of the pipe stays unread, as it may be the input of
+// the command. Other files are always read whole.
 enum class Extent { whole, first_line };
 
-// Reads the whole of a file of at most 1 MiB. If `path` is a pipe, such as a shell's <(command), waits up to
-// 5 s for its writer. The text of a pipe is cached, so a second call returns the same text. Call it from the
-// main thread only.
+// Reads a file of at most 1 MiB. If `path` is a pipe, such as a shell's <(command), waits up to 5 s for its
+// first byte, and up to 5 s more for the rest. The text of a pipe is cached, so a second call returns that
+// text although the pipe is drained. Call it from the main thread only.
 // Errors are errno values: EFBIG if the file is too large, ETIMEDOUT if a pipe stays silent.
 tl::expected<std::string, int> read_config_text(const std::string& path, Extent extent = Extent::whole);
 

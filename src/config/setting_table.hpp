@@ -12,7 +12,8 @@
 
 namespace klock {
 
-// Returns `path` unchanged if the working directory is unknown.
+// Puts the working directory in front of a relative `path`. Returns `path` unchanged if the working directory
+// is unknown.
 std::string absolute_path(std::string_view path);
 
 // All settings, in the order of config/settings.def.
@@ -21,7 +22,8 @@ std::span<const Option* const> setting_options();
 // Returns nullptr if no setting has that name.
 const Option* find_setting(std::string_view name);
 
-// Whether the subcommand makes use of this setting.
+// Whether `row` names the subcommand in `uses` or `also_for`. k_with_a_store counts for every subcommand, and
+// k_everywhere for none.
 bool counts_for(const Option& row, std::string_view subcommand);
 
 // The settings' environment variables, in display order.

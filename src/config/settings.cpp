@@ -12,7 +12,8 @@
 namespace klock {
 namespace {
 
-// Refuses TLS flags for a URL without TLS: a user who gives such a flag expects an encrypted connection.
+// Fails if any --tls-* flag was given. Call it for a URL without TLS: a user who gives such a flag expects an
+// encrypted connection.
 Status refuse_tls_flags(const Settings& settings) {
   for (const auto* setting :
        {&settings.tls_ca, &settings.tls_cert, &settings.tls_key, &settings.tls_server_name})
@@ -66,8 +67,9 @@ bool has_lease(const Settings& settings) {
   return !std::holds_alternative<LocalUrl>(settings.url);
 }
 
-// Only warns, and does not correct the value: other hosts may have the same mistake, and with a corrected
-// value this host would no longer share their locks.
+// Adds a warning if the value seems to contain an accident, such as a stray quote. Does not correct the
+// value: other hosts may have the same mistake, and with a corrected value this host would no longer share
+// their locks.
 void warn_of_accident(const Setting<std::string>& setting, const std::string& name, Settings& settings) {
   if (!setting.given() || setting.origin == Origin::hold) return;
   if (const std::string accident = accident_in(setting.value); !accident.empty())
@@ -107,7 +109,8 @@ Result<Settings> load_settings(const RawValues& flags, std::string_view subcomma
   KLOCK_CHECK(take_url(settings, values));
   warn_of_accident(settings.url_text, "URL", settings);
   warn_of_accident(settings.prefix, "prefix", settings);
-  // Reading the file now would move the locks of an existing service to another store.
+  // Only warn about the user's skipped file. Reading it would move the locks of an existing service to
+  // another store.
   if (const std::string why = settings.url_text.given() ? "" : why_user_file_is_skipped(flags); !why.empty())
     settings.warnings.push_back("warning: " + why + "; set HOME or KLOCK_CONFIG");
   fit_waiting(settings, subcommand);

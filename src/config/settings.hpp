@@ -23,7 +23,7 @@ template <class T>
 struct Setting {
   T value{};
   Origin origin = Origin::built_in;
-  std::string where = "default";  // "--ttl", "KLOCK_TTL", "/etc/klock/klock.toml:3"
+  std::string where = "default";  // the source: "--ttl", "KLOCK_TTL" or "/etc/klock/klock.toml:3"
   std::string typed = {};         // the option or key as the user wrote it: "-n", "nonblock"; may be empty
 
   // Names the source for a message: the option as the user typed it ("-n"), or else `where`.
@@ -54,7 +54,7 @@ struct Settings {
 #define KLOCK_SETTING(Type, member, ...) Setting<Type> member;
 #include "config/settings.def"
 
-  StoreUrl url;                 // with passwords, and what TLS needs
+  StoreUrl url;                 // the parsed URL, with its passwords and TLS settings filled in
   std::string plain_url;        // the URL as it was written, but without the password
   std::string url_file;         // absolute path of the config file whose URL has a password, or empty
   std::string password_config;  // absolute path of the config file whose password-file was used, or empty
@@ -75,15 +75,18 @@ Result<Settings> load_settings(const RawValues& flags, std::string_view subcomma
 // Whether `flags` include -q. This lets a caller obey -q even when load_settings() has failed.
 bool asks_for_quiet(const RawValues& flags);
 
-// Checks that kill-after is at most a third of the lease, so that two thirds remain for renewing. Only
-// subcommands that stop a command need this check. Errors: usage, config.
+// Checks that kill-after is at most a third of the lease, so that two thirds remain for renewing. The local
+// store has no lease, and always passes. Only subcommands that stop a command need this check. Errors: usage,
+// config.
 Status check_kill_after(const Settings& settings);
-// Returns kill-after, cut to a third of the lease. The local store has no lease, so nothing is cut there.
+// Returns kill-after, but at most a third of the lease. The local store has no lease, so no limit applies
+// there.
 Duration kill_after_within_lease(const Settings& settings);
 // Returns kill-after as the user gave it, or else its full default, however short the lease is.
 Duration wanted_kill_after(const Settings& settings);
 
-// One line per setting that counts for the subcommand, "ttl 15s (default)", for -v. Never shows a secret.
+// The lines that -v prints about the subcommand's settings, such as "ttl 15s (default)", followed by
+// Settings::remarks. Option::told says which settings appear. Never shows a secret.
 std::vector<std::string> describe_settings(const Settings& settings, std::string_view subcommand = "run");
 
 }  // namespace klock

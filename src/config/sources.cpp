@@ -153,7 +153,8 @@ std::vector<RedisUrl*> lock_servers(StoreUrl& url) {
   return servers_of(url);
 }
 
-// Whether `url` names only servers that `meant_text` names too, and does not drop TLS.
+// Whether `url` names only servers that `meant_text` names too, with the same Sentinel master, and uses TLS
+// wherever `meant_text` does.
 bool stays_within(StoreUrl& url, const std::string& meant_text) {
   Result<StoreUrl> meant = parse_store_url(meant_text);
   if (!meant) return false;

@@ -15,7 +15,7 @@ namespace {
 
 constexpr std::size_t k_digest_length = 16;
 
-// The connection settings that belong to a URL.
+// The settings besides the URL and the passwords that are needed to connect to a store.
 constexpr std::pair<const char*, Setting<std::string> Settings::*> k_ways_in[] = {
     {"sentinel-user", &Settings::sentinel_user},
     {"tls-ca", &Settings::tls_ca},
@@ -45,8 +45,8 @@ Setting<std::string> remembered(std::string value) {
   return {std::move(value), Origin::hold, "remembered with the hold"};
 }
 
-// Returns the URL that the hold was taken with. If that URL came from a configuration file that still names
-// the same servers, returns the file's URL, which includes the password.
+// Returns the URL that the hold was taken with, which has no password. If that URL came from a configuration
+// file that still names the same servers and user, returns the file's URL, which includes the password.
 Setting<std::string> remembered_url(const StorePlace& place) {
   const std::string url = part_of(place, "url");
   const std::string path = part_of(place, "url-file");
@@ -74,16 +74,17 @@ void add_connection_settings(const StorePlace& place, const Settings& now, bool 
       place.contains("login") && now.url_text.value.starts_with("local:");
   if (!same_store && !same_login && !password_is_for_no_other_server)
     flags.emplace(k_no_password, remembered("1"));
-  // If this user cannot read the hold's TLS files, keep the current ones: another user may have different
-  // files for the same servers.
+  // If this user cannot read the hold's CA or key file, keep all current TLS settings and the sentinel-user:
+  // another user may have different files for the same servers.
   for (const char* file : {"tls-ca", "tls-key"})
     if (same_store && place.contains(file) && ::access(part_of(place, file).c_str(), R_OK) != 0) return;
   for (const auto& [name, member] : k_ways_in)
     if ((now.*member).value != part_of(place, name)) flags.emplace(name, remembered(part_of(place, name)));
 }
 
-// Adds to `flags` the password-file that the hold was taken with. Also makes sure that the password in the
-// currently configured password-file is not sent to a different store.
+// Adds to `flags` the password-file that the hold was taken with, unless the current settings have a
+// password-file for the hold's store. Also makes sure that the password in the currently configured
+// password-file is not sent to a different store.
 void add_password_file(const StorePlace& place, const Settings& now, bool same_store, RawValues& flags) {
   const std::string path = part_of(place, "password-config");
   if (now.password_file.given() && (same_store || config_file_of(now.password_file) == path)) return;

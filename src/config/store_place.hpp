@@ -22,8 +22,8 @@ bool has_other_variables(const StorePlace& place);
 
 // Returns `flags` plus whatever values load_settings() needs to reach `place`. Returns nullopt if the
 // settings cannot be read, or if the user has chosen another store or prefix through a source whose priority
-// is `choice` or higher. The result sends a password only to a server that the password was given for.
-// Blocking: reads files only.
+// is `choice` or higher. With the returned flags, klock sends a password only to a server that the password
+// was given for. Blocking: reads files only.
 std::optional<RawValues> flags_for(const StorePlace& place, const RawValues& flags, Origin choice);
 
 }  // namespace klock

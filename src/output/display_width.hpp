@@ -11,13 +11,10 @@ namespace klock {
 
 // The number of columns that `text` takes. A wide East Asian character or an emoji takes two columns, and a
 // combining mark takes none.
-
-// The columns that it takes there: two for each wide East Asian character or emoji, none for a combining
-// mark.
 std::size_t display_width(std::string_view text);
 
-// Makes `text` exactly `width` columns wide: pads it with blanks, or cuts it between two characters and ends
-// it with "..".
+// Makes `text` exactly `width` columns wide: pads it with blanks, or cuts it between two characters. A cut
+// text ends in ".." if `width` is more than 2.
 std::string fit_to_width(std::string_view text, std::size_t width);
 
 }  // namespace klock

@@ -9,7 +9,8 @@
 namespace klock {
 namespace {
 
-// Control characters, and invisible characters that change how their neighbours look.
+// Whether `code` must be escaped: a control character, a line or paragraph separator, or an invisible
+// character.
 bool is_hidden(char32_t code) {
   const bool ends_line = code == 0x2028 || code == 0x2029;
   const bool annotates = code >= 0xfff9 && code <= 0xfffb;

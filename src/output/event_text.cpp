@@ -16,7 +16,7 @@ namespace {
 constexpr std::size_t k_kind_width = 12;
 constexpr std::size_t k_longest_words = 500;
 
-// A wait of zero is left out.
+// The event's durations, each after a comma: ", waited 2s, held 1m05s". A wait of zero is left out.
 std::string times(const Event& event) {
   std::string text;
   if (event.waited && event.waited->count() > 0) text += ", waited " + human_duration(*event.waited);

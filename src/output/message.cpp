@@ -58,7 +58,7 @@ void Messenger::explain(const std::string& text) const {
 
 std::string about(const std::string& name, const std::string& what, const std::string& store,
                   const std::string& hint) {
-  constexpr std::size_t k_longest_name_shown = 512;  // a name that is refused may have any length
+  constexpr std::size_t k_longest_name_shown = 512;  // an invalid name can have any length
   std::string text = shortened(name, k_longest_name_shown);
   append_part(text, ": ", what, "");
   append_part(text, " (", store, text.empty() ? "" : ")");

@@ -41,17 +41,20 @@ std::string describe_holder(const Holder& holder);
 std::string describe_unrenewed(const Holder& holder);
 // Names the program of a holder that is not klock: "another client, probably redsync".
 std::string describe_client(const Holder& holder);
-// Who ended a hold, and why, escaped: "by ann@db1, reason: ...".
+// Says who has asked for a hold to end, and why, escaped: "by ann@db1, reason: ...". For a release by token
+// it gives "released by its token, by ann@db1".
 std::string describe_stop_request(const StopRequest& request);
-// Who ended a hold, and why, as a whole sentence: "ann@db1 forced the release, reason: ...".
+// Like describe_stop_request(), but as a whole sentence: "ann@db1 forced the release, reason: ...", or "the
+// lock was released by its token".
 std::string describe_release(const StopRequest& request);
 std::string describe_process(const ProcessInfo& who);
 // Describes a marker of --once: "completed by root@host pid 123 (import.sh) at 2026-11-29 17:53:00, kept for
 // 29d23h more".
 std::string describe_marker(const Marker& marker);
 
-// Returns a text such as "1h52m left" for a hold that no process renews, such as a hold for maintenance.
-// Returns "" for other holds, because their expiry does not tell when they will really end.
+// Returns a text such as "1h52m left" for a detached hold, such as a hold for maintenance; it is recognised
+// by having no pid. Returns "" for other holds, because they may be renewed, so their expiry does not tell
+// when they will really end.
 std::string unrenewed_time_left(const Holder& holder);
 
 }  // namespace klock

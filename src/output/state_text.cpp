@@ -33,7 +33,8 @@ std::string summary(const LockState& state) {
   return {};
 }
 
-// Says how many servers have the hold. Returns "" unless the store has several servers.
+// Returns ", on 2 of 3 servers" to say how many servers of a Redlock have the hold. Returns "" for other
+// stores.
 std::string servers_holding(const Holder& holder, const LockState& state) {
   if (state.servers == 0) return {};
   return ", on " + std::to_string(holder.servers) + " of " + std::to_string(state.servers) + " servers";

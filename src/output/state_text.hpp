@@ -10,7 +10,8 @@
 
 namespace klock {
 
-// `klock status` for people: per lock one line with its state, then indented lines for holders and waiters.
+// The text of `klock status`: for each lock one line with its state, then indented lines for its holders and
+// waiters.
 std::string status_text(const std::vector<LockState>& states, const std::string& store);
 
 // The documented JSON array of `klock status --json` (see klock-json(5)), ending in a newline. Invalid
@@ -21,7 +22,7 @@ std::string status_json(const std::vector<LockState>& states, const std::string&
 std::string marker_json(const LockName& lock, const std::string& store, const std::string& once,
                         const std::optional<Marker>& marker);
 
-// `klock list` for people: an aligned table with the header line NAME STATE HOLDER SINCE LEFT WAITERS.
+// The text of `klock list`: an aligned table with the header line NAME STATE HOLDER SINCE LEFT WAITERS.
 // Returns "" if there are no locks.
 std::string list_text(const std::vector<LockState>& states);
 

@@ -71,8 +71,8 @@ std::int64_t before(const Event& event, const std::optional<Milliseconds>& time)
   return event.wall_ms() - (time ? time->count() : 0);
 }
 
-// Ends the open holds of all spans but `holder`, and shows their end as unknown. When somebody gets the lock
-// exclusively, all earlier holds must have ended.
+// Ends at `when` the open holds of all spans except the one at index `holder`, and shows their end as
+// unknown. When somebody gets the lock exclusively, all earlier holds must have ended.
 void end_earlier_holds(Lane& lane, std::size_t holder, std::int64_t when) {
   for (std::size_t i = 0; i < lane.spans.size(); ++i) {
     Span& span = lane.spans[i];

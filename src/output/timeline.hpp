@@ -11,9 +11,10 @@
 
 namespace klock {
 
-// The chart has a line for each claim. Time runs from left to right, from `from_ms` (0 means the first event)
-// to `to_ms`. Each claim's line has at most `width` columns; a `width` below 40 counts as 40. `events` must
-// be sorted oldest first. A hold whose end was not logged ends where the next exclusive hold begins.
+// The chart has a line for each claim. Time runs from left to right, from `from_ms` (0 means the start of the
+// earliest claim) to `to_ms` or the last event, whichever is later. Each claim's line has at most `width`
+// columns; a `width` below 40 counts as 40. `events` must be sorted oldest first. A hold whose end was not
+// logged ends where the next exclusive hold begins.
 std::string timeline_text(const std::vector<Event>& events, std::int64_t from_ms, std::int64_t to_ms,
                           std::size_t width);
 

@@ -150,8 +150,8 @@ Parsed parse_socket(std::string_view rest) {
   return url;
 }
 
-// Checks the login in a URL with several hosts. A host before the login would be read as part of the user
-// name.
+// Returns the mistake if a URL with several hosts has more than one '@', or a comma before its '@'; otherwise
+// nullopt. A host before the login would be read as part of the user name.
 std::optional<Wrong> misplaced_login(std::string_view rest) {
   if (std::count(rest.begin(), rest.end(), '@') > 1)
     return Wrong{"several '@'", "give one login, before all hosts; in a password write @ as %40"};
@@ -165,7 +165,8 @@ std::optional<Wrong> misplaced_login(std::string_view rest) {
 
 constexpr char k_only_database[] = "after the hosts only /DB, a number, is allowed";
 
-// Returns false if `path` is neither empty nor the number of a database.
+// Stores the database number in `path` in `url`; an empty `path` means 0. Returns false if `path` is anything
+// else.
 bool take_database(std::string_view path, RedisUrl& url) {
   const std::optional<int> database = path.empty() ? 0 : parse_database(path);
   url.database = database.value_or(0);
@@ -263,7 +264,8 @@ std::string_view scheme_of(std::string_view text) {
   return end != std::string_view::npos && text[end] == ':' ? text.substr(0, end) : std::string_view();
 }
 
-// How much of "host:port" at the start of `text` is certainly not part of a password.
+// The length of the leading part of `text` that can be shown: the host, and the port if that is at most five
+// digits. The rest may contain a password.
 std::size_t harmless_length(std::string_view text) {
   const std::size_t colon = text.find(':');
   const std::size_t end = std::min({text.find_first_of("/?#"), text.size()});
@@ -298,13 +300,14 @@ Parsed parse(const std::string& text) {
   return tl::unexpected<Wrong>(scheme_mistake(whole));
 }
 
-// Whether an '@' in the well-formed URL `text` ends a login. In "local:" and "unix:///" URLs an '@' is part
-// of the path. `text` must have passed through with_usual_scheme().
+// Whether the scheme of the well-formed URL `text` allows a login. In "local:" and "unix:///" URLs an '@' is
+// part of the path. `text` must have passed through with_usual_scheme().
 bool may_have_login(std::string_view text) {
   return !text.starts_with("local:") && !text.starts_with("unix:///");
 }
 
-// A login without a colon is hidden completely: it may be a password whose colon was forgotten.
+// Replaces the password by "***". A login without a colon is hidden completely: it may be a password whose
+// colon was forgotten.
 std::string redact_well_formed(std::string_view text) {
   const std::size_t start = text.find("://");
   const std::size_t at = text.rfind('@');

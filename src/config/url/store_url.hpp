@@ -43,15 +43,15 @@ struct RedisUrl {
   Secret password;
   std::string host;  // name or address without brackets; empty for a socket path
   std::uint16_t port = 6379;
-  std::string socket_path;  // unix://
+  std::string socket_path;  // the socket of a unix:// URL; empty for TCP
   int database = 0;
   std::optional<TlsSettings> tls = {};  // nullopt: no TLS
-  std::string login_advice = {};        // the likely cause if the server refuses the login; shows no secret
+  std::string login_advice = {};        // a hint to show if the server refuses the login; has no secret
 };
 
 // A Redis master whose address is looked up through Sentinels.
 struct SentinelUrl {
-  std::vector<RedisUrl> sentinels;  // at least one; with the Sentinels' own login
+  std::vector<RedisUrl> sentinels;  // at least one; their login is separate from the master's
   std::string master;               // the name by which the Sentinels know the master
   RedisUrl server;                  // the master's login and database; the host is left empty
 };
@@ -94,7 +94,8 @@ std::vector<RedisUrl*> servers_of(StoreUrl& url);
 enum class Keep { nothing, user };
 std::string without_login(std::string text, Keep keep);
 
-// Whether `text` contains "user:password@", even if `text` is not a valid URL.
+// Guesses whether `text` has a password, even if `text` is not a valid URL: looks for ":PASSWORD" before the
+// last '@'. Misses a password that contains a ',' or a '/'.
 bool shows_password(const std::string& text);
 
 // Returns the URL for display, with `***` in place of a password. In a malformed URL it hides everything that

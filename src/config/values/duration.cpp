@@ -100,7 +100,7 @@ std::string_view without_leading_spaces(std::string_view text) {
   return text.substr(std::min(text.find_first_not_of(' '), text.size()));
 }
 
-// Parses amounts with units, the largest unit first: "1h30m", "1 hour 30 min".
+// Adds up amounts with units: "1h30m", "1 hour 30 min". Each unit must be smaller than the one before it.
 std::optional<Duration> sum_of_units(std::string_view text, Duration limit) {
   if (text.empty() || text.ends_with(' ')) return std::nullopt;
   Duration sum = Duration::zero();
@@ -121,7 +121,7 @@ std::optional<Duration> sum_of_units(std::string_view text, Duration limit) {
 }
 
 // Rewrites the text after the P of an ISO 8601 duration with klock's units: "1DT5M" -> "1d5m". Returns "" if
-// the text is malformed.
+// a letter is unknown or out of place; sum_of_units() checks the rest.
 std::string units_of_iso(std::string_view text) {
   std::string units;
   bool in_time = false;

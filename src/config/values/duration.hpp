@@ -17,7 +17,7 @@ inline constexpr Duration k_longest_duration = std::chrono::hours(365 * 24);
 // than `limit`. `limit` may be up to 100 years.
 std::optional<Duration> parse_duration(std::string_view text, Duration limit = k_longest_duration);
 
-// The shortest exact form ("15s", "1.5s", "200ms"), for messages.
+// Formats `value` for messages, without rounding and with a single unit: "2m", "90s", "1.5s", "200ms".
 std::string format_duration(Duration value);
 
 }  // namespace klock

@@ -120,8 +120,9 @@ Moment moment_at(tm day, const TimeOfDay& time) {
           std::max(one, other) * 1000 + time.within_second.last_ms};
 }
 
-// Inserts the separators into a compact time or date: "0300" -> "03:00", "20261227t030000z" -> "2026-12-27
-// 03:00:00z". Other text is returned unchanged, and so is a number that may be meant as seconds.
+// Inserts the separators into a compact time or date: "0300" becomes "03:00", and "20261227t030000z" becomes
+// "2026-12-27 03:00:00z". Other text is returned unchanged. That includes "1200", which may be meant as
+// seconds: a time without a date needs a leading 0.
 std::string with_separators(std::string_view text) {
   std::string result;
   const std::size_t digits = count_digits(text);
@@ -174,7 +175,8 @@ std::optional<Duration> time_ago(std::string_view text) {
   if (lower.starts_with("now-") || lower.starts_with("now+")) text.remove_prefix(3);
   const bool ahead = skip_over(text, "+");
   if (!ahead && !skip_over(text, "-") && lower.ends_with(" ago")) text.remove_suffix(4);
-  // These are not durations: "22:00:05" is a time of day, and "22.30" is meant as a time of day or a date.
+  // Refuse a bare "22:00:05" and "22.30", although they parse as durations: the user means a time of day or a
+  // date.
   const bool is_number = text.find_first_not_of("0123456789.") == std::string_view::npos;
   if ((text.size() == lower.size() && text.find(':') != std::string_view::npos) ||
       (is_number && text.size() == 5 && text[2] == '.'))
@@ -204,7 +206,7 @@ std::optional<Moment> parse_moment(std::string_view typed, std::int64_t now_ms, 
   if (!take_time(text, time) || !text.empty()) return std::nullopt;
   if (has_date) return moment_at(day, time);
 
-  const time_t in_zone = now + time_t{60} * time.minutes_east;  // that zone may have a different date
+  const time_t in_zone = now + time_t{60} * time.minutes_east;  // the typed zone's date may differ from ours
   if (!time.is_local && !::gmtime_r(&in_zone, &day)) return std::nullopt;
   const Moment today = moment_at(day, time);
   --day.tm_mday;

@@ -16,8 +16,8 @@ struct Moment {
 };
 
 // Parses a time as klock-syntax(7), "Times", describes it. A time of day without a date means today. If that
-// is later than `now_ms`, it means yesterday, provided that yesterday's time is later than `after_ms`.
-// Returns nullopt if `typed` is not a time. Blocking: reads the time zone's file.
+// time has not come yet at `now_ms`, it means yesterday, provided that yesterday's time is later than
+// `after_ms`. Returns nullopt if `typed` is not a time. Blocking: reads the time zone's file.
 std::optional<Moment> parse_moment(std::string_view typed, std::int64_t now_ms, std::int64_t after_ms = 0);
 
 }  // namespace klock

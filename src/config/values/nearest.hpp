@@ -11,10 +11,11 @@ namespace klock {
 // Returns `word` in lower case, with '-' in place of '_'.
 std::string usual_spelling(std::string_view word);
 
-// Returns the candidate that `typed` most likely means, or "" if none is close. A candidate is close if it
-// begins with `typed` and `typed` has three or more letters, or if `typed` misspells it. A misspelling has at
-// most two letters added, dropped, changed or swapped, and fewer than half of the candidate's letters. Of two
-// equally close candidates, the first wins.
+// Returns the candidate that `typed` most likely means, or "" if none is close. The first rule that finds a
+// candidate decides: (1) `typed` is at most one edit away from it; (2) it begins with `typed`, which has
+// three or more letters; (3) `typed` is two edits away from it. An edit adds, drops or changes a letter, or
+// swaps two neighbours. The edits must be fewer than half of the candidate's letters. Of two equally close
+// candidates, the first wins.
 std::string_view nearest_word(std::string_view typed, const std::vector<std::string_view>& candidates);
 
 }  // namespace klock

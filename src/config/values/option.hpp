@@ -19,12 +19,12 @@ bool has_item(std::string_view list, std::string_view item);
 enum class Offer {
   nothing,
   choices,
-  beginnings,  // choices that are only the start of the word
+  beginnings,  // like `choices`, but each is only the start of the word, such as "redis://"
   files,
   locks,
   processes,
   shell_command,
-  command  // a program, and all words after it are its arguments
+  command  // a program's name; all words after it are that program's arguments
 };
 
 // The TOML type of a value in the configuration file. A number may also be written as a string.
@@ -38,7 +38,8 @@ struct ValueForm {
   std::string_view choices = {};  // a comma-separated list
   TomlType toml = TomlType::text;
   bool (*accepts)(std::string_view) = nullptr;  // nullptr: accept any text that parses as the setting's type
-  std::string_view expected = {};               // ends the error "'x' is not ..."; empty: list the choices
+  // What a valid value is, for the error "'x' is not EXPECTED". If it is empty, the error lists the choices.
+  std::string_view expected = {};
   bool absolute = false;  // make the path absolute, because a keeper changes its working directory
 
   std::string placeholder() const;                   // returns `name`, or the choices if `name` is empty
@@ -64,8 +65,8 @@ enum class Heading {
   general
 };
 
-// These two can stand in OptionUse::subcommands in place of a list. An option that uses either of them may
-// also come before the subcommand on the command line.
+// k_everywhere and k_with_a_store can stand in OptionUse::subcommands in place of a list. An option that uses
+// either of them may also come before the subcommand on the command line.
 inline constexpr std::string_view k_everywhere = "(all)";
 inline constexpr std::string_view k_with_a_store = "(all that have a store)";
 
@@ -86,7 +87,7 @@ enum class Trait {
   none,
   repeats,        // every occurrence counts, not only the last
   ends_line,      // the rest of the command line is ignored, as after --help
-  finds_locks,    // completion needs the option to ask the right store for lock names
+  finds_locks,    // the option selects the store, so completion passes it on when it looks up lock names
   is_the_command  // the option's value is the command (-c), so no other command may follow
 };
 
@@ -99,13 +100,13 @@ struct Option {
   ValueForm value = k_switch;
 
   // For settings only:
-  std::string_view preset = {};    // the default, as a user would write it; empty: zero, off, none
+  std::string_view preset = {};    // the default, as a user would write it; empty: zero, off or no value
   std::string_view if_none = {};   // what -v shows if an optional setting has no value
   const char* variable = nullptr;  // its environment variable; nullptr: none
   bool in_file = true;             // whether klock.toml may set it
   struct {
     std::string_view setting, value;
-  } stands_for = {};  // a switch that is short for a value of another setting
+  } stands_for = {};  // for a switch that is short for a value of another setting: -n for wait = 0
   Told told = Told::if_given;
   int listed = k_at_the_end;       // the position in the output of -v, and among the variables in --help
   std::string_view also_for = {};  // subcommands that use the setting, but have no flag for it
@@ -123,7 +124,7 @@ struct Option {
 // Returns `text` with its first "{}", if there is any, replaced by `part`.
 std::string filled(std::string_view text, std::string_view part);
 
-// Shortens `text` for a message: returns its first 200 bytes, followed by "..." if there are more.
+// Shortens `text` for a message: returns at most its first 200 bytes, followed by "..." if there are more.
 std::string excerpt(std::string_view text);
 
 }  // namespace klock

@@ -24,7 +24,8 @@ std::string accident_in(std::string_view text);
 // Whether `text` begins and ends with a quote, straight or typographic.
 bool is_in_quotes(std::string_view text);
 
-// Whether `text`, the start of a file, is UTF-16.
+// Guesses whether `text`, the start of a file, is UTF-16: from a byte order mark, or from NULs in its first
+// four bytes.
 bool is_utf16(std::string_view text);
 
 // Whether `value` looks like "-n" or "--ttl". An option gets such a value by accident: in `--prefix $P -n`

@@ -36,7 +36,8 @@ std::string on_lease(const GroupStatistics& group) {
   if (ttl == 0) return {};
   const std::uint64_t outage = group.late.max_ms;
   const std::uint64_t lost = group.count(EventKind::lost) + group.count(EventKind::expired);
-  // An outage may begin up to a third of the lease after the last renewal.
+  // An outage may begin up to a third of the lease after the last renewal. So advise a lease that is three
+  // times as long as the longest outage.
   if (outage * 3 > ttl)
     return "the store was unreachable for up to " + as_measured(outage) + " of the " + as_measured(ttl) +
            " lease: --ttl " + as_option(outage * 3) + " would leave room";

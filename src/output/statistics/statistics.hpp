@@ -21,8 +21,8 @@ std::string statistics_json(const std::vector<GroupStatistics>& groups);
 std::string statistics_prometheus(const std::vector<GroupStatistics>& groups, const std::string& store,
                                   const std::optional<Activities>& activities = std::nullopt);
 
-// The output of --expect: a line for each group that has had no success within `period`, or "" if every group
-// has had a success. Safe for a terminal.
+// The output of --expect: a line for each group that has had no success within the last `period`, or "" if
+// there is no such group. Safe for a terminal.
 std::string missed_successes(const std::vector<GroupStatistics>& groups, Milliseconds period,
                              const std::string& store);
 

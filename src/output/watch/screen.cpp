@@ -28,7 +28,8 @@ constexpr const char* k_leave = "\033[0m\033[?7h\033[?25h\033[?1049l";
 // How long enter() and leave() wait if the terminal's buffer is full.
 constexpr Duration k_write_timeout = std::chrono::seconds(2);
 
-// SIGTTOU must not stop us while we restore the terminal.
+// Restores the terminal's settings. SIGTTOU is blocked, as it would stop us if we are in the background by
+// now.
 void restore(const termios& before) {
   const Blocked blocked(only(SIGTTOU));
   tcsetattr(STDIN_FILENO, TCSANOW, &before);
@@ -62,8 +63,8 @@ ScreenSize screen_size() {
   return size;
 }
 
-// Reopens the terminal, so that O_NONBLOCK does not affect other processes. If that fails, as after su,
-// writing may block.
+// Reopens the terminal, so that our O_NONBLOCK does not affect other processes. If that fails, as after su,
+// standard output is used instead, and a write may block.
 Screen::Screen()
     : own_output_(open("/proc/self/fd/1", O_WRONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC)),
       output_(own_output_ ? own_output_.get() : STDOUT_FILENO) {

@@ -24,9 +24,9 @@ struct ScreenSize {
 };
 ScreenSize screen_size();
 
-// Takes over the terminal on standard input and output. It shows the alternate screen without a cursor, and
-// reads each key at once, without echo. Ctrl-C and similar keys still send their signals. leave() and the
-// destructor restore the terminal. Use it from one thread only.
+// Controls the terminal on standard input and output. After enter(), it shows the alternate screen without a
+// cursor, and reads each key at once, without echo. Ctrl-C and similar keys still send their signals. leave()
+// and the destructor restore the terminal. Use it from one thread only.
 // Precondition: standard input and output are terminals, and this process is in the foreground.
 class Screen {
  public:

@@ -62,7 +62,7 @@ void add_holder(Cells& cells, const Holder& holder, bool held) {
   cells[c_message] = escape_text(holder.who.message, 500);
 }
 
-// Facts about the lock itself (name, mode, waiters) appear only in the lock's first row.
+// Facts about the lock itself (name, mode, waiters) appear only in the first visible row of that lock.
 Cells cells_of(const WatchRow& row, bool first_of_lock) {
   const LockState& state = *row.state;
   Cells cells{"", "", "-", "-", "-", "", ""};
@@ -95,7 +95,7 @@ std::size_t spare(const Widths& widths, Column column) {
 }
 
 // Narrows the name and holder columns by `excess` in total. A column that needs less than half of the
-// remaining room keeps its width, and the other column gets the rest.
+// remaining room keeps its width, and the other column gets the rest. Otherwise each gets half.
 void take_from_name_and_holder(Widths& widths, std::size_t excess) {
   const std::size_t room = widths[c_name] + widths[c_holder] - excess;
   const std::size_t half = widths[c_holder] != 0 ? room / 2 : room;

@@ -27,7 +27,7 @@ bool is_wanted(const LockState& state, const std::string& filter) {
   });
 }
 
-// The smallest rank comes first.
+// A lock's sort key. The lock with the smallest key comes first, and the second number breaks ties.
 using Rank = std::pair<std::int64_t, std::int64_t>;
 
 Rank rank_of(const LockState& state, WatchSort sort) {

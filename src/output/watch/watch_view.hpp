@@ -24,10 +24,10 @@ struct WatchView {
   bool reversed = false;
   std::string filter;   // show only locks with this text in their name or in a holder's details
   bool typing = false;  // the filter is being typed
-  std::size_t top = 0;  // the row that is shown first
+  std::size_t top = 0;  // the scroll position: the index of the first visible row
 };
 
-// One line of the table: a holder of a lock, or a lock that has none.
+// One line of the table: a lock and one of its holders. `holder` is nullptr if the lock has none.
 struct WatchRow {
   const LockState* state = nullptr;
   const Holder* holder = nullptr;
@@ -41,7 +41,7 @@ std::vector<WatchRow> watch_rows(const std::vector<LockState>& states, const Wat
 // How far the view can scroll, according to the last frame drawn.
 struct WatchReach {
   std::size_t page = 0;  // rows that are shown at once
-  std::size_t last = 0;  // the largest `top` that makes sense
+  std::size_t last = 0;  // the WatchView::top at which the last row is at the bottom of the screen
 };
 
 // Applies a key press to the view. Returns false if the key asks to quit.

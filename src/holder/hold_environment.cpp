@@ -43,8 +43,9 @@ void drop_from_middle(std::vector<KnownToken>& tokens, std::size_t most) {
   tokens.erase(middle, middle + surplus);
 }
 
-// Like drop_from_middle(), but spares each token whose keeper is alive, so more than `most` may remain. Reads
-// all of /proc if there are more than `most` tokens.
+// Shortens `tokens` towards `most` by dropping tokens that have no live keeper, oldest first. The first
+// `most` / 2 tokens always stay. More than `most` tokens may remain. Reads all of /proc if there are more
+// than `most` tokens.
 void drop_unkept(std::vector<KnownToken>& tokens, std::size_t most) {
   if (tokens.size() <= most) return;
   std::vector<pid_t> keepers = all_processes();

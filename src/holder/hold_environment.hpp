@@ -44,8 +44,9 @@ std::vector<KnownToken> known_tokens();
 // Like known_tokens(), but leaves out the tokens of runs that went on without a lock.
 std::vector<Token> ancestor_tokens();
 
-// The value of KLOCK_HELD for a command that runs under `own`: the known tokens, followed by `own`. If there
-// are too many, the tokens whose keepers are alive are the last to be dropped.
+// The value of KLOCK_HELD for a command that runs under `own`: the known tokens, followed by `own`. The value
+// has at most 64 tokens. The oldest ones always stay; of the others, those without a live keeper are dropped
+// first.
 std::string held_tokens(const KnownToken& own);
 
 // The variables that describe a hold to its command or shell: KLOCK_NAME, KLOCK_TOKEN, KLOCK_FENCE,
@@ -53,7 +54,7 @@ std::string held_tokens(const KnownToken& own);
 std::vector<std::pair<std::string, std::string>> hold_variables(const Claim& claim, Fallback fallback,
                                                                 std::uint64_t fence);
 
-// Whether one of `holders` has one of these tokens.
+// Whether one of `holders` has the id of one of the tokens in `ours`.
 bool is_among(const std::vector<Holder>& holders, const std::vector<Token>& ours);
 
 }  // namespace klock

@@ -20,14 +20,15 @@ Fd label_hold(std::string_view id);
 // Whether `pid` has the hold label for `id`. False if the process cannot be inspected.
 bool has_hold_label(pid_t pid, std::string_view id);
 
-// Whether a process with this environment, as /proc shows it, was started under the hold with this id.
+// Whether a process with this environment, as /proc shows it, was started under the hold with this id: its
+// KLOCK_TOKEN begins with `id`, or its KLOCK_HELD contains `id`.
 bool is_under_hold(const std::string& environment, std::string_view id);
 // Applies is_under_hold() to the environment of process `pid`. False if the process cannot be inspected.
 bool runs_under_hold(pid_t pid, std::string_view id);
 
 // Publishes the variables (NAME=VALUE) that a run gives its command, because after `env -i` they exist
-// nowhere else. Only users who may read the command's environment can see them. Lasts until the descriptor is
-// closed. Best effort.
+// nowhere else. They are in a memory file under /proc/PID/fd until the returned descriptor is closed. Only
+// users who may read the command's environment can see them. Best effort.
 Fd show_variables(const std::vector<std::string>& variables);
 
 // The values of `variable` that process `pid` has published with show_variables(); "" if we may not read

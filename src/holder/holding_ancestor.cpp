@@ -16,7 +16,8 @@ namespace {
 constexpr Duration k_age_error = std::chrono::seconds(2);
 constexpr pid_t k_most_forks_in_a_tick = 10'000;
 
-// Within one clock tick the lower pid came first, unless the numbers have just wrapped around.
+// Whether `one` was started before `other`. If both started in the same clock tick, the lower pid came first,
+// unless the pids are so far apart that they must have wrapped around.
 bool started_before(const ProcessFacts& one, const ProcessFacts& other) {
   if (one.started != other.started) return one.started < other.started;
   return (one.pid < other.pid) == (std::abs(one.pid - other.pid) < k_most_forks_in_a_tick);

@@ -18,9 +18,10 @@ struct HoldingAncestor {
 };
 
 // Finds `holder` in `ancestors`, which lists this process and then its ancestors. Uses only public facts from
-// the kernel, and needs no token. Also returns nullopt for a shell that started us before it had the hold, or
-// whose keeper has gone, because such a hold can end while we wait. A holder without an id is matched by pid
-// alone. Reads /proc only if the holder's pid is in `ancestors`.
+// the kernel, and needs no token. Returns nullopt if the holder is not among them or is in cooldown, and also
+// for a shell that started us before it had the hold, or whose keeper has gone, because such a hold can end
+// while we wait. An ancestor whose hold has no id is matched by its pid and start time alone. Reads /proc
+// only if the holder's pid is in `ancestors`.
 std::optional<HoldingAncestor> holding_ancestor(const Holder& holder,
                                                 const std::vector<ProcessFacts>& ancestors);
 

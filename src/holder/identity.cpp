@@ -35,7 +35,7 @@ std::string origin() {
   return boot.substr(0, 8) + "/" + std::string(space.data(), static_cast<std::size_t>(length));
 }
 
-// The arguments of a klock process, each between NULs.
+// The command line of process `pid`, with a NUL before and after each argument.
 std::string arguments_of(pid_t pid) {
   return '\0' + read_small_file(in_proc(pid, "cmdline"), std::size_t{1} << 20);
 }

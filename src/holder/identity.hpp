@@ -19,10 +19,10 @@ ProcessInfo describe_self(std::string program, std::string message);
 // Whether `who.pid` belongs to our pid namespace and to this boot.
 bool is_from_here(const ProcessInfo& who);
 
-// True only if `who` is_from_here() and all of these are gone: its process, the guard of lock `name`, any
-// process with the hold's label (hold_label.hpp), and any process started under the hold (its KLOCK_TOKEN or
-// KLOCK_HELD has the token of `token_id`). False for a hold without a process (pid 0). Reads /proc, and is
-// false if some process cannot be inspected.
+// True only if `who` is_from_here() and all of these are gone: its process, any orphaned guard with `name`
+// among its arguments, any process with the hold's label (hold_label.hpp), and any process started under the
+// hold (its KLOCK_TOKEN or KLOCK_HELD has the token of `token_id`). False for a hold without a process (pid
+// 0). Reads /proc, and is false if some process other than init cannot be inspected.
 bool provably_dead(const ProcessInfo& who, const std::string& name, std::string_view token_id);
 
 }  // namespace klock

@@ -26,7 +26,7 @@ tl::unexpected<Error> cannot_write(const std::string& path, int code) {
   return system_failure("cannot write the outcome file " + path, code);
 }
 
-// Waits two seconds at most for a pipe whose reader is slow.
+// Writes all of `text`. If a non-blocking pipe is full, waits for its reader for two seconds at most.
 Status write_all(int fd, std::string_view text, const std::string& path) {
   const Instant deadline = BootClock::now() + std::chrono::seconds(2);
   const NoFileLimitSignal quiet;
@@ -48,8 +48,9 @@ Status write_in_place(const std::string& path, const std::string& text, int flag
   return write_all(file.get(), text, path);
 }
 
-// The descriptor that a path such as "/dev/stderr" or "/dev/fd/2" names. Such a path must neither be replaced
-// nor opened: a reopened file would be written from its start, and a socket cannot be opened at all.
+// Returns 1 or 2 if `path` names our standard output or error, as "/dev/stderr" and "/dev/fd/2" do. Such a
+// path must neither be replaced nor opened: a reopened file would be written from its start, and a socket
+// cannot be opened at all.
 std::optional<int> standard_descriptor(const std::string& path) {
   if (path == "/dev/stdout" || path == "/dev/fd/1" || path == "/proc/self/fd/1") return 1;
   if (path == "/dev/stderr" || path == "/dev/fd/2" || path == "/proc/self/fd/2") return 2;

@@ -5,7 +5,7 @@
 
 namespace klock {
 
-// Returns how long the wait has lasted.
+// Marks the wait as over, and returns how long it has lasted; 0 if we did not wait.
 Milliseconds RecordingAcquisition::end_wait() {
   return waiting_since_ ? elapsed_since(*std::exchange(waiting_since_, std::nullopt)) : Milliseconds(0);
 }
@@ -25,7 +25,8 @@ void RecordingAcquisition::on_lease(const Lease& lease) {
   if (recorder_->store().capabilities().leases || claim_.detached)
     start.ttl = std::chrono::floor<Milliseconds>(claim_.ttl);
   start.waited = end_wait();
-  // A run logs its start later, so that its command is not delayed. A script's hold has no command to start.
+  // A run logs `acquired` later, so that its command is not delayed. A script's hold has no command to start,
+  // so it is logged at once.
   if (claim_.for_script)
     static_cast<void>(recorder_->record(start));
   else

@@ -107,8 +107,8 @@ Result<Renewal> RecordingHold::check(Extend extend, Instant deadline, Interrupt 
   return renewal;
 }
 
-// Whether no other process would log the end of the hold with our token, so that we must. A store that logs
-// events itself is not queried.
+// Whether this is an attached hold whose end no other process would log, so that we must. That is so in the
+// guard, and when we release a detached hold in a store that does not log events itself.
 bool RecordingHold::is_unattended(Instant deadline, Interrupt interrupt) {
   if (!is_attached_) return false;
   if (is_guards_release()) return true;
@@ -121,8 +121,8 @@ bool RecordingHold::is_unattended(Instant deadline, Interrupt interrupt) {
 }
 
 // Whether the log has the start of our hold but not its end. A killed process may have logged neither, and a
-// process that removes a hold logs the end itself. Only recent events matter. Returns true if the log cannot
-// be read, so that the end is logged.
+// process that removes a hold logs the end itself. Returns true, so that the end is logged, if the log cannot
+// be read or the store logs events itself.
 bool RecordingHold::lacks_end(Instant deadline, Interrupt interrupt) const {
   if (recorder_->store().capabilities().logs_events) return true;
   const auto page = recorder_->store().history().events({}, deadline, interrupt);

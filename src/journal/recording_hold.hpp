@@ -52,7 +52,7 @@ class RecordingHold final : public Hold {
   const bool is_attached_;
   bool command_started_ = false;
   std::optional<Lease> lease_;  // the lease of our own hold, until its end is logged
-  std::optional<Event> start_;  // the event `acquired`, while it is put off for the command's start
+  std::optional<Event> start_;  // the event `acquired`, not logged yet so as not to delay the command
   Instant confirmed_at_ = BootClock::now();
   std::string joined_id_;  // the id of the hold that we have joined
   // The wall-clock time just before the release, or 0 until then. The end is logged with this time, because

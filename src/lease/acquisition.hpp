@@ -26,9 +26,9 @@ struct Completed {
 };
 using Attempt = std::variant<Lease, Busy, Completed, Interrupted>;
 
-// Why a waiter leaves the queue, for the log.
+// Why a waiter leaves the queue, for the log. `kind` is gave_up or timed_out.
 struct WaitEnd {
-  EventKind kind = EventKind::gave_up;  // or timed_out
+  EventKind kind = EventKind::gave_up;
   std::string reason = {};
 };
 

@@ -28,12 +28,15 @@ struct ProcessInfo {
   std::string host;
   pid_t pid = 0;             // 0: unknown, or a hold that no process keeps (Claim::detached)
   std::string program;       // the command's name, without its arguments
-  std::string message;       // -m
+  std::string message;       // the text of the option -m
   std::string origin;        // boot id and pid namespace; `pid` is meaningful only within the same origin
   std::string command = {};  // the whole command line, only with --record-command full
-  // These two let another process count this hold or waiter in the statistics. An older klock stores neither.
-  std::string group = {};   // see group_of(); empty: unknown
-  bool has_result = false;  // a run: counts as failed if somebody else ends its hold or finds it ended
+  // `group` and `has_result` let another process count this hold or waiter in the statistics. An older klock
+  // stores neither.
+  std::string group = {};  // see group_of(); empty: unknown
+  // True for a run, which the statistics count as succeeded or failed. It counts as failed if another process
+  // ends its hold, or finds that the hold has ended.
+  bool has_result = false;
 };
 
 // ProcessInfo::program of a hold of `acquire --for`.
@@ -75,7 +78,7 @@ struct Claim {
   bool reclaim = false;  // --on-gone reclaim: restore a missing record if nobody held the lock since
   // The hold lives without a process: until its ttl is over or somebody releases it by its token.
   bool detached = false;
-  bool for_script = false;                      // held for a script: anyone with the token may end it at once
+  bool for_script = false;                      // from `klock acquire`; its token can end it at once
   bool by_token = false;                        // refers to another process's hold, by its token
   std::optional<std::size_t> max_waiters = {};  // give up if this many are waiting already
   std::size_t wait_replicas = 0;                // the lock is ours only once this many replicas have it

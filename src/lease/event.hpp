@@ -20,9 +20,9 @@ namespace klock {
 enum class EventKind {
   waiting,       // the waiter has joined the queue
   acquired,      // the lock was taken, after waiting for Event::waited
-  timed_out,     // busy: not acquired in the time given, without waiting (-n), or with too many waiters
+  timed_out,     // the lock stayed busy until the time limit, was busy with -n, or had too many waiters
   gave_up,       // interrupted, or ended by an error, while waiting
-  skipped,       // the work was done already
+  skipped,       // the work of --once was done already
   renewed_late,  // the renewal was overdue: it came Event::late after the previous one
   reclaimed,     // the hold's record was missing and has been restored
   released,
@@ -61,13 +61,15 @@ struct Event {
   ProcessInfo who;          // the holder or waiter
   std::optional<Milliseconds> waited = {};
   std::optional<Milliseconds> held = {};
-  std::optional<Milliseconds> late = {};  // time since the last confirmation, or length of the outage
-  std::string by = {};                    // who has forced the release or sent the stop request
+  // For renewed_late and reclaimed: the time since the last confirmed renewal. For reconnected: the length of
+  // the outage.
+  std::optional<Milliseconds> late = {};
+  std::string by = {};  // who has forced the release or sent the stop request
   std::string reason = {};
-  // These are used only by the statistics and are not logged.
+  // The members from here on are used only by the statistics and are not logged.
   std::string group = {};                // the group that the user chose (Claim::group)
-  std::optional<Milliseconds> ttl = {};  // for `acquired`, in stores with leases
-  bool unrenewed = false;                // a hold that nobody renews
+  std::optional<Milliseconds> ttl = {};  // for `acquired`: the lease's length, if there is one
+  bool unrenewed = false;                // the hold is detached: nobody renews it
   RunResult result = RunResult::none;
   // If true, the statistics count only `result`, because the end of the hold is yet to come or has been
   // counted already.

@@ -9,7 +9,7 @@ namespace klock {
 namespace {
 
 constexpr std::size_t k_longest_member = 2000;
-constexpr std::size_t k_longest_line = 100'000;  // more than all members together, in ASCII
+constexpr std::size_t k_longest_line = 100'000;  // more than any event takes, even fully escaped
 
 class Line {
  public:

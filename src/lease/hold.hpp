@@ -24,19 +24,23 @@ struct Lease {
   Instant acquired_at{};
   Instant deadline = k_never;
   std::uint64_t fence = 0;
-  bool joined = false;  // an ancestor's hold (Claim::ancestors): it renews; the hold lasts until we leave
-  std::string joined_id = {};     // the id of that hold, where it is known
+  // We have joined an outer run's hold (Claim::ancestors). That run renews the hold, which does not end
+  // before we have released it too.
+  bool joined = false;
+  std::string joined_id = {};     // the id of the joined hold, if known
   std::string unwritten = {};     // why the hold's details could not be stored; the lock still works
-  bool fence_restarted = false;   // the last fence was above k_fence_limit, so this one comes from the clock
-  std::optional<Error> gap = {};  // whom this hold does not exclude, although they would expect it
+  bool fence_restarted = false;   // the last fence reached k_fence_limit, so this one comes from the clock
+  std::optional<Error> gap = {};  // a warning that this hold fails to exclude some other users
 };
 
-// Lua and JavaScript count exactly up to here. The clock reaches it in the year 2255.
+// Once a fence has reached this limit, the next one comes from the clock, because Lua and JavaScript count
+// exactly only up to 2^53. The clock itself reaches the limit in the year 2255.
 inline constexpr std::uint64_t k_fence_limit = (std::uint64_t{1} << 53) - 2;
 
 struct Interrupted {};
 
-// The outcomes of a renewal.
+// The outcomes of a renewal. Renewed: the hold is still ours. NotMine: somebody else has the lock. Gone: our
+// record is missing, and no other holder was found.
 struct Renewed {
   Instant deadline = k_never;
   std::optional<StopRequest> stop = {};  // somebody asks us to stop and release

@@ -27,8 +27,8 @@ Duration renewal_timeout(Duration ttl) {
   return std::clamp<Duration>(ttl / 6, std::chrono::milliseconds(50), std::chrono::seconds(5));
 }
 
-// In the worst case a try is under way when the store comes back. That try repeats its first packet after
-// half of its timeout, and if it fails, the next try follows after a pause.
+// In the worst case a try is under way when the store comes back. That try sends its first packet again after
+// half of its timeout. If the try fails, the next one follows after a pause.
 Duration time_to_reconnect(Duration ttl) {
   return renewal_timeout(ttl) / 2 + k_longest_renewal_pause;
 }

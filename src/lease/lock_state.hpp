@@ -26,15 +26,15 @@ struct Holder {
   std::string fingerprint;  // opaque; LockStore::evict() acts only if the hold still has this value
   ProcessInfo who;
   std::int64_t since_wall_ms = 0;          // 0: unknown
-  std::optional<Milliseconds> held;        // by the store's clock
+  std::optional<Milliseconds> held;        // the age of the hold, by the store's clock
   std::optional<Milliseconds> expires_in;  // nullopt: no lease, or no expiry
   std::uint64_t fence = 0;                 // 0: unknown
-  bool cooldown = false;                   // finished, but --min-hold keeps its name or slot taken
+  bool cooldown = false;                   // the work has ended, but --min-hold keeps the lock or slot
   bool foreign = false;                    // the lock belongs to another program; `what` describes it
   std::string what;                        // if foreign: "string \"abc\"", "hash with 1 field", ...
   std::string client;                      // if foreign: a guess at the programs that write such locks, or ""
   std::size_t servers = 0;                 // how many of LockState::servers have this hold
-  bool shares = false;                     // a reader, or in a slot: there may be other holders
+  bool shares = false;                     // holds with --shared or --slots, so others may hold too
   bool in_slot = false;                    // holds a slot (--slots); implies `shares`
   bool file_only = false;                  // has flock(2) on LockName::file, and nothing in the store
   std::optional<Milliseconds> ttl;         // the lease that its process renews; nullopt: none, or unknown

@@ -41,14 +41,14 @@ struct EvictionRequest {
   LockName lock;
   StopRequest stop;
   How how = How::ask;
-  Duration timeout{};  // for each holder
+  Duration timeout{};  // the time limit for each holder
 };
 
 enum class Eviction {
-  done,     // asked, or removed
+  done,     // the holder was asked to stop, or the hold was removed
   changed,  // somebody else holds the lock by now, so nothing was done
   gone,     // nobody holds the lock
-  foreign   // another client's lock: it cannot be asked, only removed
+  foreign   // nothing was done: another program's lock cannot be asked to stop, only removed
 };
 
 struct EvictionResult {
@@ -67,7 +67,8 @@ class LockStore {
 
   const Capabilities& capabilities() const { return capabilities_; }
 
-  // Whether the capabilities allow the claim. Call it before acquire(). Errors: usage, with the reason.
+  // Checks the claim's mode, `max_waiters` and `once` against the capabilities. Call it before acquire().
+  // Errors: usage, with the reason.
   Status accepts(const Claim& claim) const;
 
   // For messages: the URL without any secret.
@@ -99,7 +100,8 @@ class LockStore {
   virtual std::vector<Result<EvictionResult>> evict(const EvictionRequest& request,
                                                     std::span<const Holder> holders) = 0;
 
-  // A store without a history, or without diagnostics, gives empty answers. Errors of markers(): usage.
+  // A store overrides facets(); callers use the other three functions. If the store lacks the facet,
+  // history() and diagnostics() return a stand-in that gives empty answers, and markers() fails (usage).
   virtual Facets facets() { return {}; }
   Result<MarkerStore*> markers();
   History& history();

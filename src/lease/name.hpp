@@ -48,8 +48,8 @@ std::optional<std::string> plain_name(const std::string& prefix, const std::stri
 // Source: the Redis Cluster specification, "Hash tags".
 std::string_view hash_tag(std::string_view key);
 
-// Whether `name` matches the shell pattern (fnmatch(3); empty: any name), as they are or both in their normal
-// spelling.
+// Whether `name` matches the shell pattern (fnmatch(3); empty: any name). Name and pattern are compared as
+// given, and then both in their normal spelling.
 bool matches(const std::string& name, const std::string& pattern);
 
 }  // namespace klock

@@ -175,7 +175,8 @@ bool Renewer::renew_once(Instant now) {
   if (std::exchange(in_trouble_, false)) report(Recovered{});
   if (renewed.reclaimed) report(Reclaimed{});
   if (!renewed.stop) return true;
-  // Report a second request only if it is a release by token, which may end the hold at once.
+  // After the first stop request, report another only if it is a release by token, which may end the hold at
+  // once.
   if (!std::exchange(asked_, true) || renewed.stop->released) report(StopAsked{std::move(*renewed.stop)});
   return when_asked_ == WhenAsked::go_on;
 }

@@ -43,14 +43,14 @@ inline constexpr Duration k_start_again = std::chrono::milliseconds(100);
 // passes.
 class Renewer {
  public:
-  enum class WhenAsked { end, go_on };  // what to do when asked to stop
+  enum class WhenAsked { end, go_on };  // whether renewing goes on after a stop request
 
   // `on_extended` is called from the thread with each confirmed new deadline; it must not block.
   Renewer(Hold& hold, Lease lease, Duration ttl, std::function<void(Instant)> on_extended,
           WhenAsked when_asked = WhenAsked::end);
-  ~Renewer();  // stop()
+  ~Renewer();  // calls stop()
 
-  // The latest time by which the thread must be running.
+  // When the first renewal is due, so that the thread must be running by then; k_never if there is no lease.
   Instant first_due() const;
 
   // Reports only Lost and StopAsked. Call it before start().
@@ -72,8 +72,8 @@ class Renewer {
   // caller should repeat it after k_start_again.
   bool start_or_poll();
 
-  // Checks once for stop requests, in the calling thread; takes microseconds. Does nothing if the renewal
-  // thread has started, or if the hold has a lease.
+  // Checks once, in the calling thread, for a stop request or a loss of the hold; takes microseconds. Does
+  // nothing if the renewal thread has started, or if the hold needs renewals (only kernel locks are polled).
   void poll_now();
 
   // Interrupts a renewal in flight and joins: when it returns nothing more will be sent. Idempotent.
@@ -106,7 +106,7 @@ class Renewer {
   bool asked_ = false;
   bool in_trouble_ = false;
   std::string own_fault_;  // why the last renewal failed, if this host was the cause
-  Duration overslept_{};   // how much later than planned we woke up
+  Duration overslept_{};   // how late we last woke up; 0 if at most 1 s, or while renewals fail
   Fd stop_requested_;
   Fd events_ready_;
   Mutex mutex_;

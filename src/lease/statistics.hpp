@@ -15,10 +15,10 @@
 
 namespace klock {
 
-// A histogram of durations. Bucket 0 counts those below a millisecond, and bucket i those up to 2^(i/4) ms.
-// As the buckets grow by the fourth root of 2, a percentile is at most 19 % too long.
+// A histogram of durations. Bucket 0 counts those below a millisecond, and bucket i those from 2^((i-1)/4) ms
+// to below 2^(i/4) ms. As the buckets grow by the fourth root of 2, a percentile is at most 19 % too long.
 struct Histogram {
-  static constexpr std::size_t k_buckets = 128;  // the last one takes whatever is longer than 41 days
+  static constexpr std::size_t k_buckets = 128;  // the last bucket takes everything from about 35 days on
 
   std::array<std::uint64_t, k_buckets> counts{};
   std::uint64_t sum_ms = 0;
@@ -41,7 +41,7 @@ struct GroupStatistics {
   std::string group;
   std::int64_t since_wall_ms = 0;               // the time of the first event; 0: unknown
   std::array<std::uint64_t, k_kinds> counts{};  // by EventKind
-  std::uint64_t refused = 0;                    // timed out without having waited
+  std::uint64_t refused = 0;                    // attempts that found the lock busy and did not wait
   std::uint64_t unrenewed_ttl_ms = 0;           // the ttl of the latest hold that nobody renews
   std::uint64_t ttl_ms = 0;                     // the ttl of the latest renewed hold; 0: none
   Histogram waited;                             // how long the waits for the lock took
@@ -49,7 +49,7 @@ struct GroupStatistics {
   Histogram unrenewed;                          // lengths of holds that nobody renews
   Histogram late;                               // late renewals: time since the last confirmation
 
-  std::uint64_t succeeded = 0;  // runs; see RunResult
+  std::uint64_t succeeded = 0;  // the number of runs that succeeded; see RunResult
   std::uint64_t failed = 0;
   std::int64_t last_success_wall_ms = 0;  // 0: none
   std::int64_t last_failure_wall_ms = 0;
@@ -65,14 +65,15 @@ struct GroupStatistics {
 
 // The holds and waiters of a group at one moment.
 struct GroupActivity {
-  Milliseconds oldest_hold{};  // 0: nothing is held
+  Milliseconds oldest_hold{};  // the age of the oldest hold; 0: nothing is held
   std::size_t waiters = 0;
 };
 using Activities = std::map<std::string, GroupActivity>;  // by group
 Activities activities_of(const std::vector<LockState>& states);
 
 // How many groups a store keeps. Events of further groups are counted under k_other_group. When a lock of
-// such a further group is acquired again, its group replaces the oldest group with only one acquisition.
+// such a further group is acquired, its group may replace a group that has been unused for 30 days. From its
+// second acquisition on, it may also replace a group that has had only one.
 inline constexpr std::size_t k_most_groups = 500;
 inline constexpr std::string_view k_other_group = "(other)";
 

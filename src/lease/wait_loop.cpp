@@ -123,8 +123,9 @@ class Wait {
     return after_error(silent ? k_cancel_time : request_time_);
   }
 
-  // Gives up after an error, or pauses before the next attempt. If the store has never answered, we give up
-  // at once (unless WaitPolicy::outlast is set). A queued waiter keeps trying to reconnect for a while.
+  // Gives up after an error, or pauses before the next attempt. A permanent error or the time limit always
+  // ends the wait. Without WaitPolicy::waits_for_store, we also give up if the store has never answered, or
+  // has been unreachable for WaitPolicy::reconnect.
   End after_error(Duration cancel_time) {
     end_ = {EventKind::gave_up, error_.what};
     const bool waits = busy_ || (policy_.waits_for_store && policy_.wait);
@@ -172,7 +173,7 @@ class Wait {
   const Interrupt interrupt_;
   const WaitObserver& observer_;
   WaitEnd end_;               // what the log is to say if we leave the queue
-  std::optional<Busy> busy_;  // set once the store has answered
+  std::optional<Busy> busy_;  // the latest Busy answer; nullopt before the first
   std::optional<Instant> away_since_;
   bool has_failed_ = false;                       // an attempt has failed since the last answer
   Duration request_time_ = k_least_request_time;  // the time that a request gets even past the limit

@@ -21,8 +21,8 @@ struct WaitPolicy {
   bool waits_for_store = false;  // also wait for an unreachable store, even at first contact, until `limit`
   bool falls_back = false;       // the work will go on without the store if that is unreachable
 
-  // The deadline for a request that is sent now. The request gets at least `least`, even if `limit` comes
-  // sooner, and never more than `first_contact`.
+  // The deadline for a request that is sent now. The request may take until `limit`, but gets at least
+  // `least`, and never more than `first_contact`. Without `wait` it gets all of `first_contact`.
   Instant request_deadline(Duration least) const {
     const Instant now = BootClock::now();
     return wait ? std::min(std::max(limit, now + least), now + first_contact) : now + first_contact;
@@ -59,7 +59,8 @@ struct WaitPolicy {
 // holder if known. Completed: the work of Claim::once is done already.
 using AcquireResult = std::variant<Lease, Busy, Completed, Interrupted>;
 
-// Called after each failed attempt. Returns the time of its next call (k_never: after the next attempt).
+// Called when an attempt has found the lock busy and the wait goes on. Returns when it wants to be called
+// again, should no attempt come first (k_never: only after the next attempt).
 using WaitObserver = std::function<Instant(const Busy& busy)>;
 
 // Waits for the lock: makes an attempt, sleeps until the store reports a change, and repeats. Blocks until

@@ -114,8 +114,8 @@ Io<Fd> connect_to(const Address& address, Instant deadline, Interrupt interrupt)
   }
 }
 
-// Splits the remaining time evenly among the addresses, so that one that does not answer leaves time for the
-// others.
+// Returns the deadline for the next address. The remaining time is split evenly, so that an address that does
+// not answer leaves time for the others.
 Instant share_of(Instant deadline, std::size_t addresses_left) {
   if (deadline == k_never) return deadline;
   const Instant now = BootClock::now();
@@ -139,7 +139,8 @@ Io<Fd> dial(const RedisUrl& url, Instant deadline, Interrupt interrupt) {
   for (std::size_t i = 0; i < addresses.size(); ++i) {
     auto one = connect_to(addresses[i], share_of(deadline, addresses.size() - i), interrupt);
     if (one || one.error().cause == Cause::interrupted) return one;
-    // A temporary error at one address matters more than a permanent one at another.
+    // Report the latest error, but never replace a temporary error by a permanent one: the address with the
+    // temporary error may still work later.
     if (i == 0 || is_transient(one.error().error.kind) || !is_transient(socket.error().error.kind))
       socket = std::move(one);
   }

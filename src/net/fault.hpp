@@ -8,23 +8,26 @@
 
 namespace klock {
 
-// What a failed exchange means for the next step; `error` is reported if there is no next step.
+// Why an exchange has failed. The caller chooses its next step by the cause, and reports Fault::error if it
+// gives up.
 enum class Cause {
-  interrupted,    // the caller's interrupt was raised
-  timeout,        // no answer by the deadline
-  no_contact,     // could not connect
-  closed,         // an existing connection ended
-  later,          // the server says to retry later (LOADING, BUSY, ...)
-  no_script,      // the server does not know the script's hash: send its text
-  no_scripting,   // this user may not run scripts, or the server has none
-  login,          // AUTH, SELECT or the probe failed, or wrong kind of server; the request may have run
+  interrupted,   // the caller's interrupt was raised
+  timeout,       // no answer by the deadline
+  no_contact,    // could not connect
+  closed,        // an existing connection ended
+  later,         // the server says to retry later (LOADING, BUSY, ...)
+  no_script,     // the server does not know the script's hash: send its text
+  no_scripting,  // this user may not run scripts, or the server has none
+  // Setting up the connection (AUTH, SELECT, the check of the server's kind) has failed. The request was sent
+  // along, so it may have run all the same.
+  login,
   no_permission,  // the ACL forbids this command, key or channel
   tls,            // TLS failed: certificates or protocol
   not_master,     // the server is a replica, or has left its Cluster: another server is in charge
   moved,          // another server of the Cluster has the slot (Fault::server)
-  ask,            // send only this request to another server
+  ask,            // the slot is being moved: send only this request to Fault::server
   split,          // the slot is being moved, and its keys are on two servers
-  final           // nothing to be done
+  final           // any other failure; trying again does not help
 };
 
 struct Fault {

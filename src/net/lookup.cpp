@@ -33,8 +33,8 @@ namespace klock {
 namespace {
 
 constexpr std::size_t k_longest_answer = 64UL * 1024;
-// A lookup that takes this long counts as slow: it leaves too little of the 300 ms that each of several
-// servers gets.
+// A lookup that takes this long counts as slow: it leaves too little of the 300 ms that a caller gives each
+// server when it tries several in turn.
 constexpr Duration k_slow_lookup = std::chrono::milliseconds(100);
 constexpr Duration k_lookup_time = std::chrono::milliseconds(10);
 constexpr Duration k_fresh_addresses = std::chrono::seconds(10);
@@ -146,7 +146,7 @@ std::vector<std::string> parse(std::string_view text) {
   return addresses;
 }
 
-// The lookup of one name, with one resolver after the other.
+// The lookup of one name. It tries getent first, and our own resolver if getent gives no usable answer.
 class Lookup {
  public:
   explicit Lookup(std::string host) : host_(std::move(host)) {}

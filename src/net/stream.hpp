@@ -27,8 +27,8 @@ class Stream {
   // read() returns. Faults: interrupted, timeout, closed.
   virtual Io<void> write(std::string_view bytes, Instant deadline, Interrupt interrupt) = 0;
 
-  // Reads at least one byte and returns the count. Faults: interrupted, timeout, closed; with TLS also tls (a
-  // fault of open_tls() may show only here).
+  // Reads at least one byte and returns the count. Faults: interrupted, timeout, closed; with TLS also tls
+  // (with TLS 1.3, the server's rejection of our certificate shows only here).
   virtual Io<std::size_t> read(std::span<char> buffer, Instant deadline, Interrupt interrupt) = 0;
 };
 

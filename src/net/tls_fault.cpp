@@ -41,8 +41,8 @@ std::string text_of_address(const ASN1_OCTET_STRING* address) {
   return text.data();
 }
 
-// Lists the hosts and addresses that the certificate is for, or its common name if it lists none (RFC 6125,
-// 6.4.4).
+// Lists up to k_most_names of the hosts and addresses that the certificate is for, or its common name if it
+// lists none (RFC 6125, 6.4.4).
 std::string names_in(const X509* certificate) {
   const std::unique_ptr<GENERAL_NAMES, void (*)(GENERAL_NAMES*)> names(
       static_cast<GENERAL_NAMES*>(X509_get_ext_d2i(certificate, NID_subject_alt_name, nullptr, nullptr)),

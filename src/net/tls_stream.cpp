@@ -56,7 +56,7 @@ class TlsStream final : public Stream {
 };
 
 void TlsStream::expect_name() {
-  if (name_.size() > 1 && name_.ends_with('.')) name_.pop_back();  // that dot is only for the resolver
+  if (name_.size() > 1 && name_.ends_with('.')) name_.pop_back();  // certificates omit the final dot
   X509_VERIFY_PARAM* const expected = SSL_get0_param(ssl_.get());
   bool done = X509_VERIFY_PARAM_set1_ip_asc(expected, name_.c_str()) == 1;
   if (!done) {
@@ -131,7 +131,8 @@ Io<void> TlsStream::write(std::string_view bytes, Instant deadline, Interrupt in
   if (bytes.empty()) return {};
   ERR_clear_error();
   std::size_t taken = 0;
-  // A write to memory is always complete, unless the connection has ended.
+  // OpenSSL writes to a memory buffer, which takes all bytes. So a failure means that the connection has
+  // ended.
   if (SSL_write_ex(ssl_.get(), bytes.data(), bytes.size(), &taken) != 1 || taken != bytes.size())
     return closed_fault();
   return flush(deadline, interrupt);

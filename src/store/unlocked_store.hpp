@@ -9,7 +9,8 @@
 
 namespace klock {
 
-// The store's leases never end, and its fence is 0, which is below every fence of a real store.
+// Every hold of this store lasts without renewal and has the fence 0, which is below every fence of a real
+// store.
 std::unique_ptr<LockStore> open_unlocked_store();
 
 }  // namespace klock

@@ -10,7 +10,8 @@ namespace {
 constexpr std::array<ErrorKind, 3> k_actionable_kinds{ErrorKind::refused, ErrorKind::config,
                                                       ErrorKind::system};
 
-// The end of a message that names the servers that gave no answer at all; "" if there are none.
+// The end of a message that names the servers with an error as silent; "" if there are none. Call it only if
+// no error has a text.
 std::string silent_ones(const std::vector<std::string>& servers,
                         const std::vector<std::optional<Error>>& errors) {
   std::string text;

@@ -62,7 +62,8 @@ bool is_quorate(const Answers<Answer>& answers) {
   return count(answers, [](const Answer&, std::size_t) { return true; }).is_carried();
 }
 
-// The greatest value that a majority of `servers` reaches; `least` if there are too few values.
+// Returns the greatest value that a majority of the servers reach or exceed, such as the second greatest with
+// three servers. Returns `least` if fewer than a majority have given a value.
 template <class Value>
 Value quorum_value(std::vector<Value> values, std::size_t servers, Value least) {
   const std::size_t quorum = quorum_of(servers);
@@ -74,9 +75,9 @@ Value quorum_value(std::vector<Value> values, std::size_t servers, Value least) 
 
 // Builds the error that explains why there is no majority. `errors` has one entry for each server: nullopt if
 // the server answered, and `unreachable` with an empty text if it was silent. The kind is `refused`, `config`
-// or `system` only if the errors of that kind alone prevent a majority. It is `unreachable` only if all the
-// errors are, and otherwise `not_ready`, as a refusal must not count as an outage. Pass `confirmed`, the
-// number of yes answers, if a majority has answered but too few with yes.
+// or `system` only if the errors of that kind alone prevent a majority. The kind is `unreachable` only if all
+// the errors are of that kind, and otherwise `not_ready`, as a refusal must not count as an outage. Pass
+// `confirmed`, the number of yes answers, if a majority has answered but too few with yes.
 Error no_quorum(const std::vector<std::string>& servers, const std::vector<std::optional<Error>>& errors,
                 std::optional<std::size_t> confirmed = std::nullopt);
 

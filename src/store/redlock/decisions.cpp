@@ -120,8 +120,7 @@ Enough enough_of(const Answers<Released>& answers) {
   return free.is_carried() ? Enough::nearly : Enough::no;
 }
 
-// A server that did not have the hold does not prove that the hold was lost, as long as a majority may have
-// had it.
+// Reports the hold as lost only if so many servers did not have it that a majority cannot have had it.
 std::optional<Released> judge_release(const Answers<Released>& answers) {
   const Ballot done = count_done(answers);
   if (done.is_carried()) return Released::done;

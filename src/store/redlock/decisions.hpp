@@ -18,18 +18,18 @@ struct Election {
   Ballot held;                               // yes: the server has granted us the lock
   Ballot joined;                             // yes: the server has let us join an ancestor's hold
   std::uint64_t fence = 0;                   // the greatest proposed fence, or that of the joined hold
-  std::optional<Instant> joined_until = {};  // a majority has the joined hold until then
+  std::optional<Instant> joined_until = {};  // how long a majority keeps the joined hold
   std::optional<Holder> holder = {};         // the other client with the most votes
   bool cooldown = false;
-  std::size_t most_of_another = 0;  // that holder's votes
+  std::size_t most_of_another = 0;  // how many servers have named `holder`
 
   // Whether no other client can have a majority, as happens when several clients ask at once.
   bool is_split() const { return most_of_another + held.failed + held.open() < quorum_of(held.servers); }
 };
 Election elect(const Answers<Attempt>& votes);
-// Whether an attempt has enough votes to be decided. Enough::nearly has two causes: no majority is possible
-// any more, and further answers only improve the message; or we have joined a hold, which all servers should
-// learn.
+// Whether an attempt has enough votes to be decided. Enough::nearly has two causes: so many servers have
+// failed that no majority can answer, and further answers only improve the error message; or we have joined a
+// hold, which all servers should learn.
 Enough enough_of(const Answers<Attempt>& votes);
 
 // What a renewal or confirmation amounts to; `outcome` is nullopt if no majority agrees. `lacking[i]` means
@@ -45,7 +45,7 @@ RenewalBallot judge_renewal(const Answers<Renewal>& answers, const std::vector<b
 // Whether a release has enough answers. Enough::nearly: a majority no longer has the hold, and further
 // answers can only tell whether the hold was lost before the release.
 Enough enough_of(const Answers<Released>& answers);
-// nullopt: no majority has answered.
+// The combined outcome of a release on all servers; nullopt if too few have answered to tell.
 std::optional<Released> judge_release(const Answers<Released>& answers);
 
 // The combined outcome of LockStore::evict() on all servers; nullopt if no majority has answered.

@@ -51,7 +51,7 @@ void explain_scripts(std::vector<redis::ServerFindings>& servers, std::size_t co
 }
 
 std::vector<Finding> judge_names(const std::vector<redis::ServerFindings>& servers) {
-  std::map<std::string, std::vector<std::string>> names;  // by identity
+  std::map<std::string, std::vector<std::string>> names;  // the names of each server, by its identity
   for (const redis::ServerFindings& server : servers)
     for (const Finding& finding : server.findings)
       if (!finding.identity.empty()) names[finding.identity].push_back(server.server);

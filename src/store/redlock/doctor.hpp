@@ -25,7 +25,7 @@ void explain_scripts(std::vector<redis::ServerFindings>& servers, std::size_t co
 std::vector<Finding> judge_names(const std::vector<redis::ServerFindings>& servers);
 
 // Reports how many of the servers answer. `missing` has a text "host:port: why" for each server that does
-// not; these must be fewer than a majority.
+// not; the caller has made sure that a majority does answer.
 Finding judge_majority(std::size_t servers, const std::vector<std::string>& missing);
 
 }  // namespace klock::redlock

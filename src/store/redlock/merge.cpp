@@ -12,13 +12,14 @@ namespace {
 constexpr char k_between_positions = ',';
 constexpr std::size_t k_most_counts = 100'000;  // the most entries that EventMerger remembers
 
-// One hold as several servers have it.
+// What the servers report about one hold. `seen` has one entry for each server that has the hold.
 struct KeySnapshot {
   std::vector<const Holder*> seen;
   const LockState* state = nullptr;  // the answer of the first server that has the hold
 };
 
-// How long a majority has had the hold, or will have it. Without a majority, the shortest time.
+// Merges one of the hold's times (Holder::held or Holder::expires_in). Returns the longest time that a
+// majority of the servers reach, or the shortest reported time if fewer than a majority report one.
 std::optional<Milliseconds> majority_time(const std::vector<const Holder*>& seen, std::size_t servers,
                                           std::optional<Milliseconds> Holder::*time) {
   std::vector<Milliseconds> values;
@@ -134,8 +135,8 @@ std::vector<Event> EventMerger::merge(const std::vector<std::optional<std::vecto
       Count& count = counts_[key];
       const std::size_t number = ++count.seen[server];
       const std::string numbered = key + ' ' + std::to_string(number);
-      // Skip an `expired` event while a majority of the servers may still have the hold, or may have seen its
-      // release.
+      // Skip an `expired` event if a majority of the servers has answered without logging that expiry: those
+      // servers still have the hold, or have seen its release.
       if (event.kind == EventKind::expired &&
           count.seen.size() + silent + quorum_of(pages.size()) <= pages.size())
         continue;

@@ -21,7 +21,8 @@ namespace klock::redlock {
 // those that a majority reaches; the fence is the greatest.
 LockState merge_states(const LockName& lock, const std::vector<std::optional<LockState>>& answers);
 
-// Applies merge_states() to every lock that any server lists. The result is sorted by name.
+// Applies merge_states() to every lock that any server lists, and leaves out the locks that turn out to be
+// free and without waiters. The result is sorted by name.
 std::vector<LockState> merge_lists(const std::vector<std::optional<std::vector<LockState>>>& answers);
 
 // Removes the duplicates from the servers' logs. Each server writes its own log, so most events appear in
@@ -43,8 +44,8 @@ class EventMerger {
 std::string join_positions(const std::vector<std::string>& positions);
 std::vector<std::string> split_positions(const std::string& joined, std::size_t servers);
 
-// For each group, the figures of the server that has counted most, and the last success that any server has
-// seen. Sorted.
+// Returns for each group the figures of the server that has counted the most events, with the time of the
+// last success that any server has seen. The result is sorted by group.
 std::vector<GroupStatistics> merge_statistics(
     const std::vector<std::optional<std::vector<GroupStatistics>>>& answers);
 

@@ -11,14 +11,18 @@
 namespace klock::redlock {
 namespace {
 
-constexpr Duration k_shortest_time = Milliseconds(50);  // for one server's answer
+// The bounds of the time limit for one server's answer.
+constexpr Duration k_shortest_time = Milliseconds(50);
 constexpr Duration k_longest_time = Milliseconds(2000);
-constexpr Duration k_first_pause = Milliseconds(40);  // between attempts
+// The first and the longest pause between a waiter's attempts.
+constexpr Duration k_first_pause = Milliseconds(40);
 constexpr Duration k_longest_pause = Milliseconds(320);
 constexpr int k_tries_when_split = 4;
-// After a server has been silent, votes do not wait for it for this many times `server_time_`.
+// After a server has failed to vote, enough_votes() stops waiting for it. That lasts this many times
+// `server_time_`.
 constexpr int k_silent_rounds = 16;
-constexpr Duration k_grace = Milliseconds(100);  // for slow servers, once nearly enough have answered
+// How long we still wait for slow servers after Enough::nearly.
+constexpr Duration k_grace = Milliseconds(100);
 // A new hold that some servers lack is renewed early twice: the first renewal finds out which servers lack
 // the hold, and the second gives it to them.
 constexpr int k_early_renewals = 2;
@@ -79,7 +83,8 @@ Result<Attempt> RedlockSession::attempt(bool enqueue, Instant deadline, Interrup
     if (!outcome) return tl::unexpected(std::move(outcome).error());
     if (*outcome) return **std::move(outcome);
     const Instant again = BootClock::now() + with_jitter(k_first_pause * tries / 2);
-    // A rival without a fence has only votes. If a server is down, it may be giving up just as we are.
+    // A rival without a fence has only collected votes, and does not hold the lock yet. If a server is down,
+    // that rival may be giving its votes back just as we are, so another try is worthwhile.
     const bool is_taken = holder_ && (holder_->fence != 0 || holder_->foreign || holder_->cooldown);
     if (is_taken || tries == k_tries_when_split || again >= deadline) return busy(enqueue, deadline);
     if (!sleep_until(again, interrupt)) return Attempt(Interrupted{});
@@ -229,8 +234,8 @@ Result<Wake> RedlockSession::wait_for_change(Instant until, Interrupt interrupt)
 }
 
 // Gives back every vote that we may have, even on servers that have not answered. Waits for each server that
-// has or may have voted for us: if we exited before telling that server, the vote would stay for a whole
-// lease.
+// has or may have voted for us, but at most k_grace after the first answer. If we exited before telling such
+// a server, its vote would stay for a whole lease.
 Instant RedlockSession::return_votes(Instant deadline) {
   servers_.interrupt();
   const Instant until = std::min(deadline, BootClock::now() + server_time_);
@@ -320,8 +325,8 @@ Result<Renewal> RedlockSession::check(Extend extend, Instant deadline, Interrupt
   return *std::move(judged.outcome);
 }
 
-// Returns Enough::yes if every server that has, or may have, our vote or hold has answered, and
-// Enough::nearly otherwise.
+// Returns Enough::yes if every server that has, or may have, our vote or hold has answered. Returns
+// Enough::nearly otherwise, and always for an attached hold, whose servers we do not know.
 Enough RedlockSession::with_all_of_ours(const std::vector<bool>& answered) const {
   bool all = holding_ || asked_;  // otherwise we do not know which servers have the hold
   for (std::size_t i = 0; i < answered.size(); ++i) all &= answered[i] || !(ours_[i] || unheard_[i]);

@@ -53,12 +53,12 @@ class RedlockSession final : public Hold {
   Enough with_all_of_ours(const std::vector<bool>& answered) const;
 
   const Claim claim_;
-  const std::vector<std::string> names_;  // of the servers
+  const std::vector<std::string> names_;  // the servers' names, for messages
   const Duration server_time_;            // the time limit for one server's answer
   Servers<redis::ScriptSession> servers_;
   std::vector<bool> ours_;             // for each server: it has confirmed our vote, hold or join
   std::vector<bool> unheard_;          // for each server: no answer yet, so it may have our vote too
-  std::vector<Instant> silent_until_;  // for each server: votes do not wait for it before this time
+  std::vector<Instant> silent_until_;  // for each server: until when enough_votes() ignores its silence
   std::vector<bool> lacking_;          // for each server: it lacked the hold at a confirmed renewal
   std::optional<Holder> holder_;       // the other holder that the last try has found
   bool cooldown_ = false;

@@ -17,8 +17,9 @@ namespace redlock {
 namespace {
 
 constexpr Duration k_server_time = Milliseconds(2000);  // the time limit for one server's answer
-constexpr Duration k_examination = Milliseconds(4000);  // that limit for `klock doctor`
-constexpr Duration k_query_grace = Milliseconds(200);   // extra time once a majority has answered
+// The time limit for one server's answer to `klock doctor`.
+constexpr Duration k_examination = Milliseconds(4000);
+constexpr Duration k_query_grace = Milliseconds(200);  // extra time once a majority has answered
 
 constexpr Capabilities k_capabilities{
     .name = "a Redlock",
@@ -65,11 +66,11 @@ class Store final : public LockStore, History, Diagnostics {
 
   const RedlockUrl url_;
   const std::string prefix_;
-  std::vector<std::string> names_;  // of the servers
+  std::vector<std::string> names_;  // the servers' names, for messages
   EventMerger events_;
 };
 
-// The successful answers.
+// Returns one entry for each server: its answer, or nullopt if it was silent or has failed.
 template <class Answer>
 std::vector<std::optional<Answer>> values_of(Answers<Answer>&& answers) {
   std::vector<std::optional<Answer>> values;

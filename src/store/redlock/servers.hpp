@@ -66,11 +66,11 @@ class Servers {
 
   std::size_t size() const { return members_.size(); }
 
-  // Calls `question(subject, index, interrupt)` for all servers at once. Returns when `enough(answers)`,
-  // which is asked after each answer, says yes, when all servers have answered, when `limits` are reached, or
-  // when the caller is interrupted (which sets `interrupted`). A call that has not finished by then keeps
-  // running, and that server's next question waits for it. So `question` must own what it works with, and
-  // limit its own time.
+  // Calls `question(subject, index, interrupt)` for all servers at once. Returns as soon as one of these
+  // happens: `enough(answers)` says yes, all servers have answered, `limits` are reached, or the caller is
+  // interrupted (which sets `interrupted`). A call that has not finished by then keeps running, and that
+  // server's next question waits for it. So `question` must capture by value, and keep to a deadline of its
+  // own.
   template <class Answer>
   Answers<Answer> ask(const Question<Answer>& question, const IsEnough<Answer>& enough, WaitLimits limits,
                       Interrupt interrupt, bool& interrupted) {

@@ -204,7 +204,7 @@ Result<Attempt> TransactionSession::attempt(bool enqueue, Instant deadline, Inte
     }
     fence_ = fence;
     confirmed_at_ = client_.sent_at();
-    add_to_index(whole(claim_.ttl), deadline, interrupt);
+    add_to_index(seen, whole(claim_.ttl), deadline, interrupt);
     log_start(EventKind::acquired, interrupt);
     return Attempt(Lease{.acquired_at = BootClock::now(),
                          .deadline = until,
@@ -267,9 +267,9 @@ Result<Wake> TransactionSession::wait_for_change(Instant until, Interrupt interr
 }
 
 // The length of the lease after a renewal: the ttl, or the time left if that is longer. Only a detached hold
-// always gets the ttl, so its lease can get shorter. Unlike scripts/renew.lua, this ignores joined runs.
+// that no run has joined always gets the ttl, so its lease can get shorter.
 Milliseconds TransactionSession::renewed_life(const Seen& seen) const {
-  const bool relied_on = !seen.entry || seen.entry->state != k_detached;
+  const bool relied_on = !seen.entry || seen.entry->state != k_detached || seen.joined_until > 0;
   return relied_on ? std::max(whole(claim_.ttl), Milliseconds(seen.pttl)) : whole(claim_.ttl);
 }
 
@@ -334,7 +334,7 @@ Result<Renewal> TransactionSession::check(Extend extension, Instant deadline, In
   const std::optional<Reply> first = done->answers.empty() ? std::optional<Reply>() : done->answers[0];
   if (reclaims) {
     confirmed_at_ = client_.sent_at();
-    add_to_index(whole(claim_.ttl), deadline, interrupt);
+    add_to_index(seen, whole(claim_.ttl), deadline, interrupt);
     log_start(EventKind::reclaimed, interrupt);
     return Renewal(Renewed{lease_deadline(confirmed_at_, claim_.ttl), std::nullopt, true});
   }
@@ -350,7 +350,7 @@ Result<Renewal> TransactionSession::check(Extend extension, Instant deadline, In
   renewed.stop = stop_request(seen);
   if (extend) {
     confirmed_at_ = client_.sent_at();
-    add_to_index(life, deadline, interrupt);
+    add_to_index(seen, life, deadline, interrupt);
     log_.extend(event(EventKind::acquired), life, seen.entry ? seen.entry->state : k_run, interrupt);
   }
   return Renewal(std::move(renewed));
@@ -500,10 +500,12 @@ void TransactionSession::try_release(Instant deadline) {
 
 // Adds the lock to the index that `klock list` reads. Best effort. On a Cluster it does nothing, because the
 // index lies in another slot.
-void TransactionSession::add_to_index(Milliseconds life, Instant deadline, Interrupt interrupt) {
+void TransactionSession::add_to_index(const Seen& seen, Milliseconds life, Instant deadline,
+                                      Interrupt interrupt) {
   if (client_.splits_keys()) return;
-  const std::string ends = text(Milliseconds(wall_ms()) + life);
-  const std::string past = text(Milliseconds(wall_ms() - 1));
+  const Milliseconds now(seen.now_us / 1000);  // by the server's clock, like the other entries
+  const std::string ends = text(now + life);
+  const std::string past = text(now - Milliseconds(1));
   Pipeline out;
   out.add({"ZADD", keys_.index, ends, keys_.key});
   out.add({"ZREMRANGEBYSCORE", keys_.index, "-inf", past});

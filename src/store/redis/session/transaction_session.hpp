@@ -100,7 +100,7 @@ class TransactionSession final : public Hold {
   void log_no_lock(EventKind kind, Interrupt interrupt);
   void log_release(const Seen& seen);
   void log_loss(const Seen& seen, const std::string& reason);
-  void add_to_index(Milliseconds life, Instant deadline, Interrupt interrupt);
+  void add_to_index(const Seen& seen, Milliseconds life, Instant deadline, Interrupt interrupt);
   void publish(const std::string& token, const char* message, Instant deadline);
 
   const Topology topology_;

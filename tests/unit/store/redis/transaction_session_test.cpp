@@ -277,6 +277,21 @@ TEST_F(RedisTransactionSession, MinHoldKeepsTheNameTaken) {
   EXPECT_TRUE(renewal && std::holds_alternative<Gone>(*renewal));
 }
 
+TEST_F(RedisTransactionSession, ARenewalDoesNotShortenALeaseThatAJoinedRunReliesOn) {
+  Claim outer = make_claim("a", 60000);
+  outer.detached = outer.for_script = true;
+  ASSERT_TRUE(is_held(once(*contend(plain(), outer))));
+  Claim inner = make_claim("a");
+  inner.ancestors = {outer.token};
+  auto within = contend(store(), inner);
+  ASSERT_TRUE(is_held(once(*within)));
+  outer.by_token = true;
+  outer.ttl = std::chrono::seconds(1);
+  const auto renewal = contend(plain(), outer)->renew(soon(), {});
+  ASSERT_TRUE(is_renewed(renewal));
+  EXPECT_GT(std::get<Renewed>(*renewal).deadline, BootClock::now() + std::chrono::seconds(30));
+}
+
 // By a session that only has the token.
 TEST_F(RedisTransactionSession, TheTokenReleasesAScriptsHoldAndTellsWhoeverKeepsIt) {
   Claim claim = make_claim("a");

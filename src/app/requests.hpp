@@ -6,7 +6,7 @@
 #include "config/settings.hpp"
 #include "lease/claim.hpp"
 #include "output/shell_quote.hpp"
-#include "output/watch/watch_view.hpp"
+#include "output/watch/watch_controls.hpp"
 
 #include <sys/types.h>
 

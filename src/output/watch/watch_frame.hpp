@@ -3,7 +3,7 @@
 #pragma once
 
 #include "lease/lock_state.hpp"
-#include "output/watch/watch_view.hpp"
+#include "output/watch/watch_controls.hpp"
 
 #include <cstddef>
 #include <cstdint>

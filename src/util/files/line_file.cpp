@@ -13,7 +13,7 @@ namespace {
 
 // Removes the `count` bytes that we have just appended, unless another writer has appended more since.
 // Returns whether they were removed.
-bool return_vote(const Fd& file, off_t count) {
+bool remove_fragment(const Fd& file, off_t count) {
   const off_t end = lseek(file.get(), 0, SEEK_CUR);
   struct stat info {};
   return fstat(file.get(), &info) == 0 && info.st_size == end && ftruncate(file.get(), end - count) == 0;
@@ -31,7 +31,7 @@ int append_line(const Fd& file, std::string_view line) {
   const ssize_t put = write(file.get(), text.data(), text.size());
   if (put < 0) return errno;
   if (put == static_cast<ssize_t>(text.size())) return 0;
-  if (return_vote(file, put)) return ENOSPC;
+  if (remove_fragment(file, put)) return ENOSPC;
   [[maybe_unused]] const ssize_t ended = write(file.get(), "\n", 1);
   return ENOSPC;
 }

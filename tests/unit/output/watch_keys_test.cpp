@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "output/watch/keys.hpp"
+#include "output/watch/key_decoder.hpp"
 
 #include <gtest/gtest.h>
 

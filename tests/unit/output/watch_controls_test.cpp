@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "output/watch/watch_view.hpp"
+#include "output/watch/watch_controls.hpp"
 
 #include <gtest/gtest.h>
 

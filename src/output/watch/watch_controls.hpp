@@ -3,7 +3,7 @@
 #pragma once
 
 #include "lease/lock_state.hpp"
-#include "output/watch/keys.hpp"
+#include "output/watch/key_decoder.hpp"
 
 #include <cstddef>
 #include <string>

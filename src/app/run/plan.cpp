@@ -42,7 +42,8 @@ void warn_of_slips(const RunRequest& request, const Context& context) {
   const auto check = [&](const std::string& subject, const std::string& value) {
     if (looks_like_an_option(value))
       warn(subject + " is '" + value + "', which looks like an option", "is a variable empty?");
-    else if (const std::string accident = accident_in(value); !accident.empty())
+    else if (const std::string accident = accident_in(value);
+             value.find('$') != std::string::npos && !accident.empty())
       warn(subject + " '" + value + "' " + accident, "it is taken as it stands");
   };
   if (request.once) check("the key of --once", *request.once);

@@ -103,7 +103,7 @@ Result<Eviction> remove_one(LockFile& file, const Shown& found, const Holder& sh
 }
 
 Result<Eviction> remove_in(const LockDirectory& directory, const LockName& lock, const Holder& shown,
-                           const StopRequest& request, Instant deadline) {
+                           const StopRequest& request, Instant deadline, bool may_unlink = true) {
   KLOCK_TRY(exists, directory.check());
   if (!exists) return Eviction::gone;
   KLOCK_TRY(file, open_edited(directory.file_path(lock.key), deadline));
@@ -114,7 +114,7 @@ Result<Eviction> remove_in(const LockDirectory& directory, const LockName& lock,
     KLOCK_TRY(joined, file->is_joined());
     return held || joined || is_reserved_against(*file, Mode::exclusive) ? Eviction::changed : Eviction::gone;
   }
-  if (found->others || ownership_of(*file) != FileOwnership::klock) {
+  if (found->others || !may_unlink || ownership_of(*file) != FileOwnership::klock) {
     auto removed = remove_one(*file, *found, shown, request, deadline);
     file.reset();
     tidy_up(directory.file_path(lock.key));
@@ -169,23 +169,25 @@ Result<Eviction> evict_cross_user(CrossUserLock& cross_user, const PublicHold& h
 
 using EvictionResults = std::vector<Result<EvictionResult>>;
 
-// For the removal of two or more holds: tells all their processes at once that they have lost the lock, and
-// returns the ids of the holds that were told. Each process may need a second to notice, and telling them one
-// by one would add up those waits.
-std::set<std::string> announce_removal(const LockDirectory& directory, const EvictionRequest& request,
-                                       std::span<const Holder> holders) {
+// Writes the stop request for all running holders of a shared lock, wakes them once, and returns their ids.
+// One by one, each request would wake every holder, and a removal would wait for each holder alone.
+std::set<std::string> tell_all(const LockDirectory& directory, const EvictionRequest& request,
+                               std::span<const Holder> holders) {
   std::set<std::string> told;
-  if (request.how != EvictionRequest::How::remove || holders.size() < 2 || !directory.check().value_or(false))
-    return told;
-  const auto file = open_edited(directory.file_path(request.lock.key), BootClock::now() + request.timeout)
+  if (holders.size() < 2 || !directory.check().value_or(false)) return told;
+  const std::string path = directory.file_path(request.lock.key);
+  const bool removes = request.how == EvictionRequest::How::remove;
+  const auto file = (removes ? open_edited(path, BootClock::now() + request.timeout)
+                             : LockFile::open(path, LockFile::Open::existing))
                         .value_or(nullptr);
-  if (!file) return told;
+  if (!file || !refuse_foreign(*file)) return told;
   for (const Holder& holder : holders) {
     const auto index = index_in_fingerprint(holder);
     const auto record = index ? read_hold(*file, *index) : std::nullopt;
     if (!record || record->id != holder.id || !file->is_kept(*index, *index + 1).value_or(false)) continue;
-    put_stop(*file, {holder.id, request.stop, true}, *index);
-    told.insert(holder.id);
+    // A request that is kept in byte locks ends with `file`, so the caller has to repeat it.
+    if (put_stop(*file, {holder.id, request.stop, removes}, *index) != Delivery::in_byte_locks)
+      told.insert(holder.id);
   }
   file->touch();
   return told;
@@ -194,11 +196,18 @@ std::set<std::string> announce_removal(const LockDirectory& directory, const Evi
 // Ends the holds that have their records in `directory`.
 EvictionResults evict_in(const LockDirectory& directory, const EvictionRequest& request,
                          std::span<const Holder> holders) {
-  const auto end_in = request.how == EvictionRequest::How::ask ? ask_in : remove_in;
-  const std::set<std::string> told = announce_removal(directory, request, holders);
+  const std::set<std::string> told = tell_all(directory, request, holders);
   return evict_each(request, holders, [&](const Holder& holder, Instant deadline) -> Result<EvictionResult> {
-    KLOCK_TRY(outcome, end_in(directory, request.lock, holder, request.stop, deadline));
-    return EvictionResult{told.contains(holder.id) ? Eviction::done : outcome};
+    const bool is_told = told.contains(holder.id);
+    if (request.how == EvictionRequest::How::ask) {
+      KLOCK_TRY(outcome,
+                is_told ? Eviction::done : ask_in(directory, request.lock, holder, request.stop, deadline));
+      return EvictionResult{outcome};
+    }
+    // Only the last holder loses the file, so that the outcome does not depend on how fast the others leave.
+    const bool may_unlink = !is_told || &holder == &holders.back();
+    KLOCK_TRY(outcome, remove_in(directory, request.lock, holder, request.stop, deadline, may_unlink));
+    return EvictionResult{is_told ? Eviction::done : outcome};
   });
 }
 

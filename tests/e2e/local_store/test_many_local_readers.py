@@ -56,6 +56,8 @@ def test_every_slot_is_found_without_trying_all_that_are_taken(local):
     among_few = calls(local, "run", "--slots", "10000", "n10000", "true")
     start(MANY, 9999)
     assert calls(local, "run", "--slots", "9999", "n9999", "true") < among_few + MANY
+    for name in "n20", "n10000", "n9999":
+        assert local.run("force-release", "-q", "--yes", name, timeout=30).status == 0
 
 
 @pytest.mark.parametrize("user, options", [("nobody", ["--now"]), ("root", []), ("root", ["--now"])])

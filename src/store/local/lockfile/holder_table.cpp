@@ -37,12 +37,15 @@ Result<bool> has_holder(const LockFile& file, HolderIndex index) {
   return kind == ByteLock::exclusive;
 }
 
-// The --slots number in the record of the first reserved slot; nullopt: no slot is reserved.
+// The --slots number of the reserved slots. The search ends with nullopt at a slot that a process holds: that
+// process has made the same check, and LockFile::other_cap() tells its number.
 std::optional<std::size_t> reserved_slot_count(const LockFile& file) {
-  for (const HolderIndex index : written_indexes(file))
-    if (const auto record = is_slot(index) ? read_hold(file, index) : std::nullopt;
-        record && reserved_until(file, *record, index))
-      return record->slots;
+  for (const HolderIndex index : written_indexes(file)) {
+    if (!is_slot(index)) continue;
+    const auto record = read_hold(file, index);
+    if (record && reserved_until(file, *record, index)) return record->slots;
+    if (file.has_holder_in(index, index + 1).value_or(false)) break;
+  }
   return std::nullopt;
 }
 
@@ -95,11 +98,10 @@ bool is_reserved_against(const LockFile& file, Mode mode, std::optional<HolderIn
 
 // The --slots number that the other holders use; `ours` if there are none. A slot that is only reserved, or
 // kept only by joined runs, has no locked `cap` byte, so its number comes from its record.
-Result<std::size_t> others_slot_count(const LockFile& file, std::size_t ours,
-                                      std::optional<std::size_t> reserved) {
+Result<std::size_t> others_slot_count(const LockFile& file, std::size_t ours) {
   KLOCK_TRY(cap, file.other_cap(ours));
   if (cap) return *cap;
-  if (reserved) return *reserved;
+  if (const auto reserved = reserved_slot_count(file)) return *reserved;
   KLOCK_TRY(joined, file.joined_indexes());
   for (const HolderIndex index : joined)
     if (const auto record = is_slot(index) ? read_hold(file, index) : std::nullopt;
@@ -112,20 +114,18 @@ Result<std::size_t> others_slot_count(const LockFile& file, std::size_t ours,
 // --slots numbers, at least one sees the other.
 Result<std::optional<HolderIndex>> take_index(LockFile& file, Mode mode, std::size_t slots) {
   HolderIndex limit = LockFile::k_index_limit / 2;
-  std::optional<std::size_t> reserved;
   SlotOrder order(slots);
   if (mode == Mode::slots) {
-    reserved = reserved_slot_count(file);
     limit = static_cast<HolderIndex>(slots);
     KLOCK_CHECK(file.try_lock_slot_count(slots));
-    KLOCK_TRY(other, others_slot_count(file, slots, reserved));
+    KLOCK_TRY(other, others_slot_count(file, slots));
     if (other != slots) return other_slots(other, slots);
   }
   for (HolderIndex number = 0; number < limit; number += step_after(mode, number)) {
     const HolderIndex index = index_at(
         mode,
         mode == Mode::slots ? static_cast<HolderIndex>(order.at(static_cast<std::size_t>(number))) : number);
-    if ((mode == Mode::shared || reserved) && is_reserved(file, index)) continue;
+    if (is_reserved(file, index)) continue;
     KLOCK_TRY(taken, file.try_lock_index(index));
     if (!taken) continue;
     // Check for joined runs only after locking the index: a joining run locks its `join` byte first and then

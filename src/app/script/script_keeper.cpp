@@ -106,8 +106,11 @@ class Script final : public KeptWork {
                        [&](const ProcessFacts& earlier) { return is_same_process(earlier, child); });
   }
 
+  // nohup(1) shows that a step is meant to outlive the shell. If the whole script runs under nohup, all its
+  // steps ignore SIGHUP, and only those in the background are spared.
   bool may_outlive_hold(const ProcessFacts& child) const {
-    return is_earlier(child) || child.ignores(SIGHUP);
+    return is_earlier(child) ||
+           (child.ignores(SIGHUP) && (!shell_ignores_hup_ || looks_like_background(child)));
   }
 
   // Adds to `interrupted_` the steps that the shell has stopped waiting for; `now` has its current children.
@@ -161,6 +164,7 @@ class Script final : public KeptWork {
   std::vector<ProcessFacts> all_at_last_wait_;  // all the shell's children at that time, awaited or not
   std::vector<ProcessFacts> interrupted_;       // steps that the shell has stopped waiting for
   bool is_releasing_ = false;  // only `interrupted_` is to be stopped, as the shell has asked for the release
+  const bool shell_ignores_hup_ = facts_of(shell_.pid()).value_or(ProcessFacts{}).ignores(SIGHUP);
   Backoff pauses_{std::chrono::milliseconds(10), std::chrono::seconds(1)};
   Instant next_check_ = BootClock::now() + pauses_.next();
 };

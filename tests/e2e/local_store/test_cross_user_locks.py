@@ -352,7 +352,7 @@ def test_a_keeper_writes_to_a_pipe_that_root_has_made(host):
     script = 'eval "$(klock acquire n)"; echo up; exec sleep 1000'
     cron = host.root.start_program("sh", "-c", f"{AS_NOBODY} env HOME=/var/lib/work/home{NOBODY} sh -c '{script}' 2>&1 | cat")
     wait_until(lambda: "up" in cron.out, what="held")
-    assert host.root.run("force-release", "--yes", "-m", "stuck", "n").status == 0
+    assert host.root.run("force-release", "--yes", "--reason", "stuck", "n").status == 0
     assert cron.wait() == 0 and "stuck" in cron.out
 
 

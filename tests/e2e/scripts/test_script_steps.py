@@ -126,6 +126,14 @@ def test_a_captured_or_interrupted_step_is_stopped_before_the_release(store, she
     assert (waiter.wait(), waiter.out) == (0, "") and "stopped" in script.err
 
 
+def test_the_step_of_a_killed_script_that_runs_under_nohup_is_stopped(store):
+    script = start(store, write_step(store), before="trap '' HUP")
+    waiter = next_holder_sees(store, pid_in(store, "step.pid"))
+    assert holds_for(lambda: waiter.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
+    script.send(signal.SIGTERM)
+    assert (waiter.wait(), waiter.out) == (0, "")
+
+
 @pytest.mark.parametrize("text", ["exec 3> >(cat); sleep 0.3; klock release n", "sh -c 'sleep 0.3; klock release n; true'",
                                   "sleep 0.3; klock release n | cat"])
 def test_a_release_beside_other_children_stops_nothing(store, text):

@@ -1,7 +1,10 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: MIT
-"""Writes packaging/hot_sections.ld: what a short run touches in build/release/klock, as valgrind sees it."""
+"""Writes packaging/hot_sections.ld: what a short run touches in build/release/klock, as valgrind sees it.
+
+--check: fails if many of its lines for klock's own code no longer match anything in that binary."""
 import bisect
+import fnmatch
 import pathlib
 import re
 import subprocess
@@ -13,6 +16,7 @@ sys.path.insert(0, str(ROOT / "tests/e2e"))
 from support.servers import RedisServer  # noqa: E402
 
 KLOCK = ROOT / "build/release/klock"
+MOST_STALE = 0.03  # the share of lines that may no longer match
 LONGEST_NAME = 64  # the rest of a mangled name is mostly the types of its parameters
 # Our output sections, where they go, and what they take.
 KINDS = {".text": "AFTER .fini", ".rodata": "BEFORE .rodata", ".data": "AFTER .data", ".bss": "BEFORE .bss"}
@@ -68,6 +72,19 @@ def pattern(name, file):
     return f"*{member[1]}:{member[2]}({name})" if member else f"*/{pathlib.Path(file).name}({name})"
 
 
+def check():
+    names = sorted({name for _, _, name, _ in input_sections()})
+
+    def is_matched(wanted):
+        at = bisect.bisect_left(names, wanted.rstrip("*"))
+        return at < len(names) and fnmatch.fnmatchcase(names[at], wanted)
+
+    ours = re.findall(r"^\*\((\S*5klock\S*)\)$", (ROOT / "packaging/hot_sections.ld").read_text(), re.M)
+    stale = [wanted for wanted in ours if not is_matched(wanted)]
+    print(f"{len(stale)} of {len(ours)} lines match nothing; tests/bench/hot_sections.py writes the file anew")
+    return not ours or len(stale) > MOST_STALE * len(ours)
+
+
 def main():
     with tempfile.TemporaryDirectory() as scratch:
         directory = pathlib.Path(scratch)
@@ -88,4 +105,4 @@ def main():
 
 
 if __name__ == "__main__":
-    main()
+    sys.exit(check() if "--check" in sys.argv else main())

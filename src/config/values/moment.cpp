@@ -129,7 +129,8 @@ std::string with_separators(std::string_view text) {
   // A number with 00 in the place of the day is not a date. It may well be whole hours, written in seconds.
   // Ten digits from 202 on would be seconds since 1970 in the year 2034 or later, so they are a date and an
   // hour.
-  const bool has_hour_only = digits == 10 && digits == text.size() && text >= "202";
+  const bool has_hour_only =
+      digits == 10 && digits == text.size() && text >= "202" && text.substr(4, 2) <= "12";
   if ((digits == 8 || has_hour_only || digits == 12 || digits == 14) && text.starts_with("20") &&
       text.substr(6, 2) != "00") {
     result.append(text.substr(0, 4))
@@ -190,7 +191,7 @@ std::optional<Duration> time_ago(std::string_view text) {
 std::optional<Moment> parse_moment(std::string_view typed, std::int64_t now_ms, std::int64_t after_ms) {
   const std::string lower = usual_spelling(typed);
   const std::string separated = with_separators(lower);
-  if (const auto moment = since_1970(typed)) return moment;
+  if (const auto moment = separated == lower ? since_1970(typed) : std::nullopt) return moment;
   if (const auto ago = separated == lower ? time_ago(typed) : std::nullopt) {
     const std::int64_t then = now_ms - std::chrono::ceil<std::chrono::milliseconds>(*ago).count();
     return Moment{then, then};

@@ -61,6 +61,10 @@ class StopWait {
 
   Status wait() {
     const Instant limit = begun_ + settings_.wait.value.value_or(Duration());
+    // Reading many holders is costly, so they first get as much time to end as it took to read and ask them.
+    if (holds_.size() > 1)
+      sleep_until(std::min(limit, begun_ + std::min(begun_ - holds_.front().seen_at, k_longest_stop_pause)),
+                  {});
     for (Backoff pauses(k_first_stop_pause, k_longest_stop_pause); !are_all_over();) {
       const Instant sent = BootClock::now();
       const auto state = store_.inspect(stop_.lock, store_deadline(settings_), {});

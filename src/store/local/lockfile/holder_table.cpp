@@ -49,11 +49,12 @@ std::optional<std::size_t> reserved_slot_count(const LockFile& file) {
   return std::nullopt;
 }
 
-// How far to advance in the search for a free holder index. A reader needs any free index, not the first, so
-// it skips ahead: among a thousand readers it tries fewer than a hundred indexes.
-HolderIndex step_after(Mode mode, HolderIndex number) {
-  if (mode == Mode::slots || number < 16) return 1;
-  return 1 + static_cast<HolderIndex>(random_below(static_cast<std::uint64_t>(number / 4)));
+// The number of the index that a reader tries next, after `count` tries. A reader needs any free index, so
+// the range doubles with each try: among a thousand readers it needs about a dozen tries.
+HolderIndex reader_number(HolderIndex count) {
+  const HolderIndex range =
+      std::min(HolderIndex{1} << std::min<HolderIndex>(count, 30), LockFile::k_index_limit / 2);
+  return count == 0 ? 0 : static_cast<HolderIndex>(random_below(static_cast<std::uint64_t>(range)));
 }
 
 }  // namespace
@@ -121,10 +122,11 @@ Result<std::optional<HolderIndex>> take_index(LockFile& file, Mode mode, std::si
     KLOCK_TRY(other, others_slot_count(file, slots));
     if (other != slots) return other_slots(other, slots);
   }
-  for (HolderIndex number = 0; number < limit; number += step_after(mode, number)) {
-    const HolderIndex index = index_at(
-        mode,
-        mode == Mode::slots ? static_cast<HolderIndex>(order.at(static_cast<std::size_t>(number))) : number);
+  for (HolderIndex count = 0; count < limit; ++count) {
+    const HolderIndex number = mode == Mode::slots
+                                   ? static_cast<HolderIndex>(order.at(static_cast<std::size_t>(count)))
+                                   : reader_number(count);
+    const HolderIndex index = index_at(mode, number);
     if (is_reserved(file, index)) continue;
     KLOCK_TRY(taken, file.try_lock_index(index));
     if (!taken) continue;

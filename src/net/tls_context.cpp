@@ -2,6 +2,7 @@
 #include "net/tls_context.hpp"
 
 #include "config/read_file.hpp"
+#include "net/ca_bundle.hpp"
 #include "util/environment.hpp"
 #include "util/mutex.hpp"
 
@@ -43,6 +44,7 @@ constexpr std::array k_system_bundles{
 
 struct Free {
   void operator()(BIO* bio) const { BIO_free(bio); }
+  void operator()(SSL_CTX* context) const { SSL_CTX_free(context); }
   void operator()(X509* certificate) const { X509_free(certificate); }
   void operator()(EVP_PKEY* key) const { EVP_PKEY_free(key); }
 };
@@ -95,25 +97,59 @@ bool is_empty(const char* variable) {
   return std::getenv(variable) != nullptr && variable_text(variable).empty();
 }
 
+// A context, and the bundle that its verifications take their authorities from.
+struct ContextParts {
+  Owned<SSL_CTX> context;
+  std::unique_ptr<const CaBundle> bundle = {};
+};
+
+int verify_with_bundle(X509_STORE_CTX* verification, void* bundle) noexcept {
+  static_cast<const CaBundle*>(bundle)->add_candidates(verification);
+  return X509_verify_cert(verification) > 0 ? 1 : 0;
+}
+
+// Trusts the authorities in `pem` without parsing them yet. False: they have to be parsed now.
+bool trust_lazily(ContextParts& parts, const std::string& pem) {
+  ERR_set_mark();
+  parts.bundle = CaBundle::index(pem);
+  ERR_pop_to_mark();
+  if (!parts.bundle) return false;
+  SSL_CTX_set_cert_verify_callback(parts.context.get(), verify_with_bundle,
+                                   const_cast<CaBundle*>(parts.bundle.get()));
+  return true;
+}
+
+// False: the file is missing, or has no certificates.
+bool trust_system_file(ContextParts& parts, const std::string& path) {
+  struct stat status {};
+  const bool is_regular = ::stat(path.c_str(), &status) == 0 && S_ISREG(status.st_mode);
+  if (is_regular && trust_lazily(parts, read_config_text(path).value_or(""))) return true;
+  return SSL_CTX_load_verify_file(parts.context.get(), path.c_str()) == 1;
+}
+
 // Trusts the system's authorities. OpenSSL knows only the paths of the distribution that klock was built on,
 // so the paths of other distributions are tried too.
-void trust_system(SSL_CTX* context) {
-  SSL_CTX_set_default_verify_paths(context);
-  // If one of these variables is set but empty, OpenSSL skips its default path, so load that path here.
-  if (is_empty("SSL_CERT_FILE")) SSL_CTX_load_verify_file(context, X509_get_default_cert_file());
+void trust_system(ContextParts& parts) {
+  SSL_CTX* const context = parts.context.get();
+  const std::string chosen_file = variable_text("SSL_CERT_FILE");
+  trust_system_file(parts, chosen_file.empty() ? X509_get_default_cert_file() : chosen_file);
+  SSL_CTX_set_default_verify_dir(context);
+  SSL_CTX_set_default_verify_store(context);
+  // If this variable is set but empty, OpenSSL skips its default directory.
   if (is_empty("SSL_CERT_DIR")) SSL_CTX_load_verify_dir(context, X509_get_default_cert_dir());
-  if (!variable_text("SSL_CERT_FILE").empty() || !variable_text("SSL_CERT_DIR").empty()) return;
+  if (!chosen_file.empty() || !variable_text("SSL_CERT_DIR").empty()) return;
   for (const char* directory : {"/etc/ssl/certs", "/etc/pki/tls/certs"})
     SSL_CTX_load_verify_dir(context, directory);
   if (::access(X509_get_default_cert_file(), R_OK) == 0) return;
   for (const char* bundle : k_system_bundles)
-    if (SSL_CTX_load_verify_file(context, bundle) == 1) return;
+    if (trust_system_file(parts, bundle)) return;
 }
 
-Status trust(SSL_CTX* context, const std::string& path) {
+Status trust(ContextParts& parts, const std::string& path) {
+  SSL_CTX* const context = parts.context.get();
   constexpr const char* k_option = "tls-ca";
   if (path.empty()) {
-    trust_system(context);
+    trust_system(parts);
     return {};
   }
   struct stat status {};
@@ -123,13 +159,14 @@ Status trust(SSL_CTX* context, const std::string& path) {
     return {};
   }
   KLOCK_TRY(text, read_pem(k_option, path));
+  // A certificate that the user names is trusted, whoever has signed it.
+  X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(context), X509_V_FLAG_PARTIAL_CHAIN);
+  if (trust_lazily(parts, text)) return {};
   Pem pem(std::move(text));
   int count = 0;
   for (; const auto authority = pem.certificate(); ++count)
     X509_STORE_add_cert(SSL_CTX_get_cert_store(context), authority.get());
   if (Pem::is_damaged()) return wrong_file(k_option, path, "a certificate in it is damaged");
-  // A certificate that the user names is trusted, whoever has signed it.
-  X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(context), X509_V_FLAG_PARTIAL_CHAIN);
   if (count == 0) return wrong_file(k_option, path, "there is no certificate in it", "it must be PEM");
   return {};
 }
@@ -166,12 +203,14 @@ Status use_key(SSL_CTX* context, const TlsSettings& settings) {
 Result<TlsContext> make_context(const TlsSettings& settings) {
   klock_processor_check();
   OPENSSL_init_ssl(OPENSSL_INIT_NO_LOAD_CONFIG | OPENSSL_INIT_NO_ATEXIT, nullptr);
-  TlsContext context(SSL_CTX_new(TLS_client_method()), SSL_CTX_free);
+  const auto parts = std::make_shared<ContextParts>();
+  parts->context.reset(SSL_CTX_new(TLS_client_method()));
+  TlsContext context(parts, parts->context.get());
   if (context == nullptr) return failure(ErrorKind::system, "OpenSSL cannot be used");
   SSL_CTX_set_min_proto_version(context.get(), TLS1_2_VERSION);
   SSL_CTX_set_options(context.get(), SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION);
   SSL_CTX_set_session_cache_mode(context.get(), SSL_SESS_CACHE_OFF);
-  auto done = trust(context.get(), settings.ca);
+  auto done = trust(*parts, settings.ca);
   if (done && !settings.certificate.empty()) done = use_certificate(context.get(), settings.certificate);
   if (done && !settings.certificate.empty()) done = use_key(context.get(), settings);
   ERR_clear_error();

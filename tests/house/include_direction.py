@@ -52,7 +52,7 @@ PLACES = {posixpath.normpath(posixpath.join(room, name)): (room, layer)
 ONLY_IN = {
     r"CLI/": ["cli/app.cpp"],
     r"hiredis/|hiredis\.h|read\.h": ["store/redis"],
-    r"openssl/": ["net/tls_context.cpp", "net/tls_fault.cpp", "net/tls_stream.cpp"],
+    r"openssl/": ["net/ca_bundle.cpp", "net/tls_context.cpp", "net/tls_fault.cpp", "net/tls_stream.cpp"],
     r"toml\+\+/": ["config/config_file.cpp"],
     r"nlohmann/": ["output/json.hpp", "lease/stored_json.hpp", "lease/stored_json.cpp"],
     r"iostream": [],

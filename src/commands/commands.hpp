@@ -1,4 +1,5 @@
-// SPDX-License-Identifier: MIT The subcommands. Each has a file of its name in this folder. Each function
+// SPDX-License-Identifier: MIT
+// The subcommands. Each has a file of its name in this folder. Each function
 // does the whole job, reports failures on stderr and returns the exit status (util/exit_status.hpp).
 // Preconditions: the process has one thread, and has not opened any descriptors itself.
 #pragma once

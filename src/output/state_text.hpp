@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// Formats lock states and --once markers for `klock status`, `klock list` and `klock once`.
+// Formats lock states as text and JSON for `klock status` and `klock list`, and a marker as JSON.
 #pragma once
 
 #include "lease/lock_state.hpp"

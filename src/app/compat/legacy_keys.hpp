@@ -1,4 +1,5 @@
-// SPDX-License-Identifier: MIT Compatibility with klock before 0.1.0, which did not normalize names. For a
+// SPDX-License-Identifier: MIT
+// Compatibility with klock before 0.1.0, which did not normalize names. For a
 // name that is not typed in its normal spelling, that version keeps locks and markers under another key, the
 // legacy key (LockName::legacy_key). The functions here find such a lock or marker if the user types the name
 // as it was typed for that version.

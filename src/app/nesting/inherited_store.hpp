@@ -7,8 +7,8 @@
 
 namespace klock {
 
-//
-// Without a hold of that name the request stays as it is. If the hold is not where the settings point, these
+// Each function changes the request only if a caller of this process has a hold of the requested name.
+// If the hold is not where the settings point, these
 // functions may block to ask the hold's store whether the hold still exists. They never fail: the subcommand
 // will meet the same error and report it.
 void inherit_store(RunRequest& request);

@@ -16,7 +16,8 @@ class FileReference {
   // `link` is any path that leads to the file now, such as /proc/self/fd/N. `path` is the file's real name.
   FileReference(const std::string& link, std::string path);
 
-  // A path that leads to the file. Empty if the file was removed or renamed, unless `file_` keeps it open.
+  // Returns a path that leads to the file now. The result is empty if the file was removed or renamed, unless
+  // this object has had to keep the file open.
   std::string current_path() const;
   // Whether the file's real name is gone, or leads to another file by now. False if that cannot be told.
   bool has_lost_name() const;

@@ -90,7 +90,7 @@ Result<FlockFile> FlockFile::open(const std::string& path) {
 }
 
 Result<FlockFile> FlockFile::inherit(int fd) {
-  // A descriptor that is close-on-exec cannot have come from the caller.
+  // Refuse a descriptor that is closed, or close-on-exec: the latter cannot have come from the caller.
   if (fcntl(fd, F_GETFD) != 0)
     return failure(ErrorKind::bad_descriptor, std::strerror(EBADF),
                    "open it for klock, as in ( ... ) " + std::to_string(fd) + ">FILE");

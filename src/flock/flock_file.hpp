@@ -26,12 +26,13 @@ class FlockFile {
 
   // Unlocks the file for all processes that share the descriptor.
   void unlock() const;
-  // Closes only our copy of the descriptor: the lock stays while another process has a copy.
+  // Closes our copy of the descriptor, unless it is inherited. The lock stays while another process has a
+  // copy.
   void close() { opened_.reset(); }
   // Replaces our descriptor by a new one without a lock, and returns whether another process still has a copy
   // of the old one. If the kernel does not tell, returns true unless the file is free. Does not block. The
-  // old descriptor stays if the file is a device or a FIFO (returns false), or cannot be reopened (returns
-  // true).
+  // old descriptor is not replaced if the file is a device or a FIFO (returns false), or cannot be reopened
+  // (returns true).
   bool reopen_and_check_for_copies(bool shared);
   void hide_from_command() const;
 

@@ -46,13 +46,14 @@ class Keepers {
 
   bool is_empty() const { return addresses_.empty(); }
 
-  // Waits until the keepers whose file locks have ended have released. With `shared`, the keepers of shared
-  // locks are not asked. Returns false if a keeper cannot see who has locked the file; that keeper will
+  // Waits until the keepers whose file locks have ended have released. With `shared`, only the keepers of
+  // exclusive locks are asked. Returns false if a keeper cannot see who has locked the file; that keeper will
   // release only when it finds the file free.
   bool settle(bool shared) const;
 
   // Like settle(), but asks only the keeper of `lock` in `place`, or in any place if `place` is empty. If the
-  // lock is still held, returns the keeper's pid, which is 0 for a keeper in another container.
+  // lock is still held, returns the keeper's pid, which is 0 for a keeper in another container. Only a keeper
+  // of our user or of root, or the process that took the lock, is believed.
   std::optional<pid_t> ask_about(const FileLock& lock, const std::string& place = {}) const;
 
   // Returns the pids of the keepers that still hold this name for another file than that of `lock`, which

@@ -68,8 +68,8 @@ bool LockWatch::was_closed() {
 }
 
 LockWatch::Seen LockWatch::check_if_due() {
-  // The close event comes just before the lock ends, so the next checks follow quickly. An unlock causes no
-  // event, which is why we also poll.
+  // The kernel reports a close just before the lock ends, so after a close the pauses start short again. An
+  // unlock causes no event, which is why we also poll.
   if (was_closed())
     pauses_.restart();
   else if (BootClock::now() < next_check_)

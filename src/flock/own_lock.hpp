@@ -12,9 +12,9 @@ namespace klock {
 // The flock(2) locks that this process and its ancestors have, as far as we may see them.
 std::vector<FileLock> locks_of_callers();
 
-// Whether `lock` cannot end before this process does: only we and our ancestors have its descriptor, and each
-// of those ancestors does nothing but wait for us. Returns false if that cannot be told. The answer may
-// change with time.
+// Whether `lock` cannot end before this process does: only we and our ancestors have its descriptor, and
+// every ancestor up to the outermost one with the lock is asleep, has only one child, and appears to wait for
+// that child. Returns false if that cannot be told. The answer may change with time.
 bool outlasts_us(const FileLock& lock);
 
 }  // namespace klock

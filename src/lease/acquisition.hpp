@@ -62,7 +62,7 @@ class Acquisition {
 };
 
 // The Acquisition of a store whose waiter and holder share one connection. `Session` is a Hold that also has
-// the first four functions of Acquisition.
+// begin(), attempt() and cancel(). Its wait_for_change() serves both the waiter and the holder.
 template <class Session>
 class SessionAcquisition final : public Acquisition {
  public:

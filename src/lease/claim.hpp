@@ -78,7 +78,7 @@ struct Claim {
   bool reclaim = false;  // --on-gone reclaim: restore a missing record if nobody held the lock since
   // The hold lives without a process: until its ttl is over or somebody releases it by its token.
   bool detached = false;
-  bool for_script = false;                      // from `klock acquire`; its token can end it at once
+  bool for_script = false;                      // `klock acquire`: a release by token ends the hold at once
   bool by_token = false;                        // refers to another process's hold, by its token
   std::optional<std::size_t> max_waiters = {};  // give up if this many are waiting already
   std::size_t wait_replicas = 0;                // the lock is ours only once this many replicas have it

@@ -18,14 +18,14 @@ namespace klock {
 // forced, lost, expired), each waiter one beginning (waiting) and one end (acquired, timed_out, gave_up,
 // skipped).
 enum class EventKind {
-  waiting,       // the waiter has joined the queue
-  acquired,      // the lock was taken, after waiting for Event::waited
-  timed_out,     // the lock stayed busy until the time limit, was busy with -n, or had too many waiters
-  gave_up,       // interrupted, or ended by an error, while waiting
-  skipped,       // the work of --once was done already
-  renewed_late,  // the renewal was overdue: it came Event::late after the previous one
-  reclaimed,     // the hold's record was missing and has been restored
-  released,
+  waiting,        // the waiter has joined the queue
+  acquired,       // the lock was taken, after waiting for Event::waited
+  timed_out,      // the lock was busy at the time limit or with -n, its queue full, or its holder overdue
+  gave_up,        // the waiter was interrupted, has failed or died, or has given the lock back unused
+  skipped,        // the work of --once was done already
+  renewed_late,   // the renewal was overdue: it came Event::late after the previous one
+  reclaimed,      // the hold's record was missing and has been restored
+  released,       // the holder, or somebody with its token, has ended the hold normally
   forced,         // somebody else (Event::by) has forced the release
   lost,           // the holder has noticed that it no longer has the lock
   expired,        // the lease had ended; noticed by the next client, or by a reader

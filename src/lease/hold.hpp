@@ -18,8 +18,8 @@
 namespace klock {
 
 // A confirmed hold. `deadline` is safe: the store cannot give the lock to anyone else before it, as it is
-// counted from before the request was sent, less the drift allowance (1 % + 2 ms). k_never: the store needs
-// no renewal (kernel locks).
+// counted from before the request was sent, less the drift allowance (1 % + 2 ms). `deadline` is k_never if
+// the hold needs no renewal (kernel locks).
 struct Lease {
   Instant acquired_at{};
   Instant deadline = k_never;
@@ -64,10 +64,12 @@ struct HoldEnd {
   // released: the work has ended. gave_up: the hold was not used. lost: see Hold::release_as_lost().
   EventKind kind = EventKind::gave_up;
   std::string reason = {};
-  bool succeeded = false;     // the statistics count a started command as a success, and not as a failure
+  bool succeeded = false;     // whether the statistics count a started command as a success or a failure
   bool write_marker = false;  // marks Claim::once as completed in the same step, if the hold is still ours
 };
 
+// done: our hold has ended. not_mine: somebody else has the lock. gone: our hold was missing, and no other
+// holder was found. interrupted: the interrupt was raised, so the outcome is unknown.
 enum class Released { done, not_mine, gone, interrupted };
 
 struct ReleaseResult {
@@ -75,7 +77,8 @@ struct ReleaseResult {
   // A stop request that the release has found. A short hold may not have seen the request before.
   std::optional<StopRequest> stop = {};
   Status marker = {};  // an error: the lock is released, but the marker could not be written
-  // Runs that have joined the hold keep it. Only a store without Capabilities::logs_events reports this.
+  // True if the lock stays held, because runs that have joined the hold have not released yet. Only a store
+  // without Capabilities::logs_events reports this.
   bool kept_by_joined = false;
 };
 

@@ -37,7 +37,7 @@ struct Holder {
   bool shares = false;                     // holds with --shared or --slots, so others may hold too
   bool in_slot = false;                    // holds a slot (--slots); implies `shares`
   bool file_only = false;                  // has flock(2) on LockName::file, and nothing in the store
-  std::optional<Milliseconds> ttl;         // the lease that its process renews; nullopt: none, or unknown
+  std::optional<Milliseconds> ttl;         // the length of the renewed lease; nullopt: none, or unknown
   std::optional<StopRequest> stop;  // a pending stop request; set only by LockStore::inspect() and list()
 
   // The time since the last renewal, if the next renewal is overdue by more than half an interval; otherwise

@@ -23,7 +23,8 @@ struct Capabilities {
   bool host_only = false;           // the store does not exclude other hosts
   bool logs_events = true;          // false: journal/ has to pass each event to History::record()
 
-  // Why the store lacks a feature; nullptr: the store has it.
+  // Each text says why the store lacks a feature, and is nullptr if the store has it. In this order, the
+  // features are needed by --shared, --slots, --max-waiters, --once and Claim::wait_replicas.
   const char* no_shared = nullptr;
   const char* no_slots = nullptr;
   const char* no_queue = nullptr;
@@ -74,8 +75,8 @@ class LockStore {
   // For messages: the URL without any secret.
   virtual std::string describe() const = 0;
 
-  // Neither call contacts the store. attach() gives the hold that has the claim's token, whatever its mode,
-  // to a process that has not acquired it: a script, or the guard once klock is dead.
+  // Neither acquire() nor attach() contacts the store. attach() gives the hold that has the claim's token,
+  // whatever its mode, to a process that has not acquired it: a script, or the guard once klock is dead.
   virtual std::unique_ptr<Acquisition> acquire(Claim claim) = 0;
   virtual std::unique_ptr<Hold> attach(Claim claim) = 0;
 

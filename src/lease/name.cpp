@@ -10,7 +10,8 @@ namespace {
 
 constexpr std::size_t k_longest_name = 200;
 
-// Characters that no stored name may contain, not even one that stays as typed.
+// Whether `code` is a control character, a separator, or one of the listed invisible characters. No stored
+// name may contain these, not even a name that is stored as typed.
 bool is_refused(char32_t code) {
   const bool hides = (code >= 0x200b && code <= 0x200f) || (code >= 0x202a && code <= 0x202e) ||
                      (code >= 0x2060 && code <= 0x206f) || code == 0xfeff;

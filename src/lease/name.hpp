@@ -16,7 +16,7 @@ struct LockName {
   std::string key;
   // `typed` and `legacy_key` are empty unless the user typed the name differently from its normal spelling.
   std::string typed = {};
-  std::string legacy_key = {};  // the key in a klock that does not normalise names; empty: the same key
+  std::string legacy_key = {};  // the key that klock before 0.1.0 would use; empty: no other key
 
   std::string file = {};  // when inspecting a lock of `klock flock`: the real path of the locked file
 
@@ -41,7 +41,7 @@ std::string normal_word(std::string_view word);
 Result<LockName> make_lock_name(const std::string& prefix, const std::string& name,
                                 const std::optional<std::string>& key);
 
-// The name that leads to `key` without --key; nullopt: there is none.
+// Returns `key` without `prefix`. Returns nullopt if `key` lacks the prefix, or the rest is no valid name.
 std::optional<std::string> plain_name(const std::string& prefix, const std::string& key);
 
 // The part of `key` that Redis Cluster hashes (between the first { and the next }); empty: the whole key.

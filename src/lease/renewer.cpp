@@ -66,11 +66,12 @@ bool Renewer::start_or_poll() {
 
 void Renewer::poll_now() {
   if (!started_ && lease_.deadline == k_never)
-    started_ = !renew_once(BootClock::now());  // a lost hold needs no more checks
+    started_ = !renew_once(BootClock::now());  // once renewing has ended, poll no more
 }
 
 void Renewer::stop() {
-  // If we were frozen before the thread began, the first renewal is overdue.
+  // Even if the thread was never started, why_expired() must learn whether we were frozen past the first
+  // renewal.
   if (!started_) return record_lateness(BootClock::now(), first_due());
   raise_event(stop_requested_.get());
   thread_->join();
@@ -90,8 +91,8 @@ void Renewer::report(RenewalEvent event) {
   raise_event(events_ready_.get());
 }
 
-// Blocks until the renewal is due, or the store reports a change. Returns false if stop() has interrupted the
-// wait.
+// Blocks until the renewal is due or, unless renewals are failing, until the store reports a change. Returns
+// false if stop() has interrupted the wait.
 bool Renewer::wait_until_due(Instant due) {
   const Interrupt interrupt{stop_requested_.get()};
   if (in_trouble_) return sleep_until(due, interrupt);

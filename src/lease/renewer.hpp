@@ -20,7 +20,7 @@ namespace klock {
 struct Trouble {
   Error error;
   Instant deadline;
-};                    // renewal fails for now; the lease still runs until `deadline`
+};                    // Trouble: renewals have begun to fail; the lease still runs until `deadline`
 struct Recovered {};  // renewed again after trouble
 struct Reclaimed {};  // the record was missing and has been restored
 struct Lost {
@@ -43,7 +43,7 @@ inline constexpr Duration k_start_again = std::chrono::milliseconds(100);
 // passes.
 class Renewer {
  public:
-  enum class WhenAsked { end, go_on };  // whether renewing goes on after a stop request
+  enum class WhenAsked { end, go_on };  // after a stop request: stop renewing, or keep renewing
 
   // `on_extended` is called from the thread with each confirmed new deadline; it must not block.
   Renewer(Hold& hold, Lease lease, Duration ttl, std::function<void(Instant)> on_extended,

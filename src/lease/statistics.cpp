@@ -78,7 +78,7 @@ void GroupStatistics::add(const Event& event) {
     last_success_wall_ms = event.wall_ms();
   } else if (event.result == RunResult::failed) {
     ++failed;
-    last_failure_wall_ms = std::max(last_failure_wall_ms, event.wall_ms());  // may be logged late
+    last_failure_wall_ms = std::max(last_failure_wall_ms, event.wall_ms());  // a failure may be logged late
   }
   if (event.result_only) return;
   ++counts.at(static_cast<std::size_t>(event.kind));

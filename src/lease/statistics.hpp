@@ -56,7 +56,8 @@ struct GroupStatistics {
   std::int64_t read_wall_ms = 0;  // when these figures were read, by the clock that gave the other times
 
   std::uint64_t count(EventKind kind) const { return counts.at(static_cast<std::size_t>(kind)); }
-  // How many runs asked for the lock, and how many of them found it busy.
+  // attempts() is the number of claims for the group's locks, and conflicts() counts those that found the
+  // lock busy.
   std::uint64_t attempts() const;
   std::uint64_t conflicts() const { return count(EventKind::waiting) + refused; }
 

@@ -12,7 +12,8 @@ using std::chrono::milliseconds;
 
 // The least time that a request gets: enough for one round trip to a nearby store.
 constexpr Duration k_least_request_time = milliseconds(150);
-// A request may take this many times as long as the slowest one that was answered.
+// Even past the limit of the wait, a request may take this many times as long as the slowest answered
+// request, but no longer than WaitPolicy::first_contact.
 constexpr int k_latency_factor = 3;
 // The time for leaving the queue of a store that does not answer: just enough to send the request.
 constexpr Duration k_cancel_time = milliseconds(20);
@@ -110,7 +111,8 @@ class Wait {
   }
 
   End after_failure(Error error, Instant deadline) {
-    // The limit may have cut this attempt short, so it takes an earlier failure to prove an outage.
+    // A first failure at the time limit counts as a timeout and not as an outage, because the limit may have
+    // cut the attempt short.
     if (busy_ && !has_failed_ && is_transient(error.kind) && BootClock::now() >= policy_.limit) {
       end_ = {EventKind::timed_out, {}};
       return give_up(*busy_);

@@ -16,7 +16,7 @@ inline constexpr Duration k_least_contact_time = std::chrono::seconds(1);
 struct WaitPolicy {
   bool wait = true;              // false: one attempt (-n)
   Instant limit = k_never;       // give up at this time (-w)
-  Duration first_contact{};      // a silent server is unreachable after this (--store-timeout)
+  Duration first_contact{};      // the longest wait for the answer to a request (--store-timeout)
   Duration reconnect{};          // how long a queued waiter tries to reconnect
   bool waits_for_store = false;  // also wait for an unreachable store, even at first contact, until `limit`
   bool falls_back = false;       // the work will go on without the store if that is unreachable
@@ -59,8 +59,8 @@ struct WaitPolicy {
 // holder if known. Completed: the work of Claim::once is done already.
 using AcquireResult = std::variant<Lease, Busy, Completed, Interrupted>;
 
-// Called when an attempt has found the lock busy and the wait goes on. Returns when it wants to be called
-// again, should no attempt come first (k_never: only after the next attempt).
+// Called when an attempt has found the lock busy and the wait goes on. Returns the time at which it wants to
+// be called again, should no attempt come first (k_never: only after the next attempt).
 using WaitObserver = std::function<Instant(const Busy& busy)>;
 
 // Waits for the lock: makes an attempt, sleeps until the store reports a change, and repeats. Blocks until

@@ -241,7 +241,8 @@ void Guard::start(const GuardMessage& message) {
   all_ = options_.tree ? ProcessGroup(Scope::tree, command_, group) : group_;
   if (options_.report_start) report(ReportKind::started, command_);
   if (at_check_) return close_klock_descriptors();
-  if (options_.on_outlived && !may_signal_all() && fcntl(STDERR_FILENO, F_GETFD) == 0)  // the caller's stderr
+  // Keep a copy of stderr for on_outlived. Descriptor 2 is the caller's stderr only if not close-on-exec.
+  if (options_.on_outlived && !may_signal_all() && fcntl(STDERR_FILENO, F_GETFD) == 0)
     stderr_.reset(fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1));
   detach_stdio(signals_.get());
   close_all_but(own_descriptors());
@@ -254,8 +255,8 @@ void Guard::not_started(int error) {
   _exit(0);
 }
 
-// Forwards a termination signal that was sent to the guard itself. People end a stuck job by signalling the
-// child of its wrapper, and the guard is that child.
+// Reads one signal, and forwards it if it is a termination signal that a process has sent to the guard
+// itself. People end a stuck job by signalling the child of its wrapper, and the guard is that child.
 void Guard::take_signal() {
   signalfd_siginfo info{};
   if (read(signals_.get(), &info, sizeof info) != sizeof info || info.ssi_code == SI_KERNEL) return;
@@ -321,8 +322,8 @@ void Guard::supervise_command() {
   if (refusal_ && killing_ && !socket_) report_outlived();
 }
 
-// Whether the lock is lost, or its lease ends within two kill margins, so that there is no time left to wait
-// for inner runs. Two margins, because the next check may come up to one margin later.
+// Whether the lock is lost, or its lease ends within two kill margins, so that there is no time left to let
+// inner klocks stop their own commands. Two margins, because the next check may come up to one margin later.
 bool Guard::is_lock_going(Instant now) const {
   return cause_ == StopCause::lost || (options_.stop_at_deadline && now >= shared_.deadline() - 2 * margin());
 }

@@ -38,8 +38,9 @@ struct GuardState {
 static_assert(std::atomic<std::int64_t>::is_always_lock_free && std::atomic<StopCause>::is_always_lock_free);
 
 // Each message to the guard is one datagram, and EOF on the socket means that the other side is dead.
-// `spread` forwards a signal only to the processes outside the command's group, as that group has got it
-// already. `wake` makes the guard read GuardState again, or brings new lock descriptors.
+// `start` starts the command, and `forward` passes a signal on to it. `spread` is for a signal that the
+// command's group has got from the terminal: with --tree the guard sends it to the processes outside that
+// group. `wake` makes the guard read GuardState again, or brings new lock descriptors.
 enum class GuardMessageKind : std::int32_t { start, forward, spread, wake };
 struct GuardMessage {
   GuardMessageKind kind{};
@@ -61,9 +62,10 @@ struct Report {
 // The pause between checks of a process that cannot be stopped. It is long, as the process may run for hours.
 inline constexpr Duration k_unstoppable_poll = std::chrono::milliseconds(200);
 
-// The bounds of the kill margin. SIGKILL is sent this long before the lease's deadline, which leaves room for
-// a late wake-up on a busy machine, and for the kernel to end the processes. The margin shortens the
-// command's `kill_after`; the stop begins earlier only if `kill_after` is shorter than the margin.
+// The bounds of the kill margin, which is the time between the latest SIGKILL and the lease's deadline. It
+// leaves room for a late wake-up on a busy machine, and for the kernel to end the processes. The margin
+// shortens the command's `kill_after`; the stop begins earlier only if `kill_after` is shorter than the
+// margin.
 inline constexpr Duration k_least_margin = std::chrono::milliseconds(20);
 inline constexpr Duration k_most_margin = std::chrono::milliseconds(100);
 inline Duration kill_margin(Duration kill_after) {

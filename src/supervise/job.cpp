@@ -314,10 +314,11 @@ std::optional<JobEvent> Job::Impl::on_report(const Report& report, const OnSigna
 
 // Called when job control has suspended a command that runs in a process group of its own.
 void Job::Impl::on_suspended(int signal, const OnSuspend& on_suspend) {
-  // The TSTP did not come from our terminal, so its sender must resume the command.
+  // If the command does not have the terminal, a TSTP came from some process, which must also resume the
+  // command.
   if (signal == SIGTSTP && !terminal_handed_over) return;
-  // The command was suspended for using the terminal. If the user has brought klock to the foreground by now,
-  // give the command the terminal and resume it.
+  // TTIN and TTOU mean that the command has used the terminal from the background. If the user has brought
+  // klock to the foreground by now, give the command the terminal and resume it.
   if (signal != SIGTSTP && hand_over_terminal()) return pass_on(SIGCONT);
   // Otherwise klock suspends itself too, so that its caller sees a suspended job. The SIGCONT that resumes
   // klock is forwarded to the command.

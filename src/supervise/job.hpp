@@ -71,7 +71,7 @@ struct CommandStarted {
 };
 struct CommandNotStarted {
   int error;
-};  // `error` is the errno of the exec. This is the job's last event: no other start() may follow.
+};  // `error` is an errno, usually that of the exec. This is the job's last event: no start() may follow.
 struct CommandEnded {
   std::optional<int> wait_status;  // nullopt: the command was never started
   StopCause stopped;
@@ -132,8 +132,8 @@ class Job {
   // KILL after `kill_after`. Only the first cause is kept.
   void stop(StopCause cause);
 
-  // Returns a process of the running command that klock would be unable to stop, or 0 if there is none just
-  // now. Reads /proc.
+  // Returns a process of the running command that klock may not signal, even if a relay such as sudo might
+  // pass signals on to it. Returns 0 if none is found just now. Reads /proc.
   pid_t find_unstoppable() const;
 
   // Sends SIGCONT to the guard. Somebody may have frozen the guard with SIGSTOP, and a frozen guard cannot

@@ -26,8 +26,8 @@
 namespace klock {
 namespace {
 
-// The most processes that a search in /proc visits before a signal is sent. The limit is low before SIGKILL,
-// which must not be late.
+// The most processes that the search for subgroups visits before a signal is sent. The limit is low before
+// SIGKILL, which must not be late, and then also applies to the search for unstoppable processes.
 constexpr std::size_t k_checks_before_kill = 64;
 constexpr std::size_t k_checks_before_stop = 1000;
 
@@ -286,8 +286,8 @@ void ProcessGroup::deliver(int signal, bool to_subgroups) const {
     if (elsewhere) kill(command_, signal);
     if (!to_subgroups || subgroups_.empty()) return;
   }
-  // Kill the command and its group first. Most processes are in that group, and a kill with a deadline should
-  // not wait until we have read /proc.
+  // With Scope::tree, kill the command first, and its group if it leads one. Most processes are in that
+  // group, and a kill with a deadline should not wait until we have read /proc.
   if (scope_ == Scope::tree && signal == SIGKILL && command_ > 0) {
     kill(command_, signal);
     if (group_ == command_) kill(-group_, signal);
@@ -299,10 +299,11 @@ void ProcessGroup::deliver(int signal, bool to_subgroups) const {
   }
   for (const pid_t pid : processes.pids()) {
     Process process;
-    if (!may_belong(pid) || scope_of(pid) == Scope::own_group) continue;  // signalled above, as a group
+    if (!may_belong(pid) || scope_of(pid) == Scope::own_group) continue;  // an own_group was signalled above
     if (examine(processes, scope_of(pid), pid, process) != Member::yes) continue;
     if (scope_ == Scope::tree && !to_subgroups && is_of_inner_run(processes, process)) continue;
-    // sudo and su forward termination signals themselves.
+    // Skip a member of a subgroup if the signal is not for subgroups, or if it is a termination signal that
+    // the member's parent, such as sudo or su, forwards itself.
     if (subgroups_.contains(getpgid(pid)) &&
         (!to_subgroups || (asks_to_end(signal) && is_relay(process.parent))))
       continue;

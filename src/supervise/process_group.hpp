@@ -60,7 +60,7 @@ class ProcessGroup {
 
   // Returns a living process of the command that we may not signal, searching at most `most` descendants of
   // `root`, which need not be the calling process. From then on alive() counts the process, whatever its
-  // group.
+  // group. Unstoppable::pid may be 0.
   std::optional<Unstoppable> unstoppable(pid_t root, std::size_t most = SIZE_MAX) const;
 
   // Searches now for descendants that we may not signal, and makes them all members, even daemons.

@@ -22,7 +22,7 @@ bool runs_as_other_user(const std::string& path);
 
 // A process of the command to which we may not send signals: it runs as another user.
 struct Unstoppable {
-  pid_t pid = 0;         // 0: none was seen, but one may be below a member that /proc hides
+  pid_t pid = 0;         // 0: no such process was seen, but /proc hides a member that may have started one
   bool relayed = false;  // an ancestor such as sudo accepts our signals and may pass them on
 };
 
@@ -34,8 +34,9 @@ class UnstoppableSearch {
  public:
   using IsMember = std::function<bool(pid_t)>;
 
-  // Returns a living unstoppable process, preferably one that is not relayed. Reads /proc for at most `most`
-  // descendants of `root`, the nearest first; without /proc it finds nothing.
+  // Returns a living unstoppable process, preferably one that is not relayed. If none is seen but /proc hides
+  // a member, the result has the pid 0. Reads /proc for at most `most` descendants of `root`, the nearest
+  // first; without /proc it finds nothing.
   std::optional<Unstoppable> find(pid_t root, const IsMember& is_member, std::size_t most = SIZE_MAX);
 
  private:

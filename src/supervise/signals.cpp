@@ -24,18 +24,18 @@ bool exists(int signal) {
 bool can_be_forwarded(int signal) {
   switch (signal) {
     case SIGKILL:
-    case SIGSTOP:  // these two cannot be caught
+    case SIGSTOP:  // KILL and STOP cannot be caught
     case SIGSEGV:
     case SIGBUS:
     case SIGFPE:
     case SIGILL:
     case SIGTRAP:
     case SIGSYS:
-    case SIGABRT:  // these seven report faults of klock itself
+    case SIGABRT:  // SEGV, BUS, FPE, ILL, TRAP, SYS and ABRT report faults of klock itself
     case SIGCHLD:
     case SIGTSTP:
     case SIGTTIN:
-    case SIGTTOU:  // these four concern the klock process itself
+    case SIGTTOU:  // CHLD, TSTP, TTIN and TTOU concern the klock process itself
       return false;
     default:
       return exists(signal);

@@ -45,7 +45,7 @@ Pointers merge_environment(GuardState& shared) {
   return merged;
 }
 
-// execve(2) does not write to the strings.
+// The cast is safe, because execve(2) does not write to its arguments.
 char* pointer_to(const std::string& text) {
   return const_cast<char*>(text.c_str());
 }

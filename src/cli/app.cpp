@@ -42,7 +42,8 @@ std::string help_row(std::string_view label, std::string_view text) {
   return row.append(text) + '\n';
 }
 
-// Whether the help of a subcommand lists `option` by name only, because `klock --help` explains it.
+// Whether the help of a subcommand lists `option` by name only, because `klock --help` explains it. The
+// exception is --json, which the subcommands that print JSON explain themselves.
 bool is_only_named(const Syntax& syntax, const Option& option) {
   if (syntax.command.empty() || !use_in(*find_syntax({}), option)) return false;
   return option.name != "json" || !has_item(option.offered_in, syntax.command);

@@ -6,9 +6,9 @@
 
 namespace klock {
 
-// Expands an abbreviated long option, as flock(1) does: "--nonb" gives "--nonblocking". Other words are
-// returned unchanged. Errors (usage): the abbreviation is ambiguous, or the option asks for a byte-range
-// lock.
+// Expands an abbreviation of one of flock(1)'s long options: "--nonb" gives "--nonblocking". Other words,
+// including abbreviations of klock's own options, are returned unchanged. Errors (usage): the abbreviation is
+// ambiguous, or the option asks for a byte-range lock.
 Result<std::string> unabbreviate_for_flock(const std::string& word);
 
 // Replaces klock's own --verbose in `klock flock`, where --verbose prints what flock(1) prints. -v keeps

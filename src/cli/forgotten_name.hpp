@@ -17,8 +17,8 @@ bool is_wrapper(std::string_view name);
 std::string no_name_given(const std::string& name);
 
 // Guesses whether the first operand of `klock run` is a program rather than a lock name; `words` must have
-// that operand. If so, fails with a usage error, or only prints a warning if the operand came after `--`. The
-// rule is in klock-syntax(7), "A forgotten name".
+// that operand. A suspect operand is a usage error if no `--` ended the options, gets a warning if it came
+// after the `--`, and is accepted if a `--` follows it. The rule is in klock-syntax(7), "A forgotten name".
 Status check_name_is_given(const ParsedWords& words);
 
 }  // namespace klock

@@ -26,7 +26,8 @@ Result<StatsRequest> stats_request(const ParsedWords& words);
 Result<DoctorRequest> doctor_request(const ParsedWords& words);
 Result<std::string> completion_request(const ParsedWords& words);  // returns the text to print
 
-// Guesses which shell will evaluate the output of `klock acquire`, when its command line cannot be parsed.
+// Guesses which shell will evaluate the output of `klock acquire`, when its command line cannot be parsed:
+// fish if `words` contain `--shell fish` or `--shell=fish`, and otherwise a POSIX shell.
 Shell guess_shell(std::span<const std::string> words);
 
 }  // namespace klock

@@ -15,10 +15,10 @@ struct ParsedWords;
 
 // How a subcommand treats the words that are not options.
 enum class Words {
-  subcommand,       // klock itself: its options end at the first word that is not an option
+  subcommand,       // klock itself: parsing stops at the first non-option, which is the subcommand
   operands,         // options and operands may come in any order
-  flock,            // options end at the first word that is not an option, as in flock(1)
-  name_and_command  // `run`: the first word is NAME; a command follows, which klock does not parse
+  flock,            // `flock`: all words from the first non-option on go into ParsedWords::command
+  name_and_command  // `run`: the first non-option is NAME, and the second begins the command
 };
 
 // A subcommand. Its options are not listed here: each option names its subcommands (cli/options.hpp).

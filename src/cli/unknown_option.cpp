@@ -108,8 +108,9 @@ std::string option_advice(const Syntax& syntax, std::string_view name) {
   return close.empty() ? std::string() : option_advice(syntax, close);
 }
 
-// Finds the subcommand in `words`, which begin with an unknown option. Skips options, and any word that
-// follows an option and so may be its value. Returns nullptr if the first other word is not a subcommand.
+// Finds the subcommand in `words`, which begin with an unknown option. Returns the first word that names a
+// subcommand. Gives up with nullptr at any other word that is neither an option nor directly after one (where
+// it may be that option's value).
 const Syntax* subcommand_among(std::span<const std::string> words) {
   for (std::size_t i = 1; i < words.size(); ++i) {
     if (const Syntax* const syntax = words[i].empty() ? nullptr : find_syntax(words[i])) return syntax;

@@ -15,10 +15,11 @@ namespace klock {
 struct ParsedWords {
   const Syntax* syntax = nullptr;
   std::vector<GivenOption> options;   // in the order given
-  std::vector<std::string> operands;  // none for Words::subcommand; at most NAME for `klock run`
+  std::vector<std::string> operands;  // empty for klock itself and for `flock`; at most NAME for `run`
   std::vector<std::string> command;   // the command as typed; for `klock flock`, all words after the options
   bool name_after_double_dash = false;  // NAME came after a `--`, and no second `--` follows NAME
-  std::size_t used = 0;          // how many words were consumed; Words::subcommand leaves the subcommand
+  // How many words were parsed. With Words::subcommand this is the index of the subcommand's name.
+  std::size_t used = 0;
   bool has_double_dash = false;  // a `--` ended the options
 
   // Whether parsing has stopped at --help or --version.

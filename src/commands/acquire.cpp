@@ -168,7 +168,8 @@ class ShellAcquisition {
     return ExitResult{k_exit_ok};
   }
 
-  // Runs in the keeper. A keeper that went on without any lock exits once the store is back.
+  // Runs in the keeper. After a fallback, starts probing whether the store is back. A keeper that went on
+  // without any lock then exits.
   std::unique_ptr<RecoveryProbe> probe_for_recovery() {
     return fallback_policy_.probe_for_recovery([this] {
       if (!fallback_policy_.is_locked()) kill(getpid(), SIGTERM);
@@ -190,7 +191,7 @@ class ShellAcquisition {
     for (const auto& [name, value] :
          variables_with_place(request_, settings_, {claim_}, fallback_policy_.fallback(), lease.fence))
       text += shell_export(name, value, request_.shell);
-    // A KLOCK_UNTIL left over from an earlier lease would be wrong for this hold.
+    // Only a detached hold has a fixed end. Otherwise unset KLOCK_UNTIL, which an earlier hold may have set.
     const bool ends = claim_.detached && fallback_policy_.is_locked();
     text += ends ? shell_export("KLOCK_UNTIL", std::to_string(end_of(lease)), request_.shell)
                  : shell_unset("KLOCK_UNTIL", request_.shell);
@@ -233,8 +234,8 @@ class ShellAcquisition {
   }
 
   // Returns a shell command that fails if the hold's owner has ended before our output is evaluated. Returns
-  // "" for a detached hold, with --pid, for fish, and if the owner cannot be passing our output on to another
-  // shell.
+  // "" for a detached hold, with --pid, for fish, and if may_pass_text_on() rules out that the owner only
+  // passes our output on to another shell.
   std::string owner_check() const {
     if (claim_.detached || request_.pid || request_.shell == Shell::fish || !may_pass_text_on(shell_.pid()))
       return {};
@@ -242,7 +243,7 @@ class ShellAcquisition {
         "klock: " + about(request_.name, "the hold has ended with the subshell or script that acquired it",
                           {}, "name the shell with --pid $$");
     const std::string pid = std::to_string(shell_.pid());
-    // Standard error is closed and not sent to /dev/null, which may be missing where /proc is.
+    // `kill` is silenced with 2>&- and not with 2>/dev/null: a system without /proc may lack /dev/null too.
     return (is_our_proc() ? "test -d /proc/" + pid : "kill -0 " + pid + " 2>&-") + " || { printf '%s\\n' " +
            shell_quoted(message, request_.shell) + " >&2; (exit " + std::to_string(k_exit_usage) + "); };\n";
   }
@@ -271,7 +272,7 @@ class ShellAcquisition {
   int signal_ = SIGTERM;
   Claim claim_;
   std::unique_ptr<Hold> hold_;
-  bool own_ = false;  // held by this shell itself, as its token shows
+  bool own_ = false;  // an inherited token shows that this shell or its caller holds the lock already
   Overdue overdue_;
   SelfDeadlockCheck without_token_{SelfDeadlockCheck::Purpose::acquire, Interrupt{signals_.fd()}};
 };

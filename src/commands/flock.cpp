@@ -91,7 +91,8 @@ class Flock {
       kill(keeper.pid, k_give_up);
     }
     const int status = keeper.await().value_or(0);
-    // The child may have died between locking the file and asking the store, so undo its file lock.
+    // A signal may have killed the child after it locked the file, and before it had the store's lock. So
+    // unlock the file if the killed child has locked it.
     const auto left = WIFSIGNALED(status) ? lock_of_descriptor(0, file_.fd()) : std::nullopt;
     if (left && left->locker == keeper.pid) file_.unlock();
     if (interrupted) return *interrupted;
@@ -126,7 +127,8 @@ class Flock {
     return claim;
   }
 
-  // Runs in the child that becomes the keeper. Returns only if there is no hold to keep.
+  // Runs in the child that becomes the keeper. Returns only if there is no hold to keep, or if the child
+  // cannot become the keeper.
   Result<ExitResult> acquire_and_keep(FlockInvocation& invocation, SignalReader& signals) {
     KLOCK_TRY(claim, claim_for_shell(invocation));
     const Interrupt interrupt{signals.fd()};

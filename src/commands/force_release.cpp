@@ -68,7 +68,8 @@ class ForcedRelease {
     return choose_spelling();
   }
 
-  // Finds the holds to end: all, or the one with --id, except those that is_refused() rejects.
+  // Prints the lock's holders, and puts the holds to end into `holders_`: all, or the one with --id, except
+  // those that is_refused() rejects.
   Status find_holders() {
     seen_at_ = BootClock::now();
     KLOCK_TRY(state, choose_lock());
@@ -139,7 +140,7 @@ class ForcedRelease {
       const Holder& holder = holders_[i];
       const Result<EvictionResult>& result = results[i];
       if (!result && how == How::remove && result.error().kind == ErrorKind::system) {
-        // If one holder cannot be removed, the others still are.
+        // Report that this hold cannot be removed, and go on with the other holds.
         tell(of(holder) + result.error().what, result.error().hint);
         worst_ = std::max<int>(worst_, k_exit_system);
         continue;
@@ -224,7 +225,7 @@ class ForcedRelease {
   LockName lock_;
   const StopRequest stop_request_;
   std::vector<Holder> holders_;
-  Instant seen_at_{};     // the holders were read after this time
+  Instant seen_at_{};     // the time just before we read the holders from the store
   bool several_ = false;  // there is more than one holder
   int worst_ = k_exit_ok;
 };

@@ -14,7 +14,8 @@
 namespace klock {
 namespace {
 
-constexpr std::size_t k_longest_shown = 800;  // bytes of a name; only other programs write longer names
+// With --names, a name is cut after this many bytes. Only other programs write longer names.
+constexpr std::size_t k_longest_shown = 800;
 
 Result<std::vector<LockState>> list_matching(const Context& context, const std::string& pattern) {
   KLOCK_TRY(states, context.store->list(pattern, store_deadline(context.settings), {}));
@@ -25,8 +26,8 @@ Result<std::vector<LockState>> list_matching(const Context& context, const std::
   return states;
 }
 
-// Keeps only holds that have lasted for at least `age`, and only locks that have such holds. Returns how many
-// holds were dropped because their age is unknown.
+// Keeps only holds that have lasted for at least `age`, and only locks that have such holds. Cooldowns are
+// always dropped. Returns how many holds were dropped because their age is unknown.
 std::size_t keep_older(std::vector<LockState>& states, Duration age) {
   std::size_t unknown = 0;
   for (LockState& state : states)
@@ -39,8 +40,8 @@ std::size_t keep_older(std::vector<LockState>& states, Duration age) {
   return unknown;
 }
 
-// Says how many holds of unknown age were left out, but only on a terminal or with -v: a script wants just
-// the holds that are known to be old.
+// Says how many holds of unknown age were left out, but only if stderr is a terminal or with -v: a script
+// wants just the holds that are known to be old.
 void tell_unknown(const Context& context, std::size_t count) {
   if (count == 0 || (!context.say.verbose() && isatty(STDERR_FILENO) == 0)) return;
   const std::string holds = count == 1 ? "1 hold" : std::to_string(count) + " holds";

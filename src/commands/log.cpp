@@ -115,8 +115,8 @@ class Log {
   const Context& context_;
   const std::optional<LockName> of_file_ = file_lock_for(context_.settings.prefix.value, request_.pattern);
   EventQuery query_;
-  // The time of the last read, or before the first read that of --since. If the log may have dropped later
-  // events, a warning names this time. 0 means that there is no warning.
+  // When we last read the log; before the first read, the time of --since, or 0 without --since. If the log
+  // is full, next() warns that events after this time may be missing, unless this time is 0.
   std::int64_t read_until_ms_ = request_.since_ms;
   std::set<std::string> ended_;  // the hold_key() of each hold whose end we have seen
   bool away_ = false;

@@ -29,7 +29,8 @@ bool has_foreground_sibling() {
 // Leaves the release to the keeper if a step may still run. A trap may call us while the step that it has
 // interrupted still runs, during a forced release or after a signal to the shell, and only the keeper knows
 // that step. We suspect such a step if a forced release is under way, or if has_foreground_sibling(). Returns
-// false if we suspect none, or the keeper is not on this host.
+// false if we suspect no step, or find no keeper on this host. Otherwise asks the keeper to release, waits a
+// limited time for it to end, and returns true even if it has not ended.
 bool release_through_keeper(const ScriptHold& held, const Renewal& renewal) {
   const auto* state = std::get_if<Renewed>(&renewal);
   if (state == nullptr || !(state->stop ? !state->stop->released : has_foreground_sibling())) return false;
@@ -47,8 +48,8 @@ bool release_through_keeper(const ScriptHold& held, const Renewal& renewal) {
 
 Result<int> release_hold(const ScriptHold& held) {
   if (held.token.fallback == Fallback::unlocked) end_keepers(held.token.token.id());
-  // The confirmation and the release share one deadline. If the confirmation fails, the release reports the
-  // error.
+  // The confirmation and the release share one deadline. An error of the confirmation is ignored, because the
+  // release reports a lasting error too.
   const Instant deadline = store_deadline(held.context.settings);
   if (const auto state = held.hold->confirm(deadline, {}); state && release_through_keeper(held, *state))
     return k_exit_ok;

@@ -9,7 +9,8 @@
 namespace klock {
 namespace {
 
-// A step that returns false has ended the run, and has put the reason into its outcome.
+// Runs the five steps. If plan_run() or acquire_locks() returns false, the run is over, and its outcome has
+// the reason.
 Status run_steps(Run& run) {
   // Plan: everything that can fail without the store fails before anything is held.
   KLOCK_TRY(can_start, plan_run(run));
@@ -19,8 +20,9 @@ Status run_steps(Run& run) {
   KLOCK_TRY(acquired, acquire_locks(run));
   if (!acquired) return {};
 
-  // Supervise: the guard starts the command, and stops it before a lease can run out. This process renews the
-  // leases and passes signals on. The step returns only when everything that had to stop has stopped.
+  // Supervise: the guard starts the command, and stops it before a lease can run out (except with --on-lost
+  // warn). This process renews the leases and passes signals on. The step returns only when everything that
+  // had to stop has stopped.
   KLOCK_TRY(work, supervise_work(run));
 
   // Release: only now, so that the next holder never meets our command.

@@ -21,7 +21,7 @@ constexpr Duration k_first_wait_pause = milliseconds(20);
 constexpr Duration k_longest_wait_pause = milliseconds(500);
 constexpr Duration k_slack = milliseconds(5);  // how long after a lease's expiry we poll
 
-// Polls until nobody holds the lock, and never takes it.
+// Polls until nobody holds the lock or the time to wait is over. Never takes the lock.
 class FreedomWatch {
  public:
   FreedomWatch(const std::string& name, const Context& context, LockName lock, bool exact,
@@ -51,7 +51,8 @@ class FreedomWatch {
         if (busy_.holder && busy_.holder->expires_in)
           again = std::min<Instant>(again, now + *busy_.holder->expires_in + k_slack);
       }
-      // The time limit may have cut the last poll short, so only an earlier failure proves an outage.
+      // The time limit may have cut the last poll short, so report an outage only if the poll before it has
+      // failed too.
       if (failed_polls_ > 1 && now >= policy_.limit) return tl::unexpected(*std::move(away_));
       if (!policy_.wait || now >= policy_.limit) {
         const int status = settings_.conflict_exit_code.value;
@@ -64,8 +65,8 @@ class FreedomWatch {
   }
 
  private:
-  // Returns the state of the lock. If the lock is free, returns instead the state of a taken lock that has
-  // the same name under another key, if there is one.
+  // Returns the state of the lock. If the lock is free and --key was not given, returns instead the state of
+  // a taken lock that has the same name under another key, if there is one.
   Result<LockState> inspect() const {
     const Interrupt interrupt{signals_.fd()};
     KLOCK_TRY(states, inspect_with_legacy(*context_.store, lock_, policy_.contact_deadline(), interrupt));
@@ -114,7 +115,7 @@ class FreedomWatch {
   Busy busy_;
   std::optional<Instant> seen_at_;
   std::optional<Error> away_;
-  int failed_polls_ = 0;  // since the last answer
+  int failed_polls_ = 0;  // how many polls have failed since the store last answered
 };
 
 }  // namespace

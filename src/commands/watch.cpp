@@ -42,7 +42,7 @@ class Watch {
     context.store->allow_stale_reads([this](const Error& stale_read) { stale_read_ = stale_read.what; });
   }
 
-  // Returns when a key or a signal ends the watch. The destructor restores the terminal.
+  // Returns when a key, a signal or an error ends the watch. The destructor restores the terminal.
   Result<ExitResult> run() {
     auto states = context_.store->list(request_.pattern, store_deadline(context_.settings), {signals_.fd()});
     if (const int signal = signal_to_end()) return interruption(signal);

@@ -107,7 +107,8 @@ void bind_password_file(const std::string& config_path, Origin origin, RawValues
     path = absolute_path(config_path.substr(0, config_path.rfind('/') + 1) + path);
 }
 
-// Replaces a leading "~/" in the paths that the file of `origin` has set, as no shell has seen them.
+// Expands a leading "~/" to $HOME in the values of the keys below, if the file of `origin` has set them. No
+// shell has expanded these values.
 void expand_home(Origin origin, RawValues& values) {
   const char* const home = std::getenv("HOME");
   for (const char* key : {"password-file", "audit-file", "tls-ca", "tls-cert", "tls-key"})

@@ -12,8 +12,8 @@
 namespace klock {
 namespace {
 
-// Fails if any --tls-* flag was given. Call it for a URL without TLS: a user who gives such a flag expects an
-// encrypted connection.
+// Fails if any --tls-* flag was given. Call it for a Redis URL without TLS: a user who gives such a flag
+// expects an encrypted connection.
 Status refuse_tls_flags(const Settings& settings) {
   for (const auto* setting :
        {&settings.tls_ca, &settings.tls_cert, &settings.tls_key, &settings.tls_server_name})
@@ -54,8 +54,8 @@ void fit_waiting(Settings& settings, std::string_view subcommand) {
   if (subcommand == "force-release") settings.wait = {std::chrono::seconds(30)};
 }
 
-// Drops the values from files that the subcommand does not use. For example, `nonblock = true` in a file must
-// not make a flock invocation skip its command where flock(1) would wait.
+// Drops the values from files that the subcommand does not use. Only `klock flock` needs this. For example,
+// `nonblock = true` in a file must not make a flock invocation skip its command where flock(1) would wait.
 void drop_unused_file_settings(RawValues& values, std::string_view subcommand) {
   std::erase_if(values, [&](const auto& entry) {
     const Option* const row = find_setting(entry.first);
@@ -109,8 +109,8 @@ Result<Settings> load_settings(const RawValues& flags, std::string_view subcomma
   KLOCK_CHECK(take_url(settings, values));
   warn_of_accident(settings.url_text, "URL", settings);
   warn_of_accident(settings.prefix, "prefix", settings);
-  // Only warn about the user's skipped file. Reading it would move the locks of an existing service to
-  // another store.
+  // If no URL is set and the user's file was skipped, warn, but do not read that file: it could move the
+  // locks of an existing service to another store.
   if (const std::string why = settings.url_text.given() ? "" : why_user_file_is_skipped(flags); !why.empty())
     settings.warnings.push_back("warning: " + why + "; set HOME or KLOCK_CONFIG");
   fit_waiting(settings, subcommand);

@@ -29,7 +29,8 @@ const char* environment(const char* name) {
 
 enum class Need { optional, required };
 
-// A lack of system resources is not a configuration error.
+// Returns the kind of error for the errno value `code`: system for a lack of resources or an I/O error, which
+// are no mistakes in the configuration, and otherwise `usual`.
 ErrorKind kind_of(int code, ErrorKind usual) {
   return code == EMFILE || code == ENFILE || code == ENOMEM || code == EIO ? ErrorKind::system : usual;
 }
@@ -65,7 +66,8 @@ std::string user_file() {
   return {};
 }
 
-// setpriv, `sudo -E` and many supervisors change the user and leave HOME as it was.
+// Whether `path` begins with HOME, HOME belongs to another user, and we are denied access to `path`. That
+// happens because setpriv, `sudo -E` and many supervisors change the user and leave HOME as it was.
 bool is_in_others_home(const std::string& path) {
   const char* const home = environment("HOME");
   struct stat info {};

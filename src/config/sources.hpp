@@ -13,8 +13,9 @@ Result<RawValues> collect_values(const RawValues& flags);
 // The configuration files that collect_values() looks for.
 std::vector<std::string> config_paths(const RawValues& flags);
 
-// Explains why the user's file in the home directory of /etc/passwd exists but is not read: HOME is not set,
-// or is another user's closed directory. Empty in all other cases.
+// Returns a message if the home directory that /etc/passwd names has a .config/klock/klock.toml that klock
+// does not read, because HOME is not set or is another user's directory that we may not search. Returns "" in
+// all other cases.
 std::string why_user_file_is_skipped(const RawValues& flags);
 
 // The error for a --url that contains a password.

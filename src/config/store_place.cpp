@@ -63,8 +63,8 @@ Setting<std::string> remembered_url(const StorePlace& place) {
 void add_connection_settings(const StorePlace& place, const Settings& now, bool same_store,
                              RawValues& flags) {
   const bool same_login = part_of(place, "login") == login_variables();
-  // If the current URL has a login of its own, that login is as good as the login that the hold was taken
-  // with.
+  // For the same servers, keep the current URL if it has a login of its own: a password, or a user name
+  // unless the hold was taken with the current password variables.
   const bool logs_in =
       shows_password(now.url_text.value) ||
       (!same_login && now.url_text.value != without_login(now.url_text.value, Keep::nothing));
@@ -74,8 +74,8 @@ void add_connection_settings(const StorePlace& place, const Settings& now, bool 
       place.contains("login") && now.url_text.value.starts_with("local:");
   if (!same_store && !same_login && !password_is_for_no_other_server)
     flags.emplace(k_no_password, remembered("1"));
-  // If this user cannot read the hold's CA or key file, keep all current TLS settings and the sentinel-user:
-  // another user may have different files for the same servers.
+  // If the servers are the same, and this user cannot read the hold's CA or key file, keep all current TLS
+  // settings and the sentinel-user: another user may have different files for the same servers.
   for (const char* file : {"tls-ca", "tls-key"})
     if (same_store && place.contains(file) && ::access(part_of(place, file).c_str(), R_OK) != 0) return;
   for (const auto& [name, member] : k_ways_in)

@@ -17,13 +17,14 @@ using StorePlace = std::map<std::string, std::string, std::less<>>;
 
 StorePlace place_of(const Settings& settings);
 
-// Whether KLOCK_URL, KLOCK_PREFIX or KLOCK_CONFIG has changed since `place` was recorded.
+// Whether KLOCK_URL, KLOCK_PREFIX or KLOCK_CONFIG has changed since `place` was recorded. A change of only
+// the URL's password does not count.
 bool has_other_variables(const StorePlace& place);
 
 // Returns `flags` plus whatever values load_settings() needs to reach `place`. Returns nullopt if the
 // settings cannot be read, or if the user has chosen another store or prefix through a source whose priority
-// is `choice` or higher. With the returned flags, klock sends a password only to a server that the password
-// was given for. Blocking: reads files only.
+// is `choice` or higher, or through a configuration file that such a source names. With the returned flags,
+// klock sends a password only to a server that the password was given for. Blocking: reads files only.
 std::optional<RawValues> flags_for(const StorePlace& place, const RawValues& flags, Origin choice);
 
 }  // namespace klock

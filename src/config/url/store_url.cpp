@@ -109,7 +109,8 @@ std::string take_endpoint(std::string_view endpoint, RedisUrl& url) {
   return {};
 }
 
-// The hosts and the path of "[user[:password]@]hosts/path". take_place() stores the login in its `url`.
+// The hosts and the path of "[user[:password]@]hosts/path". The login is not kept here: take_place() puts it
+// into its parameter `url`.
 struct Place {
   std::string_view hosts;
   std::string_view path;

@@ -126,9 +126,9 @@ Moment moment_at(tm day, const TimeOfDay& time) {
 std::string with_separators(std::string_view text) {
   std::string result;
   const std::size_t digits = count_digits(text);
-  // A number with 00 in the place of the day is not a date. It may well be whole hours, written in seconds.
-  // Ten digits from 202 on would be seconds since 1970 in the year 2034 or later, so they are a date and an
-  // hour.
+  // A number with 00 in the place of the day is not a date; it may be a round number of seconds. Ten digits
+  // are read as YYYYMMDDHH if they are 2020000000 or more, begin with 20, and have a month of at most 12. As
+  // seconds since 1970 they would mean the year 2034 or later.
   const bool has_hour_only =
       digits == 10 && digits == text.size() && text >= "202" && text.substr(4, 2) <= "12";
   if ((digits == 8 || has_hour_only || digits == 12 || digits == 14) && text.starts_with("20") &&

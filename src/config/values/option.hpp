@@ -32,7 +32,8 @@ enum class TomlType { text, number, on_off };
 
 // Describes the value that an option takes. The common forms are in config/values/value_forms.hpp.
 struct ValueForm {
-  std::string_view name = {};  // the placeholder in --help, "D"; empty: show the choices, "stop|warn"
+  // The placeholder in --help, such as "D". If it is empty, --help shows the choices, such as "stop|warn".
+  std::string_view name = {};
   std::string_view noun = {};  // what shell completion calls the value, such as "duration"
   Offer offer = Offer::nothing;
   std::string_view choices = {};  // a comma-separated list
@@ -80,18 +81,20 @@ struct OptionUse {
   Heading heading;
   int place;                    // the option's position under the heading
   std::string_view help;        // one line of text; {} is replaced by the default value
-  std::string_view alone = {};  // replaces `help` in completions if `help` is unclear outside --help
+  std::string_view alone = {};  // if not empty, completion shows this text instead of `help`
 };
 
 enum class Trait {
   none,
-  repeats,        // every occurrence counts, not only the last
-  ends_line,      // the rest of the command line is ignored, as after --help
-  finds_locks,    // the option selects the store, so completion passes it on when it looks up lock names
+  repeats,    // every occurrence counts, not only the last
+  ends_line,  // the rest of the command line is ignored, as after --help
+  // The option says which store or prefix to use, or how to reach the store. Completion passes it on when it
+  // looks up lock names, and app/nesting/hold_places.cpp tests for it.
+  finds_locks,
   is_the_command  // the option's value is the command (-c), so no other command may follow
 };
 
-// When -v shows a setting.
+// When -v shows a setting. if_given: only if the value does not come from the built-in default.
 enum class Told { never, always, if_given };
 
 struct Option {
@@ -112,7 +115,7 @@ struct Option {
   std::string_view also_for = {};  // subcommands that use the setting, but have no flag for it
 
   Trait trait = Trait::none;
-  std::string_view one_of = {};      // names a group of options, of which completion offers only one
+  std::string_view one_of = {};  // a group's name; once one option of it is typed, completion omits the rest
   std::string_view offered_in = {};  // if not empty, completion offers the option only in these subcommands
   ShortList<OptionUse, 3> uses = {};
 

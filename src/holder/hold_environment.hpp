@@ -29,24 +29,25 @@ struct KnownToken {
 std::optional<KnownToken> parse_token(std::string_view text);
 std::string token_text(const KnownToken& known);
 
-// The tokens in a value of KLOCK_HELD, without duplicates.
+// The tokens in a value of KLOCK_HELD, without duplicates. Words that are not tokens are skipped.
 std::vector<KnownToken> parse_tokens(std::string_view held);
 
-// Treats these tokens as if they were still in KLOCK_HELD. For the main thread only.
+// From now on known_tokens() also returns these tokens, as if they came first in KLOCK_HELD. The environment
+// itself does not change. For the main thread only.
 void adopt_tokens(const std::vector<KnownToken>& tokens);
 
-// Returns the tokens in KLOCK_HELD and KLOCK_TOKEN, oldest first. They belong to the runs that this process
-// is part of, and to the holds of its shell. Anyone may have written these variables, so words that are not
-// tokens are skipped. A shell that acquires in a loop leaves behind many tokens of ended holds, so beyond 64
-// tokens those in the middle are dropped.
+// Returns the tokens from adopt_tokens(), KLOCK_HELD and KLOCK_TOKEN, oldest first. They belong to the runs
+// that this process is part of, and to the holds of its shell. Anyone may have written these variables, so
+// words that are not tokens are skipped. A shell that acquires in a loop leaves behind many tokens of ended
+// holds, so beyond 64 tokens those in the middle are dropped.
 std::vector<KnownToken> known_tokens();
 
 // Like known_tokens(), but leaves out the tokens of runs that went on without a lock.
 std::vector<Token> ancestor_tokens();
 
 // The value of KLOCK_HELD for a command that runs under `own`: the known tokens, followed by `own`. The value
-// has at most 64 tokens. The oldest ones always stay; of the others, those without a live keeper are dropped
-// first.
+// has at most 64 tokens. If there are too many, the oldest 31 stay; of the others, those without a live
+// keeper are dropped first.
 std::string held_tokens(const KnownToken& own);
 
 // The variables that describe a hold to its command or shell: KLOCK_NAME, KLOCK_TOKEN, KLOCK_FENCE,

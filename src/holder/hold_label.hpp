@@ -12,9 +12,9 @@
 
 namespace klock {
 
-// Creates a hold label, which shows the hold that this process keeps when it runs no command. The label is an
-// empty memory file with the hold's id in its name, visible in /proc/PID/fd. It lasts until the descriptor is
-// closed. On failure the descriptor is not open: see errno.
+// Creates a hold label, by which a keeper shows other processes which hold it keeps.
+// The label is an empty memory file with the hold's id in its name, visible in /proc/PID/fd. It lasts until
+// the descriptor is closed. On failure the descriptor is not open: see errno.
 Fd label_hold(std::string_view id);
 
 // Whether `pid` has the hold label for `id`. False if the process cannot be inspected.
@@ -26,13 +26,14 @@ bool is_under_hold(const std::string& environment, std::string_view id);
 // Applies is_under_hold() to the environment of process `pid`. False if the process cannot be inspected.
 bool runs_under_hold(pid_t pid, std::string_view id);
 
-// Publishes the variables (NAME=VALUE) that a run gives its command, because after `env -i` they exist
-// nowhere else. They are in a memory file under /proc/PID/fd until the returned descriptor is closed. Only
-// users who may read the command's environment can see them. Best effort.
+// Publishes the variables (NAME=VALUE) that a run gives its command, so that a nested klock can find them
+// even if the command has cleared its environment (`env -i`). They are in a memory file under /proc/PID/fd
+// until the returned descriptor is closed. Only users who may read the command's environment can see them. On
+// failure the descriptor is not open.
 Fd show_variables(const std::vector<std::string>& variables);
 
-// The values of `variable` that process `pid` has published with show_variables(); "" if we may not read
-// them.
+// The values of `variable` that process `pid` has published with show_variables(), each followed by a space;
+// "" if there are none, or we may not read them.
 std::string shown_values(pid_t pid, std::string_view variable);
 
 // The values of `variable` that our ancestors have in their environments or have published with

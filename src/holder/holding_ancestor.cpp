@@ -11,8 +11,8 @@
 namespace klock {
 namespace {
 
-// How far off the age of a hold may be: the store measures the age by its own clock, and its answer takes a
-// while to arrive.
+// The margin of error of a hold's age (Holder::held). The store measures the age by its own clock, and its
+// answer takes a while to arrive.
 constexpr Duration k_age_error = std::chrono::seconds(2);
 constexpr pid_t k_most_forks_in_a_tick = 10'000;
 
@@ -23,8 +23,9 @@ bool started_before(const ProcessFacts& one, const ProcessFacts& other) {
   return (one.pid < other.pid) == (std::abs(one.pid - other.pid) < k_most_forks_in_a_tick);
 }
 
-// Checks whether `shell` had the hold `id` before it started us, by looking for the hold's keeper. `child` is
-// the shell's child that we descend from, or nullptr if we have replaced the shell by exec.
+// Returns `shell` as a HoldingAncestor if the keeper of the hold `id` is alive and was started before
+// `child`; otherwise nullopt. `since` is when the hold began. `child` is the shell's child that we descend
+// from, or nullptr if we have replaced the shell by exec.
 std::optional<HoldingAncestor> holding_shell(const ProcessFacts& shell, const ProcessFacts* child,
                                              const std::string& id, Instant since) {
   std::optional<HoldingAncestor> likely;
@@ -35,7 +36,7 @@ std::optional<HoldingAncestor> holding_shell(const ProcessFacts& shell, const Pr
     if (has_hold_label(pid, id))
       return in_time ? std::optional(HoldingAncestor{shell, true, pid}) : std::nullopt;
     // We cannot see the hold label of another user's keeper. So a keeper counts as a likely match if it
-    // started when the hold began.
+    // started after the shell, before `child`, and at about the time when the hold began.
     if (in_time && keeper->is_hidden() && started_before(shell, *keeper) &&
         std::chrono::abs(keeper->started - since) < k_age_error)
       likely = HoldingAncestor{shell, true};

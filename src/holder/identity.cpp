@@ -40,8 +40,8 @@ std::string arguments_of(pid_t pid) {
   return '\0' + read_small_file(in_proc(pid, "cmdline"), std::size_t{1} << 20);
 }
 
-// Whether `pid` is a guard for the lock `name` whose klock process is gone. Such a guard is still stopping a
-// command, and will release the lock by itself.
+// Whether `pid` is a guard that has the lock `name` among its arguments, and whose klock process is gone.
+// Such a guard is still stopping a command, and will release the lock by itself.
 bool is_orphaned_guard(pid_t pid, const std::string& name) {
   if (read_small_file(in_proc(pid, "comm"), 64) != std::string(k_guard_name) + "\n") return false;
   const std::string words = arguments_of(pid);
@@ -75,7 +75,7 @@ bool provably_dead(const ProcessInfo& who, const std::string& name, std::string_
   if (!is_from_here(who)) return false;
   if (kill(who.pid, 0) == 0 || errno != ESRCH) return false;
   const std::vector<pid_t> processes = all_processes();
-  // Other users' processes may be hidden (hidepid), or /proc could not be read.
+  // If pid 1 is missing from the list, /proc hides other users' processes (hidepid) or could not be read.
   if (std::find(processes.begin(), processes.end(), 1) == processes.end()) return false;
   for (const pid_t pid : processes) {
     if (pid == 1) continue;  // init is never a job, and often cannot be inspected

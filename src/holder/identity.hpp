@@ -9,7 +9,8 @@
 
 namespace klock {
 
-// The user's name in /etc/passwd. Without an entry there: $LOGNAME for our own user, or else "uid N".
+// The user's name in /etc/passwd; uid 0 is always "root". For a user without an entry there, returns $LOGNAME
+// if it is our own user and the variable is set, and otherwise "uid N".
 std::string user_name(uid_t uid);
 
 // Describes this process as the one that runs `program`. Cheap enough for every start, and never fails:
@@ -19,10 +20,11 @@ ProcessInfo describe_self(std::string program, std::string message);
 // Whether `who.pid` belongs to our pid namespace and to this boot.
 bool is_from_here(const ProcessInfo& who);
 
-// True only if `who` is_from_here() and all of these are gone: its process, any orphaned guard with `name`
-// among its arguments, any process with the hold's label (hold_label.hpp), and any process started under the
-// hold (its KLOCK_TOKEN or KLOCK_HELD has the token of `token_id`). False for a hold without a process (pid
-// 0). Reads /proc, and is false if some process other than init cannot be inspected.
+// Whether a holder of the lock `name` and all its work are certainly dead. True only if `who` is_from_here()
+// and all of these are gone: its process, any orphaned guard with `name` among its arguments, any process
+// with the hold's label (hold_label.hpp), and any process started under the hold (its KLOCK_TOKEN or
+// KLOCK_HELD has a token with the id `token_id`). False for a hold without a process (pid 0). Reads /proc,
+// and is false if some process other than init cannot be inspected.
 bool provably_dead(const ProcessInfo& who, const std::string& name, std::string_view token_id);
 
 }  // namespace klock

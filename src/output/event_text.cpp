@@ -12,11 +12,13 @@
 namespace klock {
 namespace {
 
-// The width fits "renewed_late"; the rare "stop_requested" overflows its column.
+// The width of the column for the kind of event. It fits "renewed_late"; the rare "stop_requested" overflows
+// its column.
 constexpr std::size_t k_kind_width = 12;
 constexpr std::size_t k_longest_words = 500;
 
-// The event's durations, each after a comma: ", waited 2s, held 1m05s". A wait of zero is left out.
+// The event's durations (Event::waited, held and late), each after a comma: ", waited 2s, held 1m05s". A wait
+// of zero is left out.
 std::string times(const Event& event) {
   std::string text;
   if (event.waited && event.waited->count() > 0) text += ", waited " + human_duration(*event.waited);

@@ -14,8 +14,8 @@ namespace klock {
 // end a job.
 class Messenger {
  public:
-  // With a `verbosity` of -1 (-q), only usage errors are printed. 0 adds what the user must know, and 1 (-v)
-  // adds what happens and why.
+  // With a `verbosity` of -1 (-q), only usage() prints. With 0, tell() also prints what the user must know.
+  // With 1 (-v), explain() also prints what happens and why.
   explicit Messenger(int verbosity) : verbosity_(verbosity) {}
 
   void usage(const std::string& text) const;    // always printed
@@ -37,7 +37,8 @@ std::string about(const std::string& name, const Error& error, const std::string
 // Returns "root@host pid 123 (import.sh) since 2026-11-29 17:53:00 (12s): message", without the parts that
 // are unknown. A holder that is not klock gives "another client, probably redsync (string "abc")".
 std::string describe_holder(const Holder& holder);
-// Returns "not renewed for 48s: ...". Precondition: holder.unrenewed_for() has a value.
+// Returns "not renewed for 48s: the holder may be frozen, cut off or dead". Precondition:
+// holder.unrenewed_for() has a value.
 std::string describe_unrenewed(const Holder& holder);
 // Names the program of a holder that is not klock: "another client, probably redsync".
 std::string describe_client(const Holder& holder);
@@ -52,9 +53,9 @@ std::string describe_process(const ProcessInfo& who);
 // 29d23h more".
 std::string describe_marker(const Marker& marker);
 
-// Returns a text such as "1h52m left" for a detached hold, such as a hold for maintenance; it is recognised
-// by having no pid. Returns "" for other holds, because they may be renewed, so their expiry does not tell
-// when they will really end.
+// Returns a text such as "1h52m left" for a detached hold that has an expiry. A detached hold is recognised
+// as a hold of klock that has no pid. Returns "" for other holds: they may be renewed, so their expiry does
+// not tell when they will really end.
 std::string unrenewed_time_left(const Holder& holder);
 
 }  // namespace klock

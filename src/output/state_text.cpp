@@ -40,7 +40,7 @@ std::string servers_holding(const Holder& holder, const LockState& state) {
   return ", on " + std::to_string(holder.servers) + " of " + std::to_string(state.servers) + " servers";
 }
 
-// Says how many of the store's servers have answered. Returns "" if all of them have.
+// Returns ", 2 of 3 servers answer" if only some servers of a Redlock have answered, and otherwise "".
 std::string servers_answering(const LockState& state) {
   if (state.answered == state.servers) return {};
   return ", " + std::to_string(state.answered) + " of " + std::to_string(state.servers) + " servers answer";

@@ -20,7 +20,7 @@ constexpr char k_legend[] =
     ". waits  = holds  | released  X forced, lost or expired  t timed out  g gave up  s skipped\n"
     "d went on without the store  ? end unknown  > goes on\n";
 
-// One claim, from its first event to its last.
+// One line of the chart: a claim's wait, its hold, and how the claim ended.
 struct Span {
   std::string who;
   Mode mode = Mode::exclusive;
@@ -91,7 +91,7 @@ Span& span_of(Lane& lane, const Event& event) {
 void take(Lane& lane, const Event& event) {
   if (event.kind == EventKind::reconnected || event.kind == EventKind::stop_requested) return;
   Span& span = span_of(lane, event);
-  if (event.kind == EventKind::degraded && span.holds) return;  // the hold goes on under the host's own lock
+  if (event.kind == EventKind::degraded && span.holds) return;  // the run goes on under a local lock
   if (span.who.empty() || !event.who.host.empty()) span.who = describe_process(event.who);
   span.mode = event.mode;
   if (event.kind == EventKind::waiting) span.waits = event.wall_ms();

@@ -14,14 +14,15 @@ namespace klock {
 // A flock(2) lock, as /proc shows it. It belongs to an open file, and so to every process that has inherited
 // the descriptor.
 struct FileLock {
-  std::string file;  // "fe:00:4711": device and inode
-  // The process that called flock(2). It may have ended since; inside a container /proc then shows 0.
+  std::string file;  // the locked file as "MAJOR:MINOR:INODE", such as "fe:00:4711"
+  // The process that called flock(2). It may have ended since; inside a container `locker` is then 0.
   pid_t locker = 0;
   bool shared = false;
   bool waits = false;  // the locker still waits for the lock
 
-  // The result of device_of(), or 0 if unknown, as for every lock from /proc/locks. It is needed because
-  // files in different btrfs subvolumes, or in different layers of an overlay, may have the same `file`.
+  // The result of device_of(), or 0 if unknown, as for every lock from /proc/locks. The device is needed
+  // because two files in different btrfs subvolumes, or in different layers of an overlay, may have the
+  // same `file`.
   dev_t device = 0;
 
   bool is_on_file_of(const FileLock& other) const {
@@ -51,7 +52,7 @@ dev_t device_of(const std::string& path);
 
 // The holders and waiters of `file` (a file_identity()), from /proc/locks. Blocks for up to some 20 ms. The
 // list may be incomplete: inside a container the kernel leaves out a lock whose locker has ended or is
-// outside, and a lock may be missed if the list changes while it is read.
+// outside the container. Anywhere, a lock may be missed if the list changes while it is read.
 std::vector<FileLock> locks_on(const std::string& file);
 
 // The lock that descriptor `fd` of process `pid` holds; `pid` 0 means this process. Returns nullopt if there
@@ -64,7 +65,7 @@ std::vector<FileLock> locks_of_process(pid_t pid);
 // The descriptors of one process that hold a lock on `file`; empty if we may not inspect the process.
 std::vector<FileLockUser> users_of(const std::string& file, pid_t pid);
 // The descriptors that hold a lock on `file`, in all processes that we may inspect except this one. Reads all
-// of /proc.
+// of /proc. Empty if /proc belongs to another pid namespace.
 std::vector<FileLockUser> users_of(const std::string& file);
 
 }  // namespace klock

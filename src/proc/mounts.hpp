@@ -12,7 +12,7 @@ namespace klock {
 // A line of /proc/self/mountinfo.
 struct Mount {
   dev_t device = 0;  // on btrfs and overlayfs this differs from the device that stat(2) reports
-  std::string type;  // "ext4", "fuse.sshfs"
+  std::string type;  // the type of file system, such as "ext4" or "fuse.sshfs"
 };
 
 // The mount that `path` leads to; nullopt: there is no such file, or /proc does not tell.

@@ -52,8 +52,8 @@ std::vector<ProcessFacts> ancestor_processes() {
   std::vector<ProcessFacts> ancestors;
   if (!is_our_proc()) return ancestors;
   for (auto next = facts_of(getppid()); next; next = facts_of(next->parent)) {
-    // A parent cannot be younger than its child: the real parent has just ended, and another process has got
-    // its pid.
+    // If the supposed parent is younger than its child, the real parent has just ended and another process
+    // has got its pid.
     if (!ancestors.empty() && next->started > ancestors.back().started) break;
     ancestors.push_back(*next);
   }
@@ -83,7 +83,7 @@ bool is_same_process(const ProcessFacts& one, const ProcessFacts& other) {
 bool has_ended(const ProcessFacts& process) {
   const auto now = facts_of(process.pid);
   if (!now) return kill(process.pid, 0) != 0 && errno == ESRCH;
-  // A process whose first thread has ended looks like a zombie while the others run.
+  // A process whose main thread has ended looks like a zombie, but is alive while its other threads run.
   return !is_same_process(process, *now) || ((now->state == 'Z' || now->state == 'X') && now->threads <= 1);
 }
 

@@ -14,7 +14,8 @@
 
 namespace klock {
 
-// What /proc tells everybody about a process. The members are a snapshot; the functions read /proc again.
+// What /proc tells everybody about a process. The data members are a snapshot; words() and is_hidden() read
+// /proc again.
 struct ProcessFacts {
   pid_t pid = 0;
   pid_t parent = 0;
@@ -23,31 +24,32 @@ struct ProcessFacts {
   std::int64_t threads = 0;
   bool only_forked = false;   // it has not called exec since its fork, like a subshell
   Instant started{};          // when the process started, rounded down to a clock tick (10 ms)
-  std::uint64_t ignored = 0;  // the ignored signals, with a bit for each from 1 to 31
+  std::uint64_t ignored = 0;  // the ignored signals: bit N - 1 stands for signal N, up to signal 31
 
   bool ignores(int signal) const { return signal < 32 && ((ignored >> (signal - 1)) & 1) != 0; }
   std::string path(std::string_view file) const;  // /proc/PID/FILE
   std::vector<std::string> words() const;         // its command line, without empty words
-  bool is_hidden() const;                         // we may not see its descriptors and its environment
+  bool is_hidden() const;                         // whether we may not see its descriptors and environment
 };
 
-// nullopt: there is no such process, or /proc does not show it.
+// Takes a snapshot of process `pid`. Returns nullopt if there is no such process, or /proc does not show it.
 std::optional<ProcessFacts> facts_of(pid_t pid);
 
-// Our parent, its parent, and so on, as far as /proc shows them.
+// Our parent, its parent, and so on, as far as /proc shows them. Empty if /proc belongs to another pid
+// namespace.
 std::vector<ProcessFacts> ancestor_processes();
 
 std::vector<ProcessFacts> child_processes(const ProcessFacts& parent);
 // Like child_processes(), but includes the children that /proc hides (hidepid). Of a hidden child only the
-// pid and the parent are known.
+// pid and the parent are known. Empty if /proc belongs to another pid namespace.
 std::vector<ProcessFacts> all_children(pid_t parent);
 
 // Whether two snapshots are of the same process: the pid and the start time are equal. If /proc hid the
 // process when either snapshot was taken, only the pids are compared.
 bool is_same_process(const ProcessFacts& one, const ProcessFacts& other);
 
-// Whether the process of this snapshot has ended by now. A process that /proc hides counts as alive while its
-// pid exists.
+// Whether the process of this snapshot has ended by now; a zombie has ended. A process that /proc hides
+// counts as alive while its pid exists.
 bool has_ended(const ProcessFacts& process);
 
 }  // namespace klock

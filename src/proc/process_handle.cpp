@@ -57,7 +57,7 @@ bool ProcessHandle::has_ended() const {
   if (kill(pid_, 0) != 0 && errno == ESRCH) return true;
   // If /proc cannot be read just now, the process counts as alive.
   const auto facts = started_ ? facts_of(pid_) : std::nullopt;
-  // A process whose first thread has ended looks like a zombie while the others run.
+  // A process whose main thread has ended looks like a zombie, but is alive while its other threads run.
   return facts && ((facts->state == 'Z' && facts->threads <= 1) || facts->started != started_);
 }
 

@@ -18,18 +18,19 @@ namespace klock {
 // polled with look().
 class ProcessHandle {
  public:
-  // Errors: usage if there is no such process, otherwise system.
+  // Errors: usage if there is no such process; system for any other failure.
   static Result<ProcessHandle> open(pid_t pid);
 
   pid_t pid() const { return pid_; }
-  // The descriptor becomes readable once the process has ended. Without a pidfd that happens only in look(),
-  // so call look() again at each time that it returns.
+  // The descriptor becomes readable once the process has ended. Without a pidfd only look() makes it
+  // readable, so look() must be called again and again, at the instants that it returns.
   int fd() const { return fd_.get(); }
-  // Polls the process if there is no pidfd, and returns when to poll next. With a pidfd it returns k_never.
+  // Without a pidfd, makes fd() readable if the process has ended, and returns when to call look() again.
+  // With a pidfd it does nothing and returns k_never.
   Instant look() const;
   bool has_ended() const;
   std::string program() const;  // the process's name, without arguments; "" if unknown
-  bool send(int signal) const;  // false: the process is gone, or belongs to another user
+  bool send(int signal) const;  // false: the process is gone, or we may not signal it
 
  private:
   ProcessHandle(pid_t pid, Fd fd) : pid_(pid), fd_(std::move(fd)) {}

@@ -9,7 +9,8 @@ namespace klock {
 bool is_shell(const ProcessFacts& process);
 
 // Guesses whether the process is a shell that takes its commands from a person: it has the option -i, or it
-// has neither a script nor a -c text, and its stdin is not a file or a pipe. A subshell never counts.
+// has neither a script nor a -c text, and its stdin is a character device (such as a terminal) or cannot be
+// inspected. A subshell never counts.
 bool is_interactive_shell(const ProcessFacts& process);
 
 // Whether the process ignores INT and QUIT, as does a command that a script has started with `&`. A shell
@@ -20,11 +21,12 @@ bool looks_like_background(const ProcessFacts& process);
 // a link to klock, or the real flock(1).
 bool is_klock(const ProcessFacts& process);
 
-// Whether the process has only one thread, and that thread sleeps until a child ends. False if /proc does not
-// tell.
+// Whether the process has only one thread, and that thread sleeps in wait(2) or the like. For a shell,
+// sigsuspend(2) counts too, as some shells wait for their children with it. False if /proc does not tell.
 bool waits_for_a_child(const ProcessFacts& process);
 
-// Whether `shell` sleeps until `child` has written all its output, as in `out=$(step)`. False if /proc does
+// Guesses whether `shell` waits for all the output of `child`, as in `out=$(step)`: the shell sleeps on some
+// pipe, and has the pipe of the child's stdout open, but not as its own stdin or stdout. False if /proc does
 // not tell.
 bool captures_output_of(const ProcessFacts& shell, const ProcessFacts& child);
 

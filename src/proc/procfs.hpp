@@ -24,8 +24,8 @@ std::string in_proc(pid_t pid, std::string_view file);
 // The kernel's id for the current boot; empty if /proc does not tell. It is read only once.
 const std::string& boot_id();
 
-// Whether /proc belongs to our pid namespace. If it does not, the pids that we know mean other processes
-// there.
+// Whether /proc belongs to our pid namespace. If it does not, /proc/PID is not the process that we know by
+// that pid.
 bool is_our_proc();
 
 // The pid under which /proc shows this process, or 0 if /proc does not show it. It differs from getpid()

@@ -29,18 +29,18 @@ using Instant = BootClock::time_point;
 inline constexpr Instant k_never = Instant::max();
 
 // These convert between an Instant and CLOCK_BOOTTIME as the kernel shows it to this process, which includes
-// the offset of our time namespace. Precondition: `when` is not k_never.
+// the offset of our time namespace. for_kernel() returns at least 1 ns, and its `when` must not be k_never.
 Instant from_kernel(Duration since_boot);
 timespec for_kernel(Instant when);
 
-// Many waits for a lock are over within this time. Work that only a longer wait needs is put off until this
-// time has passed.
+// Many waits for a lock are over within this time. So a waiter puts off whatever only a longer wait needs
+// until it has waited this long.
 inline constexpr Duration k_short_wait = std::chrono::milliseconds(30);
 
 // The wall clock, in milliseconds since 1970. It can jump, so it is for timestamps and not for timing a
 // lease.
 std::int64_t wall_ms();
-std::int64_t wall_us();  // microseconds
+std::int64_t wall_us();  // the same in microseconds
 
 // The time left until `when`, as a timeout for poll(2): rounded up to whole milliseconds, 0 if `when` has
 // passed, and -1 for k_never.

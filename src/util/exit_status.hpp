@@ -26,7 +26,7 @@ enum ExitStatus : int {
   k_exit_max_hold = 124,
   k_exit_cannot_execute = 126,
   k_exit_not_found = 127,
-  k_exit_signal = 128  // + the signal's number
+  k_exit_signal = 128  // the status is this value plus the signal's number
 };
 
 constexpr int exit_status(ErrorKind kind) {

@@ -5,8 +5,9 @@
 #include <condition_variable>
 #include <mutex>
 
-// Each guarded member names its mutex, and clang refuses code that forgets it ("Thread Safety Analysis" in
-// its documentation; the fuzz preset is built by clang). For other compilers these macros expand to nothing.
+// A member names its mutex with KLOCK_GUARDED_BY, and clang refuses code that uses the member without holding
+// that mutex ("Thread Safety Analysis" in its documentation; the fuzz preset is built by clang). For other
+// compilers these macros expand to nothing.
 #ifdef __clang__
 #define KLOCK_ANALYSED(attribute) __attribute__((attribute))
 #else

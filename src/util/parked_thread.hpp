@@ -28,8 +28,8 @@ class ParkedThread {
   void run(std::function<void()> work);
   // Blocks until the work, if any, has returned. Afterwards there is no thread.
   void join();
-  // Detaches a thread that is still parked, for a process that is about to exit: the kernel ends the thread
-  // faster than join() does. No other call may follow.
+  // Detaches the thread if it has not been given work, and otherwise does nothing. It is for a process that
+  // is about to exit: the exit ends the thread faster than join() does. No other call may follow.
   void abandon();
 
  private:

@@ -13,8 +13,8 @@ namespace klock {
 // seeded.
 Result<std::string> random_hex128();
 
-// Returns a random number in [0, limit), where limit > 0, or 0 if the kernel has no random bytes yet. It is
-// for jitter, temporary names and the like, and not for secrets.
+// Returns a random number below `limit`, which must not be 0. Returns 0 if the kernel gives no random bytes.
+// The number is for jitter, temporary names and the like, and not for secrets.
 std::uint64_t random_below(std::uint64_t limit);
 
 }  // namespace klock

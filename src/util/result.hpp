@@ -20,14 +20,15 @@ enum class ErrorKind {
   refused,         // the store understood us and said no            77
   protocol,        // the other side does not speak our protocol     69
   forced,          // somebody ended the hold                        79
-  bad_descriptor,  // of `flock`: FD is not open                     65
-  no_file,         // of `flock`: FILE cannot be opened              66
-  no_room,         // of `flock`: the disk is full or read-only      73
+  bad_descriptor,  // `klock flock`: FD is not open                  65
+  no_file,         // `klock flock`: FILE cannot be opened           66
+  no_room,         // `klock flock`: the disk is full or read-only   73
   system,          // an operating system call failed                71
   internal         // a fault of klock itself                        70
 };
 
-// `what` completes the sentence "klock: NAME: <what> (<store>); <hint>": lower case, no full stop, no secret.
+// An error is shown as "klock: NAME: <what> (<store>); <hint>". So `what` begins in lower case, has no full
+// stop, and contains no secret.
 struct Error {
   ErrorKind kind;
   std::string what;

@@ -7,10 +7,10 @@
 
 namespace klock {
 
-// At most `limit` bytes of a file, in particular of /proc; "" if it can't be read.
+// Returns the contents of the file, cut after `limit` bytes; "" if the file cannot be read.
 std::string read_small_file(const std::string& path, std::size_t limit);
 
-// At most `limit` bytes from `fd` up to its end; "" for fd -1.
+// Reads from `fd` until its end, an error, or `limit` bytes, and returns what was read; "" for fd -1.
 std::string read_all(int fd, std::size_t limit);
 
 }  // namespace klock

@@ -11,15 +11,15 @@
 
 namespace klock {
 
-// Prints that `call` has failed with errno, and exits with status 71. If a command is running, the survivor
-// of the klock process and the guard then stops it.
+// Prints that `call` has failed with errno, and exits with status 71. If a command is running, the guard
+// stops it if the klock process exits here, and the klock process stops it if the guard exits here.
 [[noreturn]] void exit_for_call(const char* call);
 
 // Like poll(2), but returns 0 after EINTR or a lack of memory. Any other error ends in exit_for_call().
 int poll_or_exit(std::span<pollfd> fds, int timeout_ms);
 
-// Tries the calls with which processes are watched and stopped, before any work relies on them. Errors:
-// system.
+// Checks that we may use the system calls that watch and stop processes (poll, waitid, getpid, getppid,
+// kill). Call it before any work relies on them. Errors: system.
 Status check_calls_for_waiting();
 
 }  // namespace klock

@@ -26,7 +26,8 @@ std::string statistics_prometheus(const std::vector<GroupStatistics>& groups, co
 std::string missed_successes(const std::vector<GroupStatistics>& groups, Milliseconds period,
                              const std::string& store);
 
-// Returns a sentence for each setting that the group's figures suggest changing. The result may be empty.
+// Returns advice on --ttl, --max-hold and --wait: a sentence for each problem that the group's figures show.
+// The result may be empty.
 std::vector<std::string> advice_for(const GroupStatistics& group);
 
 }  // namespace klock

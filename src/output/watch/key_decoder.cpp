@@ -38,8 +38,8 @@ Taken take_sequence(std::string_view input) {
   if (input[1] != '[' && input[1] != 'O') return {{Key::escape}, 1};
   for (std::size_t at = 2; at < input.size(); ++at) {
     const auto byte = static_cast<unsigned char>(input[at]);
-    // This byte cannot be part of an escape sequence. Drop the bytes before it, and decode it as the next
-    // key.
+    // This byte cannot be part of an escape sequence. The bytes before it are consumed as Key::other, and the
+    // byte itself stays in the input as the start of the next key.
     if (byte < 0x20 || byte > 0x7e) return {{}, at};
     if (byte < 0x40) continue;
     for (const auto& [sequence, key] : k_sequences)

@@ -63,8 +63,8 @@ ScreenSize screen_size() {
   return size;
 }
 
-// Reopens the terminal, so that our O_NONBLOCK does not affect other processes. If that fails, as after su,
-// standard output is used instead, and a write may block.
+// Opens the terminal anew for non-blocking writes, because O_NONBLOCK on standard output would affect other
+// processes too. If that fails, as after su, standard output is used instead, and a write may block.
 Screen::Screen()
     : own_output_(open("/proc/self/fd/1", O_WRONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC)),
       output_(own_output_ ? own_output_.get() : STDOUT_FILENO) {

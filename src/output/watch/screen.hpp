@@ -39,7 +39,8 @@ class Screen {
   // programs may have used the terminal. Errors: system.
   Status enter();
   // Restores the terminal to its state before enter(). If nobody reads the terminal's output, gives up
-  // writing after 2 s and still restores the settings. Does nothing if the terminal is not taken over.
+  // switching the screen back after 2 s, and restores only the termios settings. Does nothing if the terminal
+  // is not taken over.
   void leave();
 
   // Shows the lines in one write. If the terminal's buffer is full, waits for room. If the interrupt is

@@ -22,7 +22,7 @@ enum class WatchSort {
 struct WatchView {
   WatchSort sort = WatchSort::name;
   bool reversed = false;
-  std::string filter;   // show only locks with this text in their name or in a holder's details
+  std::string filter;   // text to find in a lock's name, or in a holder's user@host, program or message
   bool typing = false;  // the filter is being typed
   std::size_t top = 0;  // the scroll position: the index of the first visible row
 };
@@ -38,7 +38,7 @@ struct WatchRow {
 // very many locks.
 std::vector<WatchRow> watch_rows(const std::vector<LockState>& states, const WatchView& view);
 
-// How far the view can scroll, according to the last frame drawn.
+// The page size and the scroll limit of the view, according to the last frame drawn.
 struct WatchReach {
   std::size_t page = 0;  // rows that are shown at once
   std::size_t last = 0;  // the WatchView::top at which the last row is at the bottom of the screen

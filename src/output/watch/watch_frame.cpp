@@ -89,7 +89,7 @@ std::size_t total(const Widths& widths) {
   return sum;
 }
 
-// How much `column` can shrink.
+// How much wider `column` is than its minimum width; 0 if it is not shown.
 std::size_t spare(const Widths& widths, Column column) {
   return widths[column] - std::min(widths[column], k_min_widths[column]);
 }

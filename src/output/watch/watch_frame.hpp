@@ -15,7 +15,7 @@ namespace klock {
 // A snapshot of the locks in the store.
 struct WatchPicture {
   std::vector<LockState> states;    // sorted by name
-  std::string store;                // LockStore::describe()
+  std::string store;                // the store's name, from LockStore::describe()
   std::int64_t wall_ms = 0;         // when the snapshot was taken
   std::int64_t failed_wall_ms = 0;  // since when the store has been unreachable; 0 while it is reachable
   std::string failure;              // why the store is unreachable

@@ -26,8 +26,8 @@ int try_lock_bytes(int fd, ByteRange range, ByteLock kind);
 // Blocks until the range is locked, with no time limit. Returns 0 or an errno; EINTR if a signal handler ran.
 int wait_lock_bytes(int fd, ByteRange range, ByteLock kind);
 
-// Returns no error, because on a valid descriptor an unlock can fail only when it splits a locked range in
-// two, which klock never does.
+// Unlocks the range. Reports no error, because on a valid descriptor an unlock can fail only when it splits a
+// locked range in two, which klock never does.
 void unlock_bytes(int fd, ByteRange range);
 
 struct ForeignLock {
@@ -35,9 +35,9 @@ struct ForeignLock {
   ByteLock kind;
 };
 
-// Sets `found` to some lock of another description that conflicts with `kind`, so with `shared` only
-// exclusive locks are found. Returns 0 or an errno. Does not block, takes no lock, and works on a read-only
-// descriptor.
+// Sets `found` to some lock of another description that overlaps `range` and conflicts with `kind`, or to
+// nullopt if there is none. With the kind `shared`, only exclusive locks are found. Returns 0 or an errno.
+// Does not block, takes no lock, and works on a read-only descriptor.
 int find_lock(int fd, ByteRange range, ByteLock kind, std::optional<ForeignLock>& found);
 
 }  // namespace klock

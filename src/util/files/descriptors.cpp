@@ -15,7 +15,8 @@
 namespace klock {
 namespace {
 
-// Returns false if the kernel lacks close_range(2), as before Linux 5.9, or denies it to us.
+// Closes the descriptors from `first` to `last`, both included. Returns false if the kernel lacks
+// close_range(2), as before Linux 5.9, or denies it to us.
 bool close_between(int first, int last) {
   return first > last || close_range(static_cast<unsigned>(first), static_cast<unsigned>(last), 0) == 0;
 }
@@ -25,7 +26,8 @@ bool is_close_on_exec(int fd) {
   return flags >= 0 && (flags & FD_CLOEXEC) != 0;
 }
 
-// Closes each open descriptor for which `unwanted` is true. False: the descriptors cannot be listed.
+// Closes each open descriptor for which `unwanted` is true. Returns false if /proc cannot list the
+// descriptors.
 template <class Predicate>
 bool close_each(Predicate unwanted) {
   const int listing = open("/proc/self/fd", O_RDONLY | O_DIRECTORY | O_CLOEXEC);

@@ -15,8 +15,8 @@ namespace klock {
 Fd above_stdio(Fd fd);
 
 // Closes every close-on-exec descriptor except `kept`. Those are the ones that the klock process has opened;
-// a forked copy would keep its connection to the store open after its death. Inherited descriptors stay open,
-// except that without /proc those above 2 are closed too.
+// in a forked child they would keep klock's connection to the store open after klock's death. Inherited
+// descriptors stay open, except that without /proc those above 2 are closed too.
 void close_descriptors_of_klock(const std::vector<int>& kept);
 
 // Closes the descriptors above 2 that klock has inherited from its caller. Close-on-exec descriptors stay
@@ -26,8 +26,8 @@ void close_descriptors_of_caller();
 // Closes every descriptor above 2 except `kept`, in which -1 is ignored.
 void close_all_but(const std::vector<int>& kept);
 
-// Points descriptors 0-2 at /dev/null. If /dev/null cannot be opened, uses `harmless`, a descriptor that
-// nothing can be written to.
+// Points descriptors 0-2 at /dev/null. If /dev/null cannot be opened, they become copies of `harmless`, which
+// must be a descriptor that nothing can be written to.
 void detach_stdio(int harmless);
 
 }  // namespace klock

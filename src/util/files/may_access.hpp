@@ -13,8 +13,8 @@ namespace klock {
 // Whether the effective user has these `rights` (R_OK, W_OK, X_OK). If not, errno says why.
 inline bool may_access(const std::string& path, int rights) {
   if (faccessat(AT_FDCWD, path.c_str(), rights, AT_EACCESS) == 0) return true;
-  // Older containers deny faccessat2(2), so fall back to access(2). Its answer differs only for a program
-  // that is set-user-ID or has capabilities.
+  // Older containers deny faccessat2(2), so fall back to access(2). The two calls answer differently only for
+  // a program that is set-user-ID or has capabilities.
   return errno == EPERM && access(path.c_str(), rights) == 0;
 }
 

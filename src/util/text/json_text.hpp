@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
-// Writes flat JSON objects without a library. A run that finds its lock free needs no other JSON code.
+// Writes flat JSON objects without a library, so that a run that finds its lock free never calls the JSON
+// library.
 #pragma once
 
 #include <cstddef>
@@ -14,8 +15,8 @@ class JsonText {
  public:
   static constexpr std::size_t k_whole = SIZE_MAX / 2;
 
-  // `limit` bounds the bytes that the escaped value takes; the rest is cut off between characters.
-  // Invalid UTF-8 becomes U+FFFD.
+  // Adds a string member. Its value is cut between two characters so that, once escaped, it takes at most
+  // `limit` bytes. Invalid UTF-8 becomes U+FFFD.
   void add(std::string_view member, std::string_view value, std::size_t limit = k_whole);
   void add(std::string_view member, std::int64_t value);
   void add_unsigned(std::string_view member, std::uint64_t value);

@@ -26,7 +26,7 @@ Number leading_number(std::string_view text) {
   return value;
 }
 
-// The number after the last `separator` in `text`; 0 if there is none.
+// The number directly after the last `separator` in `text`; 0 if the separator or the number is missing.
 template <class Number>
 Number number_after(std::string_view text, std::string_view separator) {
   const std::size_t at = text.rfind(separator);

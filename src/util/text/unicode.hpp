@@ -24,16 +24,18 @@ bool is_cut_off(std::string_view text);
 // The C0 controls, DEL, and the C1 controls.
 bool is_control(char32_t code);
 
-// Spaces of every width, and the ends of lines and paragraphs (Unicode's category Z).
+// Whether `code` is in Unicode's category Z: a space of any width, or the line or paragraph separator
+// (U+2028, U+2029). Tab and newline are not.
 bool is_separator(char32_t code);
 
-// Invisible characters: soft hyphen, zero width space, joiners, marks of direction, fillers and the like
-// (Default_Ignorable_Code_Point). Not the variation selectors, which give an emoji its colours.
+// Whether `code` is an invisible character: soft hyphen, zero width space, joiners, marks of direction,
+// fillers and the like (Default_Ignorable_Code_Point). The variation selectors, which give an emoji its
+// colours, do not count.
 bool is_invisible(char32_t code);
 
 // Normalises `text`: invisible characters are removed and the rest is composed (NFC). The result may be up to
-// three times as long. Bytes that are not UTF-8 stay as they are, and so does a text with more than 256
-// combining marks in a row.
+// three times as long. Bytes that are not UTF-8 stay as they are, and so does an invisible character directly
+// after such a byte. A text with more than 256 combining marks in a row is returned unchanged.
 std::string normal_spelling(std::string_view text);
 
 // The number of terminal columns that a visible character takes: 2 for a wide East Asian character or an

@@ -24,7 +24,8 @@ bool has_four_digit_year(std::int64_t wall_ms) {
   return wall_ms >= 0 && wall_ms < k_year_10000_ms;
 }
 
-// Avoids gmtime_r(), which reads the file of the local time zone.
+// Splits a time into its UTC date and time of day. gmtime_r() is not used, because it reads the file of the
+// local time zone.
 tm utc_parts(std::int64_t wall_ms) {
   const std::chrono::sys_time<std::chrono::milliseconds> time{std::chrono::milliseconds(wall_ms)};
   const auto day = std::chrono::floor<std::chrono::days>(time);

@@ -18,7 +18,7 @@ std::string utc_time(std::int64_t wall_ms);
 
 // Formats microseconds since 1970 as UTC: "2026-11-29T16:53:00.123456Z".
 std::string utc_time_us(std::int64_t wall_us);
-// Parses what utc_time_us() wrote; nullopt: anything else.
+// Parses a text of utc_time_us() back into microseconds since 1970. Returns nullopt for any other text.
 std::optional<std::int64_t> parse_utc_time_us(std::string_view text);
 
 }  // namespace klock

@@ -22,7 +22,7 @@ struct Context {
   SettingsList settings_list = {};
 };
 
-// Resolves the settings and makes the store (which touches nothing yet).
+// Resolves the settings, prints their warnings, and makes the store object, which does not connect yet.
 Result<Context> open_context(const RawValues& flags, std::string_view subcommand);
 
 // Opens the local store, with the same event logging as the store of `context`.
@@ -36,7 +36,8 @@ std::unique_ptr<LockStore> open_fallback_store(const Context& context, Fallback 
 int report_failure(const Messenger& say, const std::string& name, const std::string& store,
                    const Error& error);
 
-// Like the function above, for use before the settings are loaded: -q is taken from `flags`.
+// Prints `error` and returns its exit status, for use before the settings are loaded: -q is taken from
+// `flags`.
 int report_failure(const RawValues& flags, const std::string& name, const Error& error);
 
 // For an empty result: prints the message `what` and names the store, because an empty answer may only mean

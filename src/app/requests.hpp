@@ -28,19 +28,19 @@ struct LockRequest {
 
 struct RunRequest : LockRequest {
   std::vector<std::string> also;             // names of the other locks
-  std::optional<std::string> once;           // --once, the key of the work
-  std::optional<std::string> unless;         // --unless, a shell command
+  std::optional<std::string> once;           // --once: the key of the work that is to be done only once
+  std::optional<std::string> unless;         // --unless: a shell command; exit 0 means "skip the command"
   std::vector<std::string> command;          // argv of the command; empty with -c
-  std::optional<std::string> shell_command;  // -c
+  std::optional<std::string> shell_command;  // -c: a command line for the shell, in place of `command`
 };
 
 // An invocation with the syntax of flock(1). `name` is its FILE or FD as typed; the command is optional.
 struct FlockRequest : RunRequest {
-  std::optional<int> fd;         // nullopt: `name` is a path
-  std::optional<Duration> wait;  // nullopt: for ever
+  std::optional<int> fd;         // the descriptor to lock; nullopt: `name` is a path
+  std::optional<Duration> wait;  // how long to wait for the lock; nullopt: for ever
   int busy_status = 1;
-  bool unlock = false;   // -u
-  bool close = false;    // -o
+  bool unlock = false;   // -u: unlock instead of locking
+  bool close = false;    // -o: the command does not inherit the locked descriptor
   bool verbose = false;  // --verbose, as flock(1) has it
 };
 
@@ -48,7 +48,7 @@ struct OnceRequest {
   RawValues flags;
   enum class What { show, clear } what = What::show;
   std::string name;
-  std::string once;                // the key of the work
+  std::string once;                // the value of --once whose marker is shown or cleared
   std::optional<std::string> key;  // --key, the key of the lock
   bool json = false;
 };
@@ -70,7 +70,7 @@ struct ListRequest {
 
 struct LogRequest {
   RawValues flags;
-  std::string pattern;                // empty: all
+  std::string pattern;                // selects the locks whose events are shown; empty: all
   std::optional<std::string> key;     // --key: selects one lock, in place of `pattern`
   std::int64_t since_ms = 0;          // --since, in milliseconds since 1970
   std::int64_t until_ms = INT64_MAX;  // --until, in the same unit; inclusive
@@ -81,7 +81,7 @@ struct LogRequest {
 
 struct StatsRequest {
   RawValues flags;
-  std::string pattern;  // selects groups; empty: all
+  std::string pattern;  // selects the groups whose statistics are shown; empty: all
   bool json = false;
   bool prometheus = false;
   std::optional<Duration> expect = {};
@@ -91,7 +91,7 @@ struct StatsRequest {
 struct WatchRequest {
   RawValues flags;
   std::string pattern;
-  Duration interval = std::chrono::seconds(1);  // between two polls of the store
+  Duration interval = std::chrono::seconds(1);  // the time between two polls of the store
   WatchSort sort = WatchSort::name;
   bool once = false;
 };
@@ -110,7 +110,7 @@ struct ForceReleaseRequest {
 // `klock acquire`, which prints shell code for the calling script to evaluate, even on failure.
 struct AcquireRequest : LockRequest {
   std::optional<pid_t> pid;             // the owner of the hold; nullopt: the calling shell
-  bool keeper = true;                   // false: a lease that nobody renews
+  bool keeper = true;                   // false (--no-keeper): nobody renews the lease
   std::optional<Duration> maintenance;  // --for: an unrenewed lease of this length, with no process
   Shell shell = Shell::posix;
 };
@@ -121,7 +121,7 @@ struct HoldingRequest {
   std::string name;
   std::optional<std::string> key;
   std::optional<std::string> token;       // --token
-  std::optional<std::string> token_file;  // --token-file; without either, KLOCK_TOKEN is used
+  std::optional<std::string> token_file;  // --token-file; without it or --token, the environment is used
   Duration left{};                        // for `check`: the least time that the lease must have left
 };
 

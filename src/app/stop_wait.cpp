@@ -47,7 +47,7 @@ class StopWait {
 
  private:
   struct AskedHold {
-    Holder holder;    // as last seen
+    Holder holder;    // the hold as the store last showed it
     Instant seen_at;  // when the poll that saw `holder` began
     bool is_over = false;
     bool may_have_expired = false;
@@ -132,7 +132,8 @@ class StopWait {
   }
 
   // Reports how a hold has ended. A holder stops its work before it releases, so after any other end the work
-  // may still run. Without a logged end, a hold that is gone before the end of its lease counts as released.
+  // may still run. If the log does not show the end, a hold that was gone before the end of its lease counts
+  // as released.
   void tell_end(AskedHold& hold, const Event* end) {
     const Holder& holder = hold.holder;
     const bool is_released = end != nullptr

@@ -9,9 +9,9 @@
 
 namespace klock {
 
-// On a terminal it shows nothing for half a second, then one line that is kept up to date and removed in the
-// end. Without a terminal it prints one line for each holder, and only under -v. If klock has to poll the
-// store, a message says so once.
+// If standard error is a terminal and -q is not given, it shows nothing for half a second, then one line that
+// is kept up to date and removed in the end. Otherwise it prints one line for each holder, and only under -v.
+// If klock has to poll the store, a message says so once.
 class WaitProgress {
  public:
   WaitProgress(const Messenger& say, std::string name, std::string store, Instant since);

@@ -13,9 +13,9 @@ namespace klock {
 // Builds the policy from the settings. `begun` is when the waiting began.
 WaitPolicy wait_policy(const Settings& settings, Instant begun);
 
-// Reports that the lock is busy, and who holds it. Unless `waited` is set, a hint names the setting that
-// prevented the wait. If `status` is 0, prints only under -v: the user expects the lock to be busy at times,
-// and cron must not mail the message.
+// Reports that the lock is busy, and who holds it. Unless `waited` is set or the queue was full, a hint names
+// the setting that prevented the wait. If `status` is 0, prints only under -v: the user expects the lock to
+// be busy at times, and cron must not mail the message.
 void report_busy(const Context& context, const std::string& name, const Busy& busy, bool waited, int status);
 
 // How the klock process is to end: with an exit status, or by dying of a signal.

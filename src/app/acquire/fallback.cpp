@@ -85,8 +85,9 @@ bool FallbackPolicy::wants_fallback() const {
   return choice == IfUnavailable::local || choice == IfUnavailable::run;
 }
 
-// Switches to the fallback if `error`, which ended the acquisition, allows one. Otherwise logs that we gave
-// up, may improve the hint of `error`, and returns false.
+// Switches to the fallback if `error`, which ended the acquisition, allows one. Otherwise returns false, may
+// improve the hint of `error`, and logs that we gave up if `error` is temporary or we were waiting for the
+// store.
 bool FallbackPolicy::fall_back(Error& error) {
   if (!is_transient(error.kind)) {
     end(error.what);
@@ -129,7 +130,7 @@ void FallbackPolicy::log_fallback() {
   for (const Claim& claim : claims_)
     if (auto one = log_event(EventKind::degraded, claim, describe_error(error_) + "; " + how()); !one)
       logged = std::move(one);
-  // A fallback must not go unnoticed.
+  // Report a failure to log, because a fallback must not go unnoticed.
   if (!logged) context_.say.tell(about(first().lock.as_typed(), logged.error(), {}));
 }
 
@@ -138,8 +139,8 @@ void FallbackPolicy::log_failure(const std::string& why) {
   for (const Claim& claim : claims_) static_cast<void>(log_event(EventKind::gave_up, claim, why));
 }
 
-// Checks whether the store is back, and if so logs and reports its return. Returns false while the store is
-// still unreachable.
+// Checks whether the store is back, and if so logs and reports its return. Returns false if a request to the
+// store fails.
 bool FallbackPolicy::check_recovery(Interrupt interrupt) {
   LockStore& store = *context_.store;
   const Instant deadline = store_deadline(context_.settings);

@@ -19,22 +19,24 @@ namespace klock {
 // time may use this object; while the thread of probe_for_recovery() runs, only that thread may.
 class FallbackPolicy {
  public:
-  // `context` must outlive this object. Nothing is touched until the store is found unreachable.
+  // `context` must outlive this object. No log and no fallback store is opened until the store fails.
   // `is_display_only` means that another lock does the excluding, and the store only displays the hold. In
-  // that case a busy or failing store is ignored without a message.
+  // that case we go on without the store's lock, and without a message, if that lock is busy or the store
+  // fails.
   explicit FallbackPolicy(const Context& context, bool is_display_only = false)
       : context_(context), is_display_only_(is_display_only) {}
 
   // Calls `acquire`, which must acquire in the store of context(). If that store cannot be reached and
   // --if-unavailable asks for a fallback, calls `acquire` a second time, for the fallback. There is no
   // fallback if the store has answered with an error, because it may know of other holders, nor with
-  // Claim::once, whose markers are in the store. `claims` begins with the claim for NAME. A fallback is
-  // logged for every claim; the wait for the store is logged for NAME only.
+  // Claim::once, whose markers are in the store. `claims` begins with the claim for NAME. A wait for the
+  // store is logged for NAME only. This function does not log a fallback; see log_fallback().
   Result<AcquireResult> acquire_or_fall_back(std::vector<Claim> claims,
                                              const std::function<Result<AcquireResult>()>& acquire);
 
   // Call this from the `acquire` callback. It tells `policy` whether a fallback is available, and installs
-  // the callbacks that report and log an outage of the store.
+  // the callbacks that report and log an outage of the store. With --on-gone reclaim and a store with leases,
+  // it also sets WaitPolicy::reclaim_time and WaitPolicy::is_free.
   void observe(WaitPolicy& policy);
 
   // The context of the configured store, or of the fallback once there is one.
@@ -42,8 +44,8 @@ class FallbackPolicy {
   Fallback fallback() const { return fallback_; }
   bool is_locked() const { return fallback_ != Fallback::unlocked; }  // false: we go on without any lock
 
-  // tell_fallback() tells the user that we continue without the store, and log_fallback() logs the same. Both
-  // do nothing if there is no fallback, or with `is_display_only`.
+  // tell_fallback() tells the user that we continue without the store, and log_fallback() logs that for every
+  // claim. Both do nothing if there is no fallback, or with `is_display_only`.
   void tell_fallback() const;
   void log_fallback();
   // Logs that the command was not started after all. Does nothing unless --if-unavailable has let us go on
@@ -73,8 +75,8 @@ class FallbackPolicy {
   const Context& context_;
   const bool is_display_only_;
   std::vector<Claim> claims_;
-  std::unique_ptr<LockStore> host_;       // the local store, opened to log the first event
-  Instant since_{};                       // start of the outage
+  std::unique_ptr<LockStore> host_;       // the local store, for its log; opened on first use
+  Instant since_{};                       // when the store's outage began
   std::size_t logged_claims_ = 0;         // how many claims have their fallback in the store's log
   Error error_{ErrorKind::internal, {}};  // the store's error that caused the fallback
   Fallback fallback_ = Fallback::none;

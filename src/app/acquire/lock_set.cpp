@@ -203,7 +203,7 @@ void LockSet::release_first(std::size_t count, Instant limit, const std::string&
   release_unused(holds, limit, why);
 }
 
-// Gives back the first `count` locks, which can then be asked for anew.
+// Releases the first `count` locks, and gives each a new Acquisition, so that it can be asked for again.
 void LockSet::start_over(std::size_t count) {
   release_first(count, BootClock::now() + k_start_over_time,
                 "given back: " + last_name_ + " could not be had");

@@ -19,7 +19,7 @@ struct HeldLock {
   std::unique_ptr<Hold> hold = {};
   Lease lease = {};        // lease.deadline is the last one that the store has confirmed
   bool lost = false;       // the hold counts as lost, and is ended with Hold::release_as_lost()
-  bool succeeded = false;  // HoldEnd::succeeded, for a keeper that takes the hold over
+  bool succeeded = false;  // the command succeeded; passed to a keeper that takes the hold over
   std::unique_ptr<ParkedThread> thread = std::make_unique<ParkedThread>();  // runs the renewals
 };
 
@@ -53,13 +53,13 @@ class LockSet {
 
   // The locks, in the order in which they were taken. Valid once acquire() has returned a Lease.
   std::vector<HeldLock>& held() { return locks_; }
-  HeldLock& first() { return locks_[first_]; }  // the lock NAME, which need not be taken first
+  HeldLock& first() { return locks_[first_]; }  // the lock NAME, whatever its place in held()
   bool is_first(const HeldLock& lock) const { return &lock == &locks_[first_]; }
   const Lease& lease() const { return locks_[first_].lease; }
   Instant deadline() const;                        // the earliest deadline of all leases
   void add_descriptor(int fd) { other_fd_ = fd; }  // descriptors() also returns this `fd`
 
-  // These call the functions of the same names for each Hold.
+  // The next three functions call the Hold function of the same name for each lock.
   std::vector<int> descriptors() const;
   Status set_command_started(bool started);
   void do_deferred_work();

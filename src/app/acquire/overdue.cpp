@@ -14,8 +14,9 @@ namespace {
 // without a pause.
 constexpr Duration k_least_overdue_pause = std::chrono::milliseconds(100);
 
-// Whether `holder` is a cooldown or a maintenance hold (--for), which are never overdue. An empty program
-// counts as maintenance, because the local store does not show the program of another user's hold.
+// Whether `holder` is a cooldown or a maintenance hold (--for), which are never overdue. A hold with neither
+// a pid nor a program counts as maintenance, because the local store does not show the program of another
+// user's hold.
 bool has_planned_end(const Holder& holder) {
   const std::string& program = holder.who.program;
   return holder.cooldown || (holder.who.pid == 0 && (program == k_maintenance_program || program.empty()));

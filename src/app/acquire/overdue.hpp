@@ -14,13 +14,12 @@ namespace klock {
 // thread only.
 class Overdue {
  public:
-  // Implements WaitPolicy::is_overdue. If no hold is overdue yet, lowers `busy.retry_at` to the earliest time
-  // at which a hold can be overdue. If the lock may have several holders, blocks while it asks the store for
-  // all of them.
+  // Implements WaitPolicy::is_overdue. If no hold is overdue yet, lowers `busy.retry_at` to next_check(). If
+  // the lock may have several holders, blocks while it asks the store for all of them.
   bool check(const Context& context, const Claim& claim, Busy& busy, Interrupt interrupt);
 
   // Whether `state` has an overdue hold that keeps out a claim in `mode`. If not, next_check() is the
-  // earliest time at which a hold can be overdue.
+  // earliest time at which a hold can be overdue, but at least 100 ms from now.
   bool check(const Context& context, const LockState& state, Mode mode);
   Instant next_check() const { return next_check_; }
 

@@ -21,7 +21,7 @@ class RecoveryProbe {
   // Returns nullptr if the process is out of descriptors or threads.
   static std::unique_ptr<RecoveryProbe> start(Check check);
 
-  // Waits for the thread, which ends at once.
+  // Interrupts the polling, and waits for the thread to end.
   ~RecoveryProbe();
   RecoveryProbe(const RecoveryProbe&) = delete;
   RecoveryProbe& operator=(const RecoveryProbe&) = delete;

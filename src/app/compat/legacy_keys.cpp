@@ -68,7 +68,8 @@ class LegacyLockWatch final : public Acquisition {
       claim_ = legacy_claim(claim_);
       return Lease{};
     }
-    // Slots under two keys cannot be counted together: only readers may hold both at once.
+    // Only a reader may go ahead while the legacy lock is shared. A claim for a slot must wait, because the
+    // slots under two keys cannot be counted together.
     const bool goes_beside = claim_.mode == Mode::shared && state.mode != Mode::exclusive;
     if (state.occupancy == Occupancy::free || goes_beside) return Lease{};
     return to_busy(std::move(state));

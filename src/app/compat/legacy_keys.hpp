@@ -12,14 +12,14 @@
 
 namespace klock {
 
-// For a name in its normal spelling, nothing here costs an extra request to the store. All errors are the
-// store's.
+// If the name and the key of --once are in their normal spelling, nothing here costs an extra request to the
+// store. The functions pass on the store's errors.
 
 // Returns the lock under its legacy key, or `lock` itself if it has no legacy key.
 LockName legacy_lock(const LockName& lock);
 
 // Returns the states of `lock` and of its legacy_lock(), in that order, without those that are free. If both
-// are free, returns only the state of `lock`.
+// are free, returns only the state of `lock`. A legacy lock that the store refuses to show counts as free.
 Result<std::vector<LockState>> inspect_with_legacy(LockStore& store, const LockName& lock, Instant deadline,
                                                    Interrupt interrupt);
 
@@ -27,7 +27,8 @@ Result<std::vector<LockState>> inspect_with_legacy(LockStore& store, const LockN
 // and Once::typed.
 bool has_legacy_marker_key(const LockName& lock, const Once& once);
 
-// Reads the marker under the legacy key. Returns nullopt if there is no such marker, or no legacy key.
+// Reads the marker under the legacy key. Returns nullopt if there is no such marker or no legacy key, or if
+// the store refuses to show the marker.
 Result<std::optional<Marker>> legacy_marker(LockStore& store, const LockName& lock, const Once& once,
                                             Instant deadline);
 

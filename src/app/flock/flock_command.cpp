@@ -6,9 +6,10 @@
 namespace klock {
 namespace {
 
-// Runs in the guard once the klock process and the command are dead. Stops the processes that the command has
-// left behind. Then hands the hold to a keeper if the caller's descriptor is still locked and the store has
-// leases, and releases the hold otherwise.
+// Runs in the guard once the klock process and the command are dead. If klock opened the file itself, stops
+// the processes that still have the file's lock. If the descriptor is the caller's and still locked, the
+// command was started and the store has leases, hands the hold to a keeper. Releases the hold unless a keeper
+// has taken it.
 void end_in_guard(Run& run, FlockInvocation& invocation, bool started) {
   if (started) invocation.stop_left_behind(BootClock::now());
   run.guard_renewal.reset();

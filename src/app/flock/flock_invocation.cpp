@@ -52,8 +52,8 @@ pid_t outermost_user(pid_t shell, int fd) {
   return shell;
 }
 
-// Whether `lock` was taken by another klock that is still running and is not our ancestor. Such a klock has
-// yet to get the store's lock and hand it to a keeper.
+// Whether `lock` was taken by another klock that is still running and is not our ancestor. We assume that
+// such a klock has yet to get the store's lock and hand it to a keeper.
 bool is_being_taken(const FileLock& lock) {
   const auto locker = is_our_proc() ? facts_of(lock.locker) : std::nullopt;
   if (!locker || locker->state == 'Z' || !is_klock(*locker)) return false;
@@ -74,7 +74,8 @@ FlockInvocation::~FlockInvocation() {
   if (give_back_) file_.unlock();
 }
 
-// Asks the store, because only the store knows how long the file has been locked.
+// Whether the file has been locked for longer than --overdue. Asks the store, because only the store knows
+// the age of the lock.
 bool FlockInvocation::has_overdue_holder() {
   if (context_.settings.overdue.value == Duration::zero()) return false;
   LockState state;

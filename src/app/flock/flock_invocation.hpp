@@ -16,8 +16,9 @@ namespace klock {
 // For the main thread only.
 class FlockInvocation {
  public:
-  // The arguments must outlive this object. Unless the invocation succeeds, the destructor undoes the file
-  // lock that this object has taken.
+  // The arguments must outlive this object. If this object has locked the file, the destructor unlocks it,
+  // unless on_acquired() was called. It also unlocks an inherited descriptor if hand_over() has found that
+  // klock stopped the command.
   FlockInvocation(const FlockRequest& request, const Context& context, FlockFile& file, int stop_signal);
   ~FlockInvocation();
   FlockInvocation(const FlockInvocation&) = delete;
@@ -27,8 +28,9 @@ class FlockInvocation {
   // returns the exit status, and has printed all messages.
   Result<std::optional<int>> lock_file();
 
-  // The functions from here on are for use after lock_file(). needs_store() is false for a pipe, and for a
-  // descriptor that already has a keeper.
+  // The functions from here on are for use after lock_file(). needs_store() says whether the store's lock has
+  // to be taken too. It is false for a file without a path (a pipe), for a descriptor that already has a
+  // keeper, and, if is_host_only(), for an inherited descriptor whose lock /proc does not show.
   bool needs_store() const { return !name_.empty(); }
   RunRequest store_request() const;
   int fd() const { return file_.fd(); }
@@ -39,19 +41,21 @@ class FlockInvocation {
   // Limits the wait for the store's lock to the part of -w that the wait for the file has not used up. If
   // is_host_only(), `policy` does not wait at all.
   void fit(WaitPolicy& policy) const;
-  // These report that the lock is busy, or has been acquired; like flock(1), they print only if verbose
-  // output was asked for. After on_acquired() the destructor leaves the file locked.
+  // on_busy() reports that the lock is busy, and on_acquired() that it has been acquired; like flock(1), they
+  // print only if verbose output was asked for. After on_acquired() the destructor leaves the file locked.
   void on_busy(const Busy& busy) const;
   void on_acquired();
 
   // Turns this process into the keeper of `lock`, and returns only on failure; see keep_hold(). `shell` is
-  // the process that shares the locked descriptor.
+  // the process that shares the locked descriptor, or 0 if there is none or it cannot be seen.
   Error become_keeper_of(const Context& context, HeldLock& lock, const Token& token, pid_t shell,
                          const Fd& ready);
 
-  // Call this after the command has ended. If other processes may still have the file's lock, hands `lock` to
-  // a keeper. Returns true if a keeper has taken it over. If klock has stopped the command, those processes
-  // are stopped too, which can block for kill-after. Precondition: the guard has been reaped.
+  // Call this after the command has ended and the guard is reaped. If other processes may still have the
+  // file's lock, hands `lock` to a keeper (unless it is lost), and returns true if the keeper has taken it
+  // over. If klock has stopped the command or got a stop request, stops those processes instead, which can
+  // block for kill-after; a keeper then starts only if /proc hides a surviving child. The users of an
+  // inherited descriptor are not stopped here.
   bool hand_over(const Context& context, HeldLock& lock, const Token& token, const JobOutcome& end);
 
   // Runs in the guard once the klock process and the command are dead. If the caller's descriptor is still

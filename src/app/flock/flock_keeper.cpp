@@ -25,9 +25,9 @@ LockedFile::LockedFile(const Options& options)
     knows_taker_ = taker.error().kind == ErrorKind::usage;  // there is no such process
 }
 
-// Whether both are true: the process that locked the file has ended, and the file was removed or replaced. A
-// script may remove its lock file when it ends, so that a service which has inherited the descriptor does not
-// keep the next run out.
+// Whether both are true: the process for which the file was locked has ended, and the file was removed or
+// replaced. A script may remove its lock file when it ends, so that a service which has inherited the
+// descriptor does not keep the next run out.
 bool LockedFile::is_abandoned() const {
   return knows_taker_ && (!taker_ || taker_->has_ended()) && watch_.file().has_lost_name();
 }

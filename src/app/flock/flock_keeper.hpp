@@ -48,7 +48,7 @@ class LockedFile final : public KeptWork {
   bool knows_taker_ = false;  // if true, an empty `taker_` means that the process has ended
   const int signal_;
   const Duration grace_;
-  Fd question_;  // a pending question; closing it tells the asker that we have released
+  Fd question_;  // a klock's connection that asks about the file's lock; closing it means "released"
 };
 
 }  // namespace klock

@@ -36,8 +36,8 @@ bool is_stderr_of(pid_t pid, const Fd& file) {
 }
 
 // Opens the standard error of `pid` with our own rights, which may be root's. So we check that the process
-// has that very file open for writing. The mode and the file's identity come from one read, because the
-// process may change its descriptor at any time.
+// has that very file open for writing, and return an invalid Fd if it has not. The mode and the file's
+// identity come from one read, because the process may change its descriptor at any time.
 Fd open_stderr_anew(pid_t pid) {
   const Fd place(::open(in_proc(pid, "fd/2").c_str(), O_PATH | O_CLOEXEC));
   const std::string info = place ? read_small_file(in_proc(pid, "fdinfo/2"), 256) : "";

@@ -22,9 +22,9 @@ class CallerStderr {
 
   // Calls `write` with descriptor 2 pointing at the current standard error of the first reachable process in
   // `processes`. With `keep`, that file stays open, and later calls write to it if they reach no process. If
-  // there is no file to write to, `write` is not called. Afterwards descriptor 2 is as detach_stdio(harmless)
-  // leaves it. Returns by `deadline`, even if a file system hangs; in that case another thread may still call
-  // `write` later.
+  // there is no file to write to, `write` is not called. Afterwards descriptor 2 points at /dev/null again,
+  // or at `harmless` if /dev/null cannot be opened. If a thread can be started, returns by `deadline` even if
+  // a file system hangs; that thread may then still call `write` later.
   void write(std::vector<pid_t> processes, std::function<void()> write, bool keep, int harmless,
              Instant deadline);
 

@@ -25,8 +25,8 @@
 namespace klock {
 namespace {
 
-// SIGKILL is sent a twentieth of the ttl before the lease ends, because finding the processes takes time too.
-// This constant is the upper limit of that margin.
+// SIGKILL is sent a margin before the lease ends, because finding the processes takes time too. The margin is
+// a twentieth of the ttl, but at most this constant.
 constexpr Duration k_longest_kill_margin = std::chrono::milliseconds(500);
 constexpr Duration k_longest_message_time = std::chrono::milliseconds(250);
 constexpr Duration k_release_time = std::chrono::seconds(10);
@@ -54,8 +54,9 @@ class Keeper {
   }
 
   [[noreturn]] void run(const Fd& ready) {
-    // Close our copy of the inherited standard error unless the main process uses it. For this first main
-    // process we check only once, because a shell may later redirect its standard error temporarily.
+    // Close our copy of the inherited standard error unless the main process uses it. The loop below repeats
+    // this check only if the main process changes or is unknown, because a shell may redirect its standard
+    // error temporarily.
     const pid_t first_process = work_.main_process();
     if (first_process != 0) stderr_.forget_unless_used_by(first_process);
     become_keeper(timer_.get());
@@ -113,9 +114,9 @@ class Keeper {
     on_release(sender && is_klock(*sender) ? "klock release" : "the keeper was ended by TERM");
   }
 
-  // Releases at once, unless a stop is under way or KeptWork::prepare_release() asks for one. A shell's trap
-  // may ask for the release while the step that we are stopping still runs; in that case the shell is spared,
-  // and the release waits for that step.
+  // Handles a request to release. Releases and exits at once, unless a stop is under way or
+  // KeptWork::prepare_release() asks for a stop. A shell's trap may ask for the release while the step that
+  // we are stopping still runs; in that case the shell is spared, and the release waits for that step.
   void on_release(const char* why) {
     if (!stop_ && !work_.prepare_release()) release_and_exit(why);
     if (!stop_)
@@ -230,8 +231,8 @@ class Keeper {
   std::optional<ProcessStop> stop_;
   Instant tend_at_ = k_never;
   std::string why_;        // the reason for the stop
-  bool lost_ = false;      // the store has reported the loss, or the deadline has passed
-  bool expired_ = false;   // the stop was for a lease that could not be renewed
+  bool lost_ = false;      // the renewer has reported the hold as lost (by the store or the deadline)
+  bool expired_ = false;   // no renewal came before stop_time(), so we have begun the stop
   bool is_blind_ = false;  // the stop may have missed processes, so the hold does not end cleanly
   bool told_kill_ = false;
   bool told_refusal_ = false;

@@ -62,13 +62,14 @@ struct KeeperOptions {
   Lease lease;
   std::string id;                    // the hold's id
   std::function<void()> begin = {};  // called in the keeper, once it is detached from its caller
-  bool succeeded = false;            // HoldEnd::succeeded of the command that left the work behind
+  bool succeeded = false;            // the command that left the work behind has succeeded
 };
 
 // Turns this process into the keeper, which renews the lease until `work` has ended, releases the hold, and
 // exits. The keeper has a process session of its own, and ignores all signals but SIGTERM. On a forced
-// release, and when the lease is lost or about to end, it stops the work, waits until the work is dead, and
-// only then releases. If it may not kill a process, it keeps the lock while that process runs.
+// release it stops the work, waits until the work is dead, and only then releases. It does the same when the
+// lease is lost or about to end, unless --on-lost is warn. If it may not kill a process, it keeps the lock
+// until that process ends or the lease is lost.
 //
 // Closes the descriptors that are not close-on-exec, and then sends one byte to `ready`, a socket. Returns
 // only if it cannot start; nothing has changed then. Preconditions: one thread; this process does not lead a
@@ -77,7 +78,7 @@ Error keep_hold(const KeeperOptions& options, KeptWork& work, const Fd& ready);
 
 // A forked child that is to call keep_hold(), and the socket over which the child reports that it is ready.
 struct KeeperFork {
-  pid_t pid;  // 0: we are the child
+  pid_t pid;  // in the parent, the child's pid; in the child, 0
   Fd socket;
 
   // Errors: system.

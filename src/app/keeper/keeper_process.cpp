@@ -24,7 +24,7 @@ void become_keeper(int harmless) {
   [[maybe_unused]] const int moved = chdir("/");
   const sigset_t all = all_signals();
   sigprocmask(SIG_SETMASK, &all, nullptr);
-  signal(SIGTERM, SIG_DFL);  // the shell may have had it ignored
+  signal(SIGTERM, SIG_DFL);  // we may have inherited an ignored SIGTERM from the shell
 }
 
 }  // namespace klock

@@ -11,7 +11,7 @@ namespace klock {
 Fd open_terminate();
 
 // Gives this process a process session and a name of its own, closes the caller's descriptors, and blocks all
-// signals. For `harmless` see detach_stdio().
+// signals. Descriptors 0-2 then point at /dev/null, or at `harmless` if /dev/null cannot be opened.
 void become_keeper(int harmless);
 
 }  // namespace klock

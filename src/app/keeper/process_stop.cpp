@@ -106,15 +106,16 @@ void ProcessStop::send_first_signal(Member& member) const {
   kill(member.facts.pid, SIGCONT);
 }
 
-// When the steps get SIGKILL. A shell runs its trap only after its step has ended, so while the shell lives
-// the steps get at most half of the time until `limit`, which leaves the other half to the trap.
+// Returns the time at which the shell's steps, or all processes if there is no shell, get SIGKILL. A shell
+// runs its trap only after its step has ended, so while the shell lives the steps get at most half of the
+// time until `limit`, which leaves the other half to the trap.
 Instant ProcessStop::kill_time(Instant limit) const {
   if (limit != k_never && limit > begun_ && is_shell_alive()) limit = begun_ + (limit - begun_) / 2;
   return std::min(begun_ + plan_.grace, limit);
 }
 
-// When the shell gets SIGKILL. A `limit` that had passed before the stop began cannot be met any more, so it
-// does not cut the trap short.
+// Returns the time at which the shell gets SIGKILL, or kill_time() if no shell is alive. A `limit` that had
+// passed before the stop began cannot be met any more, so it does not cut the trap short.
 Instant ProcessStop::shell_kill_time(Instant limit) const {
   if (!is_shell_alive()) return kill_time(limit);
   return std::min(begun_ + plan_.shell_grace, limit > begun_ ? limit : k_never);
@@ -139,8 +140,8 @@ void ProcessStop::send_kills(Instant limit) {
   for (const Member& member : members_) {
     const Instant due = member.of_trap ? all_due : steps_due;
     if (now < due) continue;
-    // A nested run releases its own locks once its command is dead, so it gets some extra time. Its guard is
-    // never killed, because the guard releases those locks if the nested run is killed.
+    // A nested run releases its own locks once its command is dead, so it gets some extra time. The nested
+    // run's guard is never killed, because it releases those locks if the nested run is killed.
     const bool releases = member.facts.name == k_guard_name ||
                           (member.is_inner_run && now < std::min(due + k_inner_release_time, limit));
     if (releases)

@@ -24,7 +24,7 @@ struct StopPlan {
   std::function<bool(const ProcessFacts&)> owns_orphan = {};
   bool spares_daemons = false;  // descendants in another process session are left alone
   int signal = SIGTERM;
-  Duration grace{};  // from `signal` to SIGKILL
+  Duration grace{};  // the time between `signal` and SIGKILL
 
   // Optional: the shell that has started the processes, which gets its own signal and grace period. Processes
   // that the shell starts after the signal belong to its trap, and get the shell's grace period too.
@@ -37,8 +37,8 @@ struct StopPlan {
 // ignores TERM.
 int signal_for(const ProcessFacts& process, int signal);
 
-// Carries out one StopPlan. No call blocks, except to read /proc; without /proc only the shell is stopped.
-// For one thread.
+// Carries out one StopPlan. No call waits for a process to end, but tend() may wait 100 ms for orphans to
+// finish their exec. Without /proc only the shell is stopped. Only one thread may use this object.
 class ProcessStop {
  public:
   // Sends the first signals, each with a SIGCONT.
@@ -48,7 +48,7 @@ class ProcessStop {
   // periods short. Returns the time at which to call tend() again.
   Instant tend(Instant limit);
 
-  // From now on the shell and its trap are left alone.
+  // From now on the shell and the processes of its trap are left alone, and StopPlan::find is not called.
   void spare_shell();
 
   // The next three functions report what the last tend() has found.
@@ -58,14 +58,14 @@ class ProcessStop {
   bool is_stuck() const { return stuck_; }
   // A process to which we were not permitted to send SIGKILL, or 0 if there is none.
   pid_t refused() const { return refused_; }
-  // Whether the next tend() kills the shell.
+  // Whether the shell is still alive although its SIGKILL is due, so that the next tend() kills it.
   bool is_shell_overdue(Instant limit) const;
 
  private:
   struct Member {
     ProcessFacts facts;
     bool of_trap = false;       // the shell started this process after the stop began
-    bool of_inner_run = false;  // below a nested `klock run`, which forwards the first signal to it
+    bool of_inner_run = false;  // descends from a nested run's guard; gets the first signal from that run
     bool is_inner_run = false;  // this process is a nested `klock run`
     bool signalled = false;
   };

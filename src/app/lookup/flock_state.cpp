@@ -33,8 +33,8 @@ ProcessInfo describe_process(pid_t pid) {
   return who;
 }
 
-// Returns each lock on the file once, with the process to show for it. That is the process that took the
-// lock, unless it has left the lock to other processes, as `flock 9` does.
+// Returns each lock on the file once, whether held or waited for, with the process to show for it. That is
+// the process that took the lock, unless it has left the lock to other processes, as `flock 9` does.
 std::vector<FileLockUser> locks_with_users(const std::string& path) {
   const FileLock ours{.file = file_identity(path), .device = device_of(path)};
   std::vector<FileLockUser> found;

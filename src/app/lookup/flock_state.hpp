@@ -9,7 +9,7 @@ namespace klock {
 
 // Returns the lock of the file that `name` refers to, with LockName::file set. Returns nullopt unless `name`
 // is a file's lock name ("flock:/..."), is ".", contains a slash, or names a regular file that is not
-// executable.
+// executable. Any other name that begins with "flock:" gives nullopt too.
 std::optional<LockName> file_lock_for(const std::string& prefix, const std::string& name);
 
 // Turns a pattern of paths into a pattern of their lock names. Returns nullopt unless `pattern` begins with

@@ -9,19 +9,21 @@
 
 namespace klock {
 
-// Returns the locks that have the same name as `lock` but another key. If the name is the path of a locked
-// file, returns only that file's lock. Blocks until `deadline` at most. A user who may not list locks gets an
-// empty result. Errors: the store's; after an error the caller must not report the name as free.
+// Returns the locks that were taken with --key under the name of `lock`, except `lock` itself. If the name is
+// the path of a locked file, returns only that file's lock. Blocks until `deadline` at most. A user who may
+// not list locks gets an empty result. Errors: the store's; after an error the caller must not report the
+// name as free.
 Result<std::vector<LockState>> locks_listed_as(const Context& context, const LockName& lock, Instant deadline,
                                                Interrupt interrupt);
 
-// Like the function above, for a caller that asks about many names: the store is listed only once, and `all`
-// caches the list.
+// Like the other locks_listed_as(), for a caller that asks about many names: the store is listed only once,
+// and `all` caches the list.
 Result<std::vector<LockState>> locks_listed_as(const Context& context, const LockName& lock, Instant deadline,
                                                std::optional<std::vector<LockState>>& all);
 
 // Reads the name of `lock` as a path, and returns the state of that file's `klock flock` lock, or nullopt if
-// the file is not locked. locks_listed_as() finds this lock too. Errors: the store's.
+// the name does not look like a path, the file is not locked, the store refuses to tell, or `lock` is the
+// file's lock already. locks_listed_as() finds this lock too. Errors: the store's.
 Result<std::optional<LockState>> held_file_of(const Context& context, const LockName& lock, Instant deadline,
                                               Interrupt interrupt);
 

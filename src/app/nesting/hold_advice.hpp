@@ -10,8 +10,8 @@
 
 namespace klock {
 
-// Returns "klock SUBCOMMAND NAME" for use in a message. It repeats the options that select the lock, and
-// contains no secrets.
+// Returns "klock SUBCOMMAND NAME" for use in a message. It repeats --url, --config, --prefix, --password-file
+// and --key if they were given, and contains no secrets.
 std::string suggest_command(const char* subcommand, const Context& context, const RawValues& flags,
                             const std::string& name, const std::optional<std::string>& key);
 

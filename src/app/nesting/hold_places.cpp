@@ -77,7 +77,8 @@ std::string held_variable() {
   return held != nullptr ? held : "";
 }
 
-// Joins the places into one value. If they do not fit, those in the middle are dropped, as with tokens.
+// Joins the places into one value. If they exceed k_room_for_places, those in the middle of the list are
+// dropped, so that the oldest and the newest remain.
 std::string places_text(const std::vector<HoldPlace>& places) {
   std::vector<std::string> words;
   for (const HoldPlace& place : places)
@@ -111,7 +112,7 @@ std::vector<std::pair<std::string, std::string>> variables_with_place(const Lock
                                                                       std::uint64_t fence) {
   HoldPlace own{claims.front().token.id(), {}, request.key, place_of(settings)};
   for (const Claim& claim : claims) own.names.push_back(normal_word(claim.lock.name));
-  if (fallback != Fallback::none) own.store.erase("url");  // the token's text names the fallback
+  if (fallback != Fallback::none) own.store.erase("url");  // the token already names the fallback store
   std::vector<HoldPlace> all = known_places();
   std::vector<HoldPlace> chosen = parse_places(held_variable());
   if (options_choose_the_place(request)) chosen.push_back(own);

@@ -29,9 +29,10 @@ bool has_names(const HoldPlace& place, const std::vector<std::string>& names) {
   });
 }
 
-// Returns the holds that have `names`, in the order of `tokens`, or none if `flags` and `key` already lead to
-// all of them. With `heed_variables`, an environment variable that has changed since the hold began counts as
-// the user's choice: `KLOCK_URL=other klock run NAME` asks for another lock.
+// Returns the holds that have `names` and do not contradict `flags` and `key`, in the order of `tokens`.
+// Returns none if `flags` and `key` already lead to all of these holds. With `heed_variables`, an environment
+// variable that has changed since the hold began counts like an option: `KLOCK_URL=other klock run NAME` asks
+// for another lock.
 std::vector<InheritedHold> holds_named(const std::vector<std::string>& names,
                                        const std::vector<KnownToken>& tokens, const RawValues& flags,
                                        const std::optional<std::string>& key, bool heed_variables) {
@@ -92,9 +93,10 @@ std::optional<bool> is_host_only(const RawValues& flags) {
   return open_store(settings->url, settings->prefix.value)->capabilities().host_only;
 }
 
-// Like inherit_for_names(), but more cautious: `run` and `acquire` may mean another lock of the same name,
-// and must not run beside that lock's holder. So nothing is inherited if --url is given and our hold has
-// another prefix or key, or if our hold is in the local store and the configured store is not local.
+// Points `request` at a caller's hold of `names`, but more cautiously than inherit_for_names(): `run` and
+// `acquire` may mean another lock of the same name, and must not run beside that lock's holder. So nothing is
+// inherited if --url is given and our hold has another prefix or key, or if our hold is in the local store
+// and the configured store is not local.
 void inherit_for_acquisition(const std::vector<std::string>& names, LockRequest& request) {
   if (known_tokens().empty()) return;
   RawValues flags = request.flags;
@@ -121,7 +123,8 @@ void inherit_store(HoldingRequest& request) {
       holds_named({request.name}, *tokens, request.flags, request.key, false);
   if (holds.empty()) return;
   const InheritedHold* hold = tokens->size() > 1 ? first_still_held(holds, request.name) : nullptr;
-  // The newest hold is meant even if it has ended: only its store can tell why.
+  // If no hold was found to exist, use the hold of the first (newest) token. That hold may have ended, but
+  // only its store can tell the user why.
   if (hold == nullptr && holds.front().known.token.value == tokens->front().token.value)
     hold = &holds.front();
   if (hold == nullptr) return;
@@ -142,7 +145,7 @@ void inherit_store(StatusRequest& request) {
 }
 
 void inherit_store(LogRequest& request) {
-  std::optional<std::string> key;  // the log knows the lock by its name too
+  std::optional<std::string> key;  // discarded, as the log finds a lock with --key by its name too
   inherit_for_names({request.pattern}, request.flags, key);
 }
 

@@ -7,12 +7,11 @@
 
 namespace klock {
 
-// Each function changes the request only if a caller of this process has a hold of the requested name.
-// If the hold is not where the settings point, these
-// functions may block to ask the hold's store whether the hold still exists. They never fail: the subcommand
-// will meet the same error and report it.
+// Each function changes the request only if a caller of this process has a hold of the requested name. If the
+// hold is not where the settings point, the function may block to ask the hold's store whether the hold still
+// exists. Errors are not reported here: the subcommand will meet the same error and report it.
 void inherit_store(RunRequest& request);
-void inherit_store(FlockRequest& request) = delete;  // its name is a file
+void inherit_store(FlockRequest& request) = delete;  // FlockRequest::name is a file, not a lock's name
 void inherit_store(AcquireRequest& request);
 void inherit_store(HoldingRequest& request);
 void inherit_store(WaitRequest& request);

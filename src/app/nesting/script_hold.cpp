@@ -35,8 +35,8 @@ class Stores {
 };
 
 // Chooses the token that holds the lock, else one that has joined the hold (the original holder may be gone),
-// else the first. If the configured store fails, the tokens of fallback holds are still tried, and the error
-// is returned only if none of them holds the lock.
+// else the first. A single token is returned without asking the store. If the configured store fails, the
+// tokens of fallback holds are still tried, and the error is returned only if none of them holds the lock.
 Result<KnownToken> choose(const Context& context, Stores& stores, Claim claim,
                           const std::vector<KnownToken>& tokens) {
   if (tokens.size() == 1) return tokens.front();

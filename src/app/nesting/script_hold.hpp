@@ -24,13 +24,13 @@ struct ScriptHold {
 
   // Formats a message about this lock.
   std::string message(const std::string& what, const std::string& hint) const;
-  // Both print a message and return k_exit_no. refuse_quietly() prints only with -v.
+  // refuse() prints a message and returns k_exit_no. refuse_quietly() does the same, but prints only with -v.
   int refuse(const std::string& what, const std::string& hint) const;
   int refuse_quietly(const std::string& what) const;
 };
 
 // Loads the settings of `subcommand`, finds the hold, and returns the exit status of `act`. Reports all
-// errors. If the script has several tokens, blocks for one request to the store per token.
+// errors. If the script has several tokens, blocks while it asks the store which of them holds the lock.
 int with_script_hold(const HoldingRequest& request, const char* subcommand,
                      const std::function<Result<int>(const ScriptHold&)>& act);
 

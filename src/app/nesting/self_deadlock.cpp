@@ -31,15 +31,16 @@ bool dropped_on_purpose() {
   return std::getenv("KLOCK_FENCE") != nullptr && known_tokens().empty();
 }
 
-// Whether we belong to a daemon that was started by the command of the run `holder`, such as a restarted
-// cron. The run's guard has adopted the daemon, but the run waits for the daemon only with --tree.
+// Guesses whether the run `holder` will end without waiting for us, because we belong to a daemon that its
+// command has started, such as a restarted cron. The run's guard has adopted such a daemon. Returns false if
+// the run's arguments include --tree, because then the run waits for the daemon.
 bool is_left_behind(const std::vector<ProcessFacts>& ancestors, const ProcessFacts& holder) {
   const auto guard = std::find_if(ancestors.begin() + 1, ancestors.end(), [&](const ProcessFacts& one) {
     return one.parent == holder.pid && one.name == k_guard_name;
   });
   if (guard == ancestors.end()) return false;
   const pid_t ours = (guard - 1)->pid;
-  const std::vector<pid_t> children = ProcessTree().children_of(guard->pid);  // the command comes first
+  const std::vector<pid_t> children = ProcessTree().children_of(guard->pid);  // the command is first
   const std::vector<std::string> words = holder.words();
   return getsid(ours) != getsid(guard->pid) && !children.empty() && children.front() != ours &&
          std::find(words.begin(), words.end(), "--tree") == words.end();
@@ -134,11 +135,11 @@ std::size_t SelfDeadlockCheck::count_own(const Context& context, const LockState
 // other process. That is so if we belong to a daemon that its command has left behind, or seem to be its
 // background job.
 bool SelfDeadlockCheck::is_contender(const Context& context, const ProcessFacts& holder, bool of_a_shell) {
-  // If a configuration file sets --tree for us, it has set --tree for the holder's run too.
+  // If a configuration file sets --tree for us, we assume that it has set --tree for the holder's run too.
   const bool tree = context.settings.tree.value && context.settings.tree.from_file();
   if (!tree && is_left_behind(ancestors(), holder)) return true;
   if (!of_a_shell && purpose_ != Purpose::wait && !dropped_on_purpose()) return false;
-  // With job control, the ignored signals do not reveal a background job.
+  // looks_like_background() goes by ignored signals, which reveal nothing under a shell with job control.
   if (is_interactive_shell(holder)) return false;
   return looks_like_background(ancestors().front()) && !looks_like_background(holder);
 }

@@ -25,7 +25,8 @@ class SelfDeadlockCheck {
   // the store for them, once for each lock; without an answer it uses only the holder in `busy`.
   bool is_in_the_way(const Context& context, const Claim& claim, const Busy& busy);
 
-  // For `klock wait`: whether one of the holders in `state` is our own caller.
+  // For `klock wait`: whether one of the holders in `state` is our own caller, and seems unable to end its
+  // hold before we have ended.
   bool is_in_the_way(const Context& context, const LockState& state);
 
   // For a run, after is_in_the_way(). Returns true if the hold's token was found in an ancestor's
@@ -33,9 +34,9 @@ class SelfDeadlockCheck {
   // at most once.
   bool adopt(std::vector<Claim>& claims);
 
-  // If our caller's hold is in the way, prints that with a remedy and returns the exit status; otherwise
-  // returns nullopt. The status is `busy_status`. If that is 0, the result is k_exit_busy if the user wanted
-  // to wait (`waits`), and otherwise nullopt without a message.
+  // If our caller's hold is in the way, prints that with a remedy, and returns `busy_status`, or k_exit_busy
+  // in place of 0. Returns nullopt without a message if no such hold was found, or if `busy_status` is 0 and
+  // the user did not want to wait (`waits` is false).
   std::optional<int> report(const Context& context, const std::string& name, bool waits,
                             int busy_status) const;
 
@@ -51,7 +52,7 @@ class SelfDeadlockCheck {
   std::vector<ProcessFacts> ancestors_;                 // this process, then its ancestors
   std::optional<std::vector<KnownToken>> lost_tokens_;  // the tokens that our ancestors have and we have not
   std::string last_unrelated_id_;  // the id of the last hold that was found not to be ours
-  std::string inspected_;          // the key that the store was asked about last
+  std::string inspected_;          // the key of the last lock whose holders we asked the store for
   enum class Finding { nothing, joinable, in_the_way } finding_ = Finding::nothing;
   Holder holder_;             // the hold that is in the way
   HoldingAncestor ancestor_;  // the ancestor that has that hold

@@ -105,8 +105,8 @@ std::optional<Plan::Missing> find(const std::vector<std::string>& argv, std::str
 }
 
 // If the command is `setsid PROGRAM`, turns on --tree, which alone reaches a job in another session, and
-// gives setsid the option -w. Without a terminal the command leads a process group, so setsid(1) would fork
-// and return at once, and the job would run without the lock.
+// gives setsid the option -w unless setsid is a symbolic link. Without a terminal the command leads a process
+// group, so without -w setsid(1) would fork and return at once, and the job would run without the lock.
 void wait_for_setsid(JobOptions& job) {
   if (base_name(job.program) != "setsid" || job.argv.size() < 2 || job.argv[1].starts_with('-')) return;
   job.tree = true;
@@ -133,7 +133,7 @@ Result<Plan> make_plan(const RunRequest& request, const Context& context) {
   if (!plan.missing) plan.missing = find(plan.job.check, plan.job.check_program);
   ProcessInfo who = describe_self(base_name(plan.job.argv[0]), settings.message.value);
   if (settings.record_command.value == RecordCommand::full) who.command = command_line(plan.job.argv);
-  // A run counts once in each group, however many of the group's locks it takes.
+  // The statistics count a run once in each group, so only the run's first lock of a group has a result.
   std::set<std::string> groups;
   for (Claim& claim : plan.claims) {
     claim.who = who;

@@ -27,9 +27,9 @@ struct Run {
   const Instant begun = BootClock::now();
   Plan plan = {};
   std::optional<LockSet> locks = {};
-  std::string asked_name = request.name;  // the lock that was asked for last, while `locks` is empty
+  std::string asked_name = request.name;  // the lock to name in messages while `locks` is empty
   Fd shown_variables = {};                // lets a nested klock that has lost its environment find the hold
-  std::optional<GuardRenewal> guard_renewal = {};  // only in the guard
+  std::optional<GuardRenewal> guard_renewal = {};  // renews in the guard once the klock process is dead
   std::unique_ptr<Job> job = {};
 
   // The context of the configured store, or of the fallback once there is one.
@@ -38,7 +38,8 @@ struct Run {
   // asked for last.
   const std::string& failed_name() const;
 
-  // Messages about the lock `name`. explain() prints only with -v.
+  // tell() prints a message about the lock `name`; explain() does so only with -v. teller() returns a
+  // callback that calls tell().
   void tell(const std::string& name, const std::string& what, const std::string& hint) const;
   void explain(const std::string& name, const std::string& what) const;
   RunOutcome::Teller teller(const std::string& name) const;
@@ -46,13 +47,13 @@ struct Run {
   bool warn(const std::optional<Warning>& warning) const;
 };
 
-// Makes a Run, calls `steps` with it, and reports the error if they fail. The guard has ended on return. For
-// `is_display_only` see FallbackPolicy.
+// Makes a Run, calls `steps` with it, and reports the error if they fail. The guard has ended on return. With
+// `is_display_only` another lock does the excluding, so the run goes on even if the store is busy or fails.
 RunOutcome perform_run(const RunRequest& request, const Context& context, SignalReader& signals,
                        const std::function<Status(Run&)>& steps, bool is_display_only = false);
 
-// Makes all checks that need no answer from the store. Returns false if the program is missing or not
-// executable. Errors: usage, config, system.
+// Fills in Run::plan, and makes all checks that need no answer from the store. If the program is missing or
+// not executable, reports that and returns false. Errors: usage, config, system.
 Result<bool> plan_run(Run& run);
 
 // Releases the locks from within the guard, once the klock process and the command are dead; plan_run()
@@ -77,13 +78,14 @@ struct Work {
   std::optional<Answer> answer = {};  // from the check of --unless; if set, the command did not run
 };
 
-// Runs the check of --unless and the command, and blocks until both have ended. With `can_lose_lock`, warns
-// if klock would not be permitted to stop the command. After an error (system) the command is dead and the
-// locks are released.
+// Runs the check of --unless, if there is one, and then the command, unless the check's answer forbids that.
+// Blocks until they have ended. With `can_lose_lock`, warns if klock would not be permitted to stop the
+// command. After an error (system) the command is dead and the locks are released.
 Result<Work> supervise_work(Run& run, bool can_lose_lock = true);
 
-// Releases the locks, and blocks until each release is confirmed or its lease has ended. A stop request that
-// is found during the release is added to `work`.
+// Releases the locks, and blocks until each release is confirmed, its lease has ended, or a signal or a
+// permanent error ends the attempt. A lock without a lease gets five seconds. A stop request that is found
+// during the release is added to `work`.
 void release_locks(Run& run, Work& work);
 
 // Decides the outcome and the exit status, and prints what the user has to know.

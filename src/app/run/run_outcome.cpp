@@ -86,8 +86,9 @@ void RunOutcome::command_ended(int wait_status) {
   die_of = end.die_of;
 }
 
-// Handles the endings that override the command's own status, and returns whether there was one. `forced`
-// says that a stop request counts as the cause of the end.
+// If a forced release, a lost lease, --max-hold or the guard's death overrides the command's own status,
+// settles the outcome, prints a message, and returns true. `forced` says that a stop request counts as the
+// cause of the end.
 bool RunOutcome::decide_loss(const JobOutcome& end, bool forced, const Settings& settings,
                              const std::string& who, const Teller& tell) {
   const auto settle_as = [&](const char* outcome, int status, const std::string& reason,
@@ -148,11 +149,12 @@ void RunOutcome::decide(const JobOutcome& end, const Settings& settings, const s
     return cannot_run(program, *end.exec_error, hint, tell);
   }
   if (end.wait_status) command_ended(*end.wait_status);
-  // With "#!/usr/bin/env bash" the exec succeeds, and it is env that fails.
+  // Status 127 may come from a script with CRLF line endings: with "#!/usr/bin/env bash" the exec succeeds,
+  // and it is env that fails.
   if (report.command_exit == k_exit_not_found)
     if (const std::string hint = line_ending_hint(program); !hint.empty())
       tell(program + " ended with status 127", hint);
-  // A `klock release` that stopped nothing counts as our own release.
+  // A `klock release` does not count as forced if the command was not stopped and the lease was not lost.
   const bool forced = end.stop_request &&
                       (!end.stop_request->released || !end.lost.empty() || end.stopped != StopCause::none);
   decide_loss(end, forced, settings, "the command", tell);

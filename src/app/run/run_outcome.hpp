@@ -38,7 +38,7 @@ struct RunOutcome {
   void found_lost_at_release() { lost_at_release_ = true; }
   void found_free() { free_ = true; }  // the release has left every lock free
 
-  // Prints a message: what happened, and a hint.
+  // A callback that prints a message. Its arguments are what happened, and a hint.
   using Teller = std::function<void(const std::string&, const std::string&)>;
 
   // Reports that `program` could not be started. `error` is the errno value.

@@ -33,7 +33,7 @@ class Release {
 
   const Context& context_;
   SignalReader& signals_;
-  std::map<const HeldLock*, std::string> failures_;  // what went wrong in the last round
+  std::map<const HeldLock*, std::string> failures_;  // for each lock, why its last release attempt failed
   bool given_up_ = false;                            // a signal came: no lock gets another round
 };
 
@@ -108,7 +108,8 @@ void release_locks(Run& run, Work& work) {
   const std::string reason = work.answer == Answer::work_is_done
                                  ? "the check of --unless says that the work is done"
                                  : describe_end(job);
-  // NAME comes last: its marker must not be written if another lock turns out to be lost.
+  // NAME is released last, because its marker of --once must not be written if another lock turns out to be
+  // lost.
   std::vector<HeldLock*> order{&locks.first()};
   for (HeldLock& lock : locks.held())
     if (!locks.is_first(lock)) order.insert(order.begin(), &lock);

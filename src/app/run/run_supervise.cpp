@@ -31,7 +31,8 @@ Result<std::unique_ptr<Supervisor>> start_program(Run& run) {
                                                         run.fallback.fallback(), locks.lease().fence))
     environment.push_back(name + "=" + value);
   run.shown_variables = show_variables(environment);
-  // An ancestor may have a shorter lease than we asked for.
+  // A hold that we have joined may have a shorter lease than we asked for, and kill-after must fit into that
+  // lease.
   if (std::ranges::any_of(locks.held(), [](const HeldLock& lock) { return lock.lease.joined; }))
     run.job->bound_kill_after((locks.deadline() - BootClock::now()) / 3);
   KLOCK_CHECK(run.job->start(environment, locks.deadline(), locks.descriptors()));
@@ -48,7 +49,8 @@ Result<JobOutcome> run_check(Run& run) {
 Result<JobOutcome> run_command(Run& run, bool can_lose_lock) {
   const bool warned =
       !can_lose_lock || run.warn(warn_of_program(run.plan.job.program, run.request.shell_command));
-  // Set this before the start: on the local store the guard cannot add the cooldown if we are killed.
+  // Count the command as started before we start it: on the local store the guard cannot add the cooldown if
+  // we are killed.
   const Status counted = run.locks->set_command_started(true);
   auto started = start_program(run);
   if (!started) static_cast<void>(run.locks->set_command_started(false));

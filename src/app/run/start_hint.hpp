@@ -6,14 +6,14 @@
 
 namespace klock {
 
-// In all of these, `word` is the command's first word as typed, and the result is "" if there is no advice.
-// They read files, so call them only after a failure.
+// In the functions of this header, `word` is the command's first word as typed, and the result is "" if there
+// is no advice. They read files, so call them only after a failure.
 
 // The hint for a program that find_program() has not found.
 std::string missing_program_hint(const std::string& word);
 
-// A further hint for a program that was not found, if the lock's `name` was probably not meant as a name: it
-// is "flock", a number, or a program.
+// A further hint for a program that was not found, if the lock's `name` was probably not meant as a name:
+// `name` is "flock", a number, or the name of a program.
 std::string mistaken_name_hint(const std::string& name);
 
 // The hint for an execve(2) that has failed with the errno value `error`.

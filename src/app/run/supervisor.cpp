@@ -25,7 +25,8 @@ using std::chrono::seconds;
 constexpr Duration k_settled = seconds(1);
 // How often lock files are checked until the renewal threads start: a removed file would let others in.
 constexpr Duration k_file_check_pause = milliseconds(50);
-// How long a frozen guard can keep us from seeing the command's end.
+// After this time we wake the guard in case it is frozen, because a frozen guard cannot report the command's
+// end.
 constexpr Duration k_resume_guard = seconds(5);
 
 }  // namespace
@@ -87,7 +88,8 @@ Result<JobOutcome> Supervisor::run(bool warned) {
       return system_failure("cannot wait for the command", errno);
     if (fds[0].revents != 0) on_signals();
     if (fds[2].revents != 0) {
-      // The signal stays pending while we write, so that an early SIGCONT still cancels it.
+      // SIGTSTP stays pending while we print the warning, so that an early SIGCONT still cancels the
+      // suspension.
       tell_suspension();
       obey_pending(SIGTSTP);
     }
@@ -147,7 +149,7 @@ void Supervisor::extend(std::size_t lock, Instant deadline) {
     told = earliest();
     job_.extend(Instant(Duration(told)));
   } while (told != earliest());
-  job_.keep_open(hold_fds_);  // a file that had vanished may have been made anew
+  job_.keep_open(hold_fds_);  // the renewal may have replaced a removed lock file
 }
 
 void Supervisor::check_for_unstoppable() {
@@ -262,7 +264,7 @@ Result<bool> Supervisor::on_job_event() {
 JobOutcome Supervisor::finish() {
   for (const auto& renewer : renewers_) renewer->stop();
   on_renewal_events();
-  // Check now, so that the user hears of a removed lock file: the release would restore it silently.
+  // Check the lock files now, so that the user hears of a removed one: the release would restore it silently.
   if (settings_.on_gone.value == OnGone::reclaim) check_files();
   std::size_t first = 0;  // the index of the lease that expires first
   for (std::size_t i = 0; i < renewers_.size(); ++i) {

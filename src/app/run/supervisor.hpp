@@ -40,8 +40,9 @@ struct JobOutcome {
 
 // From the command's start to its end, the supervisor forwards signals and keeps the leases alive. It has the
 // command stopped when a lease is lost, a stop request arrives, or the command's time is up. The renewal
-// threads, one for each lock, start working only when there is something to do, so that a short command pays
-// little for them. When run() returns, they have been joined and the locks' leases are up to date.
+// threads, one for each lock, start working only when the first renewal is due or a lock has been held for a
+// second, so that a short command pays little for them. When run() returns, they have been joined and the
+// locks' leases are up to date.
 class Supervisor {
  public:
   // Prints a message about a lock. The arguments are the lock's name, what happened, and a hint.
@@ -86,11 +87,11 @@ class Supervisor {
   const std::vector<int> hold_fds_;
   const Settings& settings_;
   const Teller tell_;
-  std::optional<Suspension> suspension_;  // only if there is a lease to lose
+  std::optional<Suspension> suspension_;  // notices Ctrl-Z; set only if a lock has a lease
 
-  std::vector<std::atomic<Instant::rep>> deadlines_;  // one for each lock; written by its renewal thread
+  std::vector<std::atomic<Instant::rep>> deadlines_;  // each lock's deadline; written by its renewal thread
   std::vector<std::unique_ptr<Renewer>> renewers_;    // one for each lock
-  Fd child_signals_;                                  // SIGCHLD: the guard may have been frozen
+  Fd child_signals_;                                  // readable on SIGCHLD, which may mean a frozen guard
   Instant next_resume_;
   Instant renewing_from_;  // when to start the renewal threads; k_never once they run
   Backoff unstoppable_pauses_{std::chrono::milliseconds(100), std::chrono::seconds(30)};

@@ -39,7 +39,8 @@ const ProcessFacts& caller_below(const std::vector<ProcessFacts>& ancestors, con
 Result<ProcessFacts> caller_without_reader(const std::vector<ProcessFacts>& ancestors) {
   const auto hidden = std::find_if(ancestors.begin(), ancestors.end(),
                                    [](const auto& one) { return one.is_hidden() && !is_wrapper(one); });
-  // Our parent is hidden because it started us directly as another user, as with setpriv: it is the caller.
+  // If /proc hides our parent, we assume that it has started us directly as another user, as with setpriv.
+  // Then the parent is the caller, unless it is only a subshell.
   if (hidden == ancestors.begin() && !(is_shell(*hidden) && hidden->only_forked)) return *hidden;
   // `./script | tee log`, or a script under cron: the pipe was not made for us, but for the script.
   const auto script = std::find_if(ancestors.begin(), hidden, is_script);
@@ -63,9 +64,9 @@ Result<ProcessFacts> find_caller(const std::vector<ProcessFacts>& ancestors) {
   return *caller;
 }
 
-// Whether `caller` is not our real caller, but has adopted us as an orphan, as init and a user's systemd do.
-// It must not own the hold, because a stop would hit it and its services. A program that is pid 1 of a
-// container may really call us, but then we are in its session.
+// Guesses whether `caller` is not our real caller, but has adopted us as an orphan, as init and a user's
+// systemd do. It must not own the hold, because a stop would hit it and its services. A program that is pid 1
+// of a container may really call us, but then we are in its session.
 bool has_adopted_us(const ProcessFacts& caller) {
   if (is_shell(caller) || (caller.pid != 1 && caller.name != "systemd")) return false;
   return getsid(caller.pid) != getsid(0) || is_init(caller);

@@ -106,8 +106,9 @@ class Script final : public KeptWork {
                        [&](const ProcessFacts& earlier) { return is_same_process(earlier, child); });
   }
 
-  // nohup(1) shows that a step is meant to outlive the shell. If the whole script runs under nohup, all its
-  // steps ignore SIGHUP, and only those in the background are spared.
+  // Whether `child` is spared when the shell ends or releases: it is older than the hold, or it ignores
+  // SIGHUP, as under nohup(1), and so is meant to outlive the shell. If the whole script runs under nohup,
+  // all its steps ignore SIGHUP, and only those in the background are spared.
   bool may_outlive_hold(const ProcessFacts& child) const {
     return is_earlier(child) ||
            (child.ignores(SIGHUP) && (!shell_ignores_hup_ || looks_like_background(child)));
@@ -161,7 +162,7 @@ class Script final : public KeptWork {
   Fd& socket_;
   const std::vector<ProcessFacts> earlier_;  // the shell's children from before the hold
   std::vector<ProcessFacts> awaited_;        // the children that the shell was waiting for at the last check
-  std::vector<ProcessFacts> all_at_last_wait_;  // all the shell's children at that time, awaited or not
+  std::vector<ProcessFacts> all_at_last_wait_;  // all the shell's children at the last check, awaited or not
   std::vector<ProcessFacts> interrupted_;       // steps that the shell has stopped waiting for
   bool is_releasing_ = false;  // only `interrupted_` is to be stopped, as the shell has asked for the release
   const bool shell_ignores_hup_ = facts_of(shell_.pid()).value_or(ProcessFacts{}).ignores(SIGHUP);

@@ -17,7 +17,7 @@ namespace klock {
 namespace {
 
 using Ancestors = std::vector<ProcessFacts>;
-using OpenFile = struct stat;  // all zero: unknown
+using OpenFile = struct stat;  // all zero if the file could not be examined
 
 constexpr Duration k_pipeline_time = std::chrono::seconds(5);
 constexpr int k_longest_pipeline = 32;  // limits the search, as named pipes can form a circle
@@ -42,8 +42,8 @@ bool reads(const ProcessFacts& process, const OpenFile& file) {
   });
 }
 
-// Returns the outermost ancestor that reads `file`. Inner ones do not count, because mksh and ksh leave the
-// reading end open inside `$(...)`.
+// Returns the outermost ancestor that has `file` open for reading, or nullptr. Inner ones do not count,
+// because mksh and ksh leave the reading end open inside `$(...)`.
 const ProcessFacts* reading_ancestor(const Ancestors& ancestors, const OpenFile& file) {
   const auto found =
       std::find_if(ancestors.rbegin(), ancestors.rend(), [&](const auto& one) { return reads(one, file); });
@@ -73,9 +73,9 @@ bool may_build_pipelines(const ProcessFacts& process) {
   return is_shell(process) || process.words().empty();
 }
 
-// Whether the subshell `shell` has passed the pipe to `neighbour` and is about to close its own copy. zsh
-// keeps the reading end until the whole pipeline is started, and sleeps after each command, so such a
-// subshell would otherwise be mistaken for the reader.
+// Guesses whether `shell` is a subshell that has passed the pipe to `neighbour` and is about to close its own
+// copy. zsh keeps the reading end until the whole pipeline is started, and sleeps after each command, so such
+// a subshell would otherwise be mistaken for the reader.
 bool has_handed_on(const ProcessFacts& shell, const ProcessFacts& neighbour, const OpenFile& pipe) {
   return shell.only_forked && leads_to(neighbour.path("fd/0"), pipe) && !leads_to(shell.path("fd/0"), pipe);
 }
@@ -123,8 +123,9 @@ const ProcessFacts* socket_reader(const Ancestors& ancestors) {
   return nullptr;
 }
 
-// Returns the file where the search begins. That is our own output, unless it is a terminal: sudo and su may
-// give us a terminal of their own and copy from it, so their output counts instead.
+// Returns the file where the search for the reader begins: our own output. If that is a terminal and wrappers
+// have called us, returns the output of the outermost wrapper, because sudo and su may give us a terminal of
+// their own and copy from it.
 OpenFile first_output(const Ancestors& ancestors) {
   std::string link = k_our_output;
   if (isatty(STDOUT_FILENO) != 0)

@@ -10,8 +10,8 @@ namespace klock {
 
 // Where our standard output arrives.
 struct OutputReader {
-  const ProcessFacts* ancestor = nullptr;  // the outermost ancestor that reads it; nullptr: none is seen
-  bool is_piped = false;                   // somebody reads it from a pipe, ancestor or not
+  const ProcessFacts* ancestor = nullptr;  // the outermost ancestor reading our output; nullptr: none seen
+  bool is_piped = false;                   // our output goes into a pipe that some process has open
 };
 
 // `ancestors` is the result of ancestor_processes(), and the returned pointer points into it. Blocks while a

@@ -62,12 +62,13 @@ class Store final : public LockStore, MarkerStore, History, Diagnostics {
   }
   Result<Eviction> evict_one(const EvictionRequest& request, const Holder& shown, Instant deadline);
   Status wake_others(const LockName& lock, const Holder& removed, Instant deadline);
-  // A client for the keys of the prefix: index, log and statistics.
+  // A client for the keys that all locks share: the index, the log and the statistics.
   Client common_client() const { return Client(topology_, index_key(prefix_), {}, role_check_); }
 
   const Topology topology_;
   const std::string prefix_;
-  RoleCheck role_check_;  // for read-only requests
+  // The check of the server's role for requests that only read; allow_stale_reads() relaxes it.
+  RoleCheck role_check_;
 };
 
 Result<LockState> Store::inspect(const LockName& lock, Instant deadline, Interrupt interrupt) {
@@ -78,7 +79,7 @@ Result<LockState> Store::inspect(const LockName& lock, Instant deadline, Interru
   return *std::move(state);
 }
 
-// The locks that the index names; it may name some that ended long ago.
+// Returns the locks in the index, with their keys but no names. Some of them may have been free for long.
 Io<std::vector<LockName>> Store::known_locks(Client& client, Instant deadline, Interrupt interrupt) {
   const std::string index = index_key(prefix_);
   Pipeline out;

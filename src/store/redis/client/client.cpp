@@ -37,8 +37,9 @@ bool concerns_all(Cause cause, std::size_t commands) {
          (commands == 1 && (cause == Cause::ask || cause == Cause::not_master));
 }
 
-// Whether the request may have run despite this fault. If so, the connection is kept with its reply
-// outstanding, so that a later release reaches the server after the request.
+// Whether the request may have run, or may yet run, on a connection that is still open after this fault. If
+// so, the connection is kept with its reply outstanding, so that a later release reaches the server after the
+// request.
 bool may_have_run(Cause cause) {
   return cause == Cause::interrupted || cause == Cause::timeout || cause == Cause::login;
 }
@@ -145,7 +146,8 @@ Io<void> Client::ensure_connection(bool with_probe, Instant deadline, Interrupt 
   return {};
 }
 
-// If the common keys are in another slot, the lock's key is sent in their place; see scripts/common.lua.
+// Adds the EVAL or EVALSHA command to `out`. On a Cluster the lock's key is sent in place of the common keys,
+// which may lie in another slot; see scripts/common.lua.
 void Client::add_script(Request& out, Asked asked, const ScriptCall& call, bool with_text) const {
   std::vector<std::string_view> keys = call.keys;
   if (!keys.empty() && !call.common_keys.empty() && route_->splits_keys())
@@ -255,7 +257,7 @@ bool Client::gives_up_transaction(const Received& received, Tried& tried) {
 }
 
 // Returns whether to try again after this fault. A closed connection and NOSCRIPT each allow one more try.
-// After a missing right, the next try leaves out more of the common keys, until none is left.
+// After a refusal for lack of a right, the next try leaves out more of the common keys, until none is left.
 bool Client::adapt(const Fault& fault, Tried& tried) {
   switch (fault.cause) {
     case Cause::closed:
@@ -383,7 +385,8 @@ Io<void> Client::finish_owed(Instant deadline, Interrupt interrupt) {
 Io<std::vector<Reply>> Client::transact(const std::vector<std::string_view>& watched, const Pipeline& reads,
                                         const Act& act, bool in_order, Instant deadline,
                                         Interrupt interrupt) {
-  // No UNWATCH is needed: a WATCH left over from an earlier call can abort the transaction only once.
+  // No UNWATCH is needed: a WATCH left over from an earlier call can abort the transaction only once, and we
+  // then start again.
   Pipeline first;
   std::vector<std::string_view> watch{"WATCH"};
   watch.insert(watch.end(), watched.begin(), watched.end());

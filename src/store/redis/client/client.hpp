@@ -21,26 +21,27 @@ class ClusterEventBuffer;
 struct ScriptCall {
   const Script& script;
   std::vector<std::string_view> keys;
-  std::vector<std::string_view> common_keys;  // index, log and statistics (LockKeys::common()); sent last
+  // The index, the log and the statistics (LockKeys::common()). The script gets them after `keys`.
+  std::vector<std::string_view> common_keys;
   std::vector<std::string_view> arguments;
   // Subscribe to the client's channel in the same transaction, so that no message that is published after the
   // script has run can be missed.
   bool subscribe = false;
   bool patient = true;  // retry while the slot is being moved (Cause::split)
-  // Send a probe (role_check.hpp) before the script, and fail if the server refuses it. If the refusal is for
-  // too few replicas, the fault is Cause::login, and a server before Redis 6.2.7 has run the script all the
-  // same.
+  // Send a probe (role_check.hpp) before the script, and fail if the probe shows that the server may be out
+  // of date. If the probe's refusal is for too few replicas, the fault is Cause::login, and a server before
+  // Redis 6.2.7 has run the script all the same.
   bool probe = false;
   bool must_run = false;  // the script must run even if no answer gets through; see call_in_order()
 };
 
 // Runs scripts over a connection of its own, which it opens when needed, and listens on one channel between
-// calls. It finds out whether it can use the script cache, pub/sub and the keys of the prefix, and works
-// without those that it cannot use.
+// calls. It finds out whether it can use the script cache, pub/sub and the keys that all locks share (index,
+// log and statistics), and works without those that it cannot use.
 //
-// Every call returns by its deadline, and at once when interrupted. On a Cluster a call may take 300 ms more
-// in both cases, to write the index, the log and the statistics to their own server. One thread at a time may
-// use a client.
+// Every call returns by its deadline, and at once when interrupted. On a Cluster a script's call may take 300
+// ms more, even when interrupted, to write the index, the log and the statistics to their own server. One
+// thread at a time may use a client.
 class Client {
  public:
   // `key` is one of the keys that the client will work on; on a Cluster it selects the server. `check` is
@@ -108,7 +109,8 @@ class Client {
   bool can_listen() const { return can_listen_; }
   // Why scripts are not available; nullopt: they are, as far as we know.
   const std::optional<Error>& no_scripts() const { return no_scripts_; }
-  // Whether the keys of the prefix lie in another Cluster slot than the lock's keys.
+  // Whether the index, the log and the statistics need a request apart from the lock's keys. That is so on
+  // every Cluster, as they may lie in another slot.
   bool splits_keys() const { return route_->splits_keys(); }
   // Whether another server may take over, so that listening to this one is not enough.
   bool may_change() const { return route_->may_change(); }
@@ -157,19 +159,25 @@ class Client {
   const std::string probe_key_;  // see probe_of()
   const std::optional<RoleCheck> role_check_;
   std::unique_ptr<Connection> connection_;
-  std::optional<Io<void>> begun_;  // the result of begin(); the next call() reads the answer
+  // The result of sending a script whose answer is still to be read. The next exchange() for a script reads
+  // that answer instead of sending. Set by begin(), and when we keep waiting for a silent server.
+  std::optional<Io<void>> begun_;
   Instant sent_at_{};
   bool sent_again_ = false;
   bool has_one_try_ = false;
 
   // What we have learnt of the server.
   bool with_text_ = false;    // send EVAL, not EVALSHA, until it is answered: the script may not be cached
-  bool was_refused_ = false;  // our last write failed for good, as after a refused login
+  bool was_refused_ = false;  // our last write had a permanent error, such as a refused login
   bool can_listen_ = true;
   std::optional<Error> no_scripts_;
-  bool may_examine_hang_up_ = true;  // explain_hang_up() may run: once, before any success or release
-  std::optional<Error> hang_up_;     // the result of explain_hang_up()
-  std::size_t left_out_ = 0;  // index into k_common_counts; grows with each refusal for lack of a right
+  // Whether explain_hang_up() may still run. It runs once at most, and never after a request has succeeded or
+  // call_in_order() was called.
+  bool may_examine_hang_up_ = true;
+  std::optional<Error> hang_up_;  // the result of explain_hang_up()
+  // Selects from k_common_counts how many common keys a script gets. It grows with each refusal for lack of a
+  // right.
+  std::size_t left_out_ = 0;
 };
 
 }  // namespace klock::redis

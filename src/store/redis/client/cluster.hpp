@@ -32,8 +32,8 @@ class SlotMap {
   const RedisUrl& told_by() const { return told_by_; }
   // All servers, both masters and replicas.
   const std::vector<RedisUrl>& servers() const { return servers_; }
-  // Whether the two maps have a server in common. Servers are compared by id and port, because a host may
-  // have many names, and a copy of a server has the same id.
+  // Whether the two maps have a server in common. Servers are compared by id and port, and not by host,
+  // because a host may have many names. The id alone is not enough, as a copy of a server has the same id.
   bool overlaps(const SlotMap& other) const;
   // How many slots no master has.
   std::size_t unserved() const;
@@ -63,7 +63,7 @@ Io<SlotMap> ask_slots(const std::vector<RedisUrl>& servers, const RedisUrl* exce
 // server that does (MOVED), or the server that may have the key while the slot is being moved (ASK, valid for
 // the next request only). If the slot's master is gone, the other servers are asked who has the slot now; a
 // replica takes over after the cluster-node-timeout. A master that is cut off from the majority accepts
-// requests for that long, and those writes are lost.
+// requests until that timeout, and those writes are lost.
 class ClusterRoute final : public Route {
  public:
   ClusterRoute(const ClusterUrl& url, std::uint16_t slot) : known_(url.nodes), slot_(slot) {}
@@ -91,8 +91,8 @@ class ClusterRoute final : public Route {
 };
 
 // Returns a finding of severity danger if some of `hosts` belong to another Cluster than that of `slots`, or
-// to no Cluster. Asks each host as ask_slots() does. A host that is silent or knows of no slots gives no
-// locks, so it is not reported.
+// to no Cluster. Asks each host as ask_slots() does. A host that is silent or knows of no slots is not
+// reported, as no client can get a lock from it.
 std::optional<Finding> find_strangers(const std::vector<RedisUrl>& hosts, const SlotMap& slots,
                                       Instant deadline, Interrupt interrupt);
 

@@ -18,11 +18,11 @@ class Client;
 
 // A lock's script cannot write to the slot of the index, the log and the statistics. So it returns its
 // updates, and this class writes them with scripts/notes.lua. Updates that certainly were not written are
-// kept for the next write(), up to a limit; in doubt they are dropped, and a late event is logged with its
-// original time. One thread at a time.
+// kept for the next write(), up to a limit. Updates that may have been written are dropped. An event that is
+// written late keeps its original time. One thread at a time may use a buffer.
 class ClusterEventBuffer {
  public:
-  // `common_keys`: LockKeys::common().
+  // `common_keys` are the keys of the index, the log and the statistics, from LockKeys::common().
   ClusterEventBuffer(const Topology& topology, const std::vector<std::string_view>& common_keys);
   // Tries once more to write the remaining updates.
   ~ClusterEventBuffer();

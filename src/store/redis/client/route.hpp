@@ -43,11 +43,12 @@ class Route {
   // now leads to that server. The redirected request has had no effect.
   virtual bool redirect(const Fault&) { return false; }
 
-  // Whether all keys of a request must be in one slot, so that the keys of the prefix need a separate
-  // request.
+  // Whether all keys of a request must be in one slot, so that the index, the log and the statistics need a
+  // request apart from the lock's keys.
   virtual bool splits_keys() const { return false; }
 
-  // How much of the time `left` a server may stay silent before leads_elsewhere() is called.
+  // How long to wait for a silent server before asking leads_elsewhere(), given that `left` remains until the
+  // deadline. It is all of `left` if no other server can take over.
   Duration patience(Duration left) const;
 
   // Call it after open() has failed. open() gives each server only a moment, which may be too short to look

@@ -19,7 +19,7 @@ constexpr Duration k_unanswered = std::chrono::seconds(2);
 // Rewords the fault of one Sentinel for the user: names the Sentinel, and gives a hint that fits Sentinels.
 Fault fault_of_sentinel(const RedisUrl& sentinel, Fault fault) {
   Error& error = fault.error;
-  if (error.kind == ErrorKind::config) return fault;  // not the fault of this Sentinel
+  if (error.kind == ErrorKind::config) return fault;  // our configuration is wrong, not the Sentinel
   const bool understood = fault.cause != Cause::tls;
   if (understood && error.kind == ErrorKind::refused && sentinel.login_advice.empty())
     error.hint =

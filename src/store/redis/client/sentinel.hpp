@@ -16,8 +16,8 @@ namespace klock::redis {
 // Sentinel" in Redis' documentation. The Sentinels are asked one after another until more than half of all
 // have named the same server, so that a Sentinel that is cut off does not lead us to a replaced master. If
 // fewer agree, we use the server with the most votes, and no server at a tie. The server must confirm that it
-// is a master before it answers anything else. A silent Sentinel costs 300 ms (600 with TLS) only once,
-// because it is asked last from then on.
+// is a master before it answers anything else. A silent Sentinel costs 300 ms (600 with TLS). From then on it
+// is asked last, so it costs nothing more while the others form a majority.
 //
 // A replaced master goes on acting as a master until it learns of the failover, which takes about 10 s even
 // if it is not cut off. So before each request the Sentinels are asked again, unless they were asked within
@@ -28,9 +28,10 @@ class SentinelRoute final : public Route {
 
   // Faults, besides those of Route::open():
   //   no_contact, timeout: no Sentinel answers.
-  //   login: a Sentinel refuses the login.
+  //   login: no Sentinel answers the question, and one of them refuses the login.
   //   final: no Sentinel knows the master.
-  //   later: the vote is tied, or the named server is unreachable or no master; a failover may be under way.
+  //   later: the vote is tied, or the named server is unreachable; a failover may be under way.
+  // A named server that is not a master shows only in the connection's first read, also as Cause::later.
   Io<std::unique_ptr<Connection>> open(Instant deadline, Interrupt interrupt) override;
   bool may_change() const override { return true; }
   bool is_current(Instant deadline, Interrupt interrupt) override;
@@ -55,7 +56,7 @@ class SentinelRoute final : public Route {
 // What one of the Sentinels said, for the doctor.
 struct Vote {
   std::string server;  // the master that the Sentinel names; empty: none
-  std::string failed;  // why the Sentinel did not answer
+  std::string failed;  // why the request to the Sentinel failed; empty: it did not fail
 };
 
 // The doctor's finding on whether the Sentinels agree. `votes` has one entry for each Sentinel of the URL.

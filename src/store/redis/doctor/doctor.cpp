@@ -87,8 +87,8 @@ Io<Contact> sample(Client& client, Instant deadline, Interrupt interrupt) {
   return contact;
 }
 
-// Sends the ACL probes and judges the answers. The keys of the prefix get a client of their own, as they may
-// be on another server than the lock's keys.
+// Sends the ACL probes and judges the answers. The probes of the index, the log and the statistics get a
+// client of their own, as those keys may be on another server than the lock's keys.
 Io<std::vector<Finding>> try_permissions(const Topology& topology, const std::string& prefix,
                                          Instant deadline, Interrupt interrupt) {
   // The name is random, so that the probes touch no real lock.
@@ -230,7 +230,7 @@ Io<std::vector<Finding>> examine(const Topology& topology, const std::string& pr
   auto findings = cluster != nullptr ? examine_cluster(*cluster, ttl, deadline, interrupt)
                                      : examine_server(topology, false, ttl, deadline, interrupt);
   if (!findings) return findings;
-  if (cluster == nullptr && findings->size() == 1) return findings;  // a single finding: it is a Sentinel
+  if (cluster == nullptr && findings->size() == 1) return findings;  // only a Sentinel gives one finding
   KLOCK_TRY(permissions, try_permissions(topology, prefix, deadline, interrupt));
   std::move(permissions.begin(), permissions.end(), std::back_inserter(*findings));
   complete_grants(*findings, user_of(topology));

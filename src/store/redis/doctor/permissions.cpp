@@ -161,8 +161,8 @@ class Trials {
   void add(Need need, const std::string& touches, std::vector<std::string> words) {
     const std::vector<std::string_view> common = shown_.common();
     const bool on_common = std::find(common.begin(), common.end(), touches) != common.end();
-    // The ACL pattern must cover every name: "{klock:*" for "{klock:NAME}:holders", and "{klock:}:*" for the
-    // keys of the prefix, which come and go with the groups.
+    // The ACL pattern must cover every lock name: "{klock:*" for "{klock:NAME}:holders". For the keys that
+    // all locks share it is "{klock:}:*", because each new group adds a key for its statistics.
     const std::size_t end = on_common ? touches.rfind("}:") + 2 : touches.rfind(k_name);
     all_.push_back({need, std::move(words), touches, on_common, acl_pattern(touches.substr(0, end))});
   }

@@ -19,7 +19,7 @@ enum class Need : std::uint8_t {
   scripts,    // running scripts at all (EVAL and EVALSHA)
   queue,      // the queue; only the scripts use these commands
   plain,      // the transactions that are used instead of scripts
-  one_shard,  // one script over keys of both the lock and the prefix; not probed with a Cluster's URL
+  one_shard,  // one script over both a lock's key and the index; not probed with a Cluster's URL
   channels,   // waking those who wait
   index,      // adding the lock to the index, for `klock list`
   log,        // logging events, and `klock log`
@@ -31,9 +31,13 @@ enum class Need : std::uint8_t {
 struct AclProbe {
   Need need;
   std::vector<std::string> words;
-  std::string touches;         // the key or channel, as people know it: "{klock:NAME}:holders"; empty: none
-  bool on_common_key = false;  // the key is one of the prefix's, which a Cluster keeps in another slot
-  std::string pattern = {};    // for ACL SETUSER: it covers `touches` for every name
+  // The key or channel that the command uses, as messages show it, such as "{klock:NAME}:holders"; empty:
+  // none.
+  std::string touches;
+  // The key is one that all locks share (LockKeys::common()), which a Cluster may keep in another slot.
+  bool on_common_key = false;
+  // The pattern for ACL SETUSER that covers `touches` for every lock name.
+  std::string pattern = {};
 };
 
 // The probes for all that klock needs. `name` must be a lock name that nobody uses. Send the probes in this

@@ -226,7 +226,8 @@ Finding judge_replication(const ServerFacts& facts, Duration ttl) {
           "look at the replica, its network and its load"};
 }
 
-// Before Redis 6.2.7 a script ignores min-replicas-to-write. Valkey reports a redis_version of 7.2.
+// Before Redis 6.2.7 a script ignores min-replicas-to-write. Valkey needs no test of its own, as it reports a
+// redis_version of 7.2.
 bool scripts_ignore_min_replicas(const ServerFacts& facts) {
   const std::string text = facts.info("redis_version").value_or("");
   std::string_view rest = text;

@@ -31,7 +31,8 @@ class ServerFacts {
   // "standalone", "cluster" or "sentinel".
   std::optional<std::string> mode() const { return info(info("server_mode") ? "server_mode" : "redis_mode"); }
 
-  // These four return nullopt if the server has not reported the value to us.
+  // These four return nullopt if the server has not reported the value to us. The last two also return
+  // nullopt if the value is negative or no integer.
   std::optional<std::string> info(std::string_view name) const { return find(info_, name); }
   std::optional<std::string> setting(std::string_view name) const { return find(settings_, name); }
   std::optional<std::int64_t> info_number(std::string_view name) const { return number(info(name)); }

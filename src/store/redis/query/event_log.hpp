@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// Reads the audit log: the stream that log() in scripts/common.lua writes.
+// Reads the audit log: the stream that scripts/log.lua and TransactionLog write.
 #pragma once
 
 #include "lease/event.hpp"
@@ -9,7 +9,7 @@
 
 namespace klock::redis {
 
-// Implements History::events(). `client` is for the keys of the prefix.
+// Implements History::events(). `client` must lead to the server that has the log.
 Io<EventPage> read_events(Client& client, const std::string& prefix, const EventQuery& query,
                           Instant deadline, Interrupt interrupt);
 

@@ -17,7 +17,7 @@ constexpr std::size_t k_locks_at_once = 1000;
 void drop_held(std::vector<Event>& holds, LockReader& reader, Instant deadline, Interrupt interrupt) {
   std::set<std::string> keys;
   for (const Event& hold : holds) keys.insert(hold.lock.key);
-  std::map<std::string, std::set<std::string>> ids;  // of the holders, for each lock that could be read
+  std::map<std::string, std::set<std::string>> ids;  // the holders' ids, for each readable lock
   while (!keys.empty()) {
     std::vector<LockName> locks;
     while (!keys.empty() && locks.size() < k_locks_at_once)
@@ -56,7 +56,7 @@ std::vector<Event> confirm_expired(std::vector<Event> overdue, LockReader& reade
     if (const auto told = last.find(hold_key(hold)); told != last.end()) {
       if (told->second->kind == EventKind::released) continue;
       hold.result_only = ends_hold(told->second->kind);
-      hold.who = told->second->who;  // the log has the long texts, which the open hold may lack
+      hold.who = told->second->who;  // the open hold may lack the message and command; the log has them
     }
     expired.push_back(std::move(hold));
   }

@@ -14,7 +14,7 @@ namespace klock::redis {
 // the same answer until a script logs the end (close_expired() in scripts/log.lua). A hold is left out if it
 // is still held or was logged as released, or if its lock or the log cannot be read. A hold with any other
 // end in the log is returned with Event::result_only set, as only its failure remains to be counted. `client`
-// is for the keys of the prefix. Blocks until the deadline at most.
+// must lead to the server that has the log. Blocks until the deadline at most.
 std::vector<Event> confirm_expired(std::vector<Event> overdue, LockReader& reader, Client& client,
                                    const std::string& prefix, Instant deadline, Interrupt interrupt);
 

@@ -45,7 +45,8 @@ void take_occupant(LockState& state, Occupant&& occupant) {
   state.holders.push_back(std::move(occupant.holder));
 }
 
-// Describes the holder that has `token`. A string without an entry is described as another program's value.
+// Describes the holder that has `token`. If neither `holders` nor `waiters` has a valid entry for `token`, it
+// is described as another program's value.
 Occupant occupant_of(std::string_view key, std::string_view token, std::int64_t size, std::int64_t pttl,
                      const Entries& holders, const Entries& waiters, std::int64_t now_ms) {
   const std::string digest = sha1_hex("string" + std::to_string(size) + ":" + std::string(token));
@@ -112,10 +113,10 @@ struct LockReader::Reading {
   std::int64_t size = -1;   // how many items the key has, if it is not a string; -1: unknown
   std::int64_t pttl = 0;
   struct Listener {
-    std::size_t waiter;  // in state.waiters
+    std::size_t waiter;  // an index into state.waiters
     std::string channel;
   };
-  std::vector<Listener> listeners;  // waiters who count only if they have a connection
+  std::vector<Listener> listeners;  // waiters that do not poll, and count only while subscribed
 
  private:
   void parse_holders(const Reply& members, const Entries& holders, const Entries& waiters,

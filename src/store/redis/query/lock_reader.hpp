@@ -46,7 +46,8 @@ class LockReader {
   const Topology topology_;
   const std::string prefix_;
   const RoleCheck role_check_;
-  // One client for each server, by its endpoint. Outside a Cluster there is only one client.
+  // One client for each server, by its endpoint. If the user may not run CLUSTER SLOTS, there is one for each
+  // slot instead. Outside a Cluster there is only one client.
   std::map<std::string, Client> clients_;
 };
 

@@ -40,7 +40,7 @@ void take_field(std::string_view field, std::uint64_t value, GroupStatistics& gr
 constexpr std::string_view k_open = "open ";
 
 // Returns the `expired` event for an open hold whose lease ended before `now_ms`. nullopt: the field is not
-// that of an open hold, or the lease has not ended.
+// that of an open hold, its value is damaged, or the lease has not ended.
 std::optional<Event> overdue_hold(std::string_view field, std::string_view value, std::int64_t now_ms) {
   if (!field.starts_with(k_open)) return std::nullopt;
   field.remove_prefix(k_open.size());

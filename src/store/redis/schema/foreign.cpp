@@ -152,7 +152,8 @@ std::string probable_client(const ForeignKey& seen) {
 
 std::optional<Signal> signal_of(std::string_view key, std::string_view client) {
   if (client == k_redisson) return Signal{tagged("redisson_lock__channel:", key), "0"};
-  // Redisson's message "1" wakes all waiters, which is right after a writer, as several readers may follow.
+  // After a writer we send "1" instead of "0". Redisson then wakes all waiters, as several readers may
+  // follow.
   if (client == k_redisson_readers) return Signal{tagged("redisson_rwlock:", key), "0"};
   if (client == k_redisson_writer) return Signal{tagged("redisson_rwlock:", key), "1"};
   return std::nullopt;

@@ -14,7 +14,7 @@ namespace klock::redis {
 struct ForeignKey {
   std::string_view key;
   std::string_view type;                       // as TYPE says
-  std::string_view value;                      // of a string: the whole value, or its start
+  std::string_view value;                      // if the key is a string: its value, or the start of it
   std::int64_t size = -1;                      // bytes of a string, or items of another type; -1: unknown
   std::vector<std::string_view> members = {};  // some fields of a hash, or members of a sorted set
 };
@@ -28,13 +28,13 @@ std::string probable_client(const ForeignKey& seen);
 
 // The message by which another program's release wakes that program's waiters.
 struct Signal {
-  std::string channel;  // to PUBLISH to
+  std::string channel;  // the channel on which `message` is published
   std::string message;
 };
 std::optional<Signal> signal_of(std::string_view key, std::string_view client);
-// The key of the list through which python-redis-lock wakes its waiters. It is derived from the lock's key
-// alone, because that program lets users choose the value. nullopt: `key` does not begin with "lock:", as
-// that program's keys do.
+// The key of the list through which python-redis-lock wakes its waiters. The lock's value is not checked:
+// that program's users may choose any value, so the value cannot rule the program out. nullopt: `key` does
+// not begin with "lock:", as that program's keys do.
 std::optional<std::string> signal_list_of(std::string_view key);
 
 }  // namespace klock::redis

@@ -6,9 +6,10 @@
 namespace klock::redis {
 namespace {
 
-// The start that the keys of the index, the log and the statistics share. It puts them into one Cluster slot.
+// The text with which the keys of the index, the log and the statistics begin. Its hash tag puts them into
+// one Cluster slot.
 std::string base_of(std::string_view prefix) {
-  // "{}" would be no hash tag.
+  // Put "klock" in front if the key would otherwise begin with "{}", which is no hash tag.
   const std::string tag = prefix.empty() || prefix.front() == '}' ? "klock" : "";
   return "{" + tag + std::string(prefix) + "}:";
 }

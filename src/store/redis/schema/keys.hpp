@@ -12,9 +12,9 @@ namespace klock::redis {
 std::string_view slot_part(std::string_view key);
 
 // The keys of one lock, in the order in which the scripts expect them (see scripts/common.lua). Except for
-// the keys of the prefix, they share the Cluster slot of the lock's key. They are named "KEY:klock:PART" if
-// the lock's key has a hash tag, and "{KEY}:PART" otherwise. If the lock's key has a '}' but no hash tag, the
-// keys lie in different slots, which a Cluster refuses.
+// those that all locks share (see common()), they lie in the Cluster slot of the lock's key, and are named
+// "KEY:klock:PART" if the lock's key has a hash tag, and "{KEY}:PART" otherwise. If the lock's key has a '}'
+// but no hash tag, the keys lie in different slots, which a Cluster refuses.
 struct LockKeys {
   // `group` is the lock's group in the statistics.
   LockKeys(std::string_view key, std::string_view prefix, std::string_view group = {});

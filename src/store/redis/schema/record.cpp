@@ -192,7 +192,7 @@ std::optional<WaitEntry> parse_wait_entry(std::string_view entry) {
   WaitEntry wait;
   wait.alive_until_ms = words.number<std::int64_t>();
   wait.since_ms = words.number<std::int64_t>();
-  words.next();  // --ttl
+  words.next();  // skip the waiter's ttl
   wait.polls = words.next() == "1";
   take_mode(words.next(), wait);
   if (!words.good()) return std::nullopt;

@@ -31,7 +31,7 @@ Details parse_details(std::string_view json);
 // The wall time (ms) from the answer to TIME, or from this host's clock if the server has refused TIME.
 std::int64_t milliseconds_of(const Reply& time);
 
-// A mode as an entry spells it: "exclusive", "shared" or "slots3".
+// The text that is stored for a mode: "exclusive", "shared", or "slots" and their number, such as "slots3".
 std::string mode_text(Mode mode, std::size_t slots);
 struct ModeText {
   Mode mode = Mode::exclusive;
@@ -46,7 +46,7 @@ std::string request_json(const StopRequest& request, std::string_view id);
 
 struct StoredRequest {
   StopRequest request;
-  std::string id;  // of the hold it is meant for
+  std::string id;  // the id of the hold that is asked to stop
 };
 std::optional<StoredRequest> parse_request(std::string_view json);
 
@@ -56,7 +56,7 @@ struct HoldEntry {
   std::string fence;
   std::string mode;
   std::int64_t min_hold_ms = 0;
-  std::string state;  // one of the constants below
+  std::string state;  // k_run, k_cooldown, k_left, k_script or k_detached
   std::string details;
 };
 constexpr const char* k_run = "0";       // held by a run
@@ -96,11 +96,11 @@ struct Occupant {
 struct KeySnapshot {
   std::string_view key;
   std::string_view type;   // of the key
-  std::string_view value;  // of a string: a klock token or a foreign value, or only its start
+  std::string_view value;  // a klock token, or the value of a foreign string (perhaps only its start)
   std::int64_t size = -1;  // bytes of a string, or items of another type; -1: unknown
   std::string_view digest;
   std::vector<std::string_view> members = {};  // some fields of a hash, or members of a sorted set
-  std::int64_t pttl = -1;                      // time left of the lease (ms); negative: none
+  std::int64_t pttl = -1;                      // time left of the lease (ms); negative: no expiry is known
   std::string_view hold_entry = {};            // from the hash of holders; "": none
   std::string_view wait_entry = {};            // from the hash of waiters, for an unclaimed grant; "": none
   std::int64_t now_ms = 0;                     // by the server's clock

@@ -13,7 +13,7 @@
 namespace klock::redis {
 
 // First a waiter and then a holder. It passes each call to a ScriptSession, and switches to a
-// TransactionSession as soon as the server says that this user may not run scripts.
+// TransactionSession as soon as the server says that it has no scripts, or that this user may not run them.
 class FallbackSession final : public Hold {
  public:
   FallbackSession(const Topology& topology, const std::string& prefix, Claim claim)
@@ -37,7 +37,7 @@ class FallbackSession final : public Hold {
   const std::string prefix_;
   ScriptSession scripted_;
   std::unique_ptr<TransactionSession> plain_;
-  bool command_started_ = false;  // for a TransactionSession that takes over
+  bool command_started_ = false;  // kept to pass it to a TransactionSession that takes over
 };
 
 }  // namespace klock::redis

@@ -12,20 +12,28 @@ namespace klock::redis {
 namespace {
 
 constexpr auto k_slack = Milliseconds(5);  // a poll comes this long after the expiry that it waits for
-constexpr auto k_step = Milliseconds(20);  // the gap between the polls of successive waiters
+constexpr auto k_step = Milliseconds(20);  // the gap between successive waiters' polls after an expiry
 constexpr auto k_longest_step = Milliseconds(500);
-constexpr auto k_foreign_poll = Milliseconds(100);  // another program's release sends no message
-constexpr auto k_frozen_step = Milliseconds(1000);  // added for each waiter ahead, as it may be frozen
-constexpr std::size_t k_called = 32;                // this many waiters are told when to poll (wake.lua)
-constexpr auto k_own_poll = Milliseconds(250);      // the poll interval when no message can wake us
-constexpr auto k_quiet_start = Milliseconds(1000);  // a holder subscribes only after this long
+// How often the first waiter polls another program's lock, whose release sends us no message.
+constexpr auto k_foreign_poll = Milliseconds(100);
+// A waiter that no message tells when to poll waits at most this long for each waiter ahead, as those may be
+// frozen.
+constexpr auto k_frozen_step = Milliseconds(1000);
+// scripts/wake.lua tells this many waiters when to poll.
+constexpr std::size_t k_called = 32;
+// The first waiter's poll interval when no message can wake it. Later waiters take two or three times as
+// long.
+constexpr auto k_own_poll = Milliseconds(250);
+// A holder waits this long before it subscribes, unless it is a keeper.
+constexpr auto k_quiet_start = Milliseconds(1000);
 constexpr auto k_longest_sleep = Milliseconds(15000);
-constexpr auto k_shortest_life = Milliseconds(30000);  // of a waiter's entry, to outlive a reconnection
+// A waiter's entry lasts at least this long, so that it outlives a reconnection.
+constexpr auto k_shortest_life = Milliseconds(30000);
 constexpr std::string_view k_confirm_only = "0";
 constexpr auto k_shortest_watch = Milliseconds(500);
 constexpr auto k_release_try = Milliseconds(10000);
 constexpr auto k_undo_time = Milliseconds(500);
-constexpr auto k_replica_time = Milliseconds(1000);  // Claim::wait_replicas
+constexpr auto k_replica_time = Milliseconds(1000);  // the longest wait for Claim::wait_replicas
 
 // How long a waiter's entry lasts. has_answered() in scripts/queue.lua repeats this formula, to compute when
 // a waiter last polled.

@@ -14,8 +14,8 @@
 namespace klock::redis {
 
 // First a waiter and then a holder. See scripts/acquire.lua, renew.lua and release.lua for what is atomic.
-// The class also serves as one server's part of a Redlock (store/redlock), which uses vote() and the
-// functions after it in place of begin(), attempt() and cancel().
+// The class also serves as one server's part of a Redlock (store/redlock), which uses vote(), assume_hold(),
+// settle(), return_vote() and note() in place of begin(), attempt() and cancel().
 class ScriptSession final : public Hold {
  public:
   ScriptSession(const Topology& topology, const std::string& prefix, Claim claim);
@@ -94,15 +94,17 @@ class ScriptSession final : public Hold {
   bool command_started_ = false;
   bool loss_told_ = false;       // a renewal has found the hold lost, so release() need not log that
   bool one_of_several_ = false;  // part of a Redlock; see vote()
-  bool adds_ = false;            // renew() adds the hold if the server lacks it
+  bool adds_ = false;            // renew() and release() add a missing hold; see assume_hold()
   bool silent_ = false;          // the release is not logged
-  bool always_probes_;           // false: How::once sends no probe, until the script asks for one
+  // Whether an attempt with How::once sends a probe (role_check.hpp), as all other attempts do. It becomes
+  // true when the script asks for a probe.
+  bool always_probes_;
   std::optional<How> begun_;
   bool tried_ = false;    // this session has tried to take the lock; see whose()
   bool granted_ = false;  // we have a grant and have not claimed it yet
   bool holding_ = false;
   bool release_sent_ = false;
-  Instant poll_at_ = k_never;  // when to poll, as a "next" message has told us
+  Instant poll_at_ = k_never;  // when a "next" message from the server has told us to poll
   Client client_;
 };
 

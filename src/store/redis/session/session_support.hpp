@@ -27,8 +27,8 @@ const char* entry_state(const Claim& claim);
 
 // The role check that a ScriptSession needs for its connections, if any. The scripts check the server's role
 // themselves (scripts/common.lua), but only when they take or renew a lock, and with a command (INFO) that an
-// ACL user may not be allowed to run. So a check is returned for an attached hold, and, except on a Cluster,
-// if the URL names a user.
+// ACL user may not be allowed to run. So a check is returned in two cases: the claim has Claim::by_token, or
+// the URL names a user and is not that of a Cluster.
 std::optional<RoleCheck> role_check(const Topology& topology, const Claim& claim);
 
 // Converts a fault into a result: an interrupt gives the outcome `interrupted`, and any other fault an error.
@@ -43,9 +43,9 @@ Result<Outcome> outcome_of(Fault&& fault, Value interrupted) {
 Result<ReleaseResult> release_with_retry(const std::function<Io<ReleaseResult>()>& once, Instant deadline,
                                          Interrupt interrupt);
 
-// Waits for the end of a hold whose run was asked to release it; the run does so once its command has ended.
-// Polls `stands`, which says whether the hold still exists. Returns a fault (ErrorKind::system) if the hold
-// still exists at the deadline.
+// Waits for the end of a hold after we have asked its run to release it, which that run does once its command
+// has ended. Polls `stands`, which says whether the hold still exists. Returns a fault (ErrorKind::system) if
+// the hold still exists at the deadline.
 Io<ReleaseResult> await_end(const std::function<Io<bool>()>& stands, Instant deadline, Interrupt interrupt);
 
 }  // namespace klock::redis

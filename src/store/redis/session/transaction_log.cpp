@@ -12,7 +12,7 @@ namespace {
 
 constexpr Milliseconds k_month{2'592'000'000};
 
-// The time that the event adds to a histogram, and the letter of that histogram.
+// The time that an event adds to a histogram, and the letter with which that histogram's fields begin.
 struct Counting {
   std::string letter;
   std::optional<Milliseconds> time;

@@ -18,7 +18,8 @@ namespace klock::redis {
 // the user lacks a right. One thread at a time.
 class TransactionLog {
  public:
-  // `client` is the lock's client. The references must outlive this object. `time` is the limit for one call.
+  // `client` is the client for the lock's own keys. The references must outlive this object. `time` is how
+  // long one write() or extend() may take.
   TransactionLog(const Topology& topology, const LockKeys& keys, Client& client, Duration time)
       : topology_(topology), keys_(keys), client_(client), time_(time) {}
 
@@ -46,7 +47,9 @@ class TransactionLog {
     Hash other;
     std::optional<std::string> score;  // our group's score in the set of groups; nullopt: not in the set
     std::int64_t groups = 0;
-    bool came_before = false;  // our group was acquired before, even if it is not in the set
+    // A lock of our group was acquired before. This can be known even if the group is not in the set of
+    // groups.
+    bool came_before = false;
   };
 
   Client& client();
@@ -59,7 +62,9 @@ class TransactionLog {
   const LockKeys& keys_;
   Client& client_;
   const Duration time_;
-  std::unique_ptr<Client> elsewhere_;  // on a Cluster, for the keys of the prefix
+  // The client for the keys that all locks share (log and statistics). It is used only on a Cluster, where
+  // they may lie in another slot than the lock.
+  std::unique_ptr<Client> elsewhere_;
   bool refused_ = false;
 };
 

@@ -11,8 +11,9 @@ namespace klock::redis {
 namespace {
 
 constexpr auto k_poll = Milliseconds(200);
-constexpr std::uint64_t k_poll_spread = 100;       // random extra ms, so that waiters poll at different times
-constexpr auto k_after = Milliseconds(3'600'000);  // as in scripts/common.lua
+constexpr std::uint64_t k_poll_spread = 100;  // random extra ms, so that waiters poll at different times
+// The hash of holders outlives the lease by this long, like `after` in scripts/base.lua.
+constexpr auto k_after = Milliseconds(3'600'000);
 constexpr const char* k_fence_life = "86400000";
 constexpr auto k_shortest_request = Milliseconds(60'000);
 constexpr auto k_longest_log = Milliseconds(1000);
@@ -23,7 +24,8 @@ bool is_refused_type(const Reply& reply) {
   return reply.is_error() && reply.text.starts_with("WRONGTYPE");
 }
 
-// Parses the stored fence, like last_fence() in scripts/holds.lua. nullopt: it is too large to count on from.
+// Parses the stored fence, like last_fence() in scripts/holds.lua. nullopt: the fence has reached
+// k_fence_limit, so the next one must come from the clock.
 std::optional<std::int64_t> last_fence(const std::string& stored) {
   if (std::strtod(stored.c_str(), nullptr) >= static_cast<double>(k_fence_limit)) return std::nullopt;
   return leading_number<std::int64_t>(stored);
@@ -150,7 +152,7 @@ HoldEntry TransactionSession::new_entry(const Seen& seen, const std::string& fen
 }
 
 // The writes that take the lock. They use every command that a release needs, so that a missing right shows
-// before the job runs. SET comes first, because a server that is out of memory refuses it.
+// before the job runs. For a free lock SET comes first, because a server that is out of memory refuses it.
 Pipeline TransactionSession::writes_of_take(const Seen& seen, const std::string& fence) const {
   const Milliseconds ttl = whole(claim_.ttl);
   Pipeline out;
@@ -299,8 +301,9 @@ bool TransactionSession::may_restore(const Seen& seen) const {
          (!seen.is_taken || is_older(seen));
 }
 
-// Whether the lock turns out to be taken by a stale record from before our hold, which a snapshot has brought
-// back. If so, that record's token is stored in `older_`, and the caller must read the lock again.
+// Whether the lock turns out to be taken by a stale record from before our hold, which is back because the
+// server has loaded old data. If so, that record's token is stored in `older_`, and the caller must read the
+// lock again.
 bool TransactionSession::finds_older(const Seen& seen, Instant deadline, Interrupt interrupt) {
   if (!seen.is_taken || is_mine(seen) || seen.occupant() == older_ || !is_newest(seen)) return false;
   if (seen.fence == fence_ && !claim_.reclaim) return false;
@@ -379,7 +382,8 @@ Pipeline TransactionSession::writes_of_release(const Seen& seen) const {
     out.add({"HSET", keys_.requests, id, request});
     out.add({"PEXPIRE", keys_.requests, text(std::max(k_shortest_request, Milliseconds(seen.pttl)))});
   };
-  // Keeps the lock taken for `life`, with the entry in this state.
+  // Keeps the lock taken for `life`, sets the state of our entry to `state`, and writes the marker if one is
+  // due.
   const auto stay = [&](const char* state, Milliseconds life) {
     HoldEntry entry = *seen.entry;
     entry.state = state;

@@ -51,7 +51,9 @@ class TransactionSession final : public Hold {
     std::string request;             // the stop request for our hold; "": none
     std::string fence;               // the last fence; "": unknown
     std::string first_waiter;        // the token of the first waiter in the queue
-    std::int64_t joined_until = 0;   // when (ms) the last record of a joined run expires; 0: none
+    // When (wall time, ms) the last record of a run that has joined our hold expires; 0: there is no such
+    // run.
+    std::int64_t joined_until = 0;
     std::optional<Marker> marker;
 
     const std::string& occupant() const { return sharer.empty() ? token : sharer; }
@@ -74,8 +76,8 @@ class TransactionSession final : public Hold {
   static bool is_over(const Seen& seen) {
     return seen.entry && (seen.entry->state == k_cooldown || seen.entry->state == k_left);
   }
-  // Whether this is an attached hold: we have only its token, and a process that keeps it does not know of
-  // our release.
+  // Whether we were only given the hold's token (Claim::by_token) and did not take the lock ourselves.
+  // Another process may then keep the hold, and has to be told of our release.
   bool is_of_another() const { return !tried_ && claim_.by_token; }
   HoldEntry new_entry(const Seen& seen, const std::string& fence) const;
   std::optional<StopRequest> stop_request(const Seen& seen) const;
@@ -114,13 +116,14 @@ class TransactionSession final : public Hold {
   bool lost_ = false;          // the hold is lost, so a release must not restore it
   bool release_sent_ = false;  // a release was sent, and no answer has come
   std::string fence_;          // of our hold
-  std::string older_;          // the token of a stale hold or grant that a snapshot has brought back
+  // The token of a hold or grant from before ours, which is back because the server has loaded old data.
+  std::string older_;
   Client client_;
 
   TransactionLog log_;
   std::optional<Instant> waiting_since_;
   std::optional<Instant> held_since_;  // when our own hold began; reset once its end is logged
-  Instant confirmed_at_{};             // the start of the current lease
+  Instant confirmed_at_{};             // when the request that began or last renewed the lease was sent
   HoldEnd end_;                        // the reason for the release or cancellation that is under way
 };
 

@@ -62,9 +62,10 @@ void TransactionSession::log_release(const Seen& seen) {
   if (end.result_only) log_.extend(end, Milliseconds(seen.joined_until - seen.now_us / 1000), k_left, {});
 }
 
-// Logs the loss of our hold, unless its end is logged already or it has a stop request: whoever removes a
-// hold by force logs that. If our lease is over and somebody has acquired the lock since, that client may
-// have logged the expiry, so the loss is logged only if the hold is still open.
+// Logs the loss of a hold that this session has acquired, unless its end is logged already. Nothing is logged
+// either if the hold has a stop request, because whoever removes a hold by force logs the removal. If our
+// lease is over and somebody has acquired the lock since, that client may have logged the expiry, so the loss
+// is logged only if the hold is still open.
 void TransactionSession::log_loss(const Seen& seen, const std::string& reason) {
   const std::optional<Instant> since = std::exchange(held_since_, std::nullopt);
   if (!since || !seen.request.empty()) return;

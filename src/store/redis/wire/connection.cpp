@@ -224,7 +224,7 @@ Io<void> Connection::read_login_step(Instant deadline, Interrupt interrupt) {
   // command (NOAUTH, DENIED, too many clients) must be reported now, as the server may hang up after it.
   const bool name_alone = meaning.cause == Cause::no_permission ||
                           meaning.error.kind == ErrorKind::protocol || reply.text.starts_with("ERR unknown");
-  // If the server does not report its role, trust the Sentinels.
+  // A refused ROLE is accepted in the same way: we then trust the Sentinels that the server is the master.
   if ((step == Asked::set_name || step == Asked::role) && name_alone) return {};
   return tl::unexpected<Fault>(meaning);
 }

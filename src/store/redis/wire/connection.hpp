@@ -92,9 +92,9 @@ struct Received {
 bool is_push(const Reply& reply, std::string_view kind);
 
 // A stream of commands and replies to one server. It logs in (AUTH, SELECT) before the first write, because
-// after a refused login the server would run the next commands as another user or in another database. The
-// first write also sets our client name, and asks for the role where that matters. Every call returns by its
-// deadline and at once when interrupted.
+// after a refused login the server would run the next commands as another user or in another database
+// (Request::anyway_at limits that wait). The first write also sets our client name, and asks for the role
+// where that matters. Every call returns by its deadline and at once when interrupted.
 //
 // Each command has one reply, and replies come in order: a queue of what was asked tells what each reply
 // answers, however late it comes. So a read that timed out or was interrupted can be taken up again. After a
@@ -127,7 +127,8 @@ class Connection {
   // Returns the reply to the last command written, and skips all earlier replies. Precondition: owes_reply().
   Io<Reply> read_last(Instant deadline, Interrupt interrupt);
 
-  // Stops checking the outstanding replies to the login: they now count as replies to plain commands.
+  // Stops checking the outstanding replies to the login and to probes: they now count as replies to plain
+  // commands.
   void forget_login();
 
   bool owes_reply() const { return !owed_.empty(); }
@@ -152,7 +153,7 @@ class Connection {
   bool plain_tcp_ = false;    // neither TLS nor a Unix socket
   std::string first_bytes_;   // the server's first bytes, which show what protocol it speaks
   std::string credentials_;   // the encoded AUTH and SELECT; empty once they are written
-  std::string login_advice_;  // RedisUrl::login_advice
+  std::string login_advice_;  // the hint for a wrong password (RedisUrl::login_advice)
   std::string login_;         // the other encoded login commands; written with the first request
   std::deque<Asked> owed_;    // the replies that are to come, oldest first
   bool subscribed_ = false;

@@ -24,7 +24,7 @@ Error wants_tls(ErrorKind kind);
 // The error for a URL that names a Sentinel as if it were a server with data.
 Error sentinel_as_server();
 
-// What to do about a command that the server does not know. No ACL right helps there.
+// The hint for a command that the server does not know. Granting an ACL right would not help.
 inline constexpr const char* k_missing_command_hint =
     "check rename-command in the server's configuration, or ask its provider; a proxy may block commands too";
 

@@ -134,7 +134,8 @@ Result<LockState> LocalStore::inspect(const LockName& lock, Instant, Interrupt) 
 // Returns an `expired` event for each hold that `is_wanted` accepts, that has no end in the log, that no
 // longer has its lock, and whose klock process is gone.
 std::vector<Event> LocalStore::find_expired(const std::function<bool(const Event&)>& is_wanted) {
-  // Several hosts may share a home directory, and with it the log of the default store.
+  // Several hosts may share a home directory, and with it the log of the default store. So in that log, only
+  // the holds of this host are judged.
   const std::string host = directory_->cross_user().empty() ? "" : describe_self({}, {}).host;
   std::map<std::string, Result<LockState>> states;  // by key
   std::vector<Event> expired;

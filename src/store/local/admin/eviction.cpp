@@ -86,8 +86,8 @@ Result<Eviction> await_departure(const LockFile& file, const Holder& shown, Inst
   }
 }
 
-// A stop request that is kept in byte locks vanishes when `file` is closed, so wait for the holder to read
-// it. A holder that is not frozen reads it within a second.
+// A stop request that is kept in byte locks vanishes when `file` is closed, so keep the file open until the
+// hold ends, for three seconds at most. A holder that is not frozen reads the request within a second.
 void keep_request_readable(const LockFile& file, const Holder& shown, Instant deadline) {
   (void)await_departure(file, shown, std::min(deadline, BootClock::now() + std::chrono::seconds(3)));
 }
@@ -137,7 +137,8 @@ Result<Eviction> ask_in(const LockDirectory& directory, const LockName& lock, co
   if (!file) return Eviction::gone;
   KLOCK_CHECK(refuse_foreign(*file));
   KLOCK_TRY(found, find_shown(*file, shown));
-  // A reservation has no process to ask, so just end it.
+  // A reservation has no process to ask, so remove_in() ends it. remove_in() also reports a hold that is no
+  // longer there.
   if (!found || !found->kept) return remove_in(directory, lock, shown, request, deadline);
   if (shown.id.empty()) return Eviction::foreign;
   const Delivery delivery = put_stop(*file, {shown.id, request, false}, found->index);
@@ -169,8 +170,9 @@ Result<Eviction> evict_cross_user(CrossUserLock& cross_user, const PublicHold& h
 
 using EvictionResults = std::vector<Result<EvictionResult>>;
 
-// Writes the stop request for all running holders of a shared lock, wakes them once, and returns their ids.
-// One by one, each request would wake every holder, and a removal would wait for each holder alone.
+// Writes the stop request for each reader and slot holder in `holders` that has a process, and wakes them
+// once. Returns the ids for which the request was written. Does nothing for fewer than two holders. If they
+// were told one by one, each request would wake every holder, and a removal would wait for each holder alone.
 std::set<std::string> tell_all(const LockDirectory& directory, const EvictionRequest& request,
                                std::span<const Holder> holders) {
   std::set<std::string> told;
@@ -185,7 +187,8 @@ std::set<std::string> tell_all(const LockDirectory& directory, const EvictionReq
     const auto index = index_in_fingerprint(holder);
     const auto record = index ? read_hold(*file, *index) : std::nullopt;
     if (!record || record->id != holder.id || !file->is_kept(*index, *index + 1).value_or(false)) continue;
-    // A request that is kept in byte locks ends with `file`, so the caller has to repeat it.
+    // A request that is kept in byte locks vanishes when `file` is closed, so that holder does not count as
+    // told.
     if (put_stop(*file, {holder.id, request.stop, removes}, *index) != Delivery::in_byte_locks)
       told.insert(holder.id);
   }
@@ -204,7 +207,8 @@ EvictionResults evict_in(const LockDirectory& directory, const EvictionRequest& 
                 is_told ? Eviction::done : ask_in(directory, request.lock, holder, request.stop, deadline));
       return EvictionResult{outcome};
     }
-    // Only the last holder loses the file, so that the outcome does not depend on how fast the others leave.
+    // Of the holders that tell_all() has told, only the last in `holders` may be removed by unlinking the
+    // lock file. So the outcome does not depend on how fast the others leave.
     const bool may_unlink = !is_told || &holder == &holders.back();
     KLOCK_TRY(outcome, remove_in(directory, request.lock, holder, request.stop, deadline, may_unlink));
     return EvictionResult{is_told ? Eviction::done : outcome};
@@ -241,8 +245,8 @@ class CrossUserEviction {
 
   Status add(const Holder& shown, Result<EvictionResult>& result) {
     const bool told = result->outcome == Eviction::done;
-    // A reader that already has the stop request need not be searched for among all public holds, unless it
-    // has a reservation link to remove.
+    // A reader or slot holder that already has the stop request need not be searched for among all public
+    // holds, unless it has a reservation link to remove.
     if (only_asks() && told && index_in_fingerprint(shown)) {
       KLOCK_TRY(reserved, lock_.reservation_of(shown.id));
       if (!reserved) return lock_.tell_to_stop(shown.fence);
@@ -299,7 +303,7 @@ class CrossUserEviction {
       return EvictionResult{outcome};
     }
     if (hold.id.empty()) return EvictionResult{Eviction::foreign};
-    KLOCK_CHECK(lock_.ask_stop(hold));  // for runs of other users that have joined the hold
+    KLOCK_CHECK(lock_.ask_stop(hold));  // also reaches other users' runs that have joined the hold
     return EvictionResult{Eviction::done};
   }
 

@@ -7,8 +7,8 @@
 
 namespace klock {
 
-// Implements LockStore::evict(). Only root may end the holds of other users. The number of system calls grows
-// in proportion to the number of holders.
+// Implements LockStore::evict(). Only root may end a hold whose record is in another user's lock directory.
+// The number of system calls grows in proportion to the number of holders.
 std::vector<Result<EvictionResult>> evict_local(const LockDirectory& directory,
                                                 const EvictionRequest& request,
                                                 std::span<const Holder> holders);

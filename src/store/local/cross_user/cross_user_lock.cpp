@@ -111,8 +111,9 @@ Result<std::optional<PublicHold>> CrossUserLock::reservation_of(const std::strin
   return directory_ ? links().find(id) : std::nullopt;
 }
 
-// The reservations that decide whether `me` may take the lock. An exclusive reservation is the only one of
-// its lock, so for an exclusive claim or a reader, any one reservation tells as much as all.
+// The reservations that decide whether `me` may take the lock. Only a slot holder needs them all. Any
+// reservation blocks an exclusive claim; a reader is blocked only by an exclusive reservation, and then there
+// is no other.
 std::vector<PublicHold> CrossUserLock::reservations_for(const PublicHold& me) const {
   return me.mode == Mode::slots ? links().read() : links().read(1);
 }

@@ -16,7 +16,8 @@
 namespace klock {
 
 // The cross-user lock uses flock(2) on STEM.lock in the cross-user directory (shared for readers and slot
-// holders), and on STEM.n for slot n. There is no queue here; each user has a separate queue.
+// holders), and on STEM.n for slot n. STEM is the lock file's name without ".lock". There is no queue here;
+// each user has a separate queue.
 //
 // To take the lock, a process
 //   1. calls flock(2), unless it joins an existing hold,
@@ -36,7 +37,7 @@ class CrossUserLock {
   CrossUserLock(std::string directory, const std::string& file_name);
 
   const std::string& path() const { return path_; }
-  // Whether the last take() found the directory mounted read-only, so that it excludes nobody.
+  // Whether the last take() found the directory mounted read-only, so that our hold excludes no other user.
   bool is_read_only() const { return read_only_; }
   // Our lock lasts until leave(), or until the last copy of this descriptor is closed. -1: we hold nothing.
   int fd() const { return me_ ? file_.get() : -1; }
@@ -71,8 +72,8 @@ class CrossUserLock {
   // true, the file stays for a waiter, which will call leave() or tidy() later.
   void leave(const std::function<bool()>& is_wanted = {});
 
-  // Ends the reservation of `hold`, and tells its processes to stop, if the file is ours or we are root. The
-  // file keeps only the last stop request.
+  // Ends the reservation of `hold`, and tells its processes to stop. The stop request is silently lost unless
+  // we own the cross-user file or are root. That file keeps only the last stop request.
   Status ask_stop(const PublicHold& hold);
   // Tells the processes of the hold with this fence to stop, and leaves reservations alone.
   Status tell_to_stop(std::uint64_t fence);

@@ -42,7 +42,8 @@ bool is_any_locked(int fd, ByteRange range) {
   return find_lock(fd, range, ByteLock::exclusive, found) != 0 || found.has_value();
 }
 
-// Returns any locked byte in `range`. A lock on more than one byte is another program's, and is ignored.
+// Returns one of the locked bytes in `range`. Returns nullopt if there is none, or if the kernel reports a
+// lock on several bytes, which is another program's.
 std::optional<off_t> some_locked_byte(int fd, ByteRange range) {
   std::optional<ForeignLock> found;
   if (range.length > 0) find_lock(fd, range, ByteLock::exclusive, found);

@@ -36,7 +36,7 @@ bool has_conflicting_tag(int fd, const PublicHold& public_hold);
 // Returns an arbitrary holder tag of this mode.
 std::optional<PublicHold> any_holder_tag(int fd, Mode mode);
 std::vector<PublicHold> all_holder_tags(int fd);
-// The ids of all holder tags. This needs a fifth of the kernel queries of all_holder_tags().
+// The ids of all holder tags. This needs about a fifth of the kernel queries of all_holder_tags().
 std::vector<std::string> holder_tag_ids(int fd);
 
 }  // namespace klock

@@ -17,7 +17,8 @@ namespace klock {
 std::uint32_t pid_namespace_of(const ProcessInfo& who);
 
 // The holders to show, each hold once. If klock has no hold there but the file is locked, returns instead the
-// other programs that /proc/locks names, each with an empty id. Errors: system.
+// other programs that /proc/locks names, or one unknown holder if it names none; all of these have an empty
+// id. Errors: system.
 Result<std::vector<PublicHold>> holds_of(CrossUserLock& lock);
 
 Holder as_holder(const PublicHold& public_hold);

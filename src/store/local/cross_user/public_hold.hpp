@@ -24,12 +24,12 @@ struct PublicHold {
   Instant since{};          // the start of the hold, to a tenth of a second
   uid_t uid = 0;
 
-  // These are set only for a process.
+  // The next three members are set only for a process.
   pid_t pid = 0;
   std::uint32_t pid_namespace = 0;  // the namespace of `pid`; 0: unknown
   bool joined = false;
 
-  // These are set only for a reservation.
+  // The next three members are set only for a reservation.
   std::optional<Instant> until = {};
   bool cooldown = false;       // true: a cooldown (--min-hold); false: a detached hold
   std::string directory = {};  // the lock directory that has the hold's record

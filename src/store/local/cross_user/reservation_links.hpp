@@ -21,7 +21,7 @@ class ReservationLinks {
   // `directory` must outlive this object.
   ReservationLinks(const Fd& directory, const std::string& stem);
 
-  // Both return only reservations that have not expired. read() stops after `most` of them.
+  // read() and find() return only reservations that have not expired. read() stops after `most` of them.
   std::vector<PublicHold> read(std::size_t most = SIZE_MAX) const;
   std::optional<PublicHold> find(const std::string& id) const;
 

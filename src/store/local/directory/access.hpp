@@ -39,7 +39,7 @@ bool make_directory(const std::string& path, mode_t mode);
 
 // The wall-clock time at which `time` will have passed from now, in seconds since 1970.
 time_t date_after(Duration time);
-std::array<timespec, 2> times_ahead(time_t time);  // for utimensat(2)
+std::array<timespec, 2> times_ahead(time_t time);  // the times for utimensat(2) that date a file to `time`
 
 // Sets a file's date to the future `time`. If `time` is past or the file is another user's, sets the date to
 // the present and returns false.

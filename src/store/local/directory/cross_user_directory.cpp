@@ -48,7 +48,8 @@ Fd not_opened(int code) {
   return {};
 }
 
-// Only for root. The errno ENOENT tells the caller to try again.
+// For root only: opens an empty regular file and makes root its owner, or clears away anything else that has
+// this name. The errno ENOENT tells the caller to try again.
 Fd open_and_take_over(int parent, const std::string& name) {
   struct stat there {};
   if (fstatat(parent, name.c_str(), &there, AT_SYMLINK_NOFOLLOW) != 0) return {};

@@ -32,7 +32,8 @@ class LockDirectory {
   Access access() const;  // the mode and owner for a new lock file
 
   // Call it before locking. Creates the directory if needed, and refuses one that cannot be trusted: see
-  // check_file_system(); a default directory must also not be writable by others. Errors: refused, system.
+  // check_file_system(); a default directory must also be ours, and not writable by others. Errors: refused,
+  // system.
   Status prepare() const;
 
   // Call it before reading. Like prepare(), but creates nothing, and returns false if the directory is
@@ -54,12 +55,13 @@ class LockDirectory {
   bool ours_alone_ = false;
 };
 
-// Whether `chosen` means the default directory of some user: it is empty, or the path that messages show.
+// Whether `chosen` means the default directory of some user: it is empty, or spells out such a directory's
+// path, like /run/lock/klock-1000.
 bool is_default_directory(const std::string& chosen);
 
 // The file name of a lock: injective, one path component, at most 255 bytes. A byte that is not a letter, a
-// digit or one of "_-+@=:." becomes %XX; a name that would be too long ends in "~" and a digest of the whole
-// key instead.
+// digit or one of "_-+@=:." becomes %XX, and so does a leading dot. A name that would be too long is cut, and
+// gets "~" and a digest of the whole key. Every name ends in ".lock".
 std::string lock_file_name(std::string_view key);
 
 // The key that a file name encodes. Returns nullopt if the name is not a lock file's, or was shortened; only
@@ -68,8 +70,8 @@ std::optional<std::string> lock_file_key(std::string_view file_name);
 
 bool is_lock_file_name(std::string_view file_name);
 
-// Makes the error "<doing> <path>: <strerror(code)>". Its kind is `refused` if permissions or a read-only
-// file system are the cause, and `system` otherwise.
+// Makes the error "<doing> <path>: <strerror(code)>". Its kind is `refused` if the cause is permissions, a
+// read-only file system, or a symbolic link or directory in place of a file, and `system` otherwise.
 tl::unexpected<Error> path_failure(const char* doing, const std::string& path, int code);
 
 }  // namespace klock

@@ -128,8 +128,9 @@ void EventFile::make_room(const Fd& file) const {
   const std::string last = file_.path() + ".1";
   const Fd replaced = open_to_read(last);
   const bool renamed = file_.may_replace(last) && rename(file_.path().c_str(), last.c_str()) == 0;
-  // The rename fails if `events.log.1` is another program's file, or if the directory is sticky and the log
-  // is another user's. That user may still rotate the log, so we truncate it only once it is far too large.
+  // The log cannot be renamed if `events.log.1` is another program's file, or if the directory is sticky and
+  // the log is another user's. That user may still rotate the log, so we truncate it only once it is far too
+  // large.
   if (!renamed && size_of(file) < 4 * k_largest_log) return;
   std::string lines;
   for (const Fd* part : {&replaced, &file}) {

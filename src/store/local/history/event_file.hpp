@@ -11,8 +11,9 @@
 namespace klock {
 
 // The log is in the state directory (state_directory.hpp), or in the lock directory if the user chose one.
-// Its size is bounded: a full file becomes `events.log.1`, replacing the previous one. Holds that have not
-// ended are carried over (open_holds.hpp). Thread-safe; many processes write at once.
+// Its size is bounded: a full file becomes `events.log.1`, replacing the previous one. The newest 1000 holds
+// that have not ended stay in the log nevertheless (open_holds.hpp). Thread-safe; many processes write at
+// once.
 class EventFile {
  public:
   // `chosen` is the lock directory that the user chose, or empty for the default. Touches no file.

@@ -36,7 +36,7 @@ struct Entry {
   std::int64_t until_ms = 0;  // 0: the file is damaged, or is not a marker
   Marker marker;
   bool is_json = false;
-  bool trusted = false;  // see is_trusted()
+  bool trusted = false;  // the file belongs to this user or to root
 };
 
 // nullopt: there is no such file.
@@ -69,8 +69,8 @@ std::string entry_text(const std::string& lock_key, const Once& once, const Proc
   return text.take() + "\n";
 }
 
-// Writes and syncs a marker file. Its date is set `keep` into the future, so that no cleaner of temporary
-// files removes it. Returns 0 or an errno.
+// Writes and syncs a marker file. If `keep` is not zero, the file's date is set that far into the future, so
+// that no cleaner of temporary files removes it. Returns 0 or an errno.
 int fill_marker(const Fd& file, const std::string& text, const Access& access, Duration keep) {
   if (fchmod(file.get(), access.mode) != 0) return errno;
   access.hand_over(file.get());
@@ -157,7 +157,8 @@ Status Markers::put(const std::string& lock_key, const Once& once, const Process
   return {};
 }
 
-// Creates the directory of markers. It is private, because the file names reveal lock names and keys.
+// Creates the directory of markers, unless they are kept in a chosen lock directory. The new directory is
+// private, because the file names reveal lock names and keys.
 Status Markers::prepare() const {
   if (in_lock_directory_) return {};
   struct stat info {};

@@ -11,7 +11,8 @@ namespace {
 constexpr std::string_view k_acquired_member = R"("event":"acquired")";
 constexpr std::string_view k_open_member = R"("event":"open")";
 
-// The text between `start` and `end`. Quotes within values are escaped, so no value can imitate either.
+// The text between `start` and `end`. Quotes within values are escaped, so no JSON value can imitate these
+// delimiters.
 std::string_view between(std::string_view line, std::string_view start, std::string_view end) {
   const std::size_t at = line.find(start);
   if (at == line.npos) return {};
@@ -87,7 +88,7 @@ std::vector<std::string> OpenHolds::lines(std::size_t most) const {
   for (const auto& [key, holds] : open_)
     for (const auto& [id, hold] : holds)
       lines.push_back(replaced(hold.line, k_acquired_member, k_open_member));
-  std::sort(lines.begin(), lines.end());  // they begin with their time
+  std::sort(lines.begin(), lines.end());  // sorts by time, as each line begins with its time
   if (lines.size() > most) lines.erase(lines.begin(), lines.end() - static_cast<std::ptrdiff_t>(most));
   return lines;
 }

@@ -22,10 +22,10 @@
 namespace klock {
 namespace {
 
-constexpr std::uint64_t k_version = 0x6b6c6f636b000002;  // "klock", 2
+constexpr std::uint64_t k_version = 0x6b6c6f636b000002;  // the letters "klock", and format version 2
 constexpr std::size_t k_slot_size = 8192;
 constexpr std::size_t k_longest_name = 200;
-constexpr std::size_t k_first_kinds = 13;  // Slot::counts has this many kinds; SlotExtension has the rest
+constexpr std::size_t k_first_kinds = 13;  // event kinds in Slot::counts; SlotExtension has the rest
 constexpr std::size_t k_most_kinds = 32;
 constexpr std::size_t k_reminders = 1531;
 constexpr std::int64_t k_forget_after_ms = std::int64_t{30} * 86'400'000;
@@ -138,7 +138,8 @@ std::int64_t last_use_of(const Slot& slot) {
 // Whether the group in `slot` must give the slot to a new group. `to_regular` says that the new group has
 // been acquired before. A one-off group (acquired at most once) gives way to such a regular group at once,
 // and to any group after 30 days without use. Other groups give way only after those 30 days. If only an
-// older klock has used them, their last use is unknown, and they give way only to a regular group.
+// older klock has used them, their last use is unknown: the 30 days then count from their first event, and
+// they give way only to a regular group.
 bool gives_way(const Slot& slot, std::int64_t now_ms, bool to_regular) {
   const bool unused = last_use_of(slot) < now_ms - k_forget_after_ms;
   if (is_one_off(slot)) return unused || to_regular;
@@ -219,7 +220,7 @@ Status StatisticsFile::add(const std::string& name, const Event& event) const {
   KLOCK_TRY(opened, file_.open(0));
   const Fd& file = opened.file;
   const NoFileLimitSignal quiet;
-  // A slot that was free when it was found may be another group's once it is locked.
+  // A slot that was free when it was found may be another group's once it is locked; we then search again.
   for (int round = 0; round < k_tries; ++round) {
     const auto [number, comes_again, replaces] = find_slot(file, group, event);
     if (!lock_slot(file, number, event.result == RunResult::none ? k_tries : k_tries_for_result))

@@ -10,9 +10,9 @@
 
 namespace klock {
 
-// A thread that blocks until one byte of a lock file is free and then makes a descriptor readable. With
-// For::take (exclusive) and For::share the byte is locked afterwards, for the file's whole open file
-// description. With For::learn the byte is left unlocked.
+// A thread that blocks until a byte (or byte range) of a lock file can be locked, and then makes a descriptor
+// readable. With For::take (exclusive) and For::share the byte is locked afterwards, for the file's whole
+// open file description. With For::learn the byte is left unlocked.
 //
 // The wait cannot be cancelled. An abandoned thread keeps sleeping, keeps the file's description open, and
 // gives the byte back when it wakes. So after abandon() the description must not be used for that byte.
@@ -23,7 +23,7 @@ class ByteWatch {
   // Returns nullptr if no thread or descriptor is available; the caller must then poll the byte instead.
   static std::shared_ptr<ByteWatch> start(std::shared_ptr<LockFile> file, ByteRange byte, For what);
 
-  // Use start().
+  // Call start() instead; this constructor is public only for std::make_shared.
   ByteWatch(std::shared_ptr<LockFile> file, ByteRange byte, For what, Fd event);
 
   int event_fd() const { return event_.get(); }  // readable once finished()

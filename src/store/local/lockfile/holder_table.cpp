@@ -37,8 +37,9 @@ Result<bool> has_holder(const LockFile& file, HolderIndex index) {
   return kind == ByteLock::exclusive;
 }
 
-// The --slots number of the reserved slots. The search ends with nullopt at a slot that a process holds: that
-// process has made the same check, and LockFile::other_cap() tells its number.
+// Returns the --slots number in the first reserved slot's record, or nullopt if no slot is reserved. Also
+// gives up with nullopt at a slot that a process holds: that process has checked the reservations already,
+// and LockFile::other_cap() tells its --slots number.
 std::optional<std::size_t> reserved_slot_count(const LockFile& file) {
   for (const HolderIndex index : written_indexes(file)) {
     if (!is_slot(index)) continue;
@@ -49,8 +50,9 @@ std::optional<std::size_t> reserved_slot_count(const LockFile& file) {
   return std::nullopt;
 }
 
-// The number of the index that a reader tries next, after `count` tries. A reader needs any free index, so
-// the range doubles with each try: among a thousand readers it needs about a dozen tries.
+// Picks the number (for index_at()) that a reader tries after `count` failed tries. Any free index will do,
+// so the number is random, from a range that doubles with each try. Among a thousand readers this takes about
+// a dozen tries.
 HolderIndex reader_number(HolderIndex count) {
   const HolderIndex range =
       std::min(HolderIndex{1} << std::min<HolderIndex>(count, 30), LockFile::k_index_limit / 2);

@@ -29,7 +29,8 @@ std::vector<Reservation> shared_reservations(const LockFile& file);
 // blocked only by an exclusive reservation; take_index() deals with reserved slots.
 std::optional<Reservation> reservation(const LockFile& file, Mode mode);
 
-// Whether reservation() would find one, ignoring the holder index `except`. Stops at the first it finds.
+// Whether any reservation, except the one at the holder index `except`, blocks a claim of `mode`. Quicker
+// than reservation(), as it stops at the first match.
 bool is_reserved_against(const LockFile& file, Mode mode, std::optional<HolderIndex> except = {});
 
 // Locks a free holder index for a reader or a slot holder. Precondition: try_share() has succeeded. nullopt:
@@ -51,7 +52,8 @@ class SlotOrder {
   std::optional<std::size_t> offset_;
 };
 
-// A fence above all earlier fences. next_fence() requires that we have locked `hold`, shared or exclusively.
+// The fence for a new hold. It is above all earlier fences unless `restarted` is set. next_fence() requires
+// that we have locked `hold`, shared or exclusively.
 struct NextFence {
   std::uint64_t value;
   bool restarted;  // see Lease::fence_restarted
@@ -102,11 +104,13 @@ std::vector<Reservation> unkept_reservations(const LockFile& file, const std::ve
 std::vector<HolderIndex> indexes_of(const LockFile& file, const std::string& id);
 std::optional<HolderIndex> index_of(const LockFile& file, const std::string& id);
 
-// The holder index is stored in Holder::fingerprint, so that evicting each of many readers needs no search.
+// These two functions put the holder index into Holder::fingerprint and read it back, so that evicting each
+// of many readers needs no search.
 Holder with_index(Holder holder, HolderIndex index);
 std::optional<HolderIndex> index_in_fingerprint(const Holder& holder);
 
-// Whether the holder at `index` takes its hold back if the file is removed (Claim::reclaim).
+// Whether the holder at `index` will take its hold back if the file is removed: it has Claim::reclaim, and no
+// administrator has removed its hold.
 bool is_reclaiming(const LockFile& file, HolderIndex index);
 // How long others wait for a reclaiming holder to take the new file. That holder may check its file only once
 // a second, or be frozen.

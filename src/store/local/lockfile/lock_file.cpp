@@ -270,7 +270,8 @@ ByteRange LockFile::ticket_byte(Ticket ticket) {
   return {k_tickets + ticket, 1};
 }
 
-// Returns any locked ticket in [from, limit), as the kernel reports whichever lock it comes across first.
+// Returns one of the locked tickets in [from, limit). It need not be the lowest, as the kernel reports
+// whichever lock it comes across first.
 Result<std::optional<Ticket>> LockFile::any_ticket(Ticket from, Ticket limit) const {
   if (from >= limit) return std::nullopt;
   KLOCK_TRY(found, find({k_tickets + from, limit - from}, ByteLock::shared));

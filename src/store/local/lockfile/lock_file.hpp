@@ -57,7 +57,8 @@ inline constexpr int k_joiner_bits = 40;
 // finds the file still linked has a lock that counts. A query for a shared lock in [hold, join) reports only
 // exclusive locks, and so ignores all the shared kinds.
 //
-// Nothing blocks. All errors name the path. One thread at a time, except for the locks of a ByteWatch.
+// Nothing blocks. All errors name the path. One thread at a time may use the object, but a ByteWatch's thread
+// may lock bytes through fd() meanwhile.
 class LockFile {
  public:
   enum class Open { create, existing, look };  // `look` opens an existing file read-only
@@ -103,8 +104,8 @@ class LockFile {
   void drop_ticket(Ticket ticket);
   void drop_all();  // unlocks all our bytes, even if another process has a copy of the descriptor
 
-  // The following functions query the locks of other processes. Errors: also refused, if another program has
-  // locked the whole file with fcntl(2).
+  // The queries from here to holder_ticket() do not see the byte locks of this LockFile itself. Errors: also
+  // refused, if another program has locked the whole file with fcntl(2).
   Result<bool> is_held() const;
   Result<std::optional<ByteLock>> hold_kind() const;
   // The number of slots with which another process holds the lock, if that number differs from `slots`.
@@ -113,23 +114,25 @@ class LockFile {
   Result<std::vector<HolderIndex>> indexes() const;
   // Whether a reader or slot holder has locked a holder index in [from, limit).
   Result<bool> has_holder_in(HolderIndex from, HolderIndex limit) const;
-  // Like has_holder_in(), but joined runs count too, also those at k_exclusive_index.
+  // Like has_holder_in(), but runs that have joined a hold in that range count too. `from` may be
+  // k_exclusive_index.
   Result<bool> is_kept(HolderIndex from, HolderIndex limit) const;
   Result<bool> is_joined() const;  // whether any hold is joined
   Result<bool> is_joined(HolderIndex index) const;
-  Result<bool> is_joined(HolderIndex index, Joiner joiner) const;  // whether this run has joined
+  Result<bool> is_joined(HolderIndex index, Joiner joiner) const;  // whether `joiner` has joined that hold
   // The holder indexes whose holds have joined runs, ascending; this may include k_exclusive_index.
   Result<std::vector<HolderIndex>> joined_indexes() const;
   // Whether `hold`, `edit` or a ticket is locked exclusively. Readers, slot holders, joined runs and
   // reservations do not count.
   Result<bool> is_held_or_contested() const;
   // Like is_held_or_contested(), but shared locks count too, such as those of readers and slot holders.
+  // Joined runs and reservations still do not count.
   Result<bool> is_in_use() const;
   Result<bool> is_edited() const;
   Result<bool> is_closing() const;
   Result<bool> is_contested() const;  // whether `edit` or a ticket is locked
   Result<std::optional<Ticket>> last_ticket_before(Ticket limit) const;
-  Result<std::vector<Ticket>> tickets_before(Ticket limit) const;  // ascending, with the holder's ticket
+  Result<std::vector<Ticket>> tickets_before(Ticket limit) const;  // ascending; the holder's ticket counts
   Result<std::optional<Ticket>> holder_ticket() const;
 
   // Changes the file's times, which wakes every process that watches the file with inotify. Best effort.
@@ -139,8 +142,8 @@ class LockFile {
   // file.
   void keep_fresh(Instant until);
 
-  // Precondition: is_current() is true, and either try_edit() or both try_hold() and try_lock_for_unlink()
-  // have succeeded.
+  // Removes the file. Precondition: is_current() is true, and either try_edit() or both try_hold() and
+  // try_lock_for_unlink() have succeeded.
   Status unlink_now();
 
   // Reads the content up to the first NUL, or `limit` bytes. An error or an empty region gives "".

@@ -14,7 +14,7 @@ namespace klock {
 namespace {
 
 constexpr time_t k_fresh_margin = 60;  // seconds
-constexpr off_t k_borrowed_at = 8160;  // see records.hpp
+constexpr off_t k_borrowed_at = 8160;  // an offset in the file; records.hpp has the layout
 constexpr std::string_view k_borrowed = "borrowed by klock";
 
 // Returns 0 or an errno.

@@ -35,7 +35,7 @@ struct HoldRecord {
   std::optional<std::string> prefix;  // the prefix under which the lock is listed; set only with --key
   ProcessInfo who;
   std::int64_t since_wall_ms = 0;
-  std::int64_t acquired_ns = 0;  // BootClock
+  std::int64_t acquired_ns = 0;  // when the hold began, on BootClock
   std::uint64_t fence = 0;
   Mode mode = Mode::exclusive;
   std::size_t slots = 0;
@@ -52,7 +52,7 @@ struct WaitRecord {
   Ticket ticket = 0;
   ProcessInfo who;
   Mode mode = Mode::exclusive;
-  std::int64_t since_ns = 0;  // BootClock
+  std::int64_t since_ns = 0;  // when the waiter joined the queue, on BootClock
   // The waiter did not take the free lock within its timeout, so others need not wait for it again.
   bool overtaken = false;
   // The BootClock time at which the free lock was offered to the waiter; 0 if there is no open offer.
@@ -78,18 +78,20 @@ void put_hold_in_locks(LockFile& file, HoldRecord record, HolderIndex index);
 void share_hold_in_locks(LockFile& file, HolderIndex index);
 Status clear_hold(LockFile& file, HolderIndex index = k_exclusive_index);
 std::optional<HoldRecord> read_hold(const LockFile& file, HolderIndex index = k_exclusive_index);
-// Whether a hold record was ever written at `index`, even if it has been truncated or cleared since.
+// Whether the file has the beginning of a hold record at `index`. That is also so if the record was written
+// only in part, or if clear_hold() has cleared it.
 bool was_hold_written(const LockFile& file, HolderIndex index);
 // All holder indexes that have or had a record are below this number.
 HolderIndex holder_record_count(const LockFile& file);
-// The holder indexes that may have a record, ascending. Holes in the file are skipped, so a huge sparse file
-// does not make the list long.
+// The holder indexes that may have a record, ascending and without k_exclusive_index. Holes in the file are
+// skipped, so a huge sparse file does not make the list long.
 std::vector<HolderIndex> written_indexes(const LockFile& file);
-// Whether the record that was written at `index` has this id. Much quicker than read_hold().
+// Whether the record at `index` in the file has this id. Much quicker than read_hold(), but does not see a
+// record that is kept in byte locks.
 bool is_written_with(const LockFile& file, HolderIndex index, const std::string& id);
 
 Status write_fence(LockFile& file, std::uint64_t fence);
-std::uint64_t read_fence(const LockFile& file);  // 0: none
+std::uint64_t read_fence(const LockFile& file);  // 0: no fence is stored
 
 Status write_wait(LockFile& file, const WaitRecord& record);
 std::optional<WaitRecord> read_wait(const LockFile& file, Ticket ticket);

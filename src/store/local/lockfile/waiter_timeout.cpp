@@ -58,8 +58,8 @@ Offers offer_lock(LockFile& file, const std::vector<Ticket>& waiters, Instant no
     if (!is_first) continue;
     offers.since = offered;
     const bool stopped = is_known_to_be_stopped(*wait, origin);
-    // Wake the stopped waiter, so that it clears this offer if it is continued in time but cannot take the
-    // lock yet.
+    // Leave an inotify event for the stopped waiter. If it is continued in time, the event makes it clear
+    // this offer, even if it cannot take the lock yet.
     if (stopped && is_new) file.touch();
     // In an ordinary hand-over the first waiter is about to take the lock, and the others need no offer.
     if (!stopped && now < offers.answers_due) break;
@@ -98,7 +98,7 @@ void show_alive(LockFile& file, Ticket mine) {
   if (!wait || (!wait->overtaken && wait->offered_ns == 0)) return;
   wait->overtaken = false;
   wait->offered_ns = 0;
-  // An older klock drops these two fields when it rewrites our record to overtake us.
+  // An older klock drops `quick` and `process` when it rewrites our record to overtake us, so set them again.
   wait->quick = true;
   wait->process = getpid();
   (void)write_wait(file, *wait);

@@ -114,8 +114,8 @@ Result<Step> Admission::recheck(const LockFile& file, bool skips_queue) {
   return joined ? Step::joined : Step::held;
 }
 
-// Whether joined runs keep a hold that conflicts with our claim. For a slot holder that includes the hold in
-// its own slot, once it has chosen one.
+// Whether joined runs keep a hold that conflicts with our claim. Once we have chosen a slot, a joined hold in
+// that slot conflicts too.
 Result<bool> Admission::is_joined(const LockFile& file) const {
   if (local_->is_exclusive()) return file.is_joined();
   KLOCK_TRY(joined, file.is_joined(k_exclusive_index));

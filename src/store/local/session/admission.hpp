@@ -16,7 +16,7 @@ enum class Step {
   held,       // we have the lock
   busy,       // a holder or an earlier waiter is in our way
   no_room,    // all slots are taken, or another user holds the lock
-  cooldown,   // a reservation keeps the lock taken
+  cooldown,   // a reservation (a cooldown or a detached hold) keeps the lock taken
   joined,     // runs that have joined the last hold still keep the lock
   completed,  // the work of Claim::once is done already
   again,      // another process is just changing, removing or queueing in the file; try again

@@ -12,7 +12,8 @@ Result<std::optional<FoundHold>> find_covering(const LockFile& file, const Token
 }
 
 // Whether `claim` gets a reader's hold of its own beside an ancestor's hold of `mode`, instead of joining
-// that hold. Errors: config, if the claim asks for more than the ancestor has.
+// that hold. Errors: config, if the claim asks for a stronger mode than the ancestor has, or for another
+// number of slots.
 Result<bool> goes_beside(const Claim& claim, Mode mode, std::size_t slots) {
   if (mode == Mode::exclusive) return false;
   if (claim.mode == Mode::shared) return true;
@@ -69,8 +70,8 @@ Result<Step> Admission::become_part_of(LockFile& file, const FoundHold& hold) {
   return Step::held;
 }
 
-// Joins an ancestor's hold that belongs to another user. We lock nothing in our own lock file, because the
-// waiters in that file are waiting for our ancestor.
+// Joins an ancestor's hold whose record is in another lock directory, usually another user's. We lock nothing
+// in our own lock file, because the waiters in that file are waiting for our ancestor.
 Result<Step> Admission::join_as_guest() {
   KLOCK_TRY(hold, local_->find_elsewhere(*state_.cross_user, local_->claim.ancestors));
   if (!hold) return Step::busy;

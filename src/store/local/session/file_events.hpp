@@ -26,7 +26,8 @@ class FileEvents {
   // which is IN_ATTRIB, like an unlink.
   static constexpr std::uint32_t k_changes = IN_ATTRIB | IN_DELETE_SELF | IN_MOVE_SELF;
 
-  // Starts to watch the lock file, unless it is watched already. Returns false if inotify is not available.
+  // Starts to watch the lock file, unless it is watched already. Returns false if inotify is not available or
+  // the file cannot be watched.
   bool open(const std::string& lock_file);
   // Also watches `path`. Returns false if that is not possible.
   bool add(const std::string& path, std::uint32_t kinds);

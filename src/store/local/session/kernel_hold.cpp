@@ -81,7 +81,8 @@ void KernelHold::watch_files() {
     events_.close();
 }
 
-// Whether check() would report something new.
+// Whether check() has something new to deal with: the lock file or the cross-user file is gone, or a request
+// to stop or release has not been reported yet. Also keeps the lock file's date fresh.
 Result<bool> KernelHold::has_changed() {
   KLOCK_TRY(current, is_file_current());
   if (!current || state_.cross_user->has_vanished()) return true;
@@ -134,7 +135,8 @@ Status KernelHold::set_command_started(bool started) {
 }
 
 Result<ReleaseResult> KernelHold::release(const HoldEnd& end, Instant deadline, Interrupt interrupt) {
-  // A kernel lock ends with the processes that keep it, so a lost hold leaves nothing to do.
+  // TokenHold deals with a repeated release. For a lost hold it does nothing, which is enough, as a kernel
+  // lock ends with the processes that keep it.
   if (!state_.lease || end.kind == EventKind::lost)
     return TokenHold(local_).release(end, deadline, interrupt);
   const Claim& claim = local_->claim;

@@ -27,7 +27,8 @@ bool KernelHold::may_have_had_rival() const {
   return std::any_of(events.begin(), events.end(), is_rival);
 }
 
-// Takes the lock in the new file, skipping the queue and keeping our old fence.
+// Takes the lock in the new file, skipping the queue and keeping our old fence. Returns nullopt if somebody
+// else has the lock, or may have had it meanwhile.
 Result<std::optional<HolderIndex>> KernelHold::hold_again(LockFile& file) {
   KLOCK_TRY(taken, local_->try_hold_byte(file));
   KLOCK_TRY(joined, local_->is_exclusive() ? file.is_joined() : file.is_joined(k_exclusive_index));
@@ -64,8 +65,9 @@ Result<bool> KernelHold::reclaim_once() {
   return true;
 }
 
-// Takes our hold back in a new lock file. Returns false if the hold is lost. A joined run waits for its
-// holder to reclaim, and then joins again.
+// Takes our hold back in a new lock file. Returns false if the hold is lost: its holder has no
+// Claim::reclaim, or the attempt has failed. A joined run waits for its holder to reclaim, and then joins
+// again.
 bool KernelHold::reclaim() {
   if (!(state_.joined ? is_reclaiming(*file_, state_.index) : local_->claim.reclaim)) return false;
   const Instant limit = BootClock::now() + (state_.joined ? k_reclaim_time : k_newcomer_time);

@@ -77,7 +77,8 @@ void LocalAcquisition::detach() {
   collect_some_garbage(*local_->directory);
 }
 
-// For a claim that has no ticket yet: takes the lock, or a place in the queue.
+// For a claim that has no ticket yet: takes the lock if possible, and otherwise, with `enqueue`, a place in
+// the queue.
 Result<Attempt> LocalAcquisition::enter(bool enqueue, Instant deadline, Interrupt interrupt) {
   for (int round = 0; round < k_rounds; ++round) {
     if (round > 0 && !pause_round(round, deadline, interrupt)) return Interrupted{};
@@ -141,7 +142,8 @@ Result<std::optional<Attempt>> LocalAcquisition::after_newcomer_step(std::shared
   }
   if (!enqueue) {
     KLOCK_TRY(busy, describe_busy(*file));
-    // Another user holds the lock, so we may have created the file in vain.
+    // Step::no_room can mean that another user holds the lock. Then we may have created the file in vain;
+    // tidy_up() removes it only if it is unused.
     if (step == Step::no_room) tidy_up(local_->path);
     return Attempt(std::move(busy));
   }
@@ -221,7 +223,7 @@ Result<Step> LocalAcquisition::try_as_waiter() {
     if (mine) record_overtaken(file, place_.idle);
   }
   if (mine && place_.watch) {
-    place_.watch->abandon();  // it waits for another waiter's ticket, so it has locked nothing for us
+    place_.watch->abandon();  // the watch waits for another waiter's ticket, so it has locked nothing
     place_.watch.reset();
   }
   if (place_.watch) {
@@ -236,8 +238,8 @@ Result<Step> LocalAcquisition::try_as_waiter() {
     if (before) {
       return sleep_on(LockFile::ticket_byte(*before), ByteWatch::For::learn);
     }
-    // While another user holds the lock, we get here often. Do not lock `hold` for each check: if we were
-    // frozen with `hold`, our whole queue would stop.
+    // While we wait for a slot or for another user's hold, we poll and so get here often. Do not lock `hold`
+    // for each check: if we were frozen with `hold`, our whole queue would stop.
     if (place_.no_room && !local_->others_leave_room(cross_user(), local_->claim.mode)) return Step::no_room;
     KLOCK_TRY(taken, local_->try_hold_byte(file));
     if (!taken)

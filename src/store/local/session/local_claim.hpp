@@ -48,7 +48,8 @@ struct LocalClaim {
   // Whether the holds of other users are likely to leave room for a holder of `mode`. Returns true after an
   // error, which the attempt that follows will report.
   bool others_leave_room(CrossUserLock& cross_user, Mode mode) const;
-  // Finds a hold with one of these tokens whose record is in another lock directory than ours.
+  // Finds a hold that has the id of one of `tokens`, and whose record is not in our lock directory. Cooldowns
+  // do not count.
   Result<std::optional<PublicHold>> find_elsewhere(CrossUserLock& cross_user,
                                                    const std::vector<Token>& tokens) const;
   // The result of a renewal that has lost the cross-user lock: NotMine if somebody else has it, and otherwise

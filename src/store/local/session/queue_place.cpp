@@ -123,8 +123,8 @@ Result<bool> QueuePlace::may_overtake(const LocalClaim& local, CrossUserLock& cr
   const Offers offers = offer_lock(*file, before, now, local.claim.who.origin);
   if (before != idle) {
     idle = std::move(before);
-    // Count from our last check at the earliest. An older offer came from a waiter that could have taken the
-    // lock at that time, whereas we could not.
+    // Count from our last check at the earliest. An older offer was made by another process, for which the
+    // lock was free at a time when it was not yet free for us.
     idle_since = std::max(last_check, offers.since);
   }
   if (idle.empty()) return false;
@@ -148,8 +148,8 @@ Result<bool> is_queue_frozen(const LocalClaim& local, CrossUserLock& cross_user,
 
 Result<Wake> QueuePlace::wait_for_change(const LocalClaim& local, CrossUserLock& cross_user, Instant until,
                                          Interrupt interrupt) {
-  // Only the first two waiters get an inotify instance. The second needs one because it may become the first
-  // without being woken.
+  // Only a waiter with at most one ticket ahead gets an inotify instance. The waiter behind that one ticket
+  // needs it because it may become the first without being woken.
   if (ticket && ahead <= 1) {
     if (watch && BootClock::now() < watch_from) {
       KLOCK_TRY(wake, sleep(local, cross_user, std::min(until, watch_from), interrupt));

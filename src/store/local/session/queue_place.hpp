@@ -20,7 +20,7 @@ struct QueuePlace {
   std::shared_ptr<ByteWatch> watch;        // wakes us when the byte that we wait for is free
   std::shared_ptr<ByteWatch> front_watch;  // far back in the queue: wakes us when we get near the front
   FileEvents events;
-  std::size_t ahead = 0;       // how many tickets were before ours at the last check, with the holder's
+  std::size_t ahead = 0;       // tickets before ours at the last check, including the holder's
   bool behind_holder = false;  // the only ticket before ours is the holder's
   bool cooldown = false;       // we are first, and wait for a reservation, which has no byte to sleep on
   bool no_room = false;        // we are first, and wait for a slot or for another user
@@ -28,9 +28,9 @@ struct QueuePlace {
   std::vector<Ticket> idle;                        // waiters ahead of us that have not taken the free lock
   Instant idle_since{};                            // when the lock became free for the `idle` waiters
   Instant overtake_at = k_never;                   // when we stop waiting for the `idle` waiters
-  bool overtake = false;                           // `overtake_at` has passed
+  bool overtake = false;                           // `overtake_at` has passed; the next attempt overtakes
   Instant checked_at = BootClock::now();           // when we last checked whether we could take the lock
-  Instant watch_from = checked_at + k_short_wait;  // a wait on `watch` opens `events` only from then on
+  Instant watch_from = checked_at + k_short_wait;  // until then, a wait on `watch` does without inotify
   // Set once the lock file is found removed. Until this time at the latest, we stay in the removed file so
   // that its holder can take the lock in the new file first (Claim::reclaim).
   Instant move_at = k_never;
@@ -56,9 +56,9 @@ struct QueuePlace {
   Result<Wake> sleep(const LocalClaim& local, CrossUserLock& cross_user, Instant until, Interrupt interrupt);
 };
 
-// For a newcomer: whether the lock is free for it, but there are waiters, whose timeouts have all run out
-// (waiter_timeout.hpp). If so, records them as overtaken. This call starts the timeouts if needed. They keep
-// running after the newcomer has left, so a later newcomer can overtake.
+// Whether only waiters stand between a newcomer and the lock, and all their timeouts have run out
+// (waiter_timeout.hpp). If so, records those waiters as overtaken. False if nobody waits. This call starts
+// the timeouts if needed. They keep running after the newcomer has left, so a later newcomer can overtake.
 Result<bool> is_queue_frozen(const LocalClaim& local, CrossUserLock& cross_user, LockFile& file);
 
 }  // namespace klock

@@ -168,7 +168,8 @@ Result<Released> TokenHold::end_hold(std::shared_ptr<LockFile> file, std::option
     tidy_up(local_->path);
     return written ? Released::done : Released::gone;
   }
-  // In the guard's release, the last copy of the hold's descriptor is just being closed.
+  // Without Claim::by_token the caller is the guard, and the hold is about to end with the last copy of its
+  // descriptor.
   if (hold && !local_->claim.by_token) return Released::done;
   if (hold) return ask_to_release(*file, hold->index, deadline, interrupt);
   KLOCK_TRY(kind, file->hold_kind());

@@ -22,7 +22,7 @@ class TokenHold final : public Hold {
     return sleep_until(until, interrupt) ? Wake::timeout : Wake::interrupted;
   }
   Result<ReleaseResult> release(const HoldEnd& end, Instant deadline, Interrupt interrupt) override;
-  Status set_command_started(bool) override { return {}; }  // the record has the cooldown already
+  Status set_command_started(bool) override { return {}; }  // only a KernelHold records a cooldown
 
  private:
   Result<Renewal> confirm_without_hold(const LockFile& file) const;

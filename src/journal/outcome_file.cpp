@@ -48,9 +48,9 @@ Status write_in_place(const std::string& path, const std::string& text, int flag
   return write_all(file.get(), text, path);
 }
 
-// Returns 1 or 2 if `path` names our standard output or error, as "/dev/stderr" and "/dev/fd/2" do. Such a
-// path must neither be replaced nor opened: a reopened file would be written from its start, and a socket
-// cannot be opened at all.
+// Returns 1 or 2 if `path` is one of the usual names of our standard output or error, such as "/dev/stderr".
+// Such a path must neither be replaced nor opened: a reopened file would be written from its start, and a
+// socket cannot be opened at all.
 std::optional<int> standard_descriptor(const std::string& path) {
   if (path == "/dev/stdout" || path == "/dev/fd/1" || path == "/proc/self/fd/1") return 1;
   if (path == "/dev/stderr" || path == "/dev/fd/2" || path == "/proc/self/fd/2") return 2;

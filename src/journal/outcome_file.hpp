@@ -9,9 +9,10 @@
 namespace klock {
 
 // Replaces the file `path` with `text` atomically, keeping its owner and mode. The file is written to
-// directly if it cannot be replaced: if it is not a regular file, has a hard link or an ACL, is another
-// user's, or is in a directory that we may not write to. But a regular file that we may not write to is
-// replaced if possible, even if its owner changes. Errors: system.
+// directly if it cannot be replaced: if it is not a regular file, names an open descriptor (/dev/fd/N), has a
+// second hard link or an ACL, has an owner that we cannot set, or is in a directory that we may not write to.
+// But a regular file that we may not write to is replaced if possible, even if its owner changes. Errors:
+// system.
 Status write_outcome(const std::string& path, const std::string& text);
 
 }  // namespace klock

@@ -71,8 +71,8 @@ void RecordingHold::record_end(EventKind kind, Recorder::To to) {
   static_cast<void>(recorder_->record(end, to));
 }
 
-// With `stop_request` the hold was removed by force. The remover has written that to the store's log, so only
-// the audit file gets the event.
+// Logs that the hold is lost. If there is a `stop_request`, the hold was removed by force. The remover has
+// written that to the store's log, so only the audit file gets the event.
 void RecordingHold::record_loss(std::optional<StopRequest> stop_request, std::string reason) {
   stop_request_ = std::move(stop_request);
   reason_ = std::move(reason);

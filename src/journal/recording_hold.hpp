@@ -39,7 +39,8 @@ class RecordingHold final : public Hold {
   void record_renewal(const Renewal& renewal);
   void record_loss(std::optional<StopRequest> stop_request, std::string reason);
   bool is_unattended(Instant deadline, Interrupt interrupt);
-  // Whether this is the guard, which releases the hold because the klock process is gone.
+  // Whether the hold is attached without Claim::by_token. The guard attaches in that way, to release the hold
+  // after the klock process has gone.
   bool is_guards_release() const { return is_attached_ && !claim_.by_token; }
   bool lacks_end(Instant deadline, Interrupt interrupt) const;
   std::optional<Holder> joined_hold(Instant deadline, Interrupt interrupt) const;

@@ -45,8 +45,8 @@ class RecordingStore final : public LockStore, History {
     return facets;
   }
 
-  // If the store logs events itself, `event` goes only to the store's log. The audit file has got the same
-  // news another way: as a fallback's event from the host's store, or as `forced` from evict().
+  // If the store logs events itself, `event` goes only to the store's log, because the audit file already has
+  // an event for it: one that the local store of a fallback has written, or `forced` from evict().
   Status record(const Event& event, Instant deadline, Interrupt interrupt) override {
     return inner().capabilities().logs_events ? inner().history().record(event, deadline, interrupt)
                                               : recorder_->record(event);
@@ -90,8 +90,8 @@ std::vector<Result<EvictionResult>> RecordingStore::evict(const EvictionRequest&
   auto results = inner().evict(request, holders);
   for (std::size_t i = 0; i < results.size(); ++i) {
     if (!results[i] || results[i]->outcome != Eviction::done) continue;
-    // A process that is asked to stop writes the end to the store's log itself. We do that for a hold that
-    // was removed: with How::remove, or because no process keeps it.
+    // A process that is asked to stop writes the end of its hold to the store's log itself. We write the end
+    // there only if the hold was removed: by How::remove, or because no process keeps it.
     const bool holder_logs = request.how == EvictionRequest::How::ask && holders[i].who.pid != 0;
     record_forced(request.lock, holders[i], request.stop,
                   holder_logs ? Recorder::To::audit_file : Recorder::To::all);

@@ -13,7 +13,8 @@ namespace klock {
 // Where events go besides the store's log, and whom to tell if an event cannot be written.
 struct Journal {
   std::string audit_file;  // see write_audit(); empty: none
-  // Called, from any thread, when an event could not be written to the audit file or to the log.
+  // `audit_failed` is called when an event could not be written to the audit file, and `log_failed` when it
+  // could not be written to the store's log. Any thread may call them.
   std::function<void(const Error& error)> audit_failed;
   std::function<void(const Error& error)> log_failed;
 };

@@ -25,7 +25,7 @@ struct DerElement {
   Der whole;
   Der content;
   int tag;
-  bool is_version;  // the optional first field of a certificate
+  bool is_version;  // the tag is context-specific, as that of a certificate's optional version field is
 };
 
 // Removes the first element from `rest`, and returns it. nullopt: there is no whole element.
@@ -44,7 +44,7 @@ std::optional<DerElement> take_element(Der& rest) {
                     tag_class == V_ASN1_CONTEXT_SPECIFIC};
 }
 
-// Hashes the ASCII letters and digits of a string, in any encoding and any case.
+// Hashes the ASCII letters and digits of a string. The hash does not depend on encoding or case.
 std::uint64_t hash_of_text(const DerElement& text) {
   const std::size_t width = text.tag == V_ASN1_BMPSTRING ? 2 : text.tag == V_ASN1_UNIVERSALSTRING ? 4 : 1;
   std::uint64_t hash = 0;
@@ -56,9 +56,9 @@ std::uint64_t hash_of_text(const DerElement& text) {
   return hash;
 }
 
-// Names that X509_NAME_cmp() finds equal have the same hash: it ignores encoding, case, spaces and the order
-// of the attributes. A collision only costs time. Parsing each name for that comparison would cost more than
-// the handshake's own checks. nullopt: `name` is damaged.
+// Hashes an X.509 name. The hash ignores encoding, case, spaces and the order of the attributes, so names
+// that X509_NAME_cmp() finds equal have the same hash. A collision only costs time. Parsing each name for
+// X509_NAME_cmp() would cost more than the handshake's own checks. nullopt: `name` is damaged.
 std::optional<std::uint64_t> hash_of_name(Der name) {
   const auto sets = take_element(name);
   if (!sets) return std::nullopt;
@@ -84,8 +84,8 @@ std::optional<std::uint64_t> hash_of_name(const X509_NAME* name) {
   return X509_NAME_get0_der(name, &bytes, &size) == 1 ? hash_of_name(Der(bytes, size)) : std::nullopt;
 }
 
-// RFC 5280, 4.1: the subject follows the version, the serial number, the algorithm, the issuer and the
-// validity.
+// Hashes the subject of the certificate in `rest`. By RFC 5280, 4.1, the subject follows the version, the
+// serial number, the algorithm, the issuer and the validity.
 std::optional<std::uint64_t> hash_of_subject(Der rest) {
   std::optional<DerElement> element;
   for (int depth = 0; depth < 2; ++depth) {
@@ -101,7 +101,7 @@ std::optional<std::uint64_t> hash_of_subject(Der rest) {
   return hash_of_name(element->whole);
 }
 
-// Empty if `lines` are not base64.
+// Returns no bytes if `lines` are not base64.
 std::vector<unsigned char> decode_base64(std::string_view lines) {
   std::string digits;
   digits.reserve(lines.size());

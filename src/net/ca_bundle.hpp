@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
-// A PEM file of many certificate authorities, of which only those are parsed that a server's chain names.
+// An index of a PEM file with many certificate authorities, so that only those that a server's chain needs
+// are parsed.
 // OpenSSL needs half a millisecond for each certificate, and a system has about 150.
 #pragma once
 
@@ -16,8 +17,9 @@ namespace klock {
 // Immutable, so several threads may use one bundle. Nothing blocks.
 class CaBundle {
  public:
-  // Reads the subjects of the certificates in `pem`. Returns nullptr if there are only a few, or if the text
-  // has anything unusual or damaged; the caller then leaves the whole file to OpenSSL.
+  // Reads the subjects of the certificates in `pem`. Returns nullptr if there are fewer than four
+  // certificates, or if the text has anything unusual or damaged; the caller then leaves the whole file to
+  // OpenSSL.
   static std::unique_ptr<const CaBundle> index(std::string pem);
 
   // Adds to the store of `verification` every certificate that could become part of its chain: those whose
@@ -28,7 +30,7 @@ class CaBundle {
  private:
   struct Entry {
     std::uint64_t subject_hash;
-    std::size_t begin;  // of its PEM block in `pem_`
+    std::size_t begin;  // the offset of the certificate's PEM block in `pem_`
     std::size_t size;
   };
 

@@ -13,9 +13,9 @@ namespace klock {
 enum class Cause {
   interrupted,   // the caller's interrupt was raised
   timeout,       // no answer by the deadline
-  no_contact,    // could not connect
+  no_contact,    // the host was not found, or the connection could not be opened
   closed,        // an existing connection ended
-  later,         // the server says to retry later (LOADING, BUSY, ...)
+  later,         // retry after a pause: the server says LOADING or BUSY, or no master is reachable yet
   no_script,     // the server does not know the script's hash: send its text
   no_scripting,  // this user may not run scripts, or the server has none
   // Setting up the connection (AUTH, SELECT, the check of the server's kind) has failed. The request was sent
@@ -23,11 +23,11 @@ enum class Cause {
   login,
   no_permission,  // the ACL forbids this command, key or channel
   tls,            // TLS failed: certificates or protocol
-  not_master,     // the server is a replica, or has left its Cluster: another server is in charge
+  not_master,     // the server is a replica, or its Cluster is down for it: look for the master again
   moved,          // another server of the Cluster has the slot (Fault::server)
   ask,            // the slot is being moved: send only this request to Fault::server
   split,          // the slot is being moved, and its keys are on two servers
-  final           // any other failure; trying again does not help
+  final           // any other failure; an immediate retry does not help
 };
 
 struct Fault {

@@ -38,7 +38,7 @@ constexpr std::size_t k_longest_answer = 64UL * 1024;
 constexpr Duration k_slow_lookup = std::chrono::milliseconds(100);
 constexpr Duration k_lookup_time = std::chrono::milliseconds(10);
 constexpr Duration k_fresh_addresses = std::chrono::seconds(10);
-constexpr int k_no_such_host = 2;  // getent's status
+constexpr int k_no_such_host = 2;  // the exit status of getent, and of our own resolver, for an unknown host
 
 // A resolver starts a process that writes the addresses of `host` to `out`. It returns 0 or an errno value.
 using Resolver = int (*)(const std::string& host, Fd out, pid_t& pid);
@@ -152,7 +152,8 @@ class Lookup {
   explicit Lookup(std::string host) : host_(std::move(host)) {}
   const std::string& host() const { return host_; }
 
-  // Behaves like look_up(). After a timeout, the next call continues the same lookup.
+  // Behaves like look_up(), but ignores the remembered addresses of slow names. After a timeout, the next
+  // call continues the same lookup.
   Io<std::vector<std::string>> await(Instant deadline, Interrupt interrupt) {
     constexpr std::array<Resolver, 2> k_resolvers{start_getent, start_own_resolver};
     if (host_.starts_with('-')) return no_host();  // getent might take it for an option

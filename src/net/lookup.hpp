@@ -17,10 +17,10 @@ namespace klock {
 // DNS. Faults: interrupted, timeout, no_contact (no such name), final.
 Io<std::vector<std::string>> look_up(const std::string& host, Instant deadline, Interrupt interrupt);
 
-// Looks up all `hosts` in parallel, until the deadline or until shortly after the first answer. This helps a
-// caller that gives each of several servers too little time for a slow lookup. The addresses of slow names
-// are remembered, and from then on look_up() returns them at once. Returns true if the remembered addresses
-// have changed, so that another try is worthwhile.
+// Looks up all `hosts` in parallel, until the deadline at most. Once one name is found, the others get at
+// most half of the remaining time. This helps a caller that gives each of several servers too little time for
+// a slow lookup. The addresses of slow names are remembered, and from then on look_up() returns them at once.
+// Returns true if the remembered addresses have changed, so that another try is worthwhile.
 bool look_up_slow_names(const std::vector<std::string>& hosts, Instant deadline, Interrupt interrupt);
 
 }  // namespace klock

@@ -108,7 +108,8 @@ int verify_with_bundle(X509_STORE_CTX* verification, void* bundle) noexcept {
   return X509_verify_cert(verification) > 0 ? 1 : 0;
 }
 
-// Trusts the authorities in `pem` without parsing them yet. False: they have to be parsed now.
+// Trusts the authorities in `pem` without parsing them yet. Returns false, and trusts nothing, if CaBundle
+// does not index `pem`: the caller must then parse it.
 bool trust_lazily(ContextParts& parts, const std::string& pem) {
   ERR_set_mark();
   parts.bundle = CaBundle::index(pem);
@@ -119,7 +120,8 @@ bool trust_lazily(ContextParts& parts, const std::string& pem) {
   return true;
 }
 
-// False: the file is missing, or has no certificates.
+// Trusts the authorities in the file `path`. Returns false if the file is missing, or no certificates can be
+// loaded from it.
 bool trust_system_file(ContextParts& parts, const std::string& path) {
   struct stat status {};
   const bool is_regular = ::stat(path.c_str(), &status) == 0 && S_ISREG(status.st_mode);
@@ -135,7 +137,7 @@ void trust_system(ContextParts& parts) {
   trust_system_file(parts, chosen_file.empty() ? X509_get_default_cert_file() : chosen_file);
   SSL_CTX_set_default_verify_dir(context);
   SSL_CTX_set_default_verify_store(context);
-  // If this variable is set but empty, OpenSSL skips its default directory.
+  // If SSL_CERT_DIR is set but empty, OpenSSL skips its default directory.
   if (is_empty("SSL_CERT_DIR")) SSL_CTX_load_verify_dir(context, X509_get_default_cert_dir());
   if (!chosen_file.empty() || !variable_text("SSL_CERT_DIR").empty()) return;
   for (const char* directory : {"/etc/ssl/certs", "/etc/pki/tls/certs"})

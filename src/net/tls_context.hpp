@@ -14,11 +14,11 @@ namespace klock {
 // A context allows TLS 1.2 and 1.3, with OpenSSL's default ciphers.
 using TlsContext = std::shared_ptr<ssl_ctx_st>;
 
-// Returns the cached context. It is built on the first call, and again when one of its files has changed, as
-// certificates are short-lived. While the new files are missing or do not match, the old context stays in
-// use. No OpenSSL code runs before the first call. openssl.cnf is not read: it can ask for modules, which a
-// static program must not load. Thread-safe. Blocks while it reads files. Errors: config (unreadable, no PEM,
-// a key with a password, a key of another certificate), system.
+// Returns the cached context. It is built on the first call, and again for other settings or when one of the
+// files in `settings` has changed, as certificates are short-lived. While the new files are missing or do not
+// match, the old context stays in use. No OpenSSL code runs before the first call. openssl.cnf is not read:
+// it can ask for modules, which a static program must not load. Thread-safe. Blocks while it reads files.
+// Errors: config (unreadable, no PEM, a key with a password, a key of another certificate), system.
 Result<TlsContext> tls_context(const TlsSettings& settings);
 
 }  // namespace klock

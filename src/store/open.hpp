@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// Opens the store that a URL names. Code outside store/ needs to know no kind of store.
+// Opens the store that a URL names. Code outside store/ need not know which kinds of store exist.
 #pragma once
 
 #include "config/settings.hpp"
@@ -13,8 +13,8 @@ namespace klock {
 // shows only the locks under `prefix`.
 std::unique_ptr<LockStore> open_store(const StoreUrl& url, const std::string& prefix);
 
-// Explains why this store's locks do not exclude everyone they should; nullopt if this host knows of no such
-// gap. Creates nothing.
+// Explains why the locks of a local store do not exclude everyone they should. Returns nullopt if no such gap
+// is found, and for every other kind of store. Creates nothing.
 std::optional<Finding> exclusion_gap(const StoreUrl& url);
 
 }  // namespace klock

@@ -6,11 +6,12 @@
 namespace klock::redlock {
 namespace {
 
-// The kinds of error that the user can do something about, the most certain first.
+// The kinds of error that the user can do something about. no_quorum() reports the first of these kinds whose
+// errors alone prevent a majority.
 constexpr std::array<ErrorKind, 3> k_actionable_kinds{ErrorKind::refused, ErrorKind::config,
                                                       ErrorKind::system};
 
-// The end of a message that names the servers with an error as silent; "" if there are none. Call it only if
+// Returns "; A, B: no answer" for the servers A and B that have an error, or "" if none has. Call it only if
 // no error has a text.
 std::string silent_ones(const std::vector<std::string>& servers,
                         const std::vector<std::optional<Error>>& errors) {

@@ -56,7 +56,7 @@ Ballot count(const Answers<Answer>& answers, const IsYes& is_yes) {
   return ballot;
 }
 
-// Whether a majority has answered.
+// Whether a majority has answered without an error.
 template <class Answer>
 bool is_quorate(const Answers<Answer>& answers) {
   return count(answers, [](const Answer&, std::size_t) { return true; }).is_carried();

@@ -18,7 +18,7 @@ struct Election {
   Ballot held;                               // yes: the server has granted us the lock
   Ballot joined;                             // yes: the server has let us join an ancestor's hold
   std::uint64_t fence = 0;                   // the greatest proposed fence, or that of the joined hold
-  std::optional<Instant> joined_until = {};  // how long a majority keeps the joined hold
+  std::optional<Instant> joined_until = {};  // until when a majority keeps the joined hold
   std::optional<Holder> holder = {};         // the other client with the most votes
   bool cooldown = false;
   std::size_t most_of_another = 0;  // how many servers have named `holder`

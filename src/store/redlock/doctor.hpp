@@ -24,8 +24,9 @@ void explain_scripts(std::vector<redis::ServerFindings>& servers, std::size_t co
 // Reports each server that the URL lists under several names, and that therefore has several votes.
 std::vector<Finding> judge_names(const std::vector<redis::ServerFindings>& servers);
 
-// Reports how many of the servers answer. `missing` has a text "host:port: why" for each server that does
-// not; the caller has made sure that a majority does answer.
+// Reports how many of the servers answer, as a warning if some are missing or the number of servers is even.
+// `missing` has a text "host:port: why" for each server that does not answer; the caller has made sure that a
+// majority does answer.
 Finding judge_majority(std::size_t servers, const std::vector<std::string>& missing);
 
 }  // namespace klock::redlock

@@ -147,7 +147,7 @@ std::vector<Event> EventMerger::merge(const std::vector<std::optional<std::vecto
       } else if (const auto known = at.find(numbered); known != at.end()) {
         Event& returned = merged[known->second];
         returned.wall_us = std::min(returned.wall_us, event.wall_us);
-        returned.fence = std::max(returned.fence, event.fence);  // a late vote has no fence
+        returned.fence = std::max(returned.fence, event.fence);  // 0 on a server that missed settle.lua
       }
     }
   }

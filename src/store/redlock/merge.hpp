@@ -17,8 +17,9 @@
 namespace klock::redlock {
 
 // A hold is shown if a majority has it, or may have it when the silent servers are counted. If there is no
-// such hold, but so many servers are taken that nobody could get a majority, all holds are shown. Times are
-// those that a majority reaches; the fence is the greatest.
+// such hold, but so many servers are taken that nobody could get a majority, all holds are shown. A hold's
+// age and time left are the longest that a majority of the servers reach (the shortest, if too few report
+// them). Its fence is the greatest that any server reports.
 LockState merge_states(const LockName& lock, const std::vector<std::optional<LockState>>& answers);
 
 // Applies merge_states() to every lock that any server lists, and leaves out the locks that turn out to be
@@ -40,12 +41,13 @@ class EventMerger {
   std::map<std::string, Count> counts_;
 };
 
-// Joins the log positions of several servers into one, and splits it again. Empty: no position.
+// join_positions() packs one log position for each server into a string, and split_positions() unpacks that
+// string. A server without a position has an empty one.
 std::string join_positions(const std::vector<std::string>& positions);
 std::vector<std::string> split_positions(const std::string& joined, std::size_t servers);
 
-// Returns for each group the figures of the server that has counted the most events, with the time of the
-// last success that any server has seen. The result is sorted by group.
+// Returns for each group the figures of the server that has counted the most events other than expiries, with
+// the time of the last success that any server has seen. The result is sorted by group.
 std::vector<GroupStatistics> merge_statistics(
     const std::vector<std::optional<std::vector<GroupStatistics>>>& answers);
 

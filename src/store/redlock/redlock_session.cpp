@@ -18,8 +18,8 @@ constexpr Duration k_longest_time = Milliseconds(2000);
 constexpr Duration k_first_pause = Milliseconds(40);
 constexpr Duration k_longest_pause = Milliseconds(320);
 constexpr int k_tries_when_split = 4;
-// After a server has failed to vote, enough_votes() stops waiting for it. That lasts this many times
-// `server_time_`.
+// If a round of voting uses up `server_time_`, enough_votes() stops waiting for the servers that did not vote
+// in it. It does so for this many times `server_time_`.
 constexpr int k_silent_rounds = 16;
 // How long we still wait for slow servers after Enough::nearly.
 constexpr Duration k_grace = Milliseconds(100);

@@ -23,8 +23,8 @@ class RedlockSession final : public Hold {
  public:
   RedlockSession(const RedlockUrl& url, const std::string& prefix, Claim claim);
 
-  // SessionAcquisition calls these three. begin() does nothing, because voting needs threads and the caller
-  // may still fork.
+  // SessionAcquisition calls begin(), attempt() and cancel(). begin() does nothing, because voting needs
+  // threads and the caller may still fork.
   void begin(bool, Instant, Interrupt) {}
   Result<Attempt> attempt(bool enqueue, Instant deadline, Interrupt interrupt);
   void cancel(const WaitEnd& end, Instant deadline);
@@ -36,7 +36,7 @@ class RedlockSession final : public Hold {
   void prepare_fork() override { servers_.stop(); }
 
  private:
-  // The result of one try. nullopt: no result for the caller yet; another try may do better.
+  // The result of one round of voting. nullopt: a majority has answered, but we did not get the lock.
   using Try = Result<std::optional<Attempt>>;
 
   Enough enough_votes(const Answers<Attempt>& votes) const;
@@ -57,14 +57,14 @@ class RedlockSession final : public Hold {
   const Duration server_time_;            // the time limit for one server's answer
   Servers<redis::ScriptSession> servers_;
   std::vector<bool> ours_;             // for each server: it has confirmed our vote, hold or join
-  std::vector<bool> unheard_;          // for each server: no answer yet, so it may have our vote too
-  std::vector<Instant> silent_until_;  // for each server: until when enough_votes() ignores its silence
+  std::vector<bool> unheard_;          // for each server: it has not answered, but may have voted for us
+  std::vector<Instant> silent_until_;  // for each server: until when enough_votes() does not wait for it
   std::vector<bool> lacking_;          // for each server: it lacked the hold at a confirmed renewal
   std::optional<Holder> holder_;       // the other holder that the last try has found
   bool cooldown_ = false;
   bool holding_ = false;
   bool fence_restarted_ = false;
-  std::uint64_t fence_ = 0;  // while holding
+  std::uint64_t fence_ = 0;  // the fence of our own hold; see settled_fence()
   int early_renewals_ = 0;   // early renewals still to make, for a new hold that some servers lack
   bool joined_ = false;      // we have joined an ancestor's hold
   bool asked_ = false;       // we have asked for votes, so there may be some to give back

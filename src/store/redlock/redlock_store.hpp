@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
-// The Redlock store, whose locks a majority of independent Redis servers keeps. See redlock_session.hpp.
+// The Redlock store, which keeps each lock on a majority of several independent Redis servers. See
+// redlock_session.hpp.
 #pragma once
 
 #include "config/url/store_url.hpp"

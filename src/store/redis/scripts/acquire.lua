@@ -18,11 +18,11 @@
 --   10  the state of our entry in HOLDERS (see holder_of() in common.lua)
 --   11  and the rest: the tokens of our ancestors' holds
 -- Replies:
---   {'held', fence[, 'restarted']}                we hold the lock; 'restarted': the last fence was too large to count on from
+--   {'held', fence[, 'restarted']}                we hold the lock; 'restarted': see Lease::fence_restarted
 --   {'joined', fence, left (ms), token, mode}     we have joined an ancestor's hold, which these values describe
 --   {'completed', marker, left (ms)}              the marker of --once exists
 --   {'upgrade', mode}                             we ask for more than an ancestor's hold, which has this mode
---   {'slots', count}                              the holders use `count` slots, not our number
+--   {'slots', count}                              the holders use --slots `count`, and we use another number
 --   {'probe'}                                     this server needs a probe before the script; nothing was done
 --   {'busy', number, ahead, wait, holder, full, answer_due}
 --       number      our number in the queue

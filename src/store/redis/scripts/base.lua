@@ -1,5 +1,5 @@
 -- The first part of every script that uses the library files (see cmake/Scripts.cmake). Redis creates each function anew at
--- each call, so this file has only what the short paths (short_*.lua) need too.
+-- each call, so this file has only what the fast paths (short_*.lua) need too.
 local time = redis.call('TIME')
 local now_us = time[1] * 1000000 + time[2]
 local now = (now_us - now_us % 1000) / 1000

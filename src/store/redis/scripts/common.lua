@@ -11,10 +11,11 @@
 --   JOINED       sorted set: the runs that have joined a hold
 --   ONCE         the marker of --once, or K again if the claim has no marker
 --   INDEX, EVENTS, GROUPS, STATS, OTHER_STATS
---                the index, the log and the statistics of the prefix. A user who may not use them leaves them out.
--- On a Cluster the keys of the prefix lie in another slot, and the client sends K in place of INDEX. The script then collects
--- its updates for those keys in `notes`, and replies {packed updates ('': none), its own reply}. The client passes the updates
--- to notes.lua.
+--                the index, the log and the statistics, which all locks of a prefix share. The client leaves
+--                these keys out if its Redis user may not use them.
+-- If a Cluster has those five shared keys in another slot, the client sends K in place of INDEX. The script
+-- then collects its updates for those keys in `notes`, and replies {packed updates ('': none), its own
+-- reply}. The client passes the updates to notes.lua.
 local K, HOLDERS, WAITERS, QUEUE, FENCE, REQUESTS, READERS, SLOTS, JOINED, ONCE = unpack(KEYS, 1, 10)
 INDEX, EVENTS, GROUPS, STATS, OTHER_STATS = unpack(KEYS, 11)
 local notes = INDEX == K and {} or nil
@@ -135,10 +136,10 @@ local function joiners_of(token)
   return found, last
 end
 
--- Returns an error reply if this server must not give locks, although it may let a script write. That is a writable replica, or
--- (before Redis 6.2.7) a master with min-replicas-to-write and no replica. Otherwise returns nil, and whether the client must
--- send a probe (a plain write) to learn if the server has enough replicas: scripts cannot read
--- min-replicas-to-write.
+-- Returns an error reply if INFO shows that this server must not give locks, although it may let a script
+-- write. Such a server is a writable replica, or (before Redis 6.2.7) a master with min-replicas-to-write and
+-- no replica. Otherwise returns nil, and whether the client must send a probe (a plain write) to learn if the
+-- server has enough replicas: scripts cannot read min-replicas-to-write.
 local function not_in_charge()
   local asked, may = pcall(redis.acl_check_cmd, 'INFO')
   local info = (may or not asked) and redis.pcall('INFO', 'replication')
@@ -180,8 +181,8 @@ end
 
 -- Parses the entry of `token` in WAITERS. Returns nil if the entry is missing or damaged. Its format is
 --   alive_until(ms) since(ms) ttl(ms) polls(0|1) mode details
--- If the waiter was told when to poll next, its details begin with that time ("due", ms) until it has polled. An older klock
--- ignores that field.
+-- `polls` is 1 if the waiter does not listen on its channel. If the waiter was told when to poll next, its
+-- details begin with that time ("due", ms) until it has polled. An older klock ignores that field.
 local function waiter_of(token)
   local entry = redis.call('HGET', WAITERS, token)
   if not entry then return nil end
@@ -212,8 +213,9 @@ local function log(what, token, entry, facts, likely)
   if notes then notes[#notes + 1] = {now, event} else write_event(unpack(event)) end
 end
 
--- Logs the end of a hold. Only the step that removes the hold's entry from HOLDERS calls this, so the end is logged once. For a
--- hold in cooldown the end was logged when the cooldown began. `ended` is the time of the end (ms); nil means now.
+-- Logs the end of a hold. Only the script that removes the hold's entry from HOLDERS, or starts its cooldown,
+-- calls this, so the end is logged once. Does nothing for a hold that is in cooldown already. `ended` is the
+-- time of the end (ms); nil means now.
 local function log_end(what, token, holder, facts, ended)
   if not holder or holder.state == '1' then return end
   facts = facts or {}

@@ -1,5 +1,5 @@
--- On its own: renews an exclusive hold while its Cluster slot is being moved. The lock's keys then lie on two servers, and only
--- a script over a single key can run.
+-- On its own (without the library files): renews an exclusive hold while its Cluster slot is being moved. The
+-- lock's keys then lie on two servers, and only a script over a single key can run.
 -- KEYS:
 --   1  the lock's key
 -- ARGV:

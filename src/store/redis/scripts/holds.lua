@@ -94,8 +94,8 @@ local function evict(token)
   end
 end
 
--- Logs the removal of the hold that was shown. The end of a hold in cooldown is logged already, so for such a hold only the
--- request (who removed it, and why) is logged.
+-- Logs the forced removal of the hold that `shown` describes. The end of a hold in cooldown is logged
+-- already, so for such a hold only the request (who removed it, and why) is logged.
 local function log_removal(shown, token, holder, request)
   if holder and holder.state == '1' then return log('forced', token, holder, {'request', request}) end
   if holder then return log_end('forced', token, holder, {'request', request}) end
@@ -154,7 +154,8 @@ end
 
 look()
 
--- Returns the last fence, or 0 if there is none. Returns 0 and true if it is too large to count on from (k_fence_limit).
+-- Returns the last fence, or 0 if there is none. Returns 0 and true if the last fence has reached
+-- k_fence_limit (lease/hold.hpp).
 local function last_fence()
   local last = tonumber(redis.call('GET', FENCE) or '0') or 0
   if last < 9007199254740990 then return last end

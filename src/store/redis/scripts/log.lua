@@ -1,8 +1,9 @@
--- Writes the audit log (a stream) and the statistics. They only provide information: a lock must not fail because of them. This
--- file comes before common.lua, and before notes.lua.
+-- Writes the audit log (a stream) and the statistics. They only provide information: a lock must not fail
+-- because of them. The build puts this file in front of common.lua, or in front of notes.lua.
 local INDEX, EVENTS, GROUPS, STATS, OTHER_STATS
 
--- Whether an event can be added without any upkeep: the log and the statistics exist, and their expiry was renewed recently.
+-- Whether an event can be added without any upkeep: EVENTS, GROUPS and STATS exist, and the expiry of STATS
+-- was renewed within the last minute.
 local function is_kept_up()
   local left = STATS and redis.pcall('PTTL', STATS)
   return type(left) == 'number' and left > fresh and redis.pcall('EXISTS', EVENTS, GROUPS) == 2
@@ -14,8 +15,8 @@ local function number_at(key, field) return tonumber(redis.pcall('HGET', key, fi
 -- and ends in .5 once locks of the group have been acquired at least twice.
 local function is_regular(score) return type(score) == 'string' and string.find(score, '.', 1, true) end
 
--- Whether our group, which is not in GROUPS, was acquired before. OTHER_STATS remembers up to 4096 such
--- groups by their digests. If the answer is no, ours is added there.
+-- Whether a lock of our group, which is not in GROUPS, was acquired before. OTHER_STATS remembers up to 4096
+-- such groups by their digests. If the answer is no, ours is added there.
 local function comes_again()
   local digest = redis.sha1hex(STATS)
   local field, mark = 's' .. string.sub(digest, 1, 3), string.sub(digest, 4, 11)
@@ -79,7 +80,8 @@ local function count_result(key, result, at)
   if number_at(key, 'last_failure') < at then redis.pcall('HSET', key, 'last_failure', text(at)) end
 end
 
--- The result to count for a hold whose run has reported none: 'failed' if the run should have had a result, else ''.
+-- The result to count for a hold whose run has reported none: 'failed' if a run had the hold (state 0) and
+-- its details have "has_result":true, else ''.
 local function result_without_run(state, details)
   return state == '0' and string.find(details, '"has_result":true', 1, true) and 'failed' or ''
 end

@@ -4,7 +4,7 @@ local function leave_queue(token)
   redis.call('HDEL', WAITERS, token)
 end
 
--- Removes a waiter whose process is gone.
+-- Removes a waiter whose entry has expired or is missing. For an expired entry, logs that the waiter gave up.
 local function drop_waiter(token, waiter)
   leave_queue(token)
   if waiter then
@@ -28,7 +28,7 @@ local function forget_in_index()
   if INDEX and not notes and redis.pcall('EXISTS', K, QUEUE) == 0 then redis.pcall('ZREM', INDEX, K) end
 end
 
--- The --slots number of the other holders, if it differs from that of `mode`.
+-- Returns the --slots number of the present slot holders if `mode` asks for a different number, else nil.
 local function other_slots(mode)
   local cap = held == 'several' and cap_of(mode)
   local other = cap and redis.call('ZRANGE', SLOTS, '0', '0')[1]
@@ -55,9 +55,9 @@ local function wait_for(mode)
   return redis.call('PTTL', K)
 end
 
--- The waiter's timeout: how long (ms) its grant lasts; 0 or less if the timeout is over. If the lock was
--- already free (`lay_free`), the timeout counts from the time when the waiter's poll was due. So the timeouts
--- of frozen waiters overlap instead of adding up.
+-- Returns the length (ms) of the waiter's turn, which is how long its grant lasts; 0 or less if the turn is
+-- over. If the lock was already free (`lay_free`), the turn counts from the time when the waiter's poll was
+-- due. So the turns of frozen waiters overlap instead of adding up.
 local function turn_of(waiter, lay_free)
   local late = lay_free and waiter.due and math.max(now - waiter.due, 0) or 0
   return math.min(TURN - late, waiter.polls and TURN or waiter.ttl)
@@ -87,8 +87,9 @@ local function ask_for_sign(token, waiter)
   return math.min((waiter.due or now) - now, 0) + time_to_answer(waiter)
 end
 
--- Whether `waiter` has polled recently, and after the waiter `me` joined the queue. Such a waiter is not asked for another sign
--- of life, or the two would wake each other every second.
+-- Whether `waiter` has no overdue poll, and has last polled within three TURNs and after the waiter `me`
+-- joined the queue. Such a waiter is not asked for another sign of life, or the two would wake each other
+-- every second.
 local function has_answered(waiter, me)
   local mine = waiter_of(me)
   if not mine or (waiter.due and waiter.due <= now) then return false end
@@ -143,7 +144,8 @@ local function hand_over(me, my_mode, my_number)
     elseif waiter.polls or listens(token) then
       local life = turn_of(waiter, me)
       local alone = life > 0 and waiter.mode == 'exclusive'
-      -- Notify the waiters behind before the grant, since the server sends first what was published last.
+      -- Publish the grant after the messages to the later waiters: the server sends first what was published
+      -- last.
       if alone and not called then call_waiters(at + 1, life) end
       called = called or alone
       if not grant(token, waiter, life) then at = at + 1

@@ -118,7 +118,7 @@ end
 if place then
   if holder and holder.state == '1' then return {'done'} end
   redis.call('HDEL', REQUESTS, id_of(token))
-  -- A hold that was asked to stop has no cooldown.
+  -- Start the cooldown if some of --min-hold is left, unless the hold was asked to stop.
   if not request and holder and holder.since + holder.min_hold > now then
     local rest = holder.since + holder.min_hold - now
     log_it()
@@ -136,8 +136,8 @@ end
 evict(token)
 mark()
 if place or (waiter and not holder) then log_it(waiter) end
--- Raise the stored fence, so that a renewal of ours that is still on its way can neither restore the hold nor
--- add it to this server of a Redlock.
+-- If the caller reclaims or is a Redlock, raise the stored fence. A renewal of ours that is still on its way
+-- can then neither restore the hold nor add it to this server.
 local last = last_fence()
 local fence = (ARGV[2] > '1' or (ARGV[2] == '1' and holder)) and math.max(last, tonumber(holder and holder.fence or 0), tonumber(ARGV[9]))
 if fence then redis.call('SET', FENCE, text(fence + 1), 'PX', '86400000') end

@@ -27,7 +27,8 @@ if refusal then return refusal end
 local ancestor = joiner == '' and joined_by(token)
 if ancestor then token, joiner = ancestor, token end
 local request = redis.call('HGET', REQUESTS, id_of(token)) or ''
--- A request to release is meant for the first holder only. The runs that have joined the hold go on.
+-- A stop request with "released":true (see release.lua) is meant for the first holder only. The runs that
+-- have joined the hold go on.
 if joiner ~= '' and string.find(request, '"released":true', 1, true) then request = '' end
 
 -- A hold that a joined run restores gets state 2 (released by its holder), because the holder may have ended meanwhile.
@@ -104,8 +105,8 @@ if ttl > 0 and request == '' and ((ARGV[4] == '1' and may_restore(token, fence, 
   if ARGV[4] == '1' then log('reclaimed', token, mine, {'ttl', ARGV[2]}) end
   return {'reclaimed', request, text(ttl)}
 end
--- A hold that is older than ours is a stale record that a snapshot has brought back. Its job holds nothing, so in that case the
--- reply is 'gone' and not 'not_mine'.
+-- The reply is 'not_mine' if a conflicting hold is stored. But if that hold is older than ours, it is a stale
+-- record that a snapshot has brought back, and the reply is 'gone'.
 local is_in_the_way = held == 'one' or (held == 'several' and mode == 'exclusive')
 if is_in_the_way and (last_fence() >= tonumber(fence) or not is_newest(token, fence)) then
   tell_loss('somebody else holds it')

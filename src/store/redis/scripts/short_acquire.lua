@@ -1,5 +1,6 @@
--- The fast path of acquire.lua, with the same arguments, replies and effect. It takes an exclusive lock that is free and has no
--- waiters, or that was granted to us. `break` leaves every other case to acquire.lua, with nothing changed.
+-- The fast path of acquire.lua, with the same arguments, replies and effect. On Redis 7.0 or later it handles
+-- the usual case: an exclusive claim without --once, for a lock that is free and has no waiters, or that was
+-- granted to us. `break` leaves every other case to acquire.lua, with nothing changed.
 local K, HOLDERS, WAITERS, QUEUE, FENCE, REQUESTS, READERS, SLOTS, JOINED, ONCE, INDEX, EVENTS, GROUPS, STATS = unpack(KEYS)
 local token, ttl, how, details, state = ARGV[1], ARGV[2], ARGV[3], ARGV[8], ARGV[10]
 local may = redis.acl_check_cmd  -- since Redis 7.0
@@ -13,9 +14,9 @@ if how == 'claim' then
 elseif redis.call('EXISTS', K, HOLDERS, WAITERS, QUEUE, READERS, SLOTS, JOINED) > 0 then
   break
 end
--- Leave it to acquire.lua if the details must be shortened (open.lua) or the statistics need their upkeep.
--- Unlike is_kept_up() in log.lua, this tests only the expiry of STATS; short_release.lua tests that the keys
--- of the log and the statistics exist.
+-- Leave the attempt to acquire.lua if the details must be shortened (open.lua) or the statistics need their
+-- upkeep. Unlike is_kept_up() in log.lua, this tests only the expiry of STATS; short_release.lua tests that
+-- the keys of the log and the statistics exist.
 if #details > 400 or (tonumber(redis.pcall('PTTL', STATS)) or 0) <= fresh then break end
 
 -- Check the rights that the hold and its release need, because a missing right has to show before the job runs. Check the
@@ -28,8 +29,8 @@ local asked, fit = pcall(function()
          (not may('INFO') or string.find(redis.pcall('INFO', 'replication'), 'role:master', 1, true))
 end)
 if not asked or not fit then break end
--- This is the first write, which a server refuses if it is out of memory or not in charge. The write is
--- undone unless the last fence is behind the clock.
+-- This is the first write, which a server refuses if it is out of memory or not in charge. The new fence is
+-- the clock's time. If that is not greater than the last fence, the write is undone.
 local fence = text(now_us)
 local last = redis.pcall('SET', FENCE, fence, 'PX', '86400000', 'GET')
 if type(last) == 'table' then break end

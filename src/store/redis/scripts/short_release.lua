@@ -1,6 +1,7 @@
--- The fast path of release.lua, with the same arguments, replies and effect. It ends our own exclusive hold if nobody has
--- joined it or has asked it to stop, and if the first waiter, if any, wants the lock exclusively and is listening. `break`
--- leaves every other case to release.lua, before anything is written.
+-- The fast path of release.lua, with the same arguments, replies and effect. It handles the usual case: our
+-- own exclusive hold, without --once or --min-hold, which nobody has joined or has asked to stop. The first
+-- waiter, if there is one, must want the lock exclusively and be listening. `break` leaves every other case
+-- to release.lua, before anything is written.
 local K, HOLDERS, WAITERS, QUEUE, FENCE, REQUESTS, READERS, SLOTS, JOINED, ONCE, INDEX, EVENTS, GROUPS, STATS, OTHER_STATS = unpack(KEYS)
 local token, what = ARGV[1], ARGV[7]
 if not STATS or ARGV[2] > '1' or ARGV[3] ~= '' or ARGV[5] ~= 'own' or ARGV[6] ~= '0' or what == '' or what == 'lost' then break end

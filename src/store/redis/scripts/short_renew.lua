@@ -1,6 +1,6 @@
--- The fast path of renew.lua, with the same arguments, replies and effect. It extends our own exclusive hold if the renewal
--- comes in good time and nobody has joined the hold or has asked it to stop. `break` leaves every other case to renew.lua,
--- before anything is written.
+-- The fast path of renew.lua, with the same arguments, replies and effect. On Redis 7.0 or later it handles
+-- the usual case: our own exclusive hold, with at least half of its lease left, which nobody has joined or
+-- has asked to stop. `break` leaves every other case to renew.lua, before anything is written.
 local K, HOLDERS, WAITERS, QUEUE, FENCE, REQUESTS, READERS, SLOTS, JOINED, ONCE, INDEX, EVENTS, GROUPS, STATS, OTHER_STATS = unpack(KEYS)
 local token, ttl, may = ARGV[1], tonumber(ARGV[2]), redis.acl_check_cmd
 if not may or INDEX == K or ttl == 0 or ARGV[7] ~= '' or ARGV[9] ~= 'own' then break end

@@ -1,4 +1,5 @@
--- On its own: wakes a waiter for a lock of python-redis-lock, as a release by that library does.
+-- On its own (without the library files): wakes a waiter for a lock of python-redis-lock, as a release by
+-- that library does.
 -- KEYS:
 --   1  the lock's list of signals
 -- Replies:

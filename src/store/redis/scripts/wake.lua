@@ -15,8 +15,8 @@ local function listens(token)
   return type(answer[2]) ~= 'number' or answer[2] > 0
 end
 
--- The waiter's timeout (ms): how long a grant waits to be claimed. If the waiter is frozen, the next waiter has the lock within
--- a second.
+-- A waiter's turn: the longest time (ms) for which a grant waits to be claimed. If the waiter is frozen, the
+-- next waiter has the lock within a second.
 local TURN = 950
 -- At most this many waiters at the front of the queue are told when to poll. The others poll by themselves,
 -- after one second for each waiter ahead.

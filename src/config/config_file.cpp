@@ -111,7 +111,7 @@ void bind_password_file(const std::string& config_path, Origin origin, RawValues
 // shell has expanded these values.
 void expand_home(Origin origin, RawValues& values) {
   const char* const home = std::getenv("HOME");
-  for (const char* key : {"password-file", "audit-file", "tls-ca", "tls-cert", "tls-key"})
+  for (const char* key : {"password-file", "audit-file", "outcome-file", "tls-ca", "tls-cert", "tls-key"})
     if (const auto given = values.find(key); home && given != values.end() &&
                                              given->second.origin == origin &&
                                              given->second.value.starts_with("~/"))

@@ -158,6 +158,7 @@ def test_a_password_on_standard_input_leaves_the_rest_to_the_command(make_redis,
 
 
 def test_a_path_in_the_configuration_may_begin_at_home(on_local, tmp_path):
-    (tmp_path / "klock.toml").write_text("audit-file = '~/audit.jsonl'\n")
+    (tmp_path / "klock.toml").write_text("audit-file = '~/audit.jsonl'\noutcome-file = '~/outcome.json'\n")
     done = on_local.run("run", "n", "true", env={"KLOCK_CONFIG": str(tmp_path / "klock.toml"), "HOME": str(tmp_path)})
     assert (done.status, done.err) == (0, "") and "acquired" in (tmp_path / "audit.jsonl").read_text()
+    assert (tmp_path / "outcome.json").read_text().startswith("{")

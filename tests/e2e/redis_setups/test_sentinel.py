@@ -2,7 +2,9 @@
 """A master that Sentinels name: found, verified, and followed when another one takes its place."""
 import json
 import os
+import select
 import signal
+import threading
 
 import pytest
 import redis
@@ -11,7 +13,7 @@ from support.contenders import Contenders
 from support.ports import free_port
 from support.proc import wait_until
 from support.sentinels import NAME, Sentinels
-from support.servers import RedisServer
+from support.servers import FalseServer, RedisServer, commands
 
 
 def is_replica(server):
@@ -75,6 +77,30 @@ def test_a_silent_sentinel_is_passed_over(store, site):
         assert done.status == 0
     finally:
         site.sentinels[0].popen.send_signal(signal.SIGCONT)
+
+
+def test_a_majority_of_the_sentinels_is_asked_at_once(make_redis, make_klock):
+    """Each of the first two answers only when the other has been asked too. Asked in turn, the first would be given up by then."""
+    both, waited_for = threading.Barrier(2), []
+    port = str(make_redis().port)
+
+    def serve(connection):
+        for words in commands(connection):
+            if words[0] != b"SENTINEL":
+                connection.sendall(b"+OK\r\n")
+                continue
+            both.wait(10)
+            waited_for.append(not select.select([connection], [], [], 0)[0])
+            connection.sendall(f"*2\r\n$9\r\n127.0.0.1\r\n${len(port)}\r\n{port}\r\n".encode())
+
+    def asked_at_once():
+        waited_for.clear()
+        done = klock.run("list")
+        return done.status == 0 and waited_for[:2] == [True, True]
+
+    with FalseServer(serve) as first, FalseServer(serve) as second:
+        klock = make_klock(f"redis-sentinel://127.0.0.1:{first.port},127.0.0.1:{second.port},127.0.0.1:{free_port()}/{NAME}")
+        wait_until(asked_at_once, timeout=20, what="two Sentinels are asked at once")
 
 
 def test_a_sentinel_that_is_cut_off_does_not_mislead(site, make_klock, tmp_path):

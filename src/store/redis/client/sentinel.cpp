@@ -3,9 +3,11 @@
 
 #include "net/dial.hpp"
 #include "store/redis/facts/failover.hpp"
+#include "util/parked_thread.hpp"
 
 #include <algorithm>
 #include <map>
+#include <span>
 #include <utility>
 
 namespace klock::redis {
@@ -51,9 +53,10 @@ Io<Reply> ask_about_master(const SentinelUrl& url, const RedisUrl& sentinel, std
   return reply;
 }
 
-// Asks one Sentinel for the master's address. nullopt: the Sentinel knows no master of that name.
-Io<std::optional<RedisUrl>> ask(const SentinelUrl& url, const RedisUrl& sentinel, Instant deadline,
-                                Interrupt interrupt) {
+// The master's address as a Sentinel reports it. nullopt: the Sentinel knows no master of that name.
+using Answer = Io<std::optional<RedisUrl>>;
+
+Answer ask(const SentinelUrl& url, const RedisUrl& sentinel, Instant deadline, Interrupt interrupt) {
   KLOCK_TRY(reply, ask_about_master(url, sentinel, "GET-MASTER-ADDR-BY-NAME", deadline, interrupt));
   if (reply.type == Reply::Type::nil) return std::nullopt;
   const auto port = port_of(reply.text_at(1));
@@ -65,15 +68,34 @@ Io<std::optional<RedisUrl>> ask(const SentinelUrl& url, const RedisUrl& sentinel
   return server;
 }
 
+// Asks all of `sentinels` at the same time, and returns their answers in the same order. If a thread cannot
+// be started, that Sentinel is asked in the calling thread.
+std::vector<Answer> ask_together(const SentinelUrl& url, std::span<const RedisUrl> sentinels,
+                                 Instant deadline, Interrupt interrupt) {
+  std::vector<Answer> answers(sentinels.size());
+  std::vector<ParkedThread> threads(sentinels.size());
+  for (std::size_t i = 0; i < sentinels.size(); ++i) {
+    const auto work = [&, i] { answers[i] = ask(url, sentinels[i], deadline, interrupt); };
+    if (i + 1 < sentinels.size() && threads[i].reserve() == 0)
+      threads[i].run(work);
+    else
+      work();
+  }
+  for (ParkedThread& thread : threads) thread.join();
+  return answers;
+}
+
 // Counts how many Sentinels have named each server.
 class Poll {
  public:
-  std::size_t add(RedisUrl server) {
+  void add(RedisUrl server) {
     auto found = std::find_if(votes_.begin(), votes_.end(),
                               [&](const Count& one) { return is_same(one.server, server); });
     if (found == votes_.end()) found = votes_.insert(votes_.end(), {std::move(server), 0});
-    return ++found->count;
+    most_ = std::max(most_, ++found->count);
   }
+  // The number of votes for the winner.
+  std::size_t most() const { return most_; }
   // The server with the most votes. Precondition: !empty().
   const RedisUrl& winner() const {
     return std::max_element(votes_.begin(), votes_.end(),
@@ -81,9 +103,7 @@ class Poll {
         ->server;
   }
   bool is_tied() const {
-    std::size_t most = 0;
-    for (const Count& one : votes_) most = std::max(most, one.count);
-    return std::count_if(votes_.begin(), votes_.end(), [&](const Count& one) { return one.count == most; }) >
+    return std::count_if(votes_.begin(), votes_.end(), [&](const Count& one) { return one.count == most_; }) >
            1;
   }
   bool empty() const { return votes_.empty(); }
@@ -94,6 +114,7 @@ class Poll {
     std::size_t count;
   };
   std::vector<Count> votes_;
+  std::size_t most_ = 0;
 };
 
 }  // namespace
@@ -102,30 +123,30 @@ Io<SentinelRoute::Named> SentinelRoute::find_master(Instant deadline, Interrupt 
   Poll votes;
   std::optional<Fault> failed;
   bool unknown = false;
-  bool by_most = false;
   std::vector<RedisUrl> answered;
   std::vector<RedisUrl> silent;
-  for (std::size_t i = 0; i < sentinels_.size(); ++i) {
-    const auto named = ask(url_, sentinels_[i], deadline, interrupt);
-    if (!named) {
+  const std::size_t majority = sentinels_.size() / 2 + 1;
+  std::span<const RedisUrl> unasked = sentinels_;
+  while (!unasked.empty() && votes.most() < majority) {
+    const auto asked = unasked.first(std::min(unasked.size(), majority - votes.most()));
+    unasked = unasked.subspan(asked.size());
+    const std::vector<Answer> answers = ask_together(url_, asked, deadline, interrupt);
+    for (std::size_t i = 0; i < asked.size(); ++i) {
+      const Answer& named = answers[i];
+      (named ? answered : silent).push_back(asked[i]);
+      if (named && *named) votes.add(**named);
+      unknown |= named && !*named;
+      if (named) continue;
       if (named.error().cause == Cause::interrupted) return interrupted_fault();
       // Prefer to report a Sentinel's refusal: it tells the user more than an unreachable Sentinel does.
       if (!failed || failed->error.kind == ErrorKind::unreachable)
-        failed = fault_of_sentinel(sentinels_[i], named.error());
-      silent.push_back(sentinels_[i]);
-      continue;
+        failed = fault_of_sentinel(asked[i], named.error());
     }
-    answered.push_back(sentinels_[i]);
-    unknown |= !*named;
-    by_most = *named && 2 * votes.add(**named) > sentinels_.size();
-    if (!by_most) continue;
-    answered.insert(answered.end(), sentinels_.begin() + static_cast<std::ptrdiff_t>(i) + 1,
-                    sentinels_.end());
-    break;
   }
+  answered.insert(answered.end(), unasked.begin(), unasked.end());
   sentinels_ = std::move(answered);
   sentinels_.insert(sentinels_.end(), silent.begin(), silent.end());
-  if (!votes.empty()) return Named{votes.winner(), by_most, votes.is_tied()};
+  if (!votes.empty()) return Named{votes.winner(), votes.most() >= majority, votes.is_tied()};
   if (unknown)
     return fault(Cause::final, ErrorKind::config, "the Sentinels know no master '" + url_.master + "'",
                  "check the name after the hosts in the URL");

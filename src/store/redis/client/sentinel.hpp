@@ -13,11 +13,12 @@
 namespace klock::redis {
 
 // The route to the master that Sentinels name; see "Guidelines for Redis clients with support for Redis
-// Sentinel" in Redis' documentation. The Sentinels are asked one after another until more than half of all
-// have named the same server, so that a Sentinel that is cut off does not lead us to a replaced master. If
-// fewer agree, we use the server with the most votes, and no server at a tie. The server must confirm that it
-// is a master before it answers anything else. A silent Sentinel costs 300 ms (600 with TLS). From then on it
-// is asked last, so it costs nothing more while the others form a majority.
+// Sentinel" in Redis' documentation. More than half of all Sentinels must name the same server, so that a
+// Sentinel that is cut off does not lead us to a replaced master. That many are asked at once, in threads
+// that end with the call, and more are asked only while votes are missing. If fewer agree, we use the server
+// with the most votes, and no server at a tie. The server must confirm that it is a master before it answers
+// anything else. A silent Sentinel costs 300 ms (600 with TLS). From then on it is asked last, so it costs
+// nothing more while the others form a majority.
 //
 // A replaced master goes on acting as a master until it learns of the failover, which takes about 10 s even
 // if it is not cut off. So before each request the Sentinels are asked again, unless they were asked within

@@ -22,9 +22,9 @@ FileOwnership ownership_of(const LockFile& file);
 // Errors: refused, if the file is foreign.
 Status refuse_foreign(const LockFile& file);
 
-// Removes a file of klock's, and empties a borrowed one. A file of klock's on which another program has
-// flock(2) is only emptied, unless its name begins with "klock:". Best effort. The precondition is that of
-// LockFile::unlink_now().
+// Acts on the file's FileOwnership: `klock` is removed, `borrowed` is emptied, and `foreign` keeps its
+// content. A `klock` file on which another program has flock(2) is only emptied, unless its name begins with
+// "klock:". Best effort. The precondition is that of LockFile::unlink_now().
 void dispose_of(LockFile& file);
 
 // Calls dispose_of() on the file at `path` if no process holds the lock or waits for it, and no cooldown or

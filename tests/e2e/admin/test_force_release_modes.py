@@ -120,6 +120,11 @@ def answer(store, reply="", *words, question):
     return tty.exitstatus
 
 
+def test_local_readers_are_shown_in_order_of_arrival(on_local):
+    holders = [on_local.hold("n", "-s") for _ in range(8)]
+    assert list(ids(on_local)) == [holder.pid for holder in holders]
+
+
 def test_one_that_does_not_let_go_is_no_reason_to_leave_the_others(store):
     holders = [store.hold("n", "-s", "--ttl", "60s") for _ in range(3)]
     os.kill(holders[1].pid, signal.SIGSTOP)

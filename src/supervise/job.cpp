@@ -373,6 +373,8 @@ void Job::Impl::stop_without_guard(ProcessGroup group, const OnSignalDenied& on_
   // The guard may have killed a sudo already, and only the guard knew which processes that sudo had started.
   // So every descendant that we may not signal counts as part of the command.
   group.claim_unstoppable();
+  // The kernel has killed the command together with the guard.
+  group.adopt_orphans();
   if (BootClock::now() < kill_at) {
     end_with(options.stop_signal);
     group.signal(SIGCONT);

@@ -246,6 +246,20 @@ void ProcessGroup::claim_unstoppable() {
   search_.find(getpid(), [](pid_t) { return true; });
 }
 
+void ProcessGroup::adopt_orphans() {
+  // The command may be dying right now. Each of its children is found either below it or, afterwards, below
+  // us.
+  find_subgroups(k_checks_before_stop);
+  const auto command = scope_ == Scope::tree || !is_our_proc() ? std::nullopt : facts_of(command_);
+  if (!command) return;
+  for (const ProcessFacts& child : all_children(getpid())) {
+    const pid_t group = getpgid(child.pid);
+    // A child that is older than the command was inherited from the program that executed klock.
+    if (child.started < command->started || group <= 0 || group == getpgrp()) continue;
+    if (!may_belong(child.pid) && is_subgroup(command_, child.pid)) subgroups_.insert(group);
+  }
+}
+
 pid_t ProcessGroup::end_with(int signal) {
   // Find the subgroups before sending: the signal may end the parents through which we find them.
   find_subgroups(signal == SIGKILL ? k_checks_before_kill : k_checks_before_stop);

@@ -66,6 +66,10 @@ class ProcessGroup {
   // Searches now for descendants that we may not signal, and makes them all members, even daemons.
   void claim_unstoppable();
 
+  // Makes subgroups of the processes that have become our children because the command has died, apart from
+  // daemons. Call it before the command is reaped, if the command may have died before the first signal.
+  void adopt_orphans();
+
   // Whether any member is alive (a zombie is not), or the guard of an inner klock is still stopping its
   // command. In doubt, as when there is no free descriptor to read /proc, the answer is true.
   bool alive() const;

@@ -96,6 +96,20 @@ def test_killed_guard_takes_the_command_with_it(store):
     assert status not in (0, 1, None) and holder.err.startswith("klock: n: ")
 
 
+def test_killed_guard_takes_a_step_under_timeout_with_it_but_no_daemon(store):
+    holder = store.hold("n", command="setsid sleep 1003 </dev/null >/dev/null 2>&1 & timeout 1000 sleep 1004; :")
+
+    def in_own_groups():
+        steps = [step.pid for step in children(holder.command) if step.pid == os.getpgid(step.pid)]
+        return len(steps) == 2 and steps
+
+    found = wait_until(in_own_groups, what="both steps have left the group")
+    (daemon,), (step,) = ([pid for pid in found if (os.getsid(pid) == pid) == leads] for leads in (True, False))
+    os.kill(guard_of(holder.pid), signal.SIGKILL)
+    assert holder.wait() == 71 and not group(step) and alive(daemon)
+    os.kill(daemon, signal.SIGKILL)
+
+
 def test_killed_guard_with_a_stubborn_command(store):
     holder = store.hold("n", "--ttl", "3s", "-k", "300ms", command=STUBBORN)
     pgid = holder.command

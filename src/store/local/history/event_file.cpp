@@ -84,18 +84,32 @@ void add_events(std::string_view lines, std::int64_t since_wall_ms, std::vector<
   }
 }
 
-// The file and the offset in it at which reading continues.
+// Up to `most` of the file's first bytes, and no more than have the time of its first event.
+std::string head_of(const Fd& file, off_t most) {
+  constexpr off_t k_time_size = 34;
+  std::string head(static_cast<std::size_t>(std::clamp<off_t>(most, 0, k_time_size)), '\0');
+  const ssize_t got = pread(file.get(), head.data(), head.size(), 0);
+  head.resize(got < 0 ? 0 : static_cast<std::size_t>(got));
+  return head;
+}
+
+// The file and the offset in it at which reading continues. As text it is INODE:OFFSET:HEAD.
 struct Position {
   ino_t file = 0;
   off_t offset = 0;
+  std::string head = {};  // tells the file from a later log that has got the same inode number
+
+  bool is_in(const Fd& log) const {
+    return file != 0 && file == inode_of(log) && head == head_of(log, offset);
+  }
 };
 
 Position parse_position(std::string_view text) {
   Position position;
-  const auto colon = std::min(text.find(':'), text.size());
-  std::from_chars(text.data(), text.data() + colon, position.file);
-  if (colon < text.size())
-    std::from_chars(text.data() + colon + 1, text.data() + text.size(), position.offset);
+  const char* const end = text.data() + text.size();
+  const char* next = std::from_chars(text.data(), end, position.file).ptr;
+  if (next != end) next = std::from_chars(next + 1, end, position.offset).ptr;
+  if (next != end) position.head.assign(next + 1, end);
   return position;
 }
 
@@ -180,16 +194,19 @@ Result<std::string> EventFile::lines_from(std::string& position) const {
   const Position from = parse_position(position);
   const Fd& newest = current ? current : last;
   Position to{inode_of(newest), 0};
-  const bool goes_on = from.file != 0 && from.file == to.file;
+  const bool goes_on = from.is_in(newest);
   // If the file was truncated meanwhile, start from its beginning.
   if (goes_on && from.offset <= size_of(newest)) to.offset = from.offset;
-  if (!goes_on && current) {
-    off_t start = from.file != 0 && from.file == inode_of(last) ? from.offset : 0;
+  // The same inode with another head is either a truncated log or the log after two rotations. Only after the
+  // rotations does `events.log.1` begin later than the file that we were reading.
+  const bool was_truncated = !goes_on && from.file == to.file && head_of(last, from.offset) <= from.head;
+  if (!goes_on && !was_truncated && current) {
+    off_t start = from.is_in(last) ? from.offset : 0;
     KLOCK_TRY(older, read_lines(last, start, file_.path() + ".1"));
     lines = std::move(older);
   }
   KLOCK_TRY(newer, read_lines(newest, to.offset, file_.path()));
-  position = std::to_string(to.file) + ":" + std::to_string(to.offset);
+  position = std::to_string(to.file) + ":" + std::to_string(to.offset) + ":" + head_of(newest, to.offset);
   return lines + newer;
 }
 

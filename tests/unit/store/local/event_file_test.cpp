@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "store/local/history/event_file.hpp"
 
+#include "lease/event_json.hpp"
 #include "support/driven_job.hpp"
 
 #include <gtest/gtest.h>
@@ -98,6 +99,25 @@ TEST_F(EventFileTest, APositionInAFileThatWasCut) {
   EXPECT_EQ(names({0, position_}), Names{});
   ASSERT_TRUE(file_.append(named("b", 2)));
   EXPECT_EQ(names({0, position_}), Names{"b"});
+}
+
+TEST_F(EventFileTest, APositionInAFileWhoseInodeALaterLogHasGot) {
+  ASSERT_TRUE(file_.append(named("a", 1000)));
+  EXPECT_EQ(names(), Names{"a"});
+  std::ofstream(path_ + ".1") << event_json(named("b", 2000)) << '\n';
+  std::filesystem::resize_file(path_, 0);
+  ASSERT_TRUE(file_.append(named("c", 3000)));
+  ASSERT_TRUE(file_.append(named("d", 4000)));
+  EXPECT_EQ(names({0, position_}), (Names{"b", "c", "d"}));
+}
+
+TEST_F(EventFileTest, ATruncationDoesNotRepeatTheOlderFile) {
+  std::ofstream(path_ + ".1") << event_json(named("a", 1000)) << '\n';
+  ASSERT_TRUE(file_.append(named("b", 2000)));
+  EXPECT_EQ(names(), (Names{"a", "b"}));
+  std::filesystem::resize_file(path_, 0);
+  ASSERT_TRUE(file_.append(named("c", 3000)));
+  EXPECT_EQ(names({0, position_}), Names{"c"});
 }
 
 TEST_F(EventFileTest, APositionWhileTheCurrentFileIsMissing) {

@@ -72,7 +72,7 @@ def test_what_scripts_use(watched, store):
     taken = store.run("acquire", "--no-keeper", "--ttl", "600s", "n")  # valgrind knows no pidfd_open(2)
     token = re.search("KLOCK_TOKEN='?([^';]+)", taken.out).group(1)
     watched.run("check", "--token", token, "n")
-    watched.run("renew", "--token", token, "n")
+    watched.run("renew", "--ttl", "600s", "--token", token, "n")  # on a busy machine valgrind outlasts the default
     watched.run("release", "--token", token, "n")
     watched.run("wait", "n")
 

@@ -214,18 +214,22 @@ Result<Attempt> LocalAcquisition::advance(Instant deadline, Interrupt interrupt)
   return busy;
 }
 
-Result<Step> LocalAcquisition::try_as_waiter() {
-  LockFile& file = *place_.file;
-  bool mine = false;
-  if (std::exchange(place_.overtake, false)) {
-    KLOCK_TRY(taken, local_->try_hold_byte(file));
-    mine = taken;
-    if (mine) record_overtaken(file, place_.idle);
-  }
-  if (mine && place_.watch) {
+// Tries to lock `hold` ahead of the waiters before us, if they were found idle. Returns whether we have it.
+Result<bool> LocalAcquisition::try_overtaking() {
+  if (!std::exchange(place_.overtake, false)) return false;
+  KLOCK_TRY(taken, local_->try_hold_byte(*place_.file));
+  if (!taken) return false;
+  record_overtaken(*place_.file, place_.idle);
+  if (place_.watch) {
     place_.watch->abandon();  // the watch waits for another waiter's ticket, so it has locked nothing
     place_.watch.reset();
   }
+  return true;
+}
+
+Result<Step> LocalAcquisition::try_as_waiter() {
+  LockFile& file = *place_.file;
+  KLOCK_TRY(mine, try_overtaking());
   if (place_.watch) {
     if (!place_.watch->finished()) return Step::busy;
     mine = place_.watch->took_byte();

@@ -35,6 +35,7 @@ class LocalAcquisition final : public Acquisition {
                                                      Instant deadline, Interrupt interrupt);
   Result<std::optional<Busy>> queue_up(std::shared_ptr<LockFile> file);
   Result<Attempt> advance(Instant deadline, Interrupt interrupt);
+  Result<bool> try_overtaking();
   Result<Step> try_as_waiter();
   Step sleep_on(ByteRange byte, ByteWatch::For what);
   Result<Attempt> move(Instant deadline, Interrupt interrupt);

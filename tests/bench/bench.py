@@ -13,17 +13,20 @@ HERE = pathlib.Path(__file__).parent
 sys.path.insert(0, str(HERE.parent / "e2e"))
 import costs  # noqa: E402
 import growth  # noqa: E402
+import latency  # noqa: E402
 import readers  # noqa: E402
 import readme  # noqa: E402
 import recovery  # noqa: E402
 import report  # noqa: E402
 import server_time  # noqa: E402
+import setups  # noqa: E402
 import standing  # noqa: E402
 import stores  # noqa: E402
 import turns  # noqa: E402
 from tools import Bench  # noqa: E402
 
 MEASURES = {"server": server_time.server, "wrap": costs.wrap, "modes": costs.modes, "shell": costs.shell,
+            "setups": setups.setups, "tls": setups.tls, "latency": latency.latency,
             "handover": turns.handover, "contend": turns.contend, "idle": standing.idle, "recovery": recovery.recovery,
             "growth": growth.growth, "readers": readers.readers, "list": stores.list_, "history": stores.history}
 

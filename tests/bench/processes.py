@@ -99,3 +99,10 @@ class Deaths:
                 os.close(key.fd)
         self._selector.close()
         return died
+
+
+def cpu_to_the_end(process):
+    """In ms, with that of its children."""
+    _, status, used = os.wait4(process.pid, 0)
+    process.returncode = os.waitstatus_to_exitcode(status)
+    return (used.ru_utime + used.ru_stime) * 1e3

@@ -52,8 +52,8 @@ class Gate:
 class Queue:
     """A holder, and waiters: in order of arrival if they come one at a time, else `at_once` together."""
 
-    def __init__(self, bench, name, count, at_once=1):
-        tool, lock = bench.tools[name], name.replace(" ", "-")
+    def __init__(self, bench, name, count, at_once=1, tool=None):
+        tool, lock = tool or bench.tools[name], name.replace(" ", "-")
         self._gate = Gate(bench, lock)
         self.holder = bench.start(*tool(lock), *self._gate.before("holder"))
         wait_until(self._gate.standing, timeout=20, what="holder")

@@ -4,18 +4,11 @@ import os
 import statistics
 import subprocess
 
-from processes import cpu_ms, family
+from processes import cpu_ms, cpu_to_the_end, family
 from queues import Gate
 from support.proc import wait_until
 
 AT_ONCE = 10
-
-
-def cpu_to_the_end(process):
-    """In ms, with that of its children."""
-    _, status, used = os.wait4(process.pid, 0)
-    process.returncode = os.waitstatus_to_exitcode(status)
-    return (used.ru_utime + used.ru_stime) * 1e3
 
 
 def force_release(bench, url, name):

@@ -12,7 +12,7 @@ from report import text as number
 BEGIN, END = "<!-- what follows is printed by tests/bench/bench.py --readme -->", "<!-- until here -->"
 PAGE = pathlib.Path(__file__).resolve().with_name("README.md")
 MAIN_PAGE = PAGE.parents[2] / "README.md"
-MEASURES = ("server", "wrap", "handover", "contend", "idle", "recovery", "growth")
+MEASURES = ("server", "wrap", "setups", "tls", "latency", "handover", "contend", "idle", "recovery", "growth")
 PEERS = ("etcdctl", "redis-cli", "redis-py")
 HEAD = ("what", "Redis", "local", "best other tool on a server", "flock(1)")
 COUNTS = ("1", "10", "100", "1,000")
@@ -112,6 +112,33 @@ def growing():
 GROWTH = tuple(growing())
 
 
+class Table:
+    """A further table, with a row for each of `names` from one measure. `cells`: {heading: how to print it from a row}."""
+
+    def __init__(self, caption: str, measure: str, what: str, names: tuple[str, ...], cells: dict[str, str]) -> None:
+        self.caption, self.measure, self.names, self.cells = caption, measure, names, cells
+        self.head = (what, *cells)
+
+    def rows(self, results: dict) -> list[list[str]]:
+        found = {next(iter(row.values())): {column: number(value) for column, value in row.items()}
+                 for row in results[self.measure]["rows"]}
+        return [[name, *(cell.format_map(found[name]) if name in found else "-" for cell in self.cells.values())]
+                for name in self.names]
+
+
+TABLES = (
+    Table("On the set-ups that users have:", "setups", "set-up", ("default store", "Redis", "Redis with TLS", "Redis by host name", "flock"),
+          {"`klock run x -- true`": "{run/flock} x flock, {run ms} ms", "hand-over": "{hand-over/flock} x flock, {hand-over ms} ms"}),
+    Table("The processor time of a run over TLS:", "tls", "client",
+          ("floor, one authority", "klock, one authority", "klock, the system's authorities"),
+          {"time": "{CPU ms} ms", "x floor": "{/floor}", "x klock with one authority": "{/one authority}"}),
+    Table("What klock adds to a command when the servers are far away:", "latency", "store",
+          ("one server", "3 Sentinels", "Cluster of 3", "Redlock of 3"),
+          {"2 ms away": "{ms at 2 ms} ms", "30 ms away": "{ms at 30 ms} ms", "round trips before the command": "{round trips before}",
+           "round trips after it": "{round trips after}"}),
+)
+
+
 def markdown(head, rows):
     lines = [head, ["---"] * len(head), *rows]
     return "\n".join(f"| {' | '.join(line)} |" for line in lines)
@@ -139,20 +166,21 @@ def conditions():
 
 def text(results):
     figures = markdown(HEAD, [figure.row(results) for figure in FIGURES])
+    further = (part for table in TABLES for part in (table.caption, markdown(table.head, table.rows(results))))
     return "\n\n".join((BEGIN, conditions(), figures, "As the work grows:",
-                        markdown(GROWTH_HEAD, [row.row(results) for row in GROWTH]), END))
+                        markdown(GROWTH_HEAD, [row.row(results) for row in GROWTH]), *further, END))
 
 
 def headline(page):
     """The figures of the main README, from a page that has the tables."""
-    def times(figure):
-        row = re.search(rf"^\| {re.escape(figure.name)} \|(.*)", page, re.M)[1]
-        redis, local, _, flock = (re.sub(".* x flock, ", "", cell).strip() for cell in row.split("|")[:4])
-        return [local, redis, flock]
+    def times(setup):
+        row = re.search(rf"^\| {setup} \|(.*)\|", page, re.M)
+        return [re.sub(".* x flock, ", "", cell).strip() for cell in row[1].split("|")] if row else ["-", "-"]
 
-    return markdown(("", "klock, this host", "klock, Redis on loopback", "flock"),
-                    [["lock, run `true`, release", *times(FIGURES[0])],
-                     ["from the end of one job to the start of the one that waited", *times(FIGURES[1])]])
+    runs, handovers = zip(*map(times, ("default store", "Redis", "Redis with TLS", "flock")))
+    return markdown(("", "klock, this host", "klock, Redis on loopback", "klock, Redis with TLS", "flock"),
+                    [["lock, run `true`, release", *runs],
+                     ["from the end of one job to the start of the one that waited", *handovers]])
 
 
 def put_into(path, results):

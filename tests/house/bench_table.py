@@ -25,6 +25,7 @@ def printed():
     return [
         (readme.HEAD, tuple(row.name for row in readme.FIGURES)),
         (readme.GROWTH_HEAD, tuple(row.name for row in readme.GROWTH)),
+        *((table.head, table.names) for table in readme.TABLES),
     ]
 
 
@@ -51,11 +52,11 @@ def self_test():
     assert differences("no costs at all")
     assert len(differences(page(whole[0]))) == 1
     row = whole[0].splitlines(keepends=True)[3]
-    assert len(differences(page(whole[0].replace(row, ""), whole[1]))) == 1
-    assert len(differences(page(whole[0].replace(row, row + "| one more | 1 | 1 | 1 | 1 |\n"), whole[1]))) == 1
-    assert len(differences(page(whole[0].replace("best other", "other"), whole[1]))) == 2
+    assert len(differences(page(whole[0].replace(row, ""), *whole[1:]))) == 1
+    assert len(differences(page(whole[0].replace(row, row + "| one more | 1 | 1 | 1 | 1 |\n"), *whole[1:]))) == 1
+    assert len(differences(page(whole[0].replace("best other", "other"), *whole[1:]))) == 2
     first = whole[0].splitlines(keepends=True)[2]
-    assert differences(page(whole[0].replace(row, "").replace(first, row + first), whole[1]))
+    assert differences(page(whole[0].replace(row, "").replace(first, row + first), *whole[1:]))
 
 
 def main():

@@ -5,6 +5,7 @@ import os
 import re
 import selectors
 import time
+from collections.abc import Iterator
 
 from support.proc import memory_of
 
@@ -78,6 +79,17 @@ def asleep(pids):
         looks.append([(stat(pid)[:1], cpu_ms([pid])) for pid in pids])
         time.sleep(pause)
     return looks[0] == looks[1] and all(state == ["S"] for state, _ in looks[0])
+
+
+@contextlib.contextmanager
+def real_time() -> Iterator[None]:
+    """Meanwhile this process runs as soon as it wakes, if it may use real-time priority."""
+    with contextlib.suppress(PermissionError):
+        os.sched_setscheduler(0, os.SCHED_FIFO, os.sched_param(1))
+    try:
+        yield
+    finally:
+        os.sched_setscheduler(0, os.SCHED_OTHER, os.sched_param(0))
 
 
 class Deaths:

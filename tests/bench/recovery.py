@@ -4,7 +4,7 @@ import statistics
 import subprocess
 import time
 
-from processes import Deaths, asleep, command_of
+from processes import Deaths, asleep, command_of, real_time
 from queues import Queue, new_log, read_log, section
 from report import text
 from support.proc import wait_until, wipe_out
@@ -27,10 +27,12 @@ def crash(bench, tools, end=subprocess.Popen.kill):
         # On a busy machine it may be through already: a lease that nobody renews is over soon.
         wait_until(lambda: asleep([waiter.pid]) or waiter.poll() is not None, timeout=20, what=f"{name}: waiter settles")
     deaths, killed = Deaths(commands.values()), {}
-    for name, holder in holders.items():
-        killed[name] = time.monotonic_ns()
-        end(holder)
-    died = deaths.wait(2 * LIFE)
+    # A death that we notice late would count as an overlap.
+    with real_time():
+        for name, holder in holders.items():
+            killed[name] = time.monotonic_ns()
+            end(holder)
+        died = deaths.wait(2 * LIFE)
     found = {}
     for name, waiter in waiters.items():
         assert waiter.wait(60) == 0, name

@@ -57,12 +57,7 @@ Status add_holders(LockState& state, const LockFile& file) {
     // A process that is just being admitted has `hold` but no holder index yet; show it without details.
     if (indexes.empty()) state.holders.emplace_back();
   }
-  const auto kept = std::ssize(state.holders);
   for (const Reservation& reserved : unkept_reservations(file, indexes)) add_reserved(state, reserved);
-  // Readers get their indexes at random, so the fences tell the order of arrival. Reservations stay last.
-  const auto by_fence = [](const Holder& a, const Holder& b) { return a.fence < b.fence; };
-  std::stable_sort(state.holders.begin(), state.holders.begin() + kept, by_fence);
-  std::stable_sort(state.holders.begin() + kept, state.holders.end(), by_fence);
   return {};
 }
 

@@ -50,13 +50,15 @@ std::optional<std::size_t> reserved_slot_count(const LockFile& file) {
   return std::nullopt;
 }
 
-// Picks the number (for index_at()) that a reader tries after `count` failed tries. Any free index will do,
-// so the number is random, from a range that doubles with each try. Among a thousand readers this takes about
-// a dozen tries.
+// Picks the number (for index_at()) that a reader tries after `count` failed tries. The first numbers are
+// tried in order, so that a few readers are shown in their order of arrival. After those the number is
+// random, from a range that doubles with each try. Among a thousand readers this takes about two dozen tries.
 HolderIndex reader_number(HolderIndex count) {
-  const HolderIndex range =
-      std::min(HolderIndex{1} << std::min<HolderIndex>(count, 30), LockFile::k_index_limit / 2);
-  return count == 0 ? 0 : static_cast<HolderIndex>(random_below(static_cast<std::uint64_t>(range)));
+  constexpr HolderIndex k_in_order = 16;
+  if (count < k_in_order) return count;
+  const HolderIndex doublings = std::min<HolderIndex>(count - k_in_order + 1, 26);
+  const HolderIndex range = std::min(k_in_order << doublings, LockFile::k_index_limit / 2);
+  return static_cast<HolderIndex>(random_below(static_cast<std::uint64_t>(range)));
 }
 
 }  // namespace

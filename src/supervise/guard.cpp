@@ -55,6 +55,7 @@ struct CommandState {
   StopCause cause_ = StopCause::none;
   bool asked_to_end_ = false;  // a HUP, INT, QUIT or TERM was forwarded to the command
   Instant kill_at_ = k_never;
+  Instant spare_at_ = k_never;  // when the wait for JobOptions::spare_survivors ends
   bool killing_ = false;
   std::optional<SignalDenied> refusal_;  // set once a process has refused a signal of the stop
   int last_refused_ = 0;                 // the last forwarded signal that a process has refused
@@ -415,9 +416,10 @@ void Guard::finish_when_all_dead(Instant now) {
     if (!options_.tree || !all_.alive()) finish();
     return;
   }
-  if (kill_at_ == k_never) kill_at_ = now + kill_after();
+  const bool spares = cause_ == StopCause::none && options_.spare_survivors;
+  if (Instant& end = spares ? spare_at_ : kill_at_; end == k_never) end = now + kill_after();
   if (poll_at_ != k_never && now < poll_at_) return;
-  if (!all_.alive()) return finish();
+  if (!all_.alive() || (spares && now >= spare_at_)) return finish();
   // Report a process that we may not signal, unless a relay (such as sudo) is still there to pass our signals
   // on to it.
   if (cause_ != StopCause::none && !refusal_)

@@ -42,6 +42,9 @@ struct JobOptions {
   std::string check_program;
   Duration kill_after{};         // the time from `stop_signal` to SIGKILL; 0: SIGKILL at once
   bool bound_forwarded = false;  // SIGKILL also comes `kill_after` after a forwarded TERM, INT, QUIT or HUP
+  // Processes that outlast the command after such a signal are waited for during `kill_after`, and then get
+  // SIGKILL. With this flag they are left running instead, as after a normal end.
+  bool spare_survivors = false;
   int stop_signal = SIGTERM;
   Duration max_hold{};           // the time limit, counted from the first start(); 0: none
   bool stop_at_deadline = true;  // false: the command may outlive the lease (--on-lost warn)

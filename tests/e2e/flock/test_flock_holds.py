@@ -215,3 +215,13 @@ def test_a_script_that_locks_in_a_subshell_keeps_the_hold_of_a_removed_file(on_r
     assert holds_for(lambda: in_store(on_redis) == [name_of(on_redis)], 1)
     shells.finish(script)
     await_free(on_redis)
+
+
+def test_the_command_keeps_the_variables_of_a_hold_around_it(store):
+    with open(f"{store.directory}/show", "w", encoding="ascii") as show:
+        show.write('echo "$KLOCK_NAME $KLOCK_MODE $KLOCK_FENCE $KLOCK_TOKEN"; klock check "$1"')
+    done = shells.run(store, f"""klock flock f sh show {name_of(store)} &&
+        klock run -s ledger -c 'sh show ledger && klock flock f sh show ledger && klock flock f sh show {name_of(store)}'""")
+    alone, outer, *inner = done.out.splitlines()
+    assert (done.status, done.err) == (0, "") and alone.startswith(f"{name_of(store)} exclusive ")
+    assert outer.startswith("ledger shared ") and inner == [outer, outer]

@@ -83,3 +83,25 @@ def test_a_loss_that_only_the_release_finds_is_told(on_redis, client):
     assert client.delete(f"klock:{name_of(on_redis)}") == 1
     shells.finish(script)
     assert "lost" in script.err
+
+
+# The command dies of the signal, and leaves a child that reads its input to the end.
+SURVIVOR = "exec 7<&0; (trap '' TERM HUP; echo up; cat <&7; echo tidied) & wait"
+
+
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP])
+def test_a_child_that_outlasts_a_signal_finishes_under_the_lock(store, number):
+    line = script_up(store, f'exec klock flock --ttl {3 * SLOW} f sh -c "{SURVIVOR}"')
+    line.send(number)
+    assert line.wait() == 128 + number and in_store(store) and not file_is_free(store)
+    line.popen.stdin.close()
+    await_free(store)
+    assert (line.out, line.err) == ("up\ntidied\n", "")
+
+
+def test_with_kill_after_such_a_child_is_killed(store):
+    line = script_up(store, f'exec klock flock -k 100ms f sh -c "{SURVIVOR}"')
+    line.send(signal.SIGTERM)
+    assert line.wait() == 143
+    await_free(store)
+    assert line.out == "up\n"

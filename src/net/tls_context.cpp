@@ -20,14 +20,22 @@
 #include <optional>
 
 #ifdef KLOCK_STATIC
-// When linked statically, OpenSSL probes the processor before main() begins, which would slow down every
-// start, with or without TLS. The linker replaces that call with an empty one (--wrap in CMakeLists.txt), and
-// make_context() makes the real call.
-void klock_no_processor_check() __asm__("__wrap_OPENSSL_cpuid_setup");
-void klock_no_processor_check() {}
-void klock_processor_check() __asm__("__real_OPENSSL_cpuid_setup");
-#else
-static void klock_processor_check() {}
+// When linked statically, OpenSSL probes the processor twice: ahead of all constructors, which would slow
+// down every start, and again at its first use. The linker sends both calls here (--wrap in CMakeLists.txt),
+// and only the second is passed on.
+void klock_probe_processor() __asm__("__real_OPENSSL_cpuid_setup");
+void klock_probe_processor_if_used() __asm__("__wrap_OPENSSL_cpuid_setup");
+
+namespace {
+bool constructors_have_run = false;
+[[gnu::constructor]] void note_constructors() {
+  constructors_have_run = true;
+}
+}  // namespace
+
+void klock_probe_processor_if_used() {
+  if (constructors_have_run) klock_probe_processor();
+}
 #endif
 
 namespace klock {
@@ -70,19 +78,16 @@ class Pem {
   Owned<X509> certificate() { return Owned<X509>(PEM_read_bio_X509_AUX(bio_.get(), nullptr, none, nullptr)); }
   // We cannot ask for a password: klock may run unattended.
   Owned<EVP_PKEY> key() {
-    return Owned<EVP_PKEY>(PEM_read_bio_PrivateKey(bio_.get(), nullptr, none, &wants_password_));
+    return Owned<EVP_PKEY>(PEM_read_bio_PrivateKey(bio_.get(), nullptr, none, nullptr));
   }
-  bool wants_password() const { return wants_password_; }
+  // The word is in the first line of a PKCS #8 key, and in the Proc-Type header of a traditional one.
+  bool is_encrypted() const { return text_.find("ENCRYPTED") != std::string::npos; }
   static bool is_damaged() { return ERR_GET_REASON(ERR_peek_last_error()) != PEM_R_NO_START_LINE; }
 
  private:
-  static int none(char*, int, int, void* wanted) {
-    if (wanted != nullptr) *static_cast<bool*>(wanted) = true;
-    return -1;
-  }
+  static int none(char*, int, int, void*) { return -1; }
 
   std::string text_;
-  bool wants_password_ = false;
   const Owned<BIO> bio_;
 };
 
@@ -191,7 +196,7 @@ Status use_key(SSL_CTX* context, const TlsSettings& settings) {
   KLOCK_TRY(text, read_pem("tls-key", settings.key));
   Pem pem(std::move(text));
   const auto key = pem.key();
-  if (pem.wants_password())
+  if (key == nullptr && pem.is_encrypted())
     return wrong_file("tls-key", settings.key, "it has a password",
                       "klock needs a key without a password, readable only by its owner");
   if (key == nullptr)
@@ -202,9 +207,18 @@ Status use_key(SSL_CTX* context, const TlsSettings& settings) {
   return {};
 }
 
+// Leaves out two tables that would take a sixth of a run's instructions: the legacy names of ciphers, which
+// only a key with a password needs, and the texts of libcrypto's errors (see fault_of_tls()). The names of
+// digests must stay, as the strength of a signature is judged by them. The first user of OpenSSL in a process
+// decides this for all others.
+void start_openssl() {
+  OPENSSL_init_ssl(OPENSSL_INIT_NO_LOAD_CONFIG | OPENSSL_INIT_NO_ATEXIT | OPENSSL_INIT_NO_ADD_ALL_CIPHERS |
+                       OPENSSL_INIT_NO_LOAD_CRYPTO_STRINGS,
+                   nullptr);
+}
+
 Result<TlsContext> make_context(const TlsSettings& settings) {
-  klock_processor_check();
-  OPENSSL_init_ssl(OPENSSL_INIT_NO_LOAD_CONFIG | OPENSSL_INIT_NO_ATEXIT, nullptr);
+  start_openssl();
   const auto parts = std::make_shared<ContextParts>();
   parts->context.reset(SSL_CTX_new(TLS_client_method()));
   TlsContext context(parts, parts->context.get());

@@ -149,7 +149,8 @@ Fault fault_of_tls() {
   if (of_tls && reason > SSL_AD_REASON_OFFSET) return fault_of_alert(reason - SSL_AD_REASON_OFFSET);
   if (of_tls && (reason == SSL_R_UNSUPPORTED_PROTOCOL || reason == SSL_R_WRONG_SSL_VERSION))
     return fault_of_alert(SSL_AD_PROTOCOL_VERSION);
-  const char* const text = ERR_reason_error_string(code);
+  // Only libssl's errors have texts (tls_context.cpp). After an error of libcrypto, it adds one of its own.
+  const char* const text = ERR_reason_error_string(of_tls ? code : ERR_peek_last_error());
   return {Cause::tls,
           Error{ErrorKind::protocol,
                 std::string("TLS with the server failed: ") + (text != nullptr ? text : "unknown"),

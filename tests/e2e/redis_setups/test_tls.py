@@ -240,6 +240,8 @@ def test_files_that_do_not_fit_are_78_before_any_traffic(make_klock, authority, 
     locked = tmp_path / "locked.key"
     subprocess.run(["openssl", "ec", "-in", key, "-aes128", "-passout", "pass:geheim", "-out", locked], check=True,
                    capture_output=True)
+    locked_pkcs8 = tmp_path / "locked-pkcs8.key"
+    subprocess.run(["openssl", "pkey", "-in", key, "-aes128", "-passout", "pass:geheim", "-out", locked_pkcs8], check=True)
     with FalseServer() as server:
         def wrong(ca, cert, its_key, *words):
             klock = with_tls(make_klock(server.url.replace("redis:", "rediss:")), authority, (cert, its_key))
@@ -253,6 +255,7 @@ def test_files_that_do_not_fit_are_78_before_any_traffic(make_klock, authority, 
         wrong(authority.ca, certificate, "/nonexistent", "tls-key: /nonexistent: cannot read it")
         wrong(authority.ca, certificate, authority.directory / "server.key", "not that of the certificate")
         wrong(authority.ca, certificate, locked, "it has a password")
+        wrong(authority.ca, certificate, locked_pkcs8, "it has a password")
         wrong(authority.ca, certificate, tmp_path, "tls-key", "cannot read it")
         assert server.connections == 0
 

@@ -13,6 +13,7 @@ import tempfile
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "tests/e2e"))
+from support.certificates import Authority  # noqa: E402
 from support.servers import RedisServer  # noqa: E402
 
 KLOCK = ROOT / "build/release/klock"
@@ -58,6 +59,20 @@ def traces(url, directory):
         return free, guard, trace("-w", "1m")[0]
 
 
+def code_of_tls(directory: pathlib.Path) -> set[str]:
+    """The addresses of the code that a run over TLS executes. A trace of its data too would take half a gigabyte."""
+    authority = Authority(directory / "tls")
+    authority.sign("server")
+    server = RedisServer(authority.directory, tls=authority.options())
+    try:
+        trace = subprocess.run(["valgrind", "--tool=lackey", "--trace-superblocks=yes", KLOCK, "run", "--url", server.tls_url,
+                                "--tls-ca", authority.ca, "hot", "true"], env={"PATH": "/usr/bin:/bin"}, check=True,
+                               capture_output=True, text=True).stderr
+    finally:
+        server.kill()
+    return {line[3:] for line in set(trace.splitlines()) if line.startswith("SB ")}
+
+
 def patterns(addresses):
     """{(section, pattern)} of the sections that have one of the addresses. The map is wrong about merged strings."""
     addresses = sorted(int(address, 16) for address in addresses)
@@ -94,9 +109,11 @@ def main():
             redis, redis_guard, redis_waiter = map(patterns, traces(server.url, directory))
         finally:
             server.kill()
+        tls = patterns(code_of_tls(directory))
     # Each process finds what it needs in one stretch.
     guard = local_guard | redis_guard
-    groups = [local - redis - guard, guard, ALWAYS, local & redis, redis, local_waiter & redis_waiter, redis_waiter, local_waiter]
+    groups = [local - redis - guard, guard, ALWAYS, local & redis, redis, local_waiter & redis_waiter, redis_waiter, local_waiter,
+              tls]
     text = HEAD
     for kind, place in KINDS.items():
         lines = dict.fromkeys(line for group in groups for name, line in sorted(group) if name.startswith(kind))

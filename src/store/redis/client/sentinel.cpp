@@ -92,20 +92,13 @@ class Poll {
     auto found = std::find_if(votes_.begin(), votes_.end(),
                               [&](const Count& one) { return is_same(one.server, server); });
     if (found == votes_.end()) found = votes_.insert(votes_.end(), {std::move(server), 0});
-    most_ = std::max(most_, ++found->count);
+    ++found->count;
   }
   // The number of votes for the winner.
-  std::size_t most() const { return most_; }
+  std::size_t most() const { return empty() ? 0 : leader().count; }
   // The server with the most votes. Precondition: !empty().
-  const RedisUrl& winner() const {
-    return std::max_element(votes_.begin(), votes_.end(),
-                            [](const Count& a, const Count& b) { return a.count < b.count; })
-        ->server;
-  }
-  bool is_tied() const {
-    return std::count_if(votes_.begin(), votes_.end(), [&](const Count& one) { return one.count == most_; }) >
-           1;
-  }
+  const RedisUrl& winner() const { return leader().server; }
+  bool is_tied() const { return std::ranges::count(votes_, most(), &Count::count) > 1; }
   bool empty() const { return votes_.empty(); }
 
  private:
@@ -113,8 +106,9 @@ class Poll {
     RedisUrl server;
     std::size_t count;
   };
+  const Count& leader() const { return *std::ranges::max_element(votes_, {}, &Count::count); }
+
   std::vector<Count> votes_;
-  std::size_t most_ = 0;
 };
 
 }  // namespace
@@ -192,12 +186,13 @@ bool SentinelRoute::is_replaced(Instant deadline, Interrupt interrupt) {
 std::vector<Vote> ask_sentinels(const SentinelUrl& url, Instant deadline, Interrupt interrupt) {
   const Instant now = BootClock::now();
   look_up_servers(url.sentinels, now + (deadline - now) / 2, interrupt);
+  const std::vector<Answer> answers = ask_together(url, url.sentinels, deadline, interrupt);
   std::vector<Vote> votes;
-  for (const RedisUrl& sentinel : url.sentinels) {
-    const auto named = ask(url, sentinel, deadline, interrupt);
+  for (std::size_t i = 0; i < answers.size(); ++i) {
+    const Answer& named = answers[i];
     Vote& vote = votes.emplace_back();
     if (!named)
-      vote.failed = describe_endpoint(sentinel) + ": " + named.error().error.what;
+      vote.failed = describe_endpoint(url.sentinels[i]) + ": " + named.error().error.what;
     else if (*named)
       vote.server = describe_endpoint(**named);
   }

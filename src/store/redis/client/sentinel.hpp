@@ -66,11 +66,11 @@ Finding judge_sentinels(const std::vector<Vote>& votes);
 // Whether several servers have the highest number of votes. Does no I/O.
 bool is_tied(const std::vector<Vote>& votes);
 
-// Asks each Sentinel of the URL for the master, each for 300 ms at most (600 with TLS).
+// Asks all Sentinels of the URL for the master at the same time, for 300 ms at most (600 with TLS).
 std::vector<Vote> ask_sentinels(const SentinelUrl& url, Instant deadline, Interrupt interrupt);
 
 // The "failover" finding (failover.hpp), based on the longest down-after-milliseconds that a Sentinel
-// reports. Asks the Sentinels as ask_sentinels() does.
+// reports. Asks one Sentinel after another, each for 300 ms at most (600 with TLS).
 Finding ask_failover(const SentinelUrl& url, Instant deadline, Interrupt interrupt);
 
 }  // namespace klock::redis

@@ -298,6 +298,10 @@ Io<Reply> Client::exchange(const ScriptCall& call, Instant deadline, Interrupt i
 }
 
 Io<Reply> Client::call(const ScriptCall& call, Instant deadline, Interrupt interrupt) {
+  if (call.logs && !event_buffer_ && route_->splits_keys()) {
+    event_buffer_ = std::make_unique<ClusterEventBuffer>(topology_, call.common_keys);
+    event_buffer_->connect_meanwhile();
+  }
   auto answer = with_retry([&](Instant until) { return exchange(call, until, interrupt); }, call.patient,
                            deadline, interrupt);
   if (event_buffer_) event_buffer_->write();

@@ -33,6 +33,9 @@ struct ScriptCall {
   // Redis 6.2.7 has run the script all the same.
   bool probe = false;
   bool must_run = false;  // the script must run even if no answer gets through; see call_in_order()
+  // The script nearly always writes to the common keys. On a Cluster the client then connects to their server
+  // while it waits for the script's answer.
+  bool logs = false;
 };
 
 // Runs scripts over a connection of its own, which it opens when needed, and listens on one channel between
@@ -154,7 +157,7 @@ class Client {
 
   const Topology topology_;
   const std::unique_ptr<Route> route_;
-  std::unique_ptr<ClusterEventBuffer> event_buffer_;  // on a Cluster; created for the first update
+  std::unique_ptr<ClusterEventBuffer> event_buffer_;  // on a Cluster; created when first needed
   const std::string channel_;
   const std::string probe_key_;  // see probe_of()
   const std::optional<RoleCheck> role_check_;

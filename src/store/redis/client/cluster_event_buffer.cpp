@@ -27,6 +27,15 @@ ClusterEventBuffer::~ClusterEventBuffer() {
   write();
 }
 
+// The script changes nothing without updates, but follows the redirections and gets into the server's cache.
+void ClusterEventBuffer::connect_meanwhile() {
+  if (connecting_.reserve() != 0) return;
+  connecting_.run([this, deadline = BootClock::now() + k_time] {
+    static_cast<void>(
+        client_->call({scripts::k_notes, {}, {keys_.begin(), keys_.end()}, {}}, deadline, Interrupt{}));
+  });
+}
+
 void ClusterEventBuffer::keep(std::string packed) {
   if (kept_.size() == k_most_kept) kept_.pop_front();
   kept_.push_back(std::move(packed));
@@ -34,6 +43,7 @@ void ClusterEventBuffer::keep(std::string packed) {
 
 void ClusterEventBuffer::write() {
   const Instant now = BootClock::now();
+  connecting_.join();
   if (kept_.empty() || now < not_before_) return;
   ScriptCall call{scripts::k_notes, {}, {keys_.begin(), keys_.end()}, {kept_.begin(), kept_.end()}};
   const auto written = client_->call(call, now + k_time, Interrupt{});

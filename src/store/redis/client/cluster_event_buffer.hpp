@@ -5,6 +5,7 @@
 
 #include "store/redis/client/route.hpp"
 #include "util/clock.hpp"
+#include "util/parked_thread.hpp"
 
 #include <deque>
 #include <memory>
@@ -27,6 +28,10 @@ class ClusterEventBuffer {
   // Tries once more to write the remaining updates.
   ~ClusterEventBuffer();
 
+  // Begins to find the server of those keys and to connect to it, in a thread that ends with the next
+  // write(). That write then needs only one round trip. Precondition: nothing else has been called yet.
+  void connect_meanwhile();
+
   // Stores the updates of one script for the next write(). `packed` is as the script has returned it.
   void keep(std::string packed);
 
@@ -38,6 +43,7 @@ class ClusterEventBuffer {
   const std::unique_ptr<Client> client_;
   std::deque<std::string> kept_;
   Instant not_before_{};
+  ParkedThread connecting_;
 };
 
 }  // namespace klock::redis

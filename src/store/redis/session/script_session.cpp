@@ -69,6 +69,7 @@ ScriptCall ScriptSession::acquire_call(How how) {
                    waiter_life_, details_, max_waiters_, entry_state(claim_)},
                   how == How::enqueue};
   call.probe = probe;
+  call.logs = true;
   for (const Token& ancestor : claim_.ancestors) call.arguments.push_back(ancestor.value);
   tried_ = true;
   return call;

@@ -4,6 +4,7 @@ import contextlib
 import os
 import re
 import selectors
+import subprocess
 import time
 from collections.abc import Iterator
 
@@ -113,8 +114,15 @@ class Deaths:
         return died
 
 
-def cpu_to_the_end(process):
+def cpu_to_the_end(process: subprocess.Popen) -> float:
     """In ms, with that of its children."""
     _, status, used = os.wait4(process.pid, 0)
     process.returncode = os.waitstatus_to_exitcode(status)
     return (used.ru_utime + used.ru_stime) * 1e3
+
+
+def cpu_to_success(process: subprocess.Popen) -> float:
+    """Like cpu_to_the_end(), for a process that must exit with 0."""
+    used = cpu_to_the_end(process)
+    assert process.returncode == 0, process.args
+    return used

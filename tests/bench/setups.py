@@ -10,7 +10,7 @@ import subprocess
 from collections.abc import Callable, Iterator
 
 from costs import Walls
-from processes import cpu_to_the_end
+from processes import cpu_to_success
 from queues import Queue
 from report import Report
 from support.certificates import Authority
@@ -76,14 +76,7 @@ def tls(bench: Bench, report: Report) -> None:
         commands = {"floor, one authority": [floor, str(server.tls_port), ca],
                     "klock, one authority": tool_for(bench, server.tls_url, "--tls-ca", ca)("tls"),
                     "klock, the system's authorities": tool_for(bench, server.tls_url)("tls")}
-
-        def cpu(words: list[str]) -> float:
-            process = bench.start(*words, true)
-            used = cpu_to_the_end(process)
-            assert process.returncode == 0, words
-            return used
-
-        rounds = [[cpu(words) for words in commands.values()] for _ in range(11 if bench.quick else 201)]
+        rounds = [[cpu_to_success(bench.start(*words, true)) for words in commands.values()] for _ in range(11 if bench.quick else 201)]
     rows = [[name, statistics.median(one[i] for one in rounds), *(statistics.median(one[i] / one[base] for one in rounds) for base in (0, 1))]
             for i, name in enumerate(commands)]
     report.add("tls", "processor time of `X NAME true` over TLS", ["tool", "CPU ms", "/floor", "/one authority"], rows)

@@ -33,6 +33,10 @@ class RecordingStore final : public LockStore, History {
   Result<LockState> inspect(const LockName& lock, Instant deadline, Interrupt interrupt) override {
     return inner().inspect(lock, deadline, interrupt);
   }
+  Result<std::vector<LockState>> inspect_each(const std::vector<LockName>& locks, Instant deadline,
+                                              Interrupt interrupt) override {
+    return inner().inspect_each(locks, deadline, interrupt);
+  }
   Result<std::vector<LockState>> list(const std::string& pattern, Instant deadline,
                                       Interrupt interrupt) override {
     return inner().list(pattern, deadline, interrupt);

@@ -37,6 +37,7 @@ struct ProcessInfo {
   // True for a run, which the statistics count as succeeded or failed. It counts as failed if another process
   // ends its hold, or finds that the hold has ended.
   bool has_result = false;
+  bool replaceable = false;  // the run was started with --replace, so a newer such run may stop it
 };
 
 // ProcessInfo::program of a hold of `acquire --for`.

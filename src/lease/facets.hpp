@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
-// The parts of a store that locking does not need: the markers of --once, the history, and the checks of
-// `klock doctor`. LockStore hands them out. Every call returns by its deadline.
+// The parts of a store that locking does not need: the markers of --once, the newest request of --latest, the
+// history, and the checks of `klock doctor`. LockStore hands them out. Every call returns by its deadline.
 #pragma once
 
 #include "lease/diagnosis.hpp"
@@ -26,6 +26,23 @@ class MarkerStore {
                                                Instant deadline) = 0;
   // False: there was no such marker.
   virtual Result<bool> clear_marker(const LockName& lock, const std::string& key, Instant deadline) = 0;
+};
+
+// Remembers the newest request of --latest for each lock. The record outlives the request, because an older
+// waiter that was frozen must still learn that it is superseded.
+class NewestStore {
+ public:
+  static constexpr std::size_t k_longest_text = 500;               // bytes
+  static constexpr Duration k_keep = std::chrono::hours(24 * 30);  // how long a text stays once it is stored
+
+  virtual ~NewestStore() = default;
+
+  // Stores `text` if it is greater, byte for byte, than the lock's text, and returns the lock's text after
+  // that; "" if there is none. So an empty `text` only reads. A text never replaces a greater one, however
+  // the calls race, and a frozen caller blocks nobody. `text` is UTF-8 without control characters. Errors:
+  // unreachable, not_ready, refused, system.
+  virtual Result<std::string> raise_newest(const LockName& lock, const std::string& text, Instant deadline,
+                                           Interrupt interrupt) = 0;
 };
 
 // The log of events and the statistics. Errors: unreachable, refused, system.
@@ -59,6 +76,7 @@ struct Facets {
   MarkerStore* markers = nullptr;
   History* history = nullptr;
   Diagnostics* diagnostics = nullptr;
+  NewestStore* newest = nullptr;
 };
 
 }  // namespace klock

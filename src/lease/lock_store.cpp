@@ -36,6 +36,16 @@ Status LockStore::accepts(const Claim& claim) const {
   return {};
 }
 
+Result<std::vector<LockState>> LockStore::inspect_each(const std::vector<LockName>& locks, Instant deadline,
+                                                       Interrupt interrupt) {
+  std::vector<LockState> states;
+  for (const LockName& lock : locks) {
+    KLOCK_TRY(state, inspect(lock, deadline, interrupt));
+    states.push_back(std::move(state));
+  }
+  return states;
+}
+
 Result<MarkerStore*> LockStore::markers() {
   if (MarkerStore* const markers = facets().markers) return markers;
   return failure(ErrorKind::usage, std::string(capabilities_.name) + " keeps no marks of --once",

@@ -88,6 +88,11 @@ class LockStore {
 
   virtual Result<LockState> inspect(const LockName& lock, Instant deadline, Interrupt interrupt) = 0;
 
+  // The state of each of `locks`, in their order. By default it calls inspect() for each. A store overrides
+  // it to save round trips, as a waiter of --one-of polls up to 256 locks.
+  virtual Result<std::vector<LockState>> inspect_each(const std::vector<LockName>& locks, Instant deadline,
+                                                      Interrupt interrupt);
+
   // Every lock of this store (of this prefix) that is held, cooling down or waited for and whose name matches
   // the shell pattern (fnmatch(3); empty: all), sorted by name. Cost grows with the locks, not with the
   // database.
@@ -101,8 +106,9 @@ class LockStore {
   virtual std::vector<Result<EvictionResult>> evict(const EvictionRequest& request,
                                                     std::span<const Holder> holders) = 0;
 
-  // A store overrides facets(); callers use the other three functions. If the store lacks the facet,
-  // history() and diagnostics() return a stand-in that gives empty answers, and markers() fails (usage).
+  // A store overrides facets(); callers use the other three functions, and Facets::newest. If the store lacks
+  // the facet, history() and diagnostics() return a stand-in that gives empty answers, and markers() fails
+  // (usage).
   virtual Facets facets() { return {}; }
   Result<MarkerStore*> markers();
   History& history();

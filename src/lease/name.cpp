@@ -29,7 +29,7 @@ bool looks_auxiliary(std::string_view key) {
   const std::string_view part = key.substr(colon + 1);
   const std::string_view owner = key.substr(0, colon);
   for (const std::string_view known : {"holders", "waiters", "queue", "fence", "requests", "readers", "slots",
-                                       "joined", "index", "events", "groups"})
+                                       "joined", "newest", "index", "events", "groups"})
     if (part == known) return (owner.starts_with('{') && owner.ends_with('}')) || owner.ends_with(":klock");
   return false;
 }

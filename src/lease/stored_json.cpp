@@ -58,9 +58,10 @@ Mode StoredJson::mode(const char* member) const {
 
 ProcessInfo StoredJson::person() const {
   const std::int64_t pid = number("pid");
-  return {text("user"),    text("host"),    std::in_range<pid_t>(pid) ? static_cast<pid_t>(pid) : 0,
-          text("program"), text("message"), text("origin"),
-          text("command"), text("group"),   flag("has_result")};
+  return {text("user"),       text("host"),    std::in_range<pid_t>(pid) ? static_cast<pid_t>(pid) : 0,
+          text("program"),    text("message"), text("origin"),
+          text("command"),    text("group"),   flag("has_result"),
+          flag("replaceable")};
 }
 
 }  // namespace klock

@@ -11,6 +11,7 @@
 #include "store/local/directory/lock_directory.hpp"
 #include "store/local/history/event_file.hpp"
 #include "store/local/history/markers.hpp"
+#include "store/local/history/newest_file.hpp"
 #include "store/local/history/statistics_file.hpp"
 #include "store/local/session/local_acquisition.hpp"
 #include "store/local/session/token_hold.hpp"
@@ -41,7 +42,7 @@ constexpr Capabilities k_capabilities{.leases = false,
                                       .logs_events = false,
                                       .no_replicas = "the store of this host has no replicas"};
 
-class LocalStore final : public LockStore, MarkerStore, History, Diagnostics {
+class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, NewestStore {
  public:
   LocalStore(const std::string& directory, std::string prefix, const std::string& cross_user)
       : LockStore(k_capabilities),
@@ -65,13 +66,17 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics {
                                             std::span<const Holder> holders) override {
     return evict_local(*directory_, request, holders);
   }
-  Facets facets() override { return {this, this, this}; }
+  Facets facets() override { return {this, this, this, this}; }
 
   Result<std::optional<Marker>> marker(const LockName& lock, const std::string& key, Instant) override {
     return markers_.find(lock.key, key);
   }
   Result<bool> clear_marker(const LockName& lock, const std::string& key, Instant) override {
     return markers_.clear(lock.key, key);
+  }
+  Result<std::string> raise_newest(const LockName& lock, const std::string& text, Instant,
+                                   Interrupt) override {
+    return raise_newest_in(*directory_, lock.key, text);
   }
   Result<std::vector<Finding>> examine(Duration, Instant, Interrupt) override {
     std::vector<Finding> findings = examine_directory(*directory_);

@@ -27,7 +27,7 @@ Error plain_error(Fault&& fault) {
   return std::move(fault.error);
 }
 
-class Store final : public LockStore, MarkerStore, History, Diagnostics {
+class Store final : public LockStore, MarkerStore, History, Diagnostics, NewestStore {
  public:
   Store(Topology topology, const std::string& prefix)
       : LockStore({}), topology_(std::move(topology)), prefix_(prefix) {}
@@ -41,15 +41,19 @@ class Store final : public LockStore, MarkerStore, History, Diagnostics {
     role_check_.on_stale_read = on_stale_read;
   }
   Result<LockState> inspect(const LockName& lock, Instant deadline, Interrupt interrupt) override;
+  Result<std::vector<LockState>> inspect_each(const std::vector<LockName>& locks, Instant deadline,
+                                              Interrupt interrupt) override;
   Result<std::vector<LockState>> list(const std::string& pattern, Instant deadline,
                                       Interrupt interrupt) override;
   std::vector<Result<EvictionResult>> evict(const EvictionRequest& request,
                                             std::span<const Holder> holders) override;
-  Facets facets() override { return {this, this, this}; }
+  Facets facets() override { return {this, this, this, this}; }
 
   Result<std::optional<Marker>> marker(const LockName& lock, const std::string& key,
                                        Instant deadline) override;
   Result<bool> clear_marker(const LockName& lock, const std::string& key, Instant deadline) override;
+  Result<std::string> raise_newest(const LockName& lock, const std::string& text, Instant deadline,
+                                   Interrupt interrupt) override;
   Status record(const Event& event, Instant deadline, Interrupt interrupt) override;
   Result<EventPage> events(const EventQuery& query, Instant deadline, Interrupt interrupt) override;
   Result<std::vector<GroupStatistics>> statistics(Instant deadline, Interrupt interrupt) override;
@@ -77,6 +81,18 @@ Result<LockState> Store::inspect(const LockName& lock, Instant deadline, Interru
   auto& state = states->front();
   if (!state) return tl::unexpected(plain_error(std::move(state).error()));
   return *std::move(state);
+}
+
+Result<std::vector<LockState>> Store::inspect_each(const std::vector<LockName>& locks, Instant deadline,
+                                                   Interrupt interrupt) {
+  auto readings = LockReader(topology_, prefix_, role_check_).read(locks, deadline, interrupt);
+  if (!readings) return tl::unexpected(plain_error(std::move(readings).error()));
+  std::vector<LockState> states;
+  for (auto& state : *readings) {
+    if (!state) return tl::unexpected(plain_error(std::move(state).error()));
+    states.push_back(*std::move(state));
+  }
+  return states;
 }
 
 // Returns the locks in the index, with their keys but no names. Some of them may have been free for long.
@@ -151,6 +167,31 @@ Result<bool> Store::clear_marker(const LockName& lock, const std::string& key, I
   auto answer = client.command({"DEL", once}, deadline, Interrupt{});
   if (!answer) return tl::unexpected(plain_error(std::move(answer).error()));
   return answer->integer == 1;
+}
+
+// The texts are the members of a sorted set. All have the same score, so the greatest is the last, whatever
+// the order in which they were added. Only a member that a greater one follows is removed.
+Result<std::string> Store::raise_newest(const LockName& lock, const std::string& text, Instant deadline,
+                                        Interrupt interrupt) {
+  const std::string key = LockKeys(lock.key, prefix_).newest;
+  Client client(topology_, key, {}, RoleCheck{});
+  auto stored = client.command({"ZRANGE", key, "0", "-1"}, deadline, interrupt);
+  if (!stored) return tl::unexpected(plain_error(std::move(stored).error()));
+  const std::string greatest = stored->items.empty() ? "" : stored->items.back().text;
+  if (text <= greatest) return greatest;
+  const std::string keep = std::to_string(std::chrono::floor<Milliseconds>(k_keep).count());
+  Pipeline out;
+  out.add({"ZADD", key, "0", text});
+  out.add({"PEXPIRE", key, keep});
+  out.add({"ZRANGE", key, "-1", "-1"});
+  auto replies = client.commands(out, deadline, interrupt);
+  if (!replies) return tl::unexpected(plain_error(std::move(replies).error()));
+  for (const Reply& reply : *replies)
+    if (reply.is_error()) return tl::unexpected(plain_error(fault_of(reply.text)));
+  std::vector<std::string_view> removal{"ZREM", key};
+  for (const Reply& lesser : stored->items) removal.push_back(lesser.text);
+  if (!stored->items.empty()) static_cast<void>(client.command(removal, deadline, interrupt));
+  return std::string(replies->back().text_at(0));
 }
 
 Result<std::vector<Finding>> Store::examine(Duration ttl, Instant deadline, Interrupt interrupt) {

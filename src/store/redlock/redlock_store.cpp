@@ -42,6 +42,8 @@ class Store final : public LockStore, History, Diagnostics {
   }
   std::unique_ptr<Hold> attach(Claim claim) override { return session_for(std::move(claim)); }
   Result<LockState> inspect(const LockName& lock, Instant deadline, Interrupt interrupt) override;
+  Result<std::vector<LockState>> inspect_each(const std::vector<LockName>& locks, Instant deadline,
+                                              Interrupt interrupt) override;
   Result<std::vector<LockState>> list(const std::string& pattern, Instant deadline,
                                       Interrupt interrupt) override;
   std::vector<Result<EvictionResult>> evict(const EvictionRequest& request,
@@ -117,6 +119,24 @@ Result<LockState> Store::inspect(const LockName& lock, Instant deadline, Interru
                                            Interrupt over) { return store.inspect(lock, until, over); },
                                     deadline, interrupt));
   return merge_states(lock, values_of(std::move(answers)));
+}
+
+Result<std::vector<LockState>> Store::inspect_each(const std::vector<LockName>& locks, Instant deadline,
+                                                   Interrupt interrupt) {
+  KLOCK_TRY(answers, ask<std::vector<LockState>>(
+                         [locks](LockStore& store, std::size_t, Instant until, Interrupt over) {
+                           return store.inspect_each(locks, until, over);
+                         },
+                         deadline, interrupt));
+  auto by_server = values_of(std::move(answers));
+  std::vector<LockState> states;
+  for (std::size_t i = 0; i < locks.size(); ++i) {
+    std::vector<std::optional<LockState>> seen(by_server.size());
+    for (std::size_t server = 0; server < seen.size(); ++server)
+      if (auto& all = by_server[server]) seen[server] = std::move((*all)[i]);
+    states.push_back(merge_states(locks[i], seen));
+  }
+  return states;
 }
 
 Result<std::vector<LockState>> Store::list(const std::string& pattern, Instant deadline,

@@ -62,6 +62,7 @@ IN_THE_WAY = {
     "state_file.cpp": [("here/events.log", f"{HERE} n true"), ("here/statistics", f"{HERE} n true")],
     "event_file.cpp": [("here/events.log.1", f"{FULL_LOG}; {HERE} n true")],
     "markers.cpp": [("here/a%b.once", f"{HERE} --once k n true"), ("here/.mark-abcdef", f"{HERE} --once k n true")],
+    "newest_file.cpp": [],
     "fence_clock.cpp": [("here/.epoch-notes", f"{HERE} n true")],
     "lock_file.cpp file_ownership.cpp": [("here/klock:n.lock", f"! {HERE} n true")],
     "outcome_file.cpp": [("here/o.abcdef", "klock run --outcome-file here/o n true")],

@@ -106,6 +106,7 @@ std::string text_of(const HoldRecord& record) {
   if (record.reclaims) text.add_flag("reclaims", true);
   if (record.left) text.add_flag("left", true);
   if (record.who.has_result && !record.left) text.add_flag("has_result", true);
+  if (record.who.replaceable) text.add_flag("replaceable", true);
   add_group(text, record.who, k_region - 100);
   constexpr std::size_t k_frame = 20;  // room for the last member's name and quotes, and the NUL
   text.add("message", record.who.message, k_region - k_frame - text.size());

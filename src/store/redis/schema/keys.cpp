@@ -37,6 +37,7 @@ LockKeys::LockKeys(std::string_view lock_key, std::string_view prefix, std::stri
   readers = base + "readers";
   slots = base + "slots";
   joined = base + "joined";
+  newest = base + "newest";
   channel_prefix = base + "wake:";
   once_prefix = base + "once:";
 }

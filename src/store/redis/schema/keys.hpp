@@ -28,6 +28,7 @@ struct LockKeys {
   std::string readers;
   std::string slots;
   std::string joined;
+  std::string newest;       // see NewestStore; no script uses it
   std::string index;        // the list of all locks of the prefix
   std::string events;       // the log of the prefix
   std::string groups;       // the list of the prefix's groups that have statistics

@@ -102,6 +102,7 @@ std::string details_json(const LockName& lock, const ProcessInfo& who, bool lack
   if (!who.program.empty()) json.add("program", who.program);
   if (!who.group.empty()) json.add("group", who.group);
   if (who.has_result) json.add_flag("has_result", true);
+  if (who.replaceable) json.add_flag("replaceable", true);
   // The order matters: for an open hold in the statistics, scripts/open.lua may cut off the fields below.
   if (!who.message.empty()) json.add("message", first_bytes(who.message, k_max_text));
   if (!who.origin.empty()) json.add("origin", who.origin);

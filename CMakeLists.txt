@@ -21,8 +21,10 @@ find_package(nlohmann_json REQUIRED)
 find_package(tl-expected REQUIRED)
 find_package(tomlplusplus QUIET)
 find_package(Threads REQUIRED)
-# The tests start klock many thousand times, and a start pays for what is linked dynamically.
-if(KLOCK_STATIC OR KLOCK_DEV)
+# The tests start klock many thousand times, and a start pays for what is linked dynamically. libpq and klock must use
+# the same copy of OpenSSL.
+include(src/cmake/Libpq.cmake)
+if(KLOCK_STATIC_LIBPQ)
   set(OPENSSL_USE_STATIC_LIBS ON)
 endif()
 find_package(OpenSSL 3.0 REQUIRED)

@@ -41,6 +41,7 @@ add_library(klock_test_support STATIC ${support_sources})
 target_include_directories(klock_test_support PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(klock_test_support PUBLIC klock_cli GTest::gtest)
 target_compile_definitions(klock_test_support PUBLIC "KLOCK_JOB_DRIVER=\"$<TARGET_FILE:job_driver>\"")
+target_compile_definitions(klock_test_support PRIVATE "KLOCK_POSTGRES_DATA=\"${CMAKE_CURRENT_SOURCE_DIR}/support/postgres_data\"")
 
 # klock_test(KIND.NAME [DEEP] [ALONE] [COST SECONDS] [ENVIRONMENT NAME=VALUE...] COMMAND WORD...)
 function(klock_test name)

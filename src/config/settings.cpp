@@ -12,13 +12,35 @@
 namespace klock {
 namespace {
 
-// Fails if any --tls-* flag was given. Call it for a Redis URL without TLS: a user who gives such a flag
-// expects an encrypted connection.
-Status refuse_tls_flags(const Settings& settings) {
+// Fails if any --tls-* flag was given. Call it for a server's URL that does not demand TLS: a user who gives
+// such a flag expects an encrypted connection.
+Status refuse_tls_flags(const Settings& settings, const char* example) {
   for (const auto* setting :
        {&settings.tls_ca, &settings.tls_cert, &settings.tls_key, &settings.tls_server_name})
     if (setting->origin == Origin::flag)
-      return failure(ErrorKind::usage, setting->where + " is for a URL with TLS, such as rediss://HOST");
+      return failure(ErrorKind::usage, setting->where + " is for a URL with TLS, such as " + example);
+  return {};
+}
+
+// Adds klock's TLS settings to those in the URL. A flag replaces the URL's parameter; any other setting only
+// fills a gap. If the URL has no sslmode, each of these settings asks for a verified server, as with Redis.
+Status add_tls_settings(const Settings& settings, PostgresUrl& url) {
+  const bool has_tcp =
+      std::any_of(url.hosts.begin(), url.hosts.end(), [](const auto& host) { return !host.is_socket(); });
+  if (!has_tcp || url.ssl_mode.value_or(SslMode::require) < SslMode::require)
+    return refuse_tls_flags(settings, "postgres://HOST/DB?sslmode=verify-full");
+  const auto counts = [](const Setting<std::string>& setting, bool url_has_it) {
+    return setting.given() && (!url_has_it || setting.origin >= Origin::hold);
+  };
+  if (counts(settings.tls_ca, !url.tls.ca.empty() || url.trusts_system)) url.tls.ca = settings.tls_ca.value;
+  if (counts(settings.tls_cert, !url.tls.certificate.empty())) {
+    url.tls.certificate = settings.tls_cert.value;
+    url.tls.key = settings.tls_key.value;
+  }
+  url.tls.server_name = settings.tls_server_name.value;
+  if (!url.ssl_mode &&
+      (settings.tls_ca.given() || settings.tls_cert.given() || settings.tls_server_name.given()))
+    url.ssl_mode = SslMode::verify_full;
   return {};
 }
 
@@ -35,7 +57,9 @@ Status take_url(Settings& settings, const RawValues& values) {
     server->tls = TlsSettings{settings.tls_ca.value, settings.tls_cert.value, settings.tls_key.value,
                               settings.tls_server_name.value};
   }
-  if (in_the_clear) KLOCK_CHECK(refuse_tls_flags(settings));
+  if (in_the_clear) KLOCK_CHECK(refuse_tls_flags(settings, "rediss://HOST"));
+  if (auto* const postgres = std::get_if<PostgresUrl>(&settings.url))
+    KLOCK_CHECK(add_tls_settings(settings, *postgres));
   settings.plain_url = without_login(text.value, Keep::user);
   text.value = redact_url(text.value);
   return take_password(settings, values);

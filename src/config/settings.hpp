@@ -58,7 +58,7 @@ struct Settings {
   std::string plain_url;        // the URL as it was written, but without the password
   std::string url_file;         // absolute path of the config file whose URL has a password, or empty
   std::string password_config;  // absolute path of the config file whose password-file was used, or empty
-  bool password_by_variable = false;  // a password came from REDISCLI_AUTH or a KLOCK_*PASSWORD_FILE
+  bool password_by_variable = false;  // a password came from a variable, or from a file that one names
   std::vector<std::string> remarks;   // for -v: where the password comes from, who can read it
   std::vector<std::string> warnings;  // about values that are valid, but almost surely a mistake
 };

@@ -107,19 +107,22 @@ Result<Secret> read_password(const std::string& source, const std::string& path)
   return Secret(std::string(line));
 }
 
-// Guesses what is wrong with the login, or returns "". Any bytes may be the right password, so this advice is
-// shown only after the server has refused the login.
-std::string login_advice(const RedisUrl& server) {
-  const std::string& password = server.password.reveal();
-  if (password.empty() && !server.user.empty())
-    return "klock was given a user but no password; a password alone follows a colon, as in "
-           "redis://:PASSWORD@HOST; or use KLOCK_PASSWORD_FILE, password-file or REDISCLI_AUTH";
+// Guesses what is wrong with the password, or returns "". Any bytes may be the right password, so this advice
+// is shown only after the server has refused the login.
+std::string password_advice(const std::string& password) {
   if (is_utf16(password)) return "the password's file is encoded as UTF-16; save it as UTF-8";
   const std::string stray = stray_character(password);
   if (!stray.empty()) return "the password " + stray + ", which counts as part of it";
   if (password.find('\r') != std::string::npos)
     return "the password contains a carriage return (CR); save its file with Unix line ends";
   return {};
+}
+
+std::string login_advice(const RedisUrl& server) {
+  if (server.password.empty() && !server.user.empty())
+    return "klock was given a user but no password; a password alone follows a colon, as in "
+           "redis://:PASSWORD@HOST; or use KLOCK_PASSWORD_FILE, password-file or REDISCLI_AUTH";
+  return password_advice(server.password.reveal());
 }
 
 void remark_on_url_password(Settings& settings) {
@@ -149,10 +152,24 @@ Status take_sentinel_password(Settings& settings, SentinelUrl& url, bool by_vari
   return {};
 }
 
-// The servers that keep locks, which leaves out Sentinels. All of them have the same login.
+// The Redis servers that keep locks, which leaves out Sentinels. All of them have the same login.
 std::vector<RedisUrl*> lock_servers(StoreUrl& url) {
   if (auto* const sentinel = std::get_if<SentinelUrl>(&url)) return {&sentinel->server};
   return servers_of(url);
+}
+
+// Whether `url` names only servers that `meant` names too, and protects the password at least as well.
+bool stays_within(const PostgresUrl& url, const PostgresUrl& meant) {
+  const auto binds_channel = [](const PostgresUrl& one) {
+    const auto found = one.for_libpq.find("channel_binding");
+    return found != one.for_libpq.end() && found->second == "require";
+  };
+  const auto is_meant = [&](const PostgresHost& host) {
+    return std::find(meant.hosts.begin(), meant.hosts.end(), host) != meant.hosts.end();
+  };
+  const bool has_enough_tls = meant.ssl_mode < SslMode::require || url.ssl_mode >= meant.ssl_mode;
+  return has_enough_tls && (binds_channel(url) || !binds_channel(meant)) &&
+         std::all_of(url.hosts.begin(), url.hosts.end(), is_meant);
 }
 
 // Whether `url` names only servers that `meant_text` names too, with the same Sentinel master, and uses TLS
@@ -160,6 +177,9 @@ std::vector<RedisUrl*> lock_servers(StoreUrl& url) {
 bool stays_within(StoreUrl& url, const std::string& meant_text) {
   Result<StoreUrl> meant = parse_store_url(meant_text);
   if (!meant) return false;
+  if (const auto* const postgres = std::get_if<PostgresUrl>(&url))
+    return std::holds_alternative<PostgresUrl>(*meant) &&
+           stays_within(*postgres, std::get<PostgresUrl>(*meant));
   const auto* const sentinel = std::get_if<SentinelUrl>(&url);
   const auto* const meant_sentinel = std::get_if<SentinelUrl>(&*meant);
   if ((sentinel ? sentinel->master : "") != (meant_sentinel ? meant_sentinel->master : "")) return false;
@@ -181,7 +201,7 @@ Status take_password_file(Settings& settings, const std::string& meant_url) {
     return {};
   }
   KLOCK_TRY(password, read_password(file.where + ": password-file", file.value));
-  for (RedisUrl* const server : lock_servers(settings.url)) server->password = password;
+  for (Secret* const one : passwords_of(settings.url)) *one = password;
   settings.password_config = config_file_of(file);
   settings.remarks.push_back("password-file " + file.value + " (" + file.where + ")");
   return {};
@@ -191,13 +211,14 @@ Status choose_password(Settings& settings, const RawValues& values) {
   const bool by_variable = !values.contains(k_no_password);
   if (auto* const sentinel = std::get_if<SentinelUrl>(&settings.url))
     KLOCK_CHECK(take_sentinel_password(settings, *sentinel, by_variable));
-  const std::vector<RedisUrl*> servers = lock_servers(settings.url);
-  if (servers.empty()) return {};
+  const std::vector<Secret*> passwords = passwords_of(settings.url);
+  if (passwords.empty()) return {};
+  const bool is_postgres = std::holds_alternative<PostgresUrl>(settings.url);
   const auto set_password = [&](const Secret& password) {
-    for (RedisUrl* const server : servers) server->password = password;
+    for (Secret* const one : passwords) *one = password;
     settings.password_by_variable = true;
   };
-  if (!servers[0]->password.empty()) {
+  if (!passwords[0]->empty()) {
     if (settings.url_text.origin == Origin::flag) return password_in_flag();
     remark_on_url_password(settings);
     return {};
@@ -206,11 +227,18 @@ Status choose_password(Settings& settings, const RawValues& values) {
     KLOCK_TRY(password, read_password("KLOCK_PASSWORD_FILE", path));
     set_password(password);
     settings.remarks.push_back("password from the file in KLOCK_PASSWORD_FILE");
-  } else if (const char* const password = environment("REDISCLI_AUTH"); password && by_variable) {
+  } else if (const char* const password = environment("REDISCLI_AUTH");
+             password && by_variable && !is_postgres) {
     set_password(Secret(password));
     settings.remarks.push_back("password from REDISCLI_AUTH");
   } else if (settings.password_file.given()) {
-    return take_password_file(settings, values.at(k_password_url).value);
+    KLOCK_CHECK(take_password_file(settings, values.at(k_password_url).value));
+  }
+  // This variable comes last, because it may be meant for the job and its own database.
+  if (const char* const password = environment("PGPASSWORD");
+      password && by_variable && is_postgres && passwords[0]->empty()) {
+    set_password(Secret(password));
+    settings.remarks.push_back("password from PGPASSWORD");
   }
   return {};
 }
@@ -263,6 +291,8 @@ tl::unexpected<Error> password_in_flag() {
 Status take_password(Settings& settings, const RawValues& values) {
   KLOCK_CHECK(choose_password(settings, values));
   for (RedisUrl* const server : lock_servers(settings.url)) server->login_advice = login_advice(*server);
+  if (auto* const postgres = std::get_if<PostgresUrl>(&settings.url))
+    postgres->login_advice = password_advice(postgres->password.reveal());
   return {};
 }
 

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Fixtures of the end-to-end tests. KLOCK names the binary; KLOCK_TEST_SLOW stretches every limit."""
+import contextlib
 import functools
 import os
 import pathlib
@@ -11,6 +12,7 @@ import subprocess
 import uuid
 
 import pytest
+from postgres import PgBouncer, Postgres, Standby
 from support.hosts import Host
 from support.mounts import need_mount_namespace
 from support.proc import marked, wait_until
@@ -77,7 +79,32 @@ def make_redis(tmp_path):
 
 
 @pytest.fixture
-def make_klock(klock_path, tmp_path, request, make_redis):  # make_redis: the servers must end after the klocks
+def postgres_servers():
+    """Ends the servers of the next three fixtures."""
+    with contextlib.ExitStack() as stack:
+        yield stack
+
+
+@pytest.fixture
+def make_postgres(postgres_servers):
+    """make_postgres(settings, hba, roles, tls, env) -> Postgres, see tests/support/postgres.py."""
+    return lambda *words, **more: postgres_servers.enter_context(Postgres(*words, **more))
+
+
+@pytest.fixture
+def make_standby(postgres_servers):
+    """make_standby(primary, synchronous) -> Standby."""
+    return lambda *words, **more: postgres_servers.enter_context(Standby(*words, **more))
+
+
+@pytest.fixture
+def make_pgbouncer(postgres_servers):
+    """make_pgbouncer(server, settings, users) -> PgBouncer."""
+    return lambda *words, **more: postgres_servers.enter_context(PgBouncer(*words, **more))
+
+
+@pytest.fixture
+def make_klock(klock_path, tmp_path, request, make_redis, postgres_servers):  # the servers must end after the klocks
     """make_klock(url) -> Klock. At the end of a passed test nothing of it may be alive."""
     mark = uuid.uuid4().hex
     made = []
@@ -128,6 +155,28 @@ def client(redis):
 def on_redis(make_klock, redis):
     """klock with a Redis server."""
     return make_klock(redis.url)
+
+
+@pytest.fixture
+def postgres(make_postgres):
+    return make_postgres()
+
+
+@pytest.fixture
+def pgbouncer(make_pgbouncer, postgres):
+    return make_pgbouncer(postgres)
+
+
+@pytest.fixture
+def on_postgres(make_klock, postgres):
+    """klock with a PostgreSQL server."""
+    return make_klock(postgres.url)
+
+
+@pytest.fixture
+def on_pgbouncer(make_klock, pgbouncer):
+    """klock with the server of `postgres`, through PgBouncer in transaction mode."""
+    return make_klock(pgbouncer.url)
 
 
 @pytest.fixture

@@ -27,7 +27,9 @@ BELOW = {
     "store/local": ["holder", "lease", "proc", "util"],
     "store/redis": ["net", "lease", "config", "util"],
     "store/redlock": ["store/redis", "lease", "config", "util"],
-    "store": ["store/local", "store/redis", "store/redlock", "lease", "config", "util"],
+    "store/rules": ["lease", "util"],
+    "store/postgres": ["store/rules", "net", "lease", "config", "util"],
+    "store": ["store/local", "store/redis", "store/redlock", "store/postgres", "lease", "config", "util"],
     "app": ["store", "journal", "output", "flock", "supervise", "holder", "lease", "config", "proc", "util"],
     "commands": ["app", "journal", "output", "flock", "supervise", "holder", "lease", "config", "proc", "util"],
     "cli": ["commands", "app", "output", "config", "util"],
@@ -41,6 +43,7 @@ LAYERS = {
     "output": [".", "statistics", "watch"],
     "store/local": ["directory", "history", "lockfile", "cross_user", "admin", "session", "."],
     "store/redis": ["wire", "schema", "facts", "client", "query", "doctor", "session", "."],
+    "store/postgres": ["wire", "sql", "doctor", "."],
     "app": [".", "lookup", "compat", "nesting", "acquire", "keeper", "script", "run", "flock"],
 }
 
@@ -48,11 +51,13 @@ LAYERS = {
 PLACES = {posixpath.normpath(posixpath.join(room, name)): (room, layer)
           for room in BELOW for layer, name in enumerate(LAYERS.get(room, ["."]))}
 
-# Library headers and the only rooms, or files, that may include them.
+# Library headers and the only rooms, folders or files that may include them.
 ONLY_IN = {
     r"CLI/": ["cli/app.cpp"],
     r"hiredis/|hiredis\.h|read\.h": ["store/redis"],
-    r"openssl/": ["net/ca_bundle.cpp", "net/tls_context.cpp", "net/tls_fault.cpp", "net/tls_stream.cpp"],
+    r"openssl/": ["net/ca_bundle.cpp", "net/tls_context.cpp", "net/tls_fault.cpp", "net/tls_stream.cpp",
+                  "store/postgres/wire/library.cpp", "store/postgres/wire/tls_peer.cpp"],
+    r"libpq|postgresql/": ["store/postgres/wire"],
     r"toml\+\+/": ["config/config_file.cpp"],
     r"nlohmann/": ["output/json.hpp", "lease/stored_json.hpp", "lease/stored_json.cpp"],
     r"iostream": [],
@@ -89,7 +94,7 @@ def faults(path, text):
                 found.append(f"{path}: {header}: '{folder}' may not include '{folder_of(header)}'")
             continue
         for pattern, places in ONLY_IN.items():
-            if re.match(pattern, header) and room not in places and path not in places:
+            if re.match(pattern, header) and not {room, folder, path} & set(places):
                 found.append(f"{path}: <{header}> belongs in {', '.join(places) or 'no file'}")
     return found
 
@@ -114,6 +119,7 @@ def self_test():
         "supervise/job.cpp": '  #  include "lease/name.hpp"\n',
         "commands/run.cpp": '#include "store/redis/wire/connection.hpp"\n',
         "lease/renewer.cpp": "#include <hiredis/hiredis.h>\n",
+        "store/postgres/postgres_store.cpp": "#include <libpq-fe.h>\n",
         "commands/status.cpp": "#include <CLI/CLI.hpp>\n",
         "output/state_text.hpp": "#include <nlohmann/json.hpp>\n",
         "output/message.cpp": "#include <iostream>\n",

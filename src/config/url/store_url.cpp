@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "config/url/store_url.hpp"
 
+#include "config/url/postgres_url.hpp"
 #include "config/url/url_advice.hpp"
 #include "config/values/nearest.hpp"
 #include "config/values/option.hpp"
@@ -298,6 +299,7 @@ Parsed parse(const std::string& text) {
   if (const auto rest = after(whole, "unix://")) return parse_socket(*rest);
   if (const auto rest = after(whole, "redlock://")) return parse_redlock(*rest);
   if (const auto rest = after(whole, "redlocks://")) return with_tls(parse_redlock(*rest));
+  if (is_postgres_url(whole)) return parse_postgres_url(whole);
   return tl::unexpected<Wrong>(scheme_mistake(whole));
 }
 
@@ -310,6 +312,7 @@ bool may_have_login(std::string_view text) {
 // Replaces the password by "***". A login without a colon is hidden completely: it may be a password whose
 // colon was forgotten.
 std::string redact_well_formed(std::string_view text) {
+  if (is_postgres_url(text)) return hide_postgres_password(text);
   const std::size_t start = text.find("://");
   const std::size_t at = text.rfind('@');
   if (!may_have_login(text) || at == std::string_view::npos) return std::string(text);
@@ -344,6 +347,9 @@ std::string redact_malformed(std::string_view text) {
 std::string with_usual_scheme(std::string text) {
   const std::size_t colon = text.find(':');
   if (colon == std::string::npos) return text;
+  if (const std::size_t end = text.find("://");
+      end != std::string::npos && is_postgres_scheme(usual_spelling(std::string_view(text).substr(0, end))))
+    return text.replace(0, end, "postgres");
   std::string scheme = usual_spelling(std::string_view(text).substr(0, colon));
   if (scheme.starts_with("valkey")) scheme.replace(0, 6, "redis");
   if (text.compare(0, colon, scheme) == 0) return text;
@@ -378,8 +384,17 @@ std::vector<RedisUrl*> servers_of(StoreUrl& url) {
   return servers;
 }
 
+std::vector<Secret*> passwords_of(StoreUrl& url) {
+  if (auto* const postgres = std::get_if<PostgresUrl>(&url)) return {&postgres->password};
+  if (auto* const sentinel = std::get_if<SentinelUrl>(&url)) return {&sentinel->server.password};
+  std::vector<Secret*> passwords;
+  for (RedisUrl* const server : servers_of(url)) passwords.push_back(&server->password);
+  return passwords;
+}
+
 std::string without_login(std::string text, Keep keep) {
   text = with_usual_scheme(std::move(text));
+  if (is_postgres_url(text)) return without_postgres_login(text, keep);
   const std::size_t at = text.rfind('@');
   const std::size_t start = text.find("://") + 3;
   if (!may_have_login(text) || text.find("://") == std::string::npos || at == std::string::npos || at < start)
@@ -389,6 +404,8 @@ std::string without_login(std::string text, Keep keep) {
 }
 
 bool shows_password(const std::string& text) {
+  if (const std::string usual = with_usual_scheme(text); is_postgres_url(usual))
+    return has_postgres_password(usual);
   const std::string_view before = std::string_view(text).substr(0, std::min(text.rfind('@'), text.size()));
   if (before.size() == text.size()) return false;
   const std::size_t start = before.find_last_of(",/") + 1;  // 0 if there is none

@@ -5,6 +5,7 @@
 #include "util/result.hpp"
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -67,7 +68,32 @@ struct RedlockUrl {
 };
 inline constexpr std::size_t k_fewest_redlock_servers = 3;
 
-using StoreUrl = std::variant<LocalUrl, RedisUrl, SentinelUrl, ClusterUrl, RedlockUrl>;
+struct PostgresHost {
+  std::string name;          // a name, an address, or the directory of a socket; empty: libpq's directory
+  std::string address = {};  // where to connect without looking `name` up (hostaddr); may be empty
+  std::uint16_t port = 5432;
+  bool is_socket() const { return address.empty() && (name.empty() || name.starts_with('/')); }
+  bool operator==(const PostgresHost&) const = default;
+};
+
+// The values of libpq's sslmode, from the weakest to the strongest.
+enum class SslMode { disable, allow, prefer, require, verify_ca, verify_full };
+
+// A PostgreSQL database. An empty member means libpq's default, but never a value from a PG* variable.
+struct PostgresUrl {
+  std::vector<PostgresHost> hosts;  // at least one; of several, the one that accepts writes is used
+  std::string user;
+  Secret password;
+  std::string database;
+  std::string passfile;  // the file to use in place of ~/.pgpass
+  std::optional<SslMode> ssl_mode;
+  TlsSettings tls;
+  bool trusts_system = false;                    // sslrootcert=system
+  std::map<std::string, std::string> for_libpq;  // further parameters, which libpq gets as they are
+  std::string login_advice;                      // as in RedisUrl
+};
+
+using StoreUrl = std::variant<LocalUrl, RedisUrl, SentinelUrl, ClusterUrl, RedlockUrl, PostgresUrl>;
 
 // Parses a URL of one of these forms:
 //   local:[/dir]
@@ -76,26 +102,31 @@ using StoreUrl = std::variant<LocalUrl, RedisUrl, SentinelUrl, ClusterUrl, Redlo
 //   redis-sentinel://[user[:password]@]host[:port],.../master[/db]
 //   redis-cluster://[user[:password]@]host[:port],...[/db]
 //   redlock://[user[:password]@]host[:port],...[/db]
+//   postgres://[user[:password]@][host[:port],...][/database][?name=value&...]  (postgres_url.hpp)
 // `rediss` in place of `redis`, or `redlocks` in place of `redlock`, selects TLS. The TLS settings and the
 // Sentinels' own login are not part of the URL. User and password are percent-decoded.
 // Errors (usage), with the redacted URL and the reason: a malformed URL, an unknown scheme, port 0, or a
 // Redlock that has too few servers or names a server twice.
 Result<StoreUrl> parse_store_url(const std::string& text);
 
-// Returns `text` with its scheme in the spelling that every version of klock understands: in lower case, and
-// with "redis" for "valkey". parse_store_url(), without_login() and redact_url() call this function
-// themselves.
+// Returns `text` with its scheme in the spelling that every version of klock understands: in lower case,
+// with "redis" for "valkey", and with "postgres" for each name of PostgreSQL. parse_store_url(),
+// without_login() and redact_url() call this function themselves.
 std::string with_usual_scheme(std::string text);
 
-// Every server in the URL, including the Sentinels' master, whose host is not known yet.
+// Every Redis server in the URL, including the Sentinels' master, whose host is not known yet.
 std::vector<RedisUrl*> servers_of(StoreUrl& url);
+
+// The password of each server that keeps locks, which leaves out Sentinels. All of them are equal.
+std::vector<Secret*> passwords_of(StoreUrl& url);
 
 // Removes the password from a well-formed URL. With Keep::nothing the user name is removed too.
 enum class Keep { nothing, user };
 std::string without_login(std::string text, Keep keep);
 
 // Guesses whether `text` has a password, even if `text` is not a valid URL: looks for ":PASSWORD" before the
-// last '@'. Misses a password that contains a ',' or a '/'.
+// last '@'. Misses a password that contains a ',' or a '/'. In a PostgreSQL URL it also finds the parameter
+// "password".
 bool shows_password(const std::string& text);
 
 // Returns the URL for display, with `***` in place of a password. In a malformed URL it hides everything that

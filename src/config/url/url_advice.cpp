@@ -26,7 +26,8 @@ constexpr UrlForm k_url_forms[] = {
     {"redis-cluster, cluster, redis+cluster", "redis-cluster://HOST,HOST"},
     {"rediss-cluster, rediss+cluster", "rediss-cluster://HOST,HOST"},
     {"redlock", "redlock://HOST,HOST,HOST"},
-    {"redlocks", "redlocks://HOST,HOST,HOST"}};
+    {"redlocks", "redlocks://HOST,HOST,HOST"},
+    {"postgres, postgresql, pg, psql", "postgres://USER@HOST[:PORT]/DATABASE"}};
 
 constexpr char k_sentinel_form[] =
     "the master's name goes after the Sentinels: redis-sentinel://HOST,HOST/MASTER[/DB]";
@@ -61,10 +62,13 @@ UrlMistake scheme_mistake(std::string_view url) {
     if (scheme != items_of(form.schemes).front()) return {"unknown scheme", hint};
     return {"'" + scheme + "' must be followed by " + (scheme == "local" ? "':'" : "'://'"), hint};
   }
+  if (!has_part(url, "://") && has_part(url, "dbname="))
+    return {"it is a list of keywords", "write postgres://USER@HOST[:PORT]/DATABASE"};
   if (!has_part(url, "://"))
     return {"the scheme is missing", "write redis://HOST[:PORT][/DB], or local: for this host"};
   return {"unknown scheme",
-          "use local:, unix://, redis://, redis-sentinel://, redis-cluster:// or redlock://; for TLS "
+          "use local:, postgres://, unix://, redis://, redis-sentinel://, redis-cluster:// or redlock://; "
+          "for TLS "
           "write rediss instead of redis, and redlocks instead of redlock"};
 }
 

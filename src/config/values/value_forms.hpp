@@ -77,7 +77,7 @@ constexpr ValueForm a_store_url() {
           .offer = Offer::beginnings,
           .choices =
               "local:, redis://, rediss://, unix://, redis-sentinel://, rediss-sentinel://, "
-              "redis-cluster://, rediss-cluster://, redlock://, redlocks://"};
+              "redis-cluster://, rediss-cluster://, redlock://, redlocks://, postgres://"};
 }
 
 constexpr ValueForm a_lock(std::string_view noun = "lock name") {

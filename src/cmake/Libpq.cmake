@@ -1,0 +1,44 @@
+# SPDX-License-Identifier: MIT
+# The target klock_libpq: PostgreSQL's client library. KLOCK_STATIC_LIBPQ tells whether it is linked statically.
+#
+# A shared libpq loads Kerberos, LDAP and a second TLS library at each start, so the release and the tests link it
+# statically. libpq.a needs two more archives, which Debian 12 has only in postgresql-server-dev-15.
+# packaging/fetch-libpq unpacks them below build/ without that package's dependencies.
+pkg_check_modules(libpq REQUIRED IMPORTED_TARGET libpq>=14)
+add_library(klock_libpq INTERFACE)
+
+set(KLOCK_STATIC_LIBPQ OFF)
+if(KLOCK_STATIC OR KLOCK_DEV)
+  string(REGEX MATCH "^[0-9]+" major ${libpq_VERSION})
+  set(places ${PROJECT_SOURCE_DIR}/build/libpq/${CMAKE_LIBRARY_ARCHITECTURE} ${libpq_LIBDIR})
+  if(NOT CMAKE_CROSSCOMPILING)
+    list(APPEND places /usr/lib/postgresql/${major}/lib)
+  endif()
+  set(KLOCK_STATIC_LIBPQ ON)
+  foreach(name pq pgcommon_shlib pgport_shlib)
+    find_library(${name}_static lib${name}.a HINTS ${places})
+    if(NOT ${name}_static)
+      set(KLOCK_STATIC_LIBPQ OFF)
+    endif()
+  endforeach()
+endif()
+
+if(KLOCK_STATIC_LIBPQ)
+  # In these copies libpq calls the functions of store/postgres/wire/library.cpp in place of two of the C library's.
+  foreach(name pq pgcommon_shlib pgport_shlib)
+    set(copy ${PROJECT_BINARY_DIR}/lib${name}.a)
+    execute_process(COMMAND ${CMAKE_OBJCOPY} --enable-deterministic-archives --redefine-sym getenv=klock_libpq_getenv
+                            --redefine-sym getpwuid_r=klock_libpq_getpwuid_r ${${name}_static} ${copy}.new
+                    COMMAND_ERROR_IS_FATAL ANY)
+    file(COPY_FILE ${copy}.new ${copy} ONLY_IF_DIFFERENT)
+    set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${${name}_static})
+    target_link_libraries(klock_libpq INTERFACE ${copy})
+  endforeach()
+  target_include_directories(klock_libpq SYSTEM INTERFACE ${libpq_INCLUDE_DIRS})
+  target_link_libraries(klock_libpq INTERFACE OpenSSL::SSL)
+elseif(KLOCK_STATIC)
+  message(FATAL_ERROR "A static klock needs libpq.a, libpgcommon_shlib.a and libpgport_shlib.a. "
+                      "On Debian and Ubuntu, run packaging/fetch-libpq.")
+else()
+  target_link_libraries(klock_libpq INTERFACE PkgConfig::libpq)
+endif()

@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: MIT
+// One connection to a PostgreSQL server, which runs statements and waits for notifications under klock's
+// deadlines and interrupts.
+#pragma once
+
+#include "lease/hold.hpp"
+#include "store/postgres/wire/login.hpp"
+#include "store/postgres/wire/target.hpp"
+
+#include <sys/types.h>
+
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace klock::postgres {
+
+// $1, $2, ... in `sql` stand for the values, as quoted literals; the statement casts them ($1::bigint).
+// Without values the text is sent as it is. The server converts no value, but refuses bytes that are invalid
+// in the database's encoding: only ASCII is safe everywhere. A value must not contain NUL.
+struct Statement {
+  std::string sql;
+  std::vector<std::string> values = {};
+};
+
+using Row = std::vector<std::string>;  // NULL is ""
+using Rows = std::vector<Row>;
+
+// What the login has shown.
+struct LoginFacts {
+  bool over_socket = false;  // a Unix socket
+  bool encrypted = false;
+  bool used_password = false;
+  int backend_pid = 0;  // as announced at the login; a pooler makes it up
+};
+
+// One thread at a time may use a connection. It belongs to the process that has opened it: in the child of a
+// fork(2) it counts as closed, nothing is sent over it, and the next run() opens another one. Its descriptor
+// is close-on-exec, and it raises no SIGPIPE.
+class Connection {
+ public:
+  explicit Connection(std::shared_ptr<const Target> target) : target_(std::move(target)) {}
+  Connection(const Connection&) = delete;
+  Connection& operator=(const Connection&) = delete;
+  ~Connection() { close(); }
+
+  // Connects if necessary, and sends all statements as one simple query. The server reads the whole message
+  // before it starts, and runs it as one transaction. So a frozen or cut-off klock cannot leave a transaction
+  // or a row lock open, as it could with the extended protocol or a pipeline, provided that the results fit
+  // into the socket's buffers.
+  // Returns one Rows for each SQL command, or nullopt if interrupted. The connection is closed after a
+  // timeout or an interrupt, and when the server turns out to be read-only, as its name may lead elsewhere by
+  // now.
+  Result<std::optional<std::vector<Rows>>> run(std::span<const Statement> statements, Instant deadline,
+                                               Interrupt interrupt);
+
+  // The SQLSTATE with which the server has failed the last run()'s statements, or "".
+  std::string_view sqlstate() const { return sqlstate_; }
+  // Whether the last run() failed because an established connection broke. Its statements may have run.
+  bool was_lost() const { return was_lost_; }
+
+  // Returns Wake::changed for a notification whose payload is one of `payloads`, including one that arrived
+  // during run(), and when the connection breaks. Drops other notifications. Without an open connection it
+  // only sleeps.
+  Result<Wake> wait(std::span<const std::string> payloads, Instant until, Interrupt interrupt);
+
+  bool is_open() const;
+  void close();  // does not block
+
+  LoginFacts login_facts() const;  // precondition: is_open()
+
+ private:
+  Io<void> open(Instant deadline, Interrupt interrupt);
+  Io<std::vector<Rows>> exchange(const std::string& query, Instant deadline, Interrupt interrupt);
+  Io<void> receive(short events, Instant deadline, Interrupt interrupt);
+  tl::unexpected<Fault> broken() const;
+
+  const std::shared_ptr<const Target> target_;
+  Handle handle_;
+  pid_t owner_ = 0;
+  ino_t socket_inode_ = 0;
+  std::string sqlstate_;
+  bool was_lost_ = false;
+};
+
+}  // namespace klock::postgres

@@ -1,0 +1,26 @@
+// SPDX-License-Identifier: MIT
+// Opens a libpq connection within a deadline: chooses the host, verifies the server, and logs in.
+#pragma once
+
+#include "net/fault.hpp"
+#include "store/postgres/wire/target.hpp"
+#include "util/clock.hpp"
+#include "util/interrupt.hpp"
+
+#include <memory>
+
+struct pg_conn;  // libpq's PGconn
+
+namespace klock::postgres {
+
+struct FinishConnection {
+  void operator()(pg_conn* connection) const;
+};
+using Handle = std::unique_ptr<pg_conn, FinishConnection>;
+
+// Returns a non-blocking connection that drops the server's notices. Of several hosts it takes the first that
+// accepts writes; a single host may be a standby. Names are looked up anew. Of the faults' causes only
+// Cause::interrupted matters to the caller.
+Io<Handle> log_in(const Target& target, Instant deadline, Interrupt interrupt);
+
+}  // namespace klock::postgres

@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: MIT
+#include "store/postgres/wire/target.hpp"
+
+#include "config/url/postgres_url.hpp"
+#include "util/account.hpp"
+#include "util/environment.hpp"
+
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <array>
+#include <climits>
+
+namespace klock::postgres {
+namespace {
+
+// Returns the path of a file in the home directory, or "" if there is no such file.
+std::string existing_in_home(const char* name) {
+  std::string home = variable_text("HOME");
+  if (home.empty()) home = account_of(geteuid()).home;
+  const std::string path = home + "/" + name;
+  return !home.empty() && access(path.c_str(), F_OK) == 0 ? path : "";
+}
+
+// A keeper leaves its working directory, and connects again later.
+void make_absolute(std::string& path) {
+  std::array<char, PATH_MAX> here{};
+  if (!path.empty() && !path.starts_with('/') && getcwd(here.data(), here.size()) != nullptr)
+    path = here.data() + ("/" + path);
+}
+
+// libpq ignores a password file that others can read, and would say so on stderr at each connection.
+void choose_passfile(PostgresUrl& url) {
+  if (url.passfile.empty()) url.passfile = existing_in_home(".pgpass");
+  struct stat status {};
+  if (!url.password.empty() || stat(url.passfile.c_str(), &status) != 0) return url.passfile.clear();
+  if (S_ISREG(status.st_mode) && (status.st_mode & (S_IRWXG | S_IRWXO)) == 0) return;
+  url.login_advice = url.passfile + " is ignored, because it is not a plain file with mode 0600";
+  url.passfile.clear();
+}
+
+Status choose_tls_files(PostgresUrl& url) {
+  url.ssl_mode = url.ssl_mode.value_or(SslMode::prefer);
+  TlsSettings& tls = url.tls;
+  if (url.ssl_mode == SslMode::disable) {
+    tls = {};
+    return {};
+  }
+  if (url.ssl_mode < SslMode::require)
+    tls.ca.clear();  // whoever could forge a certificate could also decline TLS
+  else if (tls.ca.empty() && !url.trusts_system)
+    tls.ca = existing_in_home(".postgresql/root.crt");
+  if (url.ssl_mode == SslMode::require && !tls.ca.empty()) url.ssl_mode = SslMode::verify_ca;
+  if (url.ssl_mode == SslMode::verify_ca && tls.ca.empty())
+    return failure(ErrorKind::config, "sslmode=verify-ca needs the certificate of an authority",
+                   "give its file with --tls-ca or sslrootcert; for a public one, use sslmode=verify-full");
+  if (tls.certificate.empty()) tls.certificate = existing_in_home(".postgresql/postgresql.crt");
+  if (tls.certificate.empty()) return {};
+  if (tls.key.empty()) tls.key = existing_in_home(".postgresql/postgresql.key");
+  if (tls.key.empty())
+    return failure(ErrorKind::config, "the certificate " + tls.certificate + " has no key",
+                   "give its file with sslkey");
+  make_absolute(tls.key);
+  // libpq would take the part before the colon for an engine of OpenSSL's, and load it.
+  if (tls.key.find(':') != std::string::npos)
+    return failure(ErrorKind::config, "tls-key: " + tls.key + ": the path contains a ':'", "rename the file");
+  return {};
+}
+
+}  // namespace
+
+Result<std::shared_ptr<const Target>> make_target(const PostgresUrl& url) {
+  const auto target = std::make_shared<Target>();
+  PostgresUrl& full = target->url = url;
+  if (full.user.empty()) full.user = account_of(geteuid()).name;
+  if (full.user.empty())
+    return failure(ErrorKind::config, "the URL has no user, and /etc/passwd has no name for ours",
+                   "write postgres://USER@HOST/DATABASE");
+  if (full.database.empty()) full.database = full.user;
+  choose_passfile(full);
+  KLOCK_CHECK(choose_tls_files(full));
+  for (std::string* const path : {&full.passfile, &full.tls.ca, &full.tls.certificate}) make_absolute(*path);
+  target->describe = describe_postgres_url(full);
+  return target;
+}
+
+}  // namespace klock::postgres

@@ -43,6 +43,7 @@ LAYERS = {
     "output": [".", "statistics", "watch"],
     "store/local": ["directory", "history", "lockfile", "cross_user", "admin", "session", "."],
     "store/redis": ["wire", "schema", "facts", "client", "query", "doctor", "session", "."],
+    "store/rules": [".", "driver"],
     "store/postgres": ["wire", "sql", "doctor", "."],
     "app": [".", "lookup", "compat", "nesting", "acquire", "keeper", "script", "run", "flock"],
 }

@@ -1,0 +1,198 @@
+// SPDX-License-Identifier: MIT
+// The rule for an attempt: take the lock, join an ancestor's hold, or stand in the queue.
+#include "store/rules/queue.hpp"
+#include "store/rules/record_text.hpp"
+
+#include <algorithm>
+
+namespace klock::rules {
+namespace {
+
+// A connected waiter looks this often, and its look is overdue after the same time again.
+constexpr Time k_look = Milliseconds(750);
+// A waiter that cannot be woken looks after this time, for itself and for each waiter ahead.
+constexpr Time k_poll_step = Milliseconds(100);
+// A waiter without a connection logs in for each look, which costs both sides far more.
+constexpr Time k_sleep_step = Milliseconds(200);
+constexpr Time k_longest_sleep = std::chrono::seconds(10);
+constexpr Time k_login_time = std::chrono::seconds(2);
+// Waiters look at an expired lease one after the other, so that the first finds the lock free.
+constexpr Time k_expiry_step = Milliseconds(5);
+
+class AttemptRule {
+ public:
+  AttemptRule(const Record& record, const Caller& caller)
+      : record_(record), caller_(caller), claim_(caller.claim), draft_(record) {}
+
+  Decision<Result<Attempt>> decide(bool enqueue) {
+    draft_.sweep();
+    Result<Attempt> reply = reply_to(enqueue);
+    if (!reply) return {std::move(reply), {}, caller_.memory};
+    const bool holds = std::holds_alternative<Lease>(*reply);
+    Memory memory = draft_.memory_of(caller_);
+    if (holds) memory.other_holders = draft_.holds().size() - 1;
+    return {std::move(reply), draft_.finish(holds), std::move(memory)};
+  }
+
+ private:
+  Result<Attempt> reply_to(bool enqueue) {
+    const Entry* const own = draft_.find(caller_.id);
+    if (own != nullptr && (own->state == State::held || own->state == State::joined)) {
+      // The reply to an earlier attempt was lost. Writing again also proves that the hold is durable.
+      draft_.extend(*own, draft_.now() + as_time(claim_.ttl));
+      return lease_of(*own);
+    }
+    take_ticket(own);
+    if (own != nullptr && own->occupies()) return busy({}, k_look);
+    if (auto marker = marker_of(record_)) {
+      give_up(EventKind::skipped);
+      return Completed{*std::move(marker)};
+    }
+    if (const Entry* hold = ancestors_hold()) return join(*hold);
+    if (const std::size_t theirs = Admission(draft_).other_slots(waiter_)) return wrong_slots(theirs);
+    const Turn turn = turn_of(draft_, waiter_);
+    if (turn.is_ours) {
+      for (const Entry* silent : turn.silent) draft_.edit(*silent).passed = true;
+      return take();
+    }
+    const bool is_full =
+        enqueue && queued_ == nullptr && claim_.max_waiters && turn.ahead >= *claim_.max_waiters;
+    if (enqueue && !is_full) return stand_in_queue(turn);
+    give_up(EventKind::timed_out);
+    Busy reply = busy(turn, k_look);
+    reply.full = is_full;
+    return reply;
+  }
+
+  // A waiter whose entry has gone keeps its ticket, and so its place.
+  void take_ticket(const Entry* own) {
+    if (own != nullptr && own->state == State::waiting) queued_ = own;
+    const std::optional<Entry>& remembered = caller_.memory.own;
+    if (queued_ != nullptr || (remembered && remembered->state == State::waiting)) {
+      waiter_ = queued_ != nullptr ? *queued_ : *remembered;
+      return;
+    }
+    waiter_ = entry_for(caller_, State::waiting, draft_.now());
+    const auto waiters = draft_.waiters();
+    waiter_.ticket = std::max(draft_.now(), waiters.empty() ? Time() : waiters.back()->ticket + Time(1));
+  }
+
+  Milliseconds waited() const { return in_ms(draft_.now() - waiter_.since); }
+
+  void give_up(EventKind kind) {
+    draft_.log(kind, waiter_).waited = waited();
+    if (queued_ == nullptr) return;
+    draft_.erase(*queued_);
+    draft_.note_vacancy();
+  }
+
+  Lease lease_of(const Entry& own) const {
+    Lease lease{record_.received, draft_.deadline_for(own.expires), own.fence};
+    if (own.state != State::joined) return lease;
+    const Entry& hold = *draft_.find(own.parent);
+    lease.deadline = std::min(lease.deadline, draft_.deadline_for(draft_.end_of(hold)));
+    lease.joined = true;
+    lease.joined_id = hold.public_id;
+    return lease;
+  }
+
+  Lease take() {
+    Header& header = draft_.edit_header();
+    const bool restarts = header.fence >= k_fence_limit;
+    if (restarts) header = {.freed = header.freed};
+    header.fence = std::max(header.fence + 1, static_cast<std::uint64_t>(draft_.now().count()));
+    if (claim_.mode == Mode::exclusive) header.restorable = header.fence;
+    Entry& hold = draft_.put(entry_for(caller_, State::held, draft_.now()));
+    hold.fence = header.fence;
+    Event& event = draft_.log(EventKind::acquired, hold);
+    event.waited = waited();
+    event.ttl = in_ms(hold.ttl);
+    Lease lease = lease_of(hold);
+    lease.fence_restarted = restarts;
+    return lease;
+  }
+
+  // After its holder has released it, a hold can be joined only from within a run that has joined it.
+  const Entry* ancestors_hold() const {
+    for (const Token& token : claim_.ancestors) {
+      const Entry* const ancestor = draft_.find(entry_id(token));
+      if (ancestor != nullptr && ancestor->state == State::held) return ancestor;
+      if (ancestor != nullptr && ancestor->state == State::joined) return draft_.find(ancestor->parent);
+    }
+    return nullptr;
+  }
+
+  Result<Attempt> join(const Entry& hold) {
+    if (hold.mode != Mode::exclusive) {
+      // A reader gets a hold of its own. It passes the queue, whose waiters may be waiting for our ancestor.
+      if (claim_.mode == Mode::shared) return take();
+      if (claim_.mode != hold.mode) return asks_for_more(hold.mode, claim_.mode);
+      if (claim_.slots != hold.slots) return wrong_slots(hold.slots);
+    }
+    Entry& joined = draft_.put(entry_for(caller_, State::joined, draft_.now()));
+    joined.parent = hold.id;
+    joined.fence = hold.fence;
+    return lease_of(joined);
+  }
+
+  tl::unexpected<Error> wrong_slots(std::size_t theirs) const {
+    return failure(
+        ErrorKind::config,
+        "it is held with " + std::to_string(theirs) + " slots, not " + std::to_string(claim_.slots),
+        "every user of a lock must give the same --slots");
+  }
+
+  Busy stand_in_queue(const Turn& turn) {
+    const auto ahead = static_cast<Time::rep>(turn.ahead);
+    const bool sleeps = turn.ahead >= k_awake_waiters;
+    const Time pause = sleeps            ? std::min(ahead * k_sleep_step, k_longest_sleep)
+                       : caller_.listens ? k_look
+                                         : std::min((ahead + 1) * k_poll_step, k_look);
+    const Time overdue = draft_.now() + (sleeps ? pause + k_login_time : 2 * k_look);
+    if (queued_ == nullptr || queued_->passed || queued_->asleep != sleeps) {
+      waiter_.passed = false;
+      waiter_.asleep = sleeps;
+      waiter_.expires = overdue;
+      draft_.put(waiter_);
+      if (queued_ == nullptr) draft_.log(EventKind::waiting, waiter_);
+    } else if (sleeps || queued_->expires < draft_.now() + pause + k_look) {
+      draft_.extend(*queued_, overdue);
+    }
+    Busy reply = busy(turn, pause);
+    if (sleeps) reply.retry_at = record_.sent + pause;
+    if (!caller_.listens) reply.why_polling = "a connection pooler passes on no notifications";
+    return reply;
+  }
+
+  Busy busy(const Turn& turn, Time pause) const {
+    Busy reply;
+    reply.ahead = turn.ahead;
+    reply.retry_at = record_.sent + pause;
+    if (turn.changes_at < draft_.now() + pause) {
+      const Time stagger = static_cast<Time::rep>(turn.ahead) * k_expiry_step;
+      reply.retry_at = record_.received + (turn.changes_at - draft_.now()) + stagger;
+    }
+    for (const Entry* hold : draft_.holds()) {
+      const bool runs = hold->state != State::cooldown;
+      if (runs || !reply.holder) reply.holder = draft_.holder_of(*hold);
+      if (runs) break;
+    }
+    reply.cooldown = reply.holder && reply.holder->cooldown;
+    return reply;
+  }
+
+  const Record& record_;
+  const Caller& caller_;
+  const Claim& claim_;
+  Draft draft_;
+  Entry waiter_;                   // the caller as a waiter, whether or not it is in the queue
+  const Entry* queued_ = nullptr;  // the caller's entry in the queue
+};
+
+}  // namespace
+
+Decision<Result<Attempt>> attempt(const Record& record, const Caller& caller, bool enqueue) {
+  return AttemptRule(record, caller).decide(enqueue);
+}
+
+}  // namespace klock::rules

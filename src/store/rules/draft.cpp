@@ -1,0 +1,224 @@
+// SPDX-License-Identifier: MIT
+#include "store/rules/draft.hpp"
+
+#include "store/rules/queue.hpp"
+#include "store/rules/record_text.hpp"
+
+#include <algorithm>
+#include <tuple>
+
+namespace klock::rules {
+namespace {
+
+// A silent waiter keeps its entry for this long, as it may be reconnecting. It blocks nobody meanwhile.
+constexpr Time k_silent_waiter_life = std::chrono::seconds(30);
+
+}  // namespace
+
+Caller::Caller(Claim its_claim) : claim(with_group(std::move(its_claim))), id(entry_id(claim.token)) {}
+
+Entry entry_for(const Caller& caller, State state, Time now) {
+  const Claim& claim = caller.claim;
+  Entry entry;
+  entry.id = caller.id;
+  entry.state = state;
+  entry.owner = claim.detached ? Owner::nobody : claim.for_script ? Owner::script : Owner::run;
+  entry.lock = {claim.lock.name, claim.lock.key};
+  entry.public_id = claim.token.id();
+  entry.who = claim.who;
+  entry.mode = claim.mode;
+  entry.slots = claim.slots;
+  entry.since = now;
+  entry.ttl = as_time(claim.ttl);
+  entry.expires = now + entry.ttl;
+  return entry;
+}
+
+RunResult result_without_holder(const Entry& hold) {
+  const bool is_run = hold.state == State::held && hold.owner == Owner::run && hold.who.has_result;
+  return is_run ? RunResult::failed : RunResult::none;
+}
+
+Draft::Draft(const Record& record) : record_(record), header_(record.header) {
+  for (const Entry& entry : record.entries) {
+    entries_.emplace(entry.id, entry);
+    header_.fence = std::max(header_.fence, entry.fence);  // somebody may have deleted the header
+  }
+}
+
+const Entry* Draft::find(const std::string& id) const {
+  const auto found = entries_.find(id);
+  return found == entries_.end() ? nullptr : &found->second;
+}
+
+std::vector<const Entry*> Draft::select(bool (*wanted)(const Entry&)) const {
+  std::vector<const Entry*> found;
+  for (const auto& [id, entry] : entries_)
+    if (wanted(entry)) found.push_back(&entry);
+  std::stable_sort(found.begin(), found.end(), [](const Entry* a, const Entry* b) {
+    return std::tie(a->ticket, a->fence) < std::tie(b->ticket, b->fence);
+  });
+  return found;
+}
+
+std::vector<const Entry*> Draft::holds() const {
+  return select([](const Entry& entry) { return entry.occupies(); });
+}
+
+std::vector<const Entry*> Draft::waiters() const {
+  return select([](const Entry& entry) { return entry.state == State::waiting; });
+}
+
+std::vector<const Entry*> Draft::joined_to(const Entry& hold) const {
+  auto joined = select([](const Entry& entry) { return entry.state == State::joined; });
+  std::erase_if(joined, [&](const Entry* entry) { return entry->parent != hold.id; });
+  return joined;
+}
+
+Time Draft::end_of(const Entry& hold) const {
+  if (hold.state != State::left) return hold.expires;
+  Time end = hold.expires;  // the time of the holder's release
+  for (const Entry* run : joined_to(hold)) end = std::max(end, run->expires);
+  return end;
+}
+
+Holder Draft::holder_of(const Entry& hold) const {
+  Holder holder;
+  holder.id = hold.public_id;
+  holder.fingerprint = hold.id;
+  holder.who = hold.who;
+  holder.since_wall_ms = in_ms(hold.since).count();
+  holder.held = in_ms(now() - hold.since);
+  holder.expires_in = in_ms(end_of(hold) - now());
+  holder.fence = hold.fence;
+  holder.cooldown = hold.state == State::cooldown;
+  holder.shares = hold.mode != Mode::exclusive;
+  holder.in_slot = hold.mode == Mode::slots;
+  if (hold.state == State::held && hold.owner != Owner::nobody) holder.ttl = in_ms(hold.ttl);
+  return holder;
+}
+
+Header& Draft::edit_header() {
+  has_new_header_ = true;
+  return header_;
+}
+
+Entry& Draft::edit(const Entry& entry) {
+  touched_.insert(entry.id);
+  return entries_.at(entry.id);
+}
+
+Entry& Draft::put(Entry entry) {
+  const std::string& id = *touched_.insert(entry.id).first;
+  return entries_.insert_or_assign(id, std::move(entry)).first->second;
+}
+
+void Draft::erase(const Entry& entry) {
+  entries_.erase(*touched_.insert(entry.id).first);
+}
+
+void Draft::extend(const Entry& entry, Time until) {
+  entries_.at(entry.id).expires = std::max(entry.expires, until);
+  extended_ = &entry;
+}
+
+void Draft::set_marker(StoredMarker marker) {
+  edit_header();
+  change_.marker = std::move(marker);
+}
+
+Event& Draft::log(EventKind kind, const Entry& entry) {
+  Event& event = change_.events.emplace_back();
+  event.wall_us = now().count();
+  event.kind = kind;
+  event.lock = entry.lock;
+  event.mode = entry.mode;
+  event.slots = entry.slots;
+  event.id = entry.public_id;
+  event.fence = entry.fence;
+  event.who = entry.who;
+  event.group = entry.who.group;
+  event.unrenewed = entry.owner == Owner::nobody;
+  return event;
+}
+
+Event& Draft::log_end(EventKind kind, const Entry& hold, RunResult result) {
+  Event& event = log(kind, hold);
+  const Time end = kind == EventKind::expired ? end_of(hold) : now();
+  event.wall_us = end.count();
+  if (hold.state != State::cooldown) event.held = in_ms(end - hold.since);
+  event.result = counted_result(result, kind);
+  if (kind == EventKind::forced && hold.stop) {
+    event.by = hold.stop->by;
+    event.reason = hold.stop->reason;
+  }
+  return event;
+}
+
+void Draft::wake_holders(const Entry& hold) {
+  if (hold.owner != Owner::nobody) change_.wake.push_back(hold.id);
+  for (const Entry* run : joined_to(hold)) change_.wake.push_back(run->id);
+}
+
+void Draft::note_end_of_hold(Time when) {
+  edit_header().freed = std::max(header_.freed, when);
+  note_vacancy();
+}
+
+void Draft::sweep() {
+  for (const Entry* hold : holds()) {
+    const Time end = end_of(*hold);
+    if (end > now()) continue;
+    if (hold->state != State::cooldown) log_end(EventKind::expired, *hold, result_without_holder(*hold));
+    note_end_of_hold(end);
+    erase(*hold);
+  }
+  for (const Entry* entry : select([](const Entry& any) { return !any.occupies(); })) {
+    const bool waits = entry->state == State::waiting;
+    const Entry* const parent = find(entry->parent);
+    const bool is_orphan = entry->state == State::joined && (parent == nullptr || !parent->occupies());
+    if (!is_orphan && entry->expires + (waits ? k_silent_waiter_life : Time()) > now()) continue;
+    if (waits) {
+      Event& event = log(EventKind::gave_up, *entry);
+      event.waited = in_ms(entry->expires - entry->since);
+      event.reason = "its process is gone";
+    }
+    erase(*entry);
+  }
+}
+
+Memory Draft::memory_of(const Caller& caller) const {
+  const Entry* const own = find(caller.id);
+  if (own == nullptr) return {};
+  Memory memory{*own, std::nullopt, caller.memory.other_holders};
+  if (const Entry* parent = find(own->parent)) memory.parent = *parent;
+  return memory;
+}
+
+Change Draft::finish(bool durable) {
+  change_.durable = durable;
+  if (has_vacancy_)
+    for (const Entry* waiter : waiters_to_wake(*this)) change_.wake.push_back(waiter->id);
+  if (touched_.empty() && !has_new_header_) {
+    if (extended_ != nullptr) change_.extended = {extended_->id, extended_->version, extended_->expires};
+    return std::move(change_);
+  }
+  if (extended_ != nullptr) touched_.insert(extended_->id);
+  change_.header = header_;
+  for (const Entry& before : record_.entries) {
+    if (!touched_.contains(before.id)) continue;
+    change_.replaced.push_back({before.id, before.version, before.expires});
+    if (find(before.id) == nullptr) change_.erased.push_back(before.id);
+  }
+  for (const std::string& id : touched_)
+    if (const Entry* entry = find(id)) change_.put.push_back(*entry);
+  return std::move(change_);
+}
+
+Change sweep(const Record& record) {
+  Draft draft(record);
+  draft.sweep();
+  return draft.finish(false);
+}
+
+}  // namespace klock::rules

@@ -1,0 +1,60 @@
+// SPDX-License-Identifier: MIT
+// What a store has to provide for the rules: it reads a record with its own time, writes a change if the
+// record is unchanged, and wakes other clients.
+#pragma once
+
+#include "lease/hold.hpp"
+#include "store/rules/record.hpp"
+#include "util/interrupt.hpp"
+#include "util/result.hpp"
+
+#include <string>
+#include <vector>
+
+namespace klock::rules {
+
+// The limits of one call. A call that is interrupted fails as unreachable.
+struct Limits {
+  Instant deadline{};
+  Interrupt interrupt{};
+};
+
+struct Query {
+  std::string key;                       // LockName::key
+  std::optional<std::string> once = {};  // also read the marker with this key
+  std::vector<std::string> ids = {};     // read only these entries; empty: all
+};
+
+enum class Written {
+  done,
+  conflict,  // nothing was written, because the record has changed
+  unknown    // the connection broke; the change may have been written, or may be written yet
+};
+
+// One connection, for one thread at a time. It connects when it is needed.
+class Backend {
+ public:
+  virtual ~Backend() = default;
+
+  // Errors: not_ready if the server could give an outdated answer.
+  virtual Result<Record> read(const Query& query, Limits limits) = 0;
+  // `read` is the record from which the change was made. After an error the outcome is unknown.
+  virtual Result<Written> write(const std::string& key, const Record& read, const Change& change,
+                                Limits limits) = 0;
+
+  // From the end of the next read or write on, receives the wake-ups for the entry `id`, if that is possible.
+  virtual void listen_for(const std::string& id) = 0;
+  virtual bool can_listen() const = 0;  // known after a read
+  virtual bool is_listening() const = 0;
+  // Wake::changed: a wake-up has come, or the connection has broken. Without a connection it only sleeps.
+  virtual Result<Wake> wait(Instant until, Interrupt interrupt) = 0;
+
+  virtual void disconnect() = 0;
+  // How many holders of one lock may keep their connections between two renewals. Known after a read.
+  virtual std::size_t connected_holders() const = 0;
+
+  // Disconnects a client that is done with its lock. Now and then it removes old data first.
+  virtual void finish(Limits limits) = 0;
+};
+
+}  // namespace klock::rules

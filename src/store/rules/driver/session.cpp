@@ -1,0 +1,204 @@
+// SPDX-License-Identifier: MIT
+#include "store/rules/driver/session.hpp"
+
+#include "util/backoff.hpp"
+
+#include <algorithm>
+
+namespace klock::rules {
+namespace {
+
+// A holder starts to listen after this time, because a short hold is not worth the request.
+constexpr Duration k_quiet_start = Milliseconds(200);
+// A holder that cannot listen looks for a stop request this often.
+constexpr Duration k_holder_poll = std::chrono::seconds(1);
+// A poll that times out costs the connection, so none is made this shortly before a renewal.
+constexpr Duration k_least_poll_time = Milliseconds(250);
+constexpr Backoff k_retry_pauses(Milliseconds(10), Milliseconds(250));
+
+bool is_same_stop(const Entry& before, const Entry& after) {
+  if (!before.stop || !after.stop) return !before.stop && !after.stop;
+  return before.stop->released == after.stop->released;
+}
+
+}  // namespace
+
+Session::Session(std::unique_ptr<Backend> backend, Claim claim)
+    : backend_(std::move(backend)), caller_(std::move(claim)) {}
+
+template <class Reply, class Rule>
+Result<Reply> Session::apply(const Query& query, Limits limits, Rule rule) {
+  std::optional<Decision<Reply>> decision;
+  const auto decide = [&](const Record& record) {
+    caller_.listens = backend_->can_listen();
+    decision = rule(record);
+    // A waiter listens from the change on that puts it into the queue, so it misses no wake-up.
+    if (const auto& own = decision->memory.own; own && own->state == State::waiting && !own->asleep)
+      backend_->listen_for(caller_.id);
+    return std::move(decision->change);
+  };
+  KLOCK_CHECK(transact(*backend_, query, decide, limits, tries_));
+  caller_.memory = std::move(decision->memory);
+  return Result<Reply>(tl::in_place, std::move(decision->reply));
+}
+
+Query Session::whole_record() const {
+  return {caller_.claim.lock.key};
+}
+
+Query Session::own_entries() const {
+  Query query{caller_.claim.lock.key, std::nullopt, {caller_.id}};
+  if (caller_.memory.parent) query.ids.push_back(caller_.memory.parent->id);
+  return query;
+}
+
+bool Session::is_waiting() const {
+  return caller_.memory.own && caller_.memory.own->state == State::waiting;
+}
+
+Result<Attempt> Session::attempt(bool enqueue, Instant deadline, Interrupt interrupt) {
+  Query query = whole_record();
+  if (caller_.claim.once) query.once = caller_.claim.once->key;
+  for (;;) {
+    auto answer = apply<Result<Attempt>>(query, {deadline, interrupt}, [&](const Record& record) {
+      return rules::attempt(record, caller_, enqueue);
+    });
+    if (!answer && is_raised(interrupt)) return Interrupted{};
+    if (!answer && tries_.lost_race && enqueue) return Busy{.retry_at = BootClock::now()};
+    KLOCK_TRY(reply, std::move(answer));
+    Lease* const lease = reply ? std::get_if<Lease>(&*reply) : nullptr;
+    if (lease == nullptr) {
+      if (!is_waiting()) backend_->finish({deadline, interrupt});
+      if (is_waiting() && caller_.memory.own->asleep) backend_->disconnect();
+      return reply;
+    }
+    // A slow answer may have left too little of the lease to start a command. The next try renews the lease.
+    lease->acquired_at = BootClock::now();
+    if (lease->deadline <= lease->acquired_at + (lease->joined ? Duration() : caller_.claim.ttl / 2))
+      continue;
+    tries_.in_doubt = false;
+    if (caller_.claim.detached) backend_->disconnect();
+    return reply;
+  }
+}
+
+void Session::cancel(const WaitEnd& end, Instant deadline) {
+  if (caller_.memory.own || tries_.in_doubt)
+    static_cast<void>(try_release({end.kind, end.reason}, {deadline}));
+  backend_->disconnect();
+}
+
+Result<Renewal> Session::check(Extend extend, Instant deadline, Interrupt interrupt) {
+  auto renewal = try_renewal(extend, {deadline, interrupt});
+  if (!renewal && is_raised(interrupt)) return Interrupted{};
+  return renewal;
+}
+
+// The usual renewal reads and writes only its own entry, so its cost does not grow with the other clients,
+// and none of them can defeat it.
+Result<Renewal> Session::try_renewal(Extend extend, Limits limits) {
+  const auto by_own_entries = [&](const Record& record) -> Decision<std::optional<Renewal>> {
+    auto decision = rules::renew(record, caller_, extend);
+    if (!std::holds_alternative<Renewed>(decision.reply) || decision.change.header)
+      return {std::nullopt, {}, caller_.memory};
+    return {std::move(decision.reply), std::move(decision.change), std::move(decision.memory)};
+  };
+  if (caller_.memory.own) {
+    KLOCK_TRY(renewal, apply<std::optional<Renewal>>(own_entries(), limits, by_own_entries));
+    if (renewal) return *std::move(renewal);
+  }
+  auto renewal = apply<Renewal>(whole_record(), limits,
+                                [&](const Record& record) { return rules::renew(record, caller_, extend); });
+  if (renewal) tries_.in_doubt = false;
+  return renewal;
+}
+
+Result<Wake> Session::wait_for_change(Instant until, Interrupt interrupt) {
+  if (is_waiting() || !caller_.memory.own) return backend_->wait(until, interrupt);
+  if (caller_.memory.other_holders >= backend_->connected_holders()) {
+    // This holder hears of a stop request at its next renewal.
+    backend_->disconnect();
+    return backend_->wait(until, interrupt);
+  }
+  auto wake = wait_as_holder(until, interrupt);
+  if (!wake && is_raised(interrupt)) return Wake::interrupted;
+  return wake;
+}
+
+Result<Wake> Session::wait_as_holder(Instant until, Interrupt interrupt) {
+  if (!next_poll_) next_poll_ = BootClock::now() + (caller_.claim.for_script ? Duration() : k_quiet_start);
+  backend_->listen_for(caller_.id);
+  for (;;) {
+    const bool polls =
+        !backend_->is_listening() && std::max(*next_poll_, BootClock::now()) + k_least_poll_time < until;
+    KLOCK_TRY(wake, backend_->wait(polls ? *next_poll_ : until, interrupt));
+    if (wake != Wake::timeout || !polls) return wake;
+    next_poll_ = BootClock::now() + k_holder_poll;
+    KLOCK_TRY(changed, has_news({until, interrupt}));
+    if (changed) return Wake::changed;
+    if (!backend_->is_listening()) continue;
+    // The look above was made before the listening began.
+    KLOCK_TRY(changed_since, has_news({until, interrupt}));
+    if (changed_since) return Wake::changed;
+  }
+}
+
+// Whether a renewal would report something that the last one has not.
+Result<bool> Session::has_news(Limits limits) {
+  KLOCK_TRY(record, backend_->read(own_entries(), limits));
+  const auto has_changed = [&](const Entry& known) {
+    const auto stored = std::find_if(record.entries.begin(), record.entries.end(),
+                                     [&](const Entry& entry) { return entry.id == known.id; });
+    return stored == record.entries.end() || stored->state != known.state || !is_same_stop(known, *stored) ||
+           (known.id == caller_.id && stored->expires > known.expires);
+  };
+  const Memory& memory = caller_.memory;
+  return has_changed(*memory.own) || (memory.parent && has_changed(*memory.parent));
+}
+
+Result<Release> Session::try_release(const HoldEnd& end, Limits limits) {
+  auto released = apply<Release>(whole_record(), limits, [&](const Record& record) {
+    return rules::release(record, caller_, end, tries_.in_doubt);
+  });
+  if (released) tries_.in_doubt = tries_.in_doubt && released->result.status != Released::done;
+  return released;
+}
+
+Result<ReleaseResult> Session::release(const HoldEnd& end, Instant deadline, Interrupt interrupt) {
+  const Limits limits{deadline, interrupt};
+  for (Backoff pauses = k_retry_pauses;;) {
+    auto released = try_release(end, limits);
+    if (released && released->asked) return await_release(limits);
+    if (released) {
+      // An earlier try, whose reply was lost, may have ended the hold.
+      if (std::exchange(tries_.in_doubt, false)) released->result.status = Released::done;
+      backend_->finish(limits);
+      return std::move(released->result);
+    }
+    const Instant again = BootClock::now() + pauses.next();
+    const bool is_hopeless =
+        !is_transient(released.error().kind) || again >= deadline || end.kind == EventKind::lost;
+    if (!sleep_until(is_hopeless ? Instant() : again, interrupt)) return ReleaseResult{Released::interrupted};
+    if (is_hopeless) return tl::unexpected(std::move(released).error());
+  }
+}
+
+Result<ReleaseResult> Session::await_release(Limits limits) {
+  for (Backoff pauses = k_retry_pauses;;) {
+    const Instant next = BootClock::now() + pauses.next();
+    if (next + k_least_poll_time >= limits.deadline)
+      return failure(ErrorKind::system, "the process that keeps it did not release it in time",
+                     "it will release once its command has stopped");
+    sleep_until(next, limits.interrupt);
+    KLOCK_TRY(state, check(Extend::no, limits.deadline, limits.interrupt));
+    if (std::holds_alternative<Interrupted>(state)) return ReleaseResult{Released::interrupted};
+    if (!std::holds_alternative<Renewed>(state)) return ReleaseResult{};
+  }
+}
+
+Status Session::set_command_started(bool started) {
+  caller_.started = started;
+  return {};
+}
+
+}  // namespace klock::rules

@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: MIT
+// One claim's connection to a backend, first as waiter and then as holder. The session applies the rules,
+// repeats what has to be repeated, and decides when the connection is kept. See SessionAcquisition and Hold
+// for the contracts.
+#pragma once
+
+#include "store/rules/driver/transaction.hpp"
+
+#include <memory>
+
+namespace klock::rules {
+
+class Session final : public Hold {
+ public:
+  Session(std::unique_ptr<Backend> backend, Claim claim);
+
+  void begin(bool /*enqueue*/, Instant /*deadline*/, Interrupt /*interrupt*/) {}
+  Result<Attempt> attempt(bool enqueue, Instant deadline, Interrupt interrupt);
+  void cancel(const WaitEnd& end, Instant deadline);
+
+  Result<Renewal> check(Extend extend, Instant deadline, Interrupt interrupt) override;
+  Result<Wake> wait_for_change(Instant until, Interrupt interrupt) override;
+  Result<ReleaseResult> release(const HoldEnd& end, Instant deadline, Interrupt interrupt) override;
+  Status set_command_started(bool started) override;
+  void prepare_fork() override { backend_->disconnect(); }
+
+ private:
+  template <class Reply, class Rule>
+  Result<Reply> apply(const Query& query, Limits limits, Rule rule);
+
+  Query whole_record() const;
+  Query own_entries() const;
+  bool is_waiting() const;
+  Result<Renewal> try_renewal(Extend extend, Limits limits);
+  Result<bool> has_news(Limits limits);
+  Result<Wake> wait_as_holder(Instant until, Interrupt interrupt);
+  Result<Release> try_release(const HoldEnd& end, Limits limits);
+  Result<ReleaseResult> await_release(Limits limits);
+
+  const std::unique_ptr<Backend> backend_;
+  Caller caller_;
+  Tries tries_;
+  std::optional<Instant> next_poll_;  // when a holder that is not listening looks for a stop request
+};
+
+}  // namespace klock::rules

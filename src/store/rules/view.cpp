@@ -1,0 +1,33 @@
+// SPDX-License-Identifier: MIT
+// What a record shows to those who only look at it.
+#include "store/rules/draft.hpp"
+
+namespace klock::rules {
+
+LockState state_of(const Record& record, const LockName& lock) {
+  Draft draft(record);
+  draft.sweep();
+  LockState state;
+  state.lock = lock;
+  for (const Entry* hold : draft.holds()) {
+    state.holders.emplace_back(draft.holder_of(*hold)).stop = hold->stop;
+    if (state.occupancy != Occupancy::held)
+      state.occupancy = hold->state == State::cooldown ? Occupancy::cooldown : Occupancy::held;
+    if (state.mode != Mode::slots) {
+      state.mode = hold->mode;
+      state.slots = hold->slots;
+    }
+  }
+  for (const Entry* waiter : draft.waiters())
+    if (waiter->expires > record.now)
+      state.waiters.push_back({waiter->who, waiter->mode, in_ms(record.now - waiter->since)});
+  return state;
+}
+
+std::optional<Marker> marker_of(const Record& record) {
+  const std::optional<StoredMarker>& stored = record.marker;
+  if (!stored || stored->expires <= record.now) return std::nullopt;
+  return Marker{stored->key, stored->who, in_ms(stored->since).count(), in_ms(stored->expires - record.now)};
+}
+
+}  // namespace klock::rules

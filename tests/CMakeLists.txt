@@ -79,9 +79,10 @@ set(races *NeverOverlap:*.SurvivesKillsAtAnyMoment:*.ContendersTakeTurns)
 klock_cpp_tests(klock_unit_tests unit *-${races})
 klock_test(unit.races ALONE COMMAND klock_unit_tests --gtest_brief=1 --gtest_filter=${races})
 
-klock_cpp_tests(klock_conformance conformance *-*/Cluster)
+klock_cpp_tests(klock_conformance conformance *-*/Cluster:*/Postgres)
 # In one process, where they share their servers.
 klock_test(conformance.Cluster COST 60 COMMAND klock_conformance --gtest_brief=1 --gtest_filter=*/Cluster)
+klock_test(conformance.Postgres COST 60 COMMAND klock_conformance --gtest_brief=1 --gtest_filter=*/Postgres)
 
 set(pytest ${KLOCK_PYTHON} -m pytest -q --tb=short -p no:cacheprovider -p klock_no_skips)
 add_subdirectory(e2e)

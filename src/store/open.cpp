@@ -2,6 +2,7 @@
 #include "store/open.hpp"
 
 #include "store/local/local_store.hpp"
+#include "store/postgres/postgres_store.hpp"
 #include "store/redis/redis_store.hpp"
 #include "store/redlock/redlock_store.hpp"
 
@@ -12,6 +13,7 @@ std::unique_ptr<LockStore> open_store(const StoreUrl& url, const std::string& pr
   if (const auto* sentinel = std::get_if<SentinelUrl>(&url)) return open_redis_store(*sentinel, prefix);
   if (const auto* cluster = std::get_if<ClusterUrl>(&url)) return open_redis_store(*cluster, prefix);
   if (const auto* redlock = std::get_if<RedlockUrl>(&url)) return open_redlock_store(*redlock, prefix);
+  if (const auto* postgres = std::get_if<PostgresUrl>(&url)) return open_postgres_store(*postgres, prefix);
   return open_redis_store(std::get<RedisUrl>(url), prefix);
 }
 

@@ -457,9 +457,11 @@ TEST_P(ClaimConformance, AProcessLearnsThatItsHoldWasReleasedByTheToken) {
 }
 
 INSTANTIATE_TEST_SUITE_P(Stores, FullClaimConformance,
-                         testing::Values(k_local, k_host, k_redis, k_sentinel, k_cluster, k_tls), by_place);
+                         testing::Values(k_local, k_host, k_redis, k_sentinel, k_cluster, k_tls, k_postgres),
+                         by_place);
 INSTANTIATE_TEST_SUITE_P(Stores, ClaimConformance,
-                         testing::Values(k_local, k_host, k_redis, k_sentinel, k_cluster, k_tls, k_redlock),
+                         testing::Values(k_local, k_host, k_redis, k_sentinel, k_cluster, k_tls, k_postgres,
+                                         k_redlock),
                          by_place);
 
 }  // namespace

@@ -447,14 +447,15 @@ TEST_P(StoreConformance, EightThreadsNeverOverlap) {
 
 INSTANTIATE_TEST_SUITE_P(Stores, QueueConformance,
                          testing::Values(k_local, k_host, k_redis, k_redis_socket, k_sentinel, k_cluster,
-                                         k_tls),
+                                         k_tls, k_postgres),
                          by_place);
 INSTANTIATE_TEST_SUITE_P(Stores, StoreConformance,
                          testing::Values(k_local, k_host, k_redis, k_redis_socket, k_sentinel, k_cluster,
-                                         k_tls, k_redlock),
+                                         k_tls, k_postgres, k_redlock),
                          by_place);
 INSTANTIATE_TEST_SUITE_P(Stores, LeaseConformance,
-                         testing::Values(k_redis, k_redis_socket, k_sentinel, k_cluster, k_tls, k_redlock),
+                         testing::Values(k_redis, k_redis_socket, k_sentinel, k_cluster, k_tls, k_postgres,
+                                         k_redlock),
                          by_place);
 
 }  // namespace

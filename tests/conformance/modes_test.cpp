@@ -371,9 +371,10 @@ TEST_P(ModeConformance, MixedThreadsNeverBreakTheRules) {
 }
 
 INSTANTIATE_TEST_SUITE_P(Stores, ModeConformance,
-                         testing::Values(k_local, k_host, k_redis, k_sentinel, k_cluster, k_tls), by_place);
-INSTANTIATE_TEST_SUITE_P(Stores, LeaseModeConformance, testing::Values(k_redis, k_sentinel, k_cluster, k_tls),
+                         testing::Values(k_local, k_host, k_redis, k_sentinel, k_cluster, k_tls, k_postgres),
                          by_place);
+INSTANTIATE_TEST_SUITE_P(Stores, LeaseModeConformance,
+                         testing::Values(k_redis, k_sentinel, k_cluster, k_tls, k_postgres), by_place);
 
 }  // namespace
 }  // namespace klock::test

@@ -5,6 +5,7 @@
 #include "lease/lock_store.hpp"
 #include "store/local/local_store.hpp"
 #include "store/open.hpp"
+#include "support/postgres_server.hpp"
 #include "support/redis_server.hpp"
 #include "support/self_signed.hpp"
 
@@ -221,6 +222,29 @@ class RedlockPlace : public Place {
   std::array<RedisServer, 3> servers_;
 };
 
+// A test takes over the server of the test before it, without the schema.
+class PostgresPlace : public Place {
+ public:
+  PostgresPlace() { server().sql("DROP SCHEMA IF EXISTS klock CASCADE"); }
+
+  std::string url() const override { return server().url(); }
+  // The key on Redis is both the exclusive hold and the sign that readers are there. These rows are its like.
+  void lose_record(const std::string& key) override {
+    const std::string of_key = " WHERE lock = '" + key + "'";
+    if (server().sql("DELETE FROM klock.entries" + of_key + " AND data::json->>'mode' = 'exclusive'; " +
+                     "DELETE FROM klock.locks" + of_key + " RETURNING lock") != key)
+      throw std::runtime_error("no such key: " + key);
+  }
+  void stall() override { server().freeze(); }
+  void resume() override { server().thaw(); }
+
+ private:
+  static PostgresServer& server() {
+    static PostgresServer one;
+    return one;
+  }
+};
+
 struct PlaceMaker {
   const char* name;
   std::unique_ptr<Place> (*make)();
@@ -236,6 +260,7 @@ inline const PlaceMaker k_tls{"Tls", [] { return std::unique_ptr<Place>(new TlsP
 inline const PlaceMaker k_sentinel{"Sentinel", [] { return std::unique_ptr<Place>(new SentinelPlace); }};
 inline const PlaceMaker k_cluster{"Cluster", [] { return std::unique_ptr<Place>(new ClusterPlace); }};
 inline const PlaceMaker k_redlock{"Redlock", [] { return std::unique_ptr<Place>(new RedlockPlace); }};
+inline const PlaceMaker k_postgres{"Postgres", [] { return std::unique_ptr<Place>(new PostgresPlace); }};
 inline const PlaceMaker k_redis_socket{"RedisSocket",
                                        [] { return std::unique_ptr<Place>(new RedisPlace(true)); }};
 

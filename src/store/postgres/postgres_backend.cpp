@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: MIT
+#include "store/postgres/postgres_backend.hpp"
+
+#include "store/postgres/sql/history.hpp"
+#include "store/postgres/sql/upkeep.hpp"
+#include "store/rules/driver/transaction.hpp"
+#include "util/random.hpp"
+
+#include <algorithm>
+
+namespace klock::postgres {
+namespace {
+
+// One client in this many tidies up, and may do so for far more clients than that.
+constexpr std::uint64_t k_tidy_share = 50;
+constexpr std::size_t k_events_to_count = 2000;
+constexpr Duration k_tidy_time = std::chrono::seconds(1);
+
+}  // namespace
+
+Result<rules::Record> PostgresBackend::read(const rules::Query& query, Limits limits) {
+  return read_record(database_, query, limits);
+}
+
+Result<rules::Written> PostgresBackend::write(const std::string& key, const rules::Record& read,
+                                              const rules::Change& change, Limits limits) {
+  has_written_ = true;
+  return write_change(database_, prefix_, key, read, change, limits);
+}
+
+// The application needs connections too.
+std::size_t PostgresBackend::connected_holders() const {
+  return std::max<std::size_t>(database_.max_connections() / 3, 1);
+}
+
+void PostgresBackend::finish(Limits limits) {
+  if (std::exchange(has_written_, false) && random_below(k_tidy_share) == 1)
+    static_cast<void>(tidy({std::min(limits.deadline, BootClock::now() + k_tidy_time), limits.interrupt}));
+  disconnect();
+}
+
+Status PostgresBackend::tidy(Limits limits) {
+  KLOCK_TRY(counted, read_statistics(database_, prefix_, k_events_to_count, limits));
+  KLOCK_CHECK(store_statistics(database_, prefix_, counted, limits));
+  // The rules remove what has expired in a lock that nobody asks for any more, as they log the ends of holds.
+  KLOCK_TRY(abandoned, read_records(database_, prefix_, Selection::abandoned, limits));
+  for (const rules::Record& record : abandoned) {
+    rules::Tries tries;
+    KLOCK_CHECK(rules::transact(*this, {record.entries.front().lock.key}, rules::sweep, limits, tries));
+  }
+  return delete_old_rows(database_, limits);
+}
+
+}  // namespace klock::postgres

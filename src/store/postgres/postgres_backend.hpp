@@ -1,0 +1,37 @@
+// SPDX-License-Identifier: MIT
+// PostgreSQL as the backend of the rules.
+#pragma once
+
+#include "store/postgres/sql/records.hpp"
+
+namespace klock::postgres {
+
+class PostgresBackend final : public rules::Backend {
+ public:
+  PostgresBackend(const MadeTarget& target, std::string prefix)
+      : database_(target), prefix_(std::move(prefix)) {}
+
+  Result<rules::Record> read(const rules::Query& query, Limits limits) override;
+  Result<rules::Written> write(const std::string& key, const rules::Record& read, const rules::Change& change,
+                               Limits limits) override;
+
+  void listen_for(const std::string& id) override { database_.listen_for(id); }
+  bool can_listen() const override { return database_.can_listen(); }
+  bool is_listening() const override { return database_.is_listening(); }
+  Result<Wake> wait(Instant until, Interrupt interrupt) override { return database_.wait(until, interrupt); }
+
+  void disconnect() override { database_.disconnect(); }
+  std::size_t connected_holders() const override;
+  void finish(Limits limits) override;
+
+  Database& database() { return database_; }
+
+ private:
+  Status tidy(Limits limits);
+
+  Database database_;
+  const std::string prefix_;
+  bool has_written_ = false;
+};
+
+}  // namespace klock::postgres

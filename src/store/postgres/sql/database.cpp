@@ -1,0 +1,178 @@
+// SPDX-License-Identifier: MIT
+#include "store/postgres/sql/database.hpp"
+
+#include "store/postgres/sql/schema.hpp"
+#include "util/backoff.hpp"
+#include "util/random.hpp"
+
+#include <algorithm>
+
+namespace klock::postgres {
+namespace {
+
+constexpr std::string_view k_no_such_table = "42P01";
+constexpr std::string_view k_no_such_column = "42703";
+constexpr std::string_view k_no_such_schema = "3F000";
+constexpr std::string_view k_forbidden = "42501";
+constexpr std::string_view k_read_only_state = "25006";
+// The server gives up a little after the client, whose message is the better one.
+constexpr Milliseconds k_timeout_margin(500);
+constexpr Milliseconds k_longest_timeout(3'600'000);
+constexpr char k_rights_hint[] = "an administrator can run the SQL that klock doctor --sql prints";
+
+// The role's defaults must not apply. Under a stricter isolation level, concurrent changes would fail instead
+// of finding the record changed. The timeout ends a statement that waits for a row after its client has gone.
+std::string settings_for(Instant deadline) {
+  const auto left = std::chrono::ceil<Milliseconds>(std::max(deadline - BootClock::now(), Duration()));
+  return "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout = 0; "
+         "SET LOCAL statement_timeout = " +
+         std::to_string((std::min(left, k_longest_timeout) + k_timeout_margin).count());
+}
+
+enum Fact : std::size_t { now_us, is_read_only, backend_pid, most_connections, schema_version };
+
+std::string facts_with(std::string_view version) {
+  return std::string("SELECT ") + k_now_us +
+         ", pg_is_in_recovery() OR current_setting('transaction_read_only') = 'on', pg_backend_pid(), "
+         "current_setting('max_connections'), " +
+         std::string(version);
+}
+
+constexpr std::string_view k_stored_version = "(SELECT max(version) FROM klock.version)";
+
+}  // namespace
+
+void Database::allow_stale_reads(std::function<void(const Error&)> on_stale_read) {
+  on_stale_read_ = std::move(on_stale_read);
+}
+
+Result<std::vector<Rows>> Database::run_once(std::vector<Statement> statements, Limits limits) {
+  KLOCK_CHECK(target_);
+  is_listening_ = is_listening();
+  // A pooler would lend the listening session to other clients. Only a read shows whether there is one.
+  const bool starts_listening =
+      !listens_for_.empty() && !is_listening_ && !is_pooled_ && connection_.is_open();
+  statements.insert(statements.begin(), {settings_for(limits.deadline)});
+  if (starts_listening)
+    statements.insert(statements.begin() + 1, {"LISTEN " + (k_channel_prefix + listens_for_)});
+  sent_ = BootClock::now();
+  KLOCK_TRY(results, connection_.run(statements, limits.deadline, limits.interrupt));
+  if (!results) return failure(ErrorKind::unreachable, "interrupted");
+  is_listening_ = is_listening_ || starts_listening;
+  return *std::move(results);
+}
+
+// A server that is starting or has no free connection is tried until the deadline. So is a statement that the
+// server has rolled back, and with `may_repeat` one that was sent over a connection that had broken.
+Result<std::vector<Rows>> Database::run(const std::vector<Statement>& statements, bool may_repeat,
+                                        Limits limits) {
+  std::optional<Error> earlier;
+  for (Backoff pauses(Milliseconds(20), Milliseconds(500));;) {
+    auto results = run_once(statements, limits);
+    if (results) return results;
+    if (was_lost() && std::exchange(may_repeat, false)) continue;
+    // A try that the deadline has cut short says less than the one before.
+    if (earlier && BootClock::now() >= limits.deadline) return tl::unexpected(*std::move(earlier));
+    const auto longest = static_cast<std::uint64_t>(pauses.next().count());
+    const Instant again = BootClock::now() + Duration(longest / 2 + random_below(longest));
+    if (results.error().kind != ErrorKind::not_ready || was_lost() ||
+        connection_.sqlstate() == k_read_only_state || again >= limits.deadline ||
+        !sleep_until(again, limits.interrupt))
+      return results;
+    earlier = std::move(results).error();
+  }
+}
+
+Status Database::check_server(const Row& facts) {
+  is_pooled_ =
+      connection_.is_open() && connection_.login_facts().backend_pid != number_at(facts, backend_pid);
+  max_connections_ = static_cast<std::size_t>(number_at(facts, most_connections));
+  if (number_at(facts, schema_version) > k_schema_version)
+    return failure(ErrorKind::protocol,
+                   "the schema klock has version " + facts.at(schema_version) +
+                       ", and this klock knows only " + std::to_string(k_schema_version),
+                   "upgrade klock on this host");
+  if (facts.at(is_read_only) != "t") return {};
+  // After a failover the host's name may lead to another server.
+  connection_.close();
+  const Error stale{ErrorKind::not_ready, "the server is a standby, or read-only",
+                    "give the primary's address, or all hosts with commas between them"};
+  if (!on_stale_read_) return tl::unexpected(stale);
+  on_stale_read_(stale);
+  return {};
+}
+
+Result<Snapshot> Database::read_unchecked(const Statement& query, Limits limits) {
+  KLOCK_TRY(results, run({{facts_with(k_stored_version)}, query}, true, limits));
+  const Row& facts = results.at(results.size() - 2).at(0);
+  KLOCK_CHECK(check_server(facts));
+  lacks_schema_ = false;
+  return Snapshot{std::move(results.back()), Time(number_at(facts, now_us)), sent_, BootClock::now()};
+}
+
+Result<Snapshot> Database::read(const Statement& query, Limits limits) {
+  auto snapshot = read_unchecked(query, limits);
+  if (snapshot) return snapshot;
+  if (connection_.sqlstate() == k_forbidden) snapshot.error().hint = k_rights_hint;
+  if (connection_.sqlstate() == k_no_such_column) KLOCK_CHECK(check_version(limits));
+  if (connection_.sqlstate() != k_no_such_table) return snapshot;
+  const std::string exist =
+      "to_regclass('klock.entries') IS NOT NULL, to_regclass('klock.version') IS NOT NULL";
+  KLOCK_TRY(results, run({{facts_with("0, " + exist)}}, true, limits));
+  const Row& facts = results.back().at(0);
+  KLOCK_CHECK(check_server(facts));
+  const Snapshot nothing{{}, Time(number_at(facts, now_us)), sent_, BootClock::now()};
+  if (facts.back() == "t") KLOCK_CHECK(check_version(limits));
+  lacks_schema_ = facts.at(schema_version + 1) != "t";
+  if (lacks_schema_) return nothing;
+  // Another client has just created the schema, or somebody has dropped one of its tables.
+  snapshot = read_unchecked(query, limits);
+  if (snapshot || connection_.sqlstate() != k_no_such_table) return snapshot;
+  KLOCK_CHECK(create_schema(limits));
+  return read_unchecked(query, limits);
+}
+
+Status Database::check_version(Limits limits) {
+  KLOCK_TRY(results, run({{facts_with(k_stored_version)}}, true, limits));
+  return check_server(results.back().at(0));
+}
+
+// Simultaneous CREATE ... IF NOT EXISTS commands fail, so the first runs take turns. CREATE SCHEMA needs a
+// right on the database even if the schema exists, which a user who was given the schema does not have.
+Status Database::create_schema(Limits limits) {
+  KLOCK_TRY(found, run({{"SELECT FROM pg_namespace WHERE nspname = 'klock'"}}, true, limits));
+  const std::string_view schema = found.back().empty() ? k_create_schema : std::string_view();
+  // The number is "klock" in ASCII. Reading pg_namespace makes the session notice what was created meanwhile.
+  const Statement create{"SELECT pg_advisory_xact_lock(461380281195); SELECT FROM pg_namespace LIMIT 1; " +
+                         std::string(schema) + std::string(create_tables())};
+  auto created = run({create}, true, limits);
+  if (created) return {};
+  if (connection_.sqlstate() != k_forbidden) return tl::unexpected(std::move(created).error());
+  return failure(ErrorKind::refused, "klock's tables are missing, and this user may not create them",
+                 k_rights_hint);
+}
+
+Result<Rows> Database::write(const Statement& statement, Commit commit, Limits limits) {
+  const std::vector<Statement> statements{{commit == Commit::durable ? "SET LOCAL synchronous_commit = on"
+                                                                     : "SET LOCAL synchronous_commit = off"},
+                                          statement};
+  // If the creation fails, another client may have created the tables, so the write is tried all the same.
+  const Status created = std::exchange(lacks_schema_, false) ? create_schema(limits) : Status();
+  if (!created && is_transient(created.error().kind)) return tl::unexpected(created.error());
+  auto results = run(statements, false, limits);
+  if (results) return std::move(results->back());
+  const std::string_view state = connection_.sqlstate();
+  if (!created && (state == k_no_such_table || state == k_no_such_schema))
+    return tl::unexpected(created.error());
+  if (state == k_forbidden) results.error().hint = k_rights_hint;
+  if (state != k_no_such_table) return tl::unexpected(std::move(results).error());
+  KLOCK_CHECK(create_schema(limits));
+  KLOCK_TRY(again, run(statements, false, limits));
+  return std::move(again.back());
+}
+
+Result<Wake> Database::wait(Instant until, Interrupt interrupt) {
+  return connection_.wait({&listens_for_, 1}, until, interrupt);
+}
+
+}  // namespace klock::postgres

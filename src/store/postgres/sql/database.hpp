@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: MIT
+// Runs one statement on klock's tables, as a transaction of its own. It sets what the role's defaults must
+// not decide, creates the schema for the first write, refuses a standby and a newer schema, and repeats what
+// is safe to repeat. Nothing depends on the state of the session, except for notifications.
+#pragma once
+
+#include "store/postgres/sql/statement.hpp"
+#include "store/rules/driver/backend.hpp"
+
+#include <functional>
+
+namespace klock::postgres {
+
+using rules::Limits;
+using rules::Time;
+
+// The result of a read, and when the read was made; see rules::Record.
+struct Snapshot {
+  Rows rows;
+  Time now{};
+  Instant sent{};
+  Instant received{};
+};
+
+// What make_target() has returned. With an error, each call of a Database fails with that error.
+using MadeTarget = Result<std::shared_ptr<const Target>>;
+
+enum class Commit { lazy, durable };
+
+// One thread at a time may use it. Each call returns by its deadline; an interrupted call fails as
+// unreachable.
+class Database {
+ public:
+  explicit Database(const MadeTarget& target) : target_(target), connection_(target.value_or(nullptr)) {}
+
+  // Without klock's schema there are no rows, and nothing is created.
+  Result<Snapshot> read(const Statement& query, Limits limits);
+  // Precondition: a read has succeeded, which checks the server and the schema. Errors: refused if the schema
+  // is missing and this user may not create it.
+  Result<Rows> write(const Statement& statement, Commit commit, Limits limits);
+  // Whether the last call has failed because the connection broke, so that the statement may have run.
+  bool was_lost() const { return connection_.was_lost(); }
+
+  // See LockStore::allow_stale_reads().
+  void allow_stale_reads(std::function<void(const Error&)> on_stale_read);
+
+  // See rules::Backend. `id` consists of hexadecimal digits.
+  void listen_for(const std::string& id) { listens_for_ = id; }
+  bool can_listen() const { return !is_pooled_; }
+  bool is_listening() const { return is_listening_ && connection_.is_open(); }
+  Result<Wake> wait(Instant until, Interrupt interrupt);
+  void disconnect() { connection_.close(); }
+  std::size_t max_connections() const { return max_connections_; }  // known after a read
+
+ private:
+  Result<std::vector<Rows>> run_once(std::vector<Statement> statements, Limits limits);
+  Result<std::vector<Rows>> run(const std::vector<Statement>& statements, bool may_repeat, Limits limits);
+  Result<Snapshot> read_unchecked(const Statement& query, Limits limits);
+  Status check_server(const Row& facts);
+  Status check_version(Limits limits);
+  Status create_schema(Limits limits);
+
+  const MadeTarget target_;
+  Connection connection_;
+  std::function<void(const Error&)> on_stale_read_;
+  std::string listens_for_;
+  bool is_listening_ = false;
+  bool is_pooled_ = false;
+  bool lacks_schema_ = false;  // as the last read has found
+  std::size_t max_connections_ = 0;
+  Instant sent_{};
+};
+
+// The channel on which the process of the entry `id` is woken. The payload is `id`.
+inline constexpr char k_channel_prefix[] = "klock_";
+
+}  // namespace klock::postgres

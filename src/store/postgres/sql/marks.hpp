@@ -1,0 +1,17 @@
+// SPDX-License-Identifier: MIT
+// What outlives the holds of a lock, and needs no rule: removing a marker of --once, and the newest request
+// of
+// --latest. See MarkerStore and NewestStore for the contracts.
+#pragma once
+
+#include "store/postgres/sql/database.hpp"
+
+namespace klock::postgres {
+
+Result<bool> delete_marker(Database& database, const std::string& lock_key, const std::string& key,
+                           Limits limits);
+
+Result<std::string> raise_newest_text(Database& database, const std::string& lock_key,
+                                      const std::string& text, Limits limits);
+
+}  // namespace klock::postgres

@@ -1,0 +1,211 @@
+// SPDX-License-Identifier: MIT
+#include "store/postgres/sql/records.hpp"
+
+#include "store/postgres/sql/history.hpp"
+#include "store/postgres/sql/schema.hpp"
+#include "store/rules/record_text.hpp"
+#include "util/random.hpp"
+#include "util/text/join.hpp"
+
+#include <algorithm>
+#include <map>
+
+namespace klock::postgres {
+namespace {
+
+using rules::Change;
+using rules::Entry;
+using rules::Record;
+
+constexpr std::uint64_t k_versions = std::uint64_t{1} << 62;
+// See upkeep.cpp, which keeps the row of an unused lock for longer than this.
+constexpr Time k_longest_delay = std::chrono::hours(1);
+
+// Each row of a read is a header, an entry or a marker.
+enum Column : std::size_t {
+  part_column,
+  lock_column,
+  id_column,
+  version_column,
+  expires_column,
+  data_column
+};
+
+std::string select_headers(const std::string& condition) {
+  return "SELECT 'header', lock, '', version, 0, data FROM klock.locks WHERE " + condition;
+}
+std::string select_entries(const std::string& condition) {
+  return "SELECT 'entry', lock, id, version, expires_us, data FROM klock.entries WHERE " + condition;
+}
+
+void add_row(Record& record, const Row& row) {
+  const auto version = static_cast<std::uint64_t>(number_at(row, version_column));
+  const Time expires(number_at(row, expires_column));
+  if (row.at(part_column) == "header") {
+    record.version = version;
+    record.header = rules::parse_header(row.at(data_column));
+  } else if (row.at(part_column) == "entry") {
+    Entry& entry = record.entries.emplace_back(rules::parse_entry(row.at(data_column)));
+    entry.id = row.at(id_column);
+    entry.version = version;
+    entry.expires = expires;
+  } else {
+    record.marker = rules::parse_marker(row.at(data_column));
+    record.marker->expires = expires;
+  }
+}
+
+Record empty_record(const Snapshot& snapshot) {
+  Record record;
+  record.now = snapshot.now;
+  record.sent = snapshot.sent;
+  record.received = snapshot.received;
+  return record;
+}
+
+std::map<std::string, Record> records_by_lock(const Snapshot& snapshot) {
+  std::map<std::string, Record> records;
+  for (const Row& row : snapshot.rows)
+    add_row(records.try_emplace(row.at(lock_column), empty_record(snapshot)).first->second, row);
+  return records;
+}
+
+// One statement whose first part, `won`, has a row if the record is unchanged. The other parts depend on it.
+class ChangeStatement {
+ public:
+  ChangeStatement(const std::string& prefix, const std::string& key, const Record& read, const Change& change)
+      : prefix_(prefix), read_(read), change_(change), lock_(values_(stored_key(key))) {}
+
+  Statement build() {
+    std::string sql = "WITH won AS (" + condition() + ")";
+    if (!change_.erased.empty())
+      sql += ", erased AS (DELETE FROM klock.entries WHERE lock = " + lock_ + " AND id = ANY (" +
+             values_.array(change_.erased) + ") AND EXISTS (SELECT FROM won))";
+    if (!change_.put.empty()) sql += ", put AS (" + put_entries() + ")";
+    if (change_.marker) sql += ", marked AS (" + put_marker(*change_.marker) + ")";
+    if (!change_.events.empty())
+      sql += ", logged AS (" + insert_events(values_, prefix_, change_.events) +
+             " WHERE EXISTS (SELECT FROM won))";
+    if (change_.wake.empty()) return values_.in(sql + " SELECT FROM won");
+    return values_.in(sql + " SELECT pg_notify('" + k_channel_prefix + "' || id, id) FROM won, unnest(" +
+                      values_.array(change_.wake) + ") AS id");
+  }
+
+ private:
+  std::string condition() {
+    if (change_.header) return put_header(*change_.header);
+    if (!change_.extended) return "SELECT";
+    const Change::Seen& entry = *change_.extended;
+    return "UPDATE klock.entries SET expires_us = greatest(expires_us, " + values_(entry.expires) +
+           ") WHERE lock = " + lock_ + " AND id = " + values_(entry.id) +
+           " AND version = " + values_(entry.version) + " RETURNING 1";
+  }
+
+  // Locks the entries, so that no renewal comes between this check and the change. All changes lock their
+  // entries in one order, and before the header, so they cannot deadlock.
+  std::string entries_are_unchanged() {
+    if (change_.replaced.empty()) return "true";
+    std::vector<std::string> ids;
+    std::vector<std::string> states;
+    for (const Change::Seen& entry : change_.replaced) {
+      ids.push_back(entry.id);
+      states.push_back(entry.id + '@' + std::to_string(entry.expires.count()));
+    }
+    return "(SELECT count(*) FROM (SELECT FROM klock.entries WHERE lock = " + lock_ + " AND id = ANY (" +
+           values_.array(ids) + ") AND id || '@' || expires_us = ANY (" + values_.array(states) +
+           ") ORDER BY id FOR UPDATE) AS same) = " + values_(ids.size());
+  }
+
+  // The version is random, so that none comes again after a row was deleted or a backup was restored.
+  std::string put_header(const rules::Header& header) {
+    version_ = values_(1 + (read_.version + random_below(k_versions)) % k_versions);
+    const std::string columns =
+        version_ + ", " + values_(read_.now) + ", " + values_(rules::header_text(header));
+    if (read_.version != 0)
+      return "UPDATE klock.locks SET (version, changed_us, data) = (" + columns + ") WHERE lock = " + lock_ +
+             " AND version = " + values_(read_.version) + " AND " + entries_are_unchanged() + " RETURNING 1";
+    // After a long delay, the row may have been created and removed again since our read.
+    return "INSERT INTO klock.locks SELECT " + lock_ + ", " + columns + " WHERE " + k_now_us + " < " +
+           values_(read_.now + k_longest_delay) + " AND " + entries_are_unchanged() +
+           " ON CONFLICT DO NOTHING RETURNING 1";
+  }
+
+  std::string put_entries() {
+    const std::string prefix = values_(stored_key(prefix_));
+    std::vector<std::string> rows;
+    for (const Entry& entry : change_.put)
+      rows.push_back("(" + lock_ + ", " + values_(entry.id) + ", " + prefix + ", " + version_ + ", " +
+                     values_(entry.expires) + ", " + values_(rules::entry_text(entry)) + ")");
+    return "INSERT INTO klock.entries SELECT new.* FROM won, (VALUES " + join(rows, ", ") +
+           ") AS new ON CONFLICT (lock, id) DO UPDATE SET (version, expires_us, data) = "
+           "(excluded.version, excluded.expires_us, excluded.data)";
+  }
+
+  std::string put_marker(const rules::StoredMarker& marker) {
+    return "INSERT INTO klock.marks SELECT " + lock_ + ", " + values_(stored_key(marker.key)) + ", " +
+           values_(marker.expires) + ", " + values_(rules::marker_text(marker)) +
+           " FROM won ON CONFLICT (lock, key) DO UPDATE SET (expires_us, data) = "
+           "(excluded.expires_us, excluded.data)";
+  }
+
+  const std::string& prefix_;
+  const Record& read_;
+  const Change& change_;
+  Values values_;
+  const std::string lock_;
+  std::string version_;
+};
+
+}  // namespace
+
+Result<Record> read_record(Database& database, const rules::Query& query, Limits limits) {
+  Values values;
+  const std::string of_lock = "lock = " + values(stored_key(query.key));
+  const std::string of_ids = query.ids.empty() ? "" : " AND id = ANY (" + values.array(query.ids) + ")";
+  std::string sql = select_headers(of_lock) + " UNION ALL " + select_entries(of_lock + of_ids);
+  if (query.once)
+    sql += " UNION ALL SELECT 'marker', lock, '', 0, expires_us, data FROM klock.marks WHERE " + of_lock +
+           " AND key = " + values(stored_key(*query.once));
+  KLOCK_TRY(snapshot, database.read(values.in(sql), limits));
+  Record record = empty_record(snapshot);
+  for (const Row& row : snapshot.rows) add_row(record, row);
+  if (record.marker && query.once) record.marker->key = *query.once;
+  return record;
+}
+
+Result<std::vector<Record>> read_records(Database& database, const std::vector<std::string>& keys,
+                                         Limits limits) {
+  std::vector<std::string> locks;
+  std::transform(keys.begin(), keys.end(), std::back_inserter(locks), stored_key);
+  Values values;
+  const std::string sql = select_entries("lock = ANY (" + values.array(locks) + ")");
+  KLOCK_TRY(snapshot, database.read(values.in(sql), limits));
+  const auto found = records_by_lock(snapshot);
+  std::vector<Record> records;
+  for (const std::string& lock : locks)
+    records.push_back(found.contains(lock) ? found.at(lock) : empty_record(snapshot));
+  return records;
+}
+
+Result<std::vector<Record>> read_records(Database& database, const std::string& prefix, Selection selection,
+                                         Limits limits) {
+  Values values;
+  std::string locks = "SELECT lock FROM klock.entries WHERE prefix = " + values(stored_key(prefix));
+  if (selection != Selection::all) locks += std::string(" AND expires_us < ") + k_now_us;
+  if (selection == Selection::abandoned) locks += " - 3600000000 ORDER BY random() LIMIT 8";
+  KLOCK_TRY(snapshot, database.read(values.in(select_entries("lock IN (" + locks + ")")), limits));
+  std::vector<Record> records;
+  for (auto& [lock, record] : records_by_lock(snapshot)) records.push_back(std::move(record));
+  return records;
+}
+
+Result<rules::Written> write_change(Database& database, const std::string& prefix, const std::string& key,
+                                    const Record& read, const Change& change, Limits limits) {
+  const auto won = database.write(ChangeStatement(prefix, key, read, change).build(),
+                                  change.durable ? Commit::durable : Commit::lazy, limits);
+  if (won) return won->empty() ? rules::Written::conflict : rules::Written::done;
+  if (database.was_lost()) return rules::Written::unknown;
+  return tl::unexpected(won.error());
+}
+
+}  // namespace klock::postgres

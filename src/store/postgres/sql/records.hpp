@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: MIT
+// Reads the records of locks, and writes their changes. rules/record.hpp says when a change may be written.
+// `prefix` is the store's prefix as the user gave it.
+#pragma once
+
+#include "store/postgres/sql/database.hpp"
+
+#include <string>
+#include <vector>
+
+namespace klock::postgres {
+
+Result<rules::Record> read_record(Database& database, const rules::Query& query, Limits limits);
+
+// One record for each of `keys`, in their order, from one snapshot.
+Result<std::vector<rules::Record>> read_records(Database& database, const std::vector<std::string>& keys,
+                                                Limits limits);
+
+enum class Selection {
+  all,        // the locks that have an entry
+  expired,    // those with an entry that has expired
+  abandoned,  // a few of those with an entry that expired long ago
+};
+// The records have entries, but may lack their headers.
+Result<std::vector<rules::Record>> read_records(Database& database, const std::string& prefix,
+                                                Selection selection, Limits limits);
+
+Result<rules::Written> write_change(Database& database, const std::string& prefix, const std::string& key,
+                                    const rules::Record& read, const rules::Change& change, Limits limits);
+
+}  // namespace klock::postgres

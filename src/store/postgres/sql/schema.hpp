@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: MIT
+// klock's tables. klock-postgresql(7) describes them. Times are microseconds since 1970 by the server's
+// clock, so no time zone matters, and all text is ASCII, so no encoding does.
+#pragma once
+
+#include <string>
+#include <string_view>
+
+namespace klock::postgres {
+
+// The newest version of the schema that this klock understands.
+inline constexpr int k_schema_version = 1;
+
+// An SQL expression: the time at which the server has received the request.
+inline constexpr char k_now_us[] = "(extract(epoch FROM statement_timestamp()) * 1000000)::bigint";
+
+// Both texts leave alone what exists already.
+inline constexpr std::string_view k_create_schema = "CREATE SCHEMA IF NOT EXISTS klock;\n";
+std::string_view create_tables();
+
+// The script with which an administrator prepares a database for `role`.
+std::string administrators_script(std::string_view role);
+
+// The stored form of a key or a prefix: printable ASCII without spaces, short enough for an index. Different
+// texts have different forms, and an ordinary name is its own.
+std::string stored_key(std::string_view key);
+
+}  // namespace klock::postgres

@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: MIT
+// Builds a statement whose number of values varies. A value never becomes part of the statement's text here.
+#pragma once
+
+#include "store/postgres/wire/connection.hpp"
+#include "util/text/number.hpp"
+
+#include <chrono>
+#include <concepts>
+#include <cstdint>
+#include <string>
+
+namespace klock::postgres {
+
+class Values {
+ public:
+  // Each overload adds a value, and returns the SQL expression that stands for the value.
+  std::string operator()(std::string text) { return add(std::move(text)) + "::text"; }
+  std::string operator()(std::integral auto number) { return add(std::to_string(number)) + "::bigint"; }
+  std::string operator()(std::chrono::microseconds time) { return (*this)(time.count()); }
+  // An array of words without spaces.
+  std::string array(const std::vector<std::string>& words) {
+    std::string text;
+    for (const std::string& word : words) text += (text.empty() ? "" : " ") + word;
+    return "string_to_array(" + (*this)(std::move(text)) + ", ' ')";
+  }
+
+  Statement in(std::string sql) { return {std::move(sql), std::move(values_)}; }
+
+ private:
+  std::string add(std::string text) {
+    values_.push_back(std::move(text));
+    return '$' + std::to_string(values_.size());
+  }
+
+  std::vector<std::string> values_;
+};
+
+// 0 for NULL.
+inline std::int64_t number_at(const Row& row, std::size_t column) {
+  return leading_number<std::int64_t>(row.at(column));
+}
+
+}  // namespace klock::postgres

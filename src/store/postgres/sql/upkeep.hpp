@@ -1,0 +1,13 @@
+// SPDX-License-Identifier: MIT
+// Removes old rows. PostgreSQL expires nothing by itself and klock has no daemon, so clients do this in
+// passing.
+#pragma once
+
+#include "store/postgres/sql/database.hpp"
+
+namespace klock::postgres {
+
+// Deletes a limited number of rows that nothing needs any more. Waits for no row that is in use.
+Status delete_old_rows(Database& database, Limits limits);
+
+}  // namespace klock::postgres

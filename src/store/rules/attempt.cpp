@@ -160,7 +160,6 @@ class AttemptRule {
     }
     Busy reply = busy(turn, pause);
     if (sleeps) reply.retry_at = record_.sent + pause;
-    if (!caller_.listens) reply.why_polling = "a connection pooler passes on no notifications";
     return reply;
   }
 

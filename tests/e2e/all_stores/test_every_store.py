@@ -6,6 +6,7 @@ import signal
 import uuid
 
 import pytest
+from postgres import PgBouncer, Postgres
 from support import flock, shells
 from support.certificates import Authority
 from support.clusters import Cluster
@@ -18,7 +19,7 @@ from support.servers import RedisServer
 SITES = {"sentinel": Sentinels, "cluster": Cluster, "redlock": lambda directory: Independent(directory, 3)}
 SCHEMES = {"local": "local:", "redis": "redis://127.0.0.1:", "unix": "unix://", "tls": "rediss://127.0.0.1:",
            "sentinel": "redis-sentinel://127.0.0.1:", "cluster": "redis-cluster://127.0.0.1:",
-           "redlock": "redlock://127.0.0.1:"}
+           "redlock": "redlock://127.0.0.1:", "postgres": "postgres://app@127.0.0.1:", "pgbouncer": "postgres://app@127.0.0.1:"}
 
 everywhere = pytest.mark.parametrize("kind", SCHEMES)
 # That a Redlock refuses these is shown in redis_setups/test_redlock.py.
@@ -39,6 +40,9 @@ def environments(tmp_path_factory):
             site = make(tmp_path_factory.mktemp(kind))
             ends.callback(site.end)
             found[kind] = {"KLOCK_URL": site.url}
+        database = ends.enter_context(Postgres())
+        found["postgres"] = {"KLOCK_URL": database.url}
+        found["pgbouncer"] = {"KLOCK_URL": ends.enter_context(PgBouncer(database)).url}
         yield found
 
 
@@ -189,7 +193,7 @@ def test_reports(store, tmp_path):
 
 
 @pytest.mark.parametrize("url", ["redis://{}", "rediss://{}", "unix://{socket}", "redis-sentinel://{}/m", "redis-cluster://{}",
-                                 "redlock://{},{},{}"])
+                                 "redlock://{},{},{}", "postgres://app@{}/app"])
 def test_a_store_that_is_away(make_klock, url, tmp_path):
     klock = make_klock(url.format(*(f"127.0.0.1:{free_port()}" for _ in range(3)), socket=tmp_path / "none"))
     runs = [klock.run("run", "--store-timeout", "0.5", "--if-unavailable", how, "n", "--", "echo", "ran")

@@ -50,7 +50,7 @@ Result<Claim> make_claim(const LockRequest& request, const Context& context) {
   claim.mode = request.mode;
   claim.slots = request.slots;
   claim.ttl = settings.ttl.value;
-  claim.max_waiters = settings.max_waiters.value;
+  if (request.items.empty()) claim.max_waiters = settings.max_waiters.value;
   claim.wait_replicas = replicas;
   claim.group = std::move(group);
   return claim;

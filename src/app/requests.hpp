@@ -23,7 +23,8 @@ struct LockRequest {
   std::string name;
   std::optional<std::string> key;  // --key
   Mode mode = Mode::exclusive;
-  std::size_t slots = 0;  // the number of slots, with Mode::slots
+  std::size_t slots = 0;                // the number of slots, with Mode::slots
+  std::vector<std::string> items = {};  // --one-of: the lock is any one of NAME:ITEM
 };
 
 struct RunRequest : LockRequest {
@@ -32,6 +33,8 @@ struct RunRequest : LockRequest {
   std::optional<std::string> unless;         // --unless: a shell command; exit 0 means "skip the command"
   std::vector<std::string> command;          // argv of the command; empty with -c
   std::optional<std::string> shell_command;  // -c: a command line for the shell, in place of `command`
+  bool latest = false;                       // --latest or --replace
+  bool replace = false;
 };
 
 // An invocation with the syntax of flock(1). `name` is its FILE or FD as typed; the command is optional.

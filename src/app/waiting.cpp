@@ -5,6 +5,7 @@
 #include "util/exit_status.hpp"
 
 #include <algorithm>
+#include <utility>
 
 namespace klock {
 namespace {
@@ -37,13 +38,15 @@ WaitPolicy wait_policy(const Settings& settings, Instant begun) {
   return policy;
 }
 
-void report_busy(const Context& context, const std::string& name, const Busy& busy, bool waited, int status) {
+void report_busy(const Context& context, const std::string& name, const Busy& busy, bool waited, int status,
+                 std::size_t items) {
   const Setting<std::optional<Duration>>& wait = context.settings.wait;
   const std::string hint = wait.origin == Origin::flag
                                ? "without " + wait.source() + " it waits"
                                : "it does not wait because of '" + wait.typed + "' in " + wait.where;
-  const std::string text =
-      about(name, busy_text(busy), context.store->describe(), waited || busy.full ? "" : hint);
+  const std::string what =
+      items > 1 ? "busy: all " + std::to_string(items) + " items are taken" : busy_text(busy);
+  const std::string text = about(name, what, context.store->describe(), waited || busy.full ? "" : hint);
   if (status == k_exit_ok)
     context.say.explain(text);
   else
@@ -61,6 +64,13 @@ ExitResult report_interruption(const Context& context, const std::string& name, 
   context.say.explain(
       about(name, "interrupted by " + signal_name(number) + " while waiting", context.store->describe(), {}));
   return interruption(number);
+}
+
+bool has_room(const LockState& state, const Claim& claim) {
+  if (claim.mode == Mode::exclusive || state.mode == Mode::exclusive || !state.waiters.empty()) return false;
+  const auto is_no_reader = [](const Holder& holder) { return holder.in_slot || !holder.shares; };
+  return claim.mode == Mode::shared ||
+         std::cmp_less(std::ranges::count_if(state.holders, is_no_reader), claim.slots);
 }
 
 Busy to_busy(LockState state) {

@@ -15,8 +15,9 @@ WaitPolicy wait_policy(const Settings& settings, Instant begun);
 
 // Reports that the lock is busy, and who holds it. Unless `waited` is set or the queue was full, a hint names
 // the setting that prevented the wait. If `status` is 0, prints only under -v: the user expects the lock to
-// be busy at times, and cron must not mail the message.
-void report_busy(const Context& context, const std::string& name, const Busy& busy, bool waited, int status);
+// be busy at times, and cron must not mail the message. `items` is the size of the pool of --one-of.
+void report_busy(const Context& context, const std::string& name, const Busy& busy, bool waited, int status,
+                 std::size_t items = 0);
 
 // How the klock process is to end: with an exit status, or by dying of a signal.
 struct ExitResult {
@@ -25,6 +26,9 @@ struct ExitResult {
 };
 ExitResult interruption(int signal);
 ExitResult report_interruption(const Context& context, const std::string& name, SignalReader& signals);
+
+// For a lock that is held: whether `claim` could be granted at once, beside the present holders.
+bool has_room(const LockState& state, const Claim& claim);
 
 // Converts `state` into the Busy that a waiter for this lock would get.
 Busy to_busy(LockState state);

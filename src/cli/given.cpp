@@ -3,6 +3,7 @@
 
 #include "config/setting_table.hpp"
 #include "config/values/duration.hpp"
+#include "config/values/item_list.hpp"
 #include "config/values/value_forms.hpp"
 #include "util/text/number.hpp"
 
@@ -74,6 +75,32 @@ Status check_not_both(const ParsedWords& words, std::string_view one, std::strin
   if (!is_given(words, one) || !is_given(words, other)) return {};
   return usage_error(find_given(words, one)->written() + " and " + find_given(words, other)->written() +
                      " contradict each other");
+}
+
+Status refuse_together(const ParsedWords& words, std::string_view one, std::string_view other,
+                       std::string_view why) {
+  if (!is_given(words, one) || !is_given(words, other)) return {};
+  return usage_error(find_given(words, one)->written() + " does not go with " +
+                     find_given(words, other)->written() + ": " + std::string(why));
+}
+
+Status add_items(const ParsedWords& words, LockRequest& request) {
+  const auto list = value_of(words, "one-of");
+  if (!list) return {};
+  const auto is_list = [](const GivenOption& given) { return given.option->name == "one-of"; };
+  if (std::ranges::count_if(words.options, is_list) > 1)
+    return usage_error("--one-of takes all its items in one list, as in a,b,c");
+  constexpr std::pair<const char*, const char*> k_refused[] = {
+      {"key", "each item has a key of its own"},
+      {"once", "each item would have its own mark; run it within 'klock run --once KEY OTHER'"},
+      {"also", "locks must be taken in a fixed order, and the item is not known; nest the runs"},
+      {"max-waiters", "the items have no common queue that could be counted"},
+      {"latest", "the items have no common queue"},
+      {"replace", "the items have no common queue"}};
+  for (const auto& [other, why] : k_refused) KLOCK_CHECK(refuse_together(words, "one-of", other, why));
+  KLOCK_TRY(items, parse_items(*list));
+  request.items = std::move(items);
+  return {};
 }
 
 Status add_mode(const ParsedWords& words, LockRequest& request) {

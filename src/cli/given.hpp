@@ -36,6 +36,13 @@ Result<std::optional<std::string>> key_of(const ParsedWords& words);
 // Sets the request's mode from -x, -s or --slots, which exclude each other. Errors: usage.
 Status add_mode(const ParsedWords& words, LockRequest& request);
 
+// Sets the request's items from --one-of, and refuses the options that do not go with it. Errors: usage.
+Status add_items(const ParsedWords& words, LockRequest& request);
+
+// Fails with a usage error that gives the reason `why` if the options `one` and `other` were both given.
+Status refuse_together(const ParsedWords& words, std::string_view one, std::string_view other,
+                       std::string_view why);
+
 // Fails with a usage error if the options `one` and `other` were both given.
 Status check_not_both(const ParsedWords& words, std::string_view one, std::string_view other);
 

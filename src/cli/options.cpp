@@ -23,6 +23,13 @@ constexpr Option k_options[] = {
     // `klock acquire` has no --also, because a shell has a separate keeper for each lock.
     {.name = "also", .value = a_lock(), .trait = Trait::repeats,
      .uses = {{"run", Heading::lock, 4, "hold this lock too (may be repeated)"}}},
+    {.name = "one-of", .value = a_text("LIST", "items"),
+     .uses = {{"run, acquire", Heading::lock, 5, "take any one lock NAME:ITEM; LIST: a,b,c or 0-3",
+               "take any one of these items"}}},
+    {.name = "latest", .one_of = "newest",
+     .uses = {{"run", Heading::waiting, 6, "of the waiters with this, only the newest stays"}}},
+    {.name = "replace", .one_of = "newest",
+     .uses = {{"run", Heading::waiting, 7, "as --latest; also stop a holder that gave this"}}},
     {.name = "once", .value = a_text("KEY", "key"),
      .uses = {{"run", Heading::once, 1, "skip if KEY is marked done; mark it on success",
                "skip if this key is marked done"}}},

@@ -35,6 +35,15 @@ Status add_once(const ParsedWords& words, RunRequest& request) {
   return {};
 }
 
+Status add_latest(const ParsedWords& words, RunRequest& request) {
+  request.replace = is_given(words, "replace");
+  request.latest = request.replace || is_given(words, "latest");
+  const char* const option = request.replace ? "replace" : "latest";
+  for (const char* mode : {"shared", "slots"})
+    KLOCK_CHECK(refuse_together(words, option, mode, "it needs an exclusive lock"));
+  return refuse_together(words, option, "max-waiters", "a full queue would refuse the newest run");
+}
+
 Status check_command(const RunRequest& request) {
   if (!request.shell_command && request.command.empty())
     return usage_error(
@@ -104,6 +113,8 @@ Result<RunRequest> run_request(const ParsedWords& words) {
   KLOCK_CHECK(check_nonblock(words));
   KLOCK_TRY(request, request_for_a_lock<RunRequest>(words));
   KLOCK_CHECK(add_mode(words, request));
+  KLOCK_CHECK(add_items(words, request));
+  KLOCK_CHECK(add_latest(words, request));
   KLOCK_CHECK(add_once(words, request));
   for (const GivenOption& given : words.options)
     if (given.option->name == "also") request.also.push_back(given.value);

@@ -57,6 +57,7 @@ Result<AcquireRequest> acquire_request(const ParsedWords& words) {
   KLOCK_TRY(request, request_for_a_lock<AcquireRequest>(words));
   KLOCK_CHECK(check_nonblock(words));
   KLOCK_CHECK(add_mode(words, request));
+  KLOCK_CHECK(add_items(words, request));
   KLOCK_CHECK(add_keeper(words, request));
   KLOCK_TRY(shell, shell_of(words));
   request.shell = shell;

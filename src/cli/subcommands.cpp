@@ -49,6 +49,7 @@ Environment:
 {}
   KLOCK_PASSWORD_FILE, REDISCLI_AUTH                the store's password
   KLOCK_NAME, KLOCK_TOKEN, KLOCK_FENCE, KLOCK_MODE  given to the command
+  KLOCK_ITEM                                        given to it with --one-of
   KLOCK_HELD, KLOCK_PLACES                          given to it for nested runs
 )";
 
@@ -70,8 +71,8 @@ Exit status:
 
 constexpr std::string_view k_acquire_notes =
     R"=(It prints assignments of KLOCK_NAME, KLOCK_TOKEN, KLOCK_FENCE, KLOCK_MODE,
-KLOCK_HELD and KLOCK_PLACES. If it fails, it prints a command that fails with
-the same exit status.
+KLOCK_HELD and KLOCK_PLACES, and with --one-of of KLOCK_ITEM. If it fails, it
+prints a command that fails with the same exit status.
 A small process keeps the lock until the shell that reads this ends, or until
 klock release NAME.
 

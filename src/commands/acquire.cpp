@@ -2,6 +2,7 @@
 // `klock acquire`: takes a lock for the calling shell, and prints the shell code that exports its token.
 #include "app/acquire/fallback.hpp"
 #include "app/acquire/overdue.hpp"
+#include "app/acquire/pool.hpp"
 #include "app/compat/legacy_keys.hpp"
 #include "app/make_claim.hpp"
 #include "app/nesting/hold_advice.hpp"
@@ -39,12 +40,6 @@ bool is_kept(const AcquireRequest& request) {
   return request.keeper && !request.maintenance;
 }
 
-// For a lock that is held: whether `claim` could be granted at once, beside the present holders.
-bool has_room(const LockState& state, const Claim& claim) {
-  if (claim.mode == Mode::exclusive || state.mode == Mode::exclusive || !state.waiters.empty()) return false;
-  return claim.mode == Mode::shared || state.holders.size() < claim.slots;
-}
-
 // One acquisition for a shell, from the resolved settings to the code that the shell has to evaluate.
 class ShellAcquisition {
  public:
@@ -66,7 +61,7 @@ class ShellAcquisition {
     const auto* lease = std::get_if<Lease>(&acquisition);
     if (lease == nullptr) return not_acquired(acquisition);
     if (fallback_policy_.is_locked()) explain("acquired, fence " + std::to_string(lease->fence));
-    tell_flaws(context(), request_.name, *lease);
+    tell_flaws(context(), name(), *lease);
     if (shell_.has_ended()) {
       release(*lease);
       return interruption(SIGHUP);
@@ -89,6 +84,8 @@ class ShellAcquisition {
                                            " 0 would let the shell continue without the lock");
     KLOCK_TRY(claim, make_claim(request_, context()));
     KLOCK_TRY(signal, stop_signal(settings_));
+    KLOCK_TRY(pool, Pool::make(request_, settings_));
+    pool_ = std::move(pool);
     signal_ = signal;
     claim_ = std::move(claim);
     claim_.ttl = request_.maintenance.value_or(settings_.ttl.value);
@@ -108,9 +105,13 @@ class ShellAcquisition {
     WaitPolicy policy = wait_policy(settings_, begun);
     fallback_policy_.observe(policy);
     policy.is_own = [this](const Busy& busy) {
+      if (pool_) return pool_->is_own(context(), claim_, without_token_);
       return without_token_.is_in_the_way(context(), claim_, busy);
     };
-    policy.is_overdue = [&](Busy& busy) { return overdue_.check(context(), claim_, busy, interrupt); };
+    policy.is_overdue = [&](Busy& busy) {
+      if (pool_) return pool_->is_overdue(context(), claim_.mode, overdue_, busy);
+      return overdue_.check(context(), claim_, busy, interrupt);
+    };
     WaitProgress progress(context().say, request_.name, context().store->describe(), begun);
     const WaitObserver observer = [&](const Busy& busy) { return std::min(progress(busy), shell_.look()); };
     return acquire_with_legacy_keys(
@@ -123,29 +124,40 @@ class ShellAcquisition {
     const std::vector<Token> ours = ancestor_tokens();
     if (policy.wait && !ours.empty()) {
       // Waiting for our own hold would never end.
-      const auto state = context().store->inspect(claim_.lock, policy.contact_deadline(), interrupt);
-      own_ = state && is_among(state->holders, ours) && !has_room(*state, claim_);
+      const auto states = context().store->inspect_each(pool_ ? pool_->items() : std::vector{claim_.lock},
+                                                        policy.contact_deadline(), interrupt);
+      own_ = states && std::ranges::all_of(*states, [&](const LockState& state) {
+               return is_among(state.holders, ours) && !has_room(state, claim_);
+             });
       if (own_) return Busy{};
     }
-    const auto acquisition = context().store->acquire(claim_);
+    const auto acquisition =
+        pool_ ? pool_->acquire(*context().store, claim_) : context().store->acquire(claim_);
     KLOCK_TRY(result, klock::acquire(*acquisition, policy, interrupt, observer));
-    if (std::holds_alternative<Lease>(result)) hold_ = acquisition->take_hold();
+    if (!std::holds_alternative<Lease>(result)) return result;
+    hold_ = acquisition->take_hold();
+    if (pool_) claim_.lock = pool_->asked();
     return result;
   }
 
+  // NAME, or with --one-of the item's name once we have one.
+  const std::string& name() const { return claim_.lock.as_typed(); }
   int busy_status() const { return settings_.conflict_exit_code.value; }
 
   ExitResult not_acquired(const AcquireResult& acquisition) {
     if (const auto* busy = std::get_if<Busy>(&acquisition)) {
       if (own_) {
-        context().say.tell(about(request_.name, "this shell or its caller holds it already",
-                                 context().store->describe(),
-                                 "klock release " + request_.name + " releases it"));
+        if (pool_)
+          tell("this shell or its caller holds every item already",
+               "klock release " + name() + ":ITEM releases one");
+        else
+          tell("this shell or its caller holds it already", "klock release " + name() + " releases it");
         return {busy_status()};
       }
       if (without_token_.report(context(), request_.name, true, busy_status())) return {busy_status()};
       if (overdue_.found()) return {overdue_.report(context(), request_)};
-      report_busy(context(), request_.name, *busy, settings_.wait.value != Duration::zero(), busy_status());
+      report_busy(context(), request_.name, *busy, settings_.wait.value != Duration::zero(), busy_status(),
+                  request_.items.size());
       return {busy_status()};
     }
     if (!shell_.has_ended()) return report_interruption(context(), request_.name, signals_);
@@ -156,8 +168,8 @@ class ShellAcquisition {
   Result<ExitResult> hand_over(const Lease& lease) {
     std::unique_ptr<RecoveryProbe> probe;  // set only in the keeper process
     auto keeper = ScriptKeeper::start(
-        {context(), request_.name, *hold_, lease, claim_.token.id(), [&] { probe = probe_for_recovery(); }},
-        shell_, signal_);
+        {context(), name(), *hold_, lease, claim_.token.id(), [&] { probe = probe_for_recovery(); }}, shell_,
+        signal_);
     if (!keeper) {
       release(lease);
       return tl::unexpected(std::move(keeper).error());
@@ -177,7 +189,7 @@ class ShellAcquisition {
   }
 
   void tell(const std::string& what, const std::string& hint) const {
-    context().say.tell(about(request_.name, what, context().store->describe(), hint));
+    context().say.tell(about(name(), what, context().store->describe(), hint));
   }
 
   void release(const Lease& lease, const std::string& why = {}) {
@@ -188,9 +200,9 @@ class ShellAcquisition {
   Status tell_shell(const Lease& lease) {
     fallback_policy_.tell_fallback();
     std::string text;
-    for (const auto& [name, value] :
+    for (const auto& [variable, value] :
          variables_with_place(request_, settings_, {claim_}, fallback_policy_.fallback(), lease.fence))
-      text += shell_export(name, value, request_.shell);
+      text += shell_export(variable, value, request_.shell);
     // Only a detached hold has a fixed end. Otherwise unset KLOCK_UNTIL, which an earlier hold may have set.
     const bool ends = claim_.detached && fallback_policy_.is_locked();
     text += ends ? shell_export("KLOCK_UNTIL", std::to_string(end_of(lease)), request_.shell)
@@ -212,7 +224,7 @@ class ShellAcquisition {
     // Our terminal may be one that `su --pty` has made, and whose content goes into a pipe.
     if (find_output_reader(ancestor_processes()).is_piped) return;
     const auto command = [&](const char* subcommand) {
-      return suggest_command(subcommand, context(), request_.flags, request_.name, request_.key);
+      return suggest_command(subcommand, context(), request_.flags, name(), request_.key);
     };
     tell("held until " + describe_end_of(lease),
          "to release it: KLOCK_TOKEN=" + token_text({claim_.token, fallback_policy_.fallback()}) + " " +
@@ -259,7 +271,7 @@ class ShellAcquisition {
   }
 
   void explain(const std::string& what) const {
-    context().say.explain(about(request_.name, what, context().store->describe(), {}));
+    context().say.explain(about(name(), what, context().store->describe(), {}));
   }
 
   const Context& context() const { return fallback_policy_.context(); }
@@ -271,6 +283,7 @@ class ShellAcquisition {
   FallbackPolicy fallback_policy_;
   int signal_ = SIGTERM;
   Claim claim_;
+  std::unique_ptr<Pool> pool_;  // with --one-of
   std::unique_ptr<Hold> hold_;
   bool own_ = false;  // an inherited token shows that this shell or its caller holds the lock already
   Overdue overdue_;

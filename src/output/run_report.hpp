@@ -11,7 +11,8 @@ namespace klock {
 struct RunReport {
   std::string name;
   bool acquired = false;
-  // One of: completed, busy, skipped, lost, forced, max_hold, unavailable, refused, interrupted, error.
+  // One of: completed, busy, overdue, skipped, superseded, lost, forced, max_hold, unavailable, refused,
+  // interrupted, error.
   std::string outcome = "error";
   int exit_status = 0;
   std::optional<int> command_exit;

@@ -84,14 +84,18 @@ class InterimRenewal {
 
 }  // namespace
 
-LockSet::LockSet(LockStore& store, std::vector<Claim> claims) : store_(store), claims_(std::move(claims)) {
+LockSet::LockSet(LockStore& store, std::vector<Claim> claims)
+    : LockSet([&store](const Claim& claim) { return store.acquire(claim); }, std::move(claims)) {}
+
+LockSet::LockSet(Acquirer acquirer, std::vector<Claim> claims)
+    : acquirer_(std::move(acquirer)), claims_(std::move(claims)) {
   const std::string first = claims_.front().lock.key;
   std::sort(claims_.begin(), claims_.end(),
             [](const Claim& a, const Claim& b) { return a.lock.key < b.lock.key; });
   for (const Claim& claim : claims_) {
     if (claim.lock.key == first) first_ = locks_.size();
     locks_.push_back({claim.lock.as_typed()});
-    acquisitions_.push_back(store_.acquire(claim));
+    acquisitions_.push_back(acquirer_(claim));
   }
   last_name_ = locks_.front().name;
 }
@@ -209,7 +213,7 @@ void LockSet::start_over(std::size_t count) {
                 "given back: " + last_name_ + " could not be had");
   for (std::size_t i = 0; i < count; ++i) {
     locks_[i].hold.reset();
-    acquisitions_[i] = store_.acquire(claims_[i]);
+    acquisitions_[i] = acquirer_(claims_[i]);
   }
 }
 

@@ -29,9 +29,13 @@ class LockSet {
   // Called while we wait for the lock `name`. Returns when to call it again, like a WaitObserver.
   using Observer = std::function<Instant(const std::string& name, const Busy& busy)>;
 
+  // Takes the place of LockStore::acquire().
+  using Acquirer = std::function<std::unique_ptr<Acquisition>(const Claim& claim)>;
+
   // `claims` has one claim for each key, beginning with the claim for NAME. All have the same token, ttl and
   // mode.
   LockSet(LockStore& store, std::vector<Claim> claims);
+  LockSet(Acquirer acquirer, std::vector<Claim> claims);
 
   // These call Acquisition::begin() and Acquisition::cancel() for the lock that is taken first.
   void begin(bool enqueue, Instant deadline, Interrupt interrupt);
@@ -72,7 +76,7 @@ class LockSet {
   void release_first(std::size_t count, Instant limit, const std::string& why);
   void start_over(std::size_t count);
 
-  LockStore& store_;
+  const Acquirer acquirer_;
   std::vector<Claim> claims_;                               // sorted by key
   std::vector<std::unique_ptr<Acquisition>> acquisitions_;  // parallel to claims_
   std::vector<HeldLock> locks_;                             // parallel to claims_

@@ -120,6 +120,8 @@ std::vector<std::pair<std::string, std::string>> variables_with_place(const Lock
   auto variables = hold_variables(claims.front(), fallback, fence);
   for (auto& [name, value] : variables)
     if (name == "KLOCK_HELD" && !chosen.empty()) value.insert(0, places_text(chosen) + " ");
+  if (!request.items.empty())
+    variables.emplace_back("KLOCK_ITEM", claims.front().lock.as_typed().substr(request.name.size() + 1));
   variables.emplace_back(k_places_variable, places_text(all));
   return variables;
 }

@@ -31,7 +31,8 @@ struct HoldPlace {
 // variables, so malformed words are skipped.
 std::vector<HoldPlace> known_places();
 
-// Returns hold_variables() with the place of this hold added. `claims` begins with the claim for NAME.
+// Returns hold_variables() with the place of this hold added, and with --one-of KLOCK_ITEM. `claims` begins
+// with the claim for NAME.
 std::vector<std::pair<std::string, std::string>> variables_with_place(const LockRequest& request,
                                                                       const Settings& settings,
                                                                       const std::vector<Claim>& claims,

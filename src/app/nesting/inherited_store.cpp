@@ -113,6 +113,15 @@ void inherit_for_acquisition(const std::vector<std::string>& names, LockRequest&
   request.key = std::move(key);
 }
 
+// The name by which a caller's hold is found: NAME, or with --one-of an item that a caller has taken.
+std::string inherited_name(const LockRequest& request) {
+  if (request.items.empty()) return request.name;
+  for (const HoldPlace& place : known_places())
+    for (const std::string& item : request.items)
+      if (std::string name = request.name + ':' + item; !place.key && has_names(place, {name})) return name;
+  return request.name + ':' + request.items.front();
+}
+
 }  // namespace
 
 void inherit_store(HoldingRequest& request) {
@@ -134,7 +143,7 @@ void inherit_store(HoldingRequest& request) {
 
 void inherit_store(RunRequest& request) {
   std::vector<std::string> names = request.also;
-  names.insert(names.begin(), request.name);
+  names.insert(names.begin(), inherited_name(request));
   inherit_for_acquisition(names, request);
 }
 
@@ -150,7 +159,7 @@ void inherit_store(LogRequest& request) {
 }
 
 void inherit_store(AcquireRequest& request) {
-  inherit_for_acquisition({request.name}, request);
+  inherit_for_acquisition({inherited_name(request)}, request);
 }
 
 void inherit_store(WaitRequest& request) {

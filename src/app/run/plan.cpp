@@ -56,6 +56,24 @@ void warn_of_slips(const RunRequest& request, const Context& context) {
   if (looks_like_an_option(message) && message.find(' ') == std::string::npos) check("the message", message);
 }
 
+// Checks that the run can wait in a queue, as --latest and --replace must.
+Status check_latest(const RunRequest& request, const Context& context) {
+  if (!request.latest) return {};
+  const std::string option = request.replace ? "--replace" : "--latest";
+  if (context.store->facets().newest == nullptr)
+    return failure(ErrorKind::usage,
+                   option + " does not go with " + context.store->capabilities().name + ": it needs a queue",
+                   "use redis:// or redis-sentinel:// for that");
+  const auto& wait = context.settings.wait;
+  if (wait.value != Duration::zero()) return {};
+  const bool is_flag = wait.origin == Origin::flag;
+  return failure(is_flag ? ErrorKind::usage : ErrorKind::config,
+                 option + " does not go with " +
+                     (is_flag ? wait.source() : "the wait of 0 in " + wait.where) +
+                     ": the newest run must wait, or it would be lost",
+                 "to limit the wait, give -w and a time");
+}
+
 // Returns one claim for each distinct lock, beginning with the claim for NAME.
 Result<std::vector<Claim>> make_claims(const RunRequest& request, const Context& context) {
   const Settings& settings = context.settings;
@@ -63,6 +81,7 @@ Result<std::vector<Claim>> make_claims(const RunRequest& request, const Context&
   claim.min_hold = settings.min_hold.value;
   claim.reclaim = settings.on_gone.value == OnGone::reclaim;
   claim.ancestors = ancestor_tokens();
+  if (request.latest) claim.max_waiters.reset();
   std::vector<Claim> claims{claim};
   for (const std::string& name : request.also) {
     KLOCK_TRY(also, make_lock_name(settings.prefix.value, name, {}));
@@ -126,8 +145,11 @@ Result<Plan> make_plan(const RunRequest& request, const Context& context) {
   const Settings& settings = context.settings;
   Plan plan;
   KLOCK_TRY(claims, make_claims(request, context));
+  KLOCK_CHECK(check_latest(request, context));
+  KLOCK_TRY(pool, Pool::make(request, settings));
   KLOCK_TRY(job, make_job_options(request, settings));
   plan.claims = std::move(claims);
+  plan.pool = std::move(pool);
   plan.job = std::move(job);
   plan.missing = find(plan.job.argv, plan.job.program);
   if (!plan.missing) plan.missing = find(plan.job.check, plan.job.check_program);
@@ -139,6 +161,7 @@ Result<Plan> make_plan(const RunRequest& request, const Context& context) {
     claim.who = who;
     claim.who.has_result = groups.insert(group_of(claim.lock.name, claim.group)).second;
   }
+  plan.claims.front().who.replaceable = request.replace;
   wait_for_setsid(plan.job);
   return plan;
 }

@@ -2,6 +2,7 @@
 // Works out what a run is going to do (its claims and its job), before any lock is touched.
 #pragma once
 
+#include "app/acquire/pool.hpp"
 #include "app/context.hpp"
 #include "app/requests.hpp"
 #include "config/settings.hpp"
@@ -22,6 +23,7 @@ struct Plan {
   };
 
   std::vector<Claim> claims;       // the claim for NAME, then those of --also
+  std::unique_ptr<Pool> pool;      // with --one-of. Once an item is held, the first claim is for that item
   JobOptions job;                  // plan_run() adds the signal state and the guard's callbacks
   std::optional<Missing> missing;  // if set, no lock is acquired
 };

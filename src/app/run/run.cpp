@@ -10,10 +10,16 @@ namespace {
 
 constexpr Duration k_guard_release = std::chrono::seconds(10);
 
+// The guard was forked before the item of --one-of was known.
+const std::vector<Claim>& claims_in_guard(Run& run) {
+  if (run.plan.pool) run.plan.claims.front().lock = run.plan.pool->asked();
+  return run.plan.claims;
+}
+
 // Runs in the guard if the klock process is dead and the command cannot be stopped: keeps the leases alive.
 void renew_in_guard(Run& run, const SignalDenied& denied, Instant deadline) {
   run.guard_renewal.emplace();
-  for (const Claim& claim : run.plan.claims)
+  for (const Claim& claim : claims_in_guard(run))
     if (const auto kept = run.guard_renewal->keep(*run.context().store, claim, deadline); !kept)
       run.tell(claim.lock.as_typed(), kept.error().what, "the lock ends with its lease");
   run.warn(warn_of_denied_signal(denied));
@@ -22,7 +28,7 @@ void renew_in_guard(Run& run, const SignalDenied& denied, Instant deadline) {
 }  // namespace
 
 const std::string& Run::failed_name() const {
-  if (outcome.report.acquired) return request.name;
+  if (outcome.report.acquired) return outcome.report.name;
   return locks ? locks->last_name() : asked_name;
 }
 
@@ -83,7 +89,7 @@ void release_in_guard(Run& run, bool started) {
   run.guard_renewal.reset();
   std::vector<std::unique_ptr<Hold>> attached;
   std::vector<Hold*> holds;
-  for (const Claim& claim : run.plan.claims) {
+  for (const Claim& claim : claims_in_guard(run)) {
     holds.push_back(attached.emplace_back(run.context().store->attach(claim)).get());
     static_cast<void>(holds.back()->set_command_started(started));
   }
@@ -92,7 +98,7 @@ void release_in_guard(Run& run, bool started) {
 
 void report_work(Run& run, const Work& work) {
   RunOutcome& outcome = run.outcome;
-  const auto tell = run.teller(work.end.lock.empty() ? run.request.name : work.end.lock);
+  const auto tell = run.teller(work.end.lock.empty() ? outcome.report.name : work.end.lock);
   if (work.answer)
     outcome.decide_check(work.end, *work.answer, run.settings, tell);
   else

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 // The step of a run that waits for its locks.
+#include "app/acquire/newest_wins.hpp"
 #include "app/acquire/overdue.hpp"
 #include "app/compat/legacy_keys.hpp"
 #include "app/run/run.hpp"
@@ -18,6 +19,10 @@ class LockWait {
   // Acquires the locks in the store of Run::context().
   Result<AcquireResult> acquire() {
     const WaitPolicy policy = make_policy();
+    // A run that goes on without any lock (--if-unavailable) has no store to ask for a newer run.
+    newest_.reset();
+    if (run_.request.latest && run_.fallback.is_locked())
+      newest_.emplace(run_.context(), run_.plan.claims.front());
     const AcquisitionSteps steps{
         .acquire = [&] { return take_locks(policy); },
         .release = [this](const Lease&, const std::string& why) { run_.locks->give_up(why); },
@@ -48,8 +53,17 @@ class LockWait {
     if (options_.on_busy)
       options_.on_busy(busy);
     else if (!own)
-      report_busy(context, run_.failed_name(), busy, waits, status);
+      report_busy(context, run_.failed_name(), busy, waits, status, run_.request.items.size());
     run_.outcome.settle("busy", own.value_or(status));
+  }
+
+  void report_skip(const Completed& done) {
+    const bool superseded = newest_ && newest_->superseded();
+    if (superseded) run_.outcome.report.reason = *newest_->superseded();
+    run_.explain(run_.request.name,
+                 superseded ? run_.outcome.report.reason
+                            : "skipped: " + *run_.request.once + " was " + describe_marker(done.marker));
+    run_.outcome.settle(superseded ? "superseded" : "skipped", run_.settings.skip_exit_code.value);
   }
 
  private:
@@ -57,9 +71,11 @@ class LockWait {
     WaitPolicy policy = wait_policy(run_.settings, run_.begun);
     run_.fallback.observe(policy);
     policy.is_own = [this](const Busy& busy) {
+      if (pool_ != nullptr) return pool_->is_own(run_.context(), asked_claim(), self_deadlock_);
       return self_deadlock_.is_in_the_way(run_.context(), asked_claim(), busy);
     };
     policy.is_overdue = [this](Busy& busy) {
+      if (pool_ != nullptr) return pool_->is_overdue(run_.context(), run_.request.mode, overdue_, busy);
       return overdue_.check(run_.context(), asked_claim(), busy, interrupt_);
     };
     if (options_.adjust_policy) options_.adjust_policy(policy);
@@ -78,7 +94,8 @@ class LockWait {
     drop_locks();
     progress_.reset();
     LockStore& store = *run_.context().store;
-    LockSet& locks = run_.locks.emplace(store, run_.plan.claims);
+    LockSet& locks =
+        run_.locks.emplace([this](const Claim& claim) { return start(claim); }, run_.plan.claims);
     locks.add_descriptor(options_.descriptor);
     locks.begin(policy.wait, store_deadline(run_.settings), interrupt_);
     auto job = Job::prepare(run_.plan.job);
@@ -90,8 +107,19 @@ class LockWait {
     // Create the renewal thread while the store answers, so that it does not delay the start after the grant.
     // Supervisor::prepare() reports a failure.
     if (store.capabilities().leases) locks.first().thread->reserve();
-    return locks.acquire(policy, interrupt_,
-                         [this](auto& name, auto& busy) { return show_progress(name, busy); });
+    KLOCK_TRY(result, locks.acquire(policy, interrupt_,
+                                    [this](auto& name, auto& busy) { return show_progress(name, busy); }));
+    if (pool_ != nullptr && std::holds_alternative<Lease>(result)) {
+      run_.plan.claims.front().lock = pool_->asked();
+      run_.outcome.report.name = locks.first().name = pool_->asked().as_typed();
+    }
+    return result;
+  }
+
+  std::unique_ptr<Acquisition> start(const Claim& claim) {
+    LockStore& store = *run_.context().store;
+    if (pool_ != nullptr) return pool_->acquire(store, claim);
+    return newest_ ? newest_->acquire(claim) : store.acquire(claim);
   }
 
   Instant show_progress(const std::string& name, const Busy& busy) {
@@ -112,6 +140,8 @@ class LockWait {
   const Interrupt interrupt_{run_.signals.fd()};
   SelfDeadlockCheck self_deadlock_{options_.purpose, interrupt_};
   Overdue overdue_;
+  Pool* const pool_ = run_.plan.pool.get();
+  std::optional<NewestWins> newest_;
   std::optional<WaitProgress> progress_;
   std::string progress_name_;
 };
@@ -128,8 +158,7 @@ Result<bool> acquire_locks(Run& run, const AcquireOptions& options) {
   if (const auto* busy = std::get_if<Busy>(&result)) {
     wait.report_busy_lock(*busy);
   } else if (const auto* done = std::get_if<Completed>(&result)) {
-    run.explain(run.request.name, "skipped: " + *run.request.once + " was " + describe_marker(done->marker));
-    run.outcome.settle("skipped", run.settings.skip_exit_code.value);
+    wait.report_skip(*done);
   } else {
     run.outcome.interrupted(report_interruption(run.context(), run.request.name, run.signals));
   }

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: MIT
 #include "app/run/run_outcome.hpp"
 
+#include "app/acquire/newest_wins.hpp"
 #include "app/lease_advice.hpp"
 #include "app/run/start_hint.hpp"
 #include "config/values/duration.hpp"
+#include "output/escape.hpp"
 #include "supervise/signals.hpp"
 #include "util/exit_status.hpp"
 
@@ -107,6 +109,10 @@ bool RunOutcome::decide_loss(const JobOutcome& end, bool forced, const Settings&
   const std::string stop_text = !ran                             ? "; " + who + " was not started"
                                 : end.stopped != StopCause::none ? "; " + stopped + since
                                                                  : "";
+  if (forced && is_replacement(*end.stop_request)) {
+    const std::string by = escape_text(end.stop_request->reason);
+    return settle_as("forced", k_exit_lost, by, by + stop_text, {});
+  }
   if (forced)
     return settle_as("forced", k_exit_lost, describe_stop_request(*end.stop_request),
                      describe_release(*end.stop_request) + stop_text, {});

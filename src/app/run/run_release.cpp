@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 // The step of a run that releases its locks.
+#include "app/acquire/newest_wins.hpp"
 #include "app/acquire/release_rounds.hpp"
 #include "app/run/run.hpp"
 
@@ -10,6 +11,7 @@ namespace klock {
 namespace {
 
 constexpr Duration k_unleased_time = std::chrono::seconds(5);
+constexpr Duration k_confirm_time = std::chrono::seconds(1);
 
 // Releases the locks of a run, after its processes have ended.
 class Release {
@@ -97,12 +99,29 @@ bool Release::gives_up() {
   return give_up;
 }
 
+// Takes back the result of a run that a newer one has replaced, as that is no failure of its job. A short run
+// may not have heard of its replacement yet, and the release would be too late to tell, so we ask first.
+void excuse_if_replaced(LockSet& locks, JobOutcome& job, Interrupt interrupt) {
+  HeldLock& lock = locks.first();
+  if (!job.stop_request && !lock.lost) {
+    const Instant now = BootClock::now();
+    const auto state =
+        lock.hold->confirm(now + std::min(k_confirm_time, (locks.deadline() - now) / 2), interrupt);
+    if (const auto* held = state ? std::get_if<Renewed>(&*state) : nullptr; held && held->stop)
+      job.record_stop_request(lock.name, *held->stop);
+  }
+  const bool failed_by_itself = job.stopped == StopCause::none && job.wait_status != 0;
+  if (job.stop_request && is_replacement(*job.stop_request) && !failed_by_itself)
+    static_cast<void>(locks.set_command_started(false));
+}
+
 }  // namespace
 
 void release_locks(Run& run, Work& work) {
   if (!run.fallback.is_locked()) return;
   LockSet& locks = *run.locks;
   JobOutcome& job = work.end;
+  if (run.request.replace) excuse_if_replaced(locks, job, Interrupt{run.signals.fd()});
   const bool completed =
       !work.answer && job.wait_status == 0 && job.stopped == StopCause::none && job.lost.empty();
   const std::string reason = work.answer == Answer::work_is_done

@@ -11,8 +11,8 @@
 #include "store/local/directory/lock_directory.hpp"
 #include "store/local/history/event_file.hpp"
 #include "store/local/history/markers.hpp"
-#include "store/local/history/newest_file.hpp"
 #include "store/local/history/statistics_file.hpp"
+#include "store/local/lockfile/newest_file.hpp"
 #include "store/local/session/local_acquisition.hpp"
 #include "store/local/session/token_hold.hpp"
 

@@ -56,6 +56,34 @@ def test_waiters_of_both_versions_are_served_in_order(both, sections):
     assert [section.id for section in sections.check()] == list("012345")
 
 
+def test_a_waiter_of_the_released_klock_is_waited_behind(store, make_klock, released_path, sections):
+    old = make_klock(store.url)
+    old.path = released_path
+    holder, waiters = old.hold("n"), []
+    for number, (klock, options) in enumerate([(store, ["--latest"]), (old, []), (store, ["--replace"])]):
+        waiters.append(klock.start("run", *options, "n", "--", *sections.command(str(number))))
+        wait_until(lambda: waiters[-1].pid in [one["pid"] for one in old.state("n")["waiters"]], timeout=10, what="it waits")
+    assert waiters[0].wait() == 0 and holder.status is None
+    holder.popen.terminate()
+    assert [waiter.wait() for waiter in waiters] == [0] * 3
+    assert [section.id for section in sections.check()] == list("12")
+    assert "superseded by" in old.run("log", "n").out and old.run("list").status == 0
+    store.hold("n", "--replace")
+    assert old.run("run", "-n", "n", "true").status == 75
+
+
+def test_the_items_of_a_pool_are_locks_of_the_released_klock(store, make_klock, released_path):
+    old = make_klock(store.url)
+    old.path = released_path
+    holder = old.hold("n:0")
+    store.hold("n", "--one-of", "0-1")
+    assert old.run("run", "-n", "n:1", "true").status == 75
+    waiter = store.start("run", "--one-of", "0-1", "n", "printenv", "KLOCK_ITEM")
+    wait_until(lambda: old.waiters("n:1"), timeout=10, what="it waits")
+    holder.popen.terminate()
+    assert (waiter.wait(), waiter.out) == (0, "0\n")
+
+
 def test_holds_marks_log_and_statistics_are_kept(both):
     one, other = both
     assert one.run("acquire", "--for", "1h", "m").status == 0

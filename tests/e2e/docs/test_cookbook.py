@@ -31,7 +31,7 @@ def test_every_recipe_is_tested():
     with_klock = {heading for heading, text in sections().items() if klock_commands(text)}
     assert set(re.findall(r'[\w)] = blocks\("(.*?)"\)$', source, re.M)) == with_blocks
     assert set(re.findall(r'^    assert not \w+\.left_out\("(.*?)"\)$', source, re.M)) == with_klock
-    assert len(with_klock) == 18 and with_blocks - with_klock == {"DESCRIPTION"}
+    assert len(with_klock) == 21 and with_blocks - with_klock == {"DESCRIPTION"}
 
 
 def test_a_command_that_is_left_out_is_found(on_local, tmp_path):
@@ -158,6 +158,44 @@ def test_once_more_afterwards(kitchen):
     kitchen.klock.let("go")
     assert (first.wait(), second.wait(), len(kitchen.logged())) == (0, 0, 2)
     assert not kitchen.left_out("Run once more afterwards")
+
+
+def test_deploy_the_newest(kitchen):
+    (line,) = blocks("Deploy the newest")
+    kitchen.logs("deploy", UNTIL_GO)
+    pushes = [kitchen.start("sh", "-c", line, VERSION="v1")]
+    wait_until(kitchen.logged, what="the first deploy")
+    for version in ("v2", "v3", "v4"):
+        pushes.append(kitchen.start("sh", "-c", "exec " + line, VERSION=version))
+        wait_until(lambda: pushes[-1].pid in [one["pid"] for one in kitchen.klock.state("deploy")["waiters"]], what="it waits")
+    kitchen.klock.let("go")
+    assert [(push.wait(), push.err) for push in pushes] == [(0, "")] * 4
+    assert kitchen.logged() == ["deploy v1", "deploy v4"]
+    assert not kitchen.left_out("Deploy the newest")
+
+
+def test_restart_a_preview(kitchen):
+    (line,) = blocks("Restart a preview")
+    kitchen.logs("build-preview", UNTIL_GO)
+    old = kitchen.start("sh", "-c", line, BRANCH="main")
+    wait_until(kitchen.logged, what="the first build")
+    new = kitchen.start("sh", "-c", line, BRANCH="main")
+    assert old.wait() == 79
+    kitchen.klock.let("go")
+    assert (new.wait(), kitchen.logged()) == (0, ["build-preview main"] * 2)
+    assert not kitchen.left_out("Restart a preview")
+
+
+def test_one_of_several_gpus(kitchen):
+    job, maintenance = blocks("One of several GPUs")
+    kitchen.program("train", f"echo $CUDA_VISIBLE_DEVICES >>{kitchen.log}; {UNTIL_GO}")
+    assert kitchen.shell(maintenance).status == 0
+    jobs = [kitchen.start("sh", "-c", job) for _ in range(4)]
+    wait_until(lambda: len(kitchen.logged()) == 3 and kitchen.klock.waiters("gpu:3"), what="three run, and one waits")
+    assert sorted(kitchen.logged()) == ["1", "2", "3"]
+    kitchen.klock.let("go")
+    assert [one.wait() for one in jobs] == [0] * 4
+    assert not kitchen.left_out("One of several GPUs")
 
 
 def test_ssh(kitchen):

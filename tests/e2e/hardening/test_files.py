@@ -37,6 +37,9 @@ MADE = {
         ("nobody", "klock run --once k n true; look", f"{STATE}/once", NOBODY, 0o700),
         ("nobody", "klock run --once k n true; look", f"{STATE}/once/*", NOBODY, 0o600),
     ],
+    "newest_file.cpp": [
+        ("nobody", f"{GROUP} --latest n true; look", "group/new/*.last", NOBODY, 0o1664),
+    ],
     "cross_user_directory.cpp": [
         ("root", "klock run n look", ALL, 0, 0o1777),
         ("nobody", "klock run n look", f"{ALL}/klock:n.lock", NOBODY, 0o444),
@@ -62,7 +65,7 @@ IN_THE_WAY = {
     "state_file.cpp": [("here/events.log", f"{HERE} n true"), ("here/statistics", f"{HERE} n true")],
     "event_file.cpp": [("here/events.log.1", f"{FULL_LOG}; {HERE} n true")],
     "markers.cpp": [("here/a%b.once", f"{HERE} --once k n true"), ("here/.mark-abcdef", f"{HERE} --once k n true")],
-    "newest_file.cpp": [],
+    "newest_file.cpp": [("here/klock:n.last", f"! {HERE} --latest n true"), ("here/a.last", f"{HERE} --latest n true")],
     "fence_clock.cpp": [("here/.epoch-notes", f"{HERE} n true")],
     "lock_file.cpp file_ownership.cpp": [("here/klock:n.lock", f"! {HERE} n true")],
     "outcome_file.cpp": [("here/o.abcdef", "klock run --outcome-file here/o n true")],

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-#include "store/local/history/newest_file.hpp"
+#include "store/local/lockfile/newest_file.hpp"
 
 #include "lease/facets.hpp"
 #include "store/local/directory/incremental_gc.hpp"

@@ -1,0 +1,166 @@
+// SPDX-License-Identifier: MIT
+#include "app/acquire/newest_wins.hpp"
+
+#include "holder/hold_environment.hpp"
+#include "holder/hold_label.hpp"
+#include "output/escape.hpp"
+#include "util/text/number.hpp"
+#include "util/text/unicode.hpp"
+
+#include <algorithm>
+#include <utility>
+
+namespace klock {
+namespace {
+
+constexpr Duration k_newest_poll = Milliseconds(500);
+constexpr std::string_view k_replaced_by = "replaced by ";
+
+// A request is stored as its number, a space and its description. The number has a fixed width, so that texts
+// compare like their numbers. The description has the run's id, so no two runs have the same text.
+constexpr std::size_t k_number_width = 18;
+
+std::string arrival_text(std::int64_t number, const std::string& description) {
+  const std::string digits = std::to_string(number);
+  const std::string text = std::string(k_number_width - digits.size(), '0') + digits + ' ' + description;
+  return std::string(first_bytes(text, NewestStore::k_longest_text));
+}
+
+Result<std::int64_t> arrival_number(const std::string& text) {
+  if (text.empty()) return 0;
+  const auto number = to_number<std::int64_t>(text.substr(0, k_number_width));
+  if (number && text.starts_with('0') && text.find(' ') == k_number_width) return *number;
+  return failure(ErrorKind::protocol, "the record of the newest request is damaged",
+                 "remove it; see --latest in klock-locking(7)");
+}
+
+}  // namespace
+
+class NewestWins::Waiter final : public Acquisition {
+ public:
+  Waiter(NewestWins& run, Claim claim)
+      : run_(run), claim_(std::move(claim)), inner_(run.context_.store->acquire(claim_)) {}
+
+  Result<Attempt> attempt(bool enqueue, Instant deadline, Interrupt interrupt) override {
+    auto outcome = attempt_if_newest(enqueue, deadline, interrupt);
+    if (!outcome && is_raised(interrupt)) return Interrupted{};
+    return outcome;
+  }
+  Result<Wake> wait_for_change(Instant until, Interrupt interrupt) override {
+    return inner_->wait_for_change(until, interrupt);
+  }
+  std::unique_ptr<Hold> take_hold() override { return inner_->take_hold(); }
+
+  void cancel(const WaitEnd& given, Instant deadline) override {
+    const WaitEnd end = run_.superseded_ ? WaitEnd{EventKind::gave_up, *run_.superseded_} : given;
+    if (state_ == State::holding) {
+      static_cast<void>(inner_->take_hold()->release({EventKind::gave_up, end.reason}, deadline, {}));
+      return;
+    }
+    inner_->cancel(end, deadline);
+    if (state_ == State::queued || !run_.superseded_) return;
+    // The store logs the end of a wait only for a run that has joined the queue.
+    Event event = event_of(end.kind, claim_);
+    event.reason = end.reason;
+    static_cast<void>(run_.context_.store->history().record(event, deadline, {}));
+  }
+
+ private:
+  Result<Attempt> attempt_if_newest(bool enqueue, Instant deadline, Interrupt interrupt) {
+    const bool is_due = BootClock::now() >= run_.next_check_;
+    if (is_due) KLOCK_CHECK(run_.check(deadline, interrupt));
+    if (run_.superseded_) return Completed{};
+    KLOCK_TRY(outcome, inner_->attempt(enqueue, deadline, interrupt));
+    if (auto* busy = std::get_if<Busy>(&outcome)) {
+      const bool is_new = std::exchange(state_, State::queued) != State::queued;
+      if (enqueue && (is_due || is_new)) KLOCK_CHECK(run_.replace_holder(deadline, interrupt));
+      busy->retry_at = std::min(busy->retry_at, run_.next_check_);
+    } else if (const auto* lease = std::get_if<Lease>(&outcome)) {
+      // This check decides. A newer run that has had the lock before us has recorded itself before that, and
+      // one that records itself after this check gets the lock after us.
+      state_ = State::holding;
+      if (!lease->joined) KLOCK_CHECK(run_.check(deadline, interrupt));
+    }
+    if (run_.superseded_) return Completed{};
+    return outcome;
+  }
+
+  NewestWins& run_;
+  const Claim claim_;
+  const std::unique_ptr<Acquisition> inner_;
+  enum class State { outside, queued, holding } state_ = State::outside;
+};
+
+std::unique_ptr<Acquisition> NewestWins::acquire(Claim claim) {
+  return std::make_unique<Waiter>(*this, std::move(claim));
+}
+
+std::string NewestWins::describe_us() const {
+  return describe_process(claim_.who) + ", id " + claim_.token.id();
+}
+
+// Whether one of our callers holds the lock. Their tokens count even if our environment has lost them, as the
+// run then recovers them.
+Result<bool> NewestWins::is_nested(Instant deadline, Interrupt interrupt) const {
+  std::vector<Token> tokens = claim_.ancestors;
+  for (KnownToken& known : parse_tokens(values_among_ancestors("KLOCK_HELD")))
+    tokens.push_back(std::move(known.token));
+  if (tokens.empty()) return false;
+  KLOCK_TRY(state, context_.store->inspect(claim_.lock, deadline, interrupt));
+  return is_among(state.holders, tokens);
+}
+
+// Sets `superseded_` if the store knows a newer request. Otherwise it records ours, also if the store has
+// lost that record in a restart or failover.
+Status NewestWins::check(Instant deadline, Interrupt interrupt) {
+  NewestStore& store = *context_.store->facets().newest;
+  if (ours_.empty()) {
+    KLOCK_TRY(nested, is_nested(deadline, interrupt));
+    if (nested) {
+      next_check_ = BootClock::now() + k_newest_poll;
+      return {};
+    }
+    // The clock only orders runs that arrive at the same moment, or after the store has lost its record.
+    const std::int64_t now = wall_us();
+    KLOCK_TRY(last, store.raise_newest(claim_.lock, {}, deadline, interrupt).and_then(arrival_number));
+    ours_ = arrival_text(std::max(last + 1, now), describe_us());
+  }
+  KLOCK_TRY(newest, store.raise_newest(claim_.lock, ours_, deadline, interrupt));
+  KLOCK_CHECK(arrival_number(newest));
+  if (newest > ours_) superseded_ = "superseded by " + terminal_safe(newest.substr(k_number_width + 1));
+  next_check_ = BootClock::now() + k_newest_poll;
+  return {};
+}
+
+// Asks a replaceable holder to stop. The order of the steps keeps us from stopping a newer run:
+// 1. We see the holder, which has recorded itself before it took the lock.
+// 2. We find that we are still the newest, so that holder is older.
+// 3. The request names that very hold, and does not reach a later one.
+Status NewestWins::replace_holder(Instant deadline, Interrupt interrupt) {
+  if (!claim_.who.replaceable || ours_.empty()) return {};
+  KLOCK_TRY(state, context_.store->inspect(claim_.lock, deadline, interrupt));
+  // A holder without a fence is a waiter that has not claimed its grant. Its own check makes it leave.
+  std::erase_if(state.holders, [&](const Holder& holder) {
+    return !holder.who.replaceable || holder.cooldown || holder.stop || holder.fence == 0 ||
+           holder.id == claim_.token.id();
+  });
+  if (state.holders.empty()) return {};
+  KLOCK_CHECK(check(deadline, interrupt));
+  if (superseded_) return {};
+  const EvictionRequest request{claim_.lock,
+                                {who_am_i(), std::string(k_replaced_by) + describe_us()},
+                                EvictionRequest::How::ask,
+                                deadline - BootClock::now()};
+  // A failure does not end the wait, because the newest run must not be lost. The next check tries again.
+  for (const auto& result : context_.store->evict(request, state.holders))
+    if (!result && !is_transient(result.error().kind) && !std::exchange(has_warned_, true))
+      context_.say.tell(about(claim_.lock.as_typed(), "cannot stop the holder: " + result.error().what,
+                              context_.store->describe(), "waiting for it"));
+  return {};
+}
+
+bool is_replacement(const StopRequest& request) {
+  return !request.released && request.reason.starts_with(k_replaced_by);
+}
+
+}  // namespace klock

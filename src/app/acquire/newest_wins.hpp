@@ -1,0 +1,53 @@
+// SPDX-License-Identifier: MIT
+// --latest and --replace: of the runs that wait for a lock with these options, only the newest remains.
+#pragma once
+
+#include "app/context.hpp"
+
+#include <memory>
+#include <optional>
+#include <string>
+
+namespace klock {
+
+// Before a run joins the queue, it takes a number above that of the lock's newest request, and records itself
+// as the newest (NewestStore). It reads that record again while it waits, and once more when it has the lock.
+// The queue alone would not do: it does not show a frozen waiter that a newer run has come and gone.
+//
+// A run that is nested in a hold of its lock is part of that hold's work, and takes no part in this. For the
+// main thread only.
+class NewestWins {
+ public:
+  // `claim` is the claim for NAME. `context` must outlive this object, and its store must have
+  // Facets::newest.
+  NewestWins(const Context& context, Claim claim) : context_(context), claim_(std::move(claim)) {}
+
+  // Like LockStore::acquire(), for any lock of the run. If a newer run has arrived, an attempt gives
+  // Completed, and cancel() must follow: it logs who that is, and gives the lock back if we got it. With
+  // ProcessInfo::replaceable, attempts also ask an older replaceable holder of NAME to stop. This object must
+  // outlive all calls to the result.
+  std::unique_ptr<Acquisition> acquire(Claim claim);
+
+  // "superseded by ...", escaped, once an attempt has found a newer run.
+  const std::optional<std::string>& superseded() const { return superseded_; }
+
+ private:
+  class Waiter;
+
+  Status check(Instant deadline, Interrupt interrupt);
+  Result<bool> is_nested(Instant deadline, Interrupt interrupt) const;
+  Status replace_holder(Instant deadline, Interrupt interrupt);
+  std::string describe_us() const;
+
+  const Context& context_;
+  const Claim claim_;
+  std::string ours_;  // our text for the NewestStore; empty until we have a number
+  Instant next_check_{};
+  bool has_warned_ = false;
+  std::optional<std::string> superseded_;
+};
+
+// Whether a run with --replace has sent `request`. Its reason is then "replaced by ...".
+bool is_replacement(const StopRequest& request);
+
+}  // namespace klock

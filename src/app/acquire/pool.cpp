@@ -1,0 +1,320 @@
+// SPDX-License-Identifier: MIT
+#include "app/acquire/pool.hpp"
+
+#include "app/waiting.hpp"
+
+#include <sys/mman.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <new>
+#include <set>
+#include <utility>
+
+namespace klock {
+namespace {
+
+constexpr std::size_t k_most_places = 4;
+// The first waiter polls this often. Each waiter ahead adds as much, up to k_slowest_pool_poll, so that
+// earlier waiters tend to come first and a crowd does not load the store.
+constexpr Duration k_pool_poll = Milliseconds(200);
+constexpr Duration k_slowest_pool_poll = Milliseconds(1000);
+// One thread listens to its places in turn, to each for this long. A round must be much shorter than the time
+// after which a store passes over a silent waiter.
+constexpr Duration k_listen_at_front = Milliseconds(15);
+constexpr Duration k_listen_behind = Milliseconds(50);
+// How often an item is tried in one attempt if it looks free again each time, because rivals have collided.
+constexpr int k_tries_per_item = 3;
+// Before it gives up, a run polls this many more times while a rival has not settled on its item.
+constexpr int k_settle_polls = 5;
+constexpr Duration k_settle_pause = Milliseconds(20);
+// How long a queue must stand still before its place is moved. The time doubles with each move, so that a
+// waiter ends up staying in a queue that moves, however slowly.
+constexpr Duration k_first_patience = Milliseconds(500);
+constexpr Duration k_leave_time = Milliseconds(500);
+
+std::string holder_id(const LockState& state) {
+  return state.holders.empty() ? "" : state.holders.front().id;
+}
+
+// Whether the item's holder has only a grant or the votes of a Redlock, and may yet leave the item free.
+bool is_unsettled(const LockState& state) {
+  return std::ranges::any_of(state.holders, [](const Holder& holder) {
+    return holder.fence == 0 && !holder.foreign && !holder.cooldown;
+  });
+}
+
+}  // namespace
+
+class Pool::Waiter final : public Acquisition {
+ public:
+  Waiter(Pool& pool, LockStore& store, Claim claim) : pool_(pool), store_(store), claim_(std::move(claim)) {}
+
+  Result<Attempt> attempt(bool enqueue, Instant deadline, Interrupt interrupt) override {
+    request_time_ = deadline - BootClock::now();
+    interrupt_ = interrupt;
+    auto end = try_all(enqueue);
+    if (end) return *end ? **std::move(end) : Attempt(describe_busy());
+    if (is_raised(interrupt)) return Interrupted{};
+    return fail(std::move(end).error());
+  }
+
+  Result<Wake> wait_for_change(Instant until, Interrupt interrupt) override {
+    const Duration turn = front().busy.ahead == 0 ? k_listen_at_front : k_listen_behind;
+    do {
+      Place& place = places_[turns_++ % places_.size()];
+      auto wake = place.acquisition->wait_for_change(
+          places_.size() == 1 ? until : std::min(until, BootClock::now() + turn), interrupt);
+      if (!wake) return fail(std::move(wake).error());
+      if (*wake == Wake::changed) place.busy.retry_at = {};
+      if (*wake != Wake::timeout) return wake;
+    } while (BootClock::now() < until);
+    return Wake::timeout;
+  }
+
+  void cancel(const WaitEnd& end, Instant deadline) override {
+    if (trial_) trial_->acquisition->cancel(end, deadline);
+    trial_.reset();
+    for (const Place& place : std::exchange(places_, {}))
+      if (place.acquisition) place.acquisition->cancel(end, deadline);
+  }
+
+  std::unique_ptr<Hold> take_hold() override { return winner_->take_hold(); }
+
+ private:
+  // Our claim for one item.
+  struct Place {
+    std::size_t item;
+    std::unique_ptr<Acquisition> acquisition;
+    Busy busy = {.retry_at = {}};         // the last answer; the next attempt is due at its `retry_at`
+    Instant moved_at = BootClock::now();  // when we joined this queue, or last saw the item change hands
+  };
+  using End = Result<std::optional<Attempt>>;  // nullopt: busy
+
+  // Returns as soon as a step has got an item or was interrupted.
+  End try_all(bool enqueue) {
+    End end = trial_ ? ask_trial() : End();
+    if (!end || *end) return end;
+    end = ask_places(enqueue);
+    if (!end || *end) return end;
+    end = take_free_item(enqueue);
+    if (!end || *end) return end;
+    if (enqueue) {
+      choose_places();
+      return ask_places(true);
+    }
+    // The log and the statistics know of a refusal only if an item was asked for.
+    if (!has_asked_) trial_ = place_at(0);
+    return trial_ ? ask_trial() : End();
+  }
+
+  // After an error any place may have lost its connection, so all are asked again.
+  tl::unexpected<Error> fail(Error error) {
+    for (Place& place : places_) place.busy.retry_at = {};
+    return tl::unexpected(std::move(error));
+  }
+
+  Place place_at(std::size_t item) const {
+    Claim claim = claim_;
+    claim.lock = pool_.items_[item];
+    return {item, store_.acquire(std::move(claim))};
+  }
+
+  bool has_place(std::size_t item) const {
+    return std::ranges::any_of(places_, [&](const Place& place) { return place.item == item; });
+  }
+
+  // The place with the fewest waiters ahead. There must be a place.
+  const Place& front() const {
+    return *std::ranges::min_element(places_, {}, [](const Place& place) { return place.busy.ahead; });
+  }
+
+  // Makes one attempt for one item. If that gets the item, leaves all other queues, which passes on whatever
+  // they have granted us.
+  End ask(Place& place, bool enqueue) {
+    *pool_.asked_ = place.item;
+    has_asked_ = true;
+    KLOCK_TRY(outcome, place.acquisition->attempt(enqueue, BootClock::now() + request_time_, interrupt_));
+    if (auto* busy = std::get_if<Busy>(&outcome)) {
+      place.busy = std::move(*busy);
+      return std::nullopt;
+    }
+    if (std::holds_alternative<Lease>(outcome)) {
+      winner_ = std::move(place.acquisition);
+      trial_.reset();
+      cancel({EventKind::gave_up, "it got " + pool_.asked().name},
+             BootClock::now() + std::min(k_leave_time, claim_.ttl / 4));
+    }
+    return outcome;
+  }
+
+  // A trial that has failed stays, as the store may have given us the item without our hearing of it.
+  End ask_trial() {
+    End end = ask(*trial_, false);
+    if (end && !*end) trial_.reset();
+    return end;
+  }
+
+  End ask_places(bool enqueue) {
+    for (Place& place : places_) {
+      if (enqueue && BootClock::now() < place.busy.retry_at) continue;
+      if (End end = ask(place, enqueue); !end || *end) return end;
+    }
+    if (!enqueue) places_.clear();
+    return std::nullopt;
+  }
+
+  // Tries the items that look free. It polls again after each miss, because rivals go through the same list.
+  End take_free_item(bool enqueue) {
+    std::vector<int> tries(pool_.items_.size());
+    for (int polls = 0;;) {
+      KLOCK_CHECK(poll());
+      if (const auto item = next_to_try(tries)) {
+        ++tries[*item];
+        trial_ = place_at(*item);
+        if (End end = ask_trial(); !end || *end) return end;
+        continue;
+      }
+      if (enqueue || polls++ == k_settle_polls || std::ranges::none_of(pool_.states_, is_unsettled))
+        return std::nullopt;
+      if (!sleep_until(BootClock::now() + k_settle_pause, interrupt_)) return Attempt(Interrupted{});
+    }
+  }
+
+  std::optional<std::size_t> next_to_try(const std::vector<int>& tries) const {
+    const std::vector<LockState>& states = pool_.states_;
+    for (std::size_t item = 0; item < states.size() && !has_asked_; ++item)
+      if (is_among(states[item].holders, claim_.ancestors)) return item;
+    for (std::size_t item = 0; item < states.size(); ++item) {
+      const LockState& state = states[item];
+      // A free item with waiters is worth one try, as they may be frozen.
+      const int most = state.waiters.empty() && !is_blind_ ? k_tries_per_item : 1;
+      if ((state.occupancy == Occupancy::free || has_room(state, claim_)) && tries[item] < most &&
+          !has_place(item))
+        return item;
+    }
+    return std::nullopt;
+  }
+
+  // Reads the states of all items, and notes which have changed hands.
+  Status poll() {
+    if (is_blind_) return {};
+    const Instant begun = BootClock::now();
+    auto states = store_.inspect_each(pool_.items_, begun + request_time_, interrupt_);
+    // A user may have the right to take locks but not to inspect them. All items then look free.
+    is_blind_ = !states && states.error().kind == ErrorKind::refused;
+    if (is_blind_) states = std::vector<LockState>(pool_.items_.size());
+    KLOCK_CHECK(states);
+    poll_time_ = BootClock::now() - begun;
+    for (std::size_t item = 0; item < states->size() && !places_.empty(); ++item) {
+      if (holder_id((*states)[item]) == holder_id(pool_.states_[item])) continue;
+      const auto place = std::ranges::find(places_, item, &Place::item);
+      if (place != places_.end())
+        place->moved_at = BootClock::now();
+      else
+        missed_ = item;
+    }
+    pool_.states_ = *std::move(states);
+    return {};
+  }
+
+  // Chooses the queues to join, or moves one place. Items that have waiters come first, because polling would
+  // never find them free. Without queues one place is enough, to show the wait in the log.
+  void choose_places() {
+    const bool has_queues = store_.capabilities().no_queue == nullptr;
+    const std::size_t most = has_queues ? k_most_places : 1;
+    for (const bool with_waiters : {true, false})
+      for (std::size_t item = 0; item < pool_.items_.size() && places_.size() < most; ++item)
+        if (pool_.states_[item].waiters.empty() != with_waiters && !has_place(item))
+          places_.push_back(place_at(item));
+    Place& stalled = *std::ranges::min_element(places_, {}, &Place::moved_at);
+    if (!has_queues || !missed_ || BootClock::now() < stalled.moved_at + patience_) return;
+    stalled.acquisition->cancel(
+        {EventKind::gave_up, "it waits for " + pool_.items_[*missed_].name + " instead"},
+        BootClock::now() + k_leave_time);
+    stalled = place_at(*missed_);
+    missed_.reset();
+    patience_ *= 2;
+  }
+
+  Busy describe_busy() const {
+    if (places_.empty()) return to_busy(pool_.states_.front());
+    Busy busy = front().busy;
+    for (const Place& place : places_) busy.retry_at = std::min(busy.retry_at, place.busy.retry_at);
+    if (places_.size() == pool_.items_.size()) return busy;
+    // Polling a large pool in a slow store takes about a tenth of the time at most.
+    const auto position = static_cast<int>(std::min<std::size_t>(busy.ahead, 10)) + 1;
+    const Duration pause =
+        is_blind_ ? k_slowest_pool_poll : std::max(k_pool_poll * position, poll_time_ * 10);
+    busy.retry_at = std::min(busy.retry_at, BootClock::now() + std::min(pause, k_slowest_pool_poll));
+    return busy;
+  }
+
+  Pool& pool_;
+  LockStore& store_;
+  const Claim claim_;
+  Duration request_time_{};  // these two are those of the current attempt
+  Interrupt interrupt_;
+  std::vector<Place> places_;   // the items in whose queues we wait
+  std::optional<Place> trial_;  // an item that we try without joining its queue
+  std::unique_ptr<Acquisition> winner_;
+  std::optional<std::size_t> missed_;  // an item that has changed hands while we were not in its queue
+  Duration patience_ = k_first_patience;
+  Duration poll_time_{};  // how long the last poll took
+  std::size_t turns_ = 0;
+  bool has_asked_ = false;
+  bool is_blind_ = false;
+};
+
+Result<std::unique_ptr<Pool>> Pool::make(const LockRequest& request, const Settings& settings) {
+  if (request.items.empty()) return nullptr;
+  auto pool = std::make_unique<Pool>();
+  std::set<std::string> keys;
+  for (const std::string& item : request.items) {
+    auto lock = make_lock_name(settings.prefix.value, request.name + ':' + item, {});
+    if (!lock)
+      return failure(ErrorKind::usage, "the item '" + item + "' of --one-of: " + lock.error().what,
+                     lock.error().hint);
+    if (!keys.insert(lock->key).second)
+      return failure(ErrorKind::usage, "--one-of has the item '" + item + "' twice",
+                     "for several holders of each item, add --slots");
+    pool->items_.push_back(*std::move(lock));
+  }
+  using Index = std::atomic<std::size_t>;
+  void* const memory =
+      mmap(nullptr, sizeof(Index), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+  if (memory == MAP_FAILED) return system_failure("cannot map memory", errno);
+  pool->asked_.reset(new (memory) Index(0), [](Index* index) { munmap(index, sizeof(Index)); });
+  return pool;
+}
+
+std::unique_ptr<Acquisition> Pool::acquire(LockStore& store, Claim claim) {
+  return std::make_unique<Waiter>(*this, store, std::move(claim));
+}
+
+bool Pool::is_own(const Context& context, Claim claim, SelfDeadlockCheck& check) {
+  if (is_not_own_ || states_.empty()) return false;
+  const auto is_ours = [&](const LockState& state, SelfDeadlockCheck& with) {
+    claim.lock = state.lock;
+    return with.is_in_the_way(context, claim, to_busy(state));
+  };
+  // A check keeps its first finding, so to test every item each needs a copy of its own.
+  const auto is_ours_too = [&](const LockState& state) {
+    SelfDeadlockCheck copy = check;
+    return is_ours(state, copy);
+  };
+  is_not_own_ = (claim.for_script && !std::ranges::all_of(states_, is_ours_too)) ||
+                std::ranges::none_of(states_, [&](const LockState& state) { return is_ours(state, check); });
+  return !is_not_own_;
+}
+
+bool Pool::is_overdue(const Context& context, Mode mode, Overdue& overdue, Busy& busy) const {
+  if (context.settings.overdue.value == Duration::zero() || states_.empty()) return false;
+  if (std::ranges::all_of(states_,
+                          [&](const LockState& state) { return overdue.check(context, state, mode); }))
+    return true;
+  busy.retry_at = std::min(busy.retry_at, overdue.next_check());
+  return false;
+}
+
+}  // namespace klock

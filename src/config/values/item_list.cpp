@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: MIT
+#include "config/values/item_list.hpp"
+
+#include "util/text/number.hpp"
+#include "util/text/split.hpp"
+
+#include <algorithm>
+#include <cstdint>
+
+namespace klock {
+namespace {
+
+tl::unexpected<Error> bad_list(const std::string& what) {
+  return failure(ErrorKind::usage, "--one-of: " + what);
+}
+
+bool is_all_digits(std::string_view text) {
+  return !text.empty() && text.find_first_not_of("0123456789") == std::string_view::npos;
+}
+
+bool is_range(std::string_view word, std::string_view separator) {
+  const std::size_t at = word.find(separator);
+  return at != std::string_view::npos && is_all_digits(word.substr(0, at)) &&
+         is_all_digits(word.substr(at + separator.size()));
+}
+
+// Stops at one item more than a list may have.
+Status add_range(const std::string& word, std::vector<std::string>& items) {
+  const std::size_t dash = word.find('-');
+  const auto first = to_number<std::uint32_t>(word.substr(0, dash));
+  const auto last = to_number<std::uint32_t>(word.substr(dash + 1));
+  if (!first || !last) return bad_list("the numbers of the range '" + word + "' are too large");
+  if (*first > *last) return bad_list("the range '" + word + "' ends before it begins");
+  for (std::uint64_t number = *first; number <= *last && items.size() <= k_most_items; ++number) {
+    const std::string digits = std::to_string(number);
+    items.push_back(std::string(dash - std::min(dash, digits.size()), '0') + digits);
+  }
+  return {};
+}
+
+}  // namespace
+
+Result<std::vector<std::string>> parse_items(std::string_view list) {
+  if (list.empty()) return bad_list("the list is empty; is a shell variable unset?");
+  if (list.starts_with(',') || list.ends_with(',') || list.find(",,") != std::string_view::npos)
+    return bad_list("'" + std::string(list) + "' has an empty item; write a,b,c without spaces");
+  if (list.find_first_of(" \t\n") != std::string_view::npos)
+    return bad_list("put commas between the items, and no spaces, as in a,b,c");
+  std::vector<std::string> items;
+  for (const std::string& word : split_at(list, ',')) {
+    if (is_range(word, "..")) return bad_list("write a range as 0-3, not as '" + word + "'");
+    if (is_range(word, "-"))
+      KLOCK_CHECK(add_range(word, items));
+    else
+      items.push_back(word);
+  }
+  if (items.size() > k_most_items)
+    return bad_list("a list has at most " + std::to_string(k_most_items) + " items");
+  return items;
+}
+
+}  // namespace klock

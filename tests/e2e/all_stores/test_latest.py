@@ -1,0 +1,258 @@
+# SPDX-License-Identifier: MIT
+"""--latest and --replace on every kind of store with a queue, and their races."""
+import json
+import signal
+import time
+
+import pytest
+from support import every_kind
+from support.counted import results
+from support.every_kind import on
+from support.proc import SLOW, holds_for, process, wait_until
+
+sites, anywhere = every_kind.sites, every_kind.anywhere
+with_a_queue = on(but=("plain", "redlock"))
+UNTIL_GO = "until test -e go; do sleep 0.02; done"
+
+
+def start(klock, *options, command="echo ran"):
+    return klock.start("run", *options, "n", "-c", command)
+
+
+def queued(klock, *options, **more):
+    run = start(klock, *options, **more)
+    wait_until(lambda: run.pid in [waiter["pid"] for waiter in klock.state("n")["waiters"]], timeout=10, what="it waits")
+    return run
+
+
+def freeze(run):
+    run.send(signal.SIGSTOP)
+    wait_until(lambda: process(run.pid).state == "T", what="it is frozen")
+
+
+def end_of(run):
+    return run.wait(20), run.out, run.err
+
+
+def events(klock, run):
+    """Those of one run: (event, reason)."""
+    log = map(json.loads, klock.admin.run("log", "--json", "n").out.splitlines())
+    return [(event["event"], event.get("reason", "")) for event in log if event.get("pid") == run.pid]
+
+
+def go(klock):
+    """Makes the file where klock runs, which for the default store is in another mount namespace."""
+    assert klock.start_program("touch", "go").wait() == 0
+
+
+def finish(klock, holder):
+    go(klock)
+    assert holder.wait() == 0
+
+
+RAN, LEFT = (0, "ran\n", ""), (0, "", "")
+
+
+@with_a_queue
+def test_only_the_newest_waiter_stays_and_the_others_keep_their_places(anywhere):
+    holder = anywhere.hold("n", "--latest", command=UNTIL_GO)
+    older = queued(anywhere, "--latest", "--skip-exit-code", "9")
+    plain = queued(anywhere, command="echo plain >>order")
+    newest = queued(anywhere, "--latest", command="cat order")
+    arrived = time.monotonic()
+    assert end_of(older) == (9, "", "") and older.ended - arrived < 2 * SLOW
+    assert [waiter["pid"] for waiter in anywhere.state("n")["waiters"]] == [plain.pid, newest.pid]
+    finish(anywhere, holder)
+    assert end_of(plain) == LEFT and end_of(newest) == (0, "plain\n", "")
+    (waiting, _), (end, reason) = events(anywhere, older)
+    assert (waiting, end) == ("waiting", "gave_up") and reason.startswith("superseded by ") and f"pid {newest.pid} " in reason
+    assert results(anywhere.admin) == {"n": (3, 0)}
+
+
+@with_a_queue
+@pytest.mark.parametrize("option", ["--latest", "--replace"])
+def test_exactly_one_remains_however_many_race(anywhere, option):
+    holder = anywhere.hold("n", command=UNTIL_GO)
+    racers = [start(anywhere, option) for _ in range(12)]
+    wait_until(lambda: sum(racer.status is not None for racer in racers) >= 11, timeout=20, what="all but one have left")
+    finish(anywhere, holder)
+    assert sorted(map(end_of, racers)) == [LEFT] * 11 + [RAN]
+    assert all(events(anywhere, racer)[-1][1].startswith("superseded by ") for racer in racers if not racer.out)
+
+
+@with_a_queue
+def test_a_frozen_waiter_does_not_run_after_a_newer_one_has_passed_it(anywhere):
+    holder = anywhere.hold("n", command=UNTIL_GO)
+    older = queued(anywhere, "--latest")
+    freeze(older)
+    newer = queued(anywhere, "--latest")
+    finish(anywhere, holder)
+    assert end_of(newer) == RAN
+    older.send(signal.SIGCONT)
+    assert end_of(older) == LEFT
+    assert f"pid {newer.pid} " in events(anywhere, older)[-1][1] and anywhere.is_free("n")
+
+
+@with_a_queue
+def test_the_lock_falls_free_before_the_older_waiter_has_noticed_the_newer(anywhere):
+    """The older one gets the lock between two of its polls, or else it has left already."""
+    for _ in range(3):
+        holder = anywhere.hold("n")
+        older, newer = queued(anywhere, "--latest"), queued(anywhere, "--latest")
+        holder.send(signal.SIGTERM)
+        assert (end_of(older), end_of(newer)) == (LEFT, RAN)
+
+
+@with_a_queue
+def test_a_frozen_newest_waiter_is_not_dropped(anywhere):
+    holder = anywhere.hold("n", command=UNTIL_GO)
+    older = queued(anywhere, "--latest")
+    newest = queued(anywhere, "--latest")
+    freeze(newest)
+    plain = queued(anywhere)
+    finish(anywhere, holder)
+    assert (end_of(older), end_of(plain)) == (LEFT, RAN)
+    newest.send(signal.SIGCONT)
+    assert end_of(newest) == RAN
+
+
+@with_a_queue
+def test_a_killed_newest_waiter_brings_no_older_one_back_and_stops_no_later_one(anywhere):
+    holder = anywhere.hold("n", command=UNTIL_GO)
+    older = queued(anywhere, "--latest")
+    freeze(older)
+    queued(anywhere, "--latest").send(signal.SIGKILL)
+    finish(anywhere, holder)
+    older.send(signal.SIGCONT)
+    assert end_of(older) == LEFT
+    assert end_of(start(anywhere, "--latest")) == RAN
+
+
+@with_a_queue
+def test_replace_stops_a_holder_that_gave_it_too(anywhere):
+    old = anywhere.hold("n", "--replace", "--min-hold", "1h", command="trap 'sleep 0.1; echo tidy >done; exit' TERM; sleep 1000 & wait")
+    new = start(anywhere, "--replace", command="cat done")
+    assert end_of(new) == (0, "tidy\n", "")
+    assert old.wait() == 79 and "n: replaced by " in old.err and f"pid {new.pid} " in old.err
+    end, reason = events(anywhere, old)[-1]
+    assert end == "forced" and reason.startswith("replaced by ") and f"pid {new.pid} " in reason
+    assert results(anywhere.admin) == {"n": (1, 0)}
+
+
+@with_a_queue
+@pytest.mark.parametrize("held, wanted", [([], "--replace"), (["--latest"], "--replace"), (["--replace"], "--latest")])
+def test_any_other_holder_is_waited_for(anywhere, held, wanted):
+    holder = anywhere.hold("n", *held, command=UNTIL_GO)
+    older, waiter = queued(anywhere, wanted), queued(anywhere, wanted)
+    assert end_of(older) == LEFT
+    finish(anywhere, holder)
+    assert end_of(waiter) == RAN
+
+
+@with_a_queue
+def test_of_racing_replacements_one_runs_to_its_end(anywhere):
+    racers = [anywhere.hold("n", "--replace", command=UNTIL_GO)] + [start(anywhere, "--replace", command=f"{UNTIL_GO}; echo ran")
+                                                                    for _ in range(6)]
+    wait_until(lambda: sum(racer.status is not None for racer in racers) >= 6, timeout=30, what="all but one have ended")
+    (last,) = [racer for racer in racers if racer.status is None]
+    go(anywhere)
+    assert end_of(last) == RAN and {racer.status for racer in racers} <= {0, 79}
+    assert results(anywhere.admin) == {"n": (1, 0)}
+
+
+@with_a_queue
+def test_a_frozen_replacement_does_not_stop_a_newer_holder(anywhere):
+    holder = anywhere.hold("n")
+    older = queued(anywhere, "--replace")
+    freeze(older)
+    newer = queued(anywhere, "--replace", command=f"echo ran; {UNTIL_GO}")
+    holder.send(signal.SIGTERM)
+    wait_until(lambda: newer.out, timeout=10, what="the newer one runs")
+    older.send(signal.SIGCONT)
+    assert end_of(older) == LEFT
+    go(anywhere)
+    assert end_of(newer) == RAN
+
+
+def test_a_short_run_that_ends_before_it_hears_of_its_replacement_is_no_failure(store):
+    old = store.hold("n", "--replace", command=UNTIL_GO)
+    freeze(old)
+    new = queued(store, "--replace")
+    wait_until(lambda: store.state("n")["holders"][0].get("stop_requested"), what="it is asked to stop")
+    command = old.command
+    go(store)
+    wait_until(lambda: not process(command) or process(command).state == "Z", what="its command has ended")
+    old.send(signal.SIGCONT)
+    assert old.wait() == 79 and end_of(new) == RAN
+    assert results(store) == {"n": (1, 0)}
+
+
+@pytest.mark.parametrize("clean", ["", "env -u KLOCK_HELD -u KLOCK_TOKEN -u KLOCK_FENCE"], ids=["with its tokens", "without"])
+def test_a_nested_run_supersedes_nobody(store, clean):
+    outer = store.hold("n", "--replace", command=f"{UNTIL_GO}; {clean} {store.path} run --replace n echo inner")
+    waiter = queued(store, "--latest")
+    go(store)
+    assert end_of(outer) == (0, "up\ninner\n", "") and end_of(waiter) == RAN
+
+
+def test_a_waiter_for_another_lock_of_its_run_is_superseded_too(store, tmp_path):
+    holder = store.hold("a", command=UNTIL_GO)
+    older = start(store, "--latest", "--also", "a", "--once", "v1", "--outcome-file", str(tmp_path / "o"))
+    wait_until(lambda: store.waiters("a"), what="it waits")
+    newer = start(store, "--latest", "--also", "a", "--once", "v2")
+    assert end_of(older) == LEFT
+    outcome = json.loads((tmp_path / "o").read_text())
+    assert (outcome["outcome"], outcome["acquired"]) == ("superseded", False) and f"pid {newer.pid} " in outcome["reason"]
+    finish(store, holder)
+    assert end_of(newer) == RAN
+
+
+@pytest.mark.parametrize("ahead", [3600, -3600])
+def test_the_order_does_not_depend_on_the_clocks(on_redis, wrong_clock, ahead):
+    holder = on_redis.hold("n", command=UNTIL_GO)
+    runs = []
+    for env in ({}, wrong_clock(ahead), {}):
+        runs.append(on_redis.start("run", "--latest", "n", "echo", "ran", env=env))
+        wait_until(lambda: runs[-1].pid in [waiter["pid"] for waiter in on_redis.state("n")["waiters"]], what="it waits")
+    finish(on_redis, holder)
+    assert list(map(end_of, runs)) == [LEFT, LEFT, RAN]
+
+
+def test_the_newest_survives_a_store_that_goes_back_to_an_older_record(on_redis, client):
+    key = "{klock:n}:newest"
+    holder = on_redis.hold("n", command=UNTIL_GO)
+    older = queued(on_redis, "--latest")
+    snapshot = client.dump(key)
+    newest = queued(on_redis, "--latest")
+    assert end_of(older) == LEFT
+    (record,) = client.zrange(key, 0, -1)
+    client.restore(key, 0, snapshot, replace=True)
+    wait_until(lambda: client.zrange(key, 0, -1) == [record], what="the record is restored")
+    assert 0 < client.ttl(key) <= 30 * 86400 and holds_for(lambda: newest.status is None, 0.1)
+    finish(on_redis, holder)
+    assert end_of(newest) == RAN
+
+
+def test_a_damaged_record_is_an_error_and_no_newer_run(on_redis, client):
+    client.zadd("{klock:n}:newest", {"nonsense": 0})
+    done = on_redis.run("run", "--latest", "n", "echo", "ran")
+    assert (done.status, done.out) == (69, "") and "the record of the newest request is damaged" in done.err
+
+
+@on("plain")
+def test_latest_works_without_scripts(anywhere):
+    holder = anywhere.hold("n", command=UNTIL_GO)
+    racers = [start(anywhere, "-q", "--latest") for _ in range(3)]
+    wait_until(lambda: sum(racer.status is not None for racer in racers) >= 2, timeout=20, what="all but one have left")
+    finish(anywhere, holder)
+    assert sorted(map(end_of, racers)) == [LEFT, LEFT, RAN]
+
+
+@pytest.mark.parametrize("option", ["--latest", "--replace"])
+@pytest.mark.parametrize("words, message", [
+    (["-s"], "needs an exclusive lock"), (["--slots", "2"], "needs an exclusive lock"), (["-n"], "the newest run must wait"),
+    (["--max-waiters", "1"], "would refuse the newest"),
+    (["--url", "redlock://127.0.0.1:1,127.0.0.1:2,127.0.0.1:3"], "does not go with a Redlock")])
+def test_what_is_refused(on_local, option, words, message):
+    status, out, err = end_of(start(on_local, option, *words))
+    assert (status, out) == (64, "") and message in err and option in err

@@ -24,6 +24,8 @@ klock_fault_test(users klock --store users --holds 150 --limit 400)
 klock_fault_test(latency klock --store distant --contenders hurried --holds 300 --limit 400)
 foreach(store local direct)
   klock_fault_test(${store}_scripts klock --store ${store} --contenders scripts --holds 200 --limit 400)
+  klock_fault_test(${store}_pools klock --store ${store} --contenders pools --holds 100 --limit 400)
+  klock_fault_test(${store}_newest klock --store ${store} --contenders newest --holds 50 --limit 400)
 endforeach()
 
 # klock_fault_bug(NAME SOURCE STORE): klock with bugs/NAME.patch in SOURCE, which breaks exclusion. Only that file is compiled:

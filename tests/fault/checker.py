@@ -4,10 +4,11 @@ import bisect
 from collections import Counter
 from typing import NamedTuple
 
+import newest
 import tolerances
 from tolerances import MSEC, PROMPT, stalled
 from idle import waits_in_vain
-from plan import SLOT_COUNT
+from plan import QUEUED_ITEMS, SLOT_COUNT
 
 COMMAND_STATUS = 42  # of job.c
 UNAVAILABLE = 69
@@ -45,6 +46,11 @@ def check(journal, in_order=True):
             check_idle(journal, name, verdict)
     for hold in ran:
         check_end(journal, hold, verdict)
+        if hold.items and hold.name not in hold.items:
+            verdict.violations.append(Violation("item", hold.begin, f"{hold} has no item of its pool", (hold.who,)))
+    for queue in {(hold.name, hold.user) for hold in journal.holds.values()}:
+        holds = [hold for hold in journal.holds.values() if (hold.name, hold.user) == queue]
+        verdict.violations.extend(Violation(*found) for found in newest.violations(journal, holds))
     verdict.violations.sort(key=lambda violation: violation.ns)
     return verdict
 
@@ -96,10 +102,11 @@ def check_fences(journal, holds, verdict):
 
 
 def check_order(journal, holds, verdict):
-    """Who waited before the other one was started is served before it, where they exclude each other."""
+    """Who waited before the other one was started is served before it, where they exclude each other. A waiter for a large
+    pool is not in the queue of each item."""
     begins = [hold.begin for hold in holds]
     queued = tolerances.queued(journal)
-    for a in holds:
+    for a in (hold for hold in holds if len(hold.items) <= QUEUED_ITEMS):
         first = bisect.bisect_left(begins, a.start + queued)
         for b in holds[first:bisect.bisect_left(begins, a.begin)]:
             if b.start < a.start + queued or compatible(a, b):

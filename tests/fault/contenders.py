@@ -70,7 +70,7 @@ class Contenders:
     def runs(self):
         """The crowded lock's first, and in each lock who came first."""
         with self._lock:
-            return sorted(self._runs.values(), key=lambda run: (list(NAMES).index(run.step.name), run.started))
+            return sorted(self._runs.values(), key=lambda run: (list(NAMES).index(run.step.name.split(":")[0]), run.started))
 
     def run_of(self, number):
         with self._lock:
@@ -102,6 +102,9 @@ class Contenders:
         self._writer.note("start", who, step.name, step.mode, step.ttl_ms, step.kill_after_ms)
         if step.script:
             self._writer.note("script", who, *step.script)
+        for option in ("items", "newest"):
+            if getattr(step, option):
+                self._writer.note(option, who, getattr(step, option))
         if self._store.user(host):
             self._writer.note("user", who, self._store.user(host))
             argv = [*self._store.as_user(host), *argv]

@@ -2,15 +2,16 @@
 """The fault test: contenders on real servers, a fault every few hundred milliseconds, and a checker that believes nothing
 but the commands' own journal.
 
-    fault.py --store local|users|direct|sentinel|cluster|redlock|distant [--contenders runs|scripts|hurried] [--seed N]
-             [--holds N] [--limit SECONDS] [--klock PATH] [--finds LAW] [--without FAULT...] [--keep]
+    fault.py --store local|users|direct|sentinel|cluster|redlock|distant [--contenders runs|scripts|hurried|pools|newest]
+             [--seed N] [--holds N] [--limit SECONDS] [--klock PATH] [--finds LAW] [--without FAULT...] [--keep]
 
 One line and status 0: that many commands came to their end and no law was violated. Else the violations, the seed and a
 timeline, and status 1. --finds: the other way round, for a klock with a fault of its own. --keep leaves the journal. The
 programs are those of build/dev if not named; a static klock gets no steps of the wall clock.
 
 The contenders call `klock run`, or are scripts with `klock acquire` and a step, or are hurried: they wait briefly, and half of
-them would run without the lock. That is for the store `distant`, whose server has latency and no faults."""
+them would run without the lock. That is for the store `distant`, whose server has latency and no faults. `pools` use
+--one-of, and `newest` use --latest and --replace, which a Redlock refuses."""
 import argparse
 import os
 import shutil
@@ -46,7 +47,8 @@ STORES = {"local": Local, "users": Users, "direct": Direct, "sentinel": Sentinel
           "distant": Distant}
 # Their steps, and the weights of the faults that befall their processes.
 CONTENDERS = {"runs": (plan.steps, faults.WEIGHTS), "scripts": (plan.script_steps, scripts.WEIGHTS),
-              "hurried": (plan.hurried_steps, faults.WEIGHTS)}
+              "hurried": (plan.hurried_steps, faults.WEIGHTS), "pools": (plan.pool_steps, faults.WEIGHTS),
+              "newest": (plan.newest_steps, faults.WEIGHTS)}
 PATIENCE = 20  # seconds, for klocks to end by themselves
 
 
@@ -135,7 +137,7 @@ class Test:
         """Who takes each name once more clears away who has died."""
         found = []
         for host in {self._store.user(host): host for host in range(plan.HOSTS)}.values():
-            for name in plan.NAMES:
+            for name in plan.ITEMS if self._options.contenders == "pools" else plan.NAMES:
                 done = self._klock.start_program(*self._klock_of(host), "run", "--wait", "10", name, "--", "true")
                 if done.wait(20) != 0:
                     found.append(self._violation("stuck", f"{name} can't be taken: {done.status} {done.err}"))
@@ -180,7 +182,8 @@ def main():
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--holds", type=int, default=300)
     parser.add_argument("--limit", type=float, default=3600)
-    parser.add_argument("--finds", choices=["exclusion", "fence", "order", "idle", "orphan", "truth", "outage"])
+    parser.add_argument("--finds", choices=["exclusion", "fence", "order", "idle", "orphan", "truth", "outage", "item",
+                                            "stale", "dropped", "lingers"])
     parser.add_argument("--without", nargs="+", default=[])
     parser.add_argument("--keep", action="store_true")
     options = parser.parse_args()

@@ -3,7 +3,7 @@
 //
 //   job hold JOURNAL WHO NAME MODE MSEC plain|polite|stubborn|family
 //     begin, a sign of life about every 2 ms, and end: "WHAT NS WHO NAME MODE FENCE PID". NS: CLOCK_BOOTTIME, read before
-//     the record is written. It believes nothing that klock says but the fence. Ends with 42.
+//     the record is written. It believes nothing that klock says but the fence and the item of --one-of. Ends with 42.
 //     plain: dies of SIGTERM; polite: ends by itself on it; stubborn: ignores it; family: the same, with a child that
 //     ignores it (the leader takes it along, unless it is killed itself).
 //   job linger JOURNAL WHO NAME MODE MSEC
@@ -73,6 +73,7 @@ static void live(int64_t until) {
 
 static void name_hold(char **words) {
   who = words[0], name = words[1], mode = words[2];
+  if (getenv("KLOCK_ITEM") != NULL) name = getenv("KLOCK_NAME");
   fence = getenv("KLOCK_FENCE");
   if (fence == NULL || *fence == '\0') fence = "0";
 }

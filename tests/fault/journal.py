@@ -5,6 +5,8 @@
     start NS WHO NAME MODE TTL_MS KILL_AFTER_MS     klock is about to be started
     user NS WHO UID                                 ... as another user than the test's
     script NS WHO SHELL FORM TRAP                   ... by a script, whose shell stands for klock in `exit`
+    items NS WHO COUNT                              ... with --one-of: NAME is the pool until the command begins
+    newest NS WHO latest|replace                    ... with that option
     exit NS WHO STATUS                              it has ended
     fault NS NUMBER KIND TARGET                     TARGET: WHO, HOST or the server
     struck NS NUMBER                                what was to be killed is dead (of servers), or frozen (of waiters)
@@ -30,7 +32,8 @@ class Hold:
     def __init__(self, who):
         self.who, self.name, self.mode = who, "", ""
         self.ttl = self.kill_after = 0  # ns
-        self.user = self.script = None
+        self.user = self.script = self.newest = None
+        self.items = ()  # the names of the locks of its pool
         self.start, self.exit, self.status = 0, OPEN, None
         self.begin, self.last, self.end, self.fence = None, None, None, 0
 
@@ -79,6 +82,13 @@ class Journal:
 
     def _script(self, _ns, who, words):
         self._hold(who).script = " ".join(words[:2]) + (" with a trap" if words[2] == "True" else "")
+
+    def _items(self, _ns, who, words):
+        hold = self._hold(who)
+        hold.items = [f"{hold.name}:{item}" for item in range(int(words[0]))]
+
+    def _newest(self, _ns, who, words):
+        self._hold(who).newest = words[0]
 
     def _latency(self, _ns, msec, _words):
         self.latency = int(msec) * 1_000_000

@@ -14,6 +14,12 @@ NAMES = {"hot": ["exclusive"], "mix": ["exclusive", "shared", "shared", "slots"]
 WEIGHTS = [5, 4, 2, 2, 2]
 MODES = frozenset(mode for modes in NAMES.values() for mode in modes)
 
+# For --one-of, the number of items of each name. A waiter is in the queues of QUEUED_ITEMS items at most, and polls the others.
+POOLS = {"hot": 6, "own": 2}
+QUEUED_ITEMS = 4
+ITEMS = [f"{name}:{item}" for name, count in POOLS.items() for item in range(count)]
+SUPERSEDED = 43  # given as --skip-exit-code
+
 SHELLS = ("bash", "dash", "zsh", "ksh93", "mksh", "fish")
 FORMS = ("foreground", "pipeline", "subshell", "background", "timeout")
 
@@ -38,6 +44,8 @@ class Step(NamedTuple):
     pause_ms: int          # before it
     script: Optional[Script] = None
     if_unavailable: Optional[str] = None
+    items: int = 0                # for --one-of
+    newest: Optional[str] = None  # "latest" or "replace"
 
     @property
     def kill_after_ms(self):
@@ -51,6 +59,8 @@ class Step(NamedTuple):
         grace = [] if has_leases or self.script else ["--kill-after", f"{self.kill_after_ms}ms"]
         tree = ["--tree"] if self.tree else []
         away = ["--if-unavailable", self.if_unavailable] if self.if_unavailable else []
+        options += ["--one-of", f"0-{self.items - 1}"] if self.items else []
+        options += [f"--{self.newest}", "--skip-exit-code", str(SUPERSEDED)] if self.newest else []
         return ["acquire" if self.script else "run", "-q", "--ttl", f"{self.ttl_ms}ms", *options, *wait, *grace, *tree, *away,
                 self.name]
 
@@ -85,6 +95,27 @@ def hurried_steps(seed, contender, modes=MODES):
     for step in steps(seed, contender, modes):
         wait = chance.choice([chance.uniform(0.02, 0.3), chance.uniform(0.3, 1.5)])
         yield step._replace(wait=round(wait, 3), limit=None, if_unavailable=chance.choice(["fail", "run"]))
+
+
+def pool_steps(seed, contender, modes=MODES):
+    """As steps(), with --one-of. Some want one item alone. The holds are longer, so that the pools are full."""
+    chance = random.Random(f"{seed} pool {contender}")
+    for step in steps(seed, contender, modes):
+        name = chance.choices(list(POOLS), [4, 1])[0]
+        step = step._replace(mode="exclusive", hold_ms=step.hold_ms + chance.randrange(400))
+        if chance.random() < 0.25:
+            yield step._replace(name=f"{name}:{chance.randrange(POOLS[name])}")
+        else:
+            yield step._replace(name=name, items=POOLS[name])
+
+
+def newest_steps(seed, contender, modes=MODES):
+    """As steps(), most of them with --latest or --replace. They pause, or each would be superseded before its turn."""
+    chance = random.Random(f"{seed} newest {contender}")
+    for step in steps(seed, contender, modes):
+        newest = chance.choices(["latest", "replace", None], [2, 2, 1])[0]
+        yield step._replace(mode="exclusive", newest=newest, wait=step.wait or None, pause_ms=chance.randrange(1200),
+                            hold_ms=chance.choices([step.hold_ms, chance.randrange(300, 6000)], [85, 15])[0])
 
 
 class Fault(NamedTuple):

@@ -21,7 +21,7 @@ DURABLE = ("--appendonly", "yes", "--appendfsync", "always", "--auto-aof-rewrite
 LONGEST_PLACE_MS = 40_000
 # Longer than a renewal may take; shorter than half of each lease, so that something can be acquired.
 SLOW_MS = 450
-LASTING = (":fence", "events", "groups", "index", "stats", ":requests")
+LASTING = (":newest", ":fence", "events", "groups", "index", "stats", ":requests")
 
 
 class Store:
@@ -66,7 +66,7 @@ class Local(Store):
         return f"local:{self._locks}"
 
     def leftovers(self):
-        return lock_files(self._locks)
+        return [name for name in lock_files(self._locks) if not name.endswith(".last")]
 
 
 def left_in(client):

@@ -162,3 +162,58 @@ def test_a_step_may_outlive_its_shell_but_not_its_hold():
     forced = hold("c0.0", "x", 0, 10, 300, 5, end=False, status=143, left=20) + ["script 0 c0.0 bash pipeline False"]
     assert found(forced, hold("c1.0", "x", 0, 310, 320, 6)) == []
     assert found(forced, hold("c1.0", "x", 0, 30, 40, 6), fault(1, "force", "c0.0", 15, 25)) == ["exclusion"]
+
+
+def of_pool(who, items, item, start, begin, last, fence):
+    first, *rest = hold(who, "x", start, begin, last, fence)
+    return [first, f"items {start}000000 {who} {items}", *(line.replace(" n ", f" n:{item} ") for line in rest)]
+
+
+def test_one_item_twice():
+    assert found(of_pool("c0.0", 2, 0, 0, 10, 30, 5), of_pool("c1.0", 2, 1, 0, 20, 40, 6)) == []
+    assert found(of_pool("c0.0", 2, 0, 0, 10, 30, 5), of_pool("c1.0", 2, 0, 0, 20, 40, 6)) == ["exclusion"]
+    assert found(of_pool("c0.0", 2, 2, 0, 10, 30, 5)) == ["item"]
+
+
+def test_an_item_lies_idle_while_somebody_waits_for_the_pool():
+    def waits_until(msec):
+        return found(of_pool("c0.0", 2, 0, 0, 10, msec, 5), of_pool("c1.0", 2, 1, 0, 10, 20, 6),
+                     of_pool("c2.0", 2, 0, 15, msec + 5, msec + 10, 7), of_pool("c3.0", 2, 1, 9000, 9010, 9020, 8))
+    assert waits_until(900) == [] and waits_until(3000) == ["idle"]
+
+
+def given(option, lines):
+    return [*lines, f"newest 0 {lines[0].split()[2]} {option}"]
+
+
+def superseded(who, start, left):
+    return given("latest", [f"start {start}000000 {who} n exclusive 1000 333", f"exit {left}000000 {who} 43"])
+
+
+def test_a_frozen_waiter_runs_after_a_newer_one():
+    frozen, newer = fault(1, "freeze_waiter", "c0.0", 500, 3000), given("latest", hold("c1.0", "x", 1000, 2000, 2010, 5))
+    older = given("latest", hold("c0.0", "x", 0, 3010, 3020, 6))
+    assert found(frozen, newer, superseded("c0.0", 0, 3010)) == []
+    assert found(frozen, newer, older) == ["stale"]
+    assert found(frozen, newer, older, fault(2, "wipe", "server", 2500, 2600, 2500)) == []
+    assert found(fault(1, "freeze_waiter", "c0.0", 5, 3000), newer, older) == []  # it may have arrived only afterwards
+
+
+def test_the_newest_is_dropped():
+    assert found(superseded("c0.0", 0, 1200), superseded("c1.0", 1000, 1500)) == ["dropped"]
+    assert found(superseded("c0.0", 0, 700), hold("c1.0", "x", 500, 510, 520, 5)) == ["dropped"]
+
+
+def test_an_older_waiter_lingers():
+    holder, newer = hold("c2.0", "x", 0, 1, 5000, 4), given("latest", hold("c1.0", "x", 1000, 5010, 5020, 5))
+    assert found(holder, newer, superseded("c0.0", 10, 2500)) == []
+    assert found(holder, newer, superseded("c0.0", 10, 4000)) == ["lingers"]
+
+
+def test_who_may_be_replaced():
+    def stopped(older, newer, at=1500, status=79):
+        return found(given(older, hold("c0.0", "x", 0, 10, at, 5, status=status)),
+                     given(newer, hold("c1.0", "x", 1000, at + 10, at + 20, 6)))
+    assert stopped("replace", "replace") == []
+    assert stopped("latest", "replace") == stopped("replace", "latest") == ["dropped"]
+    assert stopped("replace", "replace", 6000, 42) == ["lingers"] and stopped("latest", "replace", 6000, 42) == []

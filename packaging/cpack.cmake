@@ -74,8 +74,8 @@ set(CPACK_PACKAGE_VENDOR "The klock authors")
 set(CPACK_PACKAGE_CONTACT "${maintainer}")
 set(CPACK_PACKAGE_DESCRIPTION_SUMMARY "run a command under a named lock that holds across machines")
 set(CPACK_PACKAGE_DESCRIPTION "klock takes a lock, runs a command, keeps the lease alive while it runs, and
-releases when it ends. Locks live on this host, or in Redis or Valkey: one
-server, Sentinels, a Cluster, or a majority of independent servers.
+releases when it ends. Locks live on this host, in PostgreSQL, or in Redis or
+Valkey: one server, Sentinels, a Cluster, or a majority of independent servers.
 .
 If the lease is lost the command is stopped before anybody else gets the lock.")
 set(CPACK_RESOURCE_FILE_LICENSE ${PROJECT_SOURCE_DIR}/LICENSE)
@@ -89,7 +89,7 @@ set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 set(CPACK_DEBIAN_PACKAGE_RELEASE 1)
 set(CPACK_DEBIAN_PACKAGE_SECTION admin)
 set(CPACK_DEBIAN_PACKAGE_PRIORITY optional)
-set(CPACK_DEBIAN_PACKAGE_SUGGESTS "redis-server | valkey-server")
+set(CPACK_DEBIAN_PACKAGE_SUGGESTS "redis-server | valkey-server | postgresql")
 set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
 set(CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA ${packaging}/debian/conffiles ${packaging}/debian/postinst ${packaging}/debian/postrm)
 

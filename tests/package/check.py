@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The packages are what they should be; and one is installed, used, upgraded, removed and purged in a clean Debian root.
-Each takes a lock by a host name over TLS, in a root of its kind."""
+Each takes a lock in Redis and in PostgreSQL by a host name over TLS, in a root of its kind."""
 
 import gzip
 import os
@@ -14,7 +14,7 @@ import debian_root
 import packages
 from other_roots import LikeAlpine, LikeFedora
 from root import BUILD, need_root
-from tls_server import HOST, RAN, TRIAL, tls_server
+from tls_server import HOST, RAN, TRIAL, tls_postgres, tls_server
 
 EXAMPLES = "/usr/share/doc/klock/examples"
 CONFIG = "/etc/klock/klock.toml"
@@ -155,6 +155,16 @@ def check_tls_by_name(root, bundle):
     assert root.run("sh", "-c", TRIAL.replace('--url "$KLOCK_URL"', "")) == RAN
 
 
+def check_postgres(root, bundle):
+    """After check_tls_by_name(). The second user has no entry in /etc/passwd and no home, as in many containers."""
+    with tls_postgres() as (url, authority):
+        login = ("env", "-u", "HOME", f"KLOCK_URL={url}", "PGPASSWORD=secret")
+        assert "no authority" in root.run(*login, "klock", "run", "job", "true", status=77)
+        root.file(bundle).write_bytes(pathlib.Path("/etc/ssl/certs/ca-certificates.crt").read_bytes() + authority.read_bytes())
+        assert root.run(*login, "sh", "-c", TRIAL.replace("env -i", "env -i PGPASSWORD=secret")) == RAN
+        assert root.run(*login, "klock", "run", "job", "--", "id", "-u", uid=54321) == "54321\n"
+
+
 def main():
     need_root()
     os.chdir(packages.TOP)
@@ -182,6 +192,7 @@ def main():
             with kind() as root:
                 root.install(built)
                 check_tls_by_name(root, root.bundle)
+                check_postgres(root, root.bundle)
     return 0
 
 

@@ -19,7 +19,7 @@ PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 ENTER = """
 mount --bind "$0" "$0" || exit 71
 mount -t proc proc "$0/proc" && mount --rbind /dev "$0/dev" && mount --make-rslave "$0/dev" || exit 71
-chroot "$0" "$@" || exit $?
+chroot ${AS_UID:+--userspec="$AS_UID:$AS_UID"} "$0" "$@" || exit $?
 """
 
 
@@ -50,21 +50,23 @@ class Root:
     def file(self, name):
         return self.path / name.lstrip("/")
 
-    def start(self, *command, user=None, **options):
-        """A process in it; ending it ends all that it started."""
+    def start(self, *command, user=None, uid=None, **options):
+        """A process in it; ending it ends all that it started. `uid` is for a root without that user, or without setpriv."""
         if user:
             command = ("setpriv", f"--reuid={user}", f"--regid={user}", "--clear-groups", *command)
         namespaces = ["unshare", "--mount", "--pid", "--fork", "--kill-child"]
         environment = {"PATH": PATH, "LC_ALL": "C.UTF-8", "HOME": f"/home/{user}" if user else "/root", "DEBIAN_FRONTEND": "noninteractive"}
+        if uid:
+            environment["AS_UID"] = f"+{uid}"
         command = [*namespaces, "sh", "-c", ENTER, self.path, *command]
         process = subprocess.Popen(command, env=environment, **{"stdin": subprocess.DEVNULL, **options})
         self.processes.append(process)
         return process
 
-    def run(self, *command, user=None, status=0, timeout=120):
+    def run(self, *command, user=None, uid=None, status=0, timeout=120):
         """What the command printed, having ended with this status."""
         pipe = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True}
-        process = self.start(*command, user=user, **pipe)
+        process = self.start(*command, user=user, uid=uid, **pipe)
         said, _ = process.communicate(timeout=timeout)
         if process.returncode != status:
             raise AssertionError(f"{' '.join(command)}: status {process.returncode}, not {status}\n{said}")

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""A Redis with TLS and a host name, as a managed one has."""
+"""Servers with TLS and a host name, as managed ones have."""
 
 import contextlib
 import pathlib
@@ -7,6 +7,8 @@ import sys
 import tempfile
 
 sys.path.insert(0, str(pathlib.Path(__file__).parents[1] / "e2e"))
+sys.path.insert(0, str(pathlib.Path(__file__).parents[1] / "support"))
+from postgres import Postgres  # noqa: E402
 from support.certificates import Authority  # noqa: E402
 from support.servers import RedisServer  # noqa: E402
 
@@ -28,3 +30,13 @@ def tls_server():
             yield f"rediss://{HOST}:{server.tls_port}", authority.ca
         finally:
             server.kill()
+
+
+@contextlib.contextmanager
+def tls_postgres():
+    """As tls_server(), with a PostgreSQL that wants a password."""
+    with tempfile.TemporaryDirectory() as name:
+        authority = Authority(pathlib.Path(name) / "authority")
+        with Postgres(tls=authority.sign("server", f"DNS:{HOST}"), roles={"app": "secret"},
+                      hba=["hostssl app app 127.0.0.1/32 scram-sha-256"]) as server:
+            yield server.url_of(host=HOST, sslrootcert="system", channel_binding="require"), authority.ca

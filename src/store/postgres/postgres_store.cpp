@@ -2,6 +2,7 @@
 #include "store/postgres/postgres_store.hpp"
 
 #include "config/url/postgres_url.hpp"
+#include "store/postgres/doctor/doctor.hpp"
 #include "store/postgres/postgres_backend.hpp"
 #include "store/postgres/sql/history.hpp"
 #include "store/postgres/sql/marks.hpp"
@@ -48,7 +49,9 @@ class Store final : public LockStore, MarkerStore, NewestStore, History {
                                             std::span<const Holder> holders) override {
     return done(rules::evict_all(backend_, request, holders));
   }
-  Facets facets() override { return {.markers = this, .history = this, .newest = this}; }
+  Facets facets() override {
+    return {.markers = this, .history = this, .diagnostics = &doctor_, .newest = this};
+  }
 
   Result<std::optional<Marker>> marker(const LockName& lock, const std::string& key,
                                        Instant deadline) override {
@@ -82,6 +85,7 @@ class Store final : public LockStore, MarkerStore, NewestStore, History {
   Result<std::vector<Event>> expired_holds(Limits limits);
 
   const MadeTarget target_;
+  Doctor doctor_{target_};
   const std::string description_;
   const std::string prefix_;
   PostgresBackend backend_;

@@ -179,7 +179,8 @@ void Connection::close() {
 
 LoginFacts Connection::login_facts() const {
   PGconn* const connection = handle_.get();
-  return {.over_socket = *PQhostaddr(connection) == '\0',
+  const std::string_view address = PQhostaddr(connection);
+  return {.stays_on_host = address.empty() || address.starts_with("127.") || address == "::1",
           .encrypted = PQsslInUse(connection) == 1,
           .used_password = PQconnectionUsedPassword(connection) == 1,
           .backend_pid = PQbackendPID(connection)};

@@ -31,7 +31,7 @@ using Rows = std::vector<Row>;
 
 // What the login has shown.
 struct LoginFacts {
-  bool over_socket = false;  // a Unix socket
+  bool stays_on_host = false;  // a Unix socket, or a loopback address
   bool encrypted = false;
   bool used_password = false;
   int backend_pid = 0;  // as announced at the login; a pooler makes it up

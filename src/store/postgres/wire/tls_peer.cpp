@@ -30,7 +30,8 @@ std::string bundle_path(const TlsSettings& settings) {
   if (!variable_text("SSL_CERT_DIR").empty()) return X509_get_default_cert_file();
   for (const char* const path :
        {X509_get_default_cert_file(), "/etc/ssl/certs/ca-certificates.crt",
-        "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem", "/etc/ssl/cert.pem"})
+        "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem", "/etc/pki/tls/certs/ca-bundle.crt",
+        "/etc/ssl/ca-bundle.pem", "/etc/pki/tls/cacert.pem", "/etc/ssl/cert.pem"})
     if (access(path, R_OK) == 0) return path;
   return {};
 }

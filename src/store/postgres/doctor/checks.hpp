@@ -1,0 +1,33 @@
+// SPDX-License-Identifier: MIT
+// What the doctor asks a PostgreSQL server, and how it judges the answers. Everything here is pure.
+#pragma once
+
+#include "lease/diagnosis.hpp"
+#include "store/postgres/wire/connection.hpp"
+
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace klock::postgres {
+
+struct CatalogueCheck {
+  const char* subject;
+  std::string sql;  // gives one row, needs no rights, and works from PostgreSQL 10 on
+  std::size_t columns;
+  std::optional<Finding> (*judge)(const Row&);  // nullopt: nothing to tell
+};
+
+// The checks that need only one answer each. Their findings lack the subject.
+std::vector<CatalogueCheck> catalogue_checks();
+
+// `version` is the result of version().
+Finding judge_product(const std::string& version);
+// `url` is Target::url.
+Finding judge_encryption(const PostgresUrl& url, const LoginFacts& login);
+
+// These findings lack the subject too.
+Finding judge_pooler(bool is_pooled);
+Finding judge_schema_version(std::int64_t version);
+
+}  // namespace klock::postgres

@@ -1,0 +1,78 @@
+# SPDX-License-Identifier: MIT
+"""klock doctor on PostgreSQL: finds each fault in a server that really has it, and changes nothing."""
+import subprocess
+
+from support.proc import wait_until
+from test_doctor import examine, severities
+
+# The checks of time depend on how busy the machine is.
+PATIENT = ("--ttl", "10m")
+
+
+def faults(klock, *options):
+    return severities(examine(klock, *(options or PATIENT)), "unknown", "warning", "danger")
+
+
+def test_a_sound_server_and_the_rights_of_its_users(make_postgres, make_klock):
+    server = make_postgres(roles={"guest": "x"})
+    owner, guest = make_klock(server.url), make_klock(server.url_of("guest"))
+    assert faults(owner) == {"persistence": "warning"}
+    assert faults(guest) == {"persistence": "warning", "permissions": "danger"}
+    assert server.psql("SELECT count(*) FROM pg_namespace WHERE nspname = 'klock'") == "0"
+    assert owner.run("run", "n", "true").status == 0
+    server.set("fsync", "on")
+
+    found = examine(owner, *PATIENT)
+    assert list(severities(found, "ok")) == ["server", "encryption", "pooler", "role", "persistence", "replication", "connections",
+                                             "permissions", "schema", "clock", "round trip", "outage"] == list(found)
+    assert found["server"]["what"].startswith("PostgreSQL 1") and found["pooler"]["what"].startswith("none")
+    assert examine(guest)["permissions"]["what"] == "this user lacks USAGE on the schema klock"
+    server.psql("GRANT USAGE ON SCHEMA klock TO guest", "GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA klock TO guest")
+    assert faults(guest) == {}
+    server.psql("REVOKE DELETE ON klock.entries FROM guest")
+    assert examine(guest)["permissions"]["what"] == "this user lacks DELETE on klock.entries"
+    assert server.log().count("ERROR") <= 1  # the first run has looked for the tables
+
+    server.psql("ALTER TABLE klock.entries SET UNLOGGED", "UPDATE klock.version SET version = 99", "ALTER ROLE app CONNECTION LIMIT 4",
+                "ALTER ROLE app SET default_transaction_read_only = on")
+    assert faults(owner) == {"tables": "danger", "schema": "danger", "connections": "warning", "role": "danger"}
+    assert "of the role" in examine(owner)["connections"]["remedy"]
+
+
+def test_standbys(postgres, on_postgres, make_standby, make_klock):
+    standby = make_standby(postgres, synchronous=False)
+    assert faults(on_postgres)["replication"] == "warning"
+    assert "a standby" in examine(make_klock(standby.url))["role"]["what"]
+    postgres.set("synchronous_standby_names", "*")
+    assert "replication" not in faults(on_postgres)
+    standby.stop()
+    wait_until(lambda: postgres.psql("SELECT count(*) FROM pg_stat_replication") == "0", what="the primary misses its standby")
+    assert faults(on_postgres)["replication"] == "danger"
+
+
+def test_the_way_to_the_server_and_who_else_uses_it(postgres, on_postgres, on_pgbouncer, make_klock):
+    assert "waiters poll" in examine(on_pgbouncer)["pooler"]["what"]
+    # This address leads to this host too, but is not a loopback address.
+    assert examine(make_klock(postgres.url_of(host="0.0.0.0")))["encryption"]["severity"] == "warning"
+
+    with subprocess.Popen(postgres.psql_command(), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as migration:
+        print("SELECT pg_backend_pid(), pg_advisory_lock(1);", file=migration.stdin, flush=True)
+        pid = migration.stdout.readline().split("|")[0]
+        assert pid in examine(on_postgres)["advisory locks"]["what"]
+
+    postgres.psql("CREATE DATABASE rdsadmin")
+    assert "write ttl" in examine(on_postgres)["failover"]["remedy"]
+    assert "failover" not in faults(on_postgres)
+
+
+def test_a_server_with_another_name_and_clock(make_postgres, make_klock, wrong_clock):
+    server = make_postgres()
+    server.psql("CREATE FUNCTION public.version() RETURNS text LANGUAGE sql AS $$SELECT 'CockroachDB CCL v23.1.0 (x86_64)'::text$$",
+                "ALTER ROLE app SET search_path = public, pg_catalog", "REVOKE SELECT ON pg_locks FROM PUBLIC")
+    klock = make_klock(server.url)
+    klock.env.update(wrong_clock(-100))
+    found = examine(klock, *PATIENT)
+    assert severities(found, "unknown", "warning") == {"server": "warning", "persistence": "warning", "clock": "warning",
+                                                       "advisory locks": "unknown"}
+    assert found["server"]["what"].startswith("CockroachDB CCL v23.1.0: not PostgreSQL")
+    assert found["clock"]["what"].startswith("100s ahead")

@@ -127,6 +127,15 @@ foreach(server IN LISTS servers)
   endif()
 endforeach()
 
+# With each other PostgreSQL: the logins, the doctor, and every kind of request.
+file(GLOB programs CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/build/servers/postgres-*/root/bin)
+foreach(bin IN LISTS programs)
+  string(REGEX REPLACE ".*/(postgres-[^/]*)/root/bin" "\\1" name ${bin})
+  set(there DEEP COST 30 ENVIRONMENT KLOCK_TEST_POSTGRES=${bin})
+  klock_test(unit.${name} ${there} COMMAND klock_unit_tests --gtest_brief=1 --gtest_filter=PostgresConnection.*)
+  klock_e2e_test(${name} ${there} PYTEST e2e/postgres_store/test_postgres_versions.py)
+endforeach()
+
 # Other distributions build klock with hiredis 1.x, whose reader knows more types.
 file(GLOB hiredis_1 CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/build/tools/hiredis-1/root/usr/lib/*/libhiredis.a)
 if(hiredis_1)

@@ -29,6 +29,11 @@ int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
     const bool plain = !password.empty() && password.find_first_of(",/") == std::string::npos;
     fuzz::require(!plain || shows_password(text), "a password is noticed");
   }
+  if (const auto* const postgres = std::get_if<PostgresUrl>(&*url)) {
+    fuzz::require(postgres->password.empty() || shows_password(text), "a password is noticed");
+    const auto plain = parse_store_url(without_login(text, Keep::user));
+    fuzz::require(!plain || std::get<PostgresUrl>(*plain).password.empty(), "a password is removed");
+  }
   // "scheme://user:password@..." of what was a good URL: nothing of it is shown, good or not.
   if (std::holds_alternative<LocalUrl>(*url) || shows(text) || text.find('@') != std::string::npos) return 0;
   const auto start = text.find("://");

@@ -10,6 +10,7 @@ import socket
 import subprocess
 import sys
 import tempfile
+import weakref
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.append(str(HERE.parent / "e2e"))
@@ -30,6 +31,7 @@ class _Server:
         # Not below pytest's directory, which nobody may not enter.
         self.directory = pathlib.Path(tempfile.mkdtemp(prefix="klock-postgres-", dir="/tmp"))
         give_away(self.directory)
+        self._remove = weakref.finalize(self, shutil.rmtree, self.directory, ignore_errors=True)  # also if the start fails
         self.port = free_port()
         self.popen = None
 
@@ -88,7 +90,7 @@ class _Server:
     def end(self):
         if self.popen:
             self.crash()
-        shutil.rmtree(self.directory)
+        self._remove()
 
     def __enter__(self):
         return self
@@ -128,7 +130,7 @@ class Postgres(_Server):
     def _copy(self, primary):
         shutil.rmtree(self.data)
         subprocess.run(["setpriv", *AS_OWNER, self.programs / "pg_basebackup", "--pgdata", self.data, "--no-sync",
-                        "--checkpoint", "fast", "--write-recovery-conf", "--no-manifest", "--dbname",
+                        "--checkpoint", "fast", "--write-recovery-conf", "--dbname",
                         f"host={primary.directory} port={primary.port} user=postgres application_name=standby{self.port}"],
                        cwd="/", env=ENVIRONMENT, check=True)
 
@@ -200,7 +202,8 @@ class Standby(Postgres):
     def promote(self):
         """Returns when it accepts writes, which wait for no standby."""
         self.set("synchronous_standby_names", "")
-        assert self.psql("SELECT pg_promote()") == "t"
+        subprocess.run(["setpriv", *AS_OWNER, self.programs / "pg_ctl", "promote", "--silent", "--wait", "--pgdata", self.data],
+                       cwd="/", env=ENVIRONMENT, check=True)
 
 
 class PgBouncer(_Server):

@@ -153,7 +153,7 @@ OrMistake<void> add_hosts(std::string_view list, Parameters& parameters) {
 UrlMistake unknown_parameter(const std::string& name, bool may_quote) {
   if (has_item(k_unsupported_parameters, name))
     return {"klock does not support the parameter '" + name + "'", "give klock a URL without it"};
-  if (!may_quote) return {"a parameter after the password is unknown", "in a password write & as %26"};
+  if (!may_quote) return {"a parameter is unknown", "in a password write & as %26, / as %2F and ? as %3F"};
   std::vector<std::string_view> names;
   for (const KnownParameter& known : k_parameters) names.push_back(known.name);
   const std::string nearest(nearest_word(name, names));
@@ -172,7 +172,8 @@ void use_libpq_words(std::string& name, std::string& value) {
 }
 
 OrMistake<void> add_parameters(const std::vector<std::string>& written, Parameters& parameters) {
-  bool follows_password = false;
+  // A password with a plain '/' and '?' turns into parameters, one of which then has the login's '@'.
+  bool may_be_password = join(written, "&").find('@') != std::string::npos;
   for (const std::string& parameter : written) {
     KLOCK_TRY(name, decoded(before_first(parameter, '=')));
     KLOCK_TRY(value, decoded(after_first(parameter, '=')));
@@ -184,11 +185,11 @@ OrMistake<void> add_parameters(const std::vector<std::string>& written, Paramete
     use_libpq_words(name, value);
     const auto* const known = std::find_if(std::begin(k_parameters), std::end(k_parameters),
                                            [&](const KnownParameter& one) { return one.name == name; });
-    if (known == std::end(k_parameters)) return tl::unexpected(unknown_parameter(name, !follows_password));
+    if (known == std::end(k_parameters)) return tl::unexpected(unknown_parameter(name, !may_be_password));
     if (!known->choices.empty() && !has_item(known->choices, value))
       return mistake("klock does not support this value of '" + name + "'",
                      "use one of " + std::string(known->choices));
-    follows_password |= name == "password";
+    may_be_password |= name == "password";
     parameters[name] = std::move(value);
   }
   return {};
@@ -296,7 +297,10 @@ tl::expected<PostgresUrl, UrlMistake> parse_postgres_url(std::string_view text) 
 
 bool has_postgres_password(std::string_view text) {
   const UrlParts parts(text);
-  return !parts.password.empty() ||
+  // A password with a plain '/' makes the URL malformed, but is a password all the same.
+  const bool has_cut_password =
+      parts.place.find(':') < parts.place.rfind('@') && parts.place.find('@') != text.npos;
+  return !parts.password.empty() || has_cut_password ||
          std::any_of(parts.parameters.begin(), parts.parameters.end(), [](const std::string& parameter) {
            return is_parameter(parameter, "password") && !after_first(parameter, '=').empty();
          });

@@ -73,7 +73,7 @@ class NewestWins::Waiter final : public Acquisition {
     KLOCK_TRY(outcome, inner_->attempt(enqueue, deadline, interrupt));
     if (auto* busy = std::get_if<Busy>(&outcome)) {
       const bool is_new = std::exchange(state_, State::queued) != State::queued;
-      if (enqueue && (is_due || is_new)) KLOCK_CHECK(run_.replace_holder(deadline, interrupt));
+      if (enqueue && (is_due || is_new)) run_.warn_once(run_.replace_holder(deadline, interrupt));
       busy->retry_at = std::min(busy->retry_at, run_.next_check_);
     } else if (const auto* lease = std::get_if<Lease>(&outcome)) {
       // This check decides. A newer run that has had the lock before us has recorded itself before that, and
@@ -106,8 +106,12 @@ Result<bool> NewestWins::is_nested(Instant deadline, Interrupt interrupt) const 
   for (KnownToken& known : parse_tokens(values_among_ancestors("KLOCK_HELD")))
     tokens.push_back(std::move(known.token));
   if (tokens.empty()) return false;
-  KLOCK_TRY(state, context_.store->inspect(claim_.lock, deadline, interrupt));
-  return is_among(state.holders, tokens);
+  const auto state = context_.store->inspect(claim_.lock, deadline, interrupt);
+  // If we may not inspect the lock, the first attempt tells: a nested run joins the hold, and never checks
+  // again.
+  if (!state && state.error().kind == ErrorKind::refused) return next_check_ == Instant{};
+  KLOCK_CHECK(state);
+  return is_among(state->holders, tokens);
 }
 
 // Sets `superseded_` if the store knows a newer request. Otherwise it records ours, also if the store has
@@ -151,12 +155,16 @@ Status NewestWins::replace_holder(Instant deadline, Interrupt interrupt) {
                                 {who_am_i(), std::string(k_replaced_by) + describe_us()},
                                 EvictionRequest::How::ask,
                                 deadline - BootClock::now()};
-  // A failure does not end the wait, because the newest run must not be lost. The next check tries again.
-  for (const auto& result : context_.store->evict(request, state.holders))
-    if (!result && !is_transient(result.error().kind) && !std::exchange(has_warned_, true))
-      context_.say.tell(about(claim_.lock.as_typed(), "cannot stop the holder: " + result.error().what,
-                              context_.store->describe(), "waiting for it"));
+  for (const auto& result : context_.store->evict(request, state.holders)) KLOCK_CHECK(result);
   return {};
+}
+
+// A failure to stop the holder does not end the wait, because the newest run must not be lost. The next check
+// tries again.
+void NewestWins::warn_once(const Status& replaced) {
+  if (replaced || is_transient(replaced.error().kind) || std::exchange(has_warned_, true)) return;
+  context_.say.tell(about(claim_.lock.as_typed(), "cannot stop the holder: " + replaced.error().what,
+                          context_.store->describe(), "waiting for it"));
 }
 
 bool is_replacement(const StopRequest& request) {

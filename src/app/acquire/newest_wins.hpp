@@ -37,6 +37,7 @@ class NewestWins {
   Status check(Instant deadline, Interrupt interrupt);
   Result<bool> is_nested(Instant deadline, Interrupt interrupt) const;
   Status replace_holder(Instant deadline, Interrupt interrupt);
+  void warn_once(const Status& replaced);
   std::string describe_us() const;
 
   const Context& context_;

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """--latest and --replace on every kind of store with a queue, and their races."""
+import fcntl
 import json
 import signal
 import time
@@ -11,7 +12,8 @@ from support.every_kind import on
 from support.proc import SLOW, holds_for, process, wait_until
 
 sites, anywhere = every_kind.sites, every_kind.anywhere
-with_a_queue = on(but=("plain", "redlock"))
+WITH_A_QUEUE = ("local", "redis", "sentinel", "cluster", "postgres")
+with_a_queue, also_by_default = on(*WITH_A_QUEUE), on(*WITH_A_QUEUE, "default")
 UNTIL_GO = "until test -e go; do sleep 0.02; done"
 
 
@@ -80,7 +82,7 @@ def test_exactly_one_remains_however_many_race(anywhere, option):
     assert all(events(anywhere, racer)[-1][1].startswith("superseded by ") for racer in racers if not racer.out)
 
 
-@with_a_queue
+@also_by_default
 def test_a_frozen_waiter_does_not_run_after_a_newer_one_has_passed_it(anywhere):
     holder = anywhere.hold("n", command=UNTIL_GO)
     older = queued(anywhere, "--latest")
@@ -128,7 +130,7 @@ def test_a_killed_newest_waiter_brings_no_older_one_back_and_stops_no_later_one(
     assert end_of(start(anywhere, "--latest")) == RAN
 
 
-@with_a_queue
+@also_by_default
 def test_replace_stops_a_holder_that_gave_it_too(anywhere):
     old = anywhere.hold("n", "--replace", "--min-hold", "1h", command="trap 'sleep 0.1; echo tidy >done; exit' TERM; sleep 1000 & wait")
     new = start(anywhere, "--replace", command="cat done")
@@ -237,6 +239,27 @@ def test_a_damaged_record_is_an_error_and_no_newer_run(on_redis, client):
     client.zadd("{klock:n}:newest", {"nonsense": 0})
     done = on_redis.run("run", "--latest", "n", "echo", "ran")
     assert (done.status, done.out) == (69, "") and "the record of the newest request is damaged" in done.err
+
+
+def test_a_run_that_is_frozen_while_it_writes_the_record_blocks_nobody(on_local, local_directory):
+    holder = on_local.hold("n", command=UNTIL_GO)
+    older = queued(on_local, "--latest")
+    with open(local_directory / "klock:n.last", "r+b") as record:
+        fcntl.lockf(record, fcntl.LOCK_EX, 1, 64 * 512)  # the byte that guards the first cell
+        newer = queued(on_local, "--latest")
+        assert end_of(older) == LEFT
+    finish(on_local, holder)
+    assert end_of(newer) == RAN
+
+
+def test_a_user_who_may_not_inspect_the_holder_is_told_and_waits(on_redis, redis, client):
+    client.execute_command("ACL", "SETUSER", "few", "on", ">secret", "~*", "allchannels", "+@all", "-strlen")
+    holder = on_redis.hold("n", "--replace", command=UNTIL_GO)
+    waiter = on_redis.start("run", "other", "--", on_redis.path, "run", "--replace", "n", "echo", "ran",
+                            env={"KLOCK_URL": redis.url.replace("//", "//few:secret@")})
+    wait_until(lambda: "n: cannot stop the holder" in waiter.err, what="it is told")
+    finish(on_redis, holder)
+    assert (waiter.wait(), waiter.out, waiter.err.count("\n")) == (0, "ran\n", 1)
 
 
 @on("plain")

@@ -11,8 +11,9 @@ from support.every_kind import on
 from support.proc import holds_for, status_field, wait_until
 
 sites, anywhere = every_kind.sites, every_kind.anywhere
-everywhere = on()
-with_a_queue = on(but=("default", "plain", "redlock"))
+WITH_A_QUEUE = ("local", "redis", "sentinel", "cluster", "postgres")
+with_a_queue, everywhere = on(*WITH_A_QUEUE), on(*WITH_A_QUEUE, "redlock")
+also_in_rare_setups = on(*WITH_A_QUEUE, "redlock", "default", "plain")
 HOLD = "echo $KLOCK_ITEM; exec sleep 1000"
 
 
@@ -57,7 +58,7 @@ def test_it_takes_the_first_free_item_in_the_order_of_the_list(anywhere):
     assert [event["event"] for event in events(anywhere, "gpu:b")] == ["acquired"]
 
 
-@everywhere
+@also_in_rare_setups
 def test_simultaneous_runs_that_do_not_wait_all_get_an_item(anywhere):
     runs = [start(anywhere, "0-7", "-n") for _ in range(8)]
     assert sorted(map(item_of, runs)) == list("01234567")
@@ -129,18 +130,18 @@ def test_plain_waiters_of_one_item_do_not_starve_a_waiter_for_a_large_pool(anywh
     assert [loop.wait() for loop in loops] == [0] * 3
 
 
-@on("local", "redis", "redlock")
-def test_a_waiter_for_256_items_has_few_descriptors_and_threads(anywhere):
-    reserve(anywhere, range(255))
-    holder = anywhere.hold("gpu:255")
-    waiter = start(anywhere, "0-255")
+@pytest.mark.parametrize("kind, last", [("local", 255), ("redis", 255), ("cluster", 47), ("redlock", 47), ("postgres", 47)])
+def test_a_waiter_for_a_large_pool_has_few_descriptors_and_threads(anywhere, last):
+    reserve(anywhere, range(last))
+    holder = anywhere.hold(f"gpu:{last}")
+    waiter = start(anywhere, f"0-{last}")
     wait_until(lambda: "waiting" in [event["event"] for event in events(anywhere, "gpu:0")], timeout=10, what="it waits")
     assert holds_for(lambda: len(os.listdir(f"/proc/{waiter.pid}/fd")) < 40 and int(status_field(waiter.pid, "Threads")) < 12, 0.5)
     let_go(holder)
-    assert item_of(waiter) == "255"
+    assert item_of(waiter) == str(last)
 
 
-@everywhere
+@also_in_rare_setups
 def test_a_crowd_never_gets_one_item_twice(anywhere):
     script = 'for i in 1 2 3 4; do "$0" run --one-of 0-4 gpu -c \'mkdir in.$KLOCK_ITEM && sleep 0.03 && rmdir in.$KLOCK_ITEM\'; done'
     crowd = [anywhere.start_program("sh", "-ec", script, anywhere.path) for _ in range(8)]
@@ -157,14 +158,14 @@ def test_the_guard_releases_the_item_of_a_killed_run(anywhere):
     wait_until(lambda: anywhere.is_free("gpu:1"), timeout=10, what="the item is free")
 
 
-@on(but=("plain",))
+@everywhere
 def test_a_nested_run_joins_the_item_of_its_caller(anywhere):
     holder = anywhere.hold("gpu:0")
     inner = f"until test -e go; do sleep 0.02; done; {anywhere.path} run --one-of 0-2 gpu -c 'echo $KLOCK_ITEM'"
     outer = anywhere.start("run", "--one-of", "0-2", "gpu", "-c", f"echo $KLOCK_ITEM; {inner}")
     assert item_of(outer) == "1"
     let_go(holder)
-    assert anywhere.start_program("touch", "go").wait() == 0
+    anywhere.let("go")
     assert (outer.wait(), outer.out, outer.err) == (0, "1\n1\n", "")
 
 

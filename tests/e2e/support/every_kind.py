@@ -4,6 +4,7 @@ import contextlib
 import uuid
 
 import pytest
+from postgres import Postgres
 
 from .clusters import Cluster
 from .independent import Independent
@@ -13,7 +14,7 @@ from .servers import RedisServer
 
 KINDS = ["default", "local", "redis", "plain", "sentinel", "cluster", "redlock"]
 MAKERS = {"redis": lambda directory: RedisServer(directory, *WITHOUT_SCRIPTS), "sentinel": Sentinels, "cluster": Cluster,
-          "redlock": lambda directory: Independent(directory, 3)}
+          "redlock": lambda directory: Independent(directory, 3), "postgres": lambda _: Postgres()}
 
 
 def on(*kinds, but=()):

@@ -9,6 +9,7 @@
 #include "app/nesting/hold_places.hpp"
 #include "app/nesting/self_deadlock.hpp"
 #include "app/script/calling_shell.hpp"
+#include "app/script/owner_check.hpp"
 #include "app/script/script_keeper.hpp"
 #include "app/script/stdout_consumer.hpp"
 #include "app/wait_progress.hpp"
@@ -76,6 +77,9 @@ class ShellAcquisition {
     }
     return hand_over(*lease);
   }
+
+  // The context of the configured store, or of the fallback once there is one.
+  const Context& context() const { return fallback_policy_.context(); }
 
  private:
   Status prepare() {
@@ -207,7 +211,7 @@ class ShellAcquisition {
     const bool ends = claim_.detached && fallback_policy_.is_locked();
     text += ends ? shell_export("KLOCK_UNTIL", std::to_string(end_of(lease)), request_.shell)
                  : shell_unset("KLOCK_UNTIL", request_.shell);
-    text += owner_check();
+    if (!claim_.detached && !request_.pid) text += owner_check(shell_.pid(), request_.name, request_.shell);
     auto told = write_stdout(text);
     if (told)
       fallback_policy_.log_fallback();
@@ -245,21 +249,6 @@ class ShellAcquisition {
     return local_time(wall_ms() + (length - age).count()) + ", for " + human_duration(length);
   }
 
-  // Returns a shell command that fails if the hold's owner has ended before our output is evaluated. Returns
-  // "" for a detached hold, with --pid, for fish, and if may_pass_text_on() rules out that the owner only
-  // passes our output on to another shell.
-  std::string owner_check() const {
-    if (claim_.detached || request_.pid || request_.shell == Shell::fish || !may_pass_text_on(shell_.pid()))
-      return {};
-    const std::string message =
-        "klock: " + about(request_.name, "the hold has ended with the subshell or script that acquired it",
-                          {}, "name the shell with --pid $$");
-    const std::string pid = std::to_string(shell_.pid());
-    // `kill` is silenced with 2>&- and not with 2>/dev/null: a system without /proc may lack /dev/null too.
-    return (is_our_proc() ? "test -d /proc/" + pid : "kill -0 " + pid + " 2>&-") + " || { printf '%s\\n' " +
-           shell_quoted(message, request_.shell) + " >&2; (exit " + std::to_string(k_exit_usage) + "); };\n";
-  }
-
   // The Unix time until which an unrenewed lease is sure to last. The first second of a lease counts in full,
   // so that the allowance for drift does not round a lease of one second down to the past.
   std::int64_t end_of(const Lease& lease) const {
@@ -273,8 +262,6 @@ class ShellAcquisition {
   void explain(const std::string& what) const {
     context().say.explain(about(name(), what, context().store->describe(), {}));
   }
-
-  const Context& context() const { return fallback_policy_.context(); }
 
   const AcquireRequest& request_;
   const Settings& settings_;
@@ -309,9 +296,10 @@ ExitResult acquire_for_shell(const AcquireRequest& request) {
   if (!shell) return fail(shell.error());
   const auto context = open_context(request.flags, "acquire");
   if (!context) return fail(context.error());
-  const auto end = ShellAcquisition(request, *context, *signals, *shell).run();
+  ShellAcquisition acquisition(request, *context, *signals, *shell);
+  const auto end = acquisition.run();
   if (end) return *end;
-  return {report_failure(context->say, request.name, context->store->describe(), end.error())};
+  return {report_failure(context->say, request.name, acquisition.context().store->describe(), end.error())};
 }
 
 }  // namespace

@@ -63,7 +63,8 @@ class Flock {
  private:
   ExitResult report_if_failed(const Result<ExitResult>& end) const {
     if (end) return *end;
-    return {report_failure(context_.say, request_.name, context_.store->describe(), end.error())};
+    const Context& failed = fallback_ ? fallback_->context() : context_;
+    return {report_failure(context_.say, request_.name, failed.store->describe(), end.error())};
   }
 
   // For an invocation without a command: forks a child that takes both locks and becomes the keeper, and
@@ -132,7 +133,7 @@ class Flock {
   Result<ExitResult> acquire_and_keep(FlockInvocation& invocation, SignalReader& signals) {
     KLOCK_TRY(claim, claim_for_shell(invocation));
     const Interrupt interrupt{signals.fd()};
-    FallbackPolicy fallback(context_, invocation.is_host_only());
+    FallbackPolicy& fallback = fallback_.emplace(context_, invocation.is_host_only());
     SelfDeadlockCheck own(SelfDeadlockCheck::Purpose::flock, interrupt);
     Overdue overdue;
     HeldLock lock{claim.lock.name};
@@ -170,8 +171,9 @@ class Flock {
   const FlockRequest& request_;
   const Context& context_;
   FlockFile& file_;
-  ProcessFacts shell_;  // the shell whose descriptor is locked
-  Fd ready_;            // open only in the child that is to become the keeper
+  std::optional<FallbackPolicy> fallback_;  // set only in the child that is to become the keeper
+  ProcessFacts shell_;                      // the shell whose descriptor is locked
+  Fd ready_;                                // open only in the child that is to become the keeper
 };
 
 }  // namespace

@@ -90,17 +90,4 @@ Result<ProcessHandle> calling_shell() {
   return shell;
 }
 
-bool may_pass_text_on(pid_t shell) {
-  if (!is_our_proc()) return true;
-  const auto facts = facts_of(shell);
-  if (!facts || !is_shell(*facts)) return false;
-  const auto parent = facts_of(facts->parent);
-  struct stat output {};
-  // Another user's output cannot be seen: it may be a pipe.
-  const bool piped = stat(facts->path("fd/1").c_str(), &output) != 0 || S_ISFIFO(output.st_mode);
-  // A wrapper script may also leave the text in a file for its caller.
-  const bool passes_on = piped || (S_ISREG(output.st_mode) && shares_our_output(*facts));
-  return facts->only_forked || (parent && is_shell(*parent) && passes_on);
-}
-
 }  // namespace klock

@@ -11,8 +11,4 @@ namespace klock {
 // no such process, or it cannot be seen from here; else system.
 Result<ProcessHandle> calling_shell();
 
-// Whether `shell` might only capture our output, print it for another shell, and end. That applies to a
-// subshell, and to a script whose output another shell reads. Always true without /proc.
-bool may_pass_text_on(pid_t shell);
-
 }  // namespace klock

@@ -13,6 +13,7 @@ from support import shells
 from support.mounts import after_mounts
 from support.ports import free_port
 from support.proc import SLOW, wait_until
+from support.runner import NOBODY
 
 WAYS = ["local", "run"]
 UNTIL_LET = "while ! test -e go; do sleep 0.02; done"
@@ -431,3 +432,11 @@ def test_a_maintenance_hold_on_this_host(store, name):
 def test_the_local_store_is_never_away(on_local, name):
     assert on_local.run("run", "--if-unavailable", "run", name, "--", "true").status == 0
     assert [e["event"] for e in log_of(on_local, name, on_local.url)] == ["acquired", "released"]
+
+
+@pytest.mark.parametrize("line", ["klock run {} n true", "klock acquire {} n", "exec 9>f; klock flock {} 9"])
+def test_an_error_of_the_fallback_names_the_fallback(host, line):
+    host.path(f"/run/lock/klock-{NOBODY}").touch()  # root's file, where that user's directory belongs
+    options = f"--url redis://127.0.0.1:{free_port()} --if-unavailable local"
+    done = host.nobody.start_program("sh", "-c", line.format(options) + "; exit")
+    assert done.wait() != 0 and "(local:" in done.err and "redis://" not in done.err, done.err

@@ -98,3 +98,24 @@ def test_sshd_reads(on_local):
 def test_text_that_has_outlived_its_hold_fails(on_local, text):
     script = shells.run(on_local, text + " || exit; echo went on")
     assert (script.status, script.out) == (64, "") and "--pid $$" in script.err
+
+
+PYTHON = f"{sys.executable} -c 'import subprocess, sys; print(subprocess.check_output(sys.argv[1:], text=True))'"
+
+
+@pytest.mark.parametrize("shell, text", [
+    *((shell, f'l=$({PYTHON} klock acquire n) && eval "$l"') for shell in shells.POSIX),
+    ("fish", f"set l ({PYTHON} klock acquire --shell fish n); and eval $l"),
+    ("bash", f". <({PYTHON} klock acquire n)"),
+    ("dash", """eval "$(perl -e 'print `klock acquire n`')" """),
+    ("dash", "su root -s /bin/sh -c 'klock acquire n; true' >text; . ./text"),
+    ("dash", "sh -c 'klock acquire n >text; true'; . ./text")])
+def test_text_that_a_program_has_handed_on_fails(on_local, shell, text):
+    script = shells.run(on_local, text + " || exit; echo went on", shell)
+    assert (script.status, script.out) == (64, "") and "--pid $$" in script.err
+
+
+@pytest.mark.parametrize("other", ["sh", "unshare --pid --fork --mount-proc sh"])
+def test_the_owner_may_hand_the_text_to_another_shell(on_local, other):
+    script = shells.run(on_local, f"""l=$(klock acquire n); {other} -ec "$l"' echo $KLOCK_NAME'; exit""")
+    assert (script.status, script.out, script.err) == (0, "n\n", "")

@@ -1,0 +1,42 @@
+// SPDX-License-Identifier: MIT
+#include "app/script/owner_check.hpp"
+
+#include "output/message.hpp"
+#include "proc/process_kind.hpp"
+#include "proc/procfs.hpp"
+#include "util/exit_status.hpp"
+
+#include <unistd.h>
+
+#include <array>
+
+namespace klock {
+namespace {
+
+// Returns a command that succeeds while the process runs. A process that exits gives up its memory before it
+// closes its output, whereas its pid lasts until its parent has waited for it. The errors are silenced with
+// 2>&- and not with 2>/dev/null, because a system without /proc may lack /dev/null too.
+std::string test_of_life(const std::string& pid) {
+  if (!is_our_proc()) return "kill -0 " + pid + " 2>&-";
+  std::array<char, 64> space{};
+  if (readlink("/proc/self/ns/pid", space.data(), space.size() - 1) < 0) space = {};
+  return "(read -r size rest </proc/" + pid + "/statm && test \"$size\" != 0 || test " +
+         "\"$(cat /proc/sys/kernel/random/boot_id)$(readlink /proc/self/ns/pid)\" != " +
+         shell_quoted(boot_id() + space.data(), Shell::posix) + ") 2>&-";
+}
+
+}  // namespace
+
+std::string owner_check(pid_t owner, const std::string& name, Shell shell) {
+  if (isatty(STDOUT_FILENO) != 0 && is_interactive_shell(facts_of(owner).value_or(ProcessFacts{}))) return {};
+  const std::string pid = std::to_string(owner);
+  const std::string message = "klock: " + about(name, "the hold has ended with the process that acquired it",
+                                                {}, "name the shell with --pid $$");
+  const std::string test = test_of_life(pid) + " || { printf '%s\\n' " + shell_quoted(message, Shell::posix) +
+                           " >&2; (exit " + std::to_string(k_exit_usage) + "); }";
+  if (shell == Shell::fish)
+    return "test $fish_pid = " + pid + "; or /bin/sh -c " + shell_quoted(test, shell) + ";\n";
+  return "test $$ = " + pid + " || " + test + ";\n";
+}
+
+}  // namespace klock

@@ -38,10 +38,8 @@ Result<int> act(const OnceRequest& request, const Context& context) {
   if (request.what == OnceRequest::What::show) return show(request, context, lock, work);
   KLOCK_TRY(markers, context.store->markers());
   KLOCK_TRY(cleared, markers->clear_marker(lock, work.key, store_deadline(context.settings)));
-  if (has_legacy_marker_key(lock, work)) {
-    KLOCK_TRY(old, markers->clear_marker(legacy_lock(lock), work.typed, store_deadline(context.settings)));
-    cleared = cleared || old;
-  }
+  KLOCK_TRY(old, clear_legacy_marker(*context.store, lock, work, store_deadline(context.settings)));
+  cleared = cleared || old;
   if (!cleared) tell_nothing_found(context, request.name, request.once + " has no mark to clear");
   return cleared ? k_exit_ok : k_exit_no;
 }

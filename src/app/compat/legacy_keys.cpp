@@ -151,6 +151,15 @@ Result<std::optional<Marker>> legacy_marker(LockStore& store, const LockName& lo
   return marker;
 }
 
+Result<bool> clear_legacy_marker(LockStore& store, const LockName& lock, const Once& once, Instant deadline) {
+  if (!has_legacy_marker_key(lock, once)) return false;
+  KLOCK_TRY(markers, store.markers());
+  auto cleared = markers->clear_marker(legacy_lock(lock), once.typed, deadline);
+  if (cleared || cleared.error().kind != ErrorKind::refused) return cleared;
+  KLOCK_TRY(marker, legacy_marker(store, lock, once, deadline));
+  return marker ? std::move(cleared) : false;
+}
+
 Result<AcquireResult> acquire_with_legacy_keys(LockStore& store, std::span<Claim> claims,
                                                const WaitPolicy& policy, Interrupt interrupt,
                                                const AcquisitionSteps& steps) {

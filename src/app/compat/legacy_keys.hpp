@@ -32,6 +32,10 @@ bool has_legacy_marker_key(const LockName& lock, const Once& once);
 Result<std::optional<Marker>> legacy_marker(LockStore& store, const LockName& lock, const Once& once,
                                             Instant deadline);
 
+// Removes the marker under the legacy key, and returns whether there was one. A refusal is an error only if
+// legacy_marker() finds the marker, as no other marker keeps our runs from their work.
+Result<bool> clear_legacy_marker(LockStore& store, const LockName& lock, const Once& once, Instant deadline);
+
 // How a caller takes and releases the locks under their normal keys.
 struct AcquisitionSteps {
   std::function<Result<AcquireResult>()> acquire;

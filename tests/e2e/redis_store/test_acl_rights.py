@@ -78,6 +78,14 @@ def test_minimal_rights_find_holds_and_marks_in_an_old_spelling(user):
     assert klock.run(*slot).status == 75, "slots under two keys are not counted together"
 
 
+def test_a_mark_is_cleared_without_rights_to_the_old_spelling(user):
+    klock, name = user("+@all", keys=("~{klock:caf\u00e9*", "~klock:caf\u00e9*", "~klock::*", "&*")), "cafe\u0301"
+    assert klock.run("run", "--once", "k", name, "true").status == 0
+    cleared = klock.run("once", "clear", name, "k")
+    assert (cleared.status, cleared.err) == (0, "")
+    assert klock.run("run", "--once", "k", name, "echo", "ran").out == "ran\n"
+
+
 def test_locks(user, on_redis, redis):
     klock, seen = user(*rights("lock", "channels", "log")), set()
     with commands_of(redis, seen):

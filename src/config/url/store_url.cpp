@@ -408,9 +408,16 @@ bool shows_password(const std::string& text) {
     return has_postgres_password(usual);
   const std::string_view before = std::string_view(text).substr(0, std::min(text.rfind('@'), text.size()));
   if (before.size() == text.size()) return false;
-  const std::size_t start = before.find_last_of(",/") + 1;  // 0 if there is none
-  const std::size_t colon = before.find(':', start);
-  return colon != std::string_view::npos && colon + 1 < before.size();
+  const std::size_t scheme = before.find(":/");
+  const std::size_t start = scheme == before.npos ? 0 : scheme + 1;
+  if (before.substr(start).starts_with("///")) return false;  // a path
+  for (auto colon = before.find(':', start); colon < before.size() - 1; colon = before.find(':', colon + 1)) {
+    const std::size_t end = before.find_first_of(",/", colon);
+    const bool is_port = before.find_first_not_of("0123456789", colon + 1) == end;
+    const bool in_address = before.find(']', colon) < end;
+    if (end == before.npos || !(is_port || in_address)) return true;
+  }
+  return false;
 }
 
 std::string redact_url(const std::string& text) {

@@ -125,8 +125,8 @@ enum class Keep { nothing, user };
 std::string without_login(std::string text, Keep keep);
 
 // Guesses whether `text` has a password, even if `text` is not a valid URL: looks for ":PASSWORD" before the
-// last '@'. Misses a password that contains a ',' or a '/'. In a PostgreSQL URL it also finds the parameter
-// "password".
+// last '@'. Misses a password that looks like a port, such as "123,abc". In a PostgreSQL URL it also finds
+// the parameter "password".
 bool shows_password(const std::string& text);
 
 // Returns the URL for display, with `***` in place of a password. In a malformed URL it hides everything that

@@ -275,10 +275,12 @@ TEST(StoreUrl, ALoginThatIsNotInFrontIsNoUser) {
 }
 
 TEST(StoreUrl, ShowsAPasswordHoweverMalformed) {
-  for (const char* text : {"redlock://h1,alice:s3cret@h2,h3", "redis://a:s3cret@h:x", "a:s3cret@h"})
-    EXPECT_TRUE(shows_password(text)) << text;
   for (const char* text :
-       {"redlock://h1:1,alice@h2,h3", "redis://a@h", "redis://a:@h", "redis://h:1/x", "local:/a", ""})
+       {"redlock://h1,alice:s3cret@h2,h3", "redis://a:s3cret@h:x", "a:s3cret@h", "redis://a:s3,cret@h",
+        "redis://:s3/cret@h", "redlock://a:s3cret@h1,b@h2", "redis://a:123@h"})
+    EXPECT_TRUE(shows_password(text)) << text;
+  for (const char* text : {"redlock://h1:1,alice@h2,h3", "redis://a@h", "redis://a:@h", "redis://h:1/x",
+                           "local:/a", "", "redlock://[::1]:1,alice@h2", "local:/a@b", "unix:///a:b/c@d"})
     EXPECT_FALSE(shows_password(text)) << text;
 }
 

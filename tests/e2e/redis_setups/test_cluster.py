@@ -8,6 +8,7 @@ import pytest
 from support import shells
 from support.clusters import Cluster, slot_of
 from support.contenders import Contenders
+from support.plain_user import WITHOUT_SCRIPTS
 from support.ports import free_port
 from support.proc import SLOW, wait_until
 from support.servers import RedisServer
@@ -434,3 +435,12 @@ def test_contenders_while_masters_are_killed(store, site):
             wait_until(site.is_whole, timeout=60, what="the Cluster is whole")
     fences = contenders.fences()
     assert len(fences) > 180 and len(set(fences)) == len(fences) and contenders.overlaps() <= 3
+
+
+def test_locks_without_scripts_are_listed(calm, common_site):
+    for server in common_site.servers:
+        common_site.client(server).execute_command("ACL", "SETUSER", *WITHOUT_SCRIPTS[1:])
+    names = [f"job{number}" for number in range(6)]
+    for name in names:
+        calm.hold(name, env={"KLOCK_URL": common_site.url.replace("://", "://plain:pw@")})
+    assert calm.run("list", "--names").out.split() == names

@@ -31,6 +31,9 @@ class TransactionLog {
   // Updates the open hold of `event`: its lease now lasts for `life`, and its entry has the state `state`.
   void extend(const Event& event, Milliseconds life, const std::string& state, Interrupt interrupt);
 
+  // The client for the keys that all locks share: the index, the log and the statistics.
+  Client& client();
+
  private:
   // The state of one hash of statistics.
   struct Hash {
@@ -52,7 +55,6 @@ class TransactionLog {
     bool came_before = false;
   };
 
-  Client& client();
   std::optional<Seen> read_state(const Event& event, Instant deadline, Interrupt interrupt);
   const Hash& choose_hash(const Event& event, const Seen& seen, Pipeline& out, Instant deadline,
                           Interrupt interrupt);

@@ -502,11 +502,9 @@ void TransactionSession::try_release(Instant deadline) {
   release_sent_ = false;
 }
 
-// Adds the lock to the index that `klock list` reads. Best effort. On a Cluster it does nothing, because the
-// index lies in another slot.
+// Adds the lock to the index that `klock list` reads. Best effort.
 void TransactionSession::add_to_index(const Seen& seen, Milliseconds life, Instant deadline,
                                       Interrupt interrupt) {
-  if (client_.splits_keys()) return;
   const Milliseconds now(seen.now_us / 1000);  // by the server's clock, like the other entries
   const std::string ends = text(now + life);
   const std::string past = text(now - Milliseconds(1));
@@ -514,7 +512,8 @@ void TransactionSession::add_to_index(const Seen& seen, Milliseconds life, Insta
   out.add({"ZADD", keys_.index, ends, keys_.key});
   out.add({"ZREMRANGEBYSCORE", keys_.index, "-inf", past});
   out.add({"PEXPIRE", keys_.index, k_index_life});
-  static_cast<void>(client_.commands(out, std::min(deadline, BootClock::now() + k_log_time), interrupt));
+  static_cast<void>(
+      log_.client().commands(out, std::min(deadline, BootClock::now() + k_log_time), interrupt));
 }
 
 // Publishes `message` on the channel of `token`, in case its process is listening. Best effort.

@@ -233,19 +233,21 @@ Result<Wake> RedlockSession::wait_for_change(Instant until, Interrupt interrupt)
   return is_early ? Wake::changed : Wake::timeout;
 }
 
-// Gives back every vote that we may have, even on servers that have not answered. Waits for each server that
-// has or may have voted for us, but at most k_grace after the first answer. If we exited before telling such
-// a server, its vote would stay for a whole lease.
+// Gives back every vote that we may have, even on servers that have not answered. If we exited before telling
+// such a server, its vote would stay for a whole lease. So this waits for each server that has voted for us,
+// and then for k_grace more if a silent server may have done so.
 Instant RedlockSession::return_votes(Instant deadline) {
   servers_.interrupt();
   const Instant until = std::min(deadline, BootClock::now() + server_time_);
   bool interrupted = false;
-  servers_.ask<Released>(
-      [until](redis::ScriptSession& session, std::size_t, Interrupt over) {
-        return session.return_vote(until, over);
-      },
-      [this](const Answers<Released>& answers) { return with_all_of_ours(has_answered(answers)); },
-      {until, k_grace, true}, Interrupt{}, interrupted);
+  servers_.ask<Released>([until](redis::ScriptSession& session, std::size_t,
+                                 Interrupt over) { return session.return_vote(until, over); },
+                         [this](const Answers<Released>& answers) {
+                           for (std::size_t i = 0; i < answers.size(); ++i)
+                             if (ours_[i] && !answers[i]) return Enough::no;
+                           return with_all_of_ours(has_answered(answers));
+                         },
+                         {until, k_grace, true}, Interrupt{}, interrupted);
   ours_.assign(names_.size(), false);
   unheard_ = ours_;
   holding_ = joined_ = false;

@@ -10,8 +10,9 @@ from support import shells
 from support.contenders import Contenders
 from support.foreign import start_node, unlock
 from support.independent import Independent
+from support.ports import free_port
 from support.proc import SLOW, alive, holds_for, wait_until
-from support.servers import FalseServer
+from support.servers import FalseServer, Proxy
 
 
 @pytest.fixture
@@ -343,3 +344,13 @@ def test_with_a_server_down_one_of_those_who_start_together_runs(store, site):
     tick = 'for j in 1 2 3; do "$0" run -n -E 0 --min-hold 1m t$i echo $i & done; wait'
     done = store.start_program("sh", "-c", f"for i in $(seq 60); do {tick}; done", store.path)
     assert done.wait(120) == 0 and done.out.split() == [str(i) for i in range(1, 61)]
+
+
+def test_a_distant_server_gets_its_vote_back(make_klock, make_redis):
+    """Only the distant server can decide the vote, and it does not know the script that takes a vote back."""
+    near, distant = make_redis(), make_redis()
+    near.client().set("klock:n", "other", px=600_000)
+    with Proxy(distant, 0.25) as proxy:
+        klock = make_klock(f"redlock://127.0.0.1:{near.port},127.0.0.1:{free_port()},127.0.0.1:{proxy.port}")
+        assert klock.run("run", "-n", "--ttl", "10m", "n", "true").status == 75
+        assert distant.client().info("commandstats").get("cmdstat_set") and not distant.client().exists("klock:n")

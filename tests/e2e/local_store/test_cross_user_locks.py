@@ -368,3 +368,36 @@ def test_a_file_that_is_skipped_for_want_of_home_is_named(host):
     for words in without_home, with_roots_home:
         told = host.nobody.start_program(*words)
         assert told.wait() == 0 and "/var/lib/work/.config/klock/klock.toml is not read" in told.err
+
+
+@pytest.mark.parametrize("user", ["root", "nobody"])
+def test_a_container_with_a_boot_id_of_its_own_keeps_its_hold(host, user):
+    shell(host.root, "echo 11111111-2222-3333-4444-555555555555 >id; unshare --mount sh -ec "
+                     "'mount --bind id /proc/sys/kernel/random/boot_id; klock acquire --for 1h n'")
+    assert not gets(getattr(host, user))
+    assert host.root.run("force-release", "--yes", "n").status == 0 and gets(getattr(host, user))
+
+
+def guest_of(host, outer):
+    """A reader of nobody's that is nested in the READER `outer`, but is not stopped with its command."""
+    token = wait_until(lambda: outer.out.split()[1:], what="the token")[0]
+    return host.nobody.hold("n", "-s", env={"KLOCK_HELD": token})
+
+
+READER = {"command": "echo $KLOCK_TOKEN; exec sleep 1000"}
+
+
+def test_a_forced_release_reaches_every_nested_reader_of_another_user(host):
+    outers = [host.root.hold("n", "-s", **READER) for _ in range(4)]
+    guests = [guest_of(host, outer) for outer in outers[:3]]
+    assert host.root.run("force-release", "--yes", "-w", "5", "n", timeout=20).status == 0
+    assert [run.wait() for run in outers + guests] == [79] * 7
+
+
+def test_a_request_that_cannot_reach_a_nested_run_is_an_error(host):
+    first = host.nobody.hold("n", "-s")  # makes the file, whose times only its owner may set
+    guest = guest_of(host, host.daemon.hold("n", "-s", **READER))
+    end(first)
+    forced = host.daemon.run("force-release", "--yes", "-w", "1", "n")
+    assert forced.status == 77 and "as root" in forced.err and guest.status is None
+    assert host.root.run("force-release", "--yes", "n").status == 0 and guest.wait() == 79

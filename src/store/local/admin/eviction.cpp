@@ -5,6 +5,7 @@
 #include "store/local/cross_user/other_users.hpp"
 #include "store/local/lockfile/file_ownership.hpp"
 #include "store/local/lockfile/holder_table.hpp"
+#include "util/backoff.hpp"
 
 #include <sys/fsuid.h>
 
@@ -14,6 +15,9 @@
 
 namespace klock {
 namespace {
+
+// A process reads a stop request within this time, even if it has no inotify watch and polls once a second.
+constexpr Duration k_reading_time = std::chrono::seconds(2);
 
 // Opens the lock file and locks its byte `edit`, so that nobody else can remove the file or become its holder
 // while we have it open. Returns nullptr if there is no such file.
@@ -226,13 +230,20 @@ class CrossUserEviction {
 
   // `results` come from evict_in() on our own directory. This function updates them.
   void run(std::span<const Holder> holders, EvictionResults& results) {
+    if (only_asks()) with_guests_ = lock_.holds_with_guests().value_or(with_guests_);
     for (std::size_t i = 0; i < results.size(); ++i)
       if (results[i] && results[i]->outcome != Eviction::foreign)
         if (auto added = add(holders[i], results[i]); !added)
           results[i] = tl::unexpected(std::move(added).error());
     for (const auto& [owner, targets] : by_directory_) evict_as(owner.first, owner.second, targets);
-    for (const Target& target : targets_)
+    // The cross-user file keeps only the last stop request, so the holds that depend on it come last, and
+    // each gets time to read its request.
+    std::ranges::stable_partition(targets_,
+                                  [this](auto& one) { return !with_guests_.contains(one.hold->fence); });
+    for (const Target& target : targets_) {
       if (*target.result) *target.result = finish(*target.hold);
+      if (*target.result && &target != &targets_.back()) await_guests(target.hold->fence);
+    }
   }
 
  private:
@@ -246,11 +257,12 @@ class CrossUserEviction {
   Status add(const Holder& shown, Result<EvictionResult>& result) {
     const bool told = result->outcome == Eviction::done;
     // A reader or slot holder that already has the stop request need not be searched for among all public
-    // holds, unless it has a reservation link to remove.
-    if (only_asks() && told && index_in_fingerprint(shown)) {
+    // holds, unless it has guests, or a reservation link to remove.
+    if (only_asks() && told && index_in_fingerprint(shown) && !with_guests_.contains(shown.fence)) {
       KLOCK_TRY(reserved, lock_.reservation_of(shown.id));
-      if (!reserved) return lock_.tell_to_stop(shown.fence);
+      if (!reserved) return {};
     }
+    if (told) told_.insert(shown.fence);
     KLOCK_TRY(hold, find(shown));
     if (hold == nullptr) return {};
     if (!told && geteuid() != 0 && geteuid() != hold->uid)
@@ -282,7 +294,7 @@ class CrossUserEviction {
 
   // Ends the `wanted` holds in the lock directory `path`, with the file rights of their user `uid`. Only
   // errors are stored in their results.
-  void evict_as(uid_t uid, const std::string& path, const ResultsByFence& wanted) const {
+  void evict_as(uid_t uid, const std::string& path, const ResultsByFence& wanted) {
     const AsUser user(uid);
     const LockDirectory theirs(path);
     std::vector<Holder> holders = inspect_lock(theirs, request_.lock).value_or(LockState{}).holders;
@@ -291,6 +303,7 @@ class CrossUserEviction {
                   [&](const Holder& holder) { return !holder.id.empty() && !wanted.contains(holder.fence); });
     const EvictionResults results = evict_in(theirs, request_, holders);
     for (std::size_t i = 0; i < results.size(); ++i) {
+      if (results[i] && results[i]->outcome == Eviction::done) told_.insert(holders[i].fence);
       if (results[i]) continue;
       const auto found = wanted.find(holders[i].fence);
       *(found != wanted.end() ? found : wanted.begin())->second = results[i];
@@ -303,8 +316,22 @@ class CrossUserEviction {
       return EvictionResult{outcome};
     }
     if (hold.id.empty()) return EvictionResult{Eviction::foreign};
-    KLOCK_CHECK(lock_.ask_stop(hold));  // also reaches other users' runs that have joined the hold
-    return EvictionResult{Eviction::done};
+    const bool needs_request =
+        with_guests_.contains(hold.fence) || !(hold.until || told_.contains(hold.fence));
+    KLOCK_TRY(is_asked, lock_.ask_stop(hold));
+    if (is_asked || !needs_request) return EvictionResult{Eviction::done};
+    return failure(ErrorKind::refused,
+                   "a process of the hold cannot be asked to stop: may not change " + lock_.path(),
+                   "repeat this as root");
+  }
+
+  // Waits until the guests of a hold have left, or have had the time to read their stop request.
+  void await_guests(std::uint64_t fence) {
+    const Instant limit = BootClock::now() + k_reading_time;
+    for (Backoff pauses(std::chrono::milliseconds(2), std::chrono::milliseconds(200));
+         with_guests_.contains(fence) && BootClock::now() < limit &&
+         lock_.holds_with_guests().value_or(with_guests_).contains(fence);)
+      sleep_until(BootClock::now() + pauses.next(), {});
   }
 
   const EvictionRequest& request_;
@@ -312,6 +339,8 @@ class CrossUserEviction {
   CrossUserLock lock_;
   std::optional<std::map<std::pair<std::uint64_t, pid_t>, PublicHold>> holds_;  // read when first needed
   std::vector<Target> targets_;
+  std::set<std::uint64_t> with_guests_;  // see CrossUserLock::holds_with_guests(); empty unless only_asks()
+  std::set<std::uint64_t> told_;         // the fences of the holds that have the request in their lock file
   std::map<uid_t, std::set<std::string>> process_directories_;
   std::map<std::pair<uid_t, std::string>, ResultsByFence> by_directory_;
 };

@@ -44,9 +44,9 @@ timespec time_of(std::uint64_t fence) {
   return {static_cast<time_t>(fence / 1'000'000), static_cast<long>(fence % 1'000'000 * 1000)};
 }
 
-void put_stop_time(const Fd& file, std::uint64_t fence) {
+[[nodiscard]] bool put_stop_time(const Fd& file, std::uint64_t fence) {
   const std::array<timespec, 2> times{timespec{}, time_of(fence)};
-  futimens(file.get(), times.data());
+  return futimens(file.get(), times.data()) == 0;
 }
 
 bool has_stop_time(const Fd& file, std::uint64_t fence) {
@@ -296,17 +296,24 @@ Status CrossUserLock::enter_to_end(const PublicHold& hold) {
   return {};
 }
 
-Status CrossUserLock::ask_stop(const PublicHold& hold) {
+Result<bool> CrossUserLock::ask_stop(const PublicHold& hold) {
   KLOCK_CHECK(enter_to_end(hold));
-  put_stop_time(file_, hold.fence);
+  const bool is_put = !file_ || put_stop_time(file_, hold.fence);
   leave();
-  return {};
+  return is_put;
 }
 
-Status CrossUserLock::tell_to_stop(std::uint64_t fence) {
+Result<std::set<std::uint64_t>> CrossUserLock::holds_with_guests() {
   KLOCK_CHECK(open(Want::existing));
-  if (file_) put_stop_time(file_, fence);
-  return {};
+  std::set<std::uint64_t> fences;
+  if (!file_ || !has_joined_tag(file_.get())) return fences;
+  const std::vector<PublicHold> all = read_holds();
+  std::set<std::pair<std::uint64_t, uid_t>> owners;
+  for (const PublicHold& one : all)
+    if (!one.joined) owners.emplace(one.fence, one.uid);
+  for (const PublicHold& one : all)
+    if (!owners.contains({one.fence, one.uid})) fences.insert(one.fence);
+  return fences;
 }
 
 bool CrossUserLock::is_asked_to_stop() const {
@@ -319,9 +326,9 @@ Result<bool> CrossUserLock::evict(const PublicHold& hold) {
   const std::vector<PublicHold> processes = all_holder_tags(file_.get());
   bool gone = hold.id.empty() ? !file_ || !processes.empty()
                               : std::none_of(processes.begin(), processes.end(), is_same_hold);
+  // Without k_evicted the hold's processes would restore the file, and go on.
   if (!gone && std::all_of(processes.begin(), processes.end(), is_same_hold) &&
-      leads_to(AT_FDCWD, path_, file_)) {
-    put_stop_time(file_, k_evicted);
+      leads_to(AT_FDCWD, path_, file_) && put_stop_time(file_, k_evicted)) {
     if (hold.mode == Mode::slots) unlinkat(directory_.get(), slot_name(hold.slot).c_str(), 0);
     gone = unlinkat(directory_.get(), name_.c_str(), 0) == 0 || errno == ENOENT;
   }

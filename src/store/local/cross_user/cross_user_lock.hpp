@@ -10,6 +10,7 @@
 
 #include <functional>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -72,11 +73,14 @@ class CrossUserLock {
   // true, the file stays for a waiter, which will call leave() or tidy() later.
   void leave(const std::function<bool()>& is_wanted = {});
 
-  // Ends the reservation of `hold`, and tells its processes to stop. The stop request is silently lost unless
-  // we own the cross-user file or are root. That file keeps only the last stop request.
-  Status ask_stop(const PublicHold& hold);
-  // Tells the processes of the hold with this fence to stop, and leaves reservations alone.
-  Status tell_to_stop(std::uint64_t fence);
+  // Ends the reservation of `hold`, and tells its processes to stop. Returns false if they cannot be told,
+  // which needs the cross-user file's owner or root. That file keeps only the last stop request.
+  Result<bool> ask_stop(const PublicHold& hold);
+
+  // The fences of the holds that have a guest: a joined run of another user than the holder, or one whose
+  // holder has left. Only ask_stop() is sure to reach a guest.
+  Result<std::set<std::uint64_t>> holds_with_guests();
+
   bool is_asked_to_stop() const;
 
   // Takes `hold` away, even from a frozen process, by removing the cross-user file. Returns true if the hold

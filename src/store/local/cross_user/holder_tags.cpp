@@ -42,29 +42,36 @@ bool is_any_locked(int fd, ByteRange range) {
   return find_lock(fd, range, ByteLock::exclusive, found) != 0 || found.has_value();
 }
 
-// Returns one of the locked bytes in `range`. Returns nullopt if there is none, or if the kernel reports a
-// lock on several bytes, which is another program's.
-std::optional<off_t> some_locked_byte(int fd, ByteRange range) {
-  std::optional<ForeignLock> found;
-  if (range.length > 0) find_lock(fd, range, ByteLock::exclusive, found);
-  if (!found || found->range.length != 1) return std::nullopt;
-  return found->range.start;
-}
-
-// Returns the `place` byte of every holder tag. The kernel reports an arbitrary lock in a range, so the parts
-// before and after that lock are searched again.
-std::vector<off_t> tag_bytes(int fd) {
+// Returns up to `most` of the bytes in `all` that have a lock of their own. The kernel reports an arbitrary
+// lock in a range, so the parts before and after that lock are searched again. A lock on several bytes is
+// another program's.
+std::vector<off_t> locked_bytes(int fd, ByteRange all, std::size_t most = SIZE_MAX) {
   std::vector<off_t> bytes;
-  for (std::vector<ByteRange> unsearched{{0, k_details_at}}; !unsearched.empty();) {
+  for (std::vector<ByteRange> unsearched{all}; !unsearched.empty() && bytes.size() < most;) {
     const ByteRange range = unsearched.back();
     unsearched.pop_back();
-    const auto byte = some_locked_byte(fd, range);
-    if (!byte) continue;
-    bytes.push_back(*byte);
-    unsearched.push_back({range.start, *byte - range.start});
-    unsearched.push_back({*byte + 1, range.start + range.length - *byte - 1});
+    std::optional<ForeignLock> found;
+    find_lock(fd, range, ByteLock::exclusive, found);
+    if (!found) continue;
+    const auto [start, length] = found->range;
+    if (length == 1) bytes.push_back(start);
+    if (start > range.start) unsearched.push_back({range.start, start - range.start});
+    // This compares last bytes, because the offset after the last detail does not fit into off_t.
+    const off_t last = range.start + (range.length - 1);
+    if (length != 0 && start + (length - 1) < last)
+      unsearched.push_back({start + length, last - (start + (length - 1))});
   }
   return bytes;
+}
+
+std::optional<off_t> some_locked_byte(int fd, ByteRange range) {
+  const std::vector<off_t> bytes = locked_bytes(fd, range, 1);
+  return bytes.empty() ? std::nullopt : std::optional(bytes.front());
+}
+
+// Returns the `place` byte of every holder tag.
+std::vector<off_t> tag_bytes(int fd) {
+  return locked_bytes(fd, {0, k_details_at});
 }
 
 std::string id_at(off_t byte) {
@@ -128,6 +135,10 @@ bool has_conflicting_tag(int fd, const PublicHold& public_hold) {
 std::optional<PublicHold> any_holder_tag(int fd, Mode mode) {
   const auto byte = some_locked_byte(fd, places_of(mode));
   return byte ? read_holder_tag(fd, *byte) : std::nullopt;
+}
+
+bool has_joined_tag(int fd) {
+  return is_any_locked(fd, {values_of(Detail::joined, 0).start, off_t{1} << (k_tag_bits + k_value_bits)});
 }
 
 std::vector<PublicHold> all_holder_tags(int fd) {

@@ -35,6 +35,9 @@ bool has_conflicting_tag(int fd, const PublicHold& public_hold);
 
 // Returns an arbitrary holder tag of this mode.
 std::optional<PublicHold> any_holder_tag(int fd, Mode mode);
+// Whether any holder tag belongs to a run that has joined a hold. This takes one query.
+bool has_joined_tag(int fd);
+
 std::vector<PublicHold> all_holder_tags(int fd);
 // The ids of all holder tags. This needs about a fifth of the kernel queries of all_holder_tags().
 std::vector<std::string> holder_tag_ids(int fd);

@@ -36,6 +36,7 @@ std::string link_text(const PublicHold& reservation) {
   text.add("since_ns", reservation.since.time_since_epoch().count());
   text.add("until_ns", reservation.until->time_since_epoch().count());
   text.add("boot_id", boot_id());
+  text.add("made_ms", wall_ms());
   text.add_flag("cooldown", reservation.cooldown);
   text.add("directory", reservation.directory, k_longest_link / 2);
   return text.take();
@@ -73,7 +74,8 @@ std::optional<PublicHold> read_reservation(const Fd& directory, const std::strin
   reservation.cooldown = object.flag("cooldown");
   reservation.directory = object.text("directory");
   const Instant until{Duration(object.number("until_ns"))};
-  const bool this_boot = may_be_this_boot(object.text("boot_id"), reservation.since);
+  const bool this_boot =
+      may_be_this_boot(object.text("boot_id"), reservation.since, object.number("made_ms"));
   reservation.until = this_boot && until - BootClock::now() <= k_longest_reservation ? until : Instant{};
   return reservation;
 }

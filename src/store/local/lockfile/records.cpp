@@ -244,9 +244,12 @@ std::optional<StopRecord> read_stop(const LockFile& file, const std::string& id,
       id, {object.text("by"), object.text("reason"), object.flag("released")}, object.flag("removed")};
 }
 
-bool may_be_this_boot(const std::string& boot, Instant since) {
-  if (boot.empty() || boot_id().empty()) return since <= BootClock::now();
-  return boot == boot_id();
+bool may_be_this_boot(const std::string& boot, Instant since, std::int64_t since_wall_ms) {
+  const Instant now = BootClock::now();
+  if (boot.empty() || boot_id().empty()) return since <= now;
+  if (boot == boot_id()) return true;
+  const std::int64_t booted_ms = wall_ms() - std::chrono::floor<Milliseconds>(now.time_since_epoch()).count();
+  return since <= now && since_wall_ms > std::max<std::int64_t>(booted_ms, 0);
 }
 
 std::optional<Instant> reserved_until(const LockFile& file, const HoldRecord& record, HolderIndex index) {
@@ -254,7 +257,8 @@ std::optional<Instant> reserved_until(const LockFile& file, const HoldRecord& re
   const Instant until{Duration(record.reserved_until_ns)};
   const Instant now = BootClock::now();
   if (until <= now || until - now > k_longest_reservation) return std::nullopt;
-  if (!may_be_this_boot(record.boot_id, Instant(Duration(record.acquired_ns)))) return std::nullopt;
+  if (!may_be_this_boot(record.boot_id, Instant(Duration(record.acquired_ns)), record.since_wall_ms))
+    return std::nullopt;
   if (read_stop(file, record.id, index)) return std::nullopt;
   return until;
 }

@@ -104,9 +104,11 @@ Delivery put_stop(LockFile& file, const StopRecord& record, HolderIndex index = 
 std::optional<StopRecord> read_stop(const LockFile& file, const std::string& id,
                                     HolderIndex index = k_exclusive_index);
 
-// Whether a hold that began at `since`, in the boot with the id `boot`, may belong to the current boot. If
-// either boot id is unknown, the answer is true unless `since` is in the future.
-bool may_be_this_boot(const std::string& boot, Instant since);
+// Whether a hold may belong to the current boot. It began at `since` and at `since_wall_ms` (0: unknown),
+// under the boot id `boot`. Another id proves no reboot, because LXC and systemd-nspawn give each container
+// its own. Such a hold counts if both clocks put its start within this boot. If either id is unknown, the
+// boot clock alone decides.
+bool may_be_this_boot(const std::string& boot, Instant since, std::int64_t since_wall_ms);
 
 // When the record's reservation ends. nullopt: there is none, it has ended, it is from another boot or
 // implausibly long, or there is a stop request for the hold.

@@ -6,7 +6,9 @@
 #include "proc/procfs.hpp"
 #include "store/local/cross_user/holder_tags.hpp"
 #include "store/local/cross_user/reservation_links.hpp"
+#include "store/local/lockfile/records.hpp"
 #include "support/local_fixture.hpp"
+#include "util/files/byte_locks.hpp"
 #include "util/text/digest.hpp"
 #include "util/text/json_text.hpp"
 
@@ -118,6 +120,25 @@ TEST_F(CrossUserLockTest, WithoutABootIdAStartInTheFutureIsOfAnEarlierBoot) {
   EXPECT_FALSE(is_believed("", std::chrono::hours(1)));
   EXPECT_FALSE(is_believed("another", Duration::zero()));
   EXPECT_TRUE(is_believed(boot_id(), std::chrono::hours(1)));
+}
+
+TEST(BootOfAHold, AnotherBootIdCountsOnlyIfBothClocksFitThisBoot) {
+  const Instant now = BootClock::now();
+  const std::int64_t uptime_ms = std::chrono::floor<Milliseconds>(now.time_since_epoch()).count();
+  EXPECT_TRUE(may_be_this_boot("another", now, wall_ms()));
+  EXPECT_FALSE(may_be_this_boot("another", now, wall_ms() - uptime_ms - 10'000));
+  EXPECT_FALSE(may_be_this_boot("another", now + std::chrono::hours(1), wall_ms()));
+}
+
+TEST_F(CrossUserLockTest, AnotherProgramsByteLockHidesNoHolderBesideIt) {
+  const Fd foreign = file();
+  ASSERT_EQ(try_lock_bytes(foreign.get(), {0, 100}, ByteLock::shared), 0);
+  const Fd holder = file();
+  ASSERT_EQ(put_holder_tag(holder.get(), public_hold(7)), 0);
+  const auto tags = all_holder_tags(file().get());
+  ASSERT_EQ(tags.size(), 1U);
+  EXPECT_EQ(tags[0].fence, 7U);
+  EXPECT_TRUE(any_holder_tag(file().get(), Mode::exclusive));
 }
 
 TEST_F(CrossUserLockTest, NobodyIsAdmittedBesideAConflictingHold) {

@@ -72,8 +72,13 @@ Fd above_stdio(Fd fd) {
 
 void close_descriptors_of_klock(const std::vector<int>& kept) {
   const auto unwanted = [&](int fd) { return !is_among(kept, fd) && is_close_on_exec(fd); };
-  // Without /proc we cannot list the descriptors, so the inherited ones are closed too.
-  if (!close_each(unwanted)) close_all_but(kept);
+  if (close_each(unwanted)) return;
+  // Without /proc we cannot list the descriptors, and the limit on their numbers may be a billion.
+  constexpr int k_most_tried = 1024;
+  std::vector<int> spared = kept;
+  for (int fd = STDERR_FILENO + 1; fd < k_most_tried; ++fd)
+    if (fcntl(fd, F_GETFD) == 0) spared.push_back(fd);
+  close_all_but(spared);
 }
 
 void close_descriptors_of_caller() {

@@ -16,7 +16,7 @@ Fd above_stdio(Fd fd);
 
 // Closes every close-on-exec descriptor except `kept`. Those are the ones that the klock process has opened;
 // in a forked child they would keep klock's connection to the store open after klock's death. Inherited
-// descriptors stay open, except that without /proc those above 2 are closed too.
+// descriptors stay open, except that without /proc those from 1024 on are closed too.
 void close_descriptors_of_klock(const std::vector<int>& kept);
 
 // Closes the descriptors above 2 that klock has inherited from its caller. Close-on-exec descriptors stay

@@ -1,8 +1,11 @@
 # SPDX-License-Identifier: MIT
 """A chroot without /proc, and a service that sees only a part of it. Needs root."""
+import signal
+
 import pytest
 from support import shells
 from support.mounts import after_mounts
+from support.proc import holds_for, wait_until
 
 NONE, ONLY_PROCESSES = "-t tmpfs", "-t proc -o subset=pid"
 
@@ -65,3 +68,12 @@ def test_a_file_that_stays_locked_without_a_keeper_is_told(with_proc, redis):
 
 def test_the_doctor_warns(with_proc, on_local):
     assert "mount /proc" in with_proc(NONE).run("doctor").out and "/proc" not in on_local.run("doctor").out
+
+
+def test_a_command_that_has_waited_inherits_its_descriptors(with_proc, on_local):
+    holder = on_local.hold("n")
+    script = shells.start(with_proc(NONE), "exec 7>&1; klock run n sh -c 'echo ran >&7'; exit")
+    wait_until(lambda: on_local.waiters("n") == 1, what="it waits")
+    assert holds_for(lambda: script.status is None, 0.3)
+    holder.send(signal.SIGTERM)
+    assert (script.wait(), script.out) == (0, "ran\n")

@@ -130,7 +130,14 @@ Result<bool> FlockFile::lock(bool shared, Instant limit) {
     else if (code != 0)
       return failure(code == ENOLCK || code == ENOMEM ? ErrorKind::system : ErrorKind::bad_descriptor,
                      std::string("cannot lock the file: ") + std::strerror(code));
-    KLOCK_CHECK(open_as(access));
+    Fd previous = std::move(opened_);
+    const Status reopened = open_as(access);
+    if (reopened) continue;
+    // If the directory is gone too, there is no other file to lock, so the removed one has to do.
+    if (code != 0 || ::access(path_.c_str(), F_OK) == 0 || errno != ENOENT)
+      return tl::unexpected(reopened.error());
+    opened_ = std::move(previous);
+    return true;
   }
 }
 

@@ -93,12 +93,13 @@ Keepers::Keepers(const std::string& name) {
     addresses_.insert(listing.substr(at, listing.find('\n', at) - at));
 }
 
-bool Keepers::settle(bool shared) const {
-  const Instant deadline = BootClock::now() + k_answer_time;
+bool Keepers::settle(bool shared, const std::string& file, Instant limit) const {
+  const Instant deadline = std::min(limit, BootClock::now() + k_answer_time);
   bool are_sure = true;
   for (const std::string& address : addresses_)
     if (!shared || contains(address, "/x/"))
-      if (const auto answer = ask_keeper(address, deadline)) are_sure &= answer->byte != k_unsure;
+      if (const auto answer = ask_keeper(address, deadline))
+        are_sure &= answer->byte != k_unsure || !(file.empty() || contains(address, "/" + file + "/"));
   return are_sure;
 }
 

@@ -47,9 +47,9 @@ class Keepers {
   bool is_empty() const { return addresses_.empty(); }
 
   // Waits until the keepers whose file locks have ended have released. With `shared`, only the keepers of
-  // exclusive locks are asked. Returns false if a keeper cannot see who has locked the file; that keeper will
-  // release only when it finds the file free.
-  bool settle(bool shared) const;
+  // exclusive locks are asked. Gives up at `limit`. Returns false if a keeper of `file` (a FileLock::file;
+  // "": any file) cannot see who has locked it; that keeper will release only when it finds the file free.
+  bool settle(bool shared, const std::string& file = {}, Instant limit = k_never) const;
 
   // Like settle(), but asks only the keeper of `lock` in `place`, or in any place if `place` is empty. If the
   // lock is still held, returns the keeper's pid, which is 0 for a keeper in another container. Only a keeper

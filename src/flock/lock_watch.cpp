@@ -22,14 +22,20 @@ bool still_uses(const FileLockUser& user, const FileLock& lock) {
 }
 
 // The kernel hands out /proc/locks page by page, and skips a line if another lock ends between two pages. So
-// one reading without our lock proves nothing, and we read up to three times.
-std::vector<FileLock> listed_holders(const FileLock& lock) {
+// one reading without our lock proves nothing, and we read up to `readings` times.
+std::vector<FileLock> listed_holders(const FileLock& lock, int readings = 3) {
   std::vector<FileLock> holders;
-  for (int reading = 0; reading < 3 && std::find(holders.begin(), holders.end(), lock) == holders.end();
-       ++reading)
+  for (int reading = 0;
+       reading < readings && std::find(holders.begin(), holders.end(), lock) == holders.end(); ++reading)
     for (FileLock& seen : locks_on(lock.file))
       if (!seen.waits) holders.push_back(std::move(seen));
   return holders;
+}
+
+bool is_in_list(const FileLock& lock) {
+  constexpr int k_readings = 10;
+  const std::vector<FileLock> holders = listed_holders(lock, k_readings);
+  return std::find(holders.begin(), holders.end(), lock) != holders.end();
 }
 
 // Whether some process may have a descriptor that we cannot see.
@@ -52,6 +58,8 @@ LockWatch::LockWatch(const std::string& link, const std::string& path, const Fil
       closes_(inotify_init1(IN_CLOEXEC | IN_NONBLOCK)) {
   // Without inotify, the periodic checks have to suffice.
   if (inotify_add_watch(closes_.get(), link.c_str(), IN_CLOSE) < 0) closes_.reset();
+  // We still have the descriptor, so the lock is certainly held, and /proc/locks can be put to the test.
+  trusts_list_ = access(link.c_str(), R_OK) != 0 && lock_.locker == pid_in_proc() && is_in_list(lock_);
   if (still_uses(user_, lock_))
     if (auto process = ProcessHandle::open(user_.pid)) first_user_.emplace(*std::move(process));
 }
@@ -97,8 +105,9 @@ LockWatch::Seen LockWatch::check_without_user() {
   if (is_locked == false) return Seen::ended;
   const Seen seen = check_in_proc();
   if (seen != Seen::locked_unseen || is_locked) return seen;
-  // If the probe cannot tell whether the file is locked, the lock counts as held only while a hidden process
-  // lives that may have the descriptor.
+  if (trusts_list_) return is_in_list(lock_) ? Seen::held : Seen::ended;
+  // If neither the probe nor the list can tell whether the file is locked, the lock counts as held only while
+  // a hidden process lives that may have the descriptor.
   return has_hidden_heir() ? Seen::held : Seen::ended;
 }
 

@@ -56,6 +56,8 @@ class LockWatch {
   FileLockUser user_;
   Instant user_seen_at_ = BootClock::now();
   bool may_find_user_ = true;
+  // We may not open the file, but /proc/locks shows the lock. It will do so to the end, as we are the locker.
+  bool trusts_list_ = false;
   const pid_t session_ = getsid(0);  // the caller's process session, which the keeper leaves only later
   const Instant begun_ = facts_of(getpid()).value_or(ProcessFacts{}).started;
   const FileReference file_;

@@ -9,6 +9,8 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <csignal>
+#include <cstdlib>
 
 namespace klock {
 namespace {
@@ -22,14 +24,27 @@ std::string activity_of(const ProcessFacts& process) {
   return status.substr(counts);
 }
 
-bool sleeps_until_a_child_ends(const ProcessFacts& process) {
-  return is_klock(process) || process.name == k_guard_name || changes_user(process) ||
-         waits_for_a_child(process);
+// Whether the process has a handler for a signal by which programs are told to do something, such as unlock.
+bool awaits_a_signal(const ProcessFacts& process) {
+  constexpr std::string_view k_field = "\nSigCgt:";
+  const std::string status = read_small_file(process.path("status"), 16384);
+  const std::size_t at = status.find(k_field);
+  const auto caught = at == status.npos ? 0 : std::strtoull(&status[at + k_field.size()], nullptr, 16);
+  const auto catches = [caught](int signal) { return ((caught >> (signal - 1)) & 1) != 0; };
+  // mksh catches ALRM whether or not the script has a trap.
+  return catches(SIGUSR1) || catches(SIGUSR2) || (catches(SIGALRM) && !is_shell(process));
+}
+
+bool sleeps_until_the_end_of(const ProcessFacts& process, pid_t child) {
+  if (is_klock(process) || process.name == k_guard_name || changes_user(process)) return true;
+  // A shell runs no trap while it waits for a command in the foreground.
+  const bool is_deaf = is_shell(process) && !looks_like_background(facts_of(child).value_or(ProcessFacts{}));
+  return waits_for_a_child(process) && (is_deaf || !awaits_a_signal(process));
 }
 
 bool only_waits_for(const ProcessFacts& parent, pid_t child) {
   const std::string before = activity_of(parent);
-  return !before.empty() && sleeps_until_a_child_ends(parent) &&
+  return !before.empty() && sleeps_until_the_end_of(parent, child) &&
          ProcessTree().children_of(parent.pid) == std::vector{child} && activity_of(parent) == before;
 }
 

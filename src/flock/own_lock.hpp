@@ -14,7 +14,7 @@ std::vector<FileLock> locks_of_callers();
 
 // Whether `lock` cannot end before this process does: only we and our ancestors have its descriptor, and
 // every ancestor up to the outermost one with the lock is asleep, has only one child, and appears to wait for
-// that child. Returns false if that cannot be told. The answer may change with time.
+// that child and for no signal. Returns false if that cannot be told. The answer may change with time.
 bool outlasts_us(const FileLock& lock);
 
 }  // namespace klock

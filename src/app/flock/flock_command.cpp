@@ -1,7 +1,11 @@
 // SPDX-License-Identifier: MIT
 #include "app/flock/flock_command.hpp"
 
+#include "app/keeper/keeper_process.hpp"
 #include "app/run/run.hpp"
+#include "util/files/descriptors.hpp"
+
+#include <unistd.h>
 
 namespace klock {
 namespace {
@@ -29,6 +33,33 @@ bool hand_over(Run& run, FlockInvocation& invocation, const Work& work) {
   return invocation.hand_over(run.context(), lock, run.plan.claims.front().token, work.end);
 }
 
+// Forks a process that tries to release `lock` until its lease ends, or until it gets SIGTERM.
+void release_in_background(HeldLock& lock, const JobOutcome& end) {
+  lock.thread->join();
+  lock.hold->prepare_fork();
+  if (fork() != 0) return;
+  const Fd terminate = above_stdio(open_terminate());
+  become_keeper(terminate.get());
+  const HoldEnd how{EventKind::released, describe_end(end), lock.succeeded};
+  static_cast<void>(lock.hold->release(how, lock.lease.deadline, Interrupt{terminate.get()}));
+  _exit(0);
+}
+
+// flock(1) returns when its command ends. So if the store does not answer, the caller has to wait only for
+// --store-timeout, and not for the rest of the lease.
+void release_promptly(Run& run, FlockInvocation& invocation, Work& work) {
+  HeldLock& lock = run.locks->first();
+  const Instant lease_end = lock.lease.deadline;
+  const Instant limit = store_deadline(run.settings);
+  if (lease_end == k_never || lease_end <= limit || lock.lost) return release_locks(run, work);
+  lock.lease.deadline = limit;
+  release_locks(run, work);
+  lock.lease.deadline = lease_end;
+  if (!run.fallback.is_locked() || run.outcome.is_free() || lock.lease.joined) return;
+  invocation.close_file();
+  release_in_background(lock, work.end);
+}
+
 Status flock_steps(Run& run, FlockInvocation& invocation) {
   KLOCK_TRY(can_start, plan_run(run));
   if (!can_start) return {};
@@ -48,7 +79,7 @@ Status flock_steps(Run& run, FlockInvocation& invocation) {
   run.locks->first().lease.gap.reset();  // the file's lock excludes all users
 
   KLOCK_TRY(work, supervise_work(run, run.context().store->capabilities().leases));
-  if (!hand_over(run, invocation, work)) release_locks(run, work);
+  if (!hand_over(run, invocation, work)) release_promptly(run, invocation, work);
   report_work(run, work);
   if (work.end.asked_to_end == 0) run.outcome.die_of = 0;  // flock(1) exits with 128 + the command's signal
   return {};

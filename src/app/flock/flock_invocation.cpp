@@ -34,6 +34,9 @@ constexpr Duration k_probe_time = std::chrono::microseconds(300);
 // file finds it free.
 constexpr Duration k_longest_step_back = std::chrono::seconds(2);
 
+// Even after the time of -w is over, the keeper of the previous holder gets this long for its release.
+constexpr Duration k_least_keeper_time = std::chrono::milliseconds(500);
+
 // A keeper publishes this variable (show_variables()). Its value is the pid of the process for which the file
 // was locked.
 constexpr char k_taker_variable[] = "KLOCK_TAKER";
@@ -148,12 +151,15 @@ Result<std::optional<int>> FlockInvocation::await_descriptor() {
 // would mistake our lock for the lock that it watches, and we would wait for each other. So we unlock the
 // file until that keeper has released, but for k_longest_step_back at most, and then lock it again.
 Result<std::optional<int>> FlockInvocation::await_old_keepers(const Keepers& keepers) {
-  if (keepers.settle(is_shared()) || !give_back_) return std::nullopt;
+  const Instant latest =
+      limit_ == begun_ ? k_never : std::max(limit_, BootClock::now() + k_least_keeper_time);
+  const auto settle = [&] { return keepers.settle(is_shared(), lock_ ? lock_->file : "", latest); };
+  if (settle() || !give_back_) return std::nullopt;
   file_.unlock();
   give_back_ = false;
-  const Instant limit = BootClock::now() + k_longest_step_back;
+  const Instant limit = std::min(latest, BootClock::now() + k_longest_step_back);
   for (Backoff pauses(std::chrono::milliseconds(1), std::chrono::milliseconds(100));
-       !keepers.settle(is_shared()) && BootClock::now() < limit;)
+       !settle() && BootClock::now() < limit;)
     sleep_until(BootClock::now() + pauses.next(), {});
   return await_descriptor();
 }
@@ -210,7 +216,7 @@ RunRequest FlockInvocation::store_request() const {
 }
 
 void FlockInvocation::fit(WaitPolicy& policy) const {
-  policy.wait = BootClock::now() < limit_ && !is_host_only();
+  policy.wait = limit_ != begun_ && !is_host_only();
   policy.limit = limit_;
   if (!policy.wait || limit_ != k_never) policy.is_own = nullptr;
   // With a store of this host only, the file's lock does the excluding, and we already have that lock.

@@ -37,6 +37,7 @@ class FlockInvocation {
   // With a store of this host only, the file's lock does the excluding, and the store only displays the hold.
   bool is_host_only() const { return context_.store->capabilities().host_only; }
   bool is_inherited() const { return file_.is_inherited(); }
+  void close_file() { file_.close(); }  // see FlockFile::close()
 
   // Limits the wait for the store's lock to the part of -w that the wait for the file has not used up. If
   // is_host_only(), `policy` does not wait at all.

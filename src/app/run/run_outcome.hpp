@@ -37,6 +37,7 @@ struct RunOutcome {
   void failed(const Error& error, int status);
   void found_lost_at_release() { lost_at_release_ = true; }
   void found_free() { free_ = true; }  // the release has left every lock free
+  bool is_free() const { return free_; }
 
   // A callback that prints a message. Its arguments are what happened, and a hint.
   using Teller = std::function<void(const std::string&, const std::string&)>;

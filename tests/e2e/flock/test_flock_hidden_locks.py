@@ -201,3 +201,30 @@ def test_a_holder_that_becomes_invisible_is_stopped_when_its_lease_is_lost(invis
     assert client.delete("klock:flock:/run/lock/f") == 1
     script.wait()
     assert not alive(script.pid)
+
+
+def test_a_keeper_that_may_not_open_the_file_goes_by_the_list_of_locks(on_redis, as_nobody, tmp_path):
+    """In this container a hidden process lives on that might have had the file."""
+    as_nobody(on_redis, "--version").wait()
+    on_redis.through = CONTAINER
+    script = script_up(on_redis, f"umask 077; (exec 9>f; {OTHER_USER} {tmp_path}/klock-binary flock 9; echo up; read -r line); cat; true")
+    on_redis.through = []
+    assert holds_for(lambda: in_store(on_redis), 1)
+    script.popen.stdin.write(b"\n")
+    script.popen.stdin.flush()
+    await_free(on_redis)
+    shells.finish(script)
+
+
+def test_an_unsure_keeper_of_another_file_delays_nobody(make_klock, redis, on_redis):
+    """A container has its own file of this path, but shares the host's network, and so the keepers' sockets."""
+    service = hardened(make_klock, redis, "subset")
+    service.directory, service.started = on_redis.directory, on_redis.started
+    script = script_up(service, LEFT["descriptor"] + "; echo up")
+    on_redis.through = after_mounts("mount -t tmpfs none $PWD && cd $PWD")
+    traced = on_redis.start_program("strace", "-e", "trace=flock", on_redis.path, "flock", "-n", "f", "true",
+                                    env={"ASAN_OPTIONS": "detect_leaks=0"})
+    assert traced.wait() == 1 and traced.err.count("LOCK_EX") == 1, "it has not stepped back and locked again"
+    on_redis.through = []
+    script.popen.stdin.close()
+    await_free(on_redis)

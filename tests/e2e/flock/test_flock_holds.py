@@ -225,3 +225,30 @@ def test_the_command_keeps_the_variables_of_a_hold_around_it(store):
     alone, outer, *inner = done.out.splitlines()
     assert (done.status, done.err) == (0, "") and alone.startswith(f"{name_of(store)} exclusive ")
     assert outer.startswith("ledger shared ") and inner == [outer, outer]
+
+
+def test_a_caller_that_may_unlock_on_a_signal_is_waited_for(store):
+    script = shells.start(store, "exec 9>f; klock flock 9; trap 'exec 9>&-' USR1; klock flock f echo ran 9>&- & echo up; wait; wait")
+    wait_until(lambda: "up" in script.out and store.waiters("./f") == 1, what="it waits")
+    assert holds_for(lambda: script.status is None, 0.5)
+    script.send(signal.SIGUSR1)
+    assert (script.wait(), script.out, script.err) == (0, "up\nran\n", "")
+
+
+def test_a_waiter_whose_directory_is_removed_runs(store):
+    first = script_up(store, "mkdir d; klock flock d/f sh -c 'echo up; cat; rm -r d'")
+    second = store.start("flock", "d/f", "echo", "ran")
+    wait_until(lambda: store.waiters("d/f") == 1, what="it waits")
+    shells.finish(first)
+    assert (second.wait(), second.out, second.err) == (0, "ran\n", "")
+
+
+def test_a_script_locks_the_new_file_after_a_rotation(store):
+    done = shells.run(store, "exec 9>>f; klock flock 9; mv f f.1; klock flock f echo in; echo $?")
+    assert (done.out, done.err) == ("in\n0\n", "")
+
+
+@pytest.mark.parametrize("line", ["flock f true", "flock 9", "run n true", "acquire n"])
+def test_a_small_stack(store, line):
+    done = shells.run(store, f"exec 9>g; (ulimit -s 64; klock {line} && klock list && klock log); echo $? >&2")
+    assert done.err == "0\n"

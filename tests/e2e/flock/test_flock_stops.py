@@ -105,3 +105,22 @@ def test_with_kill_after_such_a_child_is_killed(store):
     assert line.wait() == 143
     await_free(store)
     assert line.out == "up\n"
+
+
+def test_a_short_wait_stays_short_beside_a_keeper_that_cannot_release(on_redis, redis):
+    script = script_up(on_redis, "exec 9>f; klock flock --ttl 2m 9; echo up; read -r line")
+    redis.freeze()
+    shells.finish(script)
+    done = on_redis.run("flock", "--store-timeout", "1m", "-w", "0.2", "f", "true")
+    redis.thaw()
+    assert done.status == 69 and done.seconds < 1.5 + 0.7 * SLOW
+
+
+def test_a_line_does_not_wait_out_its_lease_for_the_release(on_redis, redis):
+    line = script_up(on_redis, f"exec klock flock -o --ttl 10m --store-timeout {SLOW} f sh -c 'echo up; cat; exit 3'")
+    redis.freeze()
+    line.popen.stdin.close()
+    assert line.wait() == 3 and "could not be confirmed" in line.err and file_is_free(on_redis)
+    assert wait_until(lambda: shells.keepers(on_redis), what="a process tries on")
+    redis.thaw()
+    await_free(on_redis)

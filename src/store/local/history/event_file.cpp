@@ -52,7 +52,7 @@ Result<std::string> read_lines(const Fd& file, off_t& offset, const std::string&
   std::string text;
   if (!file) return text;
   offset = std::max(offset, size_of(file) - k_most_read);
-  std::array<char, 65536> block{};
+  std::vector<char> block(65536);
   while (std::ssize(text) < k_most_read) {
     const ssize_t got =
         pread(file.get(), block.data(), block.size(), offset + static_cast<off_t>(text.size()));

@@ -117,9 +117,9 @@ off_t offset_of(std::size_t number) {
 
 // Returns nullopt if the file ends before the slot, or if the slot was never used.
 std::optional<Slot> read_slot(const Fd& file, std::size_t number) {
-  Slot slot{};
-  const ssize_t got = pread(file.get(), &slot, sizeof slot, offset_of(number));
-  if (got < static_cast<ssize_t>(offsetof(Slot, more)) || slot.version != k_version) return std::nullopt;
+  std::optional<Slot> slot(std::in_place);  // built in place, as copies of a slot would fill a small stack
+  const ssize_t got = pread(file.get(), &*slot, sizeof *slot, offset_of(number));
+  if (got < static_cast<ssize_t>(offsetof(Slot, more)) || slot->version != k_version) slot.reset();
   return slot;
 }
 
@@ -158,6 +158,11 @@ struct Reminder {
   std::uint16_t digest_part;
 };
 
+bool is_remembered(const Fd& file, const Reminder& reminder) {
+  const auto other = read_slot(file, 0);
+  return other && other->more.reminders.at(reminder.at) == reminder.digest_part;
+}
+
 struct Place {
   std::size_t number = 0;    // 0: the slot of k_other_group
   bool comes_again = false;  // the group had found no slot before
@@ -177,9 +182,7 @@ Place find_slot(const Fd& file, const std::string& group, const Event& event) {
     const auto slot = read_slot(file, number);
     if (!slot || has_name(*slot, group)) return {number};
     if (!acquires) continue;
-    if (i == 0)
-      place.comes_again =
-          read_slot(file, 0).value_or(Slot{}).more.reminders.at(reminder.at) == reminder.digest_part;
+    if (i == 0) place.comes_again = is_remembered(file, reminder);
     const std::pair rank(!is_one_off(*slot), last_use_of(*slot));
     if (!gives_way(*slot, event.wall_ms(), place.comes_again) || (best && *best <= rank)) continue;
     best = rank;
@@ -225,12 +228,12 @@ Status StatisticsFile::add(const std::string& name, const Event& event) const {
     const auto [number, comes_again, replaces] = find_slot(file, group, event);
     if (!lock_slot(file, number, event.result == RunResult::none ? k_tries : k_tries_for_result))
       return failure(ErrorKind::system, file_.path() + " is locked by another process");
-    const auto slot = read_slot(file, number);
+    auto slot = read_slot(file, number);
     const bool is_anothers = slot && number != 0 && !has_name(*slot, group);
     if (is_anothers && !(replaces && gives_way(*slot, event.wall_ms(), comes_again))) continue;
     if (!slot && !has_room(file))
       return failure(ErrorKind::system, file_.path() + " would take the space that locks need");
-    Slot changed = slot && !is_anothers ? *slot : Slot{};
+    Slot& changed = slot && !is_anothers ? *slot : slot.emplace();
     GroupStatistics counted = statistics_in(changed);
     counted.group = number == 0 ? std::string(k_other_group) : group;
     counted.add(event);

@@ -2,8 +2,9 @@
 """The fault test: contenders on real servers, a fault every few hundred milliseconds, and a checker that believes nothing
 but the commands' own journal.
 
-    fault.py --store local|users|direct|sentinel|cluster|redlock|distant [--contenders runs|scripts|hurried|pools|newest]
-             [--seed N] [--holds N] [--limit SECONDS] [--klock PATH] [--finds LAW] [--without FAULT...] [--keep]
+    fault.py --store local|users|direct|sentinel|cluster|redlock|distant|postgres|pgbouncer|standby
+             [--contenders runs|scripts|hurried|pools|newest] [--seed N] [--holds N] [--limit SECONDS] [--klock PATH]
+             [--finds LAW] [--without FAULT...] [--keep]
 
 One line and status 0: that many commands came to their end and no law was violated. Else the violations, the seed and a
 timeline, and status 1. --finds: the other way round, for a klock with a fault of its own. --keep leaves the journal. The
@@ -24,7 +25,7 @@ import uuid
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 BUILD = os.path.join(HERE, "../../build/dev")
-sys.path.insert(0, os.path.join(HERE, "../e2e"))
+sys.path[:0] = [os.path.join(HERE, "../e2e"), os.path.join(HERE, "../support")]
 
 # pylint: disable=wrong-import-position
 import faults  # noqa: E402
@@ -33,6 +34,7 @@ import scripts  # noqa: E402
 from checker import Violation, check  # noqa: E402
 from clocks import Clocks, can_step  # noqa: E402
 from contenders import Contenders  # noqa: E402
+from databases import Database, Mirrored, Pooled  # noqa: E402
 from journal import Reader, Writer, now  # noqa: E402
 from majority import Redlock  # noqa: E402
 from replicated import Cluster, Sentinel  # noqa: E402
@@ -44,7 +46,7 @@ from support.runner import Klock  # noqa: E402
 from users import Users  # noqa: E402
 
 STORES = {"local": Local, "users": Users, "direct": Direct, "sentinel": Sentinel, "cluster": Cluster, "redlock": Redlock,
-          "distant": Distant}
+          "distant": Distant, "postgres": Database, "pgbouncer": Pooled, "standby": Mirrored}
 # Their steps, and the weights of the faults that befall their processes.
 CONTENDERS = {"runs": (plan.steps, faults.WEIGHTS), "scripts": (plan.script_steps, scripts.WEIGHTS),
               "hurried": (plan.hurried_steps, faults.WEIGHTS), "pools": (plan.pool_steps, faults.WEIGHTS),
@@ -61,6 +63,8 @@ class Test:
         self._reader = Reader(self.path)
         self._store = STORES[options.store](directory)
         self._writer.note("latency", self._store.latency_ms)
+        if self._store.awake_waiters:
+            self._writer.note("awake", self._store.awake_waiters)
         os.mkdir(os.path.join(directory, "klock"))
         # Copies, where a second user can get at them.
         os.mkdir(programs := os.path.join(directory, "bin"))

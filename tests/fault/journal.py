@@ -14,6 +14,7 @@
     stall NS LENGTH                                 a processor was busy with others until NS
     clock NS OFFSET                                 the servers' wall clock is so far ahead of NS (ns)
     latency NS MSEC                                 the server is healthy throughout, and answers up to that much later
+    awake NS COUNT                                  a waiter with so many ahead of it sleeps between its looks
 """
 import os
 import time
@@ -61,6 +62,7 @@ class Journal:
         self.holds, self.faults, self.stalls, self.records = {}, {}, [], []
         self.begun = self.ended = self._wall_ahead = 0
         self.latency = 0  # ns
+        self.awake_waiters = None
 
     def feed(self, lines):
         for line in lines:
@@ -92,6 +94,9 @@ class Journal:
 
     def _latency(self, _ns, msec, _words):
         self.latency = int(msec) * 1_000_000
+
+    def _awake(self, _ns, count, _words):
+        self.awake_waiters = int(count)
 
     def _exit(self, ns, who, words):
         hold = self._hold(who)

@@ -29,6 +29,7 @@ class Store:
     on_hosts = ()  # the kinds that befall a host
     modes = plan.MODES
     in_order = True  # who came first is served first
+    awake_waiters = None  # a waiter with this many ahead of it sleeps between its looks; None: nobody does
     has_leases = True
     latency_ms = 0  # the most that a healthy server's answer is delayed
 

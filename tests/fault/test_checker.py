@@ -139,6 +139,26 @@ def test_what_excuses_a_lock_that_seems_to_lie_free():
     assert found(*behind_two_frozen(4000, frozen_at=101)) == []  # one of them may have it
 
 
+def test_no_fault_of_postgresql_excuses_an_overlap():
+    holds = hold("c0.0", "x", 0, 10, 900, 5), hold("c1.0", "x", 0, 100, 120, 6)
+    for kind in "crash_server", "terminate_sessions", "promote_standby", "promote_stale_standby":
+        assert found(*holds, fault(1, kind, "server", 20, 25, 21)) == ["exclusion"]
+
+
+def passed_behind(ahead, at):
+    """So many are served until about 1000 ms. The waiter behind them is passed `at` that time."""
+    first = [hold(f"c{i}.0", "x", 0, 10 + 990 * bool(i) + 10 * i, 995 + 10 * bool(i) + 10 * i, 5 + i) for i in range(ahead + 1)]
+    return [*first, hold("c20.0", "x", 500, at + 20, at + 30, 31), hold("c21.0", "x", 900, at, at + 10, 30)]
+
+
+def test_only_a_waiter_that_is_far_back_may_be_passed_in_its_sleep():
+    awake = ["awake 0 8"]
+    assert found(*passed_behind(8, 1200), awake) == []
+    assert found(*passed_behind(8, 1200)) == ["order"], "a store whose waiters never sleep"
+    assert found(*passed_behind(7, 1200), awake) == ["order"]
+    assert found(*passed_behind(8, 3000), awake) == ["idle", "order"], "its sleep is over"
+
+
 def test_users_share_the_lock_but_neither_fences_nor_queue():
     other = ["user 0 c1.0 65534"]
     assert found(hold("c0.0", "x", 0, 10, 30, 5), hold("c1.0", "x", 0, 20, 40, 6), other) == ["exclusion"]

@@ -1,20 +1,25 @@
 # SPDX-License-Identifier: MIT
 """What a fault excuses: this, and nothing else. Each excuse of an overlap is a function of the older hold `a`, the younger
 one `b` and the faults. What DESIGN.md, section 1, says of it is quoted."""
-from plan import HOSTS
+from plan import CONTENDERS, HOSTS
 
 MSEC = 1_000_000
 # How long a guard that is thawed may take until its command is dead, and how long a stopped group takes to die.
 PROMPT = 1000 * MSEC
 # Who was started that much later was not queued first.
 QUEUED = 300 * MSEC
+# A waiter far back in a queue on PostgreSQL sleeps this long for each waiter ahead of it.
+SLEEP = 200 * MSEC
+# For so long after its last look a dead waiter still counts as being ahead.
+OVERDUE = 5000 * MSEC
 # The server forgets what it had acknowledged when it died: it comes back empty, or a replica that did not have all of it
 # takes over.
 DIES = {"wipe", "kill_master"}
 # The same, and the old master serves those who still ask it until it learns of that.
 LOSES_DATA = DIES | {"freeze_master", "switch_master"}
 # Everybody's dealings with the store are disturbed.
-STORE_FAULTS = LOSES_DATA | {"relieve_master", "restart", "freeze_server", "freeze_majority", "full_disk"}
+STORE_FAULTS = LOSES_DATA | {"relieve_master", "restart", "freeze_server", "freeze_majority", "full_disk", "crash_server",
+                             "crash_pooler", "crash_standby", "terminate_sessions", "promote_standby", "promote_stale_standby"}
 # Those of the contenders of one host.
 NETWORK_FAULTS = {"fade", "cut", "blackhole", "delay", "lose_answers", "lose_scripts"}
 # A klock or a guard is not there to do its part: TARGET is the hold.
@@ -109,10 +114,24 @@ def fence(journal, a, b):
     return (a.last > b.begin and overlap(journal, a, b) is not None) or lost_data(journal, a, b)
 
 
+def may_sleep(journal, hold, when):
+    """Section 3: "those further back keep their places, and may be passed while they sleep". Whether `hold` has had so many
+    waiters ahead of it that it may still be asleep at `when`."""
+    if not journal.awake_waiters:
+        return False
+    arrival = hold.start + queued(journal)
+    arrival += 5 * stalled(journal, hold.start, arrival + PROMPT)
+    ends = sorted((other.begin or other.exit + (OVERDUE if (other.status or 0) < 0 else 0) for other in journal.holds.values()
+                   if other is not hold and other.name == hold.name and other.start < arrival), reverse=True)
+    # A look that found `ahead` others in the queue came before the first of them left.
+    return any(end > hold.start and end + ahead * SLEEP + queued(journal) + 5 * stalled(journal, end, when) > when
+               for ahead, end in enumerate(ends[:2 * CONTENDERS], 1) if ahead >= journal.awake_waiters)
+
+
 def overtaking(journal, a, b):
     """Whether `b` may come before `a`, who was there first. Section 6: a frozen waiter is passed over when its grant ends,
     one without a connection at once (it may be reconnecting); the queue is the server's."""
-    if is_starved(journal, a.start, a.begin, 100 * MSEC):
+    if is_starved(journal, a.start, a.begin, 100 * MSEC) or may_sleep(journal, a, b.begin):
         return True
     # A klock that hardly runs is not queued soon.
     if b.start - a.start < queued(journal) + 5 * stalled(journal, a.start, b.start):

@@ -187,12 +187,13 @@ class Postgres(_Server):
         """Ends klock's connections as an administrator would; returns how many there were."""
         return int(self.psql("SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity WHERE application_name = 'klock'"))
 
+    def follow(self, primary):
+        """Makes this server, which must not be running, a synchronous standby of `primary`. Its own data is lost."""
+        self._copy(primary)
+        self.start()
+        self._await_streaming(primary, synchronous=True)
 
-class Standby(Postgres):
-    """A streaming copy of `primary`, with its settings. If `synchronous`, the primary's commits wait for it."""
-
-    def __init__(self, primary, synchronous=True, **more):
-        super().__init__(standby_of=primary, **more)
+    def _await_streaming(self, primary, synchronous):
         if synchronous:
             primary.set("synchronous_standby_names", f"standby{self.port}")
         wanted = "streaming|" + ("sync" if synchronous else "async")
@@ -200,10 +201,18 @@ class Standby(Postgres):
         wait_until(lambda: primary.psql(query) == wanted, timeout=20, what="the standby follows")
 
     def promote(self):
-        """Returns when it accepts writes, which wait for no standby."""
+        """For a standby. Returns when it accepts writes, which wait for no standby."""
         self.set("synchronous_standby_names", "")
         subprocess.run(["setpriv", *AS_OWNER, self.programs / "pg_ctl", "promote", "--silent", "--wait", "--pgdata", self.data],
                        cwd="/", env=ENVIRONMENT, check=True)
+
+
+class Standby(Postgres):
+    """A streaming copy of `primary`, with its settings. If `synchronous`, the primary's commits wait for it."""
+
+    def __init__(self, primary, synchronous=True, **more):
+        super().__init__(standby_of=primary, **more)
+        self._await_streaming(primary, synchronous)
 
 
 class PgBouncer(_Server):

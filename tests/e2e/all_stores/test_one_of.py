@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """--one-of on every kind of store: which item a run gets, and its races."""
+import glob
 import json
 import os
 import signal
@@ -175,6 +176,18 @@ def test_a_shell_takes_items_until_it_has_them_all(anywhere):
     shell = anywhere.start_program("sh", "-c", f'{take}; {take}; "$0" release db:a; {take}; {take}', anywhere.path)
     assert (shell.wait(40), shell.out) == (75, "a db:a\nb db:b\na db:a\n")
     assert "holds every item already" in shell.err
+
+
+def test_a_keeper_has_no_descriptor_that_could_keep_another_item_locked(on_local):
+    holders = [on_local.hold(f"gpu:{item}") for item in range(2)]
+    script = f'lock=$("$0" acquire --one-of 0-1 gpu) && eval "$lock" || exit; {HOLD}'
+    shell = on_local.start_program("sh", "-c", script, on_local.path)
+    wait_until(lambda: on_local.waiters("gpu:1"), what="it waits")
+    let_go(holders[0])
+    assert item_of(shell) == "0"
+    (keeper,) = [one for one in on_local.leftovers() if one.comm == "klock-keeper"]
+    files = {os.path.basename(os.path.realpath(fd)) for fd in glob.glob(f"/proc/{keeper.pid}/fd/*")}
+    assert "klock:gpu:0.lock" in files and "klock:gpu:1.lock" not in files
 
 
 def test_the_outcome_names_the_item(on_local, tmp_path):

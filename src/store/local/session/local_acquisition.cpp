@@ -7,10 +7,12 @@
 #include "store/local/session/kernel_hold.hpp"
 #include "store/local/session/token_hold.hpp"
 
+#include <fcntl.h>
 #include <sched.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 
 namespace klock {
 namespace {
@@ -36,6 +38,17 @@ bool pause_round(int round, Instant deadline, Interrupt interrupt) {
   }
   const Instant until = std::min(deadline, BootClock::now() + k_pause);
   return sleep_until(until, interrupt);
+}
+
+// An abandoned watch may still get the byte that it waits for. If this process forks a keeper for another
+// lock
+// (--one-of) and exits just then, the keeper's copy of the descriptor would keep that byte locked. So a pipe
+// takes the descriptor's place, and the file stays open only until the watch's system call returns.
+void close_under_watch(LockFile& file) {
+  std::array<int, 2> ends{};
+  if (pipe2(ends.data(), O_CLOEXEC) != 0) return;
+  close(ends[1]);
+  static_cast<void>(file.become(LockFile({}, Fd(ends[0]))));
 }
 
 }  // namespace
@@ -274,6 +287,7 @@ void LocalAcquisition::cancel(const WaitEnd&, Instant) {
   if (lease() || !place_.file) return;
   const std::shared_ptr<LockFile> file = place_.file;
   place_.leave();
+  if (file.use_count() > 1) close_under_watch(*file);
   // Our ticket may have kept the holder from removing the file, so the last waiter to leave removes it.
   tidy_up(local_->path);
   cross_user().tidy();

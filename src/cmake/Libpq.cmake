@@ -23,17 +23,21 @@ endif()
 
 if(KLOCK_STATIC_LIBPQ)
   # In these copies libpq calls the functions of store/postgres/wire/library.cpp in place of two of the C library's.
-  foreach(name pq pgcommon_shlib pgport_shlib)
+  # Each archive needs the one before it.
+  set(below OpenSSL::SSL)
+  foreach(name pgport_shlib pgcommon_shlib pq)
     set(copy ${PROJECT_BINARY_DIR}/lib${name}.a)
     execute_process(COMMAND ${CMAKE_OBJCOPY} --enable-deterministic-archives --redefine-sym getenv=klock_libpq_getenv
                             --redefine-sym getpwuid_r=klock_libpq_getpwuid_r ${${name}_static} ${copy}.new
                     COMMAND_ERROR_IS_FATAL ANY)
     file(COPY_FILE ${copy}.new ${copy} ONLY_IF_DIFFERENT)
     set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${${name}_static})
-    target_link_libraries(klock_libpq INTERFACE ${copy})
+    add_library(libpq::${name} STATIC IMPORTED)
+    set_target_properties(libpq::${name} PROPERTIES IMPORTED_LOCATION ${copy} INTERFACE_LINK_LIBRARIES ${below})
+    set(below libpq::${name})
   endforeach()
   target_include_directories(klock_libpq SYSTEM INTERFACE ${libpq_INCLUDE_DIRS})
-  target_link_libraries(klock_libpq INTERFACE OpenSSL::SSL)
+  target_link_libraries(klock_libpq INTERFACE libpq::pq)
 elseif(KLOCK_STATIC)
   message(FATAL_ERROR "A static klock needs libpq.a, libpgcommon_shlib.a and libpgport_shlib.a. "
                       "On Debian and Ubuntu, run packaging/fetch-libpq.")

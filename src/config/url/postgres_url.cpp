@@ -317,6 +317,11 @@ std::string hide_postgres_password(std::string_view text) {
 std::string without_postgres_login(std::string_view text, Keep keep) {
   UrlParts parts(text);
   parts.password.clear();
+  const bool has_database =
+      !after_first(parts.place, '/').empty() ||
+      std::any_of(parts.parameters.begin(), parts.parameters.end(),
+                  [](const std::string& parameter) { return is_parameter(parameter, "dbname"); });
+  if (!has_database) keep = Keep::user;
   if (keep == Keep::nothing) parts.user.clear();
   std::erase_if(parts.parameters, [=](const std::string& parameter) {
     return is_parameter(parameter, "password") || (keep == Keep::nothing && is_parameter(parameter, "user"));

@@ -25,6 +25,7 @@ tl::expected<PostgresUrl, UrlMistake> parse_postgres_url(std::string_view text);
 // These find a login both before the '@' and among the parameters.
 bool has_postgres_password(std::string_view text);
 std::string hide_postgres_password(std::string_view text);  // precondition: the URL is well-formed
+// The user stays if the URL has no database, because the database is then named after the user.
 std::string without_postgres_login(std::string_view text, Keep keep);
 
 // The user, the servers and the database as a URL for messages, with "***" for a password.

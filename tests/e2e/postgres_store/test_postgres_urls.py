@@ -65,14 +65,14 @@ def test_only_a_server_that_does_not_answer_is_unavailable(server, make_klock, r
         connection.recv(100)
         connection.sendall(b"HTTP/1.1 400 Bad Request\r\n\r\n")
 
-    def outcome(url):
-        done = make_klock(url).run("run", "--if-unavailable", "run", "n", "echo", "ran")
+    def outcome(url, *options):
+        done = make_klock(url).run("run", "--if-unavailable", "run", *options, "n", "echo", "ran")
         return done.status, done.out, done.err
 
     with FalseServer(web) as other:
         status, out, err = outcome(f"postgres://app@127.0.0.1:{other.port}/app")
     assert (status, out) == (69, "") and "does not speak the PostgreSQL protocol but HTTP" in err
-    status, out, err = outcome(f"postgres://app@127.0.0.1:{redis.port}/app")
+    status, out, err = outcome(f"postgres://app@127.0.0.1:{redis.port}/app", "--store-timeout", "2s")
     assert (status, out) == (69, "") and "but Redis" in err and "use redis://" in err
     status, out, err = outcome(server.url_of(sslmode="require"))
     assert (status, out) == (69, "") and "does not offer TLS" in err

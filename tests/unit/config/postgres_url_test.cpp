@@ -76,6 +76,7 @@ TEST(PostgresUrl, ThePasswordIsFoundInBothPlaces) {
   EXPECT_EQ(redact_url(text), "postgres://ann:***@db/app?password=***&sslmode=require&user=bob");
   EXPECT_EQ(without_login(text, Keep::user), "postgres://ann@db/app?sslmode=require&user=bob");
   EXPECT_EQ(without_login(text, Keep::nothing), "postgres://db/app?sslmode=require");
+  EXPECT_EQ(without_login("postgres://ann:one@db", Keep::nothing), "postgres://ann@db");
   EXPECT_TRUE(shows_password("postgresql://db/app?password=x"));
   EXPECT_TRUE(shows_password("postgresql://ann:x/y@db/app"));
   EXPECT_FALSE(shows_password("postgresql://ann@db:5432/app?user=a@b"));

@@ -132,6 +132,8 @@ Error meaning_without_contact(std::string_view reason) {
     return {ErrorKind::refused, what};
   if (has_words(reason, "could not create socket") && !has_words(reason, "not supported"))
     return {ErrorKind::system, what};
+  // A Unix socket says so while its backlog is full.
+  if (has_words(reason, "temporarily unavailable")) return {ErrorKind::not_ready, what, k_later};
   // These words show that libpq has refused a parameter before it tried to connect.
   if (has_words(reason, "invalid ") || has_words(reason, "too long") ||
       has_words(reason, "could not parse") || has_words(reason, "service"))

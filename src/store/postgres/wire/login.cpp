@@ -22,8 +22,8 @@ namespace {
 
 // A path where no file can be. For an empty path libpq would look in the home directory.
 constexpr const char* k_no_file = "/dev/null/none";
-// A server that stays silent for this long after the first packet is asked what it is.
-constexpr Duration k_suspicious_silence = std::chrono::seconds(1);
+// The most time that is spent on asking an unknown server what it is.
+constexpr Duration k_longest_probe = std::chrono::milliseconds(500);
 
 tl::unexpected<Fault> final_fault(Error error) {
   return tl::unexpected(Fault{Cause::final, std::move(error)});
@@ -71,9 +71,12 @@ std::string connection_string(const std::map<std::string, std::string>& paramete
 // One login at one address.
 class LoginAttempt {
  public:
-  LoginAttempt(const PostgresUrl& url, const TlsContext& context, const PostgresHost& host,
-               std::string address)
-      : url_(url), context_(context), host_(host), address_(std::move(address)) {}
+  LoginAttempt(const Target& target, const TlsContext& context, const PostgresHost& host, std::string address)
+      : url_(target.url),
+        context_(context),
+        host_(host),
+        address_(std::move(address)),
+        may_be_stranger_(!target.has_worked) {}
 
   // The socket must be connected by `contact_by`, and the login be done by `deadline`.
   Io<Handle> run(Instant contact_by, Instant deadline, Interrupt interrupt) {
@@ -142,9 +145,10 @@ class LoginAttempt {
     const auto wait = [&](Instant until) {
       return wait_ready(PQsocket(handle_.get()), reads ? POLLIN : POLLOUT, until, interrupt);
     };
-    if (reads && !std::exchange(has_waited_for_answer_, true)) {
-      // Redis and some web servers wait for the end of a line, which libpq never sends.
-      const Instant patience = std::min(share_of(deadline, 2), BootClock::now() + k_suspicious_silence);
+    if (reads && std::exchange(may_be_stranger_, false)) {
+      // Redis and some web servers wait for the end of a line, which libpq never sends. PostgreSQL would log
+      // the probe as an error, so it is put off until the login is about to fail anyway.
+      const Instant patience = deadline - std::min(k_longest_probe, (deadline - BootClock::now()) / 4);
       if (wait(patience) == Ready::timeout)
         if (const auto other = other_protocol(deadline, interrupt)) return final_fault(not_postgres(*other));
     }
@@ -159,7 +163,7 @@ class LoginAttempt {
   // Sends a line of text over a second connection, and names the protocol that the answer belongs to.
   std::optional<std::string_view> other_protocol(Instant deadline, Interrupt interrupt) const {
     if (address_.empty()) return std::nullopt;
-    const Instant until = std::min(share_of(deadline, 2), BootClock::now() + std::chrono::milliseconds(300));
+    const Instant until = std::min(deadline, BootClock::now() + k_longest_probe);
     RedisUrl place;
     place.host = address_;
     place.port = host_.port;
@@ -194,7 +198,7 @@ class LoginAttempt {
   const std::string address_;
   Handle handle_;
   bool has_contact_ = false;
-  bool has_waited_for_answer_ = false;
+  bool may_be_stranger_;  // neither an earlier login nor an answer has shown that it is PostgreSQL
 };
 
 // Whether there is no point in trying another address or host. Like libpq, klock stops at a server that
@@ -210,12 +214,12 @@ void keep_telling(std::optional<Fault>& kept, Fault fault) {
   if (!kept || fault.error.kind == ErrorKind::not_ready) kept = std::move(fault);
 }
 
-Io<Handle> log_in_at(const PostgresUrl& url, const TlsContext& context, const PostgresHost& host,
+Io<Handle> log_in_at(const Target& target, const TlsContext& context, const PostgresHost& host,
                      Instant deadline, Interrupt interrupt) {
   KLOCK_TRY(addresses, addresses_of(host, deadline, interrupt));
   std::optional<Fault> kept;
   for (std::size_t i = 0; i < addresses.size(); ++i) {
-    Io<Handle> outcome = LoginAttempt(url, context, host, addresses[i])
+    Io<Handle> outcome = LoginAttempt(target, context, host, addresses[i])
                              .run(share_of(deadline, addresses.size() - i), deadline, interrupt);
     if (is_conclusive(outcome)) return outcome;
     keep_telling(kept, std::move(outcome).error());
@@ -243,8 +247,12 @@ Io<Handle> log_in(const Target& target, Instant deadline, Interrupt interrupt) {
   std::optional<Fault> kept;
   for (std::size_t i = 0; i < count; ++i) {
     const std::size_t index = (first + i) % count;
-    Io<Handle> outcome = log_in_at(url, *context, url.hosts[index], share_of(deadline, count - i), interrupt);
-    if (outcome) target.first_host = index;
+    Io<Handle> outcome =
+        log_in_at(target, *context, url.hosts[index], share_of(deadline, count - i), interrupt);
+    if (outcome) {
+      target.first_host = index;
+      target.has_worked = true;
+    }
     if (is_conclusive(outcome)) return outcome;
     keep_telling(kept, std::move(outcome).error());
   }

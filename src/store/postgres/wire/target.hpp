@@ -20,6 +20,7 @@ struct Target {
   std::string describe;  // a URL for messages, without secrets
   // The index of the host to try first: the last one that worked, so that a dead host costs time only once.
   mutable std::atomic<std::size_t> first_host = 0;
+  mutable std::atomic<bool> has_worked = false;  // a login has succeeded
 };
 
 // `url` is Settings::url, which has the password and the TLS settings. Looks whether libpq's files in the

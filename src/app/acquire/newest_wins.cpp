@@ -8,6 +8,7 @@
 #include "util/text/unicode.hpp"
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
 
 namespace klock {
@@ -19,6 +20,9 @@ constexpr std::string_view k_replaced_by = "replaced by ";
 // A request is stored as its number, a space and its description. The number has a fixed width, so that texts
 // compare like their numbers. The description has the run's id, so no two runs have the same text.
 constexpr std::size_t k_number_width = 18;
+// A new run's number exceeds the last by at least this much. The gap is for runs that raise their numbers,
+// which must stay below that of any run that arrives later.
+constexpr std::int64_t k_number_gap = 1000;
 
 std::string arrival_text(std::int64_t number, const std::string& description) {
   const std::string digits = std::to_string(number);
@@ -73,6 +77,7 @@ class NewestWins::Waiter final : public Acquisition {
     KLOCK_TRY(outcome, inner_->attempt(enqueue, deadline, interrupt));
     if (auto* busy = std::get_if<Busy>(&outcome)) {
       const bool is_new = std::exchange(state_, State::queued) != State::queued;
+      if (is_new && claim_.lock.key == run_.claim_.lock.key) run_.note_place(deadline, interrupt);
       if (enqueue && (is_due || is_new)) run_.warn_once(run_.replace_holder(deadline, interrupt));
       busy->retry_at = std::min(busy->retry_at, run_.next_check_);
     } else if (const auto* lease = std::get_if<Lease>(&outcome)) {
@@ -127,13 +132,42 @@ Status NewestWins::check(Instant deadline, Interrupt interrupt) {
     // The clock only orders runs that arrive at the same moment, or after the store has lost its record.
     const std::int64_t now = wall_us();
     KLOCK_TRY(last, store.raise_newest(claim_.lock, {}, deadline, interrupt).and_then(arrival_number));
-    ours_ = arrival_text(std::max(last + 1, now), describe_us());
+    ours_ = arrival_text(std::max(last + k_number_gap, now), describe_us());
   }
   KLOCK_TRY(newest, store.raise_newest(claim_.lock, ours_, deadline, interrupt));
-  KLOCK_CHECK(arrival_number(newest));
-  if (newest > ours_) superseded_ = "superseded by " + terminal_safe(newest.substr(k_number_width + 1));
+  KLOCK_TRY(number, arrival_number(newest));
   next_check_ = BootClock::now() + k_newest_poll;
+  if (newest <= ours_) return {};
+  if (number < later_from_ && is_earlier(newest)) {
+    ours_ = arrival_text(number + 1, describe_us());
+    return check(deadline, interrupt);
+  }
+  superseded_ = "superseded by " + terminal_safe(newest.substr(k_number_width + 1));
   return {};
+}
+
+// Notes who was there before us, once we have joined the queue. If the store does not tell, the numbers
+// alone decide. A later run may have the same description, as in containers, but its number gives it away.
+void NewestWins::note_place(Instant deadline, Interrupt interrupt) {
+  if (later_from_ != 0 || ours_.empty()) return;
+  NewestStore& store = *context_.store->facets().newest;
+  const auto last = store.raise_newest(claim_.lock, {}, deadline, interrupt).and_then(arrival_number);
+  later_from_ = last.value_or(0) + k_number_gap;
+  const LockState state = context_.store->inspect(claim_.lock, deadline, interrupt).value_or(LockState{});
+  const auto describe = [](const klock::Waiter& waiter) { return describe_process(waiter.who); };
+  const auto us = std::ranges::find(state.waiters, describe_process(claim_.who), describe);
+  if (us == state.waiters.end()) return;
+  std::transform(state.waiters.begin(), us, std::back_inserter(earlier_), describe);
+  // A younger hold may be that of a later run, which has passed us while we were frozen.
+  for (const Holder& holder : state.holders)
+    if (us->waiting && holder.held >= us->waiting) earlier_.push_back(describe_process(holder.who));
+  next_check_ = BootClock::now();
+}
+
+// Whether `text` is of a run that was there before us. A run that has our own description never counts.
+bool NewestWins::is_earlier(const std::string& text) const {
+  const auto is_of = [&](const std::string& who) { return text.find(who + ", id ") == k_number_width + 1; };
+  return !is_of(describe_process(claim_.who)) && std::ranges::any_of(earlier_, is_of);
 }
 
 // Asks a replaceable holder to stop. The order of the steps keeps us from stopping a newer run:

@@ -4,15 +4,20 @@
 
 #include "app/context.hpp"
 
+#include <cstdint>
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 namespace klock {
 
 // Before a run joins the queue, it takes a number above that of the lock's newest request, and records itself
 // as the newest (NewestStore). It reads that record again while it waits, and once more when it has the lock.
 // The queue alone would not do: it does not show a frozen waiter that a newer run has come and gone.
+//
+// Runs that start at the same moment may take their numbers in one order and join the queue in another. The
+// queue decides then: a run raises its number above that of a run that was there before it.
 //
 // A run that is nested in a hold of its lock is part of that hold's work, and takes no part in this. For the
 // main thread only.
@@ -35,6 +40,8 @@ class NewestWins {
   class Waiter;
 
   Status check(Instant deadline, Interrupt interrupt);
+  void note_place(Instant deadline, Interrupt interrupt);
+  bool is_earlier(const std::string& text) const;
   Result<bool> is_nested(Instant deadline, Interrupt interrupt) const;
   Status replace_holder(Instant deadline, Interrupt interrupt);
   void warn_once(const Status& replaced);
@@ -43,6 +50,9 @@ class NewestWins {
   const Context& context_;
   const Claim claim_;
   std::string ours_;  // our text for the NewestStore; empty until we have a number
+  std::vector<std::string>
+      earlier_;                  // describe_process() of those who held or waited when we joined the queue
+  std::int64_t later_from_ = 0;  // from this number on, a run has arrived after we joined the queue
   Instant next_check_{};
   bool has_warned_ = false;
   std::optional<std::string> superseded_;

@@ -1,8 +1,11 @@
 # SPDX-License-Identifier: MIT
 """--latest and --replace on every kind of store with a queue, and their races."""
+import contextlib
 import fcntl
 import json
 import signal
+import socket
+import threading
 import time
 
 import pytest
@@ -10,6 +13,7 @@ from support import every_kind
 from support.counted import results
 from support.every_kind import on
 from support.proc import SLOW, holds_for, process, wait_until
+from support.servers import Proxy
 
 sites, anywhere = every_kind.sites, every_kind.anywhere
 WITH_A_QUEUE = ("local", "redis", "sentinel", "cluster", "postgres")
@@ -233,6 +237,39 @@ def test_the_newest_survives_a_store_that_goes_back_to_an_older_record(on_redis,
     assert 0 < client.ttl(key) <= 30 * 86400 and holds_for(lambda: newest.status is None, 0.1)
     finish(on_redis, holder)
     assert end_of(newest) == RAN
+
+
+class LateToTheQueue(Proxy):
+    """Holds back the first script, with which a run joins the queue."""
+
+    def __init__(self, server):
+        self.holds, self.go_on = threading.Event(), threading.Event()
+        super().__init__(server)
+
+    def _pump(self, source, target):
+        with contextlib.suppress(OSError):
+            while data := source.recv(65536):
+                if b"EVAL" in data:
+                    self.holds.set()
+                    self.go_on.wait()
+                target.sendall(data)
+            target.shutdown(socket.SHUT_WR)
+
+
+@pytest.mark.parametrize("rival", ["waits", "holds"])
+def test_the_queue_decides_between_runs_that_start_at_the_same_moment(on_redis, redis, client, rival):
+    """The slow run records itself first, but joins the queue last."""
+    holder = on_redis.hold("n", command=UNTIL_GO) if rival == "waits" else None
+    with LateToTheQueue(redis) as proxy:
+        slow = on_redis.start("run", "--url", proxy.url, "--store-timeout", "1m", "--latest", "n", "echo", "ran")
+        wait_until(proxy.holds.is_set, what="it is about to join")
+        quick = queued(on_redis, "--latest") if holder else on_redis.hold("n", "--latest", command=UNTIL_GO)
+        proxy.go_on.set()
+        if holder:
+            assert end_of(quick) == LEFT
+        wait_until(lambda: f"pid {slow.pid} " in client.zrange("{klock:n}:newest", -1, -1)[0], what="it is the newest again")
+        finish(on_redis, holder or quick)
+        assert end_of(slow) == RAN
 
 
 def test_a_damaged_record_is_an_error_and_no_newer_run(on_redis, client):

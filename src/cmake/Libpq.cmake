@@ -36,7 +36,7 @@ if(KLOCK_STATIC_LIBPQ)
     set_target_properties(libpq::${name} PROPERTIES IMPORTED_LOCATION ${copy} INTERFACE_LINK_LIBRARIES ${below})
     set(below libpq::${name})
   endforeach()
-  target_include_directories(klock_libpq SYSTEM INTERFACE ${libpq_INCLUDE_DIRS})
+  target_include_directories(klock_libpq INTERFACE ${libpq_INCLUDE_DIRS})
   target_link_libraries(klock_libpq INTERFACE libpq::pq)
 elseif(KLOCK_STATIC)
   message(FATAL_ERROR "A static klock needs libpq.a, libpgcommon_shlib.a and libpgport_shlib.a. "

@@ -8,6 +8,7 @@
 #include "util/account.hpp"
 
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>

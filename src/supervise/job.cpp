@@ -12,6 +12,7 @@
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -44,6 +45,15 @@ bool sent_to_group(const signalfd_siginfo& info) {
   if (info.ssi_code != SI_KERNEL) return false;
   const bool may_be_hang_up = info.ssi_signo == SIGHUP || info.ssi_signo == SIGCONT;
   return !may_be_hang_up || getsid(0) != getpid();
+}
+
+// Returns a number that changes when one of the descriptors comes to refer to another file.
+std::uint64_t digest_of_files(const std::vector<int>& fds) {
+  std::uint64_t digest = 1;
+  for (const int fd : fds)
+    if (struct stat info{}; fd >= 0 && fstat(fd, &info) == 0)
+      digest = (digest ^ info.st_ino ^ (std::uint64_t{info.st_dev} << 32)) * 0x9e3779b97f4a7c15;
+  return digest;
 }
 
 std::optional<int> reap(pid_t pid) {
@@ -92,6 +102,7 @@ struct Job::Impl {
   pid_t guard = 0;
   std::vector<int> early_signals;  // signals that came before start()
   sigset_t pending_at_start{};     // signals that reached us before the command had entered our group
+  std::atomic<std::uint64_t> sent_files{0};  // digest_of_files() of the descriptors that the guard has
   bool start_called = false;
   bool shares_group = false;  // the command runs in our own group
   bool over = false;          // next_event() has returned the last event of this start
@@ -148,6 +159,7 @@ Status Job::start(const std::vector<std::string>& environment, Instant deadline,
   shared.environment_size.store(static_cast<std::uint32_t>(used));
   extend(deadline);
   impl.shares_group = in_foreground();
+  impl.sent_files.store(digest_of_files(hold_fds));
   KLOCK_CHECK(impl.send({GuardMessageKind::start, impl.shares_group ? getpgrp() : 0}, hold_fds));
   sigemptyset(&impl.pending_at_start);
   if (impl.shares_group) impl.await_command_in_group();
@@ -188,9 +200,13 @@ Instant Job::safe_until() const {
 }
 
 void Job::keep_open(const std::vector<int>& hold_fds) const {
+  // The guard closes its old copies, and each close walks through all kernel locks of the file. So with many
+  // readers it pays to send only files that have been replaced.
+  const std::uint64_t files = digest_of_files(hold_fds);
+  if (hold_fds.empty() || impl_->sent_files.exchange(files) == files) return;
   // This may run on any thread, so it avoids send(), which reads the guard's pid: only the main thread may do
   // that. A dead guard shows in next_event().
-  if (!hold_fds.empty()) (void)impl_->write_message({GuardMessageKind::wake, 0}, hold_fds);
+  if (!impl_->write_message({GuardMessageKind::wake, 0}, hold_fds)) impl_->sent_files.store(0);
 }
 
 void Job::forward(const signalfd_siginfo& info) {

@@ -123,8 +123,8 @@ class Job {
   // does not stop commands at the deadline (--on-lost warn), this is the deadline itself.
   Instant safe_until() const;
 
-  // Makes the guard keep these descriptors open in place of the `hold_fds` of start(). An empty list changes
-  // nothing. Any thread may call it.
+  // Makes the guard keep these descriptors open in place of the `hold_fds` of start(). An empty list, or one
+  // with the same files, changes nothing. Any thread may call it.
   void keep_open(const std::vector<int>& hold_fds) const;
 
   // Passes a signal that the klock process has received on to the command's group, unless the terminal has

@@ -23,15 +23,16 @@ def local(request):
     return request.getfixturevalue("on_local") if request.param == "directory" else request.getfixturevalue("host").nobody
 
 
-def take(klock, count):
-    script = f'for i in $(seq {count}); do "$0" acquire -s --for 10m n >/dev/null; done'
+def take(klock, count, mode="-s"):
+    script = f'for i in $(seq {count}); do "$0" acquire -n {mode} --for 10m n >/dev/null; done'
     assert klock.start_program("sh", "-ec", script, klock.path).wait(30) == 0
 
 
-def test_ten_times_the_readers_cost_at_most_twelve_times_as_much(local):
+@pytest.mark.parametrize("mode", ["-s", "--slots 10000"])
+def test_ten_times_the_readers_cost_at_most_twelve_times_as_much(local, mode):
     costs = []
     for count in FEW, MANY:
-        take(local, count)
+        take(local, count, mode)
         costs.append(calls(local, "force-release", "-q", "--yes", "n"))
         assert local.is_free("n")
     assert costs[1] <= 12 * costs[0]
@@ -42,6 +43,31 @@ def test_one_more_reader_does_not_read_the_records_of_all_others(local):
     among_many = calls(local, "acquire", "-s", "--for", "10m", "n")
     take(local, 2 * MANY)
     assert calls(local, "acquire", "-s", "--for", "10m", "n") < among_many + 4 * MANY
+
+
+def test_one_more_slot_holder_glances_once_at_each_reservation(local):
+    def cost():  # a guess at a free slot may miss
+        return min(calls(local, "acquire", "--slots", "10000", "--for", "10m", "n") for _ in range(4))
+
+    take(local, MANY, "--slots 10000")
+    among_many = cost()
+    take(local, MANY, "--slots 10000")
+    assert cost() < among_many + 1.5 * MANY
+
+
+def test_users_fill_all_slots_with_reservations_and_no_more(host):
+    take(host.nobody, 20, "--slots 40")
+    take(host.daemon, 19, "--slots 40")
+    assert host.root.run("run", "-n", "--slots", "41", "n", "true").status == 78
+    take(host.daemon, 1, "--slots 40")
+    assert host.root.run("run", "-n", "--slots", "40", "n", "true").status == 75
+
+
+def test_the_guard_gets_the_lock_files_only_once(local):
+    """Each copy that it closes costs a walk through the kernel locks of all readers."""
+    traced = local.start_program("strace", "-e", "trace=sendmsg", local.path, "run", "-s", "n", "sleep", "0.3",
+                                 env={"ASAN_OPTIONS": "detect_leaks=0"})
+    assert traced.wait() == 0 and traced.err.count("SCM_RIGHTS") == 1
 
 
 def test_every_slot_is_found_without_trying_all_that_are_taken(local):

@@ -23,6 +23,9 @@ namespace {
 // unless the machine is busy.
 constexpr Duration k_settling = std::chrono::milliseconds(80);
 
+// The number of reservations that the first try for a slot reads.
+constexpr std::size_t k_few_links = 8;
+
 // Whether the errno means that the path is missing or forbidden to us, so that we go on without it. Other
 // failures may be temporary, and must not let us run without excluding the other users.
 bool is_closed_to_us(int code) {
@@ -111,11 +114,15 @@ Result<std::optional<PublicHold>> CrossUserLock::reservation_of(const std::strin
   return directory_ ? links().find(id) : std::nullopt;
 }
 
-// The reservations that decide whether `me` may take the lock. Only a slot holder needs them all. Any
-// reservation blocks an exclusive claim; a reader is blocked only by an exclusive reservation, and then there
-// is no other.
-std::vector<PublicHold> CrossUserLock::reservations_for(const PublicHold& me) const {
-  return me.mode == Mode::slots ? links().read() : links().read(1);
+// Whether a reservation or a holder tag keeps `me` out, or has another number of slots. Any reservation
+// blocks an exclusive claim; a reader is blocked only by an exclusive reservation, and then there is no
+// other.
+bool CrossUserLock::has_rival(const PublicHold& me) const {
+  if (me.mode != Mode::slots) return is_excluded(me, links().read(1));
+  const std::vector<PublicHold> others = links().read_rivals_of(me);
+  return is_excluded(me, others) || std::ranges::any_of(others, [&](const PublicHold& other) {
+           return other.mode == Mode::slots && other.slots != me.slots;
+         });
 }
 
 bool CrossUserLock::is_excluded(const PublicHold& me, const std::vector<PublicHold>& reservations) const {
@@ -125,16 +132,19 @@ bool CrossUserLock::is_excluded(const PublicHold& me, const std::vector<PublicHo
 }
 
 // Whether there is room for `me`. With Mode::slots, also sets `me.slot` to a free slot, and with `lock_slot`
-// takes flock(2) on that slot's file.
-Result<bool> CrossUserLock::find_room(PublicHold& me, bool lock_slot) {
-  std::vector<PublicHold> others = reservations_for(me);
-  if (me.mode != Mode::slots) return !is_excluded(me, others);
+// takes flock(2) on that slot's file. With `may_guess` only a few of many reservations are read, so the slot
+// may turn out to be reserved.
+Result<bool> CrossUserLock::find_room(PublicHold& me, bool lock_slot, bool may_guess) {
+  if (me.mode != Mode::slots) return !has_rival(me);
+  std::vector<PublicHold> others = links().read(may_guess ? k_few_links : SIZE_MAX);
+  // A guess starts at a random slot, as the first slots are the most likely to be taken.
+  const std::size_t start = may_guess && others.size() == k_few_links ? random_below(me.slots) : 0;
   if (auto one = any_holder_tag(file_.get(), Mode::slots)) others.push_back(*std::move(one));
   for (const PublicHold& other : others)
     if (other.mode == Mode::slots && other.slots != me.slots) return other_slots(other.slots, me.slots);
   SlotOrder order(me.slots);
   for (std::size_t count = 0; count < me.slots; ++count) {
-    me.slot = order.at(count);
+    me.slot = order.at((start + count) % me.slots);
     if (is_excluded(me, others)) continue;
     if (!lock_slot) return true;
     // If the slot's file cannot be opened, the holder tag alone keeps others out of the slot.
@@ -177,7 +187,7 @@ Result<bool> CrossUserLock::has_room(PublicHold me) {
 }
 
 Result<CrossUserLock::Try> CrossUserLock::try_take(PublicHold& me) {
-  KLOCK_TRY(room, find_room(me, true));
+  KLOCK_TRY(room, find_room(me, true, std::exchange(may_guess_, false)));
   if (!room) return Try::busy;
   if (!lock_file(me.mode)) {
     if (errno == EWOULDBLOCK) return Try::unsettled;
@@ -186,7 +196,7 @@ Result<CrossUserLock::Try> CrossUserLock::try_take(PublicHold& me) {
     return refusal;
   }
   KLOCK_CHECK(put_tag(me));
-  return is_excluded(me, reservations_for(me)) ? Try::unsettled : Try::in;
+  return has_rival(me) ? Try::unsettled : Try::in;
 }
 
 Result<CrossUserLock::Try> CrossUserLock::try_enter(PublicHold& me) {
@@ -236,6 +246,7 @@ Result<bool> CrossUserLock::retry_until_settled(PublicHold me,
 }
 
 Result<bool> CrossUserLock::take(PublicHold me) {
+  may_guess_ = true;
   return retry_until_settled(std::move(me), &CrossUserLock::try_take);
 }
 
@@ -278,18 +289,36 @@ Status CrossUserLock::reserve(const std::string& id, Instant until, bool cooldow
 }
 
 void CrossUserLock::leave(const std::function<bool()>& is_wanted) {
+  // The file has to stay for our reservation, and among many links each look at them counts.
+  const bool stays =
+      reservation_ && reservation_->mode != Mode::exclusive && *reservation_->until > BootClock::now();
   if (me_) unlock(me_->slot);
   me_.reset();
   reservation_.reset();
-  if (is_wanted && is_wanted()) file_.reset();
+  if (stays || (is_wanted && is_wanted())) file_.reset();
   remove_unused(0);
+}
+
+// A hold with a reservation is joined without reading those of the others. As long as its link lasts, nobody
+// else can have its place, and our holder tag keeps the place from then on.
+Result<bool> CrossUserLock::enter_briefly(const PublicHold& hold) {
+  PublicHold me = as_temporary_joiner(hold);
+  KLOCK_TRY(link, reservation_of(hold.id));
+  if (!file_ || !link || link->fence != hold.fence) return enter(std::move(me));
+  me.slot = link->slot;
+  if (lock_file(me.mode) && put_tag(me) && links().find(hold.id) && leads_to(AT_FDCWD, path_, file_)) {
+    me_ = std::move(me);
+    return true;
+  }
+  unlock(me.slot);
+  return enter(std::move(me));
 }
 
 // Removes the reservation of `hold`. We join the hold first, so that we do not remove the next holder's link
 // or file; the caller must leave() afterwards. Another program's lock (empty id) cannot be joined.
 Status CrossUserLock::enter_to_end(const PublicHold& hold) {
   KLOCK_CHECK(open(Want::existing));
-  if (!hold.id.empty()) KLOCK_CHECK(enter(as_temporary_joiner(hold)));
+  if (!hold.id.empty()) KLOCK_CHECK(enter_briefly(hold));
   const auto own = links().find(hold.id);
   for (const PublicHold& reservation : own ? std::vector{*own} : links().read())
     if (reservation.fence == hold.fence) links().remove(reservation.id);

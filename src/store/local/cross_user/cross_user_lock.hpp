@@ -59,6 +59,9 @@ class CrossUserLock {
   // that hold. Returns false if a conflicting hold is in the way.
   Result<bool> enter(PublicHold me);
 
+  // Like enter(), but as_temporary_joiner() of `hold`, in order to change or end its reservation.
+  Result<bool> enter_briefly(const PublicHold& hold);
+
   // Whether we hold the cross-user lock, but its file has been removed or replaced.
   bool has_vanished() const;
   // If the file was removed, creates it again and takes our lock there; fd() keeps its number. Returns false
@@ -102,10 +105,10 @@ class CrossUserLock {
   Result<Try> try_take(PublicHold& me);
   Result<Try> try_enter(PublicHold& me);
   Status enter_to_end(const PublicHold& hold);
-  Result<bool> find_room(PublicHold& me, bool lock_slot);
+  Result<bool> find_room(PublicHold& me, bool lock_slot, bool may_guess = false);
+  bool has_rival(const PublicHold& me) const;
   bool is_excluded(const PublicHold& me, const std::vector<PublicHold>& reservations) const;
   std::vector<PublicHold> read_holds() const;
-  std::vector<PublicHold> reservations_for(const PublicHold& me) const;
   Status put_tag(const PublicHold& me);
   bool lock_file(Mode mode);  // on false, errno has the reason
   void unlock(std::size_t slot);
@@ -121,6 +124,7 @@ class CrossUserLock {
   Fd file_;  // stays open while we wait, because closing it would wake the other waiters
   Fd slot_;
   bool read_only_ = false;
+  bool may_guess_ = false;                 // true until the first try of a take()
   std::optional<PublicHold> me_;           // our hold; nullopt: we hold nothing
   std::optional<PublicHold> reservation_;  // the reservation that we have made during this hold
 };

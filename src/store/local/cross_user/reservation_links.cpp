@@ -116,6 +116,17 @@ void remove_some_that_are_over(const Fd& directory, Instant by) {
     if (!remove_if_over(directory, names[(start + i) % names.size()], by)) ++needed;
 }
 
+// Whether the link's text shows at a glance that it leaves the slot of `me` alone.
+bool is_beside(const Fd& directory, const std::string& name, const PublicHold& me) {
+  std::array<char, k_longest_link> buffer;
+  const ssize_t length = readlinkat(directory.get(), name.c_str(), buffer.data(), buffer.size());
+  const std::string_view text(buffer.data(), length > 0 ? static_cast<std::size_t>(length) : 0);
+  const auto has = [&](const std::string& part) { return text.find(part) != text.npos; };
+  return has(R"("mode":"shared")") ||
+         (has(R"("mode":"slots","slot":)") && has(R"(,"slots":)" + std::to_string(me.slots) + ",") &&
+          !has(R"("slot":)" + std::to_string(me.slot) + ","));
+}
+
 bool lasts(const std::optional<PublicHold>& reservation) {
   return reservation && *reservation->until > BootClock::now();
 }
@@ -126,11 +137,20 @@ ReservationLinks::ReservationLinks(const Fd& directory, const std::string& stem)
     : directory_(directory), first_(stem + ".held"), more_(stem + ".more") {}
 
 std::vector<PublicHold> ReservationLinks::read(std::size_t most) const {
+  return read(most, nullptr);
+}
+
+std::vector<PublicHold> ReservationLinks::read_rivals_of(const PublicHold& me) const {
+  return read(SIZE_MAX, &me);
+}
+
+std::vector<PublicHold> ReservationLinks::read(std::size_t most, const PublicHold* rival_of) const {
   std::vector<PublicHold> found;
   if (auto first = read_reservation(directory_, first_); lasts(first)) found.push_back(*std::move(first));
   if (found.size() >= most) return found;
   const Fd more = open_cross_user_directory(directory_.get(), more_, Want::existing);
   for (const std::string& name : names_in(more)) {
+    if (rival_of != nullptr && is_beside(more, name, *rival_of)) continue;
     if (auto one = read_reservation(more, name); lasts(one) && one->id == name)
       found.push_back(*std::move(one));
     if (found.size() >= most) break;

@@ -25,6 +25,10 @@ class ReservationLinks {
   std::vector<PublicHold> read(std::size_t most = SIZE_MAX) const;
   std::optional<PublicHold> find(const std::string& id) const;
 
+  // Like read(), but may leave out readers, and the holders of other slots than that of `me` if they have the
+  // same number of slots. This is several times quicker, because their links are not parsed.
+  std::vector<PublicHold> read_rivals_of(const PublicHold& me) const;
+
   // put() and remove() require that we have a holder tag on the lock's file, so that nobody tidies up
   // meanwhile. put() replaces a reservation with the same id, and returns 0 or an errno.
   int put(const PublicHold& reservation) const;
@@ -35,6 +39,7 @@ class ReservationLinks {
   void tidy() const;
 
  private:
+  std::vector<PublicHold> read(std::size_t most, const PublicHold* rival_of) const;
   bool is_first(const std::string& id) const;
 
   const Fd& directory_;

@@ -41,11 +41,16 @@ Result<bool> has_holder(const LockFile& file, HolderIndex index) {
 // gives up with nullopt at a slot that a process holds: that process has checked the reservations already,
 // and LockFile::other_cap() tells its --slots number.
 std::optional<std::size_t> reserved_slot_count(const LockFile& file) {
-  for (const HolderIndex index : written_indexes(file)) {
-    if (!is_slot(index)) continue;
-    const auto record = read_hold(file, index);
-    if (record && reserved_until(file, *record, index)) return record->slots;
-    if (file.has_holder_in(index, index + 1).value_or(false)) break;
+  // The first slot is usually the answer, and listing all indexes costs a system call for each.
+  for (const std::size_t most : {std::size_t{2}, SIZE_MAX}) {
+    const std::vector<HolderIndex> indexes = written_indexes(file, most);
+    for (const HolderIndex index : indexes) {
+      if (!is_slot(index)) continue;
+      const auto record = read_hold(file, index);
+      if (record && reserved_until(file, *record, index)) return record->slots;
+      if (file.has_holder_in(index, index + 1).value_or(false)) return std::nullopt;
+    }
+    if (indexes.size() < most) break;
   }
   return std::nullopt;
 }

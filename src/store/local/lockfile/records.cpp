@@ -175,10 +175,10 @@ HolderIndex holder_record_count(const LockFile& file) {
              : std::min((size - k_holders_at - 1) / k_holder_size + 1, LockFile::k_index_limit);
 }
 
-std::vector<HolderIndex> written_indexes(const LockFile& file) {
+std::vector<HolderIndex> written_indexes(const LockFile& file, std::size_t most) {
   std::vector<HolderIndex> indexes;
   const HolderIndex limit = holder_record_count(file);
-  for (HolderIndex index = 0; index < limit; ++index) {
+  for (HolderIndex index = 0; index < limit && indexes.size() < most; ++index) {
     const auto data = file.next_data(base_of(index));
     if (!data) break;
     index = (*data - k_holders_at) / k_holder_size;

@@ -84,8 +84,8 @@ bool was_hold_written(const LockFile& file, HolderIndex index);
 // All holder indexes that have or had a record are below this number.
 HolderIndex holder_record_count(const LockFile& file);
 // The holder indexes that may have a record, ascending and without k_exclusive_index. Holes in the file are
-// skipped, so a huge sparse file does not make the list long.
-std::vector<HolderIndex> written_indexes(const LockFile& file);
+// skipped, so a huge sparse file does not make the list long. Returns only the first `most` of them.
+std::vector<HolderIndex> written_indexes(const LockFile& file, std::size_t most = SIZE_MAX);
 // Whether the record at `index` in the file has this id. Much quicker than read_hold(), but does not see a
 // record that is kept in byte locks.
 bool is_written_with(const LockFile& file, HolderIndex index, const std::string& id);

@@ -121,7 +121,7 @@ Result<bool> TokenHold::rewrite(LockFile& file, const FoundHold& hold, Instant d
 // Updates the reservation link of a detached hold; call it before writing the record. Returns false if the
 // link was missing and a conflicting hold has taken the cross-user lock.
 Result<bool> TokenHold::update_link(const HoldRecord& record) {
-  KLOCK_TRY(entered, cross_user_->enter(as_temporary_joiner(local_->as_public_hold(record))));
+  KLOCK_TRY(entered, cross_user_->enter_briefly(local_->as_public_hold(record)));
   auto reserved = cross_user_->reserve(record.id, Instant(Duration(record.reserved_until_ns)), false);
   cross_user_->leave();
   KLOCK_CHECK(reserved);

@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <cstddef>
@@ -24,6 +25,9 @@ tl::expected<std::string, int> read_to_end(const Fd& file, Extent extent = Exten
   constexpr std::size_t k_most = 1 << 20;
   const Instant deadline = BootClock::now() + k_pipe_time;
   std::string text;
+  // A bundle of certificates is so large that growing the text would double the cost of reading it.
+  if (struct stat status{}; ::fstat(file.get(), &status) == 0)
+    text.reserve(std::min(static_cast<std::size_t>(status.st_size), k_most));
   std::array<char, 4096> part;
   for (;;) {
     const ssize_t count = ::read(file.get(), part.data(), extent == Extent::whole ? part.size() : 1);

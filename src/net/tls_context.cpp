@@ -115,9 +115,9 @@ int verify_with_bundle(X509_STORE_CTX* verification, void* bundle) noexcept {
 
 // Trusts the authorities in `pem` without parsing them yet. Returns false, and trusts nothing, if CaBundle
 // does not index `pem`: the caller must then parse it.
-bool trust_lazily(ContextParts& parts, const std::string& pem) {
+bool trust_lazily(ContextParts& parts, std::string pem) {
   ERR_set_mark();
-  parts.bundle = CaBundle::index(pem);
+  parts.bundle = CaBundle::index(std::move(pem));
   ERR_pop_to_mark();
   if (!parts.bundle) return false;
   SSL_CTX_set_cert_verify_callback(parts.context.get(), verify_with_bundle,

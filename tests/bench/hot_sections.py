@@ -21,8 +21,9 @@ MOST_STALE = 0.03  # the share of lines that may no longer match
 LONGEST_NAME = 64  # the rest of a mangled name is mostly the types of its parameters
 # Our output sections, where they go, and what they take.
 KINDS = {".text": "AFTER .fini", ".rodata": "BEFORE .rodata", ".data": "AFTER .data", ".bss": "BEFORE .bss"}
-# Strings, and what libc chooses for processors and kernels that valgrind does not emulate.
-ALWAYS = {(".text", f"*libc.a:{name}.o(.text*)") for name in ("mem*-evex*", "strlen-evex", "strncmp-evex", "clone3")} | {
+# Strings, and what libc chooses for processors and kernels that valgrind does not emulate, such as its search of the vDSO.
+ALWAYS = {(".text", f"*libc.a:{name}.o(.text*)") for name in ("mem*-evex*", "strlen-evex", "strncmp-evex", "clone3",
+                                                                  "dl-object", "dl-lookup*", "dl-setup_hash")} | {
     (".rodata", "*libklock_*.a:*(.rodata*.str*)"), (".rodata", "*libc.a:*(.rodata.str*)")}
 HEAD = """/* SPDX-License-Identifier: MIT
  * Written by tests/bench/hot_sections.py. It puts what a short run touches side by side, which saves page faults.
@@ -39,12 +40,13 @@ def input_sections():
 
 def traces(url, directory):
     """The addresses that klock and its guard touch in a run that finds the lock free, and in one that waits."""
-    run = [KLOCK, "run", f"hot-{directory.name}"]
+    run = [KLOCK, "run", "--url", url, f"hot-{directory.name}"]
     env = {"PATH": "/usr/bin:/bin", "KLOCK_URL": url}
 
     def trace(*options):
+        # The command must last until the guard waits for it, as it does without valgrind.
         with subprocess.Popen(["valgrind", "--tool=lackey", "--trace-mem=yes", f"--log-file={directory}/trace.%p", *run,
-                               *options, "true"], env=env) as klock:
+                               *options, "sleep", "0.3"], env=env) as klock:
             assert klock.wait() == 0
         own, guards = set(), set()
         for path in directory.glob("trace.*"):

@@ -2,15 +2,18 @@
 # SPDX-License-Identifier: MIT
 """Measures klock beside flock(1), its neighbours and hand-written floors; see README.md."""
 import argparse
+import contextlib
 import json
 import os
 import pathlib
 import resource
 import sys
 import tempfile
+from collections.abc import Iterator
 
 HERE = pathlib.Path(__file__).parent
-sys.path.insert(0, str(HERE.parent / "e2e"))
+sys.path[:0] = [str(HERE.parent / "e2e"), str(HERE.parent / "support")]
+import aims  # noqa: E402
 import costs  # noqa: E402
 import growth  # noqa: E402
 import latency  # noqa: E402
@@ -19,14 +22,13 @@ import readme  # noqa: E402
 import recovery  # noqa: E402
 import report  # noqa: E402
 import server_time  # noqa: E402
-import setups  # noqa: E402
 import standing  # noqa: E402
 import stores  # noqa: E402
 import turns  # noqa: E402
 from tools import Bench  # noqa: E402
 
 MEASURES = {"server": server_time.server, "wrap": costs.wrap, "modes": costs.modes, "shell": costs.shell,
-            "setups": setups.setups, "tls": setups.tls, "latency": latency.latency,
+            "latency": latency.latency,
             "handover": turns.handover, "contend": turns.contend, "idle": standing.idle, "recovery": recovery.recovery,
             "growth": growth.growth, "readers": readers.readers, "list": stores.list_, "history": stores.history}
 
@@ -39,14 +41,38 @@ def parse():
     parser.add_argument("--json", metavar="FILE", help="write the figures there too")
     parser.add_argument("--readme", metavar="FILE", nargs="?", const="-",
                         help="measure the tables of tests/bench/README.md, and print them, or put them into FILE")
+    parser.add_argument("--aims", action="store_true", help="measure the table of aims, and nothing else")
+    parser.add_argument("--runs", metavar="N", type=int, default=1, help="with --aims: take the median of N runs")
+    parser.add_argument("--beside", metavar="OLD_BINARY", help="with --aims: measure that klock too, in turns with ours")
     parser.add_argument("--klock", default=os.environ.get("KLOCK", HERE / "../../build/release/klock"))
     options = parser.parse_args()
     options.klock = os.path.abspath(options.klock)
-    if options.readme and (options.measures or options.no_peers):
-        parser.error("--readme chooses what is measured")
+    if (options.readme and options.no_peers) or (options.measures and (options.readme or options.aims)):
+        parser.error("--readme and --aims choose what is measured")
+    if (options.beside or options.runs != 1) and not options.aims:
+        parser.error("--runs and --beside need --aims")
     if not os.access(options.klock, os.X_OK):
         parser.error(f"no klock at {options.klock}: build the preset release, or use --klock")
     return options
+
+
+@contextlib.contextmanager
+def new_bench(options: argparse.Namespace) -> Iterator[Bench]:
+    with tempfile.TemporaryDirectory(prefix="klock-bench-") as directory:
+        bench = Bench(options.klock, options.quick, directory, with_peers=not options.no_peers)
+        try:
+            yield bench
+        finally:
+            bench.end()
+
+
+def measure_aims(options: argparse.Namespace, figures: report.Report) -> None:
+    binaries = {aims.KLOCK: options.klock} | ({aims.FORMER: options.beside} if options.beside else {})
+    found = []
+    for _ in range(options.runs):
+        with new_bench(options) as bench:
+            found += aims.Run(bench, binaries).measure()
+    aims.add_table(figures, found, options.runs)
 
 
 def main():
@@ -55,19 +81,20 @@ def main():
         most = resource.getrlimit(limit)[1]
         resource.setrlimit(limit, (most, most))
     figures = report.Report()
-    with tempfile.TemporaryDirectory(prefix="klock-bench-") as directory:
-        bench = Bench(options.klock, options.quick, directory, with_peers=not options.no_peers)
-        try:
+    if options.aims:
+        measure_aims(options, figures)
+    else:
+        with new_bench(options) as bench:
             for measure in options.measures or (readme.MEASURES if options.readme else MEASURES):
                 MEASURES[measure](bench, figures)
-        finally:
-            bench.end()
     if options.json:
         pathlib.Path(options.json).write_text(json.dumps(figures.results, indent=1) + "\n", encoding="utf-8")
-    if options.readme == "-":
-        print("\n" + readme.text(figures.results))
-    elif options.readme:
-        readme.put_into(pathlib.Path(options.readme), figures.results)
+    if options.readme:
+        printed = (readme.aims_text if options.aims else readme.text)(figures.results)
+        if options.readme == "-":
+            print("\n" + printed)
+        else:
+            readme.put_into(pathlib.Path(options.readme), printed)
 
 
 if __name__ == "__main__":

@@ -4,7 +4,7 @@ import os
 import statistics
 import subprocess
 
-from processes import cpu_ms, cpu_to_the_end, family
+from processes import cpu_ms, cpu_to_success, cpu_to_the_end, family
 from queues import Gate
 from support.proc import wait_until
 
@@ -12,10 +12,7 @@ AT_ONCE = 10
 
 
 def force_release(bench, url, name):
-    forcing = bench.start(bench.klock, "force-release", "-q", "--yes", "--url", url, name)
-    used = cpu_to_the_end(forcing)
-    assert forcing.returncode == 0, forcing.args
-    return used
+    return cpu_to_success(bench.start(bench.klock, "force-release", "-q", "--yes", "--url", url, name))
 
 
 def with_processes(bench, url, name, count):

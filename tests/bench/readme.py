@@ -6,21 +6,55 @@ import pathlib
 import platform
 import re
 import subprocess
+from typing import NamedTuple
 
 from report import text as number
 
 BEGIN, END = "<!-- what follows is printed by tests/bench/bench.py --readme -->", "<!-- until here -->"
+AIMS_BEGIN = "<!-- what follows is printed by tests/bench/bench.py --aims --readme -->"
 PAGE = pathlib.Path(__file__).resolve().with_name("README.md")
 MAIN_PAGE = PAGE.parents[2] / "README.md"
-MEASURES = ("server", "wrap", "setups", "tls", "latency", "handover", "contend", "idle", "recovery", "growth")
+MEASURES = ("server", "wrap", "latency", "handover", "contend", "idle", "recovery", "growth")
 PEERS = ("etcdctl", "redis-cli", "redis-py")
 HEAD = ("what", "Redis", "local", "best other tool on a server", "flock(1)")
 COUNTS = ("1", "10", "100", "1,000")
 GROWTH_HEAD = ("N locks, or N waiters", *COUNTS)
+AIMS_HEAD = ("what", "aim", "klock", "former binary")
+
+
+class Aim(NamedTuple):
+    """A row of the table of aims: the ratio to reach, what the ratio is taken against, and the unit of the figure itself."""
+    limit: str = "-"
+    base: str = "flock"
+    unit: str = " ms"
+
+
+AIMS = {
+    "a run, flock": Aim(),
+    "a run, default store": Aim("at most 1.1"),
+    "a run, Redis": Aim("at most 1.2"),
+    "a run, Redis with TLS": Aim(),
+    "a run, Redis by host name": Aim(),
+    "a run, PostgreSQL": Aim("at most 1.25", "floor"),
+    "processor time over TLS, one authority": Aim("at most 1.15", "floor"),
+    "processor time over TLS, the system's authorities": Aim("at most 1.3", "one authority"),
+    "hand-over, flock": Aim(),
+    "hand-over, default store": Aim(),
+    "hand-over, `local:/DIR`": Aim("at most 1.1"),
+    "hand-over, Redis": Aim("at most 1.35"),
+    "hand-over, Redis with TLS": Aim(),
+    "hand-over, PostgreSQL, 1 waiter": Aim("below 1", "etcdctl"),
+    "hand-over, PostgreSQL, 8 waiters": Aim("below 1", "etcdctl"),
+    "short commands a second, `local:/DIR`": Aim("at least 0.85", unit=""),
+    "short commands a second, Redis": Aim("at least 0.7", unit=""),
+    "the Redis server's time for a run": Aim("at most 2.1", "lean", " µs"),
+    "processor time for the start of 500 local readers": Aim("at most 12", "50 readers"),
+    "processor time for `force-release` of 500 local readers": Aim("at most 12", "50 readers"),
+}
 
 
 class Figure:
-    """A row of the first table: a column of a measure. `who` are the words after the tool's name, for several figures of a
+    """A row of the table with the peers: a column of a measure. `who` are the words after the tool's name, for several figures of a
     kind; `base`: the column that has the ratio, named "/flock" or after whatever else is the yardstick."""
 
     def __init__(self, name, measure, column, unit="", base=None, who=("",), best=min, **where):
@@ -79,7 +113,7 @@ FIGURES = (
 
 
 class Growth:
-    """A row of the second table."""
+    """A row of the table of growth."""
 
     def __init__(self, name, measure, tool, column, unit="", base=None):
         self.name, self.measure, self.tool, self.column, self.unit, self.base = name, measure, tool, column, unit, base
@@ -127,11 +161,6 @@ class Table:
 
 
 TABLES = (
-    Table("On the set-ups that users have:", "setups", "set-up", ("default store", "Redis", "Redis with TLS", "Redis by host name", "flock"),
-          {"`klock run x -- true`": "{run/flock} x flock, {run ms} ms", "hand-over": "{hand-over/flock} x flock, {hand-over ms} ms"}),
-    Table("The processor time of a run over TLS:", "tls", "client",
-          ("floor, one authority", "klock, one authority", "klock, the system's authorities"),
-          {"time": "{CPU ms} ms", "x floor": "{/floor}", "x klock with one authority": "{/one authority}"}),
     Table("What klock adds to a command when the servers are far away:", "latency", "store",
           ("one server", "3 Sentinels", "Cluster of 3", "Redlock of 3"),
           {"2 ms away": "{ms at 2 ms} ms", "30 ms away": "{ms at 30 ms} ms", "round trips before the command": "{round trips before}",
@@ -171,23 +200,29 @@ def text(results):
                         markdown(GROWTH_HEAD, [row.row(results) for row in GROWTH]), *further, END))
 
 
-def headline(page):
-    """The figures of the main README, from a page that has the tables."""
-    def times(setup):
-        row = re.search(rf"^\| {setup} \|(.*)\|", page, re.M)
-        return [re.sub(".* x flock, ", "", cell).strip() for cell in row[1].split("|")] if row else ["-", "-"]
+def aims_text(results: dict) -> str:
+    table = markdown(AIMS_HEAD, [list(row.values()) for row in results["aims"]["rows"]])
+    return "\n\n".join((AIMS_BEGIN, f"{conditions()} Each cell is {results['aims']['title']}.", table, END))
 
-    runs, handovers = zip(*map(times, ("default store", "Redis", "Redis with TLS", "flock")))
+
+def headline(page: str) -> str:
+    """The figures of the main README, from a page that has the table of aims."""
+    def times(what: str) -> list[str]:
+        cells = (re.search(rf"^\| {what}, {setup} \|[^|]*\| [^|]*, ([^|]*) \|", page, re.M)
+                 for setup in ("default store", "Redis", "Redis with TLS", "flock"))
+        return [cell[1] if cell else "-" for cell in cells]
+
     return markdown(("", "klock, this host", "klock, Redis on loopback", "klock, Redis with TLS", "flock"),
-                    [["lock, run `true`, release", *runs],
-                     ["from the end of one job to the start of the one that waited", *handovers]])
+                    [["lock, run `true`, release", *times("a run")],
+                     ["from the end of one job to the start of the one that waited", *times("hand-over")]])
 
 
-def put_into(path, results):
-    old = path.read_text(encoding="utf-8")
-    part = re.compile(f"{re.escape(BEGIN)}.*?{re.escape(END)}", re.S)
-    assert len(part.findall(old)) == 1, f"{path} has no place for it, between {BEGIN} and {END}"
-    new = part.sub(lambda _: text(results), old)
+def put_into(path: pathlib.Path, printed: str) -> None:
+    """Replaces the part of the page that begins with the same line as `printed`."""
+    old, begin = path.read_text(encoding="utf-8"), printed.partition("\n")[0]
+    part = re.compile(f"{re.escape(begin)}.*?{re.escape(END)}", re.S)
+    assert len(part.findall(old)) == 1, f"{path} has no place for it, between {begin} and {END}"
+    new = part.sub(lambda _: printed, old)
     path.write_text(new, encoding="utf-8")
     if path.resolve() == PAGE:
         MAIN_PAGE.write_text(MAIN_PAGE.read_text(encoding="utf-8").replace(headline(old), headline(new)), encoding="utf-8")

@@ -1,7 +1,10 @@
 # SPDX-License-Identifier: MIT
 """How long a lock and its release keep the server's one thread busy."""
+import functools
 import shutil
 import statistics
+
+from tools import Bench, Tool
 
 TAKE = """
 local lock, holder, queue, index, log, counts = unpack(KEYS)
@@ -27,8 +30,8 @@ KEYS = [f"lean:{name}" for name in ("lock", "holder", "queue", "index", "log", "
 WHO = '{"host":"db1","name":"x","origin":"176fbe06/pid:[4026531836]","pid":4711,"program":"true","user":"root"}'
 
 
-def server(bench, report):
-    rounds, runs = (3, 10) if bench.quick else (15, 40)
+def server_times(bench: Bench, tools: dict[str, Tool], rounds: int, runs: int) -> dict[str, list[float]]:
+    """The µs for a lock and its release in each round: of "lean", of "lean, apart" and of each tool."""
     client, true = bench.server.client(), shutil.which("true")
     take, give = client.script_load(TAKE), client.script_load(GIVE)
 
@@ -38,8 +41,9 @@ def server(bench, report):
         assert client.evalsha(give, len(KEYS), *KEYS, "token", WHO)
 
     ways = {"lean": lambda: lean(lambda: None), "lean, apart": lambda: lean(lambda: bench.output(true)),
-            "klock redis": lambda: bench.output(*bench.tools["klock redis"]("server"), true)}
-    ways["klock redis"]()  # loads its scripts
+            **{name: functools.partial(bench.output, *tool("server"), true) for name, tool in tools.items()}}
+    for name in tools:
+        ways[name]()  # loads its scripts
     spent = {name: [] for name in ways}
     for _ in range(rounds):
         for name, way in ways.items():
@@ -49,6 +53,12 @@ def server(bench, report):
                 way()
             spent[name].append(client.info("commandstats")["cmdstat_evalsha"]["usec"] / runs)
     client.delete(*KEYS)
+    return spent
+
+
+def server(bench, report):
+    rounds, runs = (3, 10) if bench.quick else (15, 40)
+    spent = server_times(bench, {"klock redis": bench.tools["klock redis"]}, rounds, runs)
     rows = [[name, statistics.median(times), statistics.median(a / b for a, b in zip(times, spent["lean"]))]
             for name, times in spent.items()]
     report.add("server", f"Redis's time for a lock and its release, {rounds} interleaved rounds of {runs}",

@@ -1,23 +1,15 @@
 # SPDX-License-Identifier: MIT
-"""What a run costs on the set-ups that users have: the default store, a server with TLS, and a host name that needs a lookup."""
+"""The set-ups that users have, and their floors: a server with TLS, a host name that needs a lookup, and PostgreSQL."""
 import contextlib
-import os
 import pathlib
-import shutil
 import ssl
-import statistics
 import subprocess
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 
-from costs import Walls
-from processes import cpu_to_success
-from queues import Queue
-from report import Report
+from postgres import Postgres
 from support.certificates import Authority
 from support.servers import RedisServer
 from tools import HERE, Bench
-
-Tool = Callable[[str], list[str]]
 
 
 def name_of_loopback() -> str | None:
@@ -27,9 +19,9 @@ def name_of_loopback() -> str | None:
 
 
 @contextlib.contextmanager
-def tls_server(bench: Bench, name: str) -> Iterator[tuple[RedisServer, str]]:
+def tls_server(bench: Bench) -> Iterator[tuple[RedisServer, str]]:
     """A server with TLS, and the file of its authority. Meanwhile the system's authorities include that authority."""
-    place = bench.directory / name
+    place = bench.directory / "tls"
     authority = Authority(place)
     authority.sign("server")
     bundle = place / "system.pem"
@@ -43,40 +35,34 @@ def tls_server(bench: Bench, name: str) -> Iterator[tuple[RedisServer, str]]:
         server.kill()
 
 
-def tool_for(bench: Bench, url: str, *options: str) -> Tool:
-    # The default store is the whole host's, so the names must not be anybody else's.
-    return lambda name: [bench.klock, "run", "--url", url, *options, f"bench-{os.getpid()}-{name}", "--"]
+@contextlib.contextmanager
+def postgres_server(bench: Bench) -> Iterator[str]:
+    """The URL of a server that flushes its commits, as etcd does, and has the floor's table. Meanwhile its password is set."""
+    with Postgres({"fsync": "on"}, hba=["local all all trust", "host all app 127.0.0.1/32 scram-sha-256"], roles={"app": "bench"}) as server:
+        server.psql("CREATE TABLE floor (name text PRIMARY KEY, token text, ends timestamptz)", user="app")
+        bench.env["PGPASSWORD"] = "bench"
+        try:
+            yield server.url
+        finally:
+            del bench.env["PGPASSWORD"]
 
 
-def setups(bench: Bench, report: Report) -> None:
-    """A run and a hand-over on each set-up, beside flock."""
-    rounds, runs, queues = (5, 3, 3) if bench.quick else (40, 10, 30)
-    with tls_server(bench, "setups") as (server, _):
-        tools = {"flock": bench.tools["flock"], "default store": tool_for(bench, "local:"),
-                 "Redis": tool_for(bench, bench.server.url), "Redis with TLS": tool_for(bench, server.tls_url)}
-        if host := name_of_loopback():
-            tools["Redis by host name"] = tool_for(bench, f"redis://{host}:{bench.server.port}")
-        walls = Walls(bench, {name: [*tool("setups"), shutil.which("true")] for name, tool in tools.items()}, rounds, runs)
-        gaps: dict[str, list[float]] = {name: [] for name in tools}
-        for _ in range(queues):
-            for name, tool in tools.items():
-                gaps[name] += Queue(bench, name, 1, tool=tool).release()[0]
-    gap = {name: statistics.median(values) for name, values in gaps.items()}
-    report.add("setups", "`X NAME true`, and the hand-over to one waiter",
-               ["set-up", "run ms", "run/flock", "hand-over ms", "hand-over/flock"],
-               [[name, walls.median(name), walls.ratio(name, "flock"), gap[name], gap[name] / gap["flock"]] for name in tools])
+def build_floor(bench: Bench, name: str, *options: str) -> str:
+    floor = str(bench.directory / name)
+    # The output is hidden, because the linker warns about name lookups in a static program, which a floor does not make.
+    built = subprocess.run(["cc", "-O2", "-static", "-o", floor, HERE / f"{name}.c", *options, "-lssl", "-lcrypto"],
+                           capture_output=True, text=True, check=False)
+    assert built.returncode == 0, built.stderr
+    return floor
 
 
-def tls(bench: Bench, report: Report) -> None:
-    """The processor time of a run over TLS, beside a minimal client with the same OpenSSL."""
-    floor, true = str(bench.directory / "tls_floor"), shutil.which("true")
-    # The linker warns about name lookups in a static program, which the floor does not make.
-    subprocess.run(["cc", "-O2", "-static", "-o", floor, HERE / "tls_floor.c", "-lssl", "-lcrypto"], check=True, capture_output=True)
-    with tls_server(bench, "tls") as (server, ca):
-        commands = {"floor, one authority": [floor, str(server.tls_port), ca],
-                    "klock, one authority": tool_for(bench, server.tls_url, "--tls-ca", ca)("tls"),
-                    "klock, the system's authorities": tool_for(bench, server.tls_url)("tls")}
-        rounds = [[cpu_to_success(bench.start(*words, true)) for words in commands.values()] for _ in range(11 if bench.quick else 201)]
-    rows = [[name, statistics.median(one[i] for one in rounds), *(statistics.median(one[i] / one[base] for one in rounds) for base in (0, 1))]
-            for i, name in enumerate(commands)]
-    report.add("tls", "processor time of `X NAME true` over TLS", ["tool", "CPU ms", "/floor", "/one authority"], rows)
+def tls_floor(bench: Bench) -> str:
+    return build_floor(bench, "tls_floor")
+
+
+def postgres_floor(bench: Bench) -> str:
+    """It takes libpq's archives from where the release takes them (src/cmake/Libpq.cmake)."""
+    places = [*(HERE / "../../build/libpq").glob("*"), *pathlib.Path("/usr/lib/postgresql").glob("*/lib")]
+    # Debian has no static Kerberos, and this login calls neither that nor LDAP.
+    return build_floor(bench, "postgres_floor", *bench.output("pkg-config", "--cflags", "libpq").split(), *(f"-L{place}" for place in places),
+                       "-lpq", "-lpgcommon_shlib", "-lpgport_shlib", "-Wl,--unresolved-symbols=ignore-all")

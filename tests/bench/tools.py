@@ -5,11 +5,15 @@ import os
 import pathlib
 import signal
 import subprocess
+from collections.abc import Callable
 
 from peers import Peers
 from support.servers import RedisServer
 
 HERE = pathlib.Path(__file__).parent
+
+# Returns the words that stand before a command, to run it under the lock of the given name.
+Tool = Callable[[str], list[str]]
 
 # Those that are measured everywhere, with many samples; the peers, which are slow, get fewer.
 MAIN = ["flock", "klock redis", "klock local"]

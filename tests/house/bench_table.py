@@ -23,6 +23,7 @@ def tables(text):
 
 def printed():
     return [
+        (readme.AIMS_HEAD, tuple(readme.AIMS)),
         (readme.HEAD, tuple(row.name for row in readme.FIGURES)),
         (readme.GROWTH_HEAD, tuple(row.name for row in readme.GROWTH)),
         *((table.head, table.names) for table in readme.TABLES),
@@ -30,10 +31,12 @@ def printed():
 
 
 def differences(page):
-    parts = re.findall(f"{re.escape(readme.BEGIN)}\n(.*?){re.escape(readme.END)}", page, re.S)
-    if len(parts) != 1:
-        return [f"README.md: {len(parts)} parts between {readme.BEGIN} and {readme.END}, not one"]
-    here, there = tables(parts[0]), printed()
+    here, there = [], printed()
+    for begin in (readme.AIMS_BEGIN, readme.BEGIN):
+        parts = re.findall(f"{re.escape(begin)}\n(.*?){re.escape(readme.END)}", page, re.S)
+        if len(parts) != 1:
+            return [f"README.md: {len(parts)} parts between {begin} and {readme.END}, not one"]
+        here += tables(parts[0])
     if len(here) != len(there):
         return [f"README.md has {len(here)} tables of costs, bench.py prints {len(there)}"]
     found = []
@@ -47,14 +50,14 @@ def differences(page):
 
 def self_test():
     whole = [readme.markdown(head, [[name] + ["1"] * (len(head) - 1) for name in names]) for head, names in printed()]
-    page = lambda *parts: "\n\n".join((readme.BEGIN, *parts, readme.END))
+    page = lambda aims, *parts: "\n\n".join((readme.AIMS_BEGIN, aims, readme.END, readme.BEGIN, *parts, readme.END))
     assert not differences(page(*whole)), differences(page(*whole))
     assert differences("no costs at all")
     assert len(differences(page(whole[0]))) == 1
     row = whole[0].splitlines(keepends=True)[3]
     assert len(differences(page(whole[0].replace(row, ""), *whole[1:]))) == 1
-    assert len(differences(page(whole[0].replace(row, row + "| one more | 1 | 1 | 1 | 1 |\n"), *whole[1:]))) == 1
-    assert len(differences(page(whole[0].replace("best other", "other"), *whole[1:]))) == 2
+    assert len(differences(page(whole[0].replace(row, row + "| one more | 1 | 1 | 1 |\n"), *whole[1:]))) == 1
+    assert len(differences(page(whole[0].replace("former binary", "binary"), *whole[1:]))) == 2
     first = whole[0].splitlines(keepends=True)[2]
     assert differences(page(whole[0].replace(row, "").replace(first, row + first), *whole[1:]))
 

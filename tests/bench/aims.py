@@ -1,0 +1,139 @@
+# SPDX-License-Identifier: MIT
+"""The figures that klock has aims for, measured in turns with a former binary, and their table."""
+import copy
+import os
+import shutil
+import statistics
+from collections.abc import Iterator
+from typing import NamedTuple
+
+import readers
+import setups
+from costs import Walls
+from processes import cpu_to_success
+from queues import Queue
+from readme import AIMS, AIMS_HEAD
+from report import Report, text
+from server_time import server_times
+from tools import Bench, Tool
+from turns import compete
+
+KLOCK, FORMER = AIMS_HEAD[2:]
+TRUE = shutil.which("true")
+
+
+class Figure(NamedTuple):
+    """One cell of the table, as one run has measured it. `row` is a key of AIMS, and `who` is KLOCK or FORMER."""
+    row: str
+    who: str
+    ratio: float
+    value: float
+
+
+def median_ratio(values: list[float], bases: list[float]) -> float:
+    return statistics.median(value / base for value, base in zip(values, bases))
+
+
+class Run:
+    """One measurement of all rows. `binaries`: {KLOCK or FORMER: path}."""
+
+    def __init__(self, bench: Bench, binaries: dict[str, str]) -> None:
+        self.bench, self.klocks = bench, {}
+        # The same bytes start slower or faster, depending on how their file got into memory. So each is a fresh copy.
+        for number, (who, path) in enumerate(binaries.items()):
+            (place := bench.directory / f"binary{number}").mkdir()
+            self.klocks[who] = shutil.copy(path, place / "klock")
+        self.flock = {("flock", KLOCK): bench.tools["flock"]}
+
+    def count(self, full: int) -> int:
+        return max(1, full // 10) if self.bench.quick else full
+
+    def tool(self, who: str, url: str, *options: str) -> Tool:
+        # The default store is the whole host's, so the names must not be anybody else's.
+        return lambda name: [self.klocks[who], "run", "--url", url, *options, f"bench-{os.getpid()}-{who[0]}-{name}", "--"]
+
+    def tools(self, urls: dict[str, str]) -> dict[tuple[str, str], Tool]:
+        """{(store, who): tool}"""
+        return {(store, who): self.tool(who, url) for store, url in urls.items() for who in self.klocks}
+
+    def gaps(self, tools: dict[tuple[str, str], Tool], waiters: int, queues: int) -> dict[tuple[str, str], float]:
+        """The median hand-over of each tool."""
+        gaps: dict[tuple[str, str], list[float]] = {key: [] for key in tools}
+        for _ in range(self.count(queues)):
+            for key, tool in tools.items():
+                gaps[key] += Queue(self.bench, "handover", waiters, tool=tool).release()[0]
+        return {key: statistics.median(values) for key, values in gaps.items()}
+
+    def runs_and_handovers(self, tls_url: str) -> Iterator[Figure]:
+        urls = {"default store": "local:", "Redis": self.bench.server.url, "Redis with TLS": tls_url}
+        by_name = {"Redis by host name": f"redis://{host}:{self.bench.server.port}"} if (host := setups.name_of_loopback()) else {}
+        commands = {key: [*tool("run"), TRUE] for key, tool in (self.flock | self.tools(urls | by_name)).items()}
+        walls = Walls(self.bench, commands, self.count(30), 10, slow=[("Redis with TLS", FORMER)])
+        for key in commands:
+            yield Figure(f"a run, {key[0]}", key[1], walls.ratio(key, ("flock", KLOCK)), walls.median(key))
+        gaps = self.gaps(self.flock | self.tools(urls | {"`local:/DIR`": self.bench.urls["klock local"]}), 1, 15)
+        for (store, who), gap in gaps.items():
+            yield Figure(f"hand-over, {store}", who, gap / gaps["flock", KLOCK], gap)
+
+    def tls(self, url: str, port: int, ca: str) -> Iterator[Figure]:
+        commands = {"floor": [setups.tls_floor(self.bench), str(port), ca]}
+        for who in self.klocks:
+            commands |= {(who, "one"): self.tool(who, url, "--tls-ca", ca)("tls"), (who, "all"): self.tool(who, url)("tls")}
+        rounds = [[cpu_to_success(self.bench.start(*words, TRUE)) for words in commands.values()] for _ in range(self.count(80))]
+        cpu = dict(zip(commands, map(list, zip(*rounds))))
+        for who in self.klocks:
+            for row, times, base in (("one authority", cpu[who, "one"], cpu["floor"]),
+                                     ("the system's authorities", cpu[who, "all"], cpu[who, "one"])):
+                yield Figure(f"processor time over TLS, {row}", who, median_ratio(times, base), statistics.median(times))
+
+    def sections(self) -> Iterator[Figure]:
+        tools = self.flock | self.tools({"`local:/DIR`": self.bench.urls["klock local"], "Redis": self.bench.server.url})
+        rounds = [[compete(self.bench, tool, 0.8).rate for tool in tools.values()] for _ in range(self.count(4))]
+        flock, *others = map(list, zip(*rounds))
+        for (store, who), rates in zip(list(tools)[1:], others):
+            yield Figure(f"short commands a second, {store}", who, median_ratio(rates, flock), statistics.median(rates))
+
+    def server(self) -> Iterator[Figure]:
+        spent = server_times(self.bench, {who: self.tool(who, self.bench.server.url) for who in self.klocks}, self.count(20), 20)
+        for who in self.klocks:
+            yield Figure("the Redis server's time for a run", who, median_ratio(spent[who], spent["lean"]), statistics.median(spent[who]))
+
+    def readers(self) -> Iterator[Figure]:
+        few, bench = self.count(50), copy.copy(self.bench)
+        for who, klock in self.klocks.items():
+            bench.klock = klock
+            *less, more = (readers.with_processes(bench, bench.urls["klock local"], "readers", count) for count in (few, few, few, 10 * few))
+            for row, some, many in zip(("the start", "`force-release`"), zip(*less), more):
+                yield Figure(f"processor time for {row} of 500 local readers", who, many / statistics.median(some), many)
+
+    def postgres(self) -> Iterator[Figure]:
+        """The former binary takes no part, as it may not have this store."""
+        with setups.postgres_server(self.bench) as url:
+            klock = self.tool(KLOCK, url)
+            commands = {KLOCK: [*klock("run"), TRUE], "floor": [setups.postgres_floor(self.bench), url, TRUE]}
+            self.bench.output(*commands[KLOCK])  # creates the schema
+            walls = Walls(self.bench, commands, self.count(30), 3)
+            yield Figure("a run, PostgreSQL", KLOCK, walls.ratio(KLOCK, "floor"), walls.median(KLOCK))
+            if "etcdctl" not in self.bench.tools:
+                return
+            for row, waiters, queues in (("1 waiter", 1, 12), ("8 waiters", 8, 3)):
+                ours, etcd = self.gaps({("PostgreSQL", KLOCK): klock, ("etcdctl", KLOCK): self.bench.tools["etcdctl"]}, waiters, queues).values()
+                yield Figure(f"hand-over, PostgreSQL, {row}", KLOCK, ours / etcd, ours)
+
+    def measure(self) -> list[Figure]:
+        with setups.tls_server(self.bench) as (server, ca):
+            figures = [*self.runs_and_handovers(server.tls_url), *self.tls(server.tls_url, server.tls_port, ca)]
+        return [*figures, *self.sections(), *self.server(), *self.readers(), *self.postgres()]
+
+
+def add_table(report: Report, figures: list[Figure], runs: int) -> None:
+    """Each cell is the median of the runs."""
+    def cell(row: str, who: str) -> str:
+        found = [figure[2:] for figure in figures if figure[:2] == (row, who)]
+        if not found:
+            return "-"
+        ratio, value = (text(statistics.median(part)) for part in zip(*found))
+        return f"{ratio} x {AIMS[row].base}, {value}{AIMS[row].unit}"
+
+    report.add("aims", f"the median of {runs} run{'s' * (runs > 1)}", list(AIMS_HEAD),
+               [[row, aim.limit, cell(row, KLOCK), cell(row, FORMER)] for row, aim in AIMS.items()])

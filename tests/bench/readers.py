@@ -31,17 +31,24 @@ def with_processes(bench, url, name, count):
     return start, force, end
 
 
-def without_processes(bench, url, name, count):
-    takers = (bench.start(bench.klock, "acquire", "-s", "--for", "10m", "--url", url, name, stdout=subprocess.DEVNULL)
+def without_processes(bench, url, name, count, mode=("-s",)):
+    takers = (bench.start(bench.klock, "acquire", *mode, "--for", "10m", "--url", url, name, stdout=subprocess.DEVNULL)
               for _ in range(count))
     return sum(map(cpu_to_the_end, takers)), force_release(bench, url, name)
+
+
+def slots_without_processes(bench, url, name, count):
+    return without_processes(bench, url, name, count, ("--slots", "10000"))
+
+
+KINDS = {"run -s": with_processes, "acquire -s --for": without_processes, "acquire --slots --for": slots_without_processes}
 
 
 def readers(bench, report):
     few, rounds = (5, 1) if bench.quick else (50, 3)
     name, rows = f"bench-readers-{os.getpid()}", []  # the default store is the whole host's
     for store, url in {"klock local": bench.urls["klock local"], "klock default": "local:"}.items():
-        for kind, measure in {"run -s": with_processes, "acquire -s --for": without_processes}.items():
+        for kind, measure in KINDS.items():
             samples = [[measure(bench, url, name, count) for count in (few, 10 * few)] for _ in range(rounds)]
             less, more = ([statistics.median(figure) for figure in zip(*of_count)] for of_count in zip(*samples))
             rows += [[f"{store}, {kind}: {what}", a, b, b / a] for what, a, b in zip(("start", "force-release", "end"), less, more)]

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """A majority of five independent servers, of which some are killed, frozen and restarted."""
+import contextlib
 import json
 import os
 import signal
@@ -346,11 +347,23 @@ def test_with_a_server_down_one_of_those_who_start_together_runs(store, site):
     assert done.wait(120) == 0 and done.out.split() == [str(i) for i in range(1, 61)]
 
 
-def test_a_distant_server_gets_its_vote_back(make_klock, make_redis):
-    """Only the distant server can decide the vote, and it does not know the script that takes a vote back."""
-    near, distant = make_redis(), make_redis()
-    near.client().set("klock:n", "other", px=600_000)
-    with Proxy(distant, 0.25) as proxy:
-        klock = make_klock(f"redlock://127.0.0.1:{near.port},127.0.0.1:{free_port()},127.0.0.1:{proxy.port}")
+def test_a_slow_server_has_its_vote_back_before_klock_ends(make_klock, make_redis):
+    """Only the slow server can decide the vote, and once it has voted, each request takes a second to reach it."""
+    quick, slow = make_redis(), make_redis()
+    quick.client().set("klock:n", "other", px=600_000)
+    client, delayed = slow.client(), []
+
+    class Delaying(Proxy):
+        @staticmethod
+        def _pump(source, target):
+            with contextlib.suppress(OSError):
+                while data := source.recv(65536):
+                    if client.exists("klock:n"):
+                        delayed.append(data)
+                        time.sleep(1)
+                    target.sendall(data)
+
+    with Delaying(slow) as proxy:
+        klock = make_klock(f"redlock://127.0.0.1:{quick.port},127.0.0.1:{free_port()},127.0.0.1:{proxy.port}")
         assert klock.run("run", "-n", "--ttl", "10m", "n", "true").status == 75
-        assert distant.client().info("commandstats").get("cmdstat_set") and not distant.client().exists("klock:n")
+        assert delayed and not client.exists("klock:n")

@@ -63,12 +63,19 @@ std::string error_field(const PGresult* result, int field) {
   return text != nullptr ? text : "";
 }
 
+// If its wait for a synchronous standby is cancelled, a commit succeeds with only a warning. The server may
+// translate the warning, so it is recognised by the function that sends it.
+void note_unreplicated(void* is_unreplicated, const PGresult* notice) {
+  if (error_field(notice, PG_DIAG_SOURCE_FUNCTION) == "SyncRepWaitForLSN")
+    *static_cast<bool*>(is_unreplicated) = true;
+}
+
 }  // namespace
 
 Result<std::optional<std::vector<Rows>>> Connection::run(std::span<const Statement> statements,
                                                          Instant deadline, Interrupt interrupt) {
   sqlstate_.clear();
-  was_lost_ = false;
+  was_lost_ = is_unreplicated_ = false;
   const bool was_open = is_open();
   if (Io<void> opened = was_open ? Io<void>() : open(deadline, interrupt); !opened) {
     if (opened.error().cause == Cause::interrupted) return std::nullopt;
@@ -94,6 +101,7 @@ Io<void> Connection::open(Instant deadline, Interrupt interrupt) {
   close();
   KLOCK_TRY(handle, log_in(*target_, deadline, interrupt));
   handle_ = std::move(handle);
+  PQsetNoticeReceiver(handle_.get(), note_unreplicated, &is_unreplicated_);
   owner_ = getpid();
   socket_inode_ = inode_of(PQsocket(handle_.get()));
   return {};
@@ -127,6 +135,9 @@ Io<std::vector<Rows>> Connection::exchange(const std::string& query, Instant dea
     }
   }
   if (error) return tl::unexpected(Fault{Cause::final, *std::move(error)});
+  if (is_unreplicated_)
+    return fault(Cause::closed, ErrorKind::not_ready, "the synchronous standby has not confirmed the change",
+                 "is it running?");
   return results;
 }
 

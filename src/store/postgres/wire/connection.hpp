@@ -59,7 +59,8 @@ class Connection {
 
   // The SQLSTATE with which the server has failed the last run()'s statements, or "".
   std::string_view sqlstate() const { return sqlstate_; }
-  // Whether the last run() failed because an established connection broke. Its statements may have run.
+  // Whether the last run() failed because an established connection broke, or because a commit did not
+  // reach the synchronous standby. Its statements may have run.
   bool was_lost() const { return was_lost_; }
 
   // Returns Wake::changed for a notification whose payload is one of `payloads`, including one that arrived
@@ -84,6 +85,7 @@ class Connection {
   ino_t socket_inode_ = 0;
   std::string sqlstate_;
   bool was_lost_ = false;
+  bool is_unreplicated_ = false;
 };
 
 }  // namespace klock::postgres

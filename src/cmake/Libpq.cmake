@@ -22,13 +22,14 @@ if(KLOCK_STATIC OR KLOCK_DEV)
 endif()
 
 if(KLOCK_STATIC_LIBPQ)
-  # In these copies libpq calls the functions of store/postgres/wire/library.cpp in place of two of the C library's.
+  # In these copies libpq calls the functions of store/postgres/wire/library.cpp in place of three of other libraries.
   # Each archive needs the one before it.
   set(below OpenSSL::SSL)
   foreach(name pgport_shlib pgcommon_shlib pq)
     set(copy ${PROJECT_BINARY_DIR}/lib${name}.a)
     execute_process(COMMAND ${CMAKE_OBJCOPY} --enable-deterministic-archives --redefine-sym getenv=klock_libpq_getenv
-                            --redefine-sym getpwuid_r=klock_libpq_getpwuid_r ${${name}_static} ${copy}.new
+                            --redefine-sym getpwuid_r=klock_libpq_getpwuid_r
+                            --redefine-sym EVP_sha256=klock_libpq_sha256 ${${name}_static} ${copy}.new
                     COMMAND_ERROR_IS_FATAL ANY)
     file(COPY_FILE ${copy}.new ${copy} ONLY_IF_DIFFERENT)
     set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${${name}_static})

@@ -2,6 +2,7 @@
 #include "store/postgres/wire/library.hpp"
 
 #include <openssl/crypto.h>
+#include <openssl/evp.h>
 #include <pwd.h>
 
 #include <cstddef>
@@ -29,6 +30,13 @@ char* klock_libpq_getenv(const char*) {
 int klock_libpq_getpwuid_r(uid_t, passwd*, char*, std::size_t, passwd** found) {
   *found = nullptr;
   return 0;
+}
+
+// A login by SCRAM computes SHA-256 some thousand times. With OpenSSL's own function, each of those would
+// look the algorithm up again, which takes most of the time of a whole run.
+const EVP_MD* klock_libpq_sha256() {
+  static const EVP_MD* const fetched = EVP_MD_fetch(nullptr, "SHA2-256", nullptr);
+  return fetched != nullptr ? fetched : EVP_sha256();
 }
 
 // Debian has no static Kerberos. libpq calls it only if a server asks for a login by GSSAPI, and then reports

@@ -134,12 +134,13 @@ Result<Wake> Session::wait_as_holder(Instant until, Interrupt interrupt) {
     KLOCK_TRY(wake, backend_->wait(polls ? *next_poll_ : until, interrupt));
     if (wake != Wake::timeout || !polls) return wake;
     next_poll_ = BootClock::now() + k_holder_poll;
-    KLOCK_TRY(changed, has_news({until, interrupt}));
-    if (changed) return Wake::changed;
-    if (!backend_->is_listening()) continue;
-    // The look above was made before the listening began.
-    KLOCK_TRY(changed_since, has_news({until, interrupt}));
-    if (changed_since) return Wake::changed;
+    // Only a look that is made after the listening has begun misses nothing.
+    for (bool is_last = false; !is_last;) {
+      is_last = backend_->is_listening();
+      KLOCK_TRY(changed, has_news({until, interrupt}));
+      if (changed) return Wake::changed;
+      is_last = is_last || !backend_->can_listen();
+    }
   }
 }
 
@@ -157,7 +158,9 @@ Result<bool> Session::has_news(Limits limits) {
 }
 
 Result<Release> Session::try_release(const HoldEnd& end, Limits limits) {
-  auto released = apply<Release>(whole_record(), limits, [&](const Record& record) {
+  Query query = whole_record();
+  query.is_urgent = !is_waiting();
+  auto released = apply<Release>(query, limits, [&](const Record& record) {
     return rules::release(record, caller_, end, tries_.in_doubt);
   });
   if (released) tries_.in_doubt = tries_.in_doubt && released->result.status != Released::done;

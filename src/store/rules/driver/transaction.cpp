@@ -10,12 +10,14 @@ namespace {
 
 constexpr Duration k_longest_pause = std::chrono::seconds(1);
 constexpr int k_most_tries_to_pause = 64;
+constexpr int k_most_urgent_tries_to_pause = 2;
 // A renewal of any holder in a batch defeats the eviction of that batch, so a batch has to be small.
 constexpr std::size_t k_eviction_batch = 32;
 
 Status try_until_written(Backend& backend, const Query& query,
                          const std::function<Change(const Record&)>& decide, Limits limits, Tries& tries) {
-  for (int spread = 1;; spread = std::min(2 * spread, k_most_tries_to_pause)) {
+  const int most = query.is_urgent ? k_most_urgent_tries_to_pause : k_most_tries_to_pause;
+  for (int spread = 1;; spread = std::min(2 * spread, most)) {
     KLOCK_TRY(record, backend.read(query, limits));
     const Change change = decide(record);
     if (change.is_empty()) return {};
@@ -62,8 +64,8 @@ std::vector<Result<EvictionResult>> evict_all(Backend& backend, const EvictionRe
       return std::move(decision.change);
     };
     Tries tries;
-    const Status done =
-        transact(backend, {request.lock.key}, decide, {BootClock::now() + request.timeout}, tries);
+    const Status done = transact(backend, {.key = request.lock.key, .is_urgent = true}, decide,
+                                 {BootClock::now() + request.timeout}, tries);
     if (!done) {
       results.emplace_back(tl::unexpected(done.error()));
       break;

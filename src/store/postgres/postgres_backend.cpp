@@ -15,6 +15,8 @@ namespace {
 constexpr std::uint64_t k_tidy_share = 50;
 constexpr std::size_t k_events_to_count = 2000;
 constexpr Duration k_tidy_time = std::chrono::seconds(1);
+constexpr Duration k_idle_time = Milliseconds(5);
+constexpr Duration k_preparation_time = Milliseconds(150);
 
 }  // namespace
 
@@ -26,6 +28,16 @@ Result<rules::Written> PostgresBackend::write(const std::string& key, const rule
                                               const rules::Change& change, Limits limits) {
   has_written_ = true;
   return write_change(database_, prefix_, key, read, change, limits);
+}
+
+// A process that waits has time to prepare what it will do next.
+Result<Wake> PostgresBackend::wait(Instant until, Interrupt interrupt) {
+  if (database_.may_prepare() && until > BootClock::now() + k_preparation_time) {
+    KLOCK_TRY(wake, database_.wait(BootClock::now() + k_idle_time, interrupt));
+    if (wake != Wake::timeout) return wake;
+    prepare_hand_over(database_, {until, interrupt});
+  }
+  return database_.wait(until, interrupt);
 }
 
 // The application needs connections too.

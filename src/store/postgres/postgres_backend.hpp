@@ -18,7 +18,7 @@ class PostgresBackend final : public rules::Backend {
   void listen_for(const std::string& id) override { database_.listen_for(id); }
   bool can_listen() const override { return database_.can_listen(); }
   bool is_listening() const override { return database_.is_listening(); }
-  Result<Wake> wait(Instant until, Interrupt interrupt) override { return database_.wait(until, interrupt); }
+  Result<Wake> wait(Instant until, Interrupt interrupt) override;
 
   void disconnect() override { database_.disconnect(); }
   std::size_t connected_holders() const override;

@@ -13,11 +13,15 @@ namespace {
 constexpr std::string_view k_no_such_table = "42P01";
 constexpr std::string_view k_no_such_column = "42703";
 constexpr std::string_view k_no_such_schema = "3F000";
+constexpr std::string_view k_no_such_plan = "26000";
 constexpr std::string_view k_forbidden = "42501";
 constexpr std::string_view k_read_only_state = "25006";
 // The server gives up a little after the client, whose message is the better one.
 constexpr Milliseconds k_timeout_margin(500);
 constexpr Milliseconds k_longest_timeout(3'600'000);
+// Where a request takes longer, planning is a small part of it.
+constexpr Duration k_near_server = Milliseconds(20);
+constexpr std::int64_t k_first_with_plan_cache_mode = 120'000;
 constexpr char k_rights_hint[] = "an administrator can run the SQL that klock doctor --sql prints";
 
 // The role's defaults must not apply. Under a stricter isolation level, concurrent changes would fail instead
@@ -29,21 +33,61 @@ std::string settings_for(Instant deadline) {
          std::to_string((std::min(left, k_longest_timeout) + k_timeout_margin).count());
 }
 
-enum Fact : std::size_t { now_us, is_read_only, backend_pid, most_connections, schema_version };
+enum Fact : std::size_t {
+  now_us,
+  is_read_only,
+  backend_pid,
+  most_connections,
+  server_version,
+  schema_version
+};
 
 std::string facts_with(std::string_view version) {
   return std::string("SELECT ") + k_now_us +
          ", pg_is_in_recovery() OR current_setting('transaction_read_only') = 'on', pg_backend_pid(), "
-         "current_setting('max_connections'), " +
+         "current_setting('max_connections'), current_setting('server_version_num'), " +
          std::string(version);
 }
 
 constexpr std::string_view k_stored_version = "(SELECT max(version) FROM klock.version)";
 
+std::string plan_name(std::size_t index) {
+  return "klock_" + std::to_string(index);
+}
+
 }  // namespace
 
 void Database::allow_stale_reads(std::function<void(const Error&)> on_stale_read) {
   on_stale_read_ = std::move(on_stale_read);
+}
+
+bool Database::may_prepare() const {
+  return can_prepare_ && !is_pooled_ && connection_.is_open() && !has_prepared() &&
+         request_time_ < k_near_server;
+}
+
+void Database::prepare(std::vector<Statement> statements, Limits limits) {
+  statements.push_back({facts_with(k_stored_version)});
+  std::vector<Statement> commands;
+  std::vector<std::string> texts;
+  for (const Statement& statement : statements) {
+    commands.push_back({"PREPARE " + plan_name(texts.size()) + " AS " + statement.sql});
+    texts.push_back(statement.sql);
+  }
+  can_prepare_ = run_once(commands, limits).has_value();
+  if (!can_prepare_) return;
+  prepared_ = std::move(texts);
+  can_prepare_ = run_once(statements, limits).has_value();
+}
+
+Statement Database::with_plan(Statement statement) const {
+  const auto found = std::find(prepared_.begin(), prepared_.end(), statement.sql);
+  if (found == prepared_.end()) return statement;
+  statement.sql = "EXECUTE " + plan_name(static_cast<std::size_t>(found - prepared_.begin()));
+  for (std::size_t i = 1; i <= statement.values.size(); ++i)
+    statement.sql += (i == 1 ? "($" : ", $") + std::to_string(i);
+  if (!statement.values.empty()) statement.sql += ')';
+  return statement;
 }
 
 Result<std::vector<Rows>> Database::run_once(std::vector<Statement> statements, Limits limits) {
@@ -52,12 +96,16 @@ Result<std::vector<Rows>> Database::run_once(std::vector<Statement> statements, 
   // A pooler would lend the listening session to other clients. Only a read shows whether there is one.
   const bool starts_listening =
       !listens_for_.empty() && !is_listening_ && !is_pooled_ && connection_.is_open();
-  statements.insert(statements.begin(), {settings_for(limits.deadline)});
+  if (!has_prepared()) prepared_.clear();
+  for (Statement& statement : statements) statement = with_plan(std::move(statement));
+  const char* const use_plans = prepared_.empty() ? "" : "; SET LOCAL plan_cache_mode = force_generic_plan";
+  statements.insert(statements.begin(), {settings_for(limits.deadline) + use_plans});
   if (starts_listening)
     statements.insert(statements.begin() + 1, {"LISTEN " + (k_channel_prefix + listens_for_)});
   sent_ = BootClock::now();
   KLOCK_TRY(results, connection_.run(statements, limits.deadline, limits.interrupt));
   if (!results) return failure(ErrorKind::unreachable, "interrupted");
+  request_time_ = BootClock::now() - sent_;
   is_listening_ = is_listening_ || starts_listening;
   return *std::move(results);
 }
@@ -70,6 +118,10 @@ Result<std::vector<Rows>> Database::run(const std::vector<Statement>& statements
   for (Backoff pauses(Milliseconds(20), Milliseconds(500));;) {
     auto results = run_once(statements, limits);
     if (results) return results;
+    if (connection_.sqlstate() == k_no_such_plan && !std::exchange(prepared_, {}).empty()) {
+      can_prepare_ = false;  // a pooler that hides itself has given us another session
+      continue;
+    }
     if (was_lost() && std::exchange(may_repeat, false)) continue;
     // A try that the deadline has cut short says less than the one before.
     if (earlier && BootClock::now() >= limits.deadline) return tl::unexpected(*std::move(earlier));
@@ -86,6 +138,7 @@ Result<std::vector<Rows>> Database::run(const std::vector<Statement>& statements
 Status Database::check_server(const Row& facts) {
   is_pooled_ =
       connection_.is_open() && connection_.login_facts().backend_pid != number_at(facts, backend_pid);
+  can_prepare_ = can_prepare_ && number_at(facts, server_version) >= k_first_with_plan_cache_mode;
   max_connections_ = static_cast<std::size_t>(number_at(facts, most_connections));
   if (number_at(facts, schema_version) > k_schema_version)
     return failure(ErrorKind::protocol,

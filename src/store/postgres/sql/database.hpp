@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 // Runs one statement on klock's tables, as a transaction of its own. It sets what the role's defaults must
 // not decide, creates the schema for the first write, refuses a standby and a newer schema, and repeats what
-// is safe to repeat. Nothing depends on the state of the session, except for notifications.
+// is safe to repeat. Notifications and prepared plans only save time, and are not used behind a pooler.
 #pragma once
 
 #include "store/postgres/sql/statement.hpp"
@@ -41,6 +41,12 @@ class Database {
   // Whether the last call has failed because the connection broke, so that the statement may have run.
   bool was_lost() const { return connection_.was_lost(); }
 
+  // Whether prepare() would help: the session is ours, has prepared nothing yet, and the server is near.
+  bool may_prepare() const;
+  // Plans the statements, by running them. Later statements with the same SQL use these plans. Best effort.
+  void prepare(std::vector<Statement> statements, Limits limits);
+  bool has_prepared() const { return !prepared_.empty() && connection_.is_open(); }
+
   // See LockStore::allow_stale_reads().
   void allow_stale_reads(std::function<void(const Error&)> on_stale_read);
 
@@ -53,6 +59,7 @@ class Database {
   std::size_t max_connections() const { return max_connections_; }  // known after a read
 
  private:
+  Statement with_plan(Statement statement) const;
   Result<std::vector<Rows>> run_once(std::vector<Statement> statements, Limits limits);
   Result<std::vector<Rows>> run(const std::vector<Statement>& statements, bool may_repeat, Limits limits);
   Result<Snapshot> read_unchecked(const Statement& query, Limits limits);
@@ -65,10 +72,13 @@ class Database {
   std::function<void(const Error&)> on_stale_read_;
   std::string listens_for_;
   bool is_listening_ = false;
+  std::vector<std::string> prepared_;  // the SQL of the session's prepared statements
+  bool can_prepare_ = true;
   bool is_pooled_ = false;
   bool lacks_schema_ = false;  // as the last read has found
   std::size_t max_connections_ = 0;
   Instant sent_{};
+  Duration request_time_{};  // of the last request
 };
 
 // The channel on which the process of the entry `id` is woken. The payload is `id`.

@@ -3,7 +3,6 @@
 
 #include "lease/event_json.hpp"
 #include "store/postgres/sql/schema.hpp"
-#include "util/text/join.hpp"
 #include "util/text/split.hpp"
 
 #include <algorithm>
@@ -33,13 +32,17 @@ std::string position_after(const std::vector<std::string>& before, const Rows& r
 
 // An event that only carries a result has no time, which keeps it out of the log.
 std::string insert_events(Values& values, const std::string& prefix, std::span<const Event> events) {
-  const std::string of_prefix = values(stored_key(prefix));
-  std::vector<std::string> rows;
-  for (const Event& event : events)
-    rows.push_back("(" + of_prefix + ", " + (event.result_only ? "NULL::bigint" : values(event.wall_us)) +
-                   ", " + values(event_json(event)) + ", " + values(rules::counting_text(event)) + ")");
-  return "INSERT INTO klock.events (prefix, at_us, data, uncounted) SELECT * FROM (VALUES " +
-         join(rows, ", ") + ") AS new";
+  std::vector<std::string> times;
+  std::vector<std::string> texts;
+  std::vector<std::string> countings;
+  for (const Event& event : events) {
+    times.push_back(event.result_only ? "-" : std::to_string(event.wall_us));
+    texts.push_back(event_json(event));
+    countings.push_back(rules::counting_text(event));
+  }
+  return "INSERT INTO klock.events (prefix, at_us, data, uncounted) SELECT " + values(stored_key(prefix)) +
+         ", nullif(at_us, '-')::bigint, data, uncounted FROM unnest(" + values.array(times) + ", " +
+         values.array(texts) + ", " + values.array(countings) + ") AS new (at_us, data, uncounted)";
 }
 
 Status record_event(Database& database, const std::string& prefix, Event event, Limits limits) {

@@ -11,7 +11,7 @@ namespace klock::postgres {
 
 inline constexpr std::size_t k_events_kept = 10'000;
 
-// An INSERT ... SELECT, to which the caller may add a WHERE. Precondition: there are events.
+// An INSERT ... SELECT, to which the caller may add a WHERE.
 std::string insert_events(Values& values, const std::string& prefix, std::span<const Event> events);
 
 // Logs the event at the server's time.

@@ -5,7 +5,6 @@
 #include "store/postgres/sql/schema.hpp"
 #include "store/rules/record_text.hpp"
 #include "util/random.hpp"
-#include "util/text/join.hpp"
 
 #include <algorithm>
 #include <map>
@@ -76,19 +75,22 @@ class ChangeStatement {
   ChangeStatement(const std::string& prefix, const std::string& key, const Record& read, const Change& change)
       : prefix_(prefix), read_(read), change_(change), lock_(values_(stored_key(key))) {}
 
-  Statement build() {
+  // With `has_all_parts`, the SQL is the same for all usual changes, so that one prepared plan serves them.
+  // Otherwise the parts that have nothing to do are left out, as planning them takes time.
+  Statement build(bool has_all_parts) {
+    has_all_parts_ = has_all_parts && change_.header;
     std::string sql = "WITH won AS (" + condition() + ")";
-    if (!change_.erased.empty())
+    if (has_all_parts_ || !change_.erased.empty())
       sql += ", erased AS (DELETE FROM klock.entries WHERE lock = " + lock_ + " AND id = ANY (" +
              values_.array(change_.erased) + ") AND EXISTS (SELECT FROM won))";
-    if (!change_.put.empty()) sql += ", put AS (" + put_entries() + ")";
+    if (has_all_parts_ || !change_.put.empty()) sql += ", put AS (" + put_entries() + ")";
     if (change_.marker) sql += ", marked AS (" + put_marker(*change_.marker) + ")";
-    if (!change_.events.empty())
+    if (has_all_parts_ || !change_.events.empty())
       sql += ", logged AS (" + insert_events(values_, prefix_, change_.events) +
              " WHERE EXISTS (SELECT FROM won))";
-    if (change_.wake.empty()) return values_.in(sql + " SELECT FROM won");
-    return values_.in(sql + " SELECT pg_notify('" + k_channel_prefix + "' || id, id) FROM won, unnest(" +
-                      values_.array(change_.wake) + ") AS id");
+    if (!has_all_parts_ && change_.wake.empty()) return values_.in(sql + " SELECT FROM won");
+    return values_.in(sql + " SELECT (SELECT count(pg_notify('" + k_channel_prefix +
+                      "' || id, id)) FROM unnest(" + values_.array(change_.wake) + ") AS id) FROM won");
   }
 
  private:
@@ -104,7 +106,7 @@ class ChangeStatement {
   // Locks the entries, so that no renewal comes between this check and the change. All changes lock their
   // entries in one order, and before the header, so they cannot deadlock.
   std::string entries_are_unchanged() {
-    if (change_.replaced.empty()) return "true";
+    if (!has_all_parts_ && change_.replaced.empty()) return "true";
     std::vector<std::string> ids;
     std::vector<std::string> states;
     for (const Change::Seen& entry : change_.replaced) {
@@ -131,13 +133,19 @@ class ChangeStatement {
   }
 
   std::string put_entries() {
-    const std::string prefix = values_(stored_key(prefix_));
-    std::vector<std::string> rows;
-    for (const Entry& entry : change_.put)
-      rows.push_back("(" + lock_ + ", " + values_(entry.id) + ", " + prefix + ", " + version_ + ", " +
-                     values_(entry.expires) + ", " + values_(rules::entry_text(entry)) + ")");
-    return "INSERT INTO klock.entries SELECT new.* FROM won, (VALUES " + join(rows, ", ") +
-           ") AS new ON CONFLICT (lock, id) DO UPDATE SET (version, expires_us, data) = "
+    std::vector<std::string> ids;
+    std::vector<std::string> expiries;
+    std::vector<std::string> texts;
+    for (const Entry& entry : change_.put) {
+      ids.push_back(entry.id);
+      expiries.push_back(std::to_string(entry.expires.count()));
+      texts.push_back(rules::entry_text(entry));
+    }
+    return "INSERT INTO klock.entries SELECT " + lock_ + ", id, " + values_(stored_key(prefix_)) + ", " +
+           version_ + ", expires_us::bigint, data FROM won, unnest(" + values_.array(ids) + ", " +
+           values_.array(expiries) + ", " + values_.array(texts) +
+           ") AS new (id, expires_us, data) ON CONFLICT (lock, id) DO UPDATE SET (version, expires_us, data) "
+           "= "
            "(excluded.version, excluded.expires_us, excluded.data)";
   }
 
@@ -154,11 +162,10 @@ class ChangeStatement {
   Values values_;
   const std::string lock_;
   std::string version_;
+  bool has_all_parts_ = false;
 };
 
-}  // namespace
-
-Result<Record> read_record(Database& database, const rules::Query& query, Limits limits) {
+Statement select_record(const rules::Query& query) {
   Values values;
   const std::string of_lock = "lock = " + values(stored_key(query.key));
   const std::string of_ids = query.ids.empty() ? "" : " AND id = ANY (" + values.array(query.ids) + ")";
@@ -166,7 +173,23 @@ Result<Record> read_record(Database& database, const rules::Query& query, Limits
   if (query.once)
     sql += " UNION ALL SELECT 'marker', lock, '', 0, expires_us, data FROM klock.marks WHERE " + of_lock +
            " AND key = " + values(stored_key(*query.once));
-  KLOCK_TRY(snapshot, database.read(values.in(sql), limits));
+  return values.in(sql);
+}
+
+}  // namespace
+
+void prepare_hand_over(Database& database, Limits limits) {
+  // No lock has an empty key, so this change finds no row.
+  const std::string none;
+  Record read;
+  read.version = 1;
+  Change change;
+  change.header = read.header;
+  database.prepare({select_record({}), ChangeStatement(none, none, read, change).build(true)}, limits);
+}
+
+Result<Record> read_record(Database& database, const rules::Query& query, Limits limits) {
+  KLOCK_TRY(snapshot, database.read(select_record(query), limits));
   Record record = empty_record(snapshot);
   for (const Row& row : snapshot.rows) add_row(record, row);
   if (record.marker && query.once) record.marker->key = *query.once;
@@ -201,7 +224,7 @@ Result<std::vector<Record>> read_records(Database& database, const std::string& 
 
 Result<rules::Written> write_change(Database& database, const std::string& prefix, const std::string& key,
                                     const Record& read, const Change& change, Limits limits) {
-  const auto won = database.write(ChangeStatement(prefix, key, read, change).build(),
+  const auto won = database.write(ChangeStatement(prefix, key, read, change).build(database.has_prepared()),
                                   change.durable ? Commit::durable : Commit::lazy, limits);
   if (won) return won->empty() ? rules::Written::conflict : rules::Written::done;
   if (database.was_lost()) return rules::Written::unknown;

@@ -10,6 +10,9 @@
 
 namespace klock::postgres {
 
+// Has the server plan the usual read and the usual change now, which halves the time of a later hand-over.
+void prepare_hand_over(Database& database, Limits limits);
+
 Result<rules::Record> read_record(Database& database, const rules::Query& query, Limits limits);
 
 // One record for each of `keys`, in their order, from one snapshot.

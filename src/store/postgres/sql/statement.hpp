@@ -3,6 +3,7 @@
 #pragma once
 
 #include "store/postgres/wire/connection.hpp"
+#include "util/text/join.hpp"
 #include "util/text/number.hpp"
 
 #include <chrono>
@@ -18,11 +19,9 @@ class Values {
   std::string operator()(std::string text) { return add(std::move(text)) + "::text"; }
   std::string operator()(std::integral auto number) { return add(std::to_string(number)) + "::bigint"; }
   std::string operator()(std::chrono::microseconds time) { return (*this)(time.count()); }
-  // An array of words without spaces.
-  std::string array(const std::vector<std::string>& words) {
-    std::string text;
-    for (const std::string& word : words) text += (text.empty() ? "" : " ") + word;
-    return "string_to_array(" + (*this)(std::move(text)) + ", ' ')";
+  // An array of texts, none of which is empty or has several lines. The SQL does not depend on their number.
+  std::string array(const std::vector<std::string>& lines) {
+    return "string_to_array(" + (*this)(join(lines, "\n")) + ", E'\\n')";
   }
 
   Statement in(std::string sql) { return {std::move(sql), std::move(values_)}; }

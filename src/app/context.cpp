@@ -94,6 +94,10 @@ void tell_nothing_found(const Context& context, const std::string& name, const s
     context.say.tell(about(name, what, context.store->describe(), {}));
 }
 
+Result<std::string> setup_sql(const Context& context) {
+  return setup_sql(context.settings.url);
+}
+
 Instant store_deadline(const Settings& settings) {
   return BootClock::now() + settings.store_timeout.value;
 }

@@ -32,6 +32,9 @@ std::unique_ptr<LockStore> open_host_store(const Context& context);
 // `unlocked`.
 std::unique_ptr<LockStore> open_fallback_store(const Context& context, Fallback fallback);
 
+// The SQL with which an administrator prepares the store's database. Errors: usage if there is none, config.
+Result<std::string> setup_sql(const Context& context);
+
 // Prints `error` and returns its exit status. Usage and configuration errors are printed even under -q.
 int report_failure(const Messenger& say, const std::string& name, const std::string& store,
                    const Error& error);

@@ -138,6 +138,7 @@ struct WaitRequest {
 struct DoctorRequest {
   RawValues flags;
   bool json = false;
+  bool sql = false;  // print the SQL that prepares a database, and check nothing
 };
 
 }  // namespace klock

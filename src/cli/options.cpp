@@ -121,6 +121,8 @@ constexpr Option k_options[] = {
      .uses = {{"stats", Heading::output, 1, "the text format of Prometheus"}}},
     {.name = "expect", .value = a_duration(), .one_of = "format",
      .uses = {{"stats", Heading::output, 2, "report groups without a success in this time"}}},
+    {.name = "sql", .one_of = "format",
+     .uses = {{"doctor", Heading::output, 1, "print the SQL that prepares a PostgreSQL database"}}},
 
     {.name = "key", .value = a_text("KEY", "key"),
      .offered_in = "run, acquire, renew, check, release, wait, status, force-release, log, once",

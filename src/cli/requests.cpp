@@ -218,7 +218,7 @@ Result<DoctorRequest> doctor_request(const ParsedWords& words) {
   if (!words.operands.empty())
     return usage_error("doctor takes no arguments, but got '" + redact_url(words.operands[0]) +
                        "'; name the store with --url or KLOCK_URL");
-  return DoctorRequest{flags_of(words), is_given(words, "json")};
+  return DoctorRequest{flags_of(words), is_given(words, "json"), is_given(words, "sql")};
 }
 
 Result<std::string> completion_request(const ParsedWords& words) {

@@ -17,6 +17,7 @@ constexpr std::string_view k_main_notes =
     R"(Name the store with --url, KLOCK_URL, or url = "..." in klock.toml (in
 ~/.config/klock or /etc/klock):
   local:                                  this host only (the default)
+  postgres://USER@HOST:5432/DATABASE      PostgreSQL
   redis://HOST:6379/0                     Redis or Valkey
   rediss://HOST:6379/0                    the same with TLS
   unix:///run/redis/redis.sock            the same over a socket

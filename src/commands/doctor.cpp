@@ -102,6 +102,10 @@ int doctor(const DoctorRequest& request) {
   const auto context = open_context(request.flags, "doctor");
   if (!context) return report_failure(request.flags, "doctor", context.error());
   const Settings& settings = context->settings;
+  if (request.sql) {
+    const Status written = setup_sql(*context).and_then(write_stdout);
+    return written ? k_exit_ok : report_failure(context->say, "doctor", {}, written.error());
+  }
   auto findings = context->store->diagnostics().examine(settings.ttl.value, store_deadline(settings), {});
   if (!findings) return report_failure(context->say, "doctor", context->store->describe(), findings.error());
   if (context->store->capabilities().leases) judge_outages(settings, *findings);

@@ -17,6 +17,11 @@ std::unique_ptr<LockStore> open_store(const StoreUrl& url, const std::string& pr
   return open_redis_store(std::get<RedisUrl>(url), prefix);
 }
 
+Result<std::string> setup_sql(const StoreUrl& url) {
+  if (const auto* postgres = std::get_if<PostgresUrl>(&url)) return postgres_setup_sql(*postgres);
+  return failure(ErrorKind::usage, "--sql applies only to PostgreSQL", "give the URL that the jobs will use");
+}
+
 std::optional<Finding> exclusion_gap(const StoreUrl& url) {
   const auto* local = std::get_if<LocalUrl>(&url);
   return local != nullptr ? missing_exclusion(local->directory) : std::nullopt;

@@ -13,6 +13,10 @@ namespace klock {
 // shows only the locks under `prefix`.
 std::unique_ptr<LockStore> open_store(const StoreUrl& url, const std::string& prefix);
 
+// The SQL with which an administrator prepares the database for the user of `url`. Contacts nothing. Errors:
+// usage if the store is no database, config.
+Result<std::string> setup_sql(const StoreUrl& url);
+
 // Explains why the locks of a local store do not exclude everyone they should. Returns nullopt if no such gap
 // is found, and for every other kind of store. Creates nothing.
 std::optional<Finding> exclusion_gap(const StoreUrl& url);

@@ -6,6 +6,7 @@
 #include "store/postgres/postgres_backend.hpp"
 #include "store/postgres/sql/history.hpp"
 #include "store/postgres/sql/marks.hpp"
+#include "store/postgres/sql/schema.hpp"
 #include "store/rules/driver/session.hpp"
 
 #include <algorithm>
@@ -153,4 +154,9 @@ Result<std::vector<GroupStatistics>> Store::statistics(Instant deadline, Interru
 std::unique_ptr<klock::LockStore> klock::open_postgres_store(const PostgresUrl& url,
                                                              const std::string& prefix) {
   return std::make_unique<postgres::Store>(url, prefix);
+}
+
+klock::Result<std::string> klock::postgres_setup_sql(const PostgresUrl& url) {
+  KLOCK_TRY(target, postgres::make_target(url));
+  return postgres::administrators_script(target->url.user);
 }

@@ -37,6 +37,9 @@ else()
   set(marks "not heavy and not deep")
   klock_e2e_test(deep DEEP COST 200 PYTEST -m deep -p xdist.plugin --numprocesses 4)
   klock_e2e_test(upgrade DEEP COST 200 PYTEST all_stores/upgrade.py)
+  klock_e2e_test(on_postgres DEEP COST 100 ENVIRONMENT KLOCK_TEST_STORES=postgres
+                 PYTEST -m ${marks} -k postgres -p xdist.plugin --numprocesses 2 ${path_of_check_renew_release}
+                 ${path_of_force_release_modes} ${path_of_once} ${path_of_stats_results} ${path_of_frozen_writers})
   klock_e2e_test(heavy DEEP ALONE PYTEST -m heavy)
 endif()
 

@@ -192,9 +192,9 @@ def on_local(make_klock, local_directory):
     return make_klock(f"local:{local_directory}")
 
 
-@pytest.fixture(params=["local", "redis"])
+@pytest.fixture(params=os.environ.get("KLOCK_TEST_STORES", "local,redis").split(","))
 def store(request):
-    """klock with each kind of store."""
+    """klock with the local store and with Redis, or with those that KLOCK_TEST_STORES names."""
     return request.getfixturevalue(f"on_{request.param}")
 
 

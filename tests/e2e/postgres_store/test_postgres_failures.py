@@ -1,0 +1,201 @@
+# SPDX-License-Identifier: MIT
+"""Connections that break, servers that crash or fail over, and rows that go missing."""
+import json
+import os
+import signal
+import socket
+import subprocess
+import threading
+
+import pytest
+from support.proc import SLOW, alive, guard_of, holds_for, wait_until
+from support.servers import FalseServer
+
+LONG = ("--ttl", "1h")
+SHORT = ("--ttl", f"{SLOW}s")
+WAITS_FOR_STANDBY = "FROM pg_stat_activity WHERE application_name = 'klock' AND wait_event = 'SyncRep'"
+
+
+def events(klock):
+    return [json.loads(line)["event"] for line in klock.run("log", "--json").out.splitlines()]
+
+
+def await_renewal(server):
+    expiry = "SELECT min(expires_us) FROM klock.entries WHERE data::json->>'state' = 'held'"
+    before = server.psql(expiry)
+    wait_until(lambda: server.psql(expiry) > before, what="a renewal")
+
+
+class LosingProxy(FalseServer):
+    """Passes the first request that contains `words` on, and cuts its connection instead of answering."""
+
+    def __init__(self, server, words):
+        self._server, self._words, self.has_lost = server, words, False
+        super().__init__(self._pass)
+
+    def _pass(self, client):
+        with socket.create_connection(("127.0.0.1", self._server.port)) as upstream:
+            loses = threading.Event()
+            threading.Thread(target=self._forward, args=(client, upstream, loses), daemon=True).start()
+            while (data := upstream.recv(65536)) and not loses.is_set():
+                client.sendall(data)
+            client.shutdown(socket.SHUT_RDWR)
+
+    def _forward(self, client, upstream, loses):
+        try:
+            while data := client.recv(65536):
+                if self._words in data and not self.has_lost:
+                    self.has_lost = True
+                    loses.set()
+                upstream.sendall(data)
+            upstream.shutdown(socket.SHUT_WR)
+        except OSError:
+            pass
+
+
+@pytest.mark.parametrize("request_", [b'"event":"acquired"', b"greatest(expires_us", b'"event":"released"'],
+                         ids=["take", "renewal", "release"])
+def test_a_reply_is_lost(postgres, make_klock, request_):
+    with LosingProxy(postgres, request_) as proxy:
+        klock = make_klock(f"postgres://app@127.0.0.1:{proxy.port}/app?sslmode=disable")
+        run = klock.start("run", "-n", *SHORT, "--once", "k", "n", "-c", "until [ -e go ]; do sleep 0.02; done")
+        wait_until(lambda: "acquired" in events(klock), what="the hold")
+        await_renewal(postgres)
+        klock.let("go")
+        assert run.wait() == 0 and proxy.has_lost
+        assert [event for event in events(klock) if event != "renewed_late"] == ["acquired", "released"]
+        assert klock.is_free("n") and klock.run("once", "show", "n", "k").status == 0
+
+
+@pytest.mark.parametrize("how", ["terminate_sessions", "restart"])
+def test_holder_and_waiters_outlive_their_connections(on_postgres, postgres, sections, how):
+    holder = on_postgres.hold("n", *LONG)
+    waiters = on_postgres.queue("n", 2, *sections.command("{}"))
+    getattr(postgres, how)()
+    wait_until(lambda: postgres.sessions() == 3 and on_postgres.waiters("n") == 2, what="all are back")
+    assert holder.status is None and sections.begun() == []
+    assert on_postgres.run("force-release", "--yes", "n").status == 0
+    assert [run.wait() for run in (holder, *waiters)] == [79, 0, 0]
+    assert [section.id for section in sections.check()] == ["0", "1"]
+
+
+def test_a_service_that_cuts_idle_connections(on_postgres, postgres):
+    postgres.psql("ALTER ROLE app SET idle_session_timeout = '200ms'")
+    holder = on_postgres.hold("n", "--ttl", f"{3 * SLOW}s")
+    (waiter,) = on_postgres.queue("n", 1)
+    wait_until(lambda: postgres.log().count("idle-session timeout") > 6, what="several cuts")
+    holder.send(signal.SIGTERM)
+    assert (holder.wait(), holder.err, waiter.wait(), waiter.err) == (143, "", 0, "")
+
+
+def test_a_hold_ends_with_its_lease_although_its_connection_stays(on_postgres, postgres):
+    holder = on_postgres.hold("n", *SHORT)
+    command = holder.command
+    holder.send(signal.SIGSTOP)
+    assert on_postgres.run("run", "n", "true").status == 0
+    assert not alive(command) and postgres.sessions() > 0
+    assert events(on_postgres).count("expired") == 1
+
+
+def test_an_ordinary_user_frees_the_lock_of_a_host_that_hangs(on_postgres):
+    holder = on_postgres.hold("n", *LONG)
+    frozen = holder.pid, guard_of(holder.pid)
+    for pid in frozen:
+        os.kill(pid, signal.SIGSTOP)
+    assert on_postgres.run("force-release", "--yes", "--now", "--reason", "hangs", "n").status == 0
+    successor = on_postgres.hold("n", "-n")
+    for pid in frozen:
+        os.kill(pid, signal.SIGCONT)
+    assert holder.wait() == 79 and "hangs" in holder.err
+    assert [one["pid"] for one in on_postgres.state("n")["holders"]] == [successor.pid]
+
+
+def test_a_hold_and_a_mark_survive_a_crash(make_postgres, make_klock):
+    server = make_postgres({"synchronous_commit": "off", "wal_writer_delay": "10s"})
+    klock = make_klock(server.url)
+    for words, status in (["run", "--once", "k", "a", "true"], 0), (["acquire", "-n", "--for", "1h", "b"], 75):
+        assert klock.run(*words).status == 0
+        server.crash()
+        server.start()
+        assert klock.run(*words).status == status
+    assert events(klock).count("acquired") == 2
+
+
+def test_a_job_goes_on_after_the_promotion_of_a_synchronous_standby(make_postgres, make_standby, make_klock):
+    primary = make_postgres({"synchronous_commit": "local"})
+    standby = make_standby(primary)
+    klock = make_klock(f"postgres://app@127.0.0.1:{primary.port},127.0.0.1:{standby.port}/app")
+    holder = klock.hold("n", *LONG)
+    primary.crash()
+    standby.promote()
+    assert klock.run("run", "-n", "n", "true").status == 75
+    holder.send(signal.SIGTERM)
+    assert holder.wait() == 143 and klock.is_free("n")
+
+
+def test_a_commit_that_the_standby_lacks_starts_no_job(postgres, make_standby, on_postgres):
+    assert on_postgres.run("run", "n", "true").status == 0
+    standby = make_standby(postgres)
+    standby.freeze()
+    run = on_postgres.start("run", "--store-timeout", "1m", *LONG, "n", "echo", "ran")
+    for _ in range(2):
+        started = wait_until(lambda: postgres.psql(f"SELECT query_start {WAITS_FOR_STANDBY}"), what="the commit waits")
+        postgres.psql(f"SELECT pg_cancel_backend(pid) {WAITS_FOR_STANDBY}")
+        wait_until(lambda s=started: postgres.psql(f"SELECT query_start {WAITS_FOR_STANDBY}") not in ("", s),
+                   what="klock writes again")
+        assert run.out == ""
+    standby.thaw()
+    assert (run.wait(), run.out) == (0, "ran\n")
+
+
+@pytest.mark.parametrize("kind", ["standby", "standby without tables", "read-only"])
+def test_a_server_that_may_be_out_of_date_gives_no_lock(postgres, on_postgres, make_standby, make_klock, kind):
+    if kind != "standby without tables":
+        assert on_postgres.run("run", "n", "true").status == 0
+    if kind == "read-only":
+        postgres.set("default_transaction_read_only", "on")
+    klock = on_postgres if kind == "read-only" else make_klock(make_standby(postgres).url)
+    for words in ["run", "--if-unavailable", "run", "n", "echo", "ran"], ["wait", "-w", "0", "n"]:
+        done = klock.run(*words)
+        assert (done.status, done.out) == (69, "") and "standby" in done.err
+    assert "standby" in klock.run("status", "n").err
+
+
+def test_a_lease_is_not_born_expired(on_postgres, postgres):
+    assert on_postgres.run("run", "n", "true").status == 0
+    with subprocess.Popen(postgres.psql_command(), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as session:
+        print("BEGIN; SELECT 'locked' FROM klock.locks FOR UPDATE;", file=session.stdin, flush=True)
+        assert session.stdout.readline() == "locked\n"
+        run = on_postgres.start("run", *SHORT, "--store-timeout", "1m", "n", "--", on_postgres.path, "check", "n")
+        has_waited = f"SELECT 1 FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND now() - query_start > '{SLOW}s'"
+        wait_until(lambda: postgres.psql(has_waited), what="klock has waited for longer than its lease")
+    assert (run.wait(), run.err) == (0, "")
+
+
+@pytest.mark.parametrize("deletion", ["DELETE FROM klock.entries", "DROP SCHEMA klock CASCADE"])
+def test_a_deleted_hold_is_lost(on_postgres, postgres, deletion):
+    holder = on_postgres.hold("n", *SHORT)
+    postgres.psql(deletion)
+    assert holder.wait() == 79 and "gone" in holder.err
+    assert events(on_postgres).count("lost") == 1
+
+
+@pytest.mark.parametrize("mode", [[], ["-s"], ["--slots", "2"]], ids=["exclusive", "shared", "slots"])
+def test_a_deleted_hold_is_reclaimed(on_postgres, postgres, mode):
+    options = [*mode, *SHORT, "--on-gone", "reclaim"]
+    nested = f"exec {on_postgres.path} run {' '.join(options)} n -- sh -c 'echo in; exec sleep 1000'"
+    holder = on_postgres.hold("n", *options, command=nested)
+    wait_until(lambda: "in" in holder.out, what="the nested run")
+    postgres.psql("TRUNCATE klock.entries, klock.locks")
+    wait_until(lambda: postgres.psql("SELECT count(*) FROM klock.entries") == "2", what="both runs are back")
+    assert holds_for(lambda: holder.status is None, SLOW) and on_postgres.run("run", "-n", "n", "true").status == 75
+
+
+def test_a_renewal_does_not_extend_the_hold_of_the_next_owner(on_postgres, postgres):
+    holder = on_postgres.hold("n", "--ttl", f"{3 * SLOW}s", "--on-gone", "reclaim")
+    holder.send(signal.SIGSTOP)
+    postgres.psql("DELETE FROM klock.entries")
+    assert on_postgres.run("acquire", "-n", "--for", "1h", "n").status == 0
+    stored = postgres.psql("TABLE klock.entries")
+    holder.send(signal.SIGCONT)
+    assert holder.wait() == 79 and postgres.psql("TABLE klock.entries") == stored

@@ -1,0 +1,163 @@
+# SPDX-License-Identifier: MIT
+"""klock as a guest in an application's database: what it costs the others, and which of their settings it bears."""
+import json
+import shlex
+import signal
+
+import pytest
+from support.certificates import Authority
+from support.proc import SLOW, holds_for, wait_until
+
+OURS = "FROM pg_stat_activity WHERE application_name = 'klock'"
+MONTH_US = 31 * 86_400_000_000
+
+
+def contend(klock, sections, count):
+    runs = [klock.start("run", "--store-timeout", "30", "n", "--", *sections.command(str(number))) for number in range(count)]
+    assert [(run.wait(60), run.err) for run in runs] == [(0, "")] * count
+    assert len(sections.check()) == count
+
+
+def test_a_job_builds_an_index_concurrently_while_others_wait(on_postgres, postgres):
+    postgres.psql("CREATE TABLE orders AS SELECT generate_series(1, 1000) AS id")
+    build = shlex.join([*postgres.psql_command(), "-c", "CREATE INDEX CONCURRENTLY ON orders (id)"])
+    holder = on_postgres.hold("migrate", command=f"until [ -e go ]; do sleep 0.02; done; {build}")
+    frozen, waiter = on_postgres.queue("migrate", 2)
+    frozen.send(signal.SIGSTOP)
+    on_postgres.let("go")
+    assert (holder.wait(), waiter.wait()) == (0, 0)
+
+
+def test_holder_and_waiter_are_idle_and_keep_no_lock_of_the_server(on_postgres, postgres):
+    on_postgres.hold("n")
+    on_postgres.queue("n", 1)
+    idle = f"SELECT count(*) {OURS} AND state = 'idle' AND backend_xmin IS NULL AND pid NOT IN (SELECT pid FROM pg_locks)"
+    wait_until(lambda: postgres.psql(idle) == "2" and postgres.sessions() == 2, what="two idle sessions")
+
+
+@pytest.mark.parametrize("isolation", ["read committed", "serializable"])
+def test_contention_writes_nothing_into_the_servers_log(make_postgres, make_klock, sections, tmp_path, isolation):
+    server = make_postgres({"default_transaction_isolation": isolation, "log_checkpoints": "off"},
+                           tls=Authority(tmp_path / "authority").sign("server"))
+    klock = make_klock(server.url)
+    assert klock.run("acquire", "--for", "1h", "busy").status == 0
+    logged = server.log()
+    contend(klock, sections, 10)
+    assert [klock.run("run", *how, "busy", "true").status for how in (["-n"], ["-w", "0.1"])] == [75, 75]
+    for words in ["status", "busy"], ["list"], ["log"], ["force-release", "--yes", "busy"]:
+        klock.run(*words)
+    assert klock.start_program("sh", "-c", f'eval "$({klock.path} acquire n)" && {klock.path} release n').wait() == 0
+    wait_until(lambda: server.sessions() == 0, what="all have gone")
+    assert server.log() == logged
+
+
+def test_the_timeouts_of_the_role_do_not_end_a_wait(on_postgres, postgres):
+    postgres.psql(*(f"ALTER ROLE app SET {name} = '200ms'"
+                    for name in ("statement_timeout", "lock_timeout", "idle_in_transaction_session_timeout")))
+    holder = on_postgres.hold("n")
+    (waiter,) = on_postgres.queue("n", 1)
+    assert holds_for(lambda: waiter.status is None, 1)
+    holder.send(signal.SIGTERM)
+    assert (waiter.wait(), waiter.err) == (0, "") and "due to" not in postgres.log()
+
+
+def test_a_pooler_neither_breaks_exclusion_nor_keeps_anything(make_pgbouncer, postgres, make_klock, sections):
+    postgres.set("log_statement", "all")
+    klock = make_klock(make_pgbouncer(postgres, {"default_pool_size": 2}).url)
+    holder = klock.hold("n")
+    (waiter,) = klock.queue("n", 1)
+    assert klock.run("force-release", "--yes", "n").status == 0 and (holder.wait(), waiter.wait()) == (79, 0)
+    contend(klock, sections, 10)
+    assert klock.is_free("n") and postgres.psql("SELECT count(*) FROM pg_locks WHERE locktype = 'advisory'") == "0"
+    log = postgres.log()
+    assert "SET LOCAL" in log and "LISTEN" not in log and "PREPARE" not in log
+
+
+def test_nobody_is_notified_unless_somebody_waits(on_postgres, postgres):
+    postgres.set("log_statement", "all")
+    assert on_postgres.run("run", "n", "true").status == 0
+    assert "klock.entries" in postgres.log() and "pg_notify" not in postgres.log()
+
+
+def test_a_hand_over_by_prepared_plans_takes_one_try(on_postgres, postgres):
+    postgres.set("log_statement", "all")
+    holder = on_postgres.hold("n")
+    (waiter,) = on_postgres.queue("n", 1)
+    wait_until(lambda: postgres.log().count("EXECUTE klock_1") == 2, timeout=20, what="both have prepared their plans")
+    holder.send(signal.SIGTERM)
+    assert waiter.wait() == 0
+    assert postgres.log().count("EXECUTE klock_1") == 2 + 3, "release, take and release"
+
+
+def test_dead_waiters_cost_one_turn_together(on_postgres):
+    holder = on_postgres.hold("n")
+    *dead, waiter = on_postgres.queue("n", 7)
+    for one in dead:
+        one.send(signal.SIGKILL)
+    holder.send(signal.SIGTERM)
+    assert waiter.wait(3) == 0 and on_postgres.run("run", "-n", "n", "true").status == 0
+
+
+@pytest.mark.heavy
+def test_a_hundred_waiters_keep_few_connections(on_postgres, postgres, sections):
+    holder = on_postgres.hold("n", "--ttl", "1m")
+    runs = [on_postgres.start("run", "--store-timeout", "30", "n", "--", *sections.command(str(n))) for n in range(100)]
+    wait_until(lambda: on_postgres.waiters("n") == 100, timeout=60, what="all wait", pause=0.2)
+    kept = f"SELECT count(*) {OURS} AND now() - backend_start > '2s'"
+    wait_until(lambda: postgres.psql(kept) == "9", timeout=20, what="the holder and eight waiters are connected")
+    assert holds_for(lambda: int(postgres.psql(kept)) <= 10, 3)
+    holder.send(signal.SIGTERM)
+    assert [(run.wait(60), run.err) for run in runs] == [(0, "")] * 100
+    assert len(sections.check()) == 100
+
+
+@pytest.mark.heavy
+def test_no_renewal_loses_among_a_hundred_readers_and_a_hundred_waiters(make_postgres, make_klock, sections):
+    klock = make_klock(make_postgres({"max_connections": 100}).url)
+    patient = ["run", "--store-timeout", "60", "--ttl", f"{6 * SLOW}s"]
+    readers = [klock.start(*patient, "-s", "n", "-c", "echo up; exec sleep 1000") for _ in range(100)]
+    wait_until(lambda: all("up" in run.out or run.status is not None for run in readers), timeout=60, what="all read")
+    waiters = [klock.start(*patient, "n", "--", *sections.command(str(number))) for number in range(100)]
+    wait_until(lambda: klock.waiters("n") == 100, timeout=60, what="all wait", pause=0.2)
+
+    def changes_the_record():
+        return klock.run("run", "-w", "0.05", "n", "true").status == 75 and all(run.status is None for run in readers)
+
+    assert holds_for(changes_the_record, 7 * SLOW)
+    assert klock.run("force-release", "--yes", "-w", "60", "n", timeout=60).status == 0
+    assert [(run.wait(), "lost" in run.err) for run in readers] == [(79, False)] * 100
+    assert [run.wait(60) for run in waiters] == [0] * 100 and len(sections.check()) == 100
+    assert json.loads(klock.run("stats", "--json").out)[0]["expired"] == 0
+
+
+@pytest.mark.deep
+def test_old_rows_are_removed_in_passing_and_stay_counted(on_postgres, postgres):
+    assert on_postgres.run("run", "--once", "k", "--latest", "old", "true").status == 0
+    assert on_postgres.run("acquire", "--for", "1h", "abandoned").status == 0
+    postgres.psql(f"UPDATE klock.locks SET changed_us = changed_us - {MONTH_US}",
+                  *(f"UPDATE klock.{table} SET expires_us = expires_us - {MONTH_US}" for table in ("marks", "newest", "entries")),
+                  "INSERT INTO klock.events (prefix, at_us, data, uncounted) SELECT prefix, at_us, data, uncounted "
+                  "FROM (SELECT * FROM klock.events ORDER BY id LIMIT 1) AS first, generate_series(1, 11000)")
+    runs = []
+
+    def is_tidy():
+        runs.append(on_postgres.run("run", "new", "true").status)
+        return len(runs) % 20 == 0 and postgres.psql("SELECT count(*) < 10500 FROM klock.events") == "t"
+
+    wait_until(is_tidy, timeout=200, what="the log is cut", pause=0)
+    left = "SELECT lock FROM klock.marks UNION SELECT lock FROM klock.newest UNION SELECT lock FROM klock.entries"
+    assert set(runs) == {0} and postgres.psql(left, "SELECT lock FROM klock.locks WHERE lock = 'klock:old'") == ""
+    counted = {group["group"]: group for group in json.loads(on_postgres.run("stats", "--json").out)}
+    assert (counted["old"]["acquired"], counted["new"]["succeeded"], counted["abandoned"]["expired"]) == (11001, len(runs), 1)
+
+
+def test_following_the_log_misses_no_event_that_commits_late(on_postgres, postgres):
+    assert on_postgres.run("run", "early", "true").status == 0
+    late = postgres.psql("SELECT nextval(pg_get_serial_sequence('klock.events', 'id'))")
+    follower = on_postgres.start("log", "-f", "--since", "1h", "--json")
+    assert on_postgres.run("run", "next", "true").status == 0
+    wait_until(lambda: follower.out.count('"name":"next"') == 2, what="the later events")
+    postgres.psql(f"INSERT INTO klock.events OVERRIDING SYSTEM VALUE SELECT {late}, prefix, at_us, "
+                  "replace(data, 'early', 'late') FROM klock.events ORDER BY id LIMIT 1")
+    wait_until(lambda: '"late"' in follower.out, what="the late event")
+    assert len(follower.out.splitlines()) == 5

@@ -1,0 +1,136 @@
+# SPDX-License-Identifier: MIT
+"""klock's tables: how they come to be, who may use them, and what is in them."""
+import json
+import subprocess
+
+import pytest
+from support.proc import wait_until
+
+TABLES = "SELECT count(*) FROM pg_tables WHERE schemaname = '{}'"
+
+
+def dump(server):
+    words = [server.programs / "pg_dump", "--clean", "--schema=klock", "-h", server.directory, "-p", str(server.port)]
+    return subprocess.run([*words, "-U", "postgres", "app"], capture_output=True, text=True, check=True).stdout
+
+
+def run_script(server, script):
+    subprocess.run(server.psql_command(), input=script, capture_output=True, text=True, check=True)
+
+
+@pytest.mark.parametrize("way", ["on_postgres", "on_pgbouncer"])
+def test_twenty_first_runs_at_once(way, request, postgres, sections):
+    klock = request.getfixturevalue(way)
+    runs = [klock.start("run", "--store-timeout", "30", "n", "--", *sections.command(str(number))) for number in range(20)]
+    assert [(run.wait(60), run.err) for run in runs] == [(0, "")] * 20
+    assert len(sections.check()) == 20
+    assert postgres.psql(TABLES.format("public"), "SELECT extname FROM pg_extension") == "0\nplpgsql"
+
+
+def test_looking_creates_nothing(on_postgres, postgres):
+    assert on_postgres.is_free("n")
+    for words in ["list"], ["log"], ["stats"], ["wait", "n"]:
+        done = on_postgres.run(*words)
+        assert (done.status, done.err) == (0, ""), words
+    assert on_postgres.run("once", "clear", "n", "k").status == 1
+    assert postgres.psql("SELECT to_regnamespace('klock')") == ""
+
+
+def test_an_administrator_prepares_the_database(make_postgres, make_klock):
+    server = make_postgres(roles={"night shift": "secret"})
+    klock = make_klock(server.url_of("night%20shift"))
+    refused = klock.run("run", "--if-unavailable", "run", "n", "--", "echo", "ran")
+    assert (refused.status, refused.out) == (77, "") and "klock doctor --sql" in refused.err
+    for _ in range(2):
+        run_script(server, klock.run("doctor", "--sql").out)
+    logged = server.log()
+    for words in ["run", "--once", "k", "n", "true"], ["run", "--latest", "n", "true"], ["once", "clear", "n", "k"], ["stats"]:
+        done = klock.run(*words)
+        assert (done.status, done.err) == (0, ""), words
+    assert server.log() == logged
+
+
+def test_a_user_who_was_given_only_the_schema_creates_the_tables(make_postgres, make_klock):
+    server = make_postgres(roles={"batch": "secret"})
+    server.psql("CREATE SCHEMA klock AUTHORIZATION batch")
+    assert make_klock(server.url_of("batch")).run("run", "n", "true").status == 0
+
+
+def test_a_second_user_is_told_how_to_get_the_rights(make_postgres, make_klock):
+    server = make_postgres(roles={"batch": "secret"})
+    first, second = make_klock(server.url), make_klock(server.url_of("batch"))
+    first.hold("n")
+    refused = second.run("run", "-n", "n", "true")
+    assert refused.status == 77 and "klock doctor --sql" in refused.err
+    run_script(server, second.run("doctor", "--sql").out)
+    assert second.run("run", "-n", "n", "true").status == 75
+
+
+def test_the_script_is_for_postgresql_alone(on_local):
+    done = on_local.run("doctor", "--sql")
+    assert (done.status, done.out) == (64, "") and "PostgreSQL" in done.err
+
+
+@pytest.mark.parametrize("change", ["SELECT", "ALTER TABLE klock.entries RENAME data TO details", "DROP TABLE klock.entries"])
+def test_a_newer_schema_is_refused(on_postgres, postgres, change):
+    assert on_postgres.run("run", "n", "true").status == 0
+    postgres.psql("UPDATE klock.version SET version = 2", change)
+    for words in ["run", "--if-unavailable", "run", "n", "echo", "ran"], ["status", "n"]:
+        done = on_postgres.run(*words)
+        assert (done.status, done.out) == (69, "") and "version 2" in done.err and "upgrade klock" in done.err
+
+
+@pytest.mark.parametrize("table", ["version", "locks", "events"])
+def test_a_dropped_table_frees_no_lock(on_postgres, postgres, table):
+    on_postgres.hold("n", "--ttl", "1h")
+    postgres.psql(f"DROP TABLE klock.{table}")
+    assert on_postgres.run("run", "-n", "n", "true").status == 75
+
+
+@pytest.mark.parametrize("encoding", ["UTF8", "LATIN1", "EUC_JP"])
+def test_names_and_messages_stay_text(postgres, make_klock, encoding):
+    postgres.psql(f"CREATE DATABASE other OWNER app ENCODING '{encoding}' TEMPLATE template0")
+    klock = make_klock(postgres.url_of(database="other"))
+    # The last two pairs have the same CRC-32, and differ only after the part that an index can hold.
+    names = ["');DROP/**/TABLE/**/klock.locks;--", "$1\\'\"", "a%20b", "\N{SNOWMAN}", "plumless", "buckeroo",
+             "\N{SNOWMAN}" * 66 + "a", "\N{SNOWMAN}" * 66 + "b"]
+    message = "it's \\ $2 \N{SNOWMAN} ');--"
+    for name in names:
+        done = klock.run("acquire", "-n", "--for", "1h", "-m", message, "--", name)
+        assert done.status == 0, done.err
+    listed = json.loads(klock.run("list", "--json").out)
+    assert sorted(lock["name"] for lock in listed) == sorted(names)
+    assert {lock["holders"][0]["message"] for lock in listed} == {message}
+
+
+def test_the_tables_have_no_token(on_postgres, postgres):
+    holder = on_postgres.hold("n", command="echo $KLOCK_TOKEN; exec sleep 1000")
+    (token,) = wait_until(lambda: holder.out.split()[1:], what="the token")
+    stored = dump(postgres)
+    assert token[:12] in stored and token[12:] not in stored
+
+
+def test_a_hold_does_not_come_back_from_a_backup(on_postgres, postgres):
+    holder = on_postgres.hold("n", "--ttl", "2s")
+    backup = dump(postgres)
+    on_postgres.end_all()
+    assert holder.status == 143
+    before = int(on_postgres.run("run", "n", "-c", "echo $KLOCK_FENCE").out)
+    run_script(postgres, backup)
+    assert int(on_postgres.run("run", "n", "-c", "echo $KLOCK_FENCE").out) > before
+
+
+def test_the_time_zone_of_a_session_does_not_matter(make_postgres, make_klock):
+    server = make_postgres(roles={"east": "secret"})
+    server.psql("GRANT app TO east", "ALTER ROLE east SET timezone = 'Pacific/Kiritimati'",
+                "ALTER ROLE app SET timezone = 'Etc/GMT+12'", "ALTER ROLE app SET datestyle = 'German'")
+    west, east = make_klock(server.url), make_klock(server.url_of("east"))
+    for name, holding, other in ("a", west, east), ("b", east, west):
+        assert holding.run("acquire", "--for", "10m", name).status == 0
+        assert other.run("run", "-n", name, "true").status == 75
+        assert 500_000 < other.state(name)["holders"][0]["expires_in_ms"] <= 607_000
+
+
+def test_replicas_are_the_servers_business(on_postgres):
+    done = on_postgres.run("run", "--wait-replicas", "1", "n", "true")
+    assert done.status == 64 and "synchronous_standby_names" in done.err

@@ -14,6 +14,8 @@ import tempfile
 import surfaces
 
 sys.path.insert(0, str(surfaces.ROOT / "tests/e2e"))
+sys.path.insert(0, str(surfaces.ROOT / "tests/support"))
+from postgres import Postgres  # noqa: E402
 from support.proc import wait_until  # noqa: E402
 from support.servers import RedisServer  # noqa: E402
 
@@ -54,12 +56,12 @@ def commands(text):
 class Reader:
     """Types the README's lines, with /etc/klock and /var/lock in a directory of its own."""
 
-    def __init__(self, directory, url):
+    def __init__(self, directory, url, database_url):
         self.directory, self.url, self.jobs, self.typed = directory, url, [], set()
         self.env = {"PATH": f"{os.path.dirname(os.environ['KLOCK'])}:/usr/bin:/bin", "HOME": str(directory),
-                    "KLOCK_CONFIG": f"{directory}/etc/klock.toml"}
-        for name in ("import", "sync", "report", "job"):
-            script = directory / f"{name}.sh"
+                    "KLOCK_CONFIG": f"{directory}/etc/klock.toml", "DATABASE_URL": database_url}
+        for name in ("import", "sync", "report", "job", "manage"):
+            script = directory / (name + (".py" if name == "manage" else ".sh"))
             script.write_text(f"#!/bin/sh\necho >>{name}.ran\n" + ("exec sleep 1000\n" if name == "import" else ""))
             script.chmod(0o755)
 
@@ -104,7 +106,7 @@ def silent_lines(reader, text):
     for line in crontab + table:
         if (end := reader.run(line.replace("\\", ""))) != ("", 0):
             yield f"{line}: {end}"
-    if (runs := [reader.runs_of(name) for name in ("sync", "report", "job")]) != [1, 1, 4]:
+    if (runs := [reader.runs_of(name) for name in ("sync", "report", "job", "manage")]) != [1, 1, 6, 1]:
         yield f"the jobs ran {runs} times"
 
 
@@ -125,9 +127,9 @@ def faults(text):
     found = [f"{page.name} is not linked" for page in (surfaces.ROOT / "man").iterdir() if f"(man/{page.name})" not in text]
     if text.count("\n") > MOST_LINES:
         found.append(f"more than {MOST_LINES} lines")
-    with tempfile.TemporaryDirectory() as scratch:
+    with tempfile.TemporaryDirectory() as scratch, Postgres() as database:
         server = RedisServer(pathlib.Path(scratch))
-        reader = Reader(pathlib.Path(scratch), server.url)
+        reader = Reader(pathlib.Path(scratch), server.url, database.url)
         try:
             return [*found, *set_up(reader, text), *terminal(reader, text), *silent_lines(reader, text),
                     *in_sentences(reader, text), *left_out(reader, text)]

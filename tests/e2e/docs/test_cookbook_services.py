@@ -74,8 +74,10 @@ def settings(directory, text):
     return str(directory / "klock.toml")
 
 
-def test_migrations(kitchen, tmp_path):
+def test_migrations(make_klock, postgres, tmp_path):
     (code,) = blocks("Migrations")
+    kitchen = Kitchen(make_klock(), tmp_path / "kitchen")
+    kitchen.klock.env["DATABASE_URL"] = postgres.url
     schema = tmp_path / "schema"
     kitchen.program("entry", code)
     kitchen.logs("serve-application", f"test -e {schema}")
@@ -84,6 +86,7 @@ def test_migrations(kitchen, tmp_path):
     kitchen.program("migrate-database", f"test -e {schema} || {{ echo migrating >>{kitchen.log}; touch {schema}; }}")
     assert [container.wait() for container in [kitchen.start("entry") for _ in range(4)]] == [0] * 4
     assert kitchen.logged() == ["migrating"] + ["serve-application"] * 4
+    assert postgres.psql("SELECT lock FROM klock.locks") == "klock:schema"
 
     def deploy_after_a_rollback():
         schema.unlink()

@@ -238,8 +238,8 @@ class CrossUserEviction {
     for (const auto& [owner, targets] : by_directory_) evict_as(owner.first, owner.second, targets);
     // The cross-user file keeps only the last stop request, so the holds that depend on it come last, and
     // each gets time to read its request.
-    std::ranges::stable_partition(targets_,
-                                  [this](auto& one) { return !with_guests_.contains(one.hold->fence); });
+    std::stable_partition(targets_.begin(), targets_.end(),
+                          [this](auto& one) { return !with_guests_.contains(one.hold->fence); });
     for (const Target& target : targets_) {
       if (*target.result) *target.result = finish(*target.hold);
       if (*target.result && &target != &targets_.back()) await_guests(target.hold->fence);

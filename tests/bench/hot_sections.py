@@ -21,10 +21,13 @@ MOST_STALE = 0.03  # the share of lines that may no longer match
 LONGEST_NAME = 64  # the rest of a mangled name is mostly the types of its parameters
 # Our output sections, where they go, and what they take.
 KINDS = {".text": "AFTER .fini", ".rodata": "BEFORE .rodata", ".data": "AFTER .data", ".bss": "BEFORE .bss"}
-# Strings, and what libc chooses for processors and kernels that valgrind does not emulate, such as its search of the vDSO.
-ALWAYS = {(".text", f"*libc.a:{name}.o(.text*)") for name in ("mem*-evex*", "strlen-evex", "strncmp-evex", "clone3",
-                                                                  "dl-object", "dl-lookup*", "dl-setup_hash")} | {
-    (".rodata", "*libklock_*.a:*(.rodata*.str*)"), (".rodata", "*libc.a:*(.rodata.str*)")}
+# What libc chooses for processors and kernels that valgrind does not emulate, such as its search of the vDSO.
+UNSEEN = ("mem*-evex*", "strlen-evex", "strncmp-evex", "clone3", "dl-object", "dl-lookup*", "dl-setup_hash")
+# The linker merges strings and constants, so the map cannot tell which of them were touched.
+MERGED = ("libklock_*", "libc", "libstdc++", "libhiredis", "libmd")
+ALWAYS = {(".text", f"*libc.a:{name}.o(.text*)") for name in UNSEEN} | {
+    (".rodata", f"*{name}.a:*(.rodata*.str* .rodata.cst*)") for name in MERGED}
+LARGEST_VARIABLE = 16 * 1024  # a larger one would only push its neighbours apart
 HEAD = """/* SPDX-License-Identifier: MIT
  * Written by tests/bench/hot_sections.py. It puts what a short run touches side by side, which saves page faults.
  * A line that no longer matches anything does no harm. */
@@ -41,7 +44,7 @@ def input_sections():
 def traces(url, directory):
     """The addresses that klock and its guard touch in a run that finds the lock free, and in one that waits."""
     run = [KLOCK, "run", "--url", url, f"hot-{directory.name}"]
-    env = {"PATH": "/usr/bin:/bin", "KLOCK_URL": url}
+    env = {"PATH": "/usr/bin:/bin"}
 
     def trace(*options):
         # The command must last until the guard waits for it, as it does without valgrind.
@@ -79,7 +82,8 @@ def patterns(addresses):
     """{(section, pattern)} of the sections that have one of the addresses. The map is wrong about merged strings."""
     addresses = sorted(int(address, 16) for address in addresses)
     return {(name, pattern(name, file)) for start, end, name, file in input_sections()
-            if bisect.bisect_left(addresses, start) < bisect.bisect_left(addresses, end) and not re.search(r"\.rel\.ro|\.str\d", name)}
+            if bisect.bisect_left(addresses, start) < bisect.bisect_left(addresses, end) and not re.search(r"\.rel\.ro|\.str\d", name)
+            and not (name.startswith(".bss") and end - start > LARGEST_VARIABLE)}
 
 
 def pattern(name, file):

@@ -12,6 +12,8 @@ namespace {
 
 // A silent waiter keeps its entry for this long, as it may be reconnecting. It blocks nobody meanwhile.
 constexpr Time k_silent_waiter_life = std::chrono::seconds(30);
+// A damaged record may have any expiry, which must not overflow a Duration.
+constexpr Time k_longest_lease = std::chrono::years(200);
 
 }  // namespace
 
@@ -41,9 +43,14 @@ RunResult result_without_holder(const Entry& hold) {
 
 Draft::Draft(const Record& record) : record_(record), header_(record.header) {
   for (const Entry& entry : record.entries) {
-    entries_.emplace(entry.id, entry);
+    entries_.emplace(entry.id, entry).first->second.expires =
+        std::clamp(entry.expires, Time(), now() + k_longest_lease);
     header_.fence = std::max(header_.fence, entry.fence);  // somebody may have deleted the header
   }
+}
+
+Instant Draft::deadline_for(Time expires) const {
+  return lease_deadline(record_.sent, std::min(expires - now(), k_longest_lease));
 }
 
 const Entry* Draft::find(const std::string& id) const {
@@ -118,7 +125,9 @@ void Draft::erase(const Entry& entry) {
 }
 
 void Draft::extend(const Entry& entry, Time until) {
-  entries_.at(entry.id).expires = std::max(entry.expires, until);
+  // The expiry has to change even if the clock has stepped back. Otherwise a client that has seen the entry
+  // expired before the step could still remove it.
+  entries_.at(entry.id).expires = std::max(entry.expires + Time(1), until);
   extended_ = &entry;
 }
 
@@ -165,13 +174,22 @@ void Draft::note_end_of_hold(Time when) {
   note_vacancy();
 }
 
+void Draft::remove_hold(const Entry& hold, Time when) {
+  note_end_of_hold(when);
+  if (hold.state != State::left || hold.owner != Owner::script || !hold.stop) return erase(hold);
+  // The keeper may not have heard of the release by token. Without the entry, it would restore the hold or
+  // log a loss.
+  Entry& ended = edit(hold);
+  ended.state = State::ended;
+  ended.expires += ended.ttl;
+}
+
 void Draft::sweep() {
   for (const Entry* hold : holds()) {
     const Time end = end_of(*hold);
     if (end > now()) continue;
     if (hold->state != State::cooldown) log_end(EventKind::expired, *hold, result_without_holder(*hold));
-    note_end_of_hold(end);
-    erase(*hold);
+    remove_hold(*hold, end);
   }
   for (const Entry* entry : select([](const Entry& any) { return !any.occupies(); })) {
     const bool waits = entry->state == State::waiting;

@@ -28,8 +28,10 @@ class Draft {
   explicit Draft(const Record& record);
 
   Time now() const { return record_.now; }
+  // What the store's clock may have shown when the record was read, as now() may be from before that.
+  Time latest_now() const { return now() + as_time((record_.received - record_.sent) * 101 / 100); }
   // The deadline for a process whose lease ends at `expires` by the store's clock.
-  Instant deadline_for(Time expires) const { return lease_deadline(record_.sent, expires - now()); }
+  Instant deadline_for(Time expires) const;
 
   const Header& header() const { return header_; }
   const Entry* find(const std::string& id) const;
@@ -44,7 +46,7 @@ class Draft {
   Entry& edit(const Entry& entry);
   Entry& put(Entry entry);
   void erase(const Entry& entry);
-  // Moves the expiry to `until`, unless it is later already. As the only edit, this needs no version.
+  // Moves the expiry to `until`, but never back. As the only edit, this needs no version.
   void extend(const Entry& entry, Time until);
   void set_marker(StoredMarker marker);
 
@@ -55,6 +57,8 @@ class Draft {
   void wake_holders(const Entry& hold);
   // Call this when a hold has ended or a waiter has left: finish() then wakes the waiters whose turn it is.
   void note_vacancy() { has_vacancy_ = true; }
+  // Frees the lock of a hold that has ended at `when`. Logs nothing.
+  void remove_hold(const Entry& hold, Time when);
   void note_end_of_hold(Time when);
 
   // Removes the entries that have expired, and logs their ends.

@@ -15,8 +15,10 @@ bool conflicts(const Entry& other, Mode mode) {
 bool may_restore(const Draft& draft, const Entry& hold) {
   const Header& header = draft.header();
   if (hold.fence < header.restorable) return false;
-  // Readers that have come since do no harm to a reader.
-  return header.fence <= hold.fence || (hold.mode != Mode::exclusive && Admission(draft).admits(hold));
+  // If the store has forgotten even our fence, all holds that it knows are older than ours.
+  if (header.fence < hold.fence) return true;
+  // Readers that have come since do no harm to a reader, but an older hold may have reclaimed our slot.
+  return hold.mode == Mode::exclusive ? header.fence == hold.fence : Admission(draft).admits(hold);
 }
 
 const Entry& restore(Draft& draft, Entry hold) {
@@ -70,10 +72,12 @@ MissingHold sweep_as_holder(Draft& draft, const Caller& caller, bool reclaims) {
   const Memory& memory = caller.memory;
   const bool is_holder = memory.own && memory.own->state == State::held;
   // If our entry is missing after the end of its lease, whoever swept it has logged the end.
-  bool is_unlogged = is_holder && memory.own->expires > draft.now();
+  bool is_unlogged = is_holder && memory.own->expires > draft.latest_now();
+  bool has_expired = false;
   if (const Entry* own = draft.find(caller.id)) {
-    is_unlogged = is_holder && own->state == State::held && own->expires <= draft.now();
-    if (is_unlogged) {
+    has_expired = is_holder && own->state == State::held && own->expires <= draft.now();
+    is_unlogged = has_expired;
+    if (has_expired) {
       draft.note_end_of_hold(own->expires);
       draft.erase(*own);
     }
@@ -82,7 +86,7 @@ MissingHold sweep_as_holder(Draft& draft, const Caller& caller, bool reclaims) {
   const bool restored =
       reclaims && (is_holder ? restore_own(draft, *memory.own)
                              : memory.parent && restore_joined(draft, *memory.own, *memory.parent));
-  return {restored, is_unlogged && !restored};
+  return {restored, is_unlogged && !restored, has_expired};
 }
 
 void log_loss(Draft& draft, const Caller& caller, const std::string& reason) {

@@ -12,6 +12,7 @@ namespace klock::rules {
 struct MissingHold {
   bool restored = false;
   bool is_unlogged = false;  // the caller's hold has ended, and nobody has logged that
+  bool has_expired = false;  // the hold was still stored, so no earlier change of the caller has ended it
 };
 
 // Does Draft::sweep() for a caller that keeps a hold. If the hold is missing, the caller reclaims, and nobody

@@ -46,8 +46,8 @@ struct Entry {
   ProcessInfo who;
   Mode mode = Mode::exclusive;
   std::size_t slots = 0;
-  Time since{};  // the start of the hold, or of the wait
-  Time ttl{};
+  Time since{};     // the start of the hold, or of the wait
+  Time ttl{};       // for State::left, what remained of the lease at the release
   Time min_hold{};  // set by the holder's release
   std::uint64_t fence = 0;
   std::optional<StopRequest> stop;

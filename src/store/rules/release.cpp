@@ -17,17 +17,16 @@ void end_for_others(Draft& draft, const Entry& hold) {
   }
   Header& header = draft.edit_header();
   header.restorable = std::max(header.restorable, hold.fence + 1);
+  if (hold.state != State::held || hold.owner == Owner::nobody) return draft.remove_hold(hold, draft.now());
   draft.note_end_of_hold(draft.now());
-  if (hold.state == State::held && hold.owner != Owner::nobody)
-    draft.edit(hold).state = State::ended;
-  else
-    draft.erase(hold);
+  draft.edit(hold).state = State::ended;
 }
 
 // From now on the hold lasts only as long as a run that has joined it.
 void leave_to_joined(Draft& draft, const Entry& hold) {
   Entry& left = draft.edit(hold);
   left.state = State::left;
+  left.ttl = left.expires - draft.now();
   left.expires = draft.now();
 }
 
@@ -40,7 +39,7 @@ class ReleaseRule {
     // A hold that the store has forgotten is restored first, so that it ends with its marker and cooldown.
     const bool reclaims = claim_.reclaim && !in_doubt && end_.kind != EventKind::lost;
     const MissingHold missing = sweep_as_holder(draft_, caller_, reclaims);
-    if (missing.is_unlogged && !in_doubt) log_loss(draft_, caller_, end_.reason);
+    if (missing.is_unlogged && (missing.has_expired || !in_doubt)) log_loss(draft_, caller_, end_.reason);
     // The new version defeats a change that is still on its way.
     if (in_doubt) draft_.edit_header();
     const Entry* const own = draft_.find(caller_.id);
@@ -53,10 +52,11 @@ class ReleaseRule {
       release_nothing(own);
     }
     // A waiter that takes the lock makes our release durable too, so it need not wait for the disk twice. If
-    // a crash comes first, the hold only lasts until the end of its lease.
+    // a crash comes first, the hold only lasts until the end of its lease. A cooldown or a joined run
+    // may need longer than that.
     Change change = draft_.finish(state != State::waiting);
-    if (state == State::held && !claim_.by_token && !change.wake.empty() && !change.marker)
-      change.durable = false;
+    const bool is_erased = state == State::held && draft_.find(caller_.id) == nullptr;
+    if (is_erased && !claim_.by_token && !change.wake.empty() && !change.marker) change.durable = false;
     return {std::move(reply_), std::move(change)};
   }
 
@@ -114,8 +114,7 @@ class ReleaseRule {
       hold.expires = hold.since + hold.min_hold;
       return;
     }
-    draft_.note_end_of_hold(draft_.now());
-    draft_.erase(hold);
+    draft_.remove_hold(hold, draft_.now());
   }
 
   void release_nothing(const Entry* own) {

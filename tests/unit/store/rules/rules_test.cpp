@@ -1,0 +1,116 @@
+// SPDX-License-Identifier: MIT
+// Sequences that are too rare for the short run of the simulation to meet for sure.
+#include "store/rules/rules.hpp"
+
+#include <gtest/gtest.h>
+
+#include <algorithm>
+
+namespace klock::rules {
+namespace {
+
+using namespace std::chrono_literals;
+
+class RulesOfALock : public testing::Test {
+ protected:
+  RulesOfALock() { record.now = 1000s; }
+
+  static Caller caller_with(const char* token, Mode mode = Mode::exclusive) {
+    Claim claim;
+    claim.token.value = token;
+    claim.mode = mode;
+    claim.slots = mode == Mode::slots ? 1 : 0;
+    claim.ttl = 10s;
+    claim.reclaim = true;
+    return Caller(claim);
+  }
+
+  void erase(const std::string& id) {
+    std::erase_if(record.entries, [&](const Entry& entry) { return entry.id == id; });
+  }
+
+  template <class Reply>
+  Decision<Reply> write(Caller& caller, Decision<Reply> decision) {
+    caller.memory = decision.memory;
+    if (!decision.change.header) return decision;
+    ++record.version;
+    record.header = *decision.change.header;
+    for (const Change::Seen& seen : decision.change.replaced) erase(seen.id);
+    record.entries.insert(record.entries.end(), decision.change.put.begin(), decision.change.put.end());
+    return decision;
+  }
+
+  bool takes(Caller& caller) {
+    return std::holds_alternative<Lease>(*write(caller, attempt(record, caller, true)).reply);
+  }
+  bool renews(Caller& caller) {
+    return std::holds_alternative<Renewed>(write(caller, renew(record, caller, Hold::Extend::yes)).reply);
+  }
+  Change releases(Caller& caller, bool in_doubt = false) {
+    return write(caller, release(record, caller, {EventKind::released}, in_doubt)).change;
+  }
+
+  Record record;
+};
+
+TEST_F(RulesOfALock, ARenewalChangesTheExpiryAlsoAfterTheClockHasSteppedBack) {
+  Caller holder = caller_with("holder");
+  ASSERT_TRUE(takes(holder));
+  record.now -= 1min;
+  const Change change = renew(record, holder, Hold::Extend::yes).change;
+  ASSERT_TRUE(change.extended);
+  EXPECT_GT(change.extended->expires, record.entries.at(0).expires);
+}
+
+TEST_F(RulesOfALock, TwoDeletedHoldsDoNotReclaimOneSlot) {
+  Caller older = caller_with("older", Mode::slots);
+  Caller newer = caller_with("newer", Mode::slots);
+  ASSERT_TRUE(takes(older));
+  erase(older.id);
+  ASSERT_TRUE(takes(newer));
+  erase(newer.id);
+  EXPECT_TRUE(renews(older));
+  EXPECT_FALSE(renews(newer));
+}
+
+TEST_F(RulesOfALock, ARepeatedReleaseLogsTheEndOfALeaseThatHasExpired) {
+  Caller holder = caller_with("holder");
+  ASSERT_TRUE(takes(holder));
+  record.now += 11s;
+  const Change change = releases(holder, true);
+  ASSERT_EQ(change.events.size(), 1U);
+  EXPECT_EQ(change.events[0].kind, EventKind::lost);
+}
+
+TEST_F(RulesOfALock, ACooldownIsDurableAlsoIfItsReleaseWakesAWaiter) {
+  Caller reader = caller_with("reader", Mode::shared);
+  Caller dead = caller_with("dead", Mode::slots);
+  Caller waiter = caller_with("waiter", Mode::slots);
+  reader.claim.min_hold = 1h;
+  reader.started = true;
+  dead.claim.ttl = 1s;
+  ASSERT_TRUE(takes(reader) && takes(dead) && !takes(waiter));
+  record.now += 1s;
+  const Change change = releases(reader);
+  EXPECT_EQ(change.wake, std::vector{waiter.id});
+  EXPECT_TRUE(change.durable);
+}
+
+TEST_F(RulesOfALock, AKeeperDoesNotReclaimAHoldThatItsScriptHasReleased) {
+  Caller keeper = caller_with("script");
+  keeper.claim.for_script = true;
+  Caller script = keeper;
+  script.claim.by_token = true;
+  Caller nested = caller_with("nested");
+  nested.claim.ancestors = {keeper.claim.token};
+  ASSERT_TRUE(takes(keeper) && takes(nested));
+  releases(script);
+  releases(nested);
+  const auto renewal = renew(record, keeper, Hold::Extend::yes);
+  ASSERT_TRUE(std::holds_alternative<Gone>(renewal.reply));
+  EXPECT_TRUE(std::get<Gone>(renewal.reply).removed.value_or(StopRequest()).released);
+  EXPECT_TRUE(renewal.change.events.empty());
+}
+
+}  // namespace
+}  // namespace klock::rules

@@ -78,6 +78,7 @@ endfunction()
 set(races *NeverOverlap:*.SurvivesKillsAtAnyMoment:*.ContendersTakeTurns)
 klock_cpp_tests(klock_unit_tests unit *-${races})
 klock_test(unit.races ALONE COMMAND klock_unit_tests --gtest_brief=1 --gtest_filter=${races})
+add_subdirectory(unit/store/rules/simulation)
 
 klock_cpp_tests(klock_conformance conformance *-*/Cluster:*/Postgres)
 # In one process, where they share their servers.

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 """What a fault excuses: this, and nothing else. Each excuse of an overlap is a function of the older hold `a`, the younger
 one `b` and the faults. What DESIGN.md, section 1, says of it is quoted."""
-from plan import CONTENDERS, HOSTS
+from plan import HOSTS
 
 MSEC = 1_000_000
 # How long a guard that is thawed may take until its command is dead, and how long a stopped group takes to die.
@@ -124,8 +124,12 @@ def may_sleep(journal, hold, when):
     ends = sorted((other.begin or other.exit + (OVERDUE if (other.status or 0) < 0 else 0) for other in journal.holds.values()
                    if other is not hold and other.name == hold.name and other.start < arrival), reverse=True)
     # A look that found `ahead` others in the queue came before the first of them left.
-    return any(end > hold.start and end + ahead * SLEEP + queued(journal) + 5 * stalled(journal, end, when) > when
-               for ahead, end in enumerate(ends[:2 * CONTENDERS], 1) if ahead >= journal.awake_waiters)
+    sleeps = [(look + ahead * SLEEP, look) for ahead, look in enumerate(ends, 1)
+              if ahead >= journal.awake_waiters and look > hold.start]
+    if not sleeps:
+        return False
+    wakes, look = max(sleeps)
+    return when < wakes + queued(journal) + 5 * stalled(journal, look, when)
 
 
 def overtaking(journal, a, b):

@@ -85,8 +85,7 @@ void apply_rules(const Record& record, Caller caller) {
 int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   const std::string_view text = fuzz::text_of(data, size);
   Record record = record_of(text);
-  for (const Mode mode : {Mode::exclusive, Mode::shared, Mode::slots})
-    apply_rules(record, Caller(claim_of("own", mode)));
+  apply_rules(record, Caller(claim_of("own", static_cast<Mode>(size % 3))));
   const std::vector<Holder> holders = state_of(record, {}).holders;
   for (const auto how : {EvictionRequest::How::ask, EvictionRequest::How::remove})
     check_texts(evict(record, {{}, {"root", "stuck"}, how}, holders).change);

@@ -70,6 +70,9 @@ class AttemptRule {
     const std::optional<Entry>& remembered = caller_.memory.own;
     if (queued_ != nullptr || (remembered && remembered->state == State::waiting)) {
       waiter_ = queued_ != nullptr ? *queued_ : *remembered;
+      // A damaged entry must not get us admitted in another mode than the one in which we would hold.
+      waiter_.mode = claim_.mode;
+      waiter_.slots = claim_.slots;
       return;
     }
     waiter_ = entry_for(caller_, State::waiting, draft_.now());

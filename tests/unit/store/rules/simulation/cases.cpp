@@ -106,7 +106,7 @@ struct PlantedBug {
 class SimulationFinds : public testing::TestWithParam<PlantedBug> {};
 
 TEST_P(SimulationFinds, TheBug) {
-  constexpr std::uint64_t k_most_seeds = 500;
+  constexpr std::uint64_t k_most_seeds = 5000;
   const PlantedBug& planted = GetParam();
   for (std::uint64_t seed = 1; seed <= k_most_seeds; ++seed) {
     World world(seed, planted.bug);

@@ -15,6 +15,8 @@
 namespace klock::postgres {
 namespace {
 
+constexpr Duration k_longest_owed_wait = std::chrono::milliseconds(250);
+
 using OwnedResult = std::unique_ptr<PGresult, void (*)(PGresult*)>;
 template <class T>
 using OwnedMemory = std::unique_ptr<T, void (*)(void*)>;
@@ -74,6 +76,7 @@ void note_unreplicated(void* is_unreplicated, const PGresult* notice) {
 
 Result<std::optional<std::vector<Rows>>> Connection::run(std::span<const Statement> statements,
                                                          Instant deadline, Interrupt interrupt) {
+  drop_owed_answer(deadline, interrupt);
   sqlstate_.clear();
   was_lost_ = is_unreplicated_ = false;
   const bool was_open = is_open();
@@ -86,6 +89,9 @@ Result<std::optional<std::vector<Rows>>> Connection::run(std::span<const Stateme
     KLOCK_CHECK(append_statement(handle_.get(), statement, query));
 
   Io<std::vector<Rows>> results = exchange(query, deadline, interrupt);
+  // The end of a job interrupts a renewal, and the release that follows should not have to log in again.
+  if (!results && results.error().cause == Cause::interrupted && PQflush(handle_.get()) == 0)
+    return std::nullopt;
   // A connection is idle unless it is broken, still owes an answer, or is within a transaction.
   if (PQtransactionStatus(handle_.get()) != PQTRANS_IDLE || sqlstate_ == "25006") close();
   if (results) return *std::move(results);
@@ -95,6 +101,14 @@ Result<std::optional<std::vector<Rows>>> Connection::run(std::span<const Stateme
   was_lost_ =
       why.cause == Cause::closed && is_transient(why.error.kind) && (was_open || sqlstate_ != "08P01");
   return tl::unexpected(std::move(why.error));
+}
+
+// Reads the answer to an interrupted request, or closes the connection if that answer does not come soon.
+void Connection::drop_owed_answer(Instant deadline, Interrupt interrupt) {
+  if (!is_open() || PQtransactionStatus(handle_.get()) != PQTRANS_ACTIVE) return;
+  const Instant now = BootClock::now();
+  static_cast<void>(read_answer(now + std::min(k_longest_owed_wait, (deadline - now) / 4), interrupt));
+  if (PQtransactionStatus(handle_.get()) != PQTRANS_IDLE) close();
 }
 
 Io<void> Connection::open(Instant deadline, Interrupt interrupt) {
@@ -111,7 +125,11 @@ Io<std::vector<Rows>> Connection::exchange(const std::string& query, Instant dea
   PGconn* const connection = handle_.get();
   if (PQsendQuery(connection, query.c_str()) != 1) return broken();
   while (PQflush(connection) == 1) KLOCK_CHECK(receive(POLLIN | POLLOUT, deadline, interrupt));
+  return read_answer(deadline, interrupt);
+}
 
+Io<std::vector<Rows>> Connection::read_answer(Instant deadline, Interrupt interrupt) {
+  PGconn* const connection = handle_.get();
   std::vector<Rows> results;
   std::optional<Error> error;
   for (;;) {
@@ -181,6 +199,8 @@ bool Connection::is_open() const {
 }
 
 void Connection::close() {
+  // Closing a socket with an unread notification would reset the connection, which the server logs.
+  if (is_open() && PQsocket(handle_.get()) >= 0) PQconsumeInput(handle_.get());
   if (!handle_ || is_open()) return handle_.reset();
   // PQfinish() would end the session of the process that we were forked from, so libpq's memory is abandoned.
   // This process may have closed the descriptor already, and given its number to something else.

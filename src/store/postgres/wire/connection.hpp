@@ -52,7 +52,7 @@ class Connection {
   // or a row lock open, as it could with the extended protocol or a pipeline, provided that the results fit
   // into the socket's buffers.
   // Returns one Rows for each SQL command, or nullopt if interrupted. The connection is closed after a
-  // timeout or an interrupt, and when the server turns out to be read-only, as its name may lead elsewhere by
+  // timeout, and when the server turns out to be read-only, as its name may lead elsewhere by
   // now.
   Result<std::optional<std::vector<Rows>>> run(std::span<const Statement> statements, Instant deadline,
                                                Interrupt interrupt);
@@ -76,6 +76,8 @@ class Connection {
  private:
   Io<void> open(Instant deadline, Interrupt interrupt);
   Io<std::vector<Rows>> exchange(const std::string& query, Instant deadline, Interrupt interrupt);
+  Io<std::vector<Rows>> read_answer(Instant deadline, Interrupt interrupt);
+  void drop_owed_answer(Instant deadline, Interrupt interrupt);
   Io<void> receive(short events, Instant deadline, Interrupt interrupt);
   tl::unexpected<Fault> broken() const;
 

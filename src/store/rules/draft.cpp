@@ -181,6 +181,7 @@ void Draft::remove_hold(const Entry& hold, Time when) {
   // log a loss.
   Entry& ended = edit(hold);
   ended.state = State::ended;
+  ended.stop = StopRequest{{}, {}, true};
   ended.expires += ended.ttl;
 }
 

@@ -39,7 +39,9 @@ Renewal lost(Draft& draft, const Caller& caller, const Entry* own, bool is_unlog
   const Entry* const rival = rival_of(draft, caller);
   if (is_unlogged)
     log_loss(draft, caller, rival != nullptr ? "somebody else holds it" : "nothing is held with its token");
-  const std::optional<StopRequest> removed = own != nullptr ? own->stop : std::nullopt;
+  std::optional<StopRequest> removed = own != nullptr ? own->stop : std::nullopt;
+  // A forced release that comes after the script's own is meant for the joined runs alone.
+  if (removed && own->state == State::left) removed->released = true;
   if (rival != nullptr) return NotMine{draft.holder_of(*rival), removed};
   return Gone{removed};
 }

@@ -8,6 +8,7 @@ import subprocess
 import threading
 
 import pytest
+from support import shells
 from support.proc import SLOW, alive, guard_of, holds_for, wait_until
 from support.servers import FalseServer
 
@@ -199,3 +200,11 @@ def test_a_renewal_does_not_extend_the_hold_of_the_next_owner(on_postgres, postg
     stored = postgres.psql("TABLE klock.entries")
     holder.send(signal.SIGCONT)
     assert holder.wait() == 79 and postgres.psql("TABLE klock.entries") == stored
+
+
+def test_a_script_that_has_released_is_spared_by_a_forced_release(on_pgbouncer):
+    """Behind a pooler the keeper looks only once a second, and so learns of both at once."""
+    script = shells.run(on_pgbouncer, 'eval "$(klock acquire n)" || exit; klock run n -c "touch in; exec sleep 1000" & '
+                                      "until [ -e in ]; do sleep 0.02; done; klock release n && klock force-release --yes n; "
+                                      "wait $!; echo $?")
+    assert (script.status, script.out) == (0, "79\n") and "this shell" not in script.err

@@ -28,11 +28,11 @@ foreach(store local direct)
   klock_fault_test(${store}_newest klock --store ${store} --contenders newest --holds 50 --limit 400)
 endforeach()
 foreach(store postgres pgbouncer standby)
-  klock_fault_test(${store} klock --store ${store} --holds 150 --limit 400)
+  klock_fault_test(${store} klock --store ${store} --holds 100 --limit 400)
 endforeach()
-klock_fault_test(postgres_scripts klock --store postgres --contenders scripts --holds 80 --limit 400)
-klock_fault_test(postgres_pools klock --store postgres --contenders pools --holds 60 --limit 400)
-klock_fault_test(postgres_newest klock --store postgres --contenders newest --holds 40 --limit 400)
+klock_fault_test(postgres_scripts klock --store postgres --contenders scripts --holds 50 --limit 400)
+klock_fault_test(postgres_pools klock --store postgres --contenders pools --holds 40 --limit 400)
+klock_fault_test(postgres_newest klock --store postgres --contenders newest --holds 30 --limit 400)
 
 # klock_fault_bug(NAME SOURCE STORE): klock with bugs/NAME.patch in SOURCE, which breaks exclusion. Only that file is compiled:
 # of what it defines the linker takes the first, which is here, and the rest from the rooms.

@@ -149,6 +149,13 @@ def test_a_commit_that_the_standby_lacks_starts_no_job(postgres, make_standby, o
     assert (run.wait(), run.out) == (0, "ran\n")
 
 
+def test_a_server_that_waits_for_its_standby_is_not_unreachable(postgres, on_postgres):
+    assert on_postgres.run("run", "n", "true").status == 0
+    postgres.set("synchronous_standby_names", "away")
+    done = on_postgres.run("run", "--store-timeout", f"{SLOW}s", "--if-unavailable", "run", "n", "echo", "ran")
+    assert (done.status, done.out) == (69, "") and "synchronous standby" in done.err
+
+
 @pytest.mark.parametrize("kind", ["standby", "standby without tables", "read-only"])
 def test_a_server_that_may_be_out_of_date_gives_no_lock(postgres, on_postgres, make_standby, make_klock, kind):
     if kind != "standby without tables":

@@ -205,7 +205,15 @@ Status Database::create_schema(Limits limits) {
                  k_rights_hint);
 }
 
+// The server has just answered a read, so its silence is no proof of an outage.
 Result<Rows> Database::write(const Statement& statement, Commit commit, Limits limits) {
+  auto rows = write_or_create(statement, commit, limits);
+  if (rows || rows.error().kind != ErrorKind::unreachable || BootClock::now() < limits.deadline) return rows;
+  return failure(ErrorKind::not_ready, "the server answers, but has not confirmed a write in time",
+                 "is its synchronous standby down, or its disk slow? klock doctor may tell");
+}
+
+Result<Rows> Database::write_or_create(const Statement& statement, Commit commit, Limits limits) {
   const std::vector<Statement> statements{{commit == Commit::durable ? "SET LOCAL synchronous_commit = on"
                                                                      : "SET LOCAL synchronous_commit = off"},
                                           statement};

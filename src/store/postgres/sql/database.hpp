@@ -63,6 +63,7 @@ class Database {
   Result<std::vector<Rows>> run_once(std::vector<Statement> statements, Limits limits);
   Result<std::vector<Rows>> run(const std::vector<Statement>& statements, bool may_repeat, Limits limits);
   Result<Snapshot> read_unchecked(const Statement& query, Limits limits);
+  Result<Rows> write_or_create(const Statement& statement, Commit commit, Limits limits);
   Status check_server(const Row& facts);
   Status check_version(Limits limits);
   Status create_schema(Limits limits);

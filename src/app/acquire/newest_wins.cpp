@@ -119,20 +119,32 @@ Result<bool> NewestWins::is_nested(Instant deadline, Interrupt interrupt) const 
   return is_among(state->holders, tokens);
 }
 
+// Whether the run is going to be skipped by --once. Such a run must not take the place of one that has work.
+bool NewestWins::is_done(Instant deadline) const {
+  MarkerStore* const markers = context_.store->facets().markers;
+  return claim_.once && markers != nullptr &&
+         markers->marker(claim_.lock, claim_.once->key, deadline).value_or(std::nullopt);
+}
+
 // Sets `superseded_` if the store knows a newer request. Otherwise it records ours, also if the store has
 // lost that record in a restart or failover.
 Status NewestWins::check(Instant deadline, Interrupt interrupt) {
   NewestStore& store = *context_.store->facets().newest;
   if (ours_.empty()) {
+    // A try fails if the store is away. The run then counts from its start, and not from its arrival.
+    const bool is_late = std::exchange(is_arriving_, true);
     KLOCK_TRY(nested, is_nested(deadline, interrupt));
-    if (nested) {
+    if (nested || is_done(deadline)) {
+      is_arriving_ = false;
       next_check_ = BootClock::now() + k_newest_poll;
       return {};
     }
-    // The clock only orders runs that arrive at the same moment, or after the store has lost its record.
-    const std::int64_t now = wall_us();
+    // The clock only orders runs that arrive at the same moment, after an outage, or after the store has lost
+    // its record.
+    const std::int64_t start = is_late ? started_us_ : wall_us();
     KLOCK_TRY(last, store.raise_newest(claim_.lock, {}, deadline, interrupt).and_then(arrival_number));
-    ours_ = arrival_text(std::max(last + k_number_gap, now), describe_us());
+    const bool is_overtaken = is_late && start < last && last <= wall_us();
+    ours_ = arrival_text(is_overtaken ? start : std::max(last + k_number_gap, start), describe_us());
   }
   KLOCK_TRY(newest, store.raise_newest(claim_.lock, ours_, deadline, interrupt));
   KLOCK_TRY(number, arrival_number(newest));

@@ -43,6 +43,7 @@ class NewestWins {
   void note_place(Instant deadline, Interrupt interrupt);
   bool is_earlier(const std::string& text) const;
   Result<bool> is_nested(Instant deadline, Interrupt interrupt) const;
+  bool is_done(Instant deadline) const;
   Status replace_holder(Instant deadline, Interrupt interrupt);
   void warn_once(const Status& replaced);
   std::string describe_us() const;
@@ -50,8 +51,10 @@ class NewestWins {
   const Context& context_;
   const Claim claim_;
   std::string ours_;  // our text for the NewestStore; empty until we have a number
-  std::vector<std::string>
-      earlier_;                  // describe_process() of those who held or waited when we joined the queue
+  const std::int64_t started_us_ = wall_us();
+  bool is_arriving_ = false;  // we have tried to get a number
+  // The describe_process() of those who held or waited when we joined the queue.
+  std::vector<std::string> earlier_;
   std::int64_t later_from_ = 0;  // from this number on, a run has arrived after we joined the queue
   Instant next_check_{};
   bool has_warned_ = false;

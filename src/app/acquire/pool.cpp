@@ -44,6 +44,12 @@ bool is_unsettled(const LockState& state) {
   });
 }
 
+// An item that is out of service is nobody's to share, even if our caller has its token.
+bool is_out_of_service(const LockState& state) {
+  return !state.holders.empty() && state.holders.front().who.pid == 0 &&
+         state.holders.front().who.program == k_maintenance_program;
+}
+
 }  // namespace
 
 class Pool::Waiter final : public Acquisition {
@@ -215,6 +221,9 @@ class Pool::Waiter final : public Acquisition {
         missed_ = item;
     }
     pool_.states_ = *std::move(states);
+    for (const LockState& state : pool_.states_)
+      if (is_out_of_service(state))
+        std::erase_if(claim_.ancestors, [&](const Token& token) { return token.id() == holder_id(state); });
     return {};
   }
 
@@ -252,7 +261,7 @@ class Pool::Waiter final : public Acquisition {
 
   Pool& pool_;
   LockStore& store_;
-  const Claim claim_;
+  Claim claim_;
   Duration request_time_{};  // these two are those of the current attempt
   Interrupt interrupt_;
   std::vector<Place> places_;   // the items in whose queues we wait
@@ -296,7 +305,7 @@ bool Pool::is_own(const Context& context, Claim claim, SelfDeadlockCheck& check)
   if (is_not_own_ || states_.empty()) return false;
   const auto is_ours = [&](const LockState& state, SelfDeadlockCheck& with) {
     claim.lock = state.lock;
-    return with.is_in_the_way(context, claim, to_busy(state));
+    return !is_out_of_service(state) && with.is_in_the_way(context, claim, to_busy(state));
   };
   // A check keeps its first finding, so to test every item each needs a copy of its own.
   const auto is_ours_too = [&](const LockState& state) {

@@ -76,6 +76,8 @@ class LockWait {
     };
     policy.is_overdue = [this](Busy& busy) {
       if (pool_ != nullptr) return pool_->is_overdue(run_.context(), run_.request.mode, overdue_, busy);
+      // A holder that we replace is about to end, however long it has run.
+      if (run_.request.replace && busy.holder && busy.holder->who.replaceable) return false;
       return overdue_.check(run_.context(), asked_claim(), busy, interrupt_);
     };
     if (options_.adjust_policy) options_.adjust_policy(policy);

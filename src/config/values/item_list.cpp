@@ -24,6 +24,16 @@ bool is_range(std::string_view word, std::string_view separator) {
          is_all_digits(word.substr(at + separator.size()));
 }
 
+// Whether `word` is like gpu0-3 or gpu0-gpu3.
+bool is_range_with_stem(std::string_view word) {
+  const std::size_t dash = word.rfind('-');
+  const std::string_view first = word.substr(0, dash);
+  const std::string_view stem = first.substr(0, first.find_last_not_of("0123456789") + 1);
+  if (dash == std::string_view::npos || stem == first) return false;
+  const std::string_view last = word.substr(dash + 1);
+  return is_all_digits(last.substr(last.starts_with(stem) ? stem.size() : 0));
+}
+
 // Stops at one item more than a list may have.
 Status add_range(const std::string& word, std::vector<std::string>& items) {
   const std::size_t dash = word.find('-');
@@ -46,6 +56,10 @@ Result<std::vector<std::string>> parse_items(std::string_view list) {
     return bad_list("'" + std::string(list) + "' has an empty item; write a,b,c without spaces");
   if (list.find_first_of(" \t\n") != std::string_view::npos)
     return bad_list("put commas between the items, and no spaces, as in a,b,c");
+  if (list.find_first_of(";'\"") != std::string_view::npos || list.find("\u2013") != std::string_view::npos)
+    return bad_list("'" + std::string(list) + "' has quotes, a semicolon or a long dash; write a,b,c or 0-3");
+  if (list.find(',') == std::string_view::npos && !is_range(list, "-") && is_range_with_stem(list))
+    return bad_list("'" + std::string(list) + "' would be one item; a range has only numbers, as in 0-3");
   std::vector<std::string> items;
   for (const std::string& word : split_at(list, ',')) {
     if (is_range(word, "..")) return bad_list("write a range as 0-3, not as '" + word + "'");

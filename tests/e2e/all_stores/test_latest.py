@@ -316,3 +316,33 @@ def test_latest_works_without_scripts(anywhere):
 def test_what_is_refused(on_local, option, words, message):
     status, out, err = end_of(start(on_local, option, *words))
     assert (status, out) == (64, "") and message in err and option in err
+
+
+@on("local", "redis", "postgres")
+def test_a_run_whose_work_is_done_supersedes_nobody(anywhere):
+    assert end_of(start(anywhere, "--once", "v1")) == RAN
+    holder = anywhere.hold("n", command=UNTIL_GO)
+    newest = queued(anywhere, "--latest", "--once", "v2")
+    assert end_of(start(anywhere, "--latest", "--once", "v1")) == LEFT
+    finish(anywhere, holder)
+    assert end_of(newest) == RAN
+
+
+@on("local", "redis", "postgres")
+def test_a_holder_that_is_replaced_is_not_overdue(anywhere):
+    holder = anywhere.hold("n", "--replace")
+    assert end_of(start(anywhere, "--replace", "--overdue", "1ms")) == RAN and holder.wait() == 79
+
+
+def test_runs_that_have_waited_for_the_store_count_from_their_start(on_redis, redis):
+    redis.kill()
+    runs = []
+    for _ in range(2):
+        runs.append(start(on_redis, "--latest", "--if-unavailable", "wait"))
+        wait_until(lambda: "waiting for it" in runs[-1].err, what="it waits for the store")
+    older, newer = runs
+    freeze(older)
+    redis.start()
+    assert end_of(newer)[:2] == (0, "ran\n")
+    older.send(signal.SIGCONT)
+    assert end_of(older)[:2] == (0, "")

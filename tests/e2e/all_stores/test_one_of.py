@@ -225,6 +225,8 @@ def test_a_user_who_may_not_inspect_locks_gets_an_item(on_redis, redis, client):
 
 @pytest.mark.parametrize("words, message", [
     ([""], "the list is empty"), (["a,,b"], "has an empty item"), (["a, b"], "no spaces"), (["3-0"], "ends before it begins"),
+    (["gpu0-3"], "would be one item"), (["gpu0-gpu3"], "would be one item"), (["0;1"], "a semicolon"), (['"0-3"'], "quotes"),
+    (["0\N{EN DASH}3"], "a long dash"),
     (["0..3"], "write a range as 0-3"), (["0-256"], "at most 256 items"), (["0-4294967295"], "at most 256 items"),
     (["0-99999999999"], "too large"), (["0-3,2"], "has the item '2' twice"), (["x" * 200], "longer than 200 bytes"),
     (["a", "--one-of", "b"], "in one list"), (["a", "--once", "k"], "its own mark"), (["a", "--also", "b"], "fixed order"),
@@ -233,3 +235,15 @@ def test_a_user_who_may_not_inspect_locks_gets_an_item(on_redis, redis, client):
 def test_what_is_refused(on_local, words, message):
     done = on_local.run("run", "--one-of", *words, "gpu", "echo", "ran")
     assert (done.status, done.out) == (64, "") and message in done.err
+
+
+@on("local", "redis", "postgres")
+def test_an_item_that_the_caller_has_taken_out_of_service_is_not_joined(anywhere):
+    other = start(anywhere, "1")
+    assert item_of(other) == "1"
+    script = anywhere.start_program("sh", "-c", 'eval "$("$0" acquire --for 1h gpu:0)" && "$0" run --one-of 0-1 gpu -c "$1"',
+                                    anywhere.path, "echo $KLOCK_ITEM")
+    wait_until(lambda: anywhere.waiters("gpu:1") == 1, timeout=10, what="it waits")
+    assert holds_for(lambda: script.status is None, 0.3)
+    let_go(other)
+    assert (script.wait(), script.out, script.err) == (0, "1\n", "")

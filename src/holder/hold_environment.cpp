@@ -117,11 +117,6 @@ std::vector<std::pair<std::string, std::string>> hold_variables(const Claim& cla
           {"KLOCK_HELD", held_tokens(own)}};
 }
 
-bool describes_outer_hold(std::string_view name) {
-  return !variable_text("KLOCK_FENCE").empty() &&
-         (name == "KLOCK_NAME" || name == "KLOCK_TOKEN" || name == "KLOCK_FENCE" || name == "KLOCK_MODE");
-}
-
 bool is_among(const std::vector<Holder>& holders, const std::vector<Token>& ours) {
   return std::any_of(holders.begin(), holders.end(), [&](const Holder& holder) {
     return std::any_of(ours.begin(), ours.end(), [&](const Token& token) { return token.id() == holder.id; });

@@ -55,10 +55,6 @@ std::string held_tokens(const KnownToken& own);
 std::vector<std::pair<std::string, std::string>> hold_variables(const Claim& claim, Fallback fallback,
                                                                 std::uint64_t fence);
 
-// Whether a hold around this process has set its variables, and `name` is one of those that describe a single
-// hold. KLOCK_HELD and KLOCK_PLACES are not among them, as they list all holds.
-bool describes_outer_hold(std::string_view name);
-
 // Whether one of `holders` has the id of one of the tokens in `ours`.
 bool is_among(const std::vector<Holder>& holders, const std::vector<Token>& ours);
 

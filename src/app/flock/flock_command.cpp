@@ -64,9 +64,8 @@ Status flock_steps(Run& run, FlockInvocation& invocation) {
   KLOCK_TRY(can_start, plan_run(run));
   if (!can_start) return {};
   if (invocation.is_inherited()) run.plan.job.kept_fd = invocation.fd();
-  // flock(1) kills nothing and sets no variable. Survivors that have the file keep the lock through a keeper.
+  // flock(1) kills nothing. Survivors that have the file keep the lock through a keeper.
   run.plan.job.spare_survivors = !run.plan.job.bound_forwarded;
-  run.keeps_outer_variables = true;
   run.plan.job.on_klock_gone = [&](bool started) { end_in_guard(run, invocation, started); };
 
   const AcquireOptions options{.purpose = SelfDeadlockCheck::Purpose::flock,

@@ -31,7 +31,6 @@ struct Run {
   Fd shown_variables = {};                // lets a nested klock that has lost its environment find the hold
   std::optional<GuardRenewal> guard_renewal = {};  // renews in the guard once the klock process is dead
   std::unique_ptr<Job> job = {};
-  bool keeps_outer_variables = false;  // the command keeps KLOCK_FENCE and the like of a hold around this run
 
   // The context of the configured store, or of the fallback once there is one.
   const Context& context() const { return fallback.context(); }

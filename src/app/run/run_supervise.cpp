@@ -3,7 +3,6 @@
 #include "app/nesting/hold_places.hpp"
 #include "app/run/run.hpp"
 #include "app/run/supervisor.hpp"
-#include "holder/hold_environment.hpp"
 #include "holder/hold_label.hpp"
 
 #include <algorithm>
@@ -30,7 +29,7 @@ Result<std::unique_ptr<Supervisor>> start_program(Run& run) {
   std::vector<std::string> environment;
   for (const auto& [name, value] : variables_with_place(run.request, run.settings, run.plan.claims,
                                                         run.fallback.fallback(), locks.lease().fence))
-    if (!run.keeps_outer_variables || !describes_outer_hold(name)) environment.push_back(name + "=" + value);
+    environment.push_back(name + "=" + value);
   run.shown_variables = show_variables(environment);
   // A hold that we have joined may have a shorter lease than we asked for, and kill-after must fit into that
   // lease.

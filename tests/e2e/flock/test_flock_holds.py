@@ -217,14 +217,14 @@ def test_a_script_that_locks_in_a_subshell_keeps_the_hold_of_a_removed_file(on_r
     await_free(on_redis)
 
 
-def test_the_command_keeps_the_variables_of_a_hold_around_it(store):
+def test_the_command_gets_the_variables_of_its_file_within_another_hold_too(store):
     with open(f"{store.directory}/show", "w", encoding="ascii") as show:
         show.write('echo "$KLOCK_NAME $KLOCK_MODE $KLOCK_FENCE $KLOCK_TOKEN"; klock check "$1"')
     done = shells.run(store, f"""klock flock f sh show {name_of(store)} &&
         klock run -s ledger -c 'sh show ledger && klock flock f sh show ledger && klock flock f sh show {name_of(store)}'""")
     alone, outer, *inner = done.out.splitlines()
     assert (done.status, done.err) == (0, "") and alone.startswith(f"{name_of(store)} exclusive ")
-    assert outer.startswith("ledger shared ") and inner == [outer, outer]
+    assert outer.startswith("ledger shared ") and [line.split()[:2] for line in inner] == [alone.split()[:2]] * 2
 
 
 def test_a_caller_that_may_unlock_on_a_signal_is_waited_for(store):

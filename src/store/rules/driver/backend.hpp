@@ -23,7 +23,7 @@ struct Query {
   std::string key;                       // LockName::key
   std::optional<std::string> once = {};  // also read the marker with this key
   std::vector<std::string> ids = {};     // read only these entries; empty: all
-  bool is_urgent = false;  // the change ends a hold, so after a conflict it is tried sooner than others
+  bool is_urgent = false;  // others wait for the change, so it is tried again sooner after a conflict
 };
 
 enum class Written {

@@ -58,6 +58,8 @@ bool Session::is_waiting() const {
 
 Result<Attempt> Session::attempt(bool enqueue, Instant deadline, Interrupt interrupt) {
   Query query = whole_record();
+  // A waiter that pauses for long would miss its turn.
+  query.is_urgent = is_waiting() && !caller_.memory.own->asleep;
   if (caller_.claim.once) query.once = caller_.claim.once->key;
   for (;;) {
     auto answer = apply<Result<Attempt>>(query, {deadline, interrupt}, [&](const Record& record) {

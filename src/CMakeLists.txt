@@ -18,11 +18,6 @@ function(klock_room room)
   else()
     file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${room}/*.cpp)
   endif()
-  if(NOT sources)
-    add_library(${target} INTERFACE)
-    target_link_libraries(${target} INTERFACE ${ARGN})
-    return()
-  endif()
   add_library(${target} STATIC ${sources})
   target_include_directories(${target} PUBLIC ${CMAKE_CURRENT_SOURCE_DIR} ${generated})
   target_link_libraries(${target} PUBLIC tl::expected ${ARGN})
@@ -57,7 +52,6 @@ set_target_properties(klock PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY
 target_link_libraries(klock PRIVATE klock_cli)
 if(KLOCK_STATIC)
   target_compile_definitions(klock_net PRIVATE KLOCK_STATIC)
-  target_compile_definitions(klock_store_postgres PRIVATE KLOCK_STATIC)
   # A start is mostly page faults and relocations: everything is linked in, at fixed addresses. Nothing here needs
   # the name service's modules (net/lookup.hpp).
   target_link_options(klock PRIVATE -static -no-pie -Wl,--gc-sections -Wl,-O1 -Wl,-z,noseparate-code

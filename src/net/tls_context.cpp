@@ -122,6 +122,7 @@ bool trust_lazily(ContextParts& parts, std::string pem) {
   if (!parts.bundle) return false;
   SSL_CTX_set_cert_verify_callback(parts.context.get(), verify_with_bundle,
                                    const_cast<CaBundle*>(parts.bundle.get()));
+  SSL_CTX_set_app_data(parts.context.get(), const_cast<CaBundle*>(parts.bundle.get()));
   return true;
 }
 
@@ -257,6 +258,11 @@ struct Made {
 };
 
 }  // namespace
+
+void add_needed_authorities(const TlsContext& context, X509_STORE_CTX* verification) {
+  if (const void* const bundle = SSL_CTX_get_app_data(context.get()))
+    static_cast<const CaBundle*>(bundle)->add_candidates(verification);
+}
 
 Result<TlsContext> tls_context(const TlsSettings& settings) {
   static Mutex mutex;

@@ -7,7 +7,8 @@
 
 #include <memory>
 
-struct ssl_ctx_st;  // OpenSSL's SSL_CTX
+struct ssl_ctx_st;         // OpenSSL's SSL_CTX
+struct x509_store_ctx_st;  // and its X509_STORE_CTX
 
 namespace klock {
 
@@ -20,5 +21,9 @@ using TlsContext = std::shared_ptr<ssl_ctx_st>;
 // it can ask for modules, which a static program must not load. Thread-safe. Blocks while it reads files.
 // Errors: config (unreadable, no PEM, a key with a password, a key of another certificate), system.
 Result<TlsContext> tls_context(const TlsSettings& settings);
+
+// A context leaves the authorities of a large file unparsed. Call this before X509_verify_cert() on a chain
+// that did not come through one of the context's own handshakes.
+void add_needed_authorities(const TlsContext& context, x509_store_ctx_st* verification);
 
 }  // namespace klock

@@ -9,13 +9,6 @@
 #include <cstdint>
 #include <mutex>
 
-#ifdef KLOCK_STATIC
-// The static release puts off OpenSSL's probe of the processor until it is needed (net/tls_context.cpp).
-void klock_probe_processor() __asm__("__real_OPENSSL_cpuid_setup");
-#else
-static void klock_probe_processor() {}
-#endif
-
 #ifdef KLOCK_STATIC_LIBPQ
 // NOLINTBEGIN(readability-identifier-naming): libpq dictates these names.
 extern "C" {
@@ -85,7 +78,6 @@ namespace klock::postgres {
 void prepare_libpq() {
   static std::once_flag once;
   std::call_once(once, [] {
-    klock_probe_processor();
     // Channel binding looks up the digest of the server's certificate by its name.
     OPENSSL_init_crypto(OPENSSL_INIT_NO_LOAD_CONFIG | OPENSSL_INIT_NO_ATEXIT | OPENSSL_INIT_ADD_ALL_DIGESTS,
                         nullptr);

@@ -99,7 +99,7 @@ class LoginAttempt {
           PQsslInUse(connection) == 1 && PQstatus(connection) != CONNECTION_SSL_STARTUP;
       if (must_verify && (has_shaken_hands || step == PGRES_POLLING_OK)) {
         const std::string name = url_.ssl_mode == SslMode::verify_full ? server_name() : "";
-        if (auto verified = verify_server(connection, context_, url_.tls, name); !verified)
+        if (auto verified = verify_server(connection, context_, name); !verified)
           return final_fault(std::move(verified).error());
         must_verify = false;
       }

@@ -1,16 +1,12 @@
 // SPDX-License-Identifier: MIT
 #include "store/postgres/wire/tls_peer.hpp"
 
-#include "config/read_file.hpp"
-#include "net/ca_bundle.hpp"
 #include "net/tls_fault.hpp"
-#include "util/environment.hpp"
 
 #include <libpq-fe.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
-#include <unistd.h>
 
 #include <new>
 
@@ -21,19 +17,6 @@ using Verification = std::unique_ptr<X509_STORE_CTX, void (*)(X509_STORE_CTX*)>;
 
 SSL* session_of(PGconn* connection) {
   return static_cast<SSL*>(PQsslStruct(connection, "OpenSSL"));
-}
-
-// The file of authorities that tls_context() uses for `settings`, or "".
-std::string bundle_path(const TlsSettings& settings) {
-  if (!settings.ca.empty()) return settings.ca;
-  if (std::string chosen = variable_text("SSL_CERT_FILE"); !chosen.empty()) return chosen;
-  if (!variable_text("SSL_CERT_DIR").empty()) return X509_get_default_cert_file();
-  for (const char* const path :
-       {X509_get_default_cert_file(), "/etc/ssl/certs/ca-certificates.crt",
-        "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem", "/etc/pki/tls/certs/ca-bundle.crt",
-        "/etc/ssl/ca-bundle.pem", "/etc/pki/tls/cacert.pem", "/etc/ssl/cert.pem"})
-    if (access(path, R_OK) == 0) return path;
-  return {};
 }
 
 Verification start_verification(SSL* session, SSL_CTX* context) {
@@ -58,23 +41,16 @@ bool is_for(X509* certificate, const std::string& name) {
 
 }  // namespace
 
-Status verify_server(PGconn* connection, const TlsContext& context, const TlsSettings& settings,
-                     std::string name) {
+Status verify_server(PGconn* connection, const TlsContext& context, std::string name) {
   SSL* const session = session_of(connection);
   X509* const certificate = session != nullptr ? SSL_get0_peer_certificate(session) : nullptr;
   if (certificate == nullptr)
     return failure(ErrorKind::refused, "the server has shown no certificate", "turn TLS on there");
   if (name.size() > 1 && name.ends_with('.')) name.pop_back();  // certificates omit the final dot
 
-  Verification verification = start_verification(session, context.get());
-  bool is_trusted = X509_verify_cert(verification.get()) == 1;
-  // The context leaves the authorities of a large file unparsed until a chain needs them.
-  if (const auto bundle =
-          is_trusted ? nullptr : CaBundle::index(read_config_text(bundle_path(settings)).value_or(""))) {
-    verification = start_verification(session, context.get());
-    bundle->add_candidates(verification.get());
-    is_trusted = X509_verify_cert(verification.get()) == 1;
-  }
+  const Verification verification = start_verification(session, context.get());
+  add_needed_authorities(context, verification.get());
+  const bool is_trusted = X509_verify_cert(verification.get()) == 1;
   const bool is_accepted = is_trusted && (name.empty() || is_for(certificate, name));
   ERR_clear_error();
   if (is_accepted) return {};

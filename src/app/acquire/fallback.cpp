@@ -96,10 +96,11 @@ bool FallbackPolicy::fall_back(Error& error) {
   const IfUnavailable choice = context_.settings.if_unavailable.value;
   const bool on = wants_fallback();
   const bool once = std::any_of(claims_.begin(), claims_.end(), [](const Claim& one) { return one.once; });
-  if (!on || once || error.kind != ErrorKind::unreachable) {
+  if (once) forbid("with --once nothing is run: only the store knows whether the work was done");
+  if (!on || forbidden_ != nullptr || error.kind != ErrorKind::unreachable) {
     static_cast<void>(log_event(EventKind::gave_up, first(), describe_error(error)));
     away_ = false;
-    if (on && once) error.hint = "with --once nothing is run: only the store knows whether the work was done";
+    if (on && forbidden_ != nullptr) error.hint = forbidden_;
     return false;
   }
   use(choice == IfUnavailable::local ? Fallback::local : Fallback::unlocked);

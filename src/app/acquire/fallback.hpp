@@ -39,6 +39,9 @@ class FallbackPolicy {
   // it also sets WaitPolicy::reclaim_time and WaitPolicy::is_free.
   void observe(WaitPolicy& policy);
 
+  // Rules a fallback out from now on. `why` becomes the hint of the store's error.
+  void forbid(const char* why) { forbidden_ = why; }
+
   // The context of the configured store, or of the fallback once there is one.
   const Context& context() const { return fallback_context_ ? *fallback_context_ : context_; }
   Fallback fallback() const { return fallback_; }
@@ -75,6 +78,7 @@ class FallbackPolicy {
   const Context& context_;
   const bool is_display_only_;
   std::vector<Claim> claims_;
+  const char* forbidden_ = nullptr;
   std::unique_ptr<LockStore> host_;       // the local store, for its log; opened on first use
   Instant since_{};                       // when the store's outage began
   std::size_t logged_claims_ = 0;         // how many claims have their fallback in the store's log

@@ -35,6 +35,8 @@ class NewestWins {
 
   // "superseded by ...", escaped, once an attempt has found a newer run.
   const std::optional<std::string>& superseded() const { return superseded_; }
+  // Whether the run has stood in the queue, so that a newer run may have come meanwhile.
+  bool has_waited() const { return later_from_ != 0; }
 
  private:
   class Waiter;

@@ -36,6 +36,8 @@ class LockWait {
       auto result =
           acquire_with_legacy_keys(*run_.context().store, run_.plan.claims, policy, interrupt_, steps);
       progress_.reset();
+      if (newest_ && newest_->has_waited())
+        run_.fallback.forbid("nothing is run: only the store knows whether a newer run has come");
       run_.outcome.report.waited_ms = std::chrono::floor<Milliseconds>(BootClock::now() - run_.begun).count();
       // If adopt() recovers a caller's token that our environment had lost, try again to join the caller's
       // hold.

@@ -346,3 +346,12 @@ def test_runs_that_have_waited_for_the_store_count_from_their_start(on_redis, re
     assert end_of(newer)[:2] == (0, "ran\n")
     older.send(signal.SIGCONT)
     assert end_of(older)[:2] == (0, "")
+
+
+def test_a_waiter_that_is_cut_off_does_not_go_on_without_the_store(on_redis, redis):
+    on_redis.hold("n", "--ttl", "1h")
+    waiter = queued(on_redis, "--latest", "--if-unavailable", "run", "-w", f"{2 * SLOW}s")
+    redis.kill()
+    status, out, err = end_of(waiter)
+    assert (status, out) == (69, "") and "newer run" in err
+    redis.start()

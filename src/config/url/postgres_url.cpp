@@ -179,7 +179,7 @@ OrMistake<void> add_parameters(const std::vector<std::string>& written, Paramete
     KLOCK_TRY(value, decoded(after_first(parameter, '=')));
     if (parameter.find('=') == parameter.npos)
       return mistake("a parameter has no '='", "in a password write & as %26");
-    if (has_item(k_ignored_parameters, name)) continue;
+    if (has_item(k_ignored_parameters, name) || name.starts_with("x-")) continue;  // x-: golang-migrate
     // "ssl=true" only asks for TLS, and must not weaken an sslmode beside it.
     if (name == "ssl" && parameters.contains("sslmode")) continue;
     use_libpq_words(name, value);
@@ -260,7 +260,7 @@ bool is_postgres_url(std::string_view text) {
 
 bool is_postgres_scheme(std::string_view scheme) {
   const std::string_view driver = after_first(scheme, '+');
-  return has_item("postgres, postgresql, postgis, pgsql, jdbc:postgresql", before_first(scheme, '+')) &&
+  return has_item("postgres, postgresql, postgis, pgsql, ecto, jdbc:postgresql", before_first(scheme, '+')) &&
          driver.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789-") == driver.npos;
 }
 
@@ -271,6 +271,13 @@ tl::expected<PostgresUrl, UrlMistake> parse_postgres_url(std::string_view text) 
     return mistake("'@' after '?'", "in a password or parameter write ? as %3F and @ as %40");
   if (parts.place.find('@') != text.npos)
     return mistake("'@' after '/'", "in a password write / as %2F and @ as %40");
+  // A password must not become part of a name, which messages show.
+  const auto hides_password = [](std::string_view part) { return part.find("password=", 1) != part.npos; };
+  if (hides_password(parts.place) ||
+      std::any_of(parts.parameters.begin(), parts.parameters.end(), [&](const std::string& one) {
+        return !is_parameter(one, "password") && !is_parameter(one, "sslpassword") && hides_password(one);
+      }))
+    return mistake("'password=' does not begin a parameter", "write ?NAME=VALUE&NAME=VALUE");
   Parameters parameters;
   for (const auto& [name, written] : {std::pair<const char*, std::string_view>{"user", parts.user},
                                       {"password", parts.password},

@@ -30,6 +30,7 @@ class AttemptRule {
     if (!reply) return {std::move(reply), {}, caller_.memory};
     const bool holds = std::holds_alternative<Lease>(*reply);
     Memory memory = draft_.memory_of(caller_);
+    memory.reclaim_end = reclaim_end_;
     if (holds) memory.other_holders = draft_.holds().size() - 1;
     return {std::move(reply), draft_.finish(holds), std::move(memory)};
   }
@@ -51,7 +52,7 @@ class AttemptRule {
     if (const Entry* hold = ancestors_hold()) return join(*hold);
     if (const std::size_t theirs = Admission(draft_).other_slots(waiter_)) return wrong_slots(theirs);
     const Turn turn = turn_of(draft_, waiter_);
-    if (turn.is_ours) {
+    if (!leaves_time_to_reclaim() && turn.is_ours) {
       for (const Entry* silent : turn.silent) draft_.edit(*silent).passed = true;
       return take();
     }
@@ -78,6 +79,18 @@ class AttemptRule {
     waiter_ = entry_for(caller_, State::waiting, draft_.now());
     const auto waiters = draft_.waiters();
     waiter_.ticket = std::max(draft_.now(), waiters.empty() ? Time() : waiters.back()->ticket + Time(1));
+  }
+
+  // If our place in the queue has vanished, as when a backup is restored, the hold that we waited for may
+  // have vanished too. Its holder learns that at its next renewal, and needs the lock to be still free then.
+  bool leaves_time_to_reclaim() {
+    const std::optional<Entry>& remembered = caller_.memory.own;
+    if (!claim_.reclaim || !remembered || !draft_.holds().empty()) return false;
+    const bool has_vanished = queued_ == nullptr && remembered->state == State::waiting &&
+                              remembered->expires + k_silent_waiter_life > draft_.latest_now();
+    const Duration time = renewal_interval(claim_.ttl) + time_to_reconnect(claim_.ttl);
+    reclaim_end_ = has_vanished ? record_.received + time : caller_.memory.reclaim_end;
+    return record_.sent < reclaim_end_;
   }
 
   Milliseconds waited() const { return in_ms(draft_.now() - waiter_.since); }
@@ -187,7 +200,8 @@ class AttemptRule {
   const Caller& caller_;
   const Claim& claim_;
   Draft draft_;
-  Entry waiter_;                   // the caller as a waiter, whether or not it is in the queue
+  Entry waiter_;  // the caller as a waiter, whether or not it is in the queue
+  Instant reclaim_end_{};
   const Entry* queued_ = nullptr;  // the caller's entry in the queue
 };
 

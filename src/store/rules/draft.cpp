@@ -10,8 +10,6 @@
 namespace klock::rules {
 namespace {
 
-// A silent waiter keeps its entry for this long, as it may be reconnecting. It blocks nobody meanwhile.
-constexpr Time k_silent_waiter_life = std::chrono::seconds(30);
 // A damaged record may have any expiry, which must not overflow a Duration.
 constexpr Time k_longest_lease = std::chrono::years(200);
 

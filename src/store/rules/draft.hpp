@@ -11,6 +11,9 @@
 
 namespace klock::rules {
 
+// A silent waiter keeps its entry for this long, as it may be reconnecting. It blocks nobody meanwhile.
+inline constexpr Time k_silent_waiter_life = std::chrono::seconds(30);
+
 inline Time as_time(Duration time) {
   return std::chrono::ceil<Time>(time);
 }

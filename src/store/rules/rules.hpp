@@ -21,6 +21,7 @@ struct Memory {
   std::optional<Entry> own;
   std::optional<Entry> parent;    // the hold that `own` has joined
   std::size_t other_holders = 0;  // when the hold began
+  Instant reclaim_end{};  // until then a waiter leaves a free lock to a holder that may restore its hold
 };
 
 struct Caller {

@@ -136,6 +136,7 @@ def test_a_job_goes_on_after_the_promotion_of_a_synchronous_standby(make_postgre
 
 def test_a_commit_that_the_standby_lacks_starts_no_job(postgres, make_standby, on_postgres):
     assert on_postgres.run("run", "n", "true").status == 0
+    postgres.psql("ALTER ROLE app SET client_min_messages = error")
     standby = make_standby(postgres)
     standby.freeze()
     run = on_postgres.start("run", "--store-timeout", "1m", *LONG, "n", "echo", "ran")

@@ -1,17 +1,18 @@
 # SPDX-License-Identifier: MIT
 """klock's tables: how they come to be, who may use them, and what is in them."""
 import json
+import signal
 import subprocess
 
 import pytest
-from support.proc import wait_until
+from support.proc import holds_for, wait_until
 
 TABLES = "SELECT count(*) FROM pg_tables WHERE schemaname = '{}'"
 
 
-def dump(server):
+def dump(server, user="postgres"):
     words = [server.programs / "pg_dump", "--clean", "--schema=klock", "-h", server.directory, "-p", str(server.port)]
-    return subprocess.run([*words, "-U", "postgres", "app"], capture_output=True, text=True, check=True).stdout
+    return subprocess.run([*words, "-U", user, "app"], capture_output=True, text=True, check=True).stdout
 
 
 def run_script(server, script):
@@ -118,6 +119,32 @@ def test_a_hold_does_not_come_back_from_a_backup(on_postgres, postgres):
     before = int(on_postgres.run("run", "n", "-c", "echo $KLOCK_FENCE").out)
     run_script(postgres, backup)
     assert int(on_postgres.run("run", "n", "-c", "echo $KLOCK_FENCE").out) > before
+
+
+def test_a_waiter_leaves_the_lock_to_a_holder_whose_hold_a_restore_has_erased(on_postgres, postgres):
+    assert on_postgres.run("run", "n", "true").status == 0
+    backup = dump(postgres)
+    options = "--on-gone", "reclaim", "--ttl", "30s"
+    holder = on_postgres.hold("n", *options)
+    (waiter,) = on_postgres.queue("n", 1, options=options)
+    holder.send(signal.SIGSTOP)
+    run_script(postgres, f"BEGIN; {backup} COMMIT;")
+    wait_until(lambda: waiter.status is not None or on_postgres.waiters("n") == 1, what="the waiter has looked")
+    assert holds_for(lambda: waiter.status is None, 1)
+    holder.send(signal.SIGCONT)
+    holder.send(signal.SIGTERM)
+    assert holder.wait() == 143 and waiter.wait(20) == 0
+
+
+def test_the_owner_can_still_dump_a_database_in_which_another_role_came_first(postgres, on_postgres, make_klock):
+    assert make_klock(postgres.url_of("postgres")).run("run", "n", "true").status == 0
+    assert "klock:n" in dump(postgres, "app") and on_postgres.run("run", "n", "true").status == 0
+
+
+@pytest.mark.parametrize("rest", ["&password=hunter2", ";password=hunter2", "?user=app;password=hunter2"])
+def test_a_password_after_a_wrong_separator_is_not_shown(make_klock, postgres, rest):
+    done = make_klock(postgres.url + rest).run("run", "n", "true")
+    assert done.status == 78 and "hunter2" not in done.err
 
 
 def test_the_time_zone_of_a_session_does_not_matter(make_postgres, make_klock):

@@ -16,6 +16,7 @@ TEST(PostgresUrl, IsReadAsLibpqReadsIt) {
   const std::pair<const char*, const char*> forms[] = {
       {"postgresql://", "postgres://:5432"},
       {"POSTGRESQL+psycopg2://ann:x@db:6432/app", "postgres://ann:***@db:6432/app"},
+      {"ecto://db/app?x-migrations-table=m", "postgres://db:5432/app"},
       {"postgis://db/my%20app", "postgres://db:5432/my app"},
       {"jdbc:postgresql://db/app?user=ann&password=x&ApplicationName=a", "postgres://ann:***@db:5432/app"},
       {"postgres://a,b:5433,[::1]:5434/app", "postgres://a:5432,b:5433,[::1]:5434/app"},

@@ -22,6 +22,9 @@ constexpr Milliseconds k_longest_timeout(3'600'000);
 // Where a request takes longer, planning is a small part of it.
 constexpr Duration k_near_server = Milliseconds(20);
 constexpr std::int64_t k_first_with_plan_cache_mode = 120'000;
+// Only a warning tells that a commit has missed the synchronous standby.
+constexpr char k_durable[] = "SET LOCAL synchronous_commit = on; SET LOCAL client_min_messages = warning";
+constexpr char k_lazy[] = "SET LOCAL synchronous_commit = off";
 constexpr char k_rights_hint[] = "an administrator can run the SQL that klock doctor --sql prints";
 
 // The role's defaults must not apply. Under a stricter isolation level, concurrent changes would fail instead
@@ -127,9 +130,10 @@ Result<std::vector<Rows>> Database::run(const std::vector<Statement>& statements
     if (earlier && BootClock::now() >= limits.deadline) return tl::unexpected(*std::move(earlier));
     const auto longest = static_cast<std::uint64_t>(pauses.next().count());
     const Instant again = BootClock::now() + Duration(longest / 2 + random_below(longest));
-    if (results.error().kind != ErrorKind::not_ready || was_lost() ||
-        connection_.sqlstate() == k_read_only_state || again >= limits.deadline ||
-        !sleep_until(again, limits.interrupt))
+    const bool is_lasting =
+        connection_.sqlstate() == k_read_only_state || connection_.sqlstate() == k_no_such_table;
+    if (results.error().kind != ErrorKind::not_ready || was_lost() || is_lasting ||
+        again >= limits.deadline || !sleep_until(again, limits.interrupt))
       return results;
     earlier = std::move(results).error();
   }
@@ -193,11 +197,17 @@ Status Database::check_version(Limits limits) {
 // Simultaneous CREATE ... IF NOT EXISTS commands fail, so the first runs take turns. CREATE SCHEMA needs a
 // right on the database even if the schema exists, which a user who was given the schema does not have.
 Status Database::create_schema(Limits limits) {
-  KLOCK_TRY(found, run({{"SELECT FROM pg_namespace WHERE nspname = 'klock'"}}, true, limits));
-  const std::string_view schema = found.back().empty() ? k_create_schema : std::string_view();
+  const Statement look{
+      "SELECT to_regnamespace('klock') IS NULL, nullif(pg_get_userbyid(datdba), current_user) "
+      "FROM pg_database WHERE datname = current_database()"};
+  KLOCK_TRY(found, run({look}, true, limits));
+  const Row& facts = found.back().at(0);
+  const std::string_view schema = facts.at(0) == "t" ? k_create_schema : std::string_view();
+  // The owner of the database makes its backups, and pg_dump fails at a schema that it may not read.
+  const std::string grants = facts.at(1).empty() ? "" : grants_for(facts.at(1));
   // The number is "klock" in ASCII. Reading pg_namespace makes the session notice what was created meanwhile.
   const Statement create{"SELECT pg_advisory_xact_lock(461380281195); SELECT FROM pg_namespace LIMIT 1; " +
-                         std::string(schema) + std::string(create_tables())};
+                         std::string(schema) + std::string(create_tables()) + grants};
   auto created = run({create}, true, limits);
   if (created) return {};
   if (connection_.sqlstate() != k_forbidden) return tl::unexpected(std::move(created).error());
@@ -214,9 +224,7 @@ Result<Rows> Database::write(const Statement& statement, Commit commit, Limits l
 }
 
 Result<Rows> Database::write_or_create(const Statement& statement, Commit commit, Limits limits) {
-  const std::vector<Statement> statements{{commit == Commit::durable ? "SET LOCAL synchronous_commit = on"
-                                                                     : "SET LOCAL synchronous_commit = off"},
-                                          statement};
+  const std::vector<Statement> statements{{commit == Commit::durable ? k_durable : k_lazy}, statement};
   // If the creation fails, another client may have created the tables, so the write is tried all the same.
   const Status created = std::exchange(lacks_schema_, false) ? create_schema(limits) : Status();
   if (!created && is_transient(created.error().kind)) return tl::unexpected(created.error());

@@ -34,13 +34,18 @@ INSERT INTO klock.version SELECT 1 WHERE NOT EXISTS (SELECT FROM klock.version);
 )";
 }
 
+// Only pg_dump needs the right on the sequence.
+std::string grants_for(std::string_view role) {
+  std::string to = " klock TO \"";
+  for (const char c : role) to.append(c == '"' ? 2 : 1, c);
+  to += "\";\n";
+  return "GRANT USAGE ON SCHEMA" + to + "GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA" + to +
+         "GRANT SELECT ON ALL SEQUENCES IN SCHEMA" + to;
+}
+
 std::string administrators_script(std::string_view role) {
-  std::string name = "\"";
-  for (const char c : role) name.append(c == '"' ? 2 : 1, c);
-  name += '"';
-  return "BEGIN;\n" + std::string(k_create_schema) + std::string(create_tables()) +
-         "GRANT USAGE ON SCHEMA klock TO " + name +
-         ";\nGRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA klock TO " + name + ";\nCOMMIT;\n";
+  return "BEGIN;\n" + std::string(k_create_schema) + std::string(create_tables()) + grants_for(role) +
+         "COMMIT;\n";
 }
 
 std::string stored_key(std::string_view key) {

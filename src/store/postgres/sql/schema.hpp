@@ -18,6 +18,9 @@ inline constexpr char k_now_us[] = "(extract(epoch FROM statement_timestamp()) *
 inline constexpr std::string_view k_create_schema = "CREATE SCHEMA IF NOT EXISTS klock;\n";
 std::string_view create_tables();
 
+// The commands that let `role` take locks.
+std::string grants_for(std::string_view role);
+
 // The script with which an administrator prepares a database for `role`.
 std::string administrators_script(std::string_view role);
 

@@ -26,6 +26,9 @@ constexpr const char* k_no_database = "the server has no such database";
 constexpr const char* k_check_database = "check the name after the last '/' of the URL";
 constexpr const char* k_read_only = "the server is a standby, or read-only";
 constexpr const char* k_give_primary = "give the primary's address, or all hosts with commas between them";
+constexpr const char* k_incomplete = "klock's tables are incomplete";
+constexpr const char* k_is_restoring =
+    "is a backup being restored? If not, drop the schema klock while no job runs";
 constexpr const char* k_later = "try again later";
 constexpr const char* k_see_log = "its log may tell why";
 constexpr const char* k_no_backend = "the pooler cannot reach the server";
@@ -43,6 +46,12 @@ constexpr Meaning k_server_errors[] = {
     {"3D000", "", ErrorKind::refused, k_no_database, k_check_database},
     {"42501", "", ErrorKind::refused, "the server forbids it", "klock doctor shows which rights are missing",
      true},
+    // pg_restore drops klock's tables, creates them again, and adds their keys last.
+    {"42P01", "", ErrorKind::not_ready, k_incomplete, k_is_restoring},
+    {"42P10", "", ErrorKind::not_ready, k_incomplete, k_is_restoring},
+    {"42P06", "", ErrorKind::not_ready, k_incomplete, k_is_restoring},
+    {"42P07", "", ErrorKind::not_ready, k_incomplete, k_is_restoring},
+    {"23505", "", ErrorKind::not_ready, k_incomplete, k_is_restoring},
     {"53300", "", ErrorKind::not_ready, "the server has too many connections",
      "raise max_connections or the role's limit there, or use a pooler"},
     {"53100", "", ErrorKind::not_ready, "the server's disk is full", "make room there"},

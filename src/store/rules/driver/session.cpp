@@ -92,6 +92,10 @@ void Session::cancel(const WaitEnd& end, Instant deadline) {
 
 Result<Renewal> Session::check(Extend extend, Instant deadline, Interrupt interrupt) {
   auto renewal = try_renewal(extend, {deadline, interrupt});
+  // An answer that has taken longer than the lease confirms nothing.
+  const auto* const renewed = renewal ? std::get_if<Renewed>(&*renewal) : nullptr;
+  if (renewed != nullptr && renewed->deadline <= BootClock::now())
+    renewal = try_renewal(extend, {deadline, interrupt});
   if (!renewal && is_raised(interrupt)) return Interrupted{};
   // A process that has lost its hold may exit at once, and the server logs a connection that just breaks.
   if (renewal && !std::holds_alternative<Renewed>(*renewal)) backend_->disconnect();

@@ -57,6 +57,8 @@ class NewestWins::Waiter final : public Acquisition {
 
   void cancel(const WaitEnd& given, Instant deadline) override {
     const WaitEnd end = run_.superseded_ ? WaitEnd{EventKind::gave_up, *run_.superseded_} : given;
+    // A superseded run ends silently, so the log must not miss it because the store is slow for a moment.
+    if (run_.superseded_) deadline = std::max(deadline, store_deadline(run_.context_.settings));
     if (state_ == State::holding) {
       static_cast<void>(inner_->take_hold()->release({EventKind::gave_up, end.reason}, deadline, {}));
       return;

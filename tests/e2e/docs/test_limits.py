@@ -23,6 +23,7 @@ REFUSED = {
     "--since, --until": [(lambda n: ["log", "--since", f"{n * 365}d"], 100)],
     "--slots": [(lambda n: ["run", "--slots", str(n), "n", "true"], 10_000)],
     "locks of one run": [(lambda n: ["run", *also(n), "n", "true"], 64)],
+    "items of --one-of": [(lambda n: ["run", "--one-of", f"1-{n}", "n", "true"], 256)],
 }
 FILES = {"configuration, password file": "#" * (1 << 20) + "\n", "dots in keys of klock.toml": "a." * 100_000 + "a = 1\n"}
 

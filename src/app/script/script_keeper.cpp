@@ -146,6 +146,7 @@ class Script final : public KeptWork {
     std::vector<ProcessFacts> before = children();
     find_interrupted(before);
     const auto shell = before.empty() ? std::nullopt : facts_of(shell_.pid());
+    if (shell) shell_ignores_hup_ = shell->ignores(SIGHUP);  // the script may have set a trap meanwhile
     std::vector<ProcessFacts> awaited = before;
     if (!shell || !waits_for_a_child(*shell))
       std::erase_if(awaited,
@@ -165,7 +166,7 @@ class Script final : public KeptWork {
   std::vector<ProcessFacts> all_at_last_wait_;  // all the shell's children at the last check, awaited or not
   std::vector<ProcessFacts> interrupted_;       // steps that the shell has stopped waiting for
   bool is_releasing_ = false;  // only `interrupted_` is to be stopped, as the shell has asked for the release
-  const bool shell_ignores_hup_ = facts_of(shell_.pid()).value_or(ProcessFacts{}).ignores(SIGHUP);
+  bool shell_ignores_hup_ = facts_of(shell_.pid()).value_or(ProcessFacts{}).ignores(SIGHUP);
   Backoff pauses_{std::chrono::milliseconds(10), std::chrono::seconds(1)};
   Instant next_check_ = BootClock::now() + pauses_.next();
 };

@@ -126,8 +126,9 @@ def test_a_captured_or_interrupted_step_is_stopped_before_the_release(store, she
     assert (waiter.wait(), waiter.out) == (0, "") and "stopped" in script.err
 
 
-def test_the_step_of_a_killed_script_that_runs_under_nohup_is_stopped(store):
-    script = start(store, write_step(store), before="trap '' HUP")
+@pytest.mark.parametrize("before, after", [("trap '' HUP", ""), ("true", "trap '' HUP; ")])
+def test_the_step_of_a_killed_script_that_runs_under_nohup_is_stopped(store, before, after):
+    script = start(store, after + write_step(store), before=before)
     waiter = next_holder_sees(store, pid_in(store, "step.pid"))
     assert holds_for(lambda: waiter.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
     script.send(signal.SIGTERM)

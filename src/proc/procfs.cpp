@@ -82,6 +82,11 @@ std::vector<pid_t> ProcessTree::children_of(pid_t parent) {
   std::vector<pid_t> found;
   const std::string path = "/proc/" + std::to_string(parent) + "/task/";
   const Directory threads = open_directory(path);
+  // A process that /proc hides lists no children, but those that /proc shows name it as their parent.
+  if (!threads && getpgid(parent) > 0) {
+    found = all_processes();
+    std::erase_if(found, [&](pid_t pid) { return parent_of(pid) != parent; });
+  }
   while (const dirent* entry = threads ? readdir(threads.get()) : nullptr) {
     if (entry->d_name[0] == '.') continue;
     const std::string list = read_small_file(path + entry->d_name + "/children", std::size_t{1} << 20);

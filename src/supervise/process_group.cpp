@@ -118,6 +118,17 @@ class Processes {
 
 enum class Member { no, yes, unknown };
 
+// Searches from the top, which also finds a process that /proc hides.
+bool is_listed_below(pid_t root, pid_t hidden) {
+  ProcessTree tree;
+  std::vector<pid_t> below = tree.children_of(root);
+  for (std::size_t i = 0; i < std::min(below.size(), k_checks_before_stop); ++i) {
+    if (below[i] == hidden) return true;
+    for (const pid_t child : tree.children_of(below[i])) below.push_back(child);
+  }
+  return false;
+}
+
 // Whether `process` descends from `root`. If an ancestor is missing from /proc, it has usually just died, so
 // its child is read again to find the new parent. If the child still names the missing parent, /proc hides
 // that parent from us.
@@ -131,7 +142,8 @@ Member descends(Processes& processes, Process process, pid_t root) {
       process = parent;
     } else if (seen == Presence::gone) {
       seen = processes.reread(process.pid, process);
-      if (seen == Presence::gone || process.parent == above) return Member::no;
+      if (seen == Presence::gone) return Member::no;
+      if (process.parent == above) return is_listed_below(root, above) ? Member::yes : Member::no;
     }
     if (seen == Presence::unknown) return Member::unknown;
   }

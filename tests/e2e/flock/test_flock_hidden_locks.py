@@ -71,6 +71,17 @@ def test_a_hidden_process_of_our_own_user_is_stopped(on_redis, tmp_path, proc, l
 
 
 @pytest.mark.usefixtures("hidden_cat")
+@pytest.mark.parametrize("line", ["{} run n ./sh -c 'timeout 1000 cat; :'", """eval "$({} acquire n)"; ./sh -c 'cat; :'; :"""])
+def test_a_process_below_a_hidden_one_is_stopped(on_redis, tmp_path, line):
+    os.chmod(shutil.copy("/bin/sh", on_redis.directory), 0o711)
+    on_redis.through = [*after_mounts("mount -t proc -o hidepid=2 none /proc"), *OTHER_USER.split()]
+    shells.start(on_redis, line.format(tmp_path / "klock-binary"))
+    on_redis.through = []
+    cat = await_cat(on_redis)
+    assert on_redis.run("force-release", "--yes", "n").status == 0 and not alive(cat)
+
+
+@pytest.mark.usefixtures("hidden_cat")
 def test_a_stopped_command_s_hidden_daemon_keeps_the_hold(on_redis, tmp_path):
     script = shells.start(on_redis, f"{OTHER_USER} {tmp_path}/klock-binary flock f sh -c 'setsid -f ./cat; sleep 1000'")
     await_cat(on_redis)

@@ -99,7 +99,7 @@ class Pool::Waiter final : public Acquisition {
 
   // Returns as soon as a step has got an item or was interrupted.
   End try_all(bool enqueue) {
-    End end = trial_ ? ask_trial() : End();
+    End end = trial_ ? ask_trial(enqueue) : End();
     if (!end || *end) return end;
     end = ask_places(enqueue);
     if (!end || *end) return end;
@@ -111,7 +111,7 @@ class Pool::Waiter final : public Acquisition {
     }
     // The log and the statistics know of a refusal only if an item was asked for.
     if (!has_asked_) trial_ = place_at(0);
-    return trial_ ? ask_trial() : End();
+    return trial_ ? ask_trial(false) : End();
   }
 
   // After an error any place may have lost its connection, so all are asked again.
@@ -155,9 +155,14 @@ class Pool::Waiter final : public Acquisition {
   }
 
   // A trial that has failed stays, as the store may have given us the item without our hearing of it.
-  End ask_trial() {
-    End end = ask(*trial_, false);
-    if (end && !*end) trial_.reset();
+  // A run that goes on waiting joins the queue and leaves it, or the store would count the miss as a timeout.
+  End ask_trial(bool enqueue) {
+    End end = ask(*trial_, enqueue);
+    if (!end || *end) return end;
+    if (enqueue)
+      trial_->acquisition->cancel({EventKind::gave_up, "another run was faster"},
+                                  BootClock::now() + request_time_);
+    trial_.reset();
     return end;
   }
 
@@ -178,7 +183,7 @@ class Pool::Waiter final : public Acquisition {
       if (const auto item = next_to_try(tries)) {
         ++tries[*item];
         trial_ = place_at(*item);
-        if (End end = ask_trial(); !end || *end) return end;
+        if (End end = ask_trial(enqueue); !end || *end) return end;
         continue;
       }
       if (enqueue || polls++ == k_settle_polls || std::ranges::none_of(pool_.states_, is_unsettled))

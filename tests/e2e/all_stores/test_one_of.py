@@ -239,6 +239,14 @@ def test_what_is_refused(on_local, words, message):
 
 
 @on("local", "redis", "postgres")
+def test_runs_that_race_for_an_item_and_wait_do_not_time_out(anywhere):
+    runs = [anywhere.start("run", "--one-of", "0-2", "gpu", "true") for _ in range(12)]
+    assert [run.wait(30) for run in runs] == [0] * 12
+    kinds = [event["event"] for event in events(anywhere)]
+    assert (kinds.count("acquired"), kinds.count("timed_out")) == (12, 0)
+
+
+@on("local", "redis", "postgres")
 def test_an_item_that_the_caller_has_taken_out_of_service_is_not_joined(anywhere):
     other = start(anywhere, "1")
     assert item_of(other) == "1"

@@ -23,6 +23,8 @@ constexpr std::size_t k_number_width = 18;
 // A new run's number exceeds the last by at least this much. The gap is for runs that raise their numbers,
 // which must stay below that of any run that arrives later.
 constexpr std::int64_t k_number_gap = 1000;
+// Runs whose numbers are this close have started at the same moment. Numbers are microseconds.
+constexpr std::int64_t k_same_moment = 100'000;
 
 std::string arrival_text(std::int64_t number, const std::string& description) {
   const std::string digits = std::to_string(number);
@@ -146,13 +148,14 @@ Status NewestWins::check(Instant deadline, Interrupt interrupt) {
     const std::int64_t start = is_late ? started_us_ : wall_us();
     KLOCK_TRY(last, store.raise_newest(claim_.lock, {}, deadline, interrupt).and_then(arrival_number));
     const bool is_overtaken = is_late && start < last && last <= wall_us();
-    ours_ = arrival_text(is_overtaken ? start : std::max(last + k_number_gap, start), describe_us());
+    first_number_ = is_overtaken ? start : std::max(last + k_number_gap, start);
+    ours_ = arrival_text(first_number_, describe_us());
   }
   KLOCK_TRY(newest, store.raise_newest(claim_.lock, ours_, deadline, interrupt));
   KLOCK_TRY(number, arrival_number(newest));
   next_check_ = BootClock::now() + k_newest_poll;
   if (newest <= ours_) return {};
-  if (number < later_from_ && is_earlier(newest)) {
+  if (number < std::min(later_from_, first_number_ + k_same_moment) && is_earlier(newest)) {
     ours_ = arrival_text(number + 1, describe_us());
     return check(deadline, interrupt);
   }

@@ -17,7 +17,8 @@ namespace klock {
 // The queue alone would not do: it does not show a frozen waiter that a newer run has come and gone.
 //
 // Runs that start at the same moment may take their numbers in one order and join the queue in another. The
-// queue decides then: a run raises its number above that of a run that was there before it.
+// queue decides then: a run raises its number above that of a run that was there before it. A run that
+// was delayed on its way to the queue does not, or it would win against a run that started well after it.
 //
 // A run that is nested in a hold of its lock is part of that hold's work, and takes no part in this. For the
 // main thread only.
@@ -52,7 +53,8 @@ class NewestWins {
 
   const Context& context_;
   const Claim claim_;
-  std::string ours_;  // our text for the NewestStore; empty until we have a number
+  std::string ours_;               // our text for the NewestStore; empty until we have a number
+  std::int64_t first_number_ = 0;  // ours, before any raise
   const std::int64_t started_us_ = wall_us();
   bool is_arriving_ = false;  // we have tried to get a number
   // The describe_process() of those who held or waited when we joined the queue.

@@ -63,7 +63,7 @@ Status check_latest(const RunRequest& request, const Context& context) {
   if (context.store->facets().newest == nullptr)
     return failure(ErrorKind::usage,
                    option + " does not go with " + context.store->capabilities().name + ": it needs a queue",
-                   "use redis:// or redis-sentinel:// for that");
+                   "use postgres://, redis:// or redis-sentinel:// for that");
   const auto& wait = context.settings.wait;
   if (wait.value != Duration::zero()) return {};
   const bool is_flag = wait.origin == Origin::flag;
@@ -71,7 +71,7 @@ Status check_latest(const RunRequest& request, const Context& context) {
                  option + " does not go with " +
                      (is_flag ? wait.source() : "the wait of 0 in " + wait.where) +
                      ": the newest run must wait, or it would be lost",
-                 "to limit the wait, give -w and a time");
+                 "to limit the wait, give -w a time above 0");
 }
 
 // Returns one claim for each distinct lock, beginning with the claim for NAME.

@@ -258,7 +258,8 @@ class LateToTheQueue(Proxy):
 
 @pytest.mark.parametrize("rival", ["waits", "holds"])
 def test_the_queue_decides_between_runs_that_start_at_the_same_moment(on_redis, redis, client, rival):
-    """The slow run records itself first, but joins the queue last."""
+    """The slow run records itself first, but joins the queue last. A record from the future makes their numbers close."""
+    client.zadd("{klock:n}:newest", {f"{time.time_ns() // 1000 + 10**9:018} somebody": 0})
     holder = on_redis.hold("n", command=UNTIL_GO) if rival == "waits" else None
     with LateToTheQueue(redis) as proxy:
         slow = on_redis.start("run", "--url", proxy.url, "--store-timeout", "1m", "--latest", "n", "echo", "ran")
@@ -270,6 +271,17 @@ def test_the_queue_decides_between_runs_that_start_at_the_same_moment(on_redis, 
         wait_until(lambda: f"pid {slow.pid} " in client.zrange("{klock:n}:newest", -1, -1)[0], what="it is the newest again")
         finish(on_redis, holder or quick)
         assert end_of(slow) == RAN
+
+
+def test_a_run_that_is_delayed_on_its_way_to_the_queue_stays_the_older(on_redis, redis):
+    with LateToTheQueue(redis) as proxy:
+        slow = on_redis.start("run", "--url", proxy.url, "--store-timeout", "1m", "--replace", "n", "echo", "ran")
+        wait_until(proxy.holds.is_set, what="it is about to join")
+        assert holds_for(lambda: slow.status is None, 0.2)
+        newer = on_redis.hold("n", "--replace", command=UNTIL_GO)
+        proxy.go_on.set()
+        assert end_of(slow) == LEFT
+        finish(on_redis, newer)
 
 
 def test_a_damaged_record_is_an_error_and_no_newer_run(on_redis, client):

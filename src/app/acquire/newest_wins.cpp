@@ -135,20 +135,17 @@ bool NewestWins::is_done(Instant deadline) const {
 Status NewestWins::check(Instant deadline, Interrupt interrupt) {
   NewestStore& store = *context_.store->facets().newest;
   if (ours_.empty()) {
-    // A try fails if the store is away. The run then counts from its start, and not from its arrival.
-    const bool is_late = std::exchange(is_arriving_, true);
     KLOCK_TRY(nested, is_nested(deadline, interrupt));
     if (nested || is_done(deadline)) {
-      is_arriving_ = false;
       next_check_ = BootClock::now() + k_newest_poll;
       return {};
     }
-    // The clock only orders runs that arrive at the same moment, after an outage, or after the store has lost
-    // its record.
-    const std::int64_t start = is_late ? started_us_ : wall_us();
     KLOCK_TRY(last, store.raise_newest(claim_.lock, {}, deadline, interrupt).and_then(arrival_number));
-    const bool is_overtaken = is_late && start < last && last <= wall_us();
-    first_number_ = is_overtaken ? start : std::max(last + k_number_gap, start);
+    // The clock orders runs only if they arrive at the same moment, if the store has lost its record, or if
+    // another run has started and arrived while an outage or a slow connection kept us away.
+    const std::int64_t now = wall_us();
+    const bool is_overtaken = now - started_us_ > k_same_moment && started_us_ < last && last <= now;
+    first_number_ = is_overtaken ? started_us_ : std::max(last + k_number_gap, started_us_);
     ours_ = arrival_text(first_number_, describe_us());
   }
   KLOCK_TRY(newest, store.raise_newest(claim_.lock, ours_, deadline, interrupt));
@@ -167,6 +164,7 @@ Status NewestWins::check(Instant deadline, Interrupt interrupt) {
 // alone decide. A later run may have the same description, as in containers, but its number gives it away.
 void NewestWins::note_place(Instant deadline, Interrupt interrupt) {
   if (later_from_ != 0 || ours_.empty()) return;
+  queued_at_ = BootClock::now();
   NewestStore& store = *context_.store->facets().newest;
   const auto last = store.raise_newest(claim_.lock, {}, deadline, interrupt).and_then(arrival_number);
   later_from_ = last.value_or(0) + k_number_gap;
@@ -193,11 +191,16 @@ bool NewestWins::is_earlier(const std::string& text) const {
 // 3. The request names that very hold, and does not reach a later one.
 Status NewestWins::replace_holder(Instant deadline, Interrupt interrupt) {
   if (!claim_.who.replaceable || ours_.empty()) return {};
+  const Instant now = BootClock::now();
+  // The margin is for clocks of different speeds, and for the rounding of a hold's age.
+  const Duration waited = (now - std::min(now, queued_at_)) * 98 / 100 - Milliseconds(5);
   KLOCK_TRY(state, context_.store->inspect(claim_.lock, deadline, interrupt));
-  // A holder without a fence is a waiter that has not claimed its grant. Its own check makes it leave.
+  // A holder without a fence has not claimed its grant. That holder, or one that has come while we waited,
+  // leaves by its own check if it is older. If it stays, it is newer, even if the store has lost the record
+  // of that.
   std::erase_if(state.holders, [&](const Holder& holder) {
     return !holder.who.replaceable || holder.cooldown || holder.stop || holder.fence == 0 ||
-           holder.id == claim_.token.id();
+           holder.id == claim_.token.id() || (holder.held && *holder.held < waited);
   });
   if (state.holders.empty()) return {};
   KLOCK_CHECK(check(deadline, interrupt));

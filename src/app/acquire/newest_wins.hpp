@@ -56,7 +56,7 @@ class NewestWins {
   std::string ours_;               // our text for the NewestStore; empty until we have a number
   std::int64_t first_number_ = 0;  // ours, before any raise
   const std::int64_t started_us_ = wall_us();
-  bool is_arriving_ = false;  // we have tried to get a number
+  Instant queued_at_ = k_never;  // when we had joined the queue of NAME
   // The describe_process() of those who held or waited when we joined the queue.
   std::vector<std::string> earlier_;
   std::int64_t later_from_ = 0;  // from this number on, a run has arrived after we joined the queue

@@ -12,7 +12,7 @@ import pytest
 from support import every_kind
 from support.counted import results
 from support.every_kind import on
-from support.proc import SLOW, holds_for, process, wait_until
+from support.proc import SLOW, alive, holds_for, process, wait_until
 from support.servers import Proxy
 
 sites, anywhere = every_kind.sites, every_kind.anywhere
@@ -187,7 +187,7 @@ def test_a_short_run_that_ends_before_it_hears_of_its_replacement_is_no_failure(
     wait_until(lambda: store.state("n")["holders"][0].get("stop_requested"), what="it is asked to stop")
     command = old.command
     go(store)
-    wait_until(lambda: not process(command) or process(command).state == "Z", what="its command has ended")
+    wait_until(lambda: not alive(command), what="its command has ended")
     old.send(signal.SIGCONT)
     assert old.wait() == 79 and end_of(new) == RAN
     assert results(store) == {"n": (1, 0)}
@@ -240,16 +240,17 @@ def test_the_newest_survives_a_store_that_goes_back_to_an_older_record(on_redis,
 
 
 class LateToTheQueue(Proxy):
-    """Holds back the first script, with which a run joins the queue."""
+    """Holds back the first script, with which a run joins the queue, or an earlier request."""
 
-    def __init__(self, server):
+    def __init__(self, server, words=b"EVAL"):
+        self._words = words
         self.holds, self.go_on = threading.Event(), threading.Event()
         super().__init__(server)
 
     def _pump(self, source, target):
         with contextlib.suppress(OSError):
             while data := source.recv(65536):
-                if b"EVAL" in data:
+                if self._words in data:
                     self.holds.set()
                     self.go_on.wait()
                 target.sendall(data)
@@ -273,8 +274,9 @@ def test_the_queue_decides_between_runs_that_start_at_the_same_moment(on_redis, 
         assert end_of(slow) == RAN
 
 
-def test_a_run_that_is_delayed_on_its_way_to_the_queue_stays_the_older(on_redis, redis):
-    with LateToTheQueue(redis) as proxy:
+@pytest.mark.parametrize("request_", [b"EVAL", b"newest"])
+def test_a_run_that_is_delayed_on_its_way_to_the_queue_stays_the_older(on_redis, redis, request_):
+    with LateToTheQueue(redis, request_) as proxy:
         slow = on_redis.start("run", "--url", proxy.url, "--store-timeout", "1m", "--replace", "n", "echo", "ran")
         wait_until(proxy.holds.is_set, what="it is about to join")
         assert holds_for(lambda: slow.status is None, 0.2)
@@ -282,6 +284,19 @@ def test_a_run_that_is_delayed_on_its_way_to_the_queue_stays_the_older(on_redis,
         proxy.go_on.set()
         assert end_of(slow) == LEFT
         finish(on_redis, newer)
+
+
+def test_a_frozen_waiter_does_not_stop_its_successor_when_the_record_is_lost(on_redis, client):
+    holder = on_redis.hold("n")
+    older = queued(on_redis, "--replace")
+    freeze(older)
+    holder.send(signal.SIGTERM)
+    newer = on_redis.hold("n", "--replace", command=UNTIL_GO)
+    client.delete("{klock:n}:newest")
+    older.send(signal.SIGCONT)
+    wait_until(lambda: client.exists("{klock:n}:newest"), what="the older has recorded itself")
+    assert holds_for(lambda: newer.status is None, 1.5)
+    finish(on_redis, newer)
 
 
 def test_a_damaged_record_is_an_error_and_no_newer_run(on_redis, client):
@@ -354,6 +369,7 @@ def test_runs_that_have_waited_for_the_store_count_from_their_start(on_redis, re
         wait_until(lambda: "waiting for it" in runs[-1].err, what="it waits for the store")
     older, newer = runs
     freeze(older)
+    assert holds_for(lambda: newer.status is None, 0.1), "the outage lasts"
     redis.start()
     assert end_of(newer)[:2] == (0, "ran\n")
     older.send(signal.SIGCONT)

@@ -194,8 +194,10 @@ class Pool::Waiter final : public Acquisition {
 
   std::optional<std::size_t> next_to_try(const std::vector<int>& tries) const {
     const std::vector<LockState>& states = pool_.states_;
-    for (std::size_t item = 0; item < states.size() && !has_asked_; ++item)
-      if (is_among(states[item].holders, claim_.ancestors)) return item;
+    // Of several items that our callers hold, we join the one that they took last.
+    for (auto token = claim_.ancestors.rbegin(); token != claim_.ancestors.rend() && !has_asked_; ++token)
+      for (std::size_t item = 0; item < states.size(); ++item)
+        if (is_among(states[item].holders, {*token})) return item;
     for (std::size_t item = 0; item < states.size(); ++item) {
       const LockState& state = states[item];
       // A free item with waiters is worth one try, as they may be frozen.

@@ -247,6 +247,13 @@ def test_runs_that_race_for_an_item_and_wait_do_not_time_out(anywhere):
 
 
 @on("local", "redis", "postgres")
+def test_a_nested_run_joins_the_item_that_its_shell_took_last(anywhere):
+    step = 'eval "$("$0" acquire --one-of 0-3 gpu)" && "$0" run --one-of 0-3 gpu -c "$1"'
+    script = anywhere.start_program("sh", "-c", f"{step} && {step}", anywhere.path, "echo $KLOCK_ITEM")
+    assert (script.wait(), script.out, script.err) == (0, "0\n1\n", "")
+
+
+@on("local", "redis", "postgres")
 def test_an_item_that_the_caller_has_taken_out_of_service_is_not_joined(anywhere):
     other = start(anywhere, "1")
     assert item_of(other) == "1"

@@ -10,6 +10,7 @@
 #include "store/rules/driver/session.hpp"
 
 #include <algorithm>
+#include <atomic>
 
 namespace klock::postgres {
 namespace {
@@ -30,8 +31,7 @@ class Store final : public LockStore, MarkerStore, NewestStore, History {
 
   std::string describe() const override { return description_; }
   std::unique_ptr<Acquisition> acquire(Claim claim) override {
-    has_acquired_ = true;
-    database().disconnect();
+    if (!has_acquired_.exchange(true)) database().disconnect();
     return std::make_unique<SessionAcquisition<rules::Session>>(session_for(std::move(claim)));
   }
   std::unique_ptr<Hold> attach(Claim claim) override { return session_for(std::move(claim)); }
@@ -90,7 +90,7 @@ class Store final : public LockStore, MarkerStore, NewestStore, History {
   const std::string description_;
   const std::string prefix_;
   PostgresBackend backend_;
-  bool has_acquired_ = false;
+  std::atomic<bool> has_acquired_ = false;  // as with the other stores, several threads may call acquire()
 };
 
 Result<std::vector<LockState>> Store::inspect_each(const std::vector<LockName>& locks, Instant deadline,

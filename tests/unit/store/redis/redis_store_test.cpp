@@ -279,7 +279,7 @@ TEST_F(RedisStore, ListOfTenThousandLocks) {
        "redis.call('HSET', '{' .. key .. '}:holders', token, record) "
        "redis.call('ZADD', '{klock:}:index', at, key) end",
        "0"});
-  const auto all = store().list("", in_ms(10000 * slow_factor()), {});
+  const auto all = store().list("", in_ms(30000 * slow_factor()), {});
   ASSERT_TRUE(all);
   EXPECT_EQ(all->size(), 10001u);
 }

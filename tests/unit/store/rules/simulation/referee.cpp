@@ -197,6 +197,9 @@ void Referee::check_progress() {
   for (const auto& [id, waiter] : waiting_) {
     const rules::Entry* const entry = store_.find(waiter->entry);
     if (entry != nullptr && entry->asleep) waiter->asleep = now;
+    // A waiter that reclaims, and whose place has vanished, leaves a holder the time to restore its hold.
+    if (const Duration ttl = waiter->claim.ttl; entry == nullptr && waiter->claim.reclaim)
+      on_fault(now + renewal_interval(ttl) + time_to_reconnect(ttl));
     const Instant since = std::max(delayed_until_, waiter->queued);
     const Duration allowed = k_longest_idle + (waiter->asleep >= since ? k_longest_sleep : Duration());
     if (!waiter->process->is_troubled && now - since > allowed)

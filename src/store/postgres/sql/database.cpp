@@ -2,6 +2,7 @@
 #include "store/postgres/sql/database.hpp"
 
 #include "store/postgres/sql/schema.hpp"
+#include "store/postgres/wire/errors.hpp"
 #include "util/backoff.hpp"
 #include "util/random.hpp"
 
@@ -152,8 +153,7 @@ Status Database::check_server(const Row& facts) {
   if (facts.at(is_read_only) != "t") return {};
   // After a failover the host's name may lead to another server.
   connection_.close();
-  const Error stale{ErrorKind::not_ready, "the server is a standby, or read-only",
-                    "give the primary's address, or all hosts with commas between them"};
+  const Error stale = meaning_of({std::string(k_read_only_state), {}});
   if (!on_stale_read_) return tl::unexpected(stale);
   on_stale_read_(stale);
   return {};

@@ -5,6 +5,7 @@
 #include "config/values/duration.hpp"
 #include "config/values/item_list.hpp"
 #include "config/values/value_forms.hpp"
+#include "output/message.hpp"
 #include "util/text/number.hpp"
 
 #include <algorithm>
@@ -101,6 +102,17 @@ Status add_items(const ParsedWords& words, LockRequest& request) {
   KLOCK_TRY(items, parse_items(*list));
   request.items = std::move(items);
   return {};
+}
+
+void warn_of_repeated_options(const ParsedWords& words) {
+  for (const std::string name : {"once", "unless", "key"}) {
+    const GivenOption* const last = find_given(words, name);
+    const auto is_dropped = [&](const GivenOption& given) {
+      return given.option->name == name && given.value != last->value;
+    };
+    if (std::ranges::any_of(words.options, is_dropped) && !is_given(words, "quiet"))
+      Messenger(0).tell("warning: --" + name + " is given more than once; only its last value counts");
+  }
 }
 
 Status add_mode(const ParsedWords& words, LockRequest& request) {

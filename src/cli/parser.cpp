@@ -2,6 +2,7 @@
 #include "cli/parser.hpp"
 
 #include "cli/app.hpp"
+#include "cli/given.hpp"
 #include "cli/requests.hpp"
 #include "cli/unknown_command.hpp"
 #include "cli/unknown_option.hpp"
@@ -88,6 +89,7 @@ int parse_and_run(const CommandLine args) {
   if (after->asks_about_klock()) return print_help_or_version(*after);
   // Options after the subcommand come later in the list, so they win.
   after->options.insert(after->options.begin(), before->options.begin(), before->options.end());
+  warn_of_repeated_options(*after);
   const Result<int> status = (*syntax)->perform(*after);
   return status ? *status : usage_failure(status.error(), **syntax, args);
 }

@@ -25,3 +25,10 @@ def test_a_script_that_does_not_start(on_local, word, line, mode, status, hint):
     script.chmod(mode)
     done = on_local.run("run", "p", word, env={"PATH": "/usr/bin:/bin"})
     assert done.status == status and hint in done.err, done.err
+
+
+@pytest.mark.parametrize("option, first, last", [("--once", "a", "b"), ("--unless", "true", "false"), ("--key", "a", "b")])
+def test_an_option_whose_first_value_is_dropped_gets_a_warning(on_local, option, first, last):
+    done = on_local.run("run", option, first, option, last, "n", "echo", "ran")
+    assert (done.status, done.out) == (0, "ran\n") and f"{option} is given more than once" in done.err
+    assert on_local.run("run", option, last, option, last, "n", "true").err == ""

@@ -63,6 +63,15 @@ bool is_being_taken(const FileLock& lock) {
   return !is_our_caller(lock.locker);
 }
 
+// Our living children, and their descendants, whose descriptors /proc hides.
+std::vector<ProcessFacts> hidden_descendants() {
+  std::vector<ProcessFacts> found = all_children(getpid());
+  for (std::size_t i = 0; i < found.size(); ++i)  // NOLINT(modernize-loop-convert): the list grows
+    for (ProcessFacts& child : all_children(found[i].pid)) found.push_back(std::move(child));
+  std::erase_if(found, [](auto& one) { return has_ended(one) || (one.state != 0 && !one.is_hidden()); });
+  return found;
+}
+
 }  // namespace
 
 FlockInvocation::FlockInvocation(const FlockRequest& request, const Context& context, FlockFile& file,
@@ -258,7 +267,7 @@ Error FlockInvocation::become_keeper_of(const Context& context, HeldLock& lock, 
               "klock can neither see its caller nor open the file, so the lock may end early for other hosts",
               context.store->describe(), "make the file readable for this user"));
   LockedFile work({watch, socket, is_unknown ? std::nullopt : std::optional(outermost_user(shell, fd())),
-                   stop_signal_, kill_after_within_lease(context.settings)});
+                   hidden_, stop_signal_, kill_after_within_lease(context.settings)});
   // adopt_holds_of_callers() in a nested klock reads these variables.
   const Fd shown = show_variables(
       {"KLOCK_HELD=" + held_tokens({token}), k_taker_variable + ("=" + std::to_string(shell))});
@@ -327,13 +336,12 @@ bool FlockInvocation::hand_over(const Context& context, HeldLock& lock, const To
     stop_left_behind(lock.lease.deadline);
     give_back_ = file_.is_inherited();
     // A child whose descriptors /proc hides may still have the file. A keeper can find out whether it does.
-    const std::vector<ProcessFacts> left = all_children(getpid());
-    const auto is_hidden = [](auto& child) {
-      return !has_ended(child) && (child.state == 0 || child.is_hidden());
-    };
-    if (give_back_ || std::none_of(left.begin(), left.end(), is_hidden)) return false;
+    if (give_back_ || hidden_descendants().empty()) return false;
+    if (lock.lost && file_.reopen_and_check_for_copies(is_shared()))
+      return warn("the command has left a process behind that /proc hides, and that still has the file");
   }
   if (lock.lost || !has_lock) return false;
+  hidden_ = hidden_descendants();
   if (!start_keeper(context, lock, token)) return warn("cannot start the keeper");
   // If no other process has the file after all, wait for the keeper's release, so that the store is free
   // before we exit.

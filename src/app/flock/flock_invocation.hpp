@@ -10,6 +10,7 @@
 #include "flock/flock_file.hpp"
 #include "flock/keeper_socket.hpp"
 #include "proc/file_locks.hpp"
+#include "proc/process_facts.hpp"
 
 namespace klock {
 
@@ -88,9 +89,10 @@ class FlockInvocation {
   const pid_t caller_ = file_.is_inherited() ? getppid() : 0;  // the parent that shares the descriptor
   const Instant begun_ = BootClock::now();
   const Instant limit_;
-  std::string path_;              // the file's real path
-  std::string name_;              // the lock's name in the store
-  std::optional<FileLock> lock_;  // our lock on the file; nullopt: /proc does not show it
+  std::string path_;                  // the file's real path
+  std::string name_;                  // the lock's name in the store
+  std::optional<FileLock> lock_;      // our lock on the file; nullopt: /proc does not show it
+  std::vector<ProcessFacts> hidden_;  // see LockedFile::Options
   Overdue overdue_;
   bool give_back_ = false;
 };

@@ -15,7 +15,11 @@ StopPlan stop_plan_for_file(const FileLock& lock, int signal, Duration grace) {
 }
 
 LockedFile::LockedFile(const Options& options)
-    : watch_(options.watch), socket_(options.socket), signal_(options.signal), grace_(options.grace) {
+    : watch_(options.watch),
+      socket_(options.socket),
+      hidden_(options.hidden),
+      signal_(options.signal),
+      grace_(options.grace) {
   if (!options.taker) return;
   knows_taker_ = true;
   if (*options.taker == 0) return;
@@ -33,6 +37,7 @@ bool LockedFile::is_abandoned() const {
 }
 
 const char* LockedFile::end(bool is_stopping) {
+  std::erase_if(hidden_, has_ended);  // their pids may be reused
   question_ = socket_.take_question();
   const LockWatch::Seen seen = question_ ? watch_.check() : watch_.check_if_due();
   if (seen == LockWatch::Seen::ended) return "the file was closed or unlocked";
@@ -47,6 +52,9 @@ StopPlan LockedFile::stop_plan() const {
   plan.find = [this, visible = std::move(plan.find)](bool thorough) {
     std::vector<ProcessFacts> found = visible(thorough);
     if (auto hidden = watch_.hidden_user()) found.push_back(*std::move(hidden));
+    // If the file stays locked although no process is seen to have it, a hidden process has it.
+    if (thorough && found.empty() && !hidden_.empty() && watch_.check() != LockWatch::Seen::ended)
+      return hidden_;
     return found;
   };
   return plan;

@@ -22,7 +22,8 @@ class LockedFile final : public KeptWork {
     KeeperSocket& socket;
     // The process for which the file was locked. 0 means that it has ended, nullopt that it is unknown.
     std::optional<pid_t> taker;
-    int signal;  // the first signal of a stop
+    std::vector<ProcessFacts> hidden;  // what the command has left behind, if /proc hides its descriptors
+    int signal;                        // the first signal of a stop
     Duration grace;
   };
 
@@ -46,6 +47,7 @@ class LockedFile final : public KeptWork {
   KeeperSocket& socket_;
   std::optional<ProcessHandle> taker_;
   bool knows_taker_ = false;  // if true, an empty `taker_` means that the process has ended
+  std::vector<ProcessFacts> hidden_;
   const int signal_;
   const Duration grace_;
   Fd question_;  // a klock's connection that asks about the file's lock; closing it means "released"

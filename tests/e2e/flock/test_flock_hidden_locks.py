@@ -9,7 +9,7 @@ import pytest
 from support import shells
 from support.flock import await_free, file_is_free, in_store, script_up
 from support.mounts import after_mounts, need_mount_namespace
-from support.proc import alive, holds_for, wait_until
+from support.proc import SLOW, alive, holds_for, wait_until
 
 OTHER_USER = "setpriv --reuid=65534 --regid=65534 --clear-groups"
 NO_PTRACE = ["setpriv", "--bounding-set=-sys_ptrace", "--inh-caps=-sys_ptrace"]
@@ -82,13 +82,21 @@ def test_a_process_below_a_hidden_one_is_stopped(on_redis, tmp_path, line):
 
 
 @pytest.mark.usefixtures("hidden_cat")
-def test_a_stopped_command_s_hidden_daemon_keeps_the_hold(on_redis, tmp_path):
+def test_a_lost_lease_stops_the_hidden_process_that_the_command_has_left(on_redis, client, tmp_path):
+    script = shells.start(on_redis, f"{OTHER_USER} {tmp_path}/klock-binary flock --ttl {SLOW} f sh -c "
+                                    "'./cat <&7 & until pgrep -P $$ -x cat; do sleep 0.01; done' 7<&0")
+    cat = await_cat(on_redis)
+    assert script.wait() == 0
+    client.flushall()
+    wait_until(lambda: not alive(cat), what="cat is stopped")
+
+
+@pytest.mark.usefixtures("hidden_cat")
+def test_a_stopped_command_s_hidden_daemon_is_stopped_before_the_release(on_redis, tmp_path):
     script = shells.start(on_redis, f"{OTHER_USER} {tmp_path}/klock-binary flock f sh -c 'setsid -f ./cat; sleep 1000'")
-    await_cat(on_redis)
-    assert on_redis.run("force-release", "--yes", "-w", "1", "./f").status == 75
-    assert script.wait() == 79 and in_store(on_redis)
-    script.popen.stdin.close()
-    await_free(on_redis)
+    cat = await_cat(on_redis)
+    assert on_redis.run("force-release", "--yes", "./f").status == 0 and not alive(cat)
+    assert script.wait() == 79
 
 
 @pytest.mark.usefixtures("hidden_cat")

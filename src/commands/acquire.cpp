@@ -9,6 +9,7 @@
 #include "app/nesting/hold_places.hpp"
 #include "app/nesting/self_deadlock.hpp"
 #include "app/script/calling_shell.hpp"
+#include "app/script/init_trap.hpp"
 #include "app/script/owner_check.hpp"
 #include "app/script/script_keeper.hpp"
 #include "app/script/stdout_consumer.hpp"
@@ -211,6 +212,7 @@ class ShellAcquisition {
     const bool ends = claim_.detached && fallback_policy_.is_locked();
     text += ends ? shell_export("KLOCK_UNTIL", std::to_string(end_of(lease)), request_.shell)
                  : shell_unset("KLOCK_UNTIL", request_.shell);
+    if (!claim_.detached) text += init_trap(shell_.pid(), signal_, request_.shell);
     if (!claim_.detached && !request_.pid) text += owner_check(shell_.pid(), request_.name, request_.shell);
     auto told = write_stdout(text);
     if (told)

@@ -35,7 +35,7 @@ std::optional<ProcessFacts> facts_of(pid_t pid) {
   const std::size_t name_end = text.rfind(')');
   if (name_end == std::string::npos) return std::nullopt;
   const std::vector<std::string> rest = split_at(std::string_view(text).substr(name_end + 1), ' ');
-  if (rest.size() < 31) return std::nullopt;
+  if (rest.size() < 32) return std::nullopt;
   // The fields are numbered as in proc(5).
   const auto field = [&](std::size_t number) { return leading_number<std::int64_t>(rest[number - 3]); };
   facts.name = text.substr(name_at, name_end - name_at);
@@ -45,6 +45,8 @@ std::optional<ProcessFacts> facts_of(pid_t pid) {
   facts.only_forked = (field(9) & 0x40) != 0;  // PF_FORKNOEXEC
   facts.started = from_kernel(std::chrono::milliseconds(field(22) * 1000 / sysconf(_SC_CLK_TCK)));
   facts.ignored = static_cast<std::uint64_t>(field(33));
+  facts.caught = static_cast<std::uint64_t>(field(34));
+  if (facts.state == 'Z' && rest.size() >= 50) facts.wait_status = static_cast<int>(field(52));
   return facts;
 }
 

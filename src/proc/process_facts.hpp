@@ -25,8 +25,11 @@ struct ProcessFacts {
   bool only_forked = false;   // it has not called exec since its fork, like a subshell
   Instant started{};          // when the process started, rounded down to a clock tick (10 ms)
   std::uint64_t ignored = 0;  // the ignored signals: bit N - 1 stands for signal N, up to signal 31
+  std::uint64_t caught = 0;   // likewise, the signals that have a handler
+  int wait_status = 0;        // of a zombie; 0 if we may not inspect the process
 
   bool ignores(int signal) const { return signal < 32 && ((ignored >> (signal - 1)) & 1) != 0; }
+  bool catches(int signal) const { return signal < 32 && ((caught >> (signal - 1)) & 1) != 0; }
   std::string path(std::string_view file) const;  // /proc/PID/FILE
   std::vector<std::string> words() const;         // its command line, without empty words
   bool is_hidden() const;                         // whether we may not see its descriptors and environment

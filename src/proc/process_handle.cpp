@@ -9,8 +9,10 @@
 #include <poll.h>
 #include <signal.h>
 #include <sys/eventfd.h>
+#include <sys/ioctl.h>
 #include <unistd.h>
 
+#include <array>
 #include <cerrno>
 
 extern "C" {  // the header of glibc 2.36 lacks this wrapper (bug 29655)
@@ -21,6 +23,16 @@ namespace klock {
 namespace {
 
 constexpr Duration k_poll_without_pidfd = std::chrono::milliseconds(100);
+
+// The argument of the ioctl PIDFD_GET_INFO, which is newer than Debian 12's headers.
+struct PidfdInfo {
+  static constexpr std::uint64_t k_exit = 1U << 3;
+
+  std::uint64_t mask = k_exit;
+  std::array<std::uint32_t, 13> ids{};
+  std::int32_t exit_code = 0;
+};
+constexpr unsigned long k_pidfd_get_info = _IOWR(0xFF, 11, PidfdInfo);
 
 tl::unexpected<Error> no_process(pid_t pid) {
   return failure(ErrorKind::usage, "there is no process " + std::to_string(pid));
@@ -59,6 +71,15 @@ bool ProcessHandle::has_ended() const {
   const auto facts = started_ ? facts_of(pid_) : std::nullopt;
   // A process whose main thread has ended looks like a zombie, but is alive while its other threads run.
   return facts && ((facts->state == 'Z' && facts->threads <= 1) || facts->started != started_);
+}
+
+// A process turns from a zombie into a reaped one, so the questions come in that order.
+int ProcessHandle::wait_status() const {
+  const auto zombie = is_our_proc() ? facts_of(pid_) : std::nullopt;
+  PidfdInfo info;
+  if (has_pidfd_ && ioctl(fd_.get(), k_pidfd_get_info, &info) == 0 && (info.mask & PidfdInfo::k_exit) != 0)
+    return info.exit_code;
+  return zombie ? zombie->wait_status : 0;
 }
 
 std::string ProcessHandle::program() const {

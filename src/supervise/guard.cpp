@@ -53,7 +53,7 @@ struct CommandState {
   bool command_dead_ = false;
   int status_ = 0;
   StopCause cause_ = StopCause::none;
-  bool asked_to_end_ = false;  // a HUP, INT, QUIT or TERM was forwarded to the command
+  bool asked_to_end_ = false;  // the command's processes were sent a HUP, INT, QUIT or TERM
   Instant kill_at_ = k_never;
   Instant spare_at_ = k_never;  // when the wait for JobOptions::spare_survivors ends
   bool killing_ = false;
@@ -89,6 +89,7 @@ class Guard : private CommandState {
   void supervise_command();
   void collect();
   void on_child(const siginfo_t& info);
+  void end_interrupted_steps();
   void reap(pid_t pid) const;
   StopCause stop_due(Instant now) const;
   Instant next_stop() const { return stop_begins(shared_, options_); }
@@ -365,10 +366,22 @@ void Guard::on_child(const siginfo_t& info) {
   if (!is_command) return reap(info.si_pid);
   status_ = wait_status(info);
   command_dead_ = true;
+  end_interrupted_steps();
   if (keep_leader_) return;
   reap(command_);
   group_.forget_command();
   all_.forget_command();
+}
+
+// A script that somebody has killed leaves its current step behind, which must not outlive the lock. The
+// terminal's keys reach that step by themselves. With --tree, and with flock's file, it keeps the lock.
+void Guard::end_interrupted_steps() {
+  const int signal = fatal_signal(status_);
+  const bool is_key = !own_group_ && (signal == SIGINT || signal == SIGQUIT);
+  if (signal == 0 || is_key || options_.tree || options_.spare_survivors) return;
+  if (cause_ != StopCause::none || asked_to_end_) return;
+  all_.adopt_orphans();
+  forward(SIGTERM);
 }
 
 void Guard::reap(pid_t pid) const {

@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: MIT
 #include "supervise/signals.hpp"
 
+#include "util/exit_status.hpp"
 #include "util/signal_set.hpp"
 #include "util/text/number.hpp"
 
 #include <strings.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -120,6 +122,12 @@ bool ends_waiting(int signal) {
 
 bool asks_to_end(int signal) {
   return signal == SIGHUP || signal == SIGINT || signal == SIGQUIT || signal == SIGTERM;
+}
+
+int fatal_signal(int wait_status) {
+  if (WIFSIGNALED(wait_status)) return WTERMSIG(wait_status);
+  const int passed_on = WEXITSTATUS(wait_status) - k_exit_signal;
+  return asks_to_end(passed_on) || passed_on == SIGKILL ? passed_on : 0;
 }
 
 std::optional<int> parse_signal(std::string_view text) {

@@ -51,6 +51,10 @@ bool ends_waiting(int signal);
 // True for HUP, INT, QUIT and TERM, whose sender wants the command to end.
 bool asks_to_end(int signal);
 
+// The signal that has ended a process with this wait status, or 0. A shell passes the death of its last
+// command on as the status 128 + N, which counts too for the signals that people send to end a job.
+int fatal_signal(int wait_status);
+
 // Parses "TERM", "SIGTERM", "RTMIN+1" (in upper or lower case) or a number. Returns nullopt if there is no
 // such signal.
 std::optional<int> parse_signal(std::string_view text);

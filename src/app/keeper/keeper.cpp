@@ -161,16 +161,22 @@ class Keeper {
     if (stop_) return;
     why_ = why;
     is_blind_ = !work_.is_visible();
+    StopPlan plan = work_.stop_plan();
     std::string hint = work_.describe_stop();
+    const auto init = work_.main_process() == 1 ? facts_of(1) : std::nullopt;
+    if (init && !init->catches(plan.shell != nullptr ? plan.shell_signal : plan.signal))
+      hint += "; but process 1 ignores signals and may go on, so start the container with an init";
     if (is_blind_) hint += "; /proc does not show what it has started, so that may still run";
     // Print before signalling, so that the message appears before the output of the shell's trap.
     tell(why, advice.empty() ? hint : hint + "; " + advice);
-    stop_.emplace(work_.stop_plan());
+    stop_.emplace(std::move(plan));
   }
 
   void tend_stop() {
     if (stop_->is_shell_overdue(kill_limit()) && !std::exchange(told_kill_, true))
-      tell("this shell has not ended in time", "it is sent SIGKILL");
+      tell("this shell has not ended in time", work_.main_process() == 1
+                                                   ? "process 1 cannot be killed, so only its steps are"
+                                                   : "it is sent SIGKILL");
     tend_at_ = stop_->tend(kill_limit());
     if (ended_ != nullptr && !stop_->any_alive())
       release_and_exit(is_blind_ ? why_ + "; /proc did not show what the shell had started" : why_);

@@ -3,7 +3,6 @@
 
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
-#include "util/interrupt.hpp"
 
 #include <unistd.h>
 
@@ -16,21 +15,6 @@ namespace {
 // The pause between checks of processes that cannot be stopped. It is long, as they may run for hours.
 constexpr Duration k_stuck_pause = std::chrono::milliseconds(500);
 constexpr Duration k_inner_release_time = std::chrono::seconds(1);
-// An orphan that seems to have started up to this long before the stop counts as started during the stop:
-// /proc rounds the start of a process down, and a fork may have been under way when the stop began.
-constexpr Duration k_start_tolerance = std::chrono::milliseconds(20);
-constexpr Duration k_longest_exec = std::chrono::milliseconds(100);
-
-// Returns the command line of `process`. Retries until `limit`, because in the middle of execve(2) a process
-// shows neither its command line nor its environment.
-std::vector<std::string> words_after_exec(const ProcessFacts& process, Instant limit) {
-  for (;;) {
-    std::vector<std::string> words = process.words();
-    const bool is_blank = words.empty() || words.front().empty();
-    if (!is_blank || has_ended(process) || BootClock::now() >= limit) return words;
-    sleep_until(BootClock::now() + std::chrono::milliseconds(1), {});
-  }
-}
 
 }  // namespace
 
@@ -39,10 +23,8 @@ int signal_for(const ProcessFacts& process, int signal) {
 }
 
 ProcessStop::ProcessStop(StopPlan plan) : plan_(std::move(plan)) {
-  if (plan_.shell != nullptr) {
-    sessions_.insert(getsid(plan_.shell->pid()));
-    if (const auto shell = facts_of(plan_.shell->pid())) command_lines_.insert(shell->words());
-  }
+  if (const pid_t shell = plan_.shell != nullptr ? plan_.shell->pid() : 0; shell != 0)
+    orphans_.add_parent(facts_of(shell).value_or(ProcessFacts{.pid = shell, .name = {}}));
   // The search comes first, as a process that dies leaves its children to another parent. Then the parents
   // are signalled first: a shell whose child died before that would go on to its next command.
   search(true);
@@ -61,8 +43,7 @@ void ProcessStop::add(Member member) {
   const ProcessFacts& facts = member.facts;
   if (facts.pid == getpid() || facts.name == k_keeper_name || is_member(facts.pid) || has_ended(facts))
     return;
-  sessions_.insert(getsid(facts.pid));
-  command_lines_.insert(facts.words());
+  orphans_.add_parent(facts);
   members_.push_back(std::move(member));
 }
 
@@ -70,7 +51,9 @@ void ProcessStop::search(bool thorough) {
   std::erase_if(members_, [](const Member& member) { return has_ended(member.facts); });
   const bool of_trap = has_signalled_ && plan_.shell != nullptr;
   for (ProcessFacts& found : plan_.find(thorough)) add({std::move(found), of_trap});
-  if (thorough && has_signalled_) add_orphans();
+  // A member may have forked between our last search and its death.
+  if (thorough && has_signalled_)
+    for (ProcessFacts& orphan : orphans_.find(begun_, plan_.owns_orphan)) add({std::move(orphan)});
   add_descendants();
 }
 
@@ -83,20 +66,6 @@ void ProcessStop::add_descendants() {
       if (!plan_.spares_daemons || getsid(child.pid) == getsid(parent.facts.pid))
         add({std::move(child), parent.of_trap, of_inner_run});
     }
-  }
-}
-
-// A member may have forked between our last search and its death. Such an orphan is adopted by the same
-// process that has adopted us, so we search among the children of our parent.
-void ProcessStop::add_orphans() {
-  const auto reaper = is_our_proc() ? facts_of(getppid()) : std::nullopt;
-  if (!reaper) return;
-  const Instant limit = BootClock::now() + k_longest_exec;
-  for (ProcessFacts& orphan : child_processes(*reaper)) {
-    if (orphan.started + k_start_tolerance < begun_ || !sessions_.contains(getsid(orphan.pid))) continue;
-    const std::vector<std::string> words = words_after_exec(orphan, limit);
-    const bool is_fork = orphan.only_forked && command_lines_.contains(words) && words != reaper->words();
-    if (is_fork || (plan_.owns_orphan && plan_.owns_orphan(orphan))) add({std::move(orphan)});
   }
 }
 

@@ -2,6 +2,7 @@
 // Stops processes that are not our children, as a keeper has to: first a signal, then SIGKILL.
 #pragma once
 
+#include "app/keeper/orphan_search.hpp"
 #include "proc/process_facts.hpp"
 #include "proc/process_handle.hpp"
 #include "util/backoff.hpp"
@@ -9,8 +10,6 @@
 #include <signal.h>
 
 #include <functional>
-#include <set>
-#include <string>
 #include <vector>
 
 namespace klock {
@@ -21,7 +20,7 @@ struct StopPlan {
   std::function<std::vector<ProcessFacts>(bool thorough)> find;
   // Optional. Called for a process that began and lost its parent during the stop. Returns true if that
   // process belongs to the work, and has to be stopped too.
-  std::function<bool(const ProcessFacts&)> owns_orphan = {};
+  OrphanSearch::Test owns_orphan = {};
   bool spares_daemons = false;  // descendants in another process session are left alone
   int signal = SIGTERM;
   Duration grace{};  // the time between `signal` and SIGKILL
@@ -75,7 +74,6 @@ class ProcessStop {
   void add(Member member);
   void search(bool thorough);
   void add_descendants();
-  void add_orphans();
   void send_first_signal(Member& member) const;
   Instant kill_time(Instant limit) const;
   Instant shell_kill_time(Instant limit) const;
@@ -89,8 +87,7 @@ class ProcessStop {
   bool has_seen_shell_ = false;
   // The processes to stop, parents first. They are remembered because an orphan is hard to find again.
   std::vector<Member> members_;
-  std::set<std::vector<std::string>> command_lines_;  // of all members so far, to recognize orphans
-  std::set<pid_t> sessions_;                          // the process sessions of all members so far
+  OrphanSearch orphans_;  // of all members so far
   Backoff pauses_{std::chrono::milliseconds(1), std::chrono::milliseconds(50)};
   bool stuck_ = false;
   pid_t refused_ = 0;

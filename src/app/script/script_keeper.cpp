@@ -30,18 +30,18 @@ constexpr char k_handshake = '\n';
 class Script final : public KeptWork {
  public:
   Script(const KeeperOptions& options, const ProcessHandle& shell, int signal, Fd& socket)
-      : options_(options), shell_(shell), signal_(signal), socket_(socket), earlier_(children()) {}
+      : options_(options), shell_(shell), signal_(signal), socket_(socket), earlier_(children()) {
+    const auto facts = facts_of(shell_.pid());
+    if (facts) orphans_.add_parent(*facts);
+    is_interactive_ = facts && is_interactive_shell(*facts);
+  }
 
   std::array<int, 2> fds() const override { return {shell_.fd(), socket_.get()}; }
   Instant next_check() const override { return std::min(shell_.look(), next_check_); }
 
   const char* end(bool /*is_stopping*/) override {
     if (shell_.has_ended()) {
-      // If a child that the shell waited for has ended, assume that the shell ended by itself and was not
-      // killed during a step.
-      if (std::any_of(awaited_.begin(), awaited_.end(), has_ended)) awaited_.clear();
-      awaited_.insert(awaited_.end(), interrupted_.begin(), interrupted_.end());
-      std::erase_if(awaited_, [this](auto& child) { return may_outlive_hold(child) || has_ended(child); });
+      find_steps_left_behind();
       return was_cut_short() ? "the shell has ended during a step" : "the shell has ended";
     }
     if (BootClock::now() >= next_check_) record_awaited();
@@ -70,8 +70,7 @@ class Script final : public KeptWork {
     const Duration with_trap =
         std::max({k_least_shell_grace, settings.kill_after.value, grace + k_least_trap_time});
     return {.find = [this](bool) { return steps(); },
-            .owns_orphan =
-                [this](const ProcessFacts& orphan) { return runs_under_hold(orphan.pid, options_.id); },
+            .owns_orphan = has_our_token(),
             .grace = grace,
             .shell = &shell_,
             .shell_signal = shell_signal(),
@@ -119,7 +118,7 @@ class Script final : public KeptWork {
   // we assume that the shell is in a trap for a fatal signal, and will never come back to that step.
   void find_interrupted(const std::vector<ProcessFacts>& now) {
     const auto was_awaited = [this](const ProcessFacts& child) {
-      return std::ranges::any_of(all_at_last_wait_,
+      return std::ranges::any_of(all_at_last_check_,
                                  [&](auto& known) { return is_same_process(known, child); });
     };
     if (awaited_.empty() || std::ranges::all_of(now, was_awaited) || std::ranges::any_of(awaited_, has_ended))
@@ -129,6 +128,27 @@ class Script final : public KeptWork {
     for (const ProcessFacts& step : awaited_)
       if (!may_outlive_hold(step) && !looks_like_background(step)) interrupted_.push_back(step);
     awaited_.clear();
+  }
+
+  OrphanSearch::Test has_our_token() const {
+    return [this](const ProcessFacts& orphan) { return runs_under_hold(orphan.pid, options_.id); };
+  }
+
+  // Sets `awaited_` to the steps that must not outlive the shell, which has ended. All steps of a killed
+  // script are unfinished work, unlike the jobs of a person who closes a terminal. The shell's status may be
+  // unknown or set by a trap, so a shell also counts as killed if all children that it waited for are still
+  // running.
+  void find_steps_left_behind() {
+    if (!is_interactive_ && fatal_signal(shell_.wait_status()) != 0) {
+      awaited_ = orphans_.find(checked_at_, has_our_token());
+      awaited_.insert(awaited_.end(), all_at_last_check_.begin(), all_at_last_check_.end());
+    } else if (std::any_of(awaited_.begin(), awaited_.end(), has_ended)) {
+      awaited_.clear();
+    }
+    awaited_.insert(awaited_.end(), interrupted_.begin(), interrupted_.end());
+    std::erase_if(awaited_, [this](auto& child) {
+      return child.name == k_keeper_name || may_outlive_hold(child) || has_ended(child);
+    });
   }
 
   std::vector<ProcessFacts> steps() const {
@@ -142,7 +162,8 @@ class Script final : public KeptWork {
   // Records the children that the shell is waiting for. They cannot be found any more once the shell has been
   // killed.
   void record_awaited() {
-    next_check_ = BootClock::now() + pauses_.next();
+    const Instant now = BootClock::now();
+    next_check_ = now + pauses_.next();
     std::vector<ProcessFacts> before = children();
     find_interrupted(before);
     const auto shell = before.empty() ? std::nullopt : facts_of(shell_.pid());
@@ -154,7 +175,8 @@ class Script final : public KeptWork {
     if (!std::ranges::equal(before, children(), is_same_process)) awaited.clear();
     if (shell_.has_ended()) return;
     awaited_ = std::move(awaited);
-    all_at_last_wait_ = std::move(before);
+    all_at_last_check_ = std::move(before);
+    checked_at_ = now;
   }
 
   const KeeperOptions& options_;
@@ -163,8 +185,11 @@ class Script final : public KeptWork {
   Fd& socket_;
   const std::vector<ProcessFacts> earlier_;  // the shell's children from before the hold
   std::vector<ProcessFacts> awaited_;        // the children that the shell was waiting for at the last check
-  std::vector<ProcessFacts> all_at_last_wait_;  // all the shell's children at the last check, awaited or not
-  std::vector<ProcessFacts> interrupted_;       // steps that the shell has stopped waiting for
+  std::vector<ProcessFacts> all_at_last_check_;  // all the shell's children at the last check, awaited or not
+  std::vector<ProcessFacts> interrupted_;        // steps that the shell has stopped waiting for
+  Instant checked_at_ = BootClock::now();        // when the last check began
+  OrphanSearch orphans_;
+  bool is_interactive_ = false;
   bool is_releasing_ = false;  // only `interrupted_` is to be stopped, as the shell has asked for the release
   bool shell_ignores_hup_ = facts_of(shell_.pid()).value_or(ProcessFacts{}).ignores(SIGHUP);
   Backoff pauses_{std::chrono::milliseconds(10), std::chrono::seconds(1)};

@@ -3,6 +3,7 @@
 import json
 import os
 import pathlib
+import re
 import signal
 import sys
 
@@ -124,6 +125,49 @@ def test_a_captured_or_interrupted_step_is_stopped_before_the_release(store, she
     assert holds_for(lambda: waiter.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
     script.send(signal.SIGTERM)
     assert (waiter.wait(), waiter.out) == (0, "") and "stopped" in script.err
+
+
+# A zombie shows its status on every kernel. Once its parent has waited for it, only Linux 6.15 and later do.
+PARENTS = ["sleeps"] + ["waits"] * (tuple(map(int, re.findall(r"\d+", os.uname().release)[:2])) >= (6, 15))
+
+
+@pytest.mark.parametrize("parent", PARENTS)
+@pytest.mark.parametrize("shell, text", [
+    ("bash", "while read x; do :; done < <({})"), ("zsh", "{} | while read x; do :; done"), ("fish", "{}"),
+    ("dash", "{} & while kill -0 $!; do sleep 0.1; done"), ("dash", "trap 'exit 143' TERM; {} & read x; exit 143"),
+    ("dash", f"exec {sys.executable} -c 'import subprocess; subprocess.run(\"{{}}\", capture_output=True)'")])
+def test_the_steps_of_a_killed_script_are_stopped_whatever_it_was_doing(on_local, shell, text, parent):
+    script = start(on_local, text.format(write_step(on_local)), shell=shell)
+    step = pid_in(on_local, "step.pid")
+    waiter = next_holder_sees(on_local, step)
+    script.send(signal.SIGTERM)
+    if parent == "waits":
+        script.popen.wait()
+    assert (waiter.wait(), waiter.out) == (0, "") and not alive(step)
+
+
+def test_a_step_that_the_keeper_has_never_seen_is_stopped(on_local):
+    script = start(on_local, f"read x; {write_step(on_local)}")
+    keeper = shells.keeper(on_local)
+    waiter = on_local.queue("n", 1, "sh", "-c", "grep -qs '^State:.[^ZX]' /proc/$(cat step.pid)/status && echo overlap; true")[0]
+    os.kill(keeper, signal.SIGSTOP)
+    script.popen.stdin.close()
+    pid_in(on_local, "step.pid")
+    os.kill(script.pid, signal.SIGKILL)
+    wait_until(lambda: not alive(script.pid), what="the shell is dead")
+    os.kill(keeper, signal.SIGCONT)
+    assert (waiter.wait(), waiter.out) == (0, "")
+
+
+@pytest.mark.parametrize("shell", ["bash", "dash", "busybox sh"])
+def test_a_script_that_is_process_1_is_stopped(on_redis, shell):
+    need_mount_namespace()
+    text = f"{ACQUIRE.format('')}; {write_step(on_redis)}; echo next"
+    script = on_redis.start_program("unshare", "--pid", "--fork", "--mount-proc", "--kill-child", *shell.split(), "-c", text,
+                                    env=shells.environment(on_redis))
+    pid_in(on_redis, "step.pid")
+    assert on_redis.run("force-release", "--yes", "--now", "n").status == 0
+    assert (script.wait(), script.out) == (143, "")
 
 
 @pytest.mark.parametrize("before, after", [("trap '' HUP", ""), ("true", "trap '' HUP; ")])

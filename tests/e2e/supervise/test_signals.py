@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """klock is transparent to signals, and nothing is released while a stopped command lives."""
 import os
+import shlex
 import signal
 import time
 
@@ -184,3 +185,24 @@ def test_klock_stays_in_its_callers_group_and_the_command_gets_its_own(store):
     holder = store.hold("n", preexec_fn=os.setsid)
     assert process(holder.pid).pgrp == holder.pid
     assert process(holder.command).pgrp == holder.command
+
+
+STEP = "sh -c 'echo $PPID $$; exec sleep 1000'; :"
+
+
+@pytest.mark.parametrize("command, name", [
+    (STEP, "KILL"), (STEP, "TERM"), (STEP, "SEGV"), (f"cd / && sh -c {shlex.quote(STEP)}", "TERM"),
+    ("timeout 1000 sh -c 'echo $0 $$; exec sleep 1000' $$; :", "KILL")])
+def test_the_step_of_a_killed_command_ends_before_the_release(store, command, name):
+    run = store.start("run", "n", "sh", "-c", "ulimit -c 0; " + command)
+    script, step = map(int, wait_until(lambda: run.out.split(), what="the step runs"))
+    (waiter,) = store.queue("n", 1, "sh", "-c", f"grep -qs '^State:.[^ZX]' /proc/{step}/status && echo overlap; true")
+    os.kill(script, number_of(name))
+    assert run.wait() == 128 + number_of(name) and not alive(step)
+    assert (waiter.wait(), waiter.out) == (0, "")
+
+
+def test_a_command_that_fails_keeps_its_background_process(on_local):
+    done = on_local.run("run", "n", "sh", "-c", "sleep 1000 & echo $!; exit 200")
+    assert done.status == 200 and alive(int(done.out))
+    os.kill(int(done.out), signal.SIGKILL)

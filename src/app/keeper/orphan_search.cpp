@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: MIT
+#include "app/keeper/orphan_search.hpp"
+
+#include "proc/procfs.hpp"
+#include "util/interrupt.hpp"
+
+#include <unistd.h>
+
+namespace klock {
+namespace {
+
+// An orphan that seems to have started up to this long too early still counts: /proc rounds the start of a
+// process down, and a fork may have been under way.
+constexpr Duration k_start_tolerance = std::chrono::milliseconds(20);
+constexpr Duration k_longest_exec = std::chrono::milliseconds(100);
+
+// Returns the command line of `process`. Retries until `limit`, because in the middle of execve(2) a process
+// shows neither its command line nor its environment.
+std::vector<std::string> words_after_exec(const ProcessFacts& process, Instant limit) {
+  for (;;) {
+    std::vector<std::string> words = process.words();
+    const bool is_blank = words.empty() || words.front().empty();
+    if (!is_blank || has_ended(process) || BootClock::now() >= limit) return words;
+    sleep_until(BootClock::now() + std::chrono::milliseconds(1), {});
+  }
+}
+
+}  // namespace
+
+void OrphanSearch::add_parent(const ProcessFacts& parent) {
+  sessions_.insert(getsid(parent.pid));
+  command_lines_.insert(parent.words());
+}
+
+std::vector<ProcessFacts> OrphanSearch::find(Instant since, const Test& is_ours) const {
+  std::vector<ProcessFacts> found;
+  const auto reaper = is_our_proc() ? facts_of(getppid()) : std::nullopt;
+  if (!reaper) return found;
+  const Instant limit = BootClock::now() + k_longest_exec;
+  for (ProcessFacts& orphan : child_processes(*reaper)) {
+    if (orphan.started + k_start_tolerance < since || !sessions_.contains(getsid(orphan.pid))) continue;
+    const std::vector<std::string> words = words_after_exec(orphan, limit);
+    const bool is_fork = orphan.only_forked && command_lines_.contains(words) && words != reaper->words();
+    if (is_fork || (is_ours && is_ours(orphan))) found.push_back(std::move(orphan));
+  }
+  return found;
+}
+
+}  // namespace klock

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """klock doctor on PostgreSQL: finds each fault in a server that really has it, and changes nothing."""
+import shutil
 import subprocess
 
 from support.proc import wait_until
@@ -24,7 +25,7 @@ def test_a_sound_server_and_the_rights_of_its_users(make_postgres, make_klock):
 
     found = examine(owner, *PATIENT)
     assert list(severities(found, "ok")) == ["server", "encryption", "pooler", "role", "persistence", "replication", "connections",
-                                             "permissions", "schema", "clock", "round trip", "outage"] == list(found)
+                                             "permissions", "schema", "contenders", "clock", "round trip", "outage"] == list(found)
     assert found["server"]["what"].startswith("PostgreSQL 1") and found["pooler"]["what"].startswith("none")
     assert examine(guest)["permissions"]["what"] == "this user lacks USAGE on the schema klock"
     server.psql("GRANT USAGE ON SCHEMA klock TO guest", "GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA klock TO guest")
@@ -37,6 +38,32 @@ def test_a_sound_server_and_the_rights_of_its_users(make_postgres, make_klock):
                 "ALTER ROLE app SET default_transaction_read_only = on")
     assert faults(owner) == {"tables": "danger", "schema": "danger", "connections": "warning", "role": "danger"}
     assert "of the role" in examine(owner)["connections"]["remedy"]
+
+
+def test_a_server_that_lets_both_contenders_win(postgres, on_postgres):
+    assert on_postgres.run("run", "n", "true").status == 0
+    postgres.psql("CREATE FUNCTION keep() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN OLD; END'",
+                  "CREATE TRIGGER keep BEFORE UPDATE ON klock.locks FOR EACH ROW EXECUTE PROCEDURE keep()")
+    found = examine(on_postgres, *PATIENT)["contenders"]
+    assert found["severity"] == "danger" and "both got it" in found["what"]
+    assert postgres.psql("SELECT lock FROM klock.locks") == "klock:n"
+
+
+def test_a_table_without_its_key_gives_no_lock(postgres, on_postgres):
+    assert on_postgres.run("run", "n", "true").status == 0
+    postgres.psql("ALTER TABLE klock.locks DROP CONSTRAINT locks_pkey")
+    assert "primary key" in examine(on_postgres)["tables"]["what"]
+    done = on_postgres.run("run", "--store-timeout", "0.5", "other", "echo", "ran")
+    assert (done.status, done.out) == (69, "") and "incomplete" in done.err
+
+
+def test_a_standby_whose_clock_is_ahead(postgres, make_standby, make_klock, wrong_clock):
+    clock = wrong_clock(100)
+    for name in ("LD_PRELOAD", "KLOCK_FAULT_CLOCK"):  # the server's user may not enter the test's directory
+        clock[name] = shutil.copy(clock[name], postgres.directory)
+    make_standby(postgres, env=clock)
+    postgres.psql("GRANT pg_read_all_stats TO app")
+    assert faults(make_klock(postgres.url))["standby clock"] == "danger"
 
 
 def test_standbys(postgres, on_postgres, make_standby, make_klock):

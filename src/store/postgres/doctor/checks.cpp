@@ -62,6 +62,19 @@ Verdict judge_replication(const Row& row) {
   return fine("commits wait for " + names + ": a hold survives a failover to a synchronous standby");
 }
 
+// reply_time is what a standby's clock showed at its last report. The column exists from PostgreSQL 12 on.
+constexpr char k_standby_clock_sql[] =
+    "SELECT floor(extract(epoch FROM max((to_jsonb(r) ->> 'reply_time')::timestamptz) - clock_timestamp())) "
+    "FROM pg_stat_replication r";
+
+Verdict judge_standby_clock(const Row& row) {
+  if (number_at(row, 0) < 1) return std::nullopt;
+  return Finding{
+      Severity::danger, "",
+      "at least " + row[0] + "s ahead of the primary's: a failover would end leases that much early",
+      "synchronise the clocks of all servers (NTP)"};
+}
+
 // The server cannot know how long its own replacement takes. Only RDS, which has this database, publishes a
 // time.
 constexpr char k_failover_sql[] = "SELECT count(*) FROM pg_database WHERE datname = 'rdsadmin'";
@@ -139,11 +152,17 @@ Verdict judge_permissions(const Row& row) {
                               : "this user may create klock's tables, which the first run does");
 }
 
-std::string unlogged_sql() {
-  return of_tables("string_agg('klock.' || name, ', ') FILTER (WHERE relpersistence = 'u')");
+std::string tables_sql() {
+  return of_tables(
+      "string_agg('klock.' || name, ', ') FILTER (WHERE relpersistence = 'u'), "
+      "string_agg('klock.' || name, ', ') FILTER (WHERE c.oid NOT IN "
+      "(SELECT indrelid FROM pg_index WHERE indisprimary))");
 }
 
-Verdict judge_unlogged(const Row& row) {
+Verdict judge_tables(const Row& row) {
+  if (!row[1].empty())
+    return Finding{Severity::danger, "", "without a primary key, so no lock can be taken: " + row[1],
+                   "let a restore finish; or run DROP SCHEMA klock CASCADE while no job runs"};
   if (row[0].empty()) return std::nullopt;
   return Finding{Severity::danger, "", "unlogged, so a crash or a failover empties them: " + row[0],
                  "ALTER TABLE ... SET LOGGED for each"};
@@ -172,11 +191,12 @@ std::vector<CatalogueCheck> catalogue_checks() {
   return {{"role", k_role_sql, 2, judge_role},
           {"persistence", "SHOW fsync", 1, judge_fsync},
           {"replication", k_replication_sql, 4, judge_replication},
+          {"standby clock", k_standby_clock_sql, 1, judge_standby_clock},
           {"failover", k_failover_sql, 1, judge_failover},
           {"connections", k_connections_sql, 3, judge_connections},
           {"advisory locks", k_advisory_sql, 1, judge_advisory},
           {"permissions", permissions_sql(), 4, judge_permissions},
-          {"tables", unlogged_sql(), 1, judge_unlogged}};
+          {"tables", tables_sql(), 2, judge_tables}};
 }
 
 Finding judge_product(const std::string& version) {

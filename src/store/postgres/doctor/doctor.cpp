@@ -3,6 +3,7 @@
 
 #include "config/values/duration.hpp"
 #include "store/postgres/doctor/checks.hpp"
+#include "store/postgres/doctor/contenders.hpp"
 #include "store/postgres/sql/schema.hpp"
 #include "store/postgres/sql/statement.hpp"
 
@@ -38,6 +39,7 @@ class Examination {
     for (const CatalogueCheck& one : catalogue_checks())
       KLOCK_CHECK(check(one.subject, one.sql, one.columns, one.judge));
     KLOCK_CHECK(check_schema_version());
+    check_contenders();
     KLOCK_CHECK(check_times(ttl));
     return std::move(findings_);
   }
@@ -69,14 +71,27 @@ class Examination {
   // Asks first whether the table can be read, so that the server has no error to log.
   Status check_schema_version() {
     const Result<Row> readable = first_row(
-        "SELECT count(*) FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE nspname = 'klock' "
-        "AND "
-        "relname = 'version' AND has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, "
-        "'SELECT')",
+        "SELECT count(*) FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace "
+        "WHERE nspname = 'klock' AND relname = 'version' "
+        "AND has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT')",
         1);
     if (!readable || number_at(*readable, 0) == 0) return {};
     return check("schema", "SELECT max(version) FROM klock.version", 1,
                  [](const Row& row) { return judge_schema_version(number_at(row, 0)); });
+  }
+
+  // The race writes, so it is tried only on tables that exist and are sound.
+  void check_contenders() {
+    const auto is_fine = [this](std::string_view subject) {
+      return std::ranges::any_of(findings_, [&](const Finding& one) {
+        return one.subject == subject && one.severity == Severity::ok;
+      });
+    };
+    if (!is_fine("schema") || !is_fine("connections") ||
+        std::ranges::count(findings_, Severity::danger, &Finding::severity) > 0)
+      return;
+    const Instant now = BootClock::now();
+    findings_.push_back(try_contenders(target_, {now + (deadline_ - now) / 2, interrupt_}));
   }
 
   Status check_times(Duration ttl) {

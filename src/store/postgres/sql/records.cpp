@@ -126,10 +126,11 @@ class ChangeStatement {
     if (read_.version != 0)
       return "UPDATE klock.locks SET (version, changed_us, data) = (" + columns + ") WHERE lock = " + lock_ +
              " AND version = " + values_(read_.version) + " AND " + entries_are_unchanged() + " RETURNING 1";
-    // After a long delay, the row may have been created and removed again since our read.
+    // After a long delay, the row may have been created and removed again since our read. Naming the column
+    // makes the statement fail while a restored table lacks its key.
     return "INSERT INTO klock.locks SELECT " + lock_ + ", " + columns + " WHERE " + k_now_us + " < " +
            values_(read_.now + k_longest_delay) + " AND " + entries_are_unchanged() +
-           " ON CONFLICT DO NOTHING RETURNING 1";
+           " ON CONFLICT (lock) DO NOTHING RETURNING 1";
   }
 
   std::string put_entries() {

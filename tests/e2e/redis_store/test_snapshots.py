@@ -144,7 +144,9 @@ def test_a_later_holder_ends_the_hold(site, mode, stays):
 def test_a_finished_job_is_not_named_as_the_holder(site):
     earlier = site.save_during_an_earlier_hold()
     holder = job(site.klock, *SHORT)
+    holder.send(signal.SIGSTOP)  # so that it sees no server before all are back
     site.crash()
+    holder.send(signal.SIGCONT)
     assert holder.wait() == 79
     assert "record is gone" in holder.err and f"pid {earlier.pid}" not in holder.err
 

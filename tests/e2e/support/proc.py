@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Looks at processes through /proc, and waits for things with a deadline."""
+import glob
 import os
 import signal
 import time
@@ -59,6 +60,12 @@ def processes():
 def alive(pid):
     p = process(pid)
     return p is not None and p.state not in "ZX"
+
+
+def is_frozen(pid):
+    """Whether no thread of the process can run."""
+    threads = (process(os.path.basename(path)) for path in glob.glob(f"/proc/{pid}/task/*"))
+    return all(thread is None or thread.state in "TtZX" for thread in threads)
 
 
 def children(pid):

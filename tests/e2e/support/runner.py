@@ -6,7 +6,7 @@ import signal
 import subprocess
 import time
 
-from .proc import SLOW, command_of, descendants, marked, wait_until
+from .proc import SLOW, command_of, descendants, is_frozen, marked, wait_until
 
 
 NOBODY = 65534
@@ -75,7 +75,10 @@ class Running:
         wait_until(lambda: all(p.state in "ST" for p in descendants(self.pid)), what="the command has come to rest")
 
     def send(self, number):
+        """After SIGSTOP it returns only when every thread has stopped, as a thread could still take a lock until then."""
         self.popen.send_signal(number)
+        if number == signal.SIGSTOP:
+            wait_until(lambda: is_frozen(self.pid), what="it has stopped")
 
     def wait(self, timeout=10):
         try:

@@ -11,6 +11,8 @@ if(KLOCK_STATIC)
   add_compile_options(-fno-pie -ffunction-sections -fdata-sections)
 endif()
 
+klock_precompile(klock_headers)
+
 function(klock_room room)
   string(REPLACE "/" "_" target klock_${room})
   if(room STREQUAL store)  # its sub-folders are rooms of their own
@@ -21,6 +23,7 @@ function(klock_room room)
   add_library(${target} STATIC ${sources})
   target_include_directories(${target} PUBLIC ${CMAKE_CURRENT_SOURCE_DIR} ${generated})
   target_link_libraries(${target} PUBLIC tl::expected ${ARGN})
+  target_precompile_headers(${target} REUSE_FROM klock_headers)
 endfunction()
 
 klock_room(util PkgConfig::libmd PkgConfig::libutf8proc)

@@ -16,6 +16,7 @@ set(test_environment
     "KLOCK_SOURCE_DIR=${PROJECT_SOURCE_DIR}"
     "KLOCK_NODE_MODULES=${PROJECT_SOURCE_DIR}/build/node/node_modules"
     "PYTHONPYCACHEPREFIX=${PROJECT_SOURCE_DIR}/build/python"
+    "PYTHONDONTWRITEBYTECODE="  # or that cache stays empty, and each start compiles Python's own library
     "PYTEST_DISABLE_PLUGIN_AUTOLOAD=1"
     "PYTHONPATH=${CMAKE_CURRENT_SOURCE_DIR}/support")
 set(cpp_test_timeout 120)
@@ -32,6 +33,9 @@ set(CMAKE_UNITY_BUILD_BATCH_SIZE 16)
 # Optimising a test takes longer than running it; and nothing can be fortified without.
 add_compile_options(-O0 "SHELL:-U _FORTIFY_SOURCE")
 
+klock_precompile(klock_test_headers filesystem fstream random gtest/gtest.h)
+target_link_libraries(klock_test_headers PRIVATE GTest::gtest)
+
 # support/*.cpp is linked to every C++ test, but for job_driver, a program that tests start.
 add_executable(job_driver support/job_driver.cpp)
 target_link_libraries(job_driver PRIVATE klock_supervise)
@@ -40,6 +44,7 @@ list(FILTER support_sources EXCLUDE REGEX "job_driver")
 add_library(klock_test_support STATIC ${support_sources})
 target_include_directories(klock_test_support PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(klock_test_support PUBLIC klock_cli GTest::gtest)
+target_precompile_headers(klock_test_support REUSE_FROM klock_test_headers)
 target_compile_definitions(klock_test_support PUBLIC "KLOCK_JOB_DRIVER=\"$<TARGET_FILE:job_driver>\"")
 target_compile_definitions(klock_test_support PRIVATE "KLOCK_POSTGRES_DATA=\"${CMAKE_CURRENT_SOURCE_DIR}/support/postgres_data\"")
 
@@ -62,7 +67,11 @@ endfunction()
 # FILTER lets through is one of ctest's.
 function(klock_cpp_tests target directory filter)
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${directory}/*_test.cpp)
+  if(KLOCK_SANITIZE STREQUAL "thread")
+    list(FILTER sources EXCLUDE REGEX "/unit/(cli|config|holder|output|util)/")  # nothing there has a second thread
+  endif()
   add_executable(${target} ${sources})
+  target_precompile_headers(${target} REUSE_FROM klock_test_headers)
   target_link_libraries(${target} PRIVATE klock_test_support GTest::gtest_main)
   add_dependencies(${target} klock job_driver)
   gtest_discover_tests(${target} DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60 TEST_PREFIX "${directory}."
@@ -78,7 +87,9 @@ endfunction()
 set(races *NeverOverlap:*.SurvivesKillsAtAnyMoment:*.ContendersTakeTurns)
 klock_cpp_tests(klock_unit_tests unit *-${races})
 klock_test(unit.races ALONE COMMAND klock_unit_tests --gtest_brief=1 --gtest_filter=${races})
-add_subdirectory(unit/store/rules/simulation)
+if(NOT KLOCK_SANITIZE STREQUAL "thread")
+  add_subdirectory(unit/store/rules/simulation)
+endif()
 
 klock_cpp_tests(klock_conformance conformance *-*/Cluster:*/Postgres)
 # In one process, where they share their servers.

@@ -60,7 +60,7 @@ tl::unexpected<Error> system_failure(const std::string& what, int code);
 #define KLOCK_TRY_IMPL(temp, name, expression)                 \
   auto temp = (expression);                                    \
   if (!temp) return ::tl::unexpected(std::move(temp).error()); \
-  auto name = std::move(temp).value()
+  auto name = *std::move(temp)
 #define KLOCK_TRY(name, expression) KLOCK_TRY_IMPL(KLOCK_CONCAT(try_, __LINE__), name, expression)
 #define KLOCK_CHECK(expression)                                                                  \
   do {                                                                                           \

@@ -34,6 +34,8 @@ klock_fault_test(postgres_scripts klock --store postgres --contenders scripts --
 klock_fault_test(postgres_pools klock --store postgres --contenders pools --holds 40 --limit 400)
 klock_fault_test(postgres_newest klock --store postgres --contenders newest --holds 30 --limit 400)
 
+add_custom_target(klock_bugs)  # the build preset deep has it
+
 # klock_fault_bug(NAME SOURCE STORE): klock with bugs/NAME.patch in SOURCE, which breaks exclusion. Only that file is compiled:
 # of what it defines the linker takes the first, which is here, and the rest from the rooms.
 function(klock_fault_bug name source store)
@@ -42,8 +44,10 @@ function(klock_fault_bug name source store)
   set(patch ${CMAKE_CURRENT_SOURCE_DIR}/bugs/${name}.patch)
   add_custom_command(OUTPUT ${patched} DEPENDS ${original} ${patch}
                      COMMAND ${KLOCK_PATCH} --quiet --output=${patched} ${original} ${patch})
-  add_executable(klock_bug_${name} ${PROJECT_SOURCE_DIR}/src/main.cpp ${patched})
-  target_link_libraries(klock_bug_${name} PRIVATE klock_cli)
+  add_executable(klock_bug_${name} EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/src/main.cpp ${patched})
+  add_dependencies(klock_bugs klock_bug_${name})
+  target_precompile_headers(klock_bug_${name} REUSE_FROM klock_test_headers)
+  target_link_libraries(klock_bug_${name} PRIVATE klock_cli GTest::gtest)
   target_link_options(klock_bug_${name} PRIVATE -Wl,--strip-debug,--allow-multiple-definition)
   # Without faults that would only take the place of those that show these bugs.
   klock_fault_test(finds_${name} klock_bug_${name} --store ${store} --finds exclusion --limit 500

@@ -49,7 +49,7 @@ def build(scratch):
     commands = json.loads((BUILD / "compile_commands.json").read_text())
     usual = shlex.split(next(one["command"] for one in commands if "/klock_commands.dir/" in one["command"]))
     compiler, *flags = usual[:usual.index("-o")]
-    flags += ["-O0", "-g0", "-U_FORTIFY_SOURCE"]
+    flags += ["-g0"]
     subprocess.run([compiler, "-I.", *flags, "-c", "new.cpp"], cwd=scratch, check=True, timeout=300)
     (linker, *words), directory = link_command()
     words[words.index("-o") + 1] = scratch / "bin/klock"

@@ -118,9 +118,11 @@ def make_klock(klock_path, tmp_path, request, make_redis, postgres_servers):  # 
     yield make
     for klock in made:
         klock.end_all()
+    if not (left := marked(mark)):
+        return
     try:
         if getattr(request.node, "passed", False):
-            wait_until(lambda: not marked(mark), what=f"nothing left over, now {marked(mark)}")
+            wait_until(lambda: not marked(mark), what=f"nothing left over, now {left}")
     finally:
         for process in marked(mark):
             os.kill(process.pid, signal.SIGKILL)

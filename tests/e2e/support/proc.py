@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: MIT
 """Looks at processes through /proc, and waits for things with a deadline."""
-import glob
 import os
 import signal
 import time
@@ -25,10 +24,11 @@ def wait_until(condition, timeout=5.0, what="the condition", pause=0.005):
 def holds_for(condition, seconds):
     """True if `condition()` is true at every look during `seconds`."""
     end = time.monotonic() + seconds
-    while time.monotonic() < end:
+    while (begun := time.monotonic()) < end:
         if not condition():
             return False
-        time.sleep(0.005)
+        # A look that starts klock would otherwise keep a processor busy.
+        time.sleep(min(max(0.005, 4 * (time.monotonic() - begun)), 0.05))
     return True
 
 
@@ -42,19 +42,24 @@ class Process(NamedTuple):
 
 
 def process(pid):
-    try:
-        with open(f"/proc/{pid}/stat", "rb") as file:
-            text = file.read().decode(errors="replace")
-    except OSError:
+    text = memory_of(pid, "stat").decode(errors="replace")
+    if not text:
         return None
     head, tail = text.split("(", 1)[1].rsplit(")", 1)
-    state, ppid, pgrp, session = tail.split()[:4]
+    state, ppid, pgrp, session = tail.split(None, 4)[:4]
     return Process(int(pid), head, state, int(ppid), int(pgrp), int(session))
 
 
+def _living(pids):
+    return [p for p in map(process, pids) if p and p.state not in "ZX"]
+
+
+def _all_pids():
+    return filter(str.isdigit, os.listdir("/proc"))
+
+
 def processes():
-    found = (process(name) for name in os.listdir("/proc") if name.isdigit())
-    return [p for p in found if p and p.state not in "ZX"]
+    return _living(_all_pids())
 
 
 def alive(pid):
@@ -62,21 +67,27 @@ def alive(pid):
     return p is not None and p.state not in "ZX"
 
 
+def _threads(pid):
+    try:
+        return os.listdir(f"/proc/{pid}/task")
+    except OSError:
+        return []
+
+
 def is_frozen(pid):
     """Whether no thread of the process can run."""
-    threads = (process(os.path.basename(path)) for path in glob.glob(f"/proc/{pid}/task/*"))
-    return all(thread is None or thread.state in "TtZX" for thread in threads)
+    return all(thread.state in "Tt" for thread in _living(_threads(pid)))
 
 
 def children(pid):
-    return [p for p in processes() if p.ppid == pid]
+    lists = (memory_of(pid, f"task/{thread}/children") for thread in _threads(pid))
+    return _living(sorted(int(child) for listed in lists for child in listed.split()))
 
 
 def descendants(pid):
-    everyone, found, todo = processes(), [], [pid]
+    found, todo = [], [pid]
     while todo:
-        parent = todo.pop()
-        mine = [p for p in everyone if p.ppid == parent]
+        mine = children(todo.pop())
         found += mine
         todo += [p.pid for p in mine]
     return found
@@ -99,15 +110,7 @@ def command_of(klock_pid):
 
 def marked(mark):
     """Live processes that were started with `mark` in their environment, and those that descend from them."""
-    found = []
-    for p in processes():
-        try:
-            with open(f"/proc/{p.pid}/environ", "rb") as file:
-                if mark.encode() in file.read():
-                    found.append(p)
-        except OSError:
-            pass
-    return found
+    return _living(pid for pid in _all_pids() if mark.encode() in memory_of(pid, "environ"))
 
 
 def wipe_out(running):
@@ -135,7 +138,7 @@ def close_terminal(tty):
 def memory_of(pid, name):
     """A raw file of /proc/PID, empty when the process is gone."""
     try:
-        with open(f"/proc/{pid}/{name}", "rb") as file:
+        with open(f"/proc/{pid}/{name}", "rb", buffering=0) as file:
             return file.read()
     except OSError:
         return b""

@@ -3,7 +3,7 @@
 import os
 import subprocess
 
-from .proc import processes, memory_of, wait_until
+from .proc import marked, wait_until
 
 POSIX = {"bash": ["bash"], "dash": ["dash"], "zsh": ["zsh", "-f"], "mksh": ["mksh"], "ksh93": ["ksh93"]}
 FISH = ["fish", "--no-config"]
@@ -49,8 +49,7 @@ def finish(script):
 
 def keepers(klock):
     """The keepers of what was started with this klock."""
-    found = [p.pid for p in processes() if p.comm == "klock-keeper"]
-    return [pid for pid in found if klock.mark.encode() in memory_of(pid, "environ")]
+    return [p.pid for p in marked(klock.mark) if p.comm == "klock-keeper"]
 
 
 def keeper(klock):

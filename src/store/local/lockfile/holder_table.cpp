@@ -136,7 +136,9 @@ Result<std::optional<HolderIndex>> take_index(LockFile& file, Mode mode, std::si
                                    ? static_cast<HolderIndex>(order.at(static_cast<std::size_t>(count)))
                                    : reader_number(count);
     const HolderIndex index = index_at(mode, number);
-    if (is_reserved(file, index)) continue;
+    // The kernel finds a holder's byte sooner than it rules out a record in byte locks, which takes a walk
+    // through the locks of all holders.
+    if ((count > 0 && has_holder(file, index).value_or(false)) || is_reserved(file, index)) continue;
     KLOCK_TRY(taken, file.try_lock_index(index));
     if (!taken) continue;
     // Check for joined runs only after locking the index: a joining run locks its `join` byte first and then

@@ -41,7 +41,7 @@ Result<Wake> PostgresBackend::wait(Instant until, Interrupt interrupt) {
 }
 
 // The application needs connections too.
-std::size_t PostgresBackend::connected_holders() const {
+std::size_t PostgresBackend::kept_connections() const {
   return std::max<std::size_t>(database_.max_connections() / 3, 1);
 }
 

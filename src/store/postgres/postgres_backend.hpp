@@ -21,7 +21,7 @@ class PostgresBackend final : public rules::Backend {
   Result<Wake> wait(Instant until, Interrupt interrupt) override;
 
   void disconnect() override { database_.disconnect(); }
-  std::size_t connected_holders() const override;
+  std::size_t kept_connections() const override;
   void finish(Limits limits) override;
 
   Database& database() { return database_; }

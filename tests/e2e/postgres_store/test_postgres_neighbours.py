@@ -161,3 +161,24 @@ def test_following_the_log_misses_no_event_that_commits_late(on_postgres, postgr
                   "replace(data, 'early', 'late') FROM klock.events ORDER BY id LIMIT 1")
     wait_until(lambda: '"late"' in follower.out, what="the late event")
     assert len(follower.out.splitlines()) == 5
+
+
+def test_waiters_leave_the_job_some_connections_of_its_role(on_postgres, postgres, sections):
+    postgres.psql("ALTER ROLE app CONNECTION LIMIT 6")
+    holder = on_postgres.hold("n")
+    waiters = on_postgres.queue("n", 7, *sections.command("{}"))
+    wait_until(lambda: postgres.sessions() <= 3, what="the holder and two waiters stay connected")
+    holder.send(signal.SIGTERM)
+    assert [waiter.wait(30) for waiter in waiters] == [0] * 7 and len(sections.check()) == 7
+
+
+def test_the_first_run_does_not_stop_logical_replication(make_postgres, make_klock):
+    server = make_postgres({"wal_level": "logical"})
+    klock = make_klock(server.url)
+    server.psql("CREATE PUBLICATION everything FOR ALL TABLES", "SELECT pg_create_logical_replication_slot('reports', 'pgoutput')")
+    done = klock.run("run", "n", "echo", "ran")
+    assert (done.status, done.out) == (77, "") and "on each subscriber" in done.err
+    assert "FOR ALL TABLES" in klock.run("doctor").out
+    assert server.psql("SELECT to_regnamespace('klock')") == ""
+    server.psql(klock.run("doctor", "--sql").out)
+    assert klock.run("run", "n", "true").status == 0 and "FOR ALL TABLES" not in klock.run("doctor").out

@@ -168,6 +168,11 @@ Verdict judge_tables(const Row& row) {
                  "ALTER TABLE ... SET LOGGED for each"};
 }
 
+Verdict judge_publication(const Row& row) {
+  if (row[0] != "t") return std::nullopt;
+  return Finding{Severity::danger, "", k_published, k_published_hint};
+}
+
 // A migration that hangs behind its framework's own lock looks like a fault of klock.
 constexpr char k_advisory_sql[] =
     "SELECT left(string_agg(DISTINCT pid::text, ', '), 100) FROM pg_locks WHERE locktype = 'advisory' AND "
@@ -196,6 +201,8 @@ std::vector<CatalogueCheck> catalogue_checks() {
           {"connections", k_connections_sql, 3, judge_connections},
           {"advisory locks", k_advisory_sql, 1, judge_advisory},
           {"permissions", permissions_sql(), 4, judge_permissions},
+          {"publication", of_tables(std::string("bool_or(c.oid IS NULL) AND ") + k_publishes_new_tables), 1,
+           judge_publication},
           {"tables", tables_sql(), 2, judge_tables}};
 }
 

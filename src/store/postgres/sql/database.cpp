@@ -41,19 +41,24 @@ enum Fact : std::size_t {
   now_us,
   is_read_only,
   backend_pid,
-  most_connections,
   server_version,
-  schema_version
+  schema_version,
+  most_connections  // only in the first read
 };
 
 std::string facts_with(std::string_view version) {
   return std::string("SELECT ") + k_now_us +
          ", pg_is_in_recovery() OR current_setting('transaction_read_only') = 'on', pg_backend_pid(), "
-         "current_setting('max_connections'), current_setting('server_version_num'), " +
+         "current_setting('server_version_num'), " +
          std::string(version);
 }
 
 constexpr std::string_view k_stored_version = "(SELECT max(version) FROM klock.version)";
+
+constexpr char k_connection_limit[] =
+    ", least(current_setting('max_connections')::int, "
+    "(SELECT nullif(rolconnlimit, -1) FROM pg_roles WHERE rolname = session_user), "
+    "(SELECT nullif(datconnlimit, -1) FROM pg_database WHERE datname = current_database()))";
 
 std::string plan_name(std::size_t index) {
   return "klock_" + std::to_string(index);
@@ -144,7 +149,6 @@ Status Database::check_server(const Row& facts) {
   is_pooled_ =
       connection_.is_open() && connection_.login_facts().backend_pid != number_at(facts, backend_pid);
   can_prepare_ = can_prepare_ && number_at(facts, server_version) >= k_first_with_plan_cache_mode;
-  max_connections_ = static_cast<std::size_t>(number_at(facts, most_connections));
   if (number_at(facts, schema_version) > k_schema_version)
     return failure(ErrorKind::protocol,
                    "the schema klock has version " + facts.at(schema_version) +
@@ -160,8 +164,10 @@ Status Database::check_server(const Row& facts) {
 }
 
 Result<Snapshot> Database::read_unchecked(const Statement& query, Limits limits) {
-  KLOCK_TRY(results, run({{facts_with(k_stored_version)}, query}, true, limits));
+  const char* const limit = max_connections_ ? "" : k_connection_limit;
+  KLOCK_TRY(results, run({{facts_with(k_stored_version) + limit}, query}, true, limits));
   const Row& facts = results.at(results.size() - 2).at(0);
+  if (!max_connections_) max_connections_ = static_cast<std::size_t>(number_at(facts, most_connections));
   KLOCK_CHECK(check_server(facts));
   lacks_schema_ = false;
   return Snapshot{std::move(results.back()), Time(number_at(facts, now_us)), sent_, BootClock::now()};
@@ -198,10 +204,11 @@ Status Database::check_version(Limits limits) {
 // right on the database even if the schema exists, which a user who was given the schema does not have.
 Status Database::create_schema(Limits limits) {
   const Statement look{
-      "SELECT to_regnamespace('klock') IS NULL, nullif(pg_get_userbyid(datdba), current_user) "
-      "FROM pg_database WHERE datname = current_database()"};
+      "SELECT to_regnamespace('klock') IS NULL, nullif(pg_get_userbyid(datdba), current_user), " +
+      std::string(k_publishes_new_tables) + " FROM pg_database WHERE datname = current_database()"};
   KLOCK_TRY(found, run({look}, true, limits));
   const Row& facts = found.back().at(0);
+  if (facts.at(2) == "t") return failure(ErrorKind::refused, k_published, k_published_hint);
   const std::string_view schema = facts.at(0) == "t" ? k_create_schema : std::string_view();
   // The owner of the database makes its backups, and pg_dump fails at a schema that it may not read.
   const std::string grants = facts.at(1).empty() ? "" : grants_for(facts.at(1));
@@ -219,8 +226,9 @@ Status Database::create_schema(Limits limits) {
 Result<Rows> Database::write(const Statement& statement, Commit commit, Limits limits) {
   auto rows = write_or_create(statement, commit, limits);
   if (rows || rows.error().kind != ErrorKind::unreachable || BootClock::now() < limits.deadline) return rows;
-  return failure(ErrorKind::not_ready, "the server answers, but has not confirmed a write in time",
-                 "is its synchronous standby down, or its disk slow? klock doctor may tell");
+  return failure(
+      ErrorKind::not_ready, "the server has answered, but has not confirmed a write in time",
+      "is the network down, its synchronous standby away, or its disk slow? klock doctor may tell");
 }
 
 Result<Rows> Database::write_or_create(const Statement& statement, Commit commit, Limits limits) {

@@ -56,7 +56,8 @@ class Database {
   bool is_listening() const { return is_listening_ && connection_.is_open(); }
   Result<Wake> wait(Instant until, Interrupt interrupt);
   void disconnect() { connection_.close(); }
-  std::size_t max_connections() const { return max_connections_; }  // known after a read
+  // The lowest of the limits of the server, the role and the database; 0 until a read has found the tables.
+  std::size_t max_connections() const { return max_connections_.value_or(0); }
 
  private:
   Statement with_plan(Statement statement) const;
@@ -77,7 +78,7 @@ class Database {
   bool can_prepare_ = true;
   bool is_pooled_ = false;
   bool lacks_schema_ = false;  // as the last read has found
-  std::size_t max_connections_ = 0;
+  std::optional<std::size_t> max_connections_;
   Instant sent_{};
   Duration request_time_{};  // of the last request
 };

@@ -14,6 +14,16 @@ inline constexpr int k_schema_version = 1;
 // An SQL expression: the time at which the server has received the request.
 inline constexpr char k_now_us[] = "(extract(epoch FROM statement_timestamp()) * 1000000)::bigint";
 
+// An SQL expression: whether new tables are published to a subscriber. A subscriber that lacks a published
+// table stops replicating at the first change to that table.
+inline constexpr char k_publishes_new_tables[] =
+    "(EXISTS (SELECT FROM pg_publication WHERE puballtables) AND EXISTS (SELECT FROM pg_replication_slots "
+    "WHERE plugin = 'pgoutput' AND database = current_database()))";
+inline constexpr char k_published[] =
+    "klock's tables are missing, and new tables would stop the subscribers of a publication FOR ALL TABLES";
+inline constexpr char k_published_hint[] =
+    "run the SQL that klock doctor --sql prints on each subscriber, and then on this database";
+
 // Both texts leave alone what exists already.
 inline constexpr std::string_view k_create_schema = "CREATE SCHEMA IF NOT EXISTS klock;\n";
 std::string_view create_tables();

@@ -51,8 +51,9 @@ class Backend {
   virtual Result<Wake> wait(Instant until, Interrupt interrupt) = 0;
 
   virtual void disconnect() = 0;
-  // How many holders of one lock may keep their connections between two renewals. Known after a read.
-  virtual std::size_t connected_holders() const = 0;
+  // How many holders of one lock, and how many of its waiters, may keep their connections between two
+  // requests. Known after a read.
+  virtual std::size_t kept_connections() const = 0;
 
   // Disconnects a client that is done with its lock. Now and then it removes old data first.
   virtual void finish(Limits limits) = 0;

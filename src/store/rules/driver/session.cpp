@@ -71,7 +71,10 @@ Result<Attempt> Session::attempt(bool enqueue, Instant deadline, Interrupt inter
     Lease* const lease = reply ? std::get_if<Lease>(&*reply) : nullptr;
     if (lease == nullptr) {
       if (!is_waiting()) backend_->finish({deadline, interrupt});
-      if (is_waiting() && caller_.memory.own->asleep) backend_->disconnect();
+      const Busy* const busy = reply ? std::get_if<Busy>(&*reply) : nullptr;
+      if (is_waiting() && busy != nullptr &&
+          (caller_.memory.own->asleep || busy->ahead >= backend_->kept_connections()))
+        backend_->disconnect();
       return reply;
     }
     // A slow answer may have left too little of the lease to start a command. The next try renews the lease.
@@ -123,7 +126,7 @@ Result<Renewal> Session::try_renewal(Extend extend, Limits limits) {
 
 Result<Wake> Session::wait_for_change(Instant until, Interrupt interrupt) {
   if (is_waiting() || !caller_.memory.own) return backend_->wait(until, interrupt);
-  if (caller_.memory.other_holders >= backend_->connected_holders()) {
+  if (caller_.memory.other_holders >= backend_->kept_connections()) {
     // This holder hears of a stop request at its next renewal.
     backend_->disconnect();
     return backend_->wait(until, interrupt);

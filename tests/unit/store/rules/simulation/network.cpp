@@ -100,7 +100,7 @@ class Connection final : public rules::Backend {
     if (std::exchange(is_listening_, false)) network_.listeners.erase(listens_for_);
     is_woken_ = false;
   }
-  std::size_t connected_holders() const override { return 3; }
+  std::size_t kept_connections() const override { return 3; }
   void finish(rules::Limits /*limits*/) override { disconnect(); }
 
  private:

@@ -284,6 +284,12 @@ def test_what_is_no_lock_file_is_refused_to_others(host):
     assert done.status == 77 and FILE in done.err
 
 
+def test_a_directory_that_only_root_may_write_gets_a_warning(host):
+    shell(host.root, "mkdir -m 755 /run/lock/klock.all")
+    done = host.daemon.run("run", "n", "true")
+    assert done.status == 0 and "other users are not excluded" in done.err
+
+
 def test_where_the_directory_cannot_be_made_that_is_told(host):
     def finding():
         found = json.loads(host.daemon.run("doctor", "--json").out)

@@ -80,7 +80,7 @@ Status CrossUserLock::open(Want want) {
   directory_ = open_cross_user_directory(AT_FDCWD, directory_path_, want);
   if (!directory_) return is_closed_to_us(errno) ? Status() : cross_user_failure(directory_path_, errno);
   file_ = open_cross_user_file(directory_.get(), name_, want);
-  if (want == Want::make) read_only_ = !file_ && errno == EROFS;
+  if (want == Want::make) denial_ = !file_ && (errno == EROFS || errno == EACCES) ? errno : 0;
   if (file_ || is_closed_to_us(errno) || (errno == EEXIST && want == Want::existing)) return {};
   return cross_user_failure(path_, errno);
 }

@@ -38,8 +38,9 @@ class CrossUserLock {
   CrossUserLock(std::string directory, const std::string& file_name);
 
   const std::string& path() const { return path_; }
-  // Whether the last take() found the directory mounted read-only, so that our hold excludes no other user.
-  bool is_read_only() const { return read_only_; }
+  // If the last take() found the directory but could not use it, our hold excludes no other user. Returns the
+  // errno of that failure, or 0.
+  int denial() const { return denial_; }
   // Our lock lasts until leave(), or until the last copy of this descriptor is closed. -1: we hold nothing.
   int fd() const { return me_ ? file_.get() : -1; }
 
@@ -123,7 +124,7 @@ class CrossUserLock {
   Fd directory_;
   Fd file_;  // stays open while we wait, because closing it would wake the other waiters
   Fd slot_;
-  bool read_only_ = false;
+  int denial_ = 0;
   bool may_guess_ = false;                 // true until the first try of a take()
   std::optional<PublicHold> me_;           // our hold; nullopt: we hold nothing
   std::optional<PublicHold> reservation_;  // the reservation that we have made during this hold

@@ -127,11 +127,11 @@ Result<bool> Admission::is_joined(const LockFile& file) const {
 Result<Step> Admission::exclude_other_users() {
   KLOCK_TRY(taken, state_.cross_user->take(local_->as_public_hold(state_.record)));
   if (!taken) return Step::no_room;
-  if (state_.cross_user->is_read_only())
-    state_.lease->gap =
-        Error{ErrorKind::refused,
-              "other users are not excluded, as " + local_->directory->cross_user() + " is read-only here",
-              k_make_writable};
+  if (const int code = state_.cross_user->denial(); code != 0)
+    state_.lease->gap = Error{ErrorKind::refused,
+                              "other users are not excluded, as " + local_->directory->cross_user() +
+                                  (code == EROFS ? " is read-only here" : " is not writable for this user"),
+                              code == EROFS ? k_make_writable : "klock doctor tells how to mend that"};
   if (!local_->claim.detached) return Step::held;
   auto reserved = state_.cross_user->reserve(state_.record.id, state_.lease->deadline, false);
   if (reserved) return Step::held;

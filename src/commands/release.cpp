@@ -16,6 +16,14 @@
 namespace klock {
 namespace {
 
+// Returns false if the keeper has not ended in the time that it may need to stop a step and to release.
+bool await_keeper(const ProcessHandle& keeper, const Settings& settings) {
+  const Instant limit = store_deadline(settings) + settings.kill_after.value;
+  while (!keeper.has_ended() && BootClock::now() < limit)
+    wait_ready(keeper.fd(), POLLIN, std::min(limit, keeper.look()), {});
+  return keeper.has_ended();
+}
+
 // Whether our parent is a non-interactive shell with another live child that does not look like a background
 // job.
 bool has_foreground_sibling() {
@@ -36,18 +44,16 @@ bool release_through_keeper(const ScriptHold& held, const Renewal& renewal) {
   if (state == nullptr || !(state->stop ? !state->stop->released : has_foreground_sibling())) return false;
   const std::vector<ProcessHandle> keepers = end_keepers(held.token.token.id());
   if (keepers.empty()) return false;
-  const ProcessHandle& keeper = keepers.front();
-  const Instant limit = store_deadline(held.context.settings) + held.context.settings.kill_after.value;
-  while (!keeper.has_ended() && BootClock::now() < limit)
-    wait_ready(keeper.fd(), POLLIN, std::min(limit, keeper.look()), {});
-  if (!keeper.has_ended())
+  if (!await_keeper(keepers.front(), held.context.settings))
     held.context.say.tell(
         held.message("a step of the script still runs", "the lock is released when that step has ended"));
   return true;
 }
 
 Result<int> release_hold(const ScriptHold& held) {
-  if (held.token.fallback == Fallback::unlocked) end_keepers(held.token.token.id());
+  if (held.token.fallback == Fallback::unlocked)
+    for (const ProcessHandle& keeper : end_keepers(held.token.token.id()))
+      await_keeper(keeper, held.context.settings);
   // The confirmation and the release share one deadline. An error of the confirmation is ignored, because the
   // release reports a lasting error too.
   const Instant deadline = store_deadline(held.context.settings);

@@ -85,10 +85,6 @@ bool waits_for_a_child(const ProcessFacts& process) {
 }
 
 bool captures_output_of(const ProcessFacts& shell, const ProcessFacts& child) {
-  const auto pipe_at = [](const std::string& path) {
-    struct stat info {};
-    return stat(path.c_str(), &info) == 0 && S_ISFIFO(info.st_mode) ? info.st_ino : 0;
-  };
   if (read_small_file(shell.path("wchan"), 64).find("pipe_") == std::string::npos) return false;
   // A shell that reads the pipe as its standard input may leave its loop before the child has ended.
   const ino_t output = pipe_at(child.path("fd/1"));

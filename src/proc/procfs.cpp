@@ -104,4 +104,13 @@ bool any_descriptor(pid_t pid, const std::function<bool(const std::string& path)
   return false;
 }
 
+bool shares_cgroup(pid_t pid) {
+  return read_small_file(in_proc(pid, "cgroup"), 4096) == read_small_file("/proc/self/cgroup", 4096);
+}
+
+ino_t pipe_at(const std::string& path) {
+  struct stat info {};
+  return stat(path.c_str(), &info) == 0 && S_ISFIFO(info.st_mode) ? info.st_ino : 0;
+}
+
 }  // namespace klock

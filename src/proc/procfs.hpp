@@ -59,4 +59,10 @@ class ProcessTree {
 // first match. False if nothing matches, or if we may not inspect the process.
 bool any_descriptor(pid_t pid, const std::function<bool(const std::string& path)>& matches);
 
+// Whether process `pid` is in the same control groups as we are.
+bool shares_cgroup(pid_t pid);
+
+// The inode of the pipe that `path` leads to, such as /proc/PID/fd/1; 0 if it leads to no pipe.
+ino_t pipe_at(const std::string& path);
+
 }  // namespace klock

@@ -8,6 +8,7 @@
 #include "holder/hold_label.hpp"
 #include "lease/renewer.hpp"
 #include "proc/process_kind.hpp"
+#include "proc/procfs.hpp"
 #include "util/exit_status.hpp"
 #include "util/files/descriptors.hpp"
 #include "util/system_calls.hpp"
@@ -108,10 +109,18 @@ class Keeper {
   void on_terminate() {
     signalfd_siginfo signal{};
     const bool is_read = read(terminate_.get(), &signal, sizeof signal) == sizeof signal;
-    const auto sender = is_read ? facts_of(static_cast<pid_t>(signal.ssi_pid)) : std::nullopt;
+    const auto sender_pid = static_cast<pid_t>(signal.ssi_pid);
+    const auto sender = is_read ? facts_of(sender_pid) : std::nullopt;
+    // A service manager sends TERM to all processes of a service. The script may still have to tidy up, and
+    // to release.
+    if (work_.may_release() && sender && is_init(*sender) && shares_cgroup(work_.main_process())) return;
     terminate_.reset();
     if (!work_.may_release()) return stop("the keeper was sent TERM");
-    on_release(sender && is_klock(*sender) ? "klock release" : "the keeper was ended by TERM");
+    if (sender && is_klock(*sender)) return on_release("klock release");
+    // A sender that lives but is hidden may be a `klock release`, which waits for us.
+    const bool is_known = sender || (kill(sender_pid, 0) != 0 && errno == ESRCH);
+    if (is_known && !stop_) tell("the keeper was ended by TERM", "the script goes on without the lock");
+    on_release("the keeper was ended by TERM");
   }
 
   // Handles a request to release. Releases and exits at once, unless a stop is under way or

@@ -55,11 +55,20 @@ Result<ProcessFacts> caller_without_reader(const std::vector<ProcessFacts>& ance
   return no_calling_shell("none of the processes that called klock reads its output");
 }
 
+// Whether `shell` is the subshell that bash makes for `error=$(klock acquire NAME 2>&1 >/dev/null)`. It ends
+// with us, and our output, which would reveal that, is dropped.
+bool only_catches_our_messages(const ProcessFacts& shell) {
+  const ino_t ours = pipe_at("/proc/self/fd/2");
+  return shell.only_forked && ours != 0 && ours == pipe_at(shell.path("fd/1")) &&
+         ours != pipe_at(shell.path("fd/2"));
+}
+
 Result<ProcessFacts> find_caller(const std::vector<ProcessFacts>& ancestors) {
   const OutputReader reader = find_output_reader(ancestors);
   if (reader.ancestor) return caller_below(ancestors, *reader.ancestor);
   if (reader.is_piped) return caller_without_reader(ancestors);
-  const auto caller = std::find_if_not(ancestors.begin(), ancestors.end(), is_wrapper);
+  const auto caller = std::ranges::find_if_not(
+      ancestors, [](const auto& one) { return is_wrapper(one) || only_catches_our_messages(one); });
   if (caller == ancestors.end()) return no_calling_shell("the calling process cannot be seen from here");
   return *caller;
 }

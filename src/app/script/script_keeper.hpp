@@ -10,8 +10,9 @@
 
 namespace klock {
 
-// The hold lasts until the shell ends, somebody releases it by its token, or the keeper gets SIGTERM. A stop
-// reaches the shell, the children that the shell has started since it acquired, and their descendants.
+// The hold lasts until the shell ends, somebody releases it by its token, or the keeper gets SIGTERM from
+// anybody but init. A stop reaches the shell, the children that the shell has started since it acquired, and
+// their descendants.
 class ScriptKeeper {
  public:
   // Forks the keeper, and blocks until the keeper has closed all of the shell's descriptors. In a stop the

@@ -91,7 +91,17 @@ def test_term_to_the_keeper_releases(store):
     script = shells.hold(store, "n")
     os.kill(shells.keeper(store), signal.SIGTERM)
     wait_until(lambda: store.is_free("n"), what="released")
-    assert shells.finish(script) == 0
+    assert shells.finish(script) == 0 and "goes on without the lock" in script.err
+
+
+def test_a_script_keeps_its_lock_while_systemd_stops_it(store):
+    script = shells.hold(store, "n")
+    os.symlink("/bin/sh", f"{store.directory}/systemd")
+    manager = store.start_program("./systemd", "-c", f"kill {shells.keeper(store)}; echo sent; read x", stdin=subprocess.PIPE)
+    wait_until(lambda: manager.out, what="TERM is sent")
+    assert holds_for(lambda: not store.is_free("n"), 0.5)
+    assert shells.finish(script) == 0 and script.err == ""
+    wait_until(lambda: store.is_free("n"), what="released")
 
 
 def test_other_signals_are_nothing_to_the_keeper(store):

@@ -119,3 +119,11 @@ def test_text_that_a_program_has_handed_on_fails(on_local, shell, text):
 def test_the_owner_may_hand_the_text_to_another_shell(on_local, other):
     script = shells.run(on_local, f"""l=$(klock acquire n); {other} -ec "$l"' echo $KLOCK_NAME'; exit""")
     assert (script.status, script.out, script.err) == (0, "n\n", "")
+
+
+@pytest.mark.parametrize("shell", shells.POSIX)
+def test_a_script_that_catches_only_the_messages_owns_the_hold(on_local, shell):
+    script = shells.start(on_local, "error=$(klock acquire n 2>&1 >/dev/null) || exit; echo up; read x; true", shell)
+    wait_until(lambda: script.out, what="acquired")
+    assert [holder["pid"] for holder in on_local.state("n")["holders"]] == [script.pid]
+    assert shells.finish(script) == 0

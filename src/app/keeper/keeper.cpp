@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "app/keeper/keeper.hpp"
 
+#include "app/acquire/release_rounds.hpp"
 #include "app/keeper/caller_stderr.hpp"
 #include "app/keeper/keeper_process.hpp"
 #include "app/lease_advice.hpp"
@@ -209,9 +210,17 @@ class Keeper {
   }
 
   void release(const std::string& why, Instant limit) {
-    const auto released = options_.hold.release({EventKind::released, why, options_.succeeded}, limit, {});
-    const bool was_gone =
-        released && (released->status == Released::gone || released->status == Released::not_mine);
+    Result<ReleaseResult> released;
+    int tries = 0;
+    release_in_rounds(1, limit, [&](std::size_t, Instant until) {
+      ++tries;
+      released =
+          options_.hold.release({EventKind::released, why, options_.succeeded}, std::min(until, limit), {});
+      return !needs_another_round(released, until, limit);
+    });
+    // An earlier try may have ended the hold without our seeing the reply.
+    const bool was_gone = tries == 1 && released &&
+                          (released->status == Released::gone || released->status == Released::not_mine);
     // Do not warn if the release has found a stop request: then somebody has ended the hold on purpose.
     if (was_gone && !released->stop && !stop_ && options_.context.store->capabilities().leases)
       tell("the lock turned out to be lost before its release",

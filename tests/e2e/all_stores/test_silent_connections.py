@@ -1,0 +1,58 @@
+# SPDX-License-Identifier: MIT
+"""After a failover or the restart of a firewall, old connections drop everything while new ones work."""
+import socket
+import subprocess
+import threading
+
+import pytest
+from support import shells
+from support.proc import wait_until
+from support.servers import FalseServer
+
+
+class Firewall(FalseServer):
+    def __init__(self, port):
+        self._port, self._generation = port, 0
+        super().__init__(self._pass)
+
+    def forget_connections(self):
+        self._generation += 1
+
+    def _pass(self, client):
+        with socket.create_connection(("127.0.0.1", self._port)) as upstream:
+            threading.Thread(target=self._pump, args=(upstream, client, self._generation), daemon=True).start()
+            self._pump(client, upstream, self._generation)
+
+    def _pump(self, source, target, generation):
+        try:
+            while data := source.recv(65536):
+                if generation == self._generation:
+                    target.sendall(data)
+        except OSError:
+            pass
+
+
+@pytest.fixture(params=["redis", "postgres"])
+def walled(request, make_klock):
+    """A klock that reaches its store through `.firewall`."""
+    server = request.getfixturevalue(request.param)
+    with Firewall(server.port) as firewall:
+        klock = make_klock(server.url.replace(f":{server.port}", f":{firewall.port}"))
+        klock.firewall = firewall
+        yield klock
+
+
+def test_a_run_releases_over_a_new_connection(walled):
+    run = walled.hold("n", "--ttl", "1h", "--once", "k", command="cat", stdin=subprocess.PIPE)
+    walled.firewall.forget_connections()
+    run.popen.stdin.close()
+    assert (run.wait(20), run.err) == (0, "")
+    assert walled.is_free("n") and walled.run("once", "show", "n", "k").status == 0
+
+
+def test_a_keeper_releases_over_a_new_connection(walled):
+    script = shells.hold(walled, "--ttl 1h n")
+    wait_until(lambda: walled.firewall.connections > 1, timeout=15, what="the keeper has connected")
+    walled.firewall.forget_connections()
+    assert shells.finish(script) == 0
+    wait_until(lambda: walled.is_free("n"), timeout=20, what="the release")

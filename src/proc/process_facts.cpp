@@ -78,6 +78,13 @@ std::vector<ProcessFacts> all_children(pid_t parent) {
   return children;
 }
 
+std::vector<ProcessFacts> all_descendants(pid_t ancestor) {
+  std::vector<ProcessFacts> found = all_children(ancestor);
+  for (std::size_t i = 0; i < found.size(); ++i)  // NOLINT(modernize-loop-convert): the list grows
+    for (ProcessFacts& child : all_children(found[i].pid)) found.push_back(std::move(child));
+  return found;
+}
+
 bool is_same_process(const ProcessFacts& one, const ProcessFacts& other) {
   return one.pid == other.pid && (one.state == 0 || other.state == 0 || one.started == other.started);
 }

@@ -46,6 +46,8 @@ std::vector<ProcessFacts> child_processes(const ProcessFacts& parent);
 // Like child_processes(), but includes the children that /proc hides (hidepid). Of a hidden child only the
 // pid and the parent are known. Empty if /proc belongs to another pid namespace.
 std::vector<ProcessFacts> all_children(pid_t parent);
+// Applies all_children() to all generations. Parents come before their children.
+std::vector<ProcessFacts> all_descendants(pid_t ancestor);
 
 // Whether two snapshots are of the same process: the pid and the start time are equal. If /proc hid the
 // process when either snapshot was taken, only the pids are compared.

@@ -374,14 +374,15 @@ void Guard::on_child(const siginfo_t& info) {
 }
 
 // A script that somebody has killed leaves its current step behind, which must not outlive the lock. The
-// terminal's keys reach that step by themselves. With --tree, and with flock's file, it keeps the lock.
+// terminal's keys are no stop. With --tree, and with flock's file, it keeps the lock.
 void Guard::end_interrupted_steps() {
   const int signal = fatal_signal(status_);
   const bool is_key = !own_group_ && (signal == SIGINT || signal == SIGQUIT);
   if (signal == 0 || is_key || options_.tree || options_.spare_survivors) return;
-  if (cause_ != StopCause::none || asked_to_end_) return;
+  if (cause_ != StopCause::none) return;
+  // A hang-up may have killed the script before we had looked for its steps.
   all_.adopt_orphans();
-  forward(SIGTERM);
+  if (!asked_to_end_) forward(SIGTERM);
 }
 
 void Guard::reap(pid_t pid) const {

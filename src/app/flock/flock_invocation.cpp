@@ -63,11 +63,9 @@ bool is_being_taken(const FileLock& lock) {
   return !is_our_caller(lock.locker);
 }
 
-// Our living children, and their descendants, whose descriptors /proc hides.
+// Our living descendants whose descriptors /proc hides.
 std::vector<ProcessFacts> hidden_descendants() {
-  std::vector<ProcessFacts> found = all_children(getpid());
-  for (std::size_t i = 0; i < found.size(); ++i)  // NOLINT(modernize-loop-convert): the list grows
-    for (ProcessFacts& child : all_children(found[i].pid)) found.push_back(std::move(child));
+  std::vector<ProcessFacts> found = all_descendants(getpid());
   std::erase_if(found, [](auto& one) { return has_ended(one) || (one.state != 0 && !one.is_hidden()); });
   return found;
 }

@@ -64,6 +64,9 @@ Result<JobOutcome> run_command(Run& run, bool can_lose_lock) {
     static_cast<void>(run.locks->set_command_started(false));
     run.fallback.log_failure(describe_end(end));
   }
+  const int signal = fatal_signal(end.wait_status.value_or(0));
+  if ((signal == SIGINT || signal == SIGQUIT) && !run.plan.job.spare_survivors)
+    run.warn(warn_of_survivor(signal, run.locks->first().lease.acquired_at));
   return end;
 }
 

@@ -250,3 +250,25 @@ def test_terminal_that_goes_away_ends_the_command_and_frees_the_lock(store, term
     tty.ptyproc.fileobj.close()  # the hang-up; klock, the leader of the session, gets the HUP and nobody else does
     wait_until(lambda: store.is_free("n"), what="the lock is free")
     wait_until(lambda: not [p for p in marked(store.mark) if p.comm == "sleep"])
+
+
+def test_a_hang_up_ends_a_step_in_another_group_before_the_release(on_local, shell):
+    tty = shell(on_local)
+    tty.sendline(f"{on_local.path} run -k 0.2 n bash -c 'timeout 1000 sleep 1000; :'")
+    sleeps(on_local)
+    (waiter,) = on_local.queue("n", 1, "sh", "-c", f"grep -ls '^Name:.sleep' {' '.join(f'/proc/{p.pid}/status' for p in marked(on_local.mark))}"
+                               " | xargs -r grep -s '^State:.[^ZX]'; true")
+    tty.ptyproc.fileobj.close()
+    assert (waiter.wait(), waiter.out) == (0, "")
+
+
+@pytest.mark.parametrize("text, goes_on", [("sleep 1000 & wait", True), ("sleep 1000; :", False)])
+def test_ctrl_c_names_a_step_that_it_has_not_reached(on_local, shell, text, goes_on):
+    tty = shell(on_local)
+    tty.sendline(f"{on_local.path} run n sh -c '{text}'")
+    sleeps(on_local)
+    tty.sendintr()
+    tty.expect_exact("ready> ")
+    assert ("(sleep) goes on without the lock" in tty.before) == goes_on
+    for left in marked(on_local.mark):
+        os.kill(left.pid, signal.SIGKILL)

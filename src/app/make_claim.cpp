@@ -24,9 +24,10 @@ Result<std::string> chosen_group(const Setting<std::string>& group) {
 }
 
 // Returns the value of --wait-replicas. A value above 0 is an error if this kind of store cannot wait for
-// replicas.
+// replicas. But a value in a file is meant for the server, and not for the locks that stay on this host.
 Result<std::size_t> chosen_replicas(const Setting<std::size_t>& replicas, const Capabilities& store) {
   if (replicas.value == 0 || store.no_replicas == nullptr) return replicas.value;
+  if (replicas.from_file() && !store.leases) return 0;
   return failure(kind_of_mistake(replicas.origin), replicas.where + ": " + store.no_replicas);
 }
 

@@ -140,12 +140,12 @@ std::string advice_before_subcommand(const std::string& option, std::string_view
 
 bool is_long_with_one_dash(std::string_view word) {
   if (word.size() < 4 || word[1] == '-' || word[2] < 'a') return false;
-  if (word[1] == 'm' || word == "-help") return false;  // these are valid: -m with any text, and -h
+  if (word == "-help") return false;
   const std::string_view name = word.substr(1, word.find('=') - 1);
   const std::vector<const Option*> ours = all_options();
-  return std::any_of(ours.begin(), ours.end(), [=](const Option* option) { return option->name == name; }) ||
-         std::any_of(std::begin(k_option_habits), std::end(k_option_habits),
-                     [=](const OptionHabit& habit) { return has_item(habit.typed, name); });
+  if (std::ranges::any_of(ours, [=](const Option* option) { return option->name == name; })) return true;
+  return word[1] != 'm' && std::any_of(std::begin(k_option_habits), std::end(k_option_habits),
+                                       [=](const OptionHabit& habit) { return has_item(habit.typed, name); });
 }
 
 std::string unknown_option(const Syntax& syntax, const std::string& option,

@@ -12,8 +12,8 @@ namespace klock {
 
 // Whether `word` is a long option written with one dash, in the style of consul: `-timeout=5s`, `-wait`. Only
 // the names of klock's options and well-known names from other programs count, and only if the word has at
-// least four characters. `-help` and words that begin with `-m` never count, because they are valid uses of
-// -h and -m.
+// least four characters. `-help` does not count, nor does another program's option that begins with `-m`,
+// because these are valid uses of -h and -m.
 bool is_long_with_one_dash(std::string_view word);
 
 // The message for an unknown option, such as "unknown option '--wiat', did you mean '--wait'?". `words` is

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "config/settings.hpp"
 
+#include "config/misplaced_settings.hpp"
 #include "config/setting_table.hpp"
 #include "config/sources.hpp"
 #include "config/values/duration.hpp"
@@ -137,6 +138,8 @@ Result<Settings> load_settings(const RawValues& flags, std::string_view subcomma
   // locks of an existing service to another store.
   if (const std::string why = settings.url_text.given() ? "" : why_user_file_is_skipped(flags); !why.empty())
     settings.warnings.push_back("warning: " + why + "; set HOME or KLOCK_CONFIG");
+  for (std::string& warning : misplaced_settings(values, subcommand))
+    settings.warnings.push_back(std::move(warning));
   fit_waiting(settings, subcommand);
   fit_kill_after(settings);
   return settings;

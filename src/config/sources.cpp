@@ -80,8 +80,14 @@ Status add_named_file(const Setting<std::string>& path, RawValues& values) {
   if (path.value.empty()) return failure(ErrorKind::usage, path.where + ": the file name is empty");
   if (path.origin == Origin::flag)
     return add_file(path.value, Origin::user_file, Need::required, ErrorKind::usage, "", values);
-  return add_file(path.value, Origin::user_file, Need::required, ErrorKind::config, "check KLOCK_CONFIG",
-                  values);
+  KLOCK_CHECK(add_file(path.value, Origin::user_file, Need::required, ErrorKind::config, "check KLOCK_CONFIG",
+                       values));
+  // A nested klock inherits the variable, but the outer one has emptied the pipe.
+  if (struct stat info{}; values.empty() && stat(path.value.c_str(), &info) == 0 && S_ISFIFO(info.st_mode) &&
+                          read_config_text(path.value) == "")
+    return failure(ErrorKind::config, "KLOCK_CONFIG names an empty pipe",
+                   "a pipe serves only one klock, so name a file");
+  return {};
 }
 
 Status add_usual_files(RawValues& values) {

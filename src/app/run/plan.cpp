@@ -18,13 +18,16 @@
 namespace klock {
 namespace {
 
-std::vector<std::string> shell_command(const std::string& text) {
-  const char* shell = std::getenv("SHELL");
-  return {shell != nullptr && *shell != '\0' ? shell : "/bin/sh", "-c", text};
-}
-
 std::string base_name(const std::string& path) {
   return path.substr(path.rfind('/') + 1);
+}
+
+// The SHELL of a service account is a program that refuses logins, and would never run the text.
+std::vector<std::string> shell_command(const std::string& text) {
+  const char* const variable = std::getenv("SHELL");
+  const std::string shell = variable != nullptr ? variable : "";
+  const bool is_usable = !shell.empty() && base_name(shell) != "false" && base_name(shell) != "nologin";
+  return {is_usable ? shell : "/bin/sh", "-c", text};
 }
 
 std::string command_line(const std::vector<std::string>& argv) {
@@ -42,9 +45,9 @@ void warn_of_slips(const RunRequest& request, const Context& context) {
   const auto check = [&](const std::string& subject, const std::string& value) {
     if (looks_like_an_option(value))
       warn(subject + " is '" + value + "', which looks like an option", "is a variable empty?");
-    else if (const std::string accident = accident_in(value);
-             value.find('$') != std::string::npos && !accident.empty())
-      warn(subject + " '" + value + "' " + accident, "it is taken as it stands");
+    else if (has_unexpanded_variable(value))
+      warn(subject + " '" + value + "' contains a variable that was not expanded",
+           "it is taken as it stands");
   };
   if (request.once) check("the key of --once", *request.once);
   for (const std::string& name : request.also) {

@@ -56,8 +56,9 @@ Result<std::vector<std::string>> parse_items(std::string_view list) {
     return bad_list("'" + std::string(list) + "' has an empty item; write a,b,c without spaces");
   if (list.find_first_of(" \t\n") != std::string_view::npos)
     return bad_list("put commas between the items, and no spaces, as in a,b,c");
-  if (list.find_first_of(";'\"") != std::string_view::npos || list.find("\u2013") != std::string_view::npos)
-    return bad_list("'" + std::string(list) + "' has quotes, a semicolon or a long dash; write a,b,c or 0-3");
+  if (list.find_first_of(";'\"[]") != std::string_view::npos || list.find("\u2013") != std::string_view::npos)
+    return bad_list("'" + std::string(list) +
+                    "' has quotes, brackets, a semicolon or a long dash; write a,b,c or 0-3");
   if (list.find(',') == std::string_view::npos && !is_range(list, "-") && is_range_with_stem(list))
     return bad_list("'" + std::string(list) + "' would be one item; a range has only numbers, as in 0-3");
   std::vector<std::string> items;

@@ -84,9 +84,14 @@ std::string accident_in(std::string_view text) {
   if (std::string stray = stray_character(text); !stray.empty()) return stray;
   if (looks_like_an_option(text)) return "looks like an option (is a variable empty?)";
   if (text.find(" #") != std::string_view::npos) return "contains a comment";
+  return has_unexpanded_variable(text) ? "contains a variable that was not expanded" : "";
+}
+
+bool has_unexpanded_variable(std::string_view text) {
   const std::size_t dollar = text.find('$');
-  const char next = dollar != std::string_view::npos && dollar + 1 < text.size() ? text[dollar + 1] : ' ';
-  return next == '{' || (next >= 'A' && next <= 'Z') ? "contains a variable that was not expanded" : "";
+  const char next = dollar != text.npos && dollar + 1 < text.size() ? text[dollar + 1] : ' ';
+  return next == '{' || next == '(' || (next >= 'A' && next <= 'Z') || text.find("{{") != text.npos ||
+         std::ranges::count(text, '`') >= 2;
 }
 
 }  // namespace klock

@@ -21,6 +21,10 @@ std::string stray_character(std::string_view text);
 // `docker --env-file` pass it on: a comment, a variable, or an option in the place of an empty variable.
 std::string accident_in(std::string_view text);
 
+// Whether `text` has something that a shell, Kubernetes or a template should have replaced: $NAME, ${name},
+// $(name), `command` or {{name}}.
+bool has_unexpanded_variable(std::string_view text);
+
 // Whether `text` begins and ends with a quote, straight or typographic.
 bool is_in_quotes(std::string_view text);
 

@@ -162,3 +162,46 @@ def test_a_path_in_the_configuration_may_begin_at_home(on_local, tmp_path):
     done = on_local.run("run", "n", "true", env={"KLOCK_CONFIG": str(tmp_path / "klock.toml"), "HOME": str(tmp_path)})
     assert (done.status, done.err) == (0, "") and "acquired" in (tmp_path / "audit.jsonl").read_text()
     assert (tmp_path / "outcome.json").read_text().startswith("{")
+
+
+@pytest.mark.parametrize("shell", ["/bin/false", "/usr/sbin/nologin"])
+def test_the_shell_of_a_service_account_is_not_used(on_local, shell):
+    assert on_local.run("run", "--unless", "true", "n", "echo", "ran", env={"SHELL": shell}).out == ""
+    assert on_local.run("run", "n", "-c", "echo ran", env={"SHELL": shell}).out == "ran\n"
+
+
+@pytest.mark.parametrize("words", ["-max-hold=1s n", "-min-hold 5 n", "--one-of db[1-3] n"])
+def test_the_forms_of_other_programs_are_refused(on_local, words):
+    done = on_local.run("run", *words.split(), "echo", "ran")
+    assert (done.status, done.out) == (64, "")
+
+
+@pytest.mark.parametrize("key", ["$(TODAY)", "`date`", "{{ds}}"])
+def test_a_key_that_nobody_has_expanded_gets_a_warning(on_local, key):
+    assert "not expanded" in on_local.run("run", "--once", key, "n", "true").err
+
+
+def test_a_pipe_in_the_environment_serves_only_the_outer_klock(on_local):
+    done = shells.run(on_local, """KLOCK_CONFIG=<(echo 'prefix = "p:"') klock run n klock run m echo ran""")
+    assert (done.status, done.out) == (78, "") and "empty pipe" in done.err
+
+
+@pytest.mark.parametrize("variable, advice", [("KLOCK_URI", "KLOCK_URL"), ("KLOCK_URL ", "KLOCK_URL"), ("\ufeffKLOCK_URL", "KLOCK_URL"),
+                                              ("KLOCK_MAX_HOLD", "--max-hold")])
+def test_a_variable_that_is_not_read_gets_a_warning(make_klock, tmp_path, variable, advice):
+    klock, name = make_klock(), tmp_path.name
+    done = klock.run("run", name, "true", env={variable: "5"})
+    assert done.status == 0 and "does not read" in done.err and done.err.endswith(f"use {advice}\n")
+    assert klock.run("run", "--url", "local:", "--max-hold", "5", name, "true", env={variable: "5"}).err == ""
+
+
+def test_a_file_that_is_not_read_gets_a_warning(make_klock, tmp_path):
+    klock = make_klock()
+    klock.let("home/.klock.toml")
+    assert "does not read" in klock.run("run", tmp_path.name, "true").err
+
+
+def test_replicas_in_the_file_do_not_apply_to_the_local_store(on_local, tmp_path):
+    (tmp_path / "klock.toml").write_text("wait-replicas = 1\n")
+    done = on_local.run("run", "n", "true", env={"KLOCK_CONFIG": str(tmp_path / "klock.toml")})
+    assert (done.status, done.err) == (0, "")

@@ -33,7 +33,7 @@ class MarkerStore {
 class NewestStore {
  public:
   static constexpr std::size_t k_longest_text = 500;               // bytes
-  static constexpr Duration k_keep = std::chrono::hours(24 * 30);  // how long a text stays once it is stored
+  static constexpr Duration k_keep = std::chrono::hours(24 * 30);  // how long a text stays at most
 
   virtual ~NewestStore() = default;
 

@@ -383,3 +383,12 @@ def test_a_waiter_that_is_cut_off_does_not_go_on_without_the_store(on_redis, red
     status, out, err = end_of(waiter)
     assert (status, out) == (69, "") and "newer run" in err
     redis.start()
+
+
+def test_the_records_of_unused_names_do_not_fill_the_directory(on_local, local_directory):
+    on_local.run("run", "--latest", "unused", "true")
+    on_local.hold("held", "--latest")
+    for record in local_directory.glob("*.last"):
+        os.utime(record, (time.time() - 7200,) * 2)
+    on_local.run("run", "--latest", "new", "true")
+    assert sorted(record.name for record in local_directory.glob("*.last")) == ["klock:held.last", "klock:new.last"]

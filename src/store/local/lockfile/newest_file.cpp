@@ -21,6 +21,9 @@ constexpr off_t k_cells = 64;
 constexpr off_t k_cell_size = 512;
 constexpr std::string_view k_cell_start = "klock ";
 constexpr std::string_view k_newest_suffix = ".last";
+// Each file takes a page of the small /run/lock. Once nobody holds or waits, it matters only to a run that
+// has started and not yet queued.
+constexpr Duration k_life_when_unused = std::chrono::hours(1);
 static_assert(k_cell_start.size() + NewestStore::k_longest_text < k_cell_size);
 
 // Reading takes no lock, so it is repeated until no write has come in between.
@@ -64,7 +67,9 @@ void remove_some_expired(const LockDirectory& directory) {
   collect_some_garbage(directory.path(), is_ours, [&](const std::string& name) {
     const std::string path = directory.path() + "/" + name;
     struct stat info {};
-    if (lstat(path.c_str(), &info) != 0 || info.st_mtime > date_after(-NewestStore::k_keep)) return false;
+    const bool is_in_use = lstat((path.substr(0, path.rfind('.')) + ".lock").c_str(), &info) == 0;
+    const Duration life = is_in_use ? NewestStore::k_keep : k_life_when_unused;
+    if (lstat(path.c_str(), &info) != 0 || info.st_mtime > date_after(-life)) return false;
     const auto file = LockFile::open(path, LockFile::Open::look).value_or(nullptr);
     return file && read_cell(*file, 0).starts_with(k_cell_start) && unlink(path.c_str()) == 0;
   });

@@ -161,3 +161,10 @@ def test_the_time_zone_of_a_session_does_not_matter(make_postgres, make_klock):
 def test_replicas_are_the_servers_business(on_postgres):
     done = on_postgres.run("run", "--wait-replicas", "1", "n", "true")
     assert done.status == 64 and "synchronous_standby_names" in done.err
+
+
+def test_the_owner_can_still_dump_a_database_that_the_script_has_prepared(make_postgres, make_klock):
+    server = make_postgres(roles={"batch": "x"})
+    server.psql(make_klock(server.url_of("batch")).run("doctor", "--sql").out)
+    dump = subprocess.run([server.programs / "pg_dump", server.url], capture_output=True, text=True, check=False)
+    assert dump.returncode == 0 and "klock.entries" in dump.stdout, dump.stderr

@@ -59,7 +59,9 @@ Verdict judge_replication(const Row& row) {
     return Finding{Severity::danger, "",
                    "commits wait for a synchronous standby (" + names + "), but none is connected",
                    "bring it back, or empty synchronous_standby_names"};
-  return fine("commits wait for " + names + ": a hold survives a failover to a synchronous standby");
+  return fine("commits wait for " + names + ": a hold survives a failover to " +
+              (number_at(row, 2) > 1 ? "the most advanced standby, but perhaps not to another"
+                                     : "a synchronous standby"));
 }
 
 // reply_time is what a standby's clock showed at its last report. The column exists from PostgreSQL 12 on.

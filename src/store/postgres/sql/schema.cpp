@@ -44,8 +44,14 @@ std::string grants_for(std::string_view role) {
 }
 
 std::string administrators_script(std::string_view role) {
+  constexpr char k_for_backups[] =
+      R"(-- pg_dump fails for an owner of the database who may not read the schema.
+DO $$ BEGIN EXECUTE (SELECT format('GRANT USAGE ON SCHEMA klock TO %1$I;
+  GRANT SELECT ON ALL TABLES IN SCHEMA klock TO %1$I; GRANT SELECT ON ALL SEQUENCES IN SCHEMA klock TO %1$I',
+  pg_get_userbyid(datdba)) FROM pg_database WHERE datname = current_database()); END $$;
+)";
   return "BEGIN;\n" + std::string(k_create_schema) + std::string(create_tables()) + grants_for(role) +
-         "COMMIT;\n";
+         k_for_backups + "COMMIT;\n";
 }
 
 std::string stored_key(std::string_view key) {

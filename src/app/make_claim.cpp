@@ -24,10 +24,12 @@ Result<std::string> chosen_group(const Setting<std::string>& group) {
 }
 
 // Returns the value of --wait-replicas. A value above 0 is an error if this kind of store cannot wait for
-// replicas. But a value in a file is meant for the server, and not for the locks that stay on this host.
-Result<std::size_t> chosen_replicas(const Setting<std::size_t>& replicas, const Capabilities& store) {
+// replicas. But a value in a file is meant for the server, and not for a lock that --url keeps on this host.
+Result<std::size_t> chosen_replicas(const Settings& settings, const Capabilities& store) {
+  const Setting<std::size_t>& replicas = settings.wait_replicas;
   if (replicas.value == 0 || store.no_replicas == nullptr) return replicas.value;
-  if (replicas.from_file() && !store.leases) return 0;
+  const Origin url = settings.url_text.origin;
+  if (replicas.from_file() && !store.leases && (url == Origin::flag || url == Origin::hold)) return 0;
   return failure(kind_of_mistake(replicas.origin), replicas.where + ": " + store.no_replicas);
 }
 
@@ -43,7 +45,7 @@ Result<Claim> make_claim(const LockRequest& request, const Context& context) {
                   "warning: the quotes are part of the lock's name, so it differs from the lock without them",
                   {}, "remove them on all hosts at once"));
   KLOCK_TRY(token, random_hex128());
-  KLOCK_TRY(replicas, chosen_replicas(settings.wait_replicas, context.store->capabilities()));
+  KLOCK_TRY(replicas, chosen_replicas(settings, context.store->capabilities()));
   KLOCK_TRY(group, chosen_group(settings.group));
   Claim claim;
   claim.lock = std::move(lock);

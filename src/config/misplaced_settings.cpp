@@ -36,6 +36,7 @@ void add_variables(const RawValues& values, std::string_view subcommand, std::ve
     if (setting == nullptr || setting->is_switch() || values.contains(std::string(setting->name)) ||
         !counts_for(*setting, subcommand))
       continue;
+    if (setting->variable != nullptr && variable == setting->variable) continue;
     warnings.push_back("warning: klock does not read the variable '" + variable + "'; use " +
                        (setting->variable != nullptr ? setting->variable : setting->written()));
   }
@@ -55,7 +56,7 @@ void add_files(std::vector<std::string>& warnings) {
 
 std::vector<std::string> misplaced_settings(const RawValues& values, std::string_view subcommand) {
   std::vector<std::string> warnings;
-  add_variables(values, subcommand, warnings);
+  if (has_item("run, acquire, flock, doctor", subcommand)) add_variables(values, subcommand, warnings);
   if (!values.contains("url") && !values.contains("config")) add_files(warnings);
   return warnings;
 }

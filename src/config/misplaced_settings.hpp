@@ -12,7 +12,8 @@
 namespace klock {
 
 // Returns a warning for each such place, unless `values`, from collect_values(), has the setting anyway.
-// Reads the environment, and tests whether a few files exist.
+// Variables count only for the subcommands that take a lock, and for doctor. Reads the environment, and tests
+// whether a few files exist.
 std::vector<std::string> misplaced_settings(const RawValues& values, std::string_view subcommand);
 
 }  // namespace klock

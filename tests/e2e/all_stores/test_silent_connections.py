@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: MIT
 """After a failover or the restart of a firewall, old connections drop everything while new ones work."""
+import os
+import pathlib
 import socket
 import subprocess
 import threading
@@ -32,6 +34,12 @@ class Firewall(FalseServer):
             pass
 
 
+def is_connected(descriptors):
+    """Whether one of the descriptors in this directory of /proc is a TCP socket."""
+    sockets = {f"socket:[{line.split()[9]}]" for line in pathlib.Path("/proc/net/tcp").read_text().splitlines()[1:]}
+    return any(os.path.basename(os.path.realpath(path)) in sockets for path in pathlib.Path(descriptors).iterdir())
+
+
 @pytest.fixture(params=["redis", "postgres"])
 def walled(request, make_klock):
     """A klock that reaches its store through `.firewall`."""
@@ -52,7 +60,8 @@ def test_a_run_releases_over_a_new_connection(walled):
 
 def test_a_keeper_releases_over_a_new_connection(walled):
     script = shells.hold(walled, "--ttl 1h n")
-    wait_until(lambda: walled.firewall.connections > 1, timeout=15, what="the keeper has connected")
+    keeper = f"/proc/{shells.keeper(walled)}/fd"
+    wait_until(lambda: is_connected(keeper), what="the keeper has a connection")
     walled.firewall.forget_connections()
     assert shells.finish(script) == 0
     wait_until(lambda: walled.is_free("n"), timeout=20, what="the release")

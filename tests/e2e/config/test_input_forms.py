@@ -203,5 +203,5 @@ def test_a_file_that_is_not_read_gets_a_warning(make_klock, tmp_path):
 
 def test_replicas_in_the_file_do_not_apply_to_the_local_store(on_local, tmp_path):
     (tmp_path / "klock.toml").write_text("wait-replicas = 1\n")
-    done = on_local.run("run", "n", "true", env={"KLOCK_CONFIG": str(tmp_path / "klock.toml")})
+    done = on_local.run("run", "--url", on_local.url, "n", "true", env={"KLOCK_CONFIG": str(tmp_path / "klock.toml")})
     assert (done.status, done.err) == (0, "")

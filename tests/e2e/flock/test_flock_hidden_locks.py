@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """`klock flock` where /proc does not show a file's lock, or shows another file's. Needs root."""
+import contextlib
 import fcntl
 import os
 import shutil
@@ -45,7 +46,8 @@ def test_the_store_stays_held_while_an_unseen_process_has_the_file(service, on_r
     await_free(on_redis)
     script.send(signal.SIGKILL)
     for process in on_redis.leftovers():
-        os.kill(process.pid, signal.SIGKILL)
+        with contextlib.suppress(ProcessLookupError):  # the end of a container takes its processes along
+            os.kill(process.pid, signal.SIGKILL)
 
 
 @pytest.fixture

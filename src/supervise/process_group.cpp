@@ -88,8 +88,10 @@ class Processes {
     const Fd file(open(path.data(), O_RDONLY | O_CLOEXEC));
     std::array<char, 512> text{};
     const ssize_t length = file ? read(file.get(), text.data(), text.size() - 1) : -1;
+    // With hidepid=1 a hidden process gives EPERM, and with hidepid=2 ENOENT. Its parent reveals it.
     if (length <= 0)
-      return length == 0 || errno == ENOENT || errno == ESRCH ? Presence::gone : Presence::unknown;
+      return length == 0 || errno == ENOENT || errno == ESRCH || errno == EPERM ? Presence::gone
+                                                                                : Presence::unknown;
     return parse(text.data(), pid, process) ? Presence::there : Presence::unknown;
   }
 

@@ -73,10 +73,11 @@ def test_a_hidden_process_of_our_own_user_is_stopped(on_redis, tmp_path, proc, l
 
 
 @pytest.mark.usefixtures("hidden_cat")
-@pytest.mark.parametrize("line", ["{} run n ./sh -c 'timeout 1000 cat; :'", """eval "$({} acquire n)"; ./sh -c 'cat; :'; :"""])
-def test_a_process_below_a_hidden_one_is_stopped(on_redis, tmp_path, line):
+@pytest.mark.parametrize("level", [1, 2])
+@pytest.mark.parametrize("line", ["{} run n sh -c 'timeout 1000 ./cat; :'", "{} run n ./sh -c 'timeout 1000 cat; :'", """eval "$({} acquire n)"; ./sh -c 'cat; :'; :"""])
+def test_a_process_below_a_hidden_one_is_stopped(on_redis, tmp_path, line, level):
     os.chmod(shutil.copy("/bin/sh", on_redis.directory), 0o711)
-    on_redis.through = [*after_mounts("mount -t proc -o hidepid=2 none /proc"), *OTHER_USER.split()]
+    on_redis.through = [*after_mounts(f"mount -t proc -o hidepid={level} none /proc"), *OTHER_USER.split()]
     shells.start(on_redis, line.format(tmp_path / "klock-binary"))
     on_redis.through = []
     cat = await_cat(on_redis)

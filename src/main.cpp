@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 // The entry point of klock: runs the command line, and reports an uncaught exception as an internal error.
 #include "cli/parser.hpp"
+#include "util/command_line.hpp"
 #include "util/exit_status.hpp"
 
 #include <malloc.h>
@@ -14,6 +15,7 @@ int main(int argc, char** argv) {
   // Use one malloc arena: klock's threads allocate very little, and an arena for each costs time and memory.
   mallopt(M_ARENA_MAX, 1);
 #endif
+  klock::note_command_line(argc, argv);
   try {
     return klock::run_cli(argc, argv);
   } catch (const std::exception& fault) {

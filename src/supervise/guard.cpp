@@ -6,6 +6,7 @@
 #include "supervise/signals.hpp"
 #include "supervise/spawn.hpp"
 #include "util/backoff.hpp"
+#include "util/command_line.hpp"
 #include "util/files/descriptors.hpp"
 #include "util/signal_set.hpp"
 #include "util/system_calls.hpp"
@@ -146,8 +147,10 @@ void Guard::run() {
 
 void Guard::set_up() {
   // The guard gets its own process group, so that signals from the terminal or a shell to klock's whole group
-  // (KILL, STOP, Ctrl-Z) do not hit it. Its own name protects it from `killall klock`.
+  // (KILL, STOP, Ctrl-Z) do not hit it. Its own name protects it from `killall klock`, and its own command
+  // line from `pkill -f job.sh`.
   prctl(PR_SET_NAME, k_guard_name);
+  set_command_line(k_guard_name);
   setpgid(0, 0);
   prctl(PR_SET_CHILD_SUBREAPER, 1);
   const sigset_t all = all_signals();
@@ -379,10 +382,10 @@ void Guard::end_interrupted_steps() {
   const int signal = fatal_signal(status_);
   const bool is_key = !own_group_ && (signal == SIGINT || signal == SIGQUIT);
   if (signal == 0 || is_key || options_.tree || options_.spare_survivors) return;
-  if (cause_ != StopCause::none) return;
-  // A hang-up may have killed the script before we had looked for its steps.
+  if (cause_ != StopCause::none && cause_ != StopCause::klock_gone) return;
+  // A hang-up or pkill(1) may have killed the script together with klock, before we had looked for its steps.
   all_.adopt_orphans();
-  if (!asked_to_end_) forward(SIGTERM);
+  if (cause_ == StopCause::none && !asked_to_end_) forward(SIGTERM);
 }
 
 void Guard::reap(pid_t pid) const {

@@ -228,3 +228,19 @@ def test_a_guard_that_is_frozen_again_is_resumed_again(store):
         os.kill(guard, signal.SIGSTOP)
         wait_until(lambda: process(guard).state == "T", what="frozen")
         wait_until(lambda: process(guard).state != "T", timeout=10, what="resumed")
+
+
+@pytest.mark.parametrize("step", ["sleep 1000", "timeout 1000 sleep 1000"])
+def test_the_guard_survives_a_kill_by_the_name_of_the_job(on_local, step):
+    job = f"job-{on_local.mark}"
+    with open(f"{on_local.directory}/{job}", "w", encoding="ascii") as script:
+        script.write(f"{step}; true\n")
+    run = on_local.start("run", "-k", "0.2", "n", "sh", job)
+    (sleep,) = wait_until(lambda: [p.pid for p in on_local.leftovers() if p.comm == "sleep"], what="the step runs")
+    (waiter,) = on_local.queue("n", 1, "sh", "-c", f"grep -qs '^State:.[^ZX]' /proc/{sleep}/status && echo overlap; true")
+    named = [p.pid for p in on_local.leftovers() if job.encode() in memory_of(p.pid, "cmdline")]
+    assert sorted(named) == sorted([run.pid, run.command])
+    for pid in named:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGKILL)
+    assert (waiter.wait(), waiter.out) == (0, "")

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "app/unstoppable.hpp"
 
-#include "proc/process_facts.hpp"
 #include "proc/procfs.hpp"
 #include "supervise/program.hpp"
 #include "supervise/signal_permission.hpp"
@@ -60,19 +59,6 @@ Warning warn_of_denied_signal(const SignalDenied& refusal) {
   if (refusal.of == SignalDenied::Of::forwarding) return {what, "send it yourself: " + by_hand};
   return {"cannot stop the command: " + what,
           "klock waits until it ends; end it with '" + by_hand + "', and next time " + how_to_reach()};
-}
-
-std::optional<Warning> warn_of_survivor(int signal, Instant since) {
-  // The orphans pass from the guard to us when the guard exits, which may happen during the first search.
-  for (int search = 0; search < 2; ++search)
-    for (const ProcessFacts& one : all_descendants(getpid())) {
-      const bool is_of_command =
-          one.started + Milliseconds(10) >= since && one.name != k_guard_name && getsid(one.pid) == getsid(0);
-      if (is_of_command && !has_ended(one) && (one.ignores(signal) || getpgid(one.pid) != getpgrp()))
-        return Warning{"the command's " + name_process(one.pid) + " goes on without the lock",
-                       "end it; with --tree, the lock lasts until all processes have ended"};
-    }
-  return std::nullopt;
 }
 
 Status GuardRenewal::keep(LockStore& store, Claim claim, Instant deadline) {

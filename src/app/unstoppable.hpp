@@ -25,10 +25,6 @@ std::optional<Warning> warn_of_program(const std::string& program,
 Warning warn_of_process(pid_t pid);
 Warning warn_of_denied_signal(const SignalDenied& refusal);
 
-// Call it when a key of the terminal has ended a command that began at `since`. Returns a warning if one of
-// the command's processes is out of that key's reach, and has not made itself a daemon.
-std::optional<Warning> warn_of_survivor(int signal, Instant since);
-
 // Renews the leases while this object lives. The guard uses it if the klock process is dead and the command
 // still runs.
 class GuardRenewal {

@@ -3,6 +3,7 @@
 #include "app/nesting/hold_places.hpp"
 #include "app/run/run.hpp"
 #include "app/run/supervisor.hpp"
+#include "app/run/survivors.hpp"
 #include "holder/hold_label.hpp"
 
 #include <algorithm>
@@ -65,8 +66,13 @@ Result<JobOutcome> run_command(Run& run, bool can_lose_lock) {
     run.fallback.log_failure(describe_end(end));
   }
   const int signal = fatal_signal(end.wait_status.value_or(0));
-  if ((signal == SIGINT || signal == SIGQUIT) && !run.plan.job.spare_survivors)
-    run.warn(warn_of_survivor(signal, run.locks->first().lease.acquired_at));
+  if ((signal == SIGINT || signal == SIGQUIT) && !run.plan.job.spare_survivors) {
+    // Nobody renews the lease meanwhile.
+    const Instant now = BootClock::now();
+    const Duration time =
+        std::min(run.context().settings.kill_after.value, (run.locks->deadline() - now) / 2);
+    run.warn(await_survivors(signal, run.locks->first().lease.acquired_at, now + time));
+  }
   return end;
 }
 

@@ -272,3 +272,14 @@ def test_ctrl_c_names_a_step_that_it_has_not_reached(on_local, shell, text, goes
     assert ("(sleep) goes on without the lock" in tty.before) == goes_on
     for left in marked(on_local.mark):
         os.kill(left.pid, signal.SIGKILL)
+
+
+def test_a_step_tidies_up_after_ctrl_c_before_the_release(on_local, shell):
+    with open(f"{on_local.directory}/step", "w", encoding="ascii") as step:
+        step.write("trap 'sleep 0.5; touch tidy; exit' INT; sleep 1000\n")
+    tty = shell(on_local)
+    tty.sendline(f"{on_local.path} run n xargs -a /dev/null sh step")
+    sleeps(on_local)
+    (waiter,) = on_local.queue("n", 1, "test", "-e", "tidy")
+    tty.sendintr()
+    assert waiter.wait() == 0

@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: MIT
+#include "app/run/survivors.hpp"
+
+#include "proc/process_facts.hpp"
+#include "proc/procfs.hpp"
+#include "util/interrupt.hpp"
+
+#include <unistd.h>
+
+#include <algorithm>
+
+namespace klock {
+namespace {
+
+constexpr Duration k_survivor_poll = Milliseconds(10);
+constexpr Duration k_start_rounding = Milliseconds(10);
+
+std::vector<ProcessFacts> survivors_since(Instant since) {
+  // The orphans pass from the guard to us when the guard exits, which may hide them from one search.
+  std::vector<ProcessFacts> found = all_descendants(getpid());
+  for (ProcessFacts& again : all_descendants(getpid())) found.push_back(std::move(again));
+  std::erase_if(found, [&](const ProcessFacts& one) {
+    return one.started + k_start_rounding < since || one.name == k_guard_name ||
+           getsid(one.pid) != getsid(0) || has_ended(one);
+  });
+  return found;
+}
+
+}  // namespace
+
+std::optional<Warning> await_survivors(int signal, Instant since, Instant limit) {
+  const auto was_reached = [&](const ProcessFacts& one) {
+    return !one.ignores(signal) && getpgid(one.pid) == getpgrp();
+  };
+  for (;; sleep_until(BootClock::now() + k_survivor_poll, {})) {
+    const std::vector<ProcessFacts> left = survivors_since(since);
+    if (left.empty()) return std::nullopt;
+    if (BootClock::now() < limit && std::ranges::any_of(left, was_reached)) continue;
+    return Warning{"the command's process " + std::to_string(left[0].pid) + " (" + left[0].name +
+                       ") goes on without the lock",
+                   "end it; with --tree, the lock lasts until all processes have ended"};
+  }
+}
+
+}  // namespace klock

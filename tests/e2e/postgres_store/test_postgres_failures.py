@@ -216,3 +216,12 @@ def test_a_script_that_has_released_is_spared_by_a_forced_release(on_pgbouncer):
                                       "until [ -e in ]; do sleep 0.02; done; klock release n && klock force-release --yes n; "
                                       "wait $!; echo $?")
     assert (script.status, script.out) == (0, "79\n") and "this shell" not in script.err
+
+
+def test_a_server_whose_tables_are_locked_is_not_unreachable(postgres, on_postgres):
+    on_postgres.hold("n", *LONG)
+    with subprocess.Popen(postgres.psql_command(), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as session:
+        print("BEGIN; LOCK klock.entries; SELECT 1;", file=session.stdin, flush=True)
+        session.stdout.readline()
+        done = on_postgres.run("run", "--store-timeout", str(SLOW), "--if-unavailable", "run", "n", "echo", "ran")
+    assert (done.status, done.out) == (69, "")

@@ -97,6 +97,10 @@ Result<std::optional<std::vector<Rows>>> Connection::run(std::span<const Stateme
   if (results) return *std::move(results);
   Fault& why = results.error();
   if (why.cause == Cause::interrupted) return std::nullopt;
+  // A full pool or a locked table delays the answer. Other hosts may well get their locks meanwhile.
+  if (why.cause == Cause::timeout && !was_open)
+    return failure(ErrorKind::not_ready, "the server has accepted the login, but has not answered in time",
+                   "is its pool full, or are klock's tables locked?");
   // A pooler without a server accepts each login, and then hangs up with 08P01.
   was_lost_ =
       why.cause == Cause::closed && is_transient(why.error.kind) && (was_open || sqlstate_ != "08P01");

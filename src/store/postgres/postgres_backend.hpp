@@ -14,6 +14,9 @@ class PostgresBackend final : public rules::Backend {
   Result<rules::Record> read(const rules::Query& query, Limits limits) override;
   Result<rules::Written> write(const std::string& key, const rules::Record& read, const rules::Change& change,
                                Limits limits) override;
+  Result<std::uint64_t> claim_priority(const std::string& key, Time time, Limits limits) override {
+    return write_priority(database_, key, time, limits);
+  }
 
   void listen_for(const std::string& id) override { database_.listen_for(id); }
   bool can_listen() const override { return database_.can_listen(); }

@@ -81,6 +81,9 @@ struct Record {
   std::vector<Entry> entries;          // in any order; also those that have expired
   std::optional<StoredMarker> marker;  // only the marker that the reader has asked for
 
+  Time priority_until{};  // until then other clients leave the next change to one; see
+                          // Backend::claim_priority()
+
   Time now{};  // the store's clock at some moment between `sent` and `received`
   Instant sent{};
   Instant received{};

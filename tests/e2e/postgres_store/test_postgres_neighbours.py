@@ -7,6 +7,7 @@ import signal
 import pytest
 from support.certificates import Authority
 from support.proc import SLOW, holds_for, wait_until
+from support.servers import Proxy
 
 OURS = "FROM pg_stat_activity WHERE application_name = 'klock'"
 MONTH_US = 31 * 86_400_000_000
@@ -182,3 +183,14 @@ def test_the_first_run_does_not_stop_logical_replication(make_postgres, make_klo
     assert server.psql("SELECT to_regnamespace('klock')") == ""
     server.psql(klock.run("doctor", "--sql").out)
     assert klock.run("run", "n", "true").status == 0 and "FOR ALL TABLES" not in klock.run("doctor").out
+
+
+def test_a_distant_client_takes_and_releases_a_lock_that_near_ones_keep_changing(on_postgres, postgres, make_klock):
+    loop = 'until [ -e done ]; do "$0" run -s n true || exit; done'
+    near = [on_postgres.start_program("sh", "-c", loop, on_postgres.path) for _ in range(2)]
+    wait_until(lambda: "released" in on_postgres.run("log").out, what="the near clients work")
+    with Proxy(postgres, latency=0.15) as proxy:
+        distant = make_klock(f"postgres://app@127.0.0.1:{proxy.port}/app?sslmode=disable")
+        done = distant.run("run", "-n", "-s", "--store-timeout", str(5 * SLOW), "n", "true", timeout=20)
+    on_postgres.let("done")
+    assert [run.wait() for run in near] == [0, 0] and (done.status, done.err) == (0, "")

@@ -31,7 +31,7 @@ enum Column : std::size_t {
 };
 
 std::string select_headers(const std::string& condition) {
-  return "SELECT 'header', lock, '', version, 0, data FROM klock.locks WHERE " + condition;
+  return "SELECT 'header', lock, '', version, changed_us, data FROM klock.locks WHERE " + condition;
 }
 std::string select_entries(const std::string& condition) {
   return "SELECT 'entry', lock, id, version, expires_us, data FROM klock.entries WHERE " + condition;
@@ -42,6 +42,7 @@ void add_row(Record& record, const Row& row) {
   const Time expires(number_at(row, expires_column));
   if (row.at(part_column) == "header") {
     record.version = version;
+    record.priority_until = expires;
     record.header = rules::parse_header(row.at(data_column));
   } else if (row.at(part_column) == "entry") {
     Entry& entry = record.entries.emplace_back(rules::parse_entry(row.at(data_column)));
@@ -221,6 +222,19 @@ Result<std::vector<Record>> read_records(Database& database, const std::string& 
   std::vector<Record> records;
   for (auto& [lock, record] : records_by_lock(snapshot)) records.push_back(std::move(record));
   return records;
+}
+
+// The end of a priority is stored as a time of change that lies in the future.
+Result<std::uint64_t> write_priority(Database& database, const std::string& key, Time time, Limits limits) {
+  const std::uint64_t version = 1 + random_below(k_versions);
+  const std::string now = k_now_us;
+  Values values;
+  std::string sql = "UPDATE klock.locks SET version = " + values(version);
+  sql += ", changed_us = " + now + " + " + values(time);
+  sql += " WHERE changed_us - " + now + " NOT BETWEEN 1 AND " + values(rules::k_longest_priority);
+  sql += " AND lock = " + values(stored_key(key)) + " RETURNING 1";
+  KLOCK_TRY(rows, database.write(values.in(sql), Commit::lazy, limits));
+  return rows.empty() ? 0 : version;
 }
 
 Result<rules::Written> write_change(Database& database, const std::string& prefix, const std::string& key,

@@ -13,6 +13,9 @@
 
 namespace klock::rules {
 
+// A longer priority is left over from before the store's clock was set back, and does not count.
+inline constexpr Time k_longest_priority = std::chrono::seconds(1);
+
 // The limits of one call. A call that is interrupted fails as unreachable.
 struct Limits {
   Instant deadline{};
@@ -42,6 +45,11 @@ class Backend {
   // `read` is the record from which the change was made. After an error the outcome is unknown.
   virtual Result<Written> write(const std::string& key, const Record& read, const Change& change,
                                 Limits limits) = 0;
+
+  // For a client that keeps losing against faster ones. Gives the record a new version, and sets
+  // Record::priority_until to `time` from now; the next change with a header ends the priority. Returns the
+  // version, or 0 if another client has the priority. It is only advice: exclusion does not depend on it.
+  virtual Result<std::uint64_t> claim_priority(const std::string& key, Time time, Limits limits) = 0;
 
   // From the end of the next read or write on, receives the wake-ups for the entry `id`, if that is possible.
   virtual void listen_for(const std::string& id) = 0;

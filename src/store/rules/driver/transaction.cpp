@@ -14,27 +14,52 @@ constexpr int k_most_urgent_tries_to_pause = 2;
 // A renewal of any holder in a batch defeats the eviction of that batch, so a batch has to be small.
 constexpr std::size_t k_eviction_batch = 32;
 
+// A client claims priority once it has lost for this long, and at least twice.
+constexpr Duration k_patience = Milliseconds(250);
+// From the claim to the arrival of the write takes as long as one try.
+constexpr int k_tries_in_priority = 2;
+
+bool has_priority(const Record& record) {
+  return record.priority_until > record.now && record.priority_until <= record.now + k_longest_priority;
+}
+
+// The pause is measured in tries like the last one, and never takes more than a part of the time that is
+// left.
+void pause_after_conflict(Duration tries, Limits limits) {
+  const Instant now = BootClock::now();
+  const Duration longest = std::min({tries, k_longest_pause, (limits.deadline - now) / 4});
+  const auto pause = random_below(static_cast<std::uint64_t>(std::max<Duration::rep>(longest.count(), 1)));
+  sleep_until(now + Duration(pause), limits.interrupt);
+}
+
 Status try_until_written(Backend& backend, const Query& query,
                          const std::function<Change(const Record&)>& decide, Limits limits, Tries& tries) {
   const int most = query.is_urgent ? k_most_urgent_tries_to_pause : k_most_tries_to_pause;
+  const Instant impatient_from = BootClock::now() + k_patience;
+  std::uint64_t our_priority = 0;
   for (int spread = 1;; spread = std::min(2 * spread, most)) {
     KLOCK_TRY(record, backend.read(query, limits));
     const Change change = decide(record);
     if (change.is_empty()) return {};
-    const Result<Written> written = backend.write(query.key, record, change, limits);
+    const bool yields = change.header && has_priority(record) && record.version != our_priority;
+    const Result<Written> written =
+        yields ? Written::conflict : backend.write(query.key, record, change, limits);
     if (written == Written::done) return {};
     if (written == Written::conflict)
       tries.lost_race = true;
     else if (change.header)
       tries.in_doubt = true;
     KLOCK_CHECK(written);
-    // The pause is measured in tries like this one, and never takes more than a part of the time that is
-    // left.
     const Instant now = BootClock::now();
-    const Duration longest =
-        std::min({spread * (now - record.sent), k_longest_pause, (limits.deadline - now) / 4});
-    const auto pause = random_below(static_cast<std::uint64_t>(std::max<Duration::rep>(longest.count(), 1)));
-    sleep_until(now + Duration(pause), limits.interrupt);
+    if (written == Written::conflict && change.header && !yields && spread > 1 && now >= impatient_from) {
+      const Time time =
+          std::min(std::chrono::ceil<Time>(k_tries_in_priority * (now - record.sent)), k_longest_priority);
+      our_priority = backend.claim_priority(query.key, time, limits).value_or(0);
+      if (our_priority != 0) continue;
+    }
+    // Somebody else's priority lasts for a while, so looking sooner would only load the store.
+    const Duration rest = yields ? (record.priority_until - record.now) / 4 : Duration();
+    pause_after_conflict(std::max(spread * (now - record.sent), rest), limits);
   }
 }
 

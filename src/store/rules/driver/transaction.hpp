@@ -16,7 +16,8 @@ struct Tries {
 };
 
 // Calls `decide` for each try, and returns once its change is written. After a conflict it pauses for a
-// random time that grows with each try, so that many clients of one lock do not keep defeating each other.
+// random time that grows with each try, so that many clients of one lock do not keep defeating each other. A
+// client that still loses, as a distant one does against near ones, claims priority.
 Status transact(Backend& backend, const Query& query, const std::function<Change(const Record&)>& decide,
                 Limits limits, Tries& tries);
 

@@ -39,6 +39,7 @@ Record MemoryStore::read(const rules::Query& query) const {
   Record record;
   record.version = data_.version;
   record.header = data_.header;
+  record.priority_until = data_.priority_until;
   record.now = now();
   record.entries.reserve(query.ids.empty() ? data_.entries.size() : query.ids.size());
   if (query.ids.empty())
@@ -102,10 +103,19 @@ bool MemoryStore::write(std::uint64_t version, const Change& change) {
   return true;
 }
 
+std::uint64_t MemoryStore::claim_priority(Time time) {
+  const Time rest = data_.priority_until - now();
+  if (data_.version == 0 || (rest > Time() && rest <= rules::k_longest_priority)) return 0;
+  undo_.push_back(data_);
+  data_.priority_until = now() + time;
+  return data_.version = ++last_version_;
+}
+
 // Only some changes pass through their stored form, because parsing takes longer than all the rest.
 void MemoryStore::replace(const Change& change) {
   const bool as_text = scheduler_.random().one_in(8);
   data_.version = ++last_version_;
+  data_.priority_until = {};
   data_.header = as_text ? rules::parse_header(rules::header_text(*change.header)) : *change.header;
   for (const std::string& id : change.erased) data_.entries.erase(id);
   for (const Entry& put : change.put) {

@@ -37,6 +37,7 @@ class MemoryStore {
   rules::Record read(const rules::Query& query) const;
   // `version` is that of the record from which the change was made. False: a conflict.
   bool write(std::uint64_t version, const rules::Change& change);
+  std::uint64_t claim_priority(rules::Time time);
 
   // The true state, whatever the bug is.
   std::vector<const rules::Entry*> entries() const;
@@ -53,6 +54,7 @@ class MemoryStore {
   struct Data {
     std::uint64_t version = 0;
     rules::Header header;
+    rules::Time priority_until{};
     std::map<std::string, std::shared_ptr<const rules::Entry>> entries;
     std::map<std::string, rules::StoredMarker> markers;
     std::size_t log_size = 0;

@@ -85,6 +85,14 @@ class Connection final : public rules::Backend {
     return request->has_won ? rules::Written::done : rules::Written::conflict;
   }
 
+  Result<std::uint64_t> claim_priority(const std::string& /*key*/, rules::Time time,
+                                       rules::Limits limits) override {
+    KLOCK_TRY(request, send([&store = network_.store,
+                             time](Request& own) { own.record.version = store.claim_priority(time); },
+                            limits));
+    return has_answer(*request) ? request->record.version : 0;
+  }
+
   void listen_for(const std::string& id) override { listens_for_ = id; }
   bool can_listen() const override { return !network_.is_pooled; }
   bool is_listening() const override { return is_listening_; }

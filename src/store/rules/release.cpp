@@ -109,7 +109,7 @@ class ReleaseRule {
     Event& event = draft_.log_end(kind, logged, result);
     if (event.reason.empty()) event.reason = reason;
     if (claim_.by_token) return end_for_others(draft_, hold);
-    if (kind != EventKind::forced && hold.since + hold.min_hold > draft_.now()) {
+    if (kind != EventKind::forced && hold.min_hold > Time() && hold.since + hold.min_hold > draft_.now()) {
       hold.state = State::cooldown;
       hold.expires = hold.since + hold.min_hold;
       return;

@@ -62,6 +62,14 @@ TEST_F(RulesOfALock, ARenewalChangesTheExpiryAlsoAfterTheClockHasSteppedBack) {
   EXPECT_GT(change.extended->expires, record.entries.at(0).expires);
 }
 
+TEST_F(RulesOfALock, AReleaseLeavesNoCooldownAfterTheClockHasSteppedBack) {
+  Caller holder = caller_with("holder");
+  ASSERT_TRUE(takes(holder));
+  record.now -= 1min;
+  releases(holder);
+  EXPECT_TRUE(record.entries.empty());
+}
+
 TEST_F(RulesOfALock, TwoDeletedHoldsDoNotReclaimOneSlot) {
   Caller older = caller_with("older", Mode::slots);
   Caller newer = caller_with("newer", Mode::slots);

@@ -12,7 +12,7 @@ void release_in_rounds(std::size_t count, Instant limit,
   std::vector<bool> done(count);
   for (std::size_t left = count; left > 0; time_per_call *= 2)
     for (std::size_t i = 0; i < count; ++i) {
-      if (done[i] || !release(i, BootClock::now() + (left == 1 ? 4 : 1) * time_per_call)) continue;
+      if (done[i] || !release(i, BootClock::now() + (left == 1 ? 3 : 1) * time_per_call)) continue;
       done[i] = true;
       --left;
     }

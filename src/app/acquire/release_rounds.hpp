@@ -13,7 +13,7 @@ namespace klock {
 // Calls `release` for the indexes 0 to `count` - 1, and again in further rounds for those where it returned
 // false. Each call must return by its `until`. In the first round a call gets one second, or less (but at
 // least 20 ms) if that is needed to try all locks before `limit`; the time doubles with each round. When only
-// one lock is left, it gets four times as long. The rounds do not stop at `limit`: `release` must give up by
+// one lock is left, it gets three times as long. The rounds do not stop at `limit`: `release` must give up by
 // returning true.
 void release_in_rounds(std::size_t count, Instant limit,
                        const std::function<bool(std::size_t index, Instant until)>& release);

@@ -1,12 +1,13 @@
 # SPDX-License-Identifier: MIT
 """The command never outlives its lease, whoever is killed, frozen or gone."""
+import contextlib
 import os
 import signal
 import subprocess
 import time
 
 import pytest
-from support.proc import SLOW, alive, children, group, guard_of, holds_for, marked, process, wait_until, wipe_out
+from support.proc import SLOW, alive, children, group, guard_of, holds_for, marked, memory_of, process, wait_until, wipe_out
 
 FAMILY = "sleep 1001 & sleep 1002"
 STUBBORN = "trap '' TERM; (trap '' TERM; while :; do sleep 1; done) & while :; do sleep 1; done"

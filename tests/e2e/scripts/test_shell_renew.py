@@ -116,3 +116,8 @@ def test_hold_with_a_process_has_no_lease_on_the_local_store(on_local):
     assert holds_for(lambda: script.status is None and not on_local.is_free("n"), 0.8)
     assert shells.finish(script) == 0
     wait_until(lambda: on_local.is_free("n"), what="released")
+
+
+def test_a_renewal_that_shortens_the_lease_by_default_says_so(store):
+    done = shells.run(store, 'eval "$(klock acquire --no-keeper --ttl 10m n)"; klock renew n; klock renew n; klock renew --ttl 5 n')
+    assert done.status == 0 and done.err.count("\n") == 1 and "the lease is now shorter" in done.err

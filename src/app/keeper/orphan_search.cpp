@@ -40,7 +40,9 @@ std::vector<ProcessFacts> OrphanSearch::find(Instant since, const Test& is_ours)
   for (ProcessFacts& orphan : child_processes(*reaper)) {
     if (orphan.started + k_start_tolerance < since || !sessions_.contains(getsid(orphan.pid))) continue;
     const std::vector<std::string> words = words_after_exec(orphan, limit);
-    const bool is_fork = orphan.only_forked && command_lines_.contains(words) && words != reaper->words();
+    // All guards have the same command line.
+    const bool is_fork = orphan.only_forked && orphan.name != k_guard_name &&
+                         command_lines_.contains(words) && words != reaper->words();
     if (is_fork || (is_ours && is_ours(orphan))) found.push_back(std::move(orphan));
   }
   return found;

@@ -29,7 +29,7 @@ Result<int> renew_hold(const ScriptHold& held) {
       hint += "; " + advise_without_token(held.context, held.request, held.lock).hint;
     return held.refuse(why_over(renewal), hint);
   }
-  if (old_end && renewed->deadline + held.context.settings.ttl.value / 2 < *old_end)
+  if (old_end && *old_end - renewed->deadline > held.context.settings.ttl.value / 2)
     held.context.say.tell(held.message(
         "warning: the lease is now shorter, and ends in " + format_duration(held.context.settings.ttl.value),
         "give renew a --ttl too"));

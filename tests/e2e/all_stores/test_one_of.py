@@ -143,11 +143,13 @@ def test_a_waiter_for_a_large_pool_has_few_descriptors_and_threads(anywhere, las
 
 
 @also_in_rare_setups
-def test_a_crowd_never_gets_one_item_twice(anywhere):
+def test_a_crowd_never_gets_one_item_twice(anywhere, kind):
     script = 'for i in 1 2 3 4; do "$0" run --one-of 0-4 gpu -c \'mkdir in.$KLOCK_ITEM && sleep 0.03 && rmdir in.$KLOCK_ITEM\'; done'
     crowd = [anywhere.start_program("sh", "-ec", script, anywhere.path) for _ in range(8)]
     assert [one.wait(60) for one in crowd] == [0] * 8, [one.err for one in crowd]
-    assert results(anywhere.admin) == {"gpu": (32, 0)}
+    # A Redlock shows the figures of one server, and a release waits only for two of the three.
+    fewest = 22 if kind == "redlock" else 32
+    assert results(anywhere.admin) in [{"gpu": (count, 0)} for count in range(fewest, 33)]
 
 
 @everywhere

@@ -28,10 +28,11 @@ def await_renewal(server):
 
 
 class LosingProxy(FalseServer):
-    """Passes the first request that contains `words` on, and cuts its connection instead of answering."""
+    """Passes the first request that contains `words` on, and cuts its connection instead of answering. With
+    `is_silent` the connection stays open."""
 
-    def __init__(self, server, words):
-        self._server, self._words, self.has_lost = server, words, False
+    def __init__(self, server, words, is_silent=False):
+        self._server, self._words, self._is_silent, self.has_lost = server, words, is_silent, False
         super().__init__(self._pass)
 
     def _pass(self, client):
@@ -40,6 +41,8 @@ class LosingProxy(FalseServer):
             threading.Thread(target=self._forward, args=(client, upstream, loses), daemon=True).start()
             while (data := upstream.recv(65536)) and not loses.is_set():
                 client.sendall(data)
+            while self._is_silent and upstream.recv(65536):
+                pass
             client.shutdown(socket.SHUT_RDWR)
 
     def _forward(self, client, upstream, loses):
@@ -225,3 +228,10 @@ def test_a_server_whose_tables_are_locked_is_not_unreachable(postgres, on_postgr
         session.stdout.readline()
         done = on_postgres.run("run", "--store-timeout", str(SLOW), "--if-unavailable", "run", "n", "echo", "ran")
     assert (done.status, done.out) == (69, "")
+
+
+def test_a_run_that_never_hears_of_its_hold_gives_it_back(postgres, on_postgres, make_klock):
+    with LosingProxy(postgres, b'"event":"acquired"', is_silent=True) as proxy:
+        klock = make_klock(f"postgres://app@127.0.0.1:{proxy.port}/app?sslmode=disable")
+        done = klock.run("run", "-n", *LONG, "--store-timeout", str(2 * SLOW), "n", "echo", "ran")
+    assert (done.status, done.out) == (69, "") and proxy.has_lost and on_postgres.is_free("n")

@@ -14,6 +14,8 @@ constexpr Duration k_quiet_start = Milliseconds(200);
 constexpr Duration k_holder_poll = std::chrono::seconds(1);
 // A poll that times out costs the connection, so none is made this shortly before a renewal.
 constexpr Duration k_least_poll_time = Milliseconds(250);
+// A write whose reply is lost may have taken the lock for a whole lease, which is worth a new connection.
+constexpr Duration k_doubtful_cancel_time = std::chrono::seconds(1);
 constexpr Backoff k_retry_pauses(Milliseconds(10), Milliseconds(250));
 
 bool is_same_stop(const Entry& before, const Entry& after) {
@@ -88,6 +90,7 @@ Result<Attempt> Session::attempt(bool enqueue, Instant deadline, Interrupt inter
 }
 
 void Session::cancel(const WaitEnd& end, Instant deadline) {
+  if (tries_.in_doubt) deadline = std::max(deadline, BootClock::now() + k_doubtful_cancel_time);
   if (caller_.memory.own || tries_.in_doubt)
     static_cast<void>(try_release({end.kind, end.reason}, {deadline}));
   backend_->disconnect();

@@ -16,6 +16,7 @@ class Session final : public Hold {
 
   void begin(bool /*enqueue*/, Instant /*deadline*/, Interrupt /*interrupt*/) {}
   Result<Attempt> attempt(bool enqueue, Instant deadline, Interrupt interrupt);
+  // After a write whose outcome is unknown, it may take a second even if `deadline` is earlier.
   void cancel(const WaitEnd& end, Instant deadline);
 
   Result<Renewal> check(Extend extend, Instant deadline, Interrupt interrupt) override;

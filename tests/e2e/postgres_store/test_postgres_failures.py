@@ -235,3 +235,18 @@ def test_a_run_that_never_hears_of_its_hold_gives_it_back(postgres, on_postgres,
         klock = make_klock(f"postgres://app@127.0.0.1:{proxy.port}/app?sslmode=disable")
         done = klock.run("run", "-n", *LONG, "--store-timeout", str(2 * SLOW), "n", "echo", "ran")
     assert (done.status, done.out) == (69, "") and proxy.has_lost and on_postgres.is_free("n")
+
+
+def test_a_write_that_loses_the_race_does_not_wait_for_the_standby(postgres, on_postgres):
+    assert on_postgres.run("run", "n", "true").status == 0
+    postgres.set("synchronous_standby_names", "absent")
+    with subprocess.Popen(postgres.psql_command(), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as rival:
+        print("SET synchronous_commit = off; BEGIN; UPDATE klock.locks SET version = 42 RETURNING 1;", file=rival.stdin, flush=True)
+        rival.stdout.readline()
+        run = on_postgres.start("run", "--store-timeout", "60", "--ttl", "1h", "n", "true")
+        wait_until(lambda: postgres.psql("SELECT count(*) FROM pg_locks WHERE NOT granted") == "1", what="klock waits for the row")
+        print("COMMIT;", file=rival.stdin, flush=True)
+    query = wait_until(lambda: postgres.psql(f"SELECT query {WAITS_FOR_STANDBY}"), what="a commit waits for the standby")
+    assert "version = '42'" in query
+    postgres.set("synchronous_standby_names", "")
+    assert run.wait() == 0

@@ -23,9 +23,10 @@ constexpr Milliseconds k_longest_timeout(3'600'000);
 // Where a request takes longer, planning is a small part of it.
 constexpr Duration k_near_server = Milliseconds(20);
 constexpr std::int64_t k_first_with_plan_cache_mode = 120'000;
-// Only a warning tells that a commit has missed the synchronous standby.
+// Only a warning tells that a commit has missed the synchronous standby. A lazy statement may yet make itself
+// durable.
 constexpr char k_durable[] = "SET LOCAL synchronous_commit = on; SET LOCAL client_min_messages = warning";
-constexpr char k_lazy[] = "SET LOCAL synchronous_commit = off";
+constexpr char k_lazy[] = "SET LOCAL synchronous_commit = off; SET LOCAL client_min_messages = warning";
 constexpr char k_rights_hint[] = "an administrator can run the SQL that klock doctor --sql prints";
 
 // The role's defaults must not apply. Under a stricter isolation level, concurrent changes would fail instead

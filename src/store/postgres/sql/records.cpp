@@ -89,9 +89,12 @@ class ChangeStatement {
     if (has_all_parts_ || !change_.events.empty())
       sql += ", logged AS (" + insert_events(values_, prefix_, change_.events) +
              " WHERE EXISTS (SELECT FROM won))";
-    if (!has_all_parts_ && change_.wake.empty()) return values_.in(sql + " SELECT FROM won");
-    return values_.in(sql + " SELECT (SELECT count(pg_notify('" + k_channel_prefix +
-                      "' || id, id)) FROM unnest(" + values_.array(change_.wake) + ") AS id) FROM won");
+    // A loser keeps the row locked until it has committed. If it waited for the disk or a standby too, each
+    // change would cost one such wait for every rival.
+    sql += " SELECT set_config('synchronous_commit', " + values_(change_.durable ? "on" : "off") + ", true)";
+    if (!has_all_parts_ && change_.wake.empty()) return values_.in(sql + " FROM won");
+    return values_.in(sql + ", (SELECT count(pg_notify('" + k_channel_prefix + "' || id, id)) FROM unnest(" +
+                      values_.array(change_.wake) + ") AS id) FROM won");
   }
 
  private:
@@ -227,7 +230,8 @@ Result<std::vector<Record>> read_records(Database& database, const std::string& 
 // The end of a priority is stored as a time of change that lies in the future.
 Result<std::uint64_t> write_priority(Database& database, const std::string& key, Time time, Limits limits) {
   const std::uint64_t version = 1 + random_below(k_versions);
-  const std::string now = k_now_us;
+  // The statement may have waited for the row.
+  const std::string now = "(extract(epoch FROM clock_timestamp()) * 1000000)::bigint";
   Values values;
   std::string sql = "UPDATE klock.locks SET version = " + values(version);
   sql += ", changed_us = " + now + " + " + values(time);
@@ -240,7 +244,7 @@ Result<std::uint64_t> write_priority(Database& database, const std::string& key,
 Result<rules::Written> write_change(Database& database, const std::string& prefix, const std::string& key,
                                     const Record& read, const Change& change, Limits limits) {
   const auto won = database.write(ChangeStatement(prefix, key, read, change).build(database.has_prepared()),
-                                  change.durable ? Commit::durable : Commit::lazy, limits);
+                                  Commit::lazy, limits);
   if (won) return won->empty() ? rules::Written::conflict : rules::Written::done;
   if (database.was_lost()) return rules::Written::unknown;
   return tl::unexpected(won.error());

@@ -14,7 +14,7 @@
 namespace klock::rules {
 
 // A longer priority is left over from before the store's clock was set back, and does not count.
-inline constexpr Time k_longest_priority = std::chrono::seconds(1);
+inline constexpr Time k_longest_priority = std::chrono::seconds(2);
 
 // The limits of one call. A call that is interrupted fails as unreachable.
 struct Limits {

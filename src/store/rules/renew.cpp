@@ -73,6 +73,11 @@ Decision<Renewal> renew(const Record& record, const Caller& caller, Hold::Extend
     if (record.version == 0) draft.edit_header();  // puts back a header that somebody has deleted
     if (caller.memory.own) decision.memory = draft.memory_of(caller);
     decision.change = draft.finish(true);
+  } else if (caller.claim.by_token) {
+    // The expiry that we have read may come from a renewal that a failover would undo. Only a write of our
+    // own proves that it lasts.
+    decision.change.extended = {own->id, own->version, own->expires + Time(1)};
+    decision.change.durable = true;
   }
   Renewed reply = renewed(draft, caller, *own);
   reply.reclaimed = missing.restored;

@@ -250,3 +250,11 @@ def test_a_write_that_loses_the_race_does_not_wait_for_the_standby(postgres, on_
     assert "version = '42'" in query
     postgres.set("synchronous_standby_names", "")
     assert run.wait() == 0
+
+
+def test_check_trusts_no_lease_that_the_standby_may_lack(postgres, on_postgres):
+    script = shells.hold(on_postgres, "--no-keeper --ttl 1h n")
+    assert on_postgres.run("check", "--token", script.token, "--left", "30m", "n").status == 0
+    postgres.set("synchronous_standby_names", "absent")
+    assert on_postgres.run("check", "--token", script.token, "--left", "30m", "--store-timeout", "1", "n").status == 69
+    postgres.set("synchronous_standby_names", "")

@@ -281,7 +281,12 @@ TEST(SplitWords, SurvivesAnything) {
   std::mt19937 random(4);
   const Words_ pieces{"-",  "--",  "n",  "-n",     "-w", "--wait", "=",    "5",
                       "-c", "--c", "-E", "--ttl=", "",   "x",      "-nqw", "\xff"};
-  for (int i = 0; i < 50'000; ++i) {
+#ifdef __SANITIZE_ADDRESS__
+  constexpr int k_rounds = 10'000;  // a round takes sixty times as long
+#else
+  constexpr int k_rounds = 50'000;
+#endif
+  for (int i = 0; i < k_rounds; ++i) {
     Words_ words(random() % 6);
     for (std::string& word : words)
       for (std::size_t n = 1 + random() % 2; n > 0; --n) word += pieces[random() % pieces.size()];

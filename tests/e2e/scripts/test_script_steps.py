@@ -42,11 +42,6 @@ def write_step(klock, name="step", first="true"):
     return f"./{name}"
 
 
-def next_holder_sees(klock, pid):
-    """Queues a run that tells whether the process still lives when the lock is passed on."""
-    return klock.queue("n", 1, "sh", "-c", f"grep -qs '^State:.[^ZX]' /proc/{pid}/status && echo overlap; true")[0]
-
-
 @pytest.mark.parametrize("trap", [False, True], ids=["", "trap"])
 @pytest.mark.parametrize("shell, form", [(shell, form) for shell in [*shells.POSIX, "fish"] for form in FORMS
                                          if (shell, form) != ("fish", "subshell")])
@@ -65,7 +60,7 @@ def test_a_forced_release_stops_the_step(on_local, shell, form, trap):
 @pytest.mark.parametrize("trap", [False, True], ids=["", "trap"])
 def test_a_step_that_ignores_term_is_killed_before_the_next_holder_starts(store, trap):
     script = start(store, write_step(store, first="trap '' TERM"), f"--ttl {3 * SLOW}", trap=trap)
-    waiter = next_holder_sees(store, pid_in(store, "step.pid"))
+    waiter = store.next_holder_sees(pid_in(store, "step.pid"))
     assert store.run("force-release", "--yes", "n").status == 0
     assert (waiter.wait(), waiter.out) == (0, "")
     assert (script.wait(), script.out) == ((3, "trapped\n") if trap else (143, ""))
@@ -110,7 +105,7 @@ def test_processes_from_before_the_hold_and_daemons_are_left_alone(store):
     ("bash", "background", signal.SIGTERM), ("ksh93", "script", signal.SIGKILL)])
 def test_the_step_of_a_shell_that_is_killed_is_stopped_before_the_release(store, shell, form, number):
     script = start(store, FORMS[form].format(write_step(store)), shell=shell)
-    waiter = next_holder_sees(store, pid_in(store, "step.pid"))
+    waiter = store.next_holder_sees(pid_in(store, "step.pid"))
     assert holds_for(lambda: waiter.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
     script.send(number)
     assert (waiter.wait(), waiter.out) == (0, "") and "the shell has ended during a step" in script.err
@@ -121,7 +116,7 @@ def test_the_step_of_a_shell_that_is_killed_is_stopped_before_the_release(store,
     ("bash", "trap 'sleep 1.5' EXIT; {}")])
 def test_a_captured_or_interrupted_step_is_stopped_before_the_release(store, shell, text):
     script = start(store, text.format(write_step(store)), shell=shell)
-    waiter = next_holder_sees(store, pid_in(store, "step.pid"))
+    waiter = store.next_holder_sees(pid_in(store, "step.pid"))
     assert holds_for(lambda: waiter.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
     script.send(signal.SIGTERM)
     assert (waiter.wait(), waiter.out) == (0, "") and "stopped" in script.err
@@ -139,7 +134,7 @@ PARENTS = ["sleeps"] + ["waits"] * (tuple(map(int, re.findall(r"\d+", os.uname()
 def test_the_steps_of_a_killed_script_are_stopped_whatever_it_was_doing(on_local, shell, text, parent):
     script = start(on_local, text.format(write_step(on_local)), shell=shell)
     step = pid_in(on_local, "step.pid")
-    waiter = next_holder_sees(on_local, step)
+    waiter = on_local.next_holder_sees(step)
     script.send(signal.SIGTERM)
     if parent == "waits":
         script.popen.wait()
@@ -149,7 +144,7 @@ def test_the_steps_of_a_killed_script_are_stopped_whatever_it_was_doing(on_local
 def test_a_step_that_the_keeper_has_never_seen_is_stopped(on_local):
     script = start(on_local, f"read x; {write_step(on_local)}")
     keeper = shells.keeper(on_local)
-    waiter = on_local.queue("n", 1, "sh", "-c", "grep -qs '^State:.[^ZX]' /proc/$(cat step.pid)/status && echo overlap; true")[0]
+    waiter = on_local.next_holder_sees("$(cat step.pid)")
     os.kill(keeper, signal.SIGSTOP)
     script.popen.stdin.close()
     pid_in(on_local, "step.pid")
@@ -173,7 +168,7 @@ def test_a_script_that_is_process_1_is_stopped(on_redis, shell):
 @pytest.mark.parametrize("before, after", [("trap '' HUP", ""), ("true", "trap '' HUP; ")])
 def test_the_step_of_a_killed_script_that_runs_under_nohup_is_stopped(store, before, after):
     script = start(store, after + write_step(store), before=before)
-    waiter = next_holder_sees(store, pid_in(store, "step.pid"))
+    waiter = store.next_holder_sees(pid_in(store, "step.pid"))
     assert holds_for(lambda: waiter.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
     script.send(signal.SIGTERM)
     assert (waiter.wait(), waiter.out) == (0, "")
@@ -217,7 +212,7 @@ def test_a_trap_that_releases_waits_for_the_step(store):
     step = write_step(store, first="trap '' TERM")
     script = start(store, f"trap 'klock release n; echo released $?; read -r line; exit 3' TERM; {step} & wait",
                    f"--ttl {3 * SLOW}")
-    waiter = next_holder_sees(store, pid_in(store, "step.pid"))
+    waiter = store.next_holder_sees(pid_in(store, "step.pid"))
     assert store.run("force-release", "--yes", "n").status == 0
     assert (waiter.wait(), waiter.out) == (0, "")
     wait_until(lambda: script.out == "released 0\n" and not shells.keepers(store), what="the trap goes on")

@@ -238,7 +238,7 @@ def test_the_guard_survives_a_kill_by_the_name_of_the_job(on_local, step):
         script.write(f"{step}; true\n")
     run = on_local.start("run", "-k", "0.2", "n", "sh", job)
     (sleep,) = wait_until(lambda: [p.pid for p in on_local.leftovers() if p.comm == "sleep"], what="the step runs")
-    (waiter,) = on_local.queue("n", 1, "sh", "-c", f"grep -qs '^State:.[^ZX]' /proc/{sleep}/status && echo overlap; true")
+    waiter = on_local.next_holder_sees(sleep)
     named = [p.pid for p in on_local.leftovers() if job.encode() in memory_of(p.pid, "cmdline")]
     assert sorted(named) == sorted([run.pid, run.command])
     for pid in named:

@@ -196,7 +196,7 @@ STEP = "sh -c 'echo $PPID $$; exec sleep 1000'; :"
 def test_the_step_of_a_killed_command_ends_before_the_release(store, command, name):
     run = store.start("run", "n", "sh", "-c", "ulimit -c 0; " + command)
     script, step = map(int, wait_until(lambda: run.out.split(), what="the step runs"))
-    (waiter,) = store.queue("n", 1, "sh", "-c", f"grep -qs '^State:.[^ZX]' /proc/{step}/status && echo overlap; true")
+    waiter = store.next_holder_sees(step)
     os.kill(script, number_of(name))
     assert run.wait() == 128 + number_of(name) and not alive(step)
     assert (waiter.wait(), waiter.out) == (0, "")

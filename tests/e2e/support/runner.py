@@ -156,6 +156,10 @@ class Klock:
             wait_until(lambda n=number: self.waiters(name) > n, timeout=10, what=f"waiter {number} queued")
         return found
 
+    def next_holder_sees(self, pid):
+        """Queues a run of the lock n that prints "overlap" if the process still lives when the lock is passed on."""
+        return self.queue("n", 1, "sh", "-c", f"grep -qs '^State:.[^ZX]' /proc/{pid}/status && echo overlap; true")[0]
+
     def queue_for(self, key):
         """One who waits for the lock of another program."""
         waiter = self.start("run", "--key", key, "n", "--", "true")

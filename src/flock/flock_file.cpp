@@ -2,9 +2,8 @@
 #include "flock/flock_file.hpp"
 
 #include "flock/file_name.hpp"
+#include "flock/file_tags.hpp"
 #include "flock/lock_probe.hpp"
-#include "util/files/byte_locks.hpp"
-#include "util/random.hpp"
 #include "util/signal_set.hpp"
 
 #include <fcntl.h>
@@ -19,8 +18,6 @@
 
 namespace klock {
 namespace {
-
-constexpr off_t k_tags = off_t{1} << 62;  // the offset of our byte locks, far beyond the content of any file
 
 // flock(2) has no timeout, so a timer signal interrupts it. The signal repeats, because the first one may
 // arrive before flock(2) is called.
@@ -145,20 +142,16 @@ void FlockFile::unlock() const {
   ::flock(fd(), LOCK_UN);
 }
 
-// We tag the old descriptor with a byte lock at a random offset, close our copy, and check whether the tag is
-// still there. Like a flock(2) lock, such a byte lock ends with the last copy of the descriptor. But it can
-// be queried without taking it, and its offset shows that it is ours.
+// We tag the old descriptor, close our copy, and check whether the tag is still there.
 bool FlockFile::reopen_and_check_for_copies(bool shared) {
   struct stat info {};
   // Opening a device or a FIFO has effects of its own.
   if (fstat(fd(), &info) != 0 || !(S_ISREG(info.st_mode) || S_ISDIR(info.st_mode))) return false;
   Fd again(::open(proc_path().c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
   if (!again) return true;
-  const ByteRange tag{k_tags + static_cast<off_t>(random_below(k_tags / 2)), 1};
-  const bool is_tagged = try_lock_bytes(fd(), tag, ByteLock::shared) == 0;
+  const auto tag = tag_description(fd(), "copies");
   opened_ = std::move(again);
-  std::optional<ForeignLock> found;
-  if (is_tagged && find_lock(fd(), tag, ByteLock::exclusive, found) == 0 && !found) return false;
+  if (tag && is_tag_absent(fd(), *tag)) return false;
   return LockProbe(proc_path()).is_locked(shared) != false;
 }
 

@@ -15,6 +15,7 @@ class LockProbe {
   explicit LockProbe(const std::string& path);
 
   bool is_possible() const { return bool(file_); }  // false: the file could not be opened
+  int fd() const { return file_.get(); }
 
   // Whether the file has an exclusive lock, or with `shared_too` any lock. nullopt: the kernel cannot be
   // asked. Does not block. The test locks a free file for a microsecond, in which somebody's `flock -n` would

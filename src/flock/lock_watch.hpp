@@ -3,6 +3,7 @@
 #pragma once
 
 #include "flock/file_reference.hpp"
+#include "flock/file_tags.hpp"
 #include "flock/lock_probe.hpp"
 #include "proc/file_locks.hpp"
 #include "proc/process_facts.hpp"
@@ -23,9 +24,17 @@ class LockWatch {
     locked_unseen  // the file is locked, but /proc does not show by whom
   };
 
+  // The hold in a store that lasts as long as the lock. `place` is the store and the prefix.
+  struct TiedHold {
+    std::string place;
+    std::string id;
+  };
+
   // `link` is a path that leads to the file, and `path` is the file's real name. `likely_user` is a process
   // that has the lock and probably keeps it; if its pid is 0, the watch searches for such a process.
-  LockWatch(const std::string& link, const std::string& path, const FileLockUser& likely_user);
+  // Precondition: this process too has the lock, at the descriptor `likely_user.fd`.
+  LockWatch(const std::string& link, const std::string& path, const FileLockUser& likely_user,
+            const TiedHold& hold);
 
   // Call check_if_due() when fd() is readable, or when the time next_check() has come.
   int fd() const { return closes_.get(); }
@@ -50,6 +59,7 @@ class LockWatch {
   Seen check_without_user();
   Seen check_in_proc();
   bool has_hidden_heir() const;
+  bool tags_show_end() const;
   bool is_ended_by(const FileLock& other) const;
 
   const FileLock lock_;
@@ -61,6 +71,8 @@ class LockWatch {
   const pid_t session_ = getsid(0);  // the caller's process session, which the keeper leaves only later
   const Instant begun_ = facts_of(getpid()).value_or(ProcessFacts{}).started;
   const FileReference file_;
+  const ByteRange successor_tag_;
+  std::optional<ByteRange> own_tag_;         // on the description that has the lock
   std::optional<ProcessHandle> first_user_;  // `likely_user`, watched even if /proc hides it later
   std::optional<LockProbe> probe_;           // open only while /proc shows no user of the lock
   Fd closes_;                                // inotify: reports when a descriptor of the file is closed

@@ -51,6 +51,7 @@ class Wait {
         end_ = {EventKind::timed_out, is_own() ? k_own_hold_reason : "its holder is overdue"};
         return give_up(*busy_);
       }
+      if (policy_.on_wait) policy_.on_wait(*busy_);
       if (auto end = sleep()) return std::move(*end);
     }
   }

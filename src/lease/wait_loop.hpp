@@ -33,6 +33,9 @@ struct WaitPolicy {
     return request_deadline(falls_back ? first_contact : k_least_contact_time);
   }
 
+  // Called whenever the lock is found busy and the wait goes on.
+  std::function<void(const Busy& busy)> on_wait = {};
+
   // While we wait for the store: called once when it becomes unreachable, and once when it is back, with the
   // length of the outage.
   std::function<void(const Error& error)> on_away = {};

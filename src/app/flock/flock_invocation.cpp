@@ -6,6 +6,7 @@
 #include "app/run/plan.hpp"
 #include "app/waiting.hpp"
 #include "flock/file_name.hpp"
+#include "flock/file_tags.hpp"
 #include "flock/lock_probe.hpp"
 #include "flock/own_lock.hpp"
 #include "holder/hold_environment.hpp"
@@ -81,6 +82,7 @@ FlockInvocation::FlockInvocation(const FlockRequest& request, const Context& con
       limit_(request.wait ? begun_ + *request.wait : k_never) {}
 
 FlockInvocation::~FlockInvocation() {
+  remove_successor_tag();
   if (give_back_) file_.unlock();
 }
 
@@ -222,7 +224,22 @@ RunRequest FlockInvocation::store_request() const {
   return request;
 }
 
-void FlockInvocation::fit(WaitPolicy& policy) const {
+// The keeper of `holder` may be unable to see who has locked the file now. It would wait for the file while
+// we wait for the store. If that keeper watches another file, such as one on another host, it finds no tag.
+void FlockInvocation::put_successor_tag(const Holder& holder) {
+  remove_successor_tag();
+  if (!give_back_ || (is_shared() && holder.shares) || lock_of_descriptor(0, fd()) != lock_) return;
+  if (const ByteRange tag = successor_tag(holder.id); put_tag(fd(), tag)) successor_tag_ = tag;
+}
+
+void FlockInvocation::remove_successor_tag() {
+  if (const auto tag = std::exchange(successor_tag_, std::nullopt)) unlock_bytes(fd(), *tag);
+}
+
+void FlockInvocation::fit(WaitPolicy& policy) {
+  policy.on_wait = [this](const Busy& busy) {
+    if (busy.holder) put_successor_tag(*busy.holder);
+  };
   policy.wait = limit_ != begun_ && !is_host_only();
   policy.limit = limit_;
   if (!policy.wait || limit_ != k_never) policy.is_own = nullptr;
@@ -241,6 +258,7 @@ void FlockInvocation::on_busy(const Busy& busy) const {
 }
 
 void FlockInvocation::on_acquired() {
+  remove_successor_tag();
   give_back_ = false;
   if (!request_.verbose) return;
   const std::chrono::duration<double> time = BootClock::now() - begun_;
@@ -251,7 +269,7 @@ void FlockInvocation::on_acquired() {
 
 Error FlockInvocation::become_keeper_of(const Context& context, HeldLock& lock, const Token& token,
                                         pid_t shell, const Fd& ready) {
-  LockWatch watch(file_.proc_path(), path_, {shell, fd(), lock_.value_or(FileLock{})});
+  LockWatch watch(file_.proc_path(), path_, {shell, fd(), lock_.value_or(FileLock{})}, {place(), token.id()});
   KeeperSocket socket(name_, watch.lock(), place(), token.id());
   if (shell != 0 && context.store->capabilities().leases && kill(shell, 0) != 0 && errno == EPERM)
     context.say.tell(about(

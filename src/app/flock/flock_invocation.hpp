@@ -11,6 +11,7 @@
 #include "flock/keeper_socket.hpp"
 #include "proc/file_locks.hpp"
 #include "proc/process_facts.hpp"
+#include "util/files/byte_locks.hpp"
 
 namespace klock {
 
@@ -41,8 +42,8 @@ class FlockInvocation {
   void close_file() { file_.close(); }  // see FlockFile::close()
 
   // Limits the wait for the store's lock to the part of -w that the wait for the file has not used up. If
-  // is_host_only(), `policy` does not wait at all.
-  void fit(WaitPolicy& policy) const;
+  // is_host_only(), `policy` does not wait at all. This object must outlive `policy`.
+  void fit(WaitPolicy& policy);
   // on_busy() reports that the lock is busy, and on_acquired() that it has been acquired; like flock(1), they
   // print only if verbose output was asked for. After on_acquired() the destructor leaves the file locked.
   void on_busy(const Busy& busy) const;
@@ -77,6 +78,8 @@ class FlockInvocation {
   Result<std::optional<int>> await_descriptor();
   Result<std::optional<int>> await_old_keepers(const Keepers& keepers);
   void adopt_holds_of_callers(const Keepers& keepers) const;
+  void put_successor_tag(const Holder& holder);
+  void remove_successor_tag();
   bool has_overdue_holder();
   bool is_left_to_others();
   bool start_keeper(const Context& context, HeldLock& lock, const Token& token);
@@ -89,10 +92,11 @@ class FlockInvocation {
   const pid_t caller_ = file_.is_inherited() ? getppid() : 0;  // the parent that shares the descriptor
   const Instant begun_ = BootClock::now();
   const Instant limit_;
-  std::string path_;                  // the file's real path
-  std::string name_;                  // the lock's name in the store
-  std::optional<FileLock> lock_;      // our lock on the file; nullopt: /proc does not show it
-  std::vector<ProcessFacts> hidden_;  // see LockedFile::Options
+  std::string path_;                        // the file's real path
+  std::string name_;                        // the lock's name in the store
+  std::optional<FileLock> lock_;            // our lock on the file; nullopt: /proc does not show it
+  std::vector<ProcessFacts> hidden_;        // see LockedFile::Options
+  std::optional<ByteRange> successor_tag_;  // set only while we wait for the store
   Overdue overdue_;
   bool give_back_ = false;
 };

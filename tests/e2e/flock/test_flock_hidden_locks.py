@@ -5,10 +5,11 @@ import fcntl
 import os
 import shutil
 import signal
+import sys
 
 import pytest
 from support import shells
-from support.flock import await_free, file_is_free, in_store, script_up
+from support.flock import await_free, file_is_free, in_queue, in_store, name_of, script_up
 from support.mounts import after_mounts, need_mount_namespace
 from support.proc import SLOW, alive, holds_for, wait_until
 
@@ -38,16 +39,20 @@ def service(request, make_klock, redis, on_redis):
     return klock
 
 
+def end_service(script, klock):
+    script.send(signal.SIGKILL)
+    for process in klock.leftovers():
+        with contextlib.suppress(ProcessLookupError):  # the end of a container takes its processes along
+            os.kill(process.pid, signal.SIGKILL)
+
+
 @pytest.mark.parametrize("form", LEFT)
 def test_the_store_stays_held_while_an_unseen_process_has_the_file(service, on_redis, form):
     script = script_up(service, LEFT[form] + "; trap exit TERM; echo up; sleep 1000")
     assert holds_for(lambda: in_store(on_redis), 1) and not file_is_free(on_redis)
     script.popen.stdin.close()
     await_free(on_redis)
-    script.send(signal.SIGKILL)
-    for process in on_redis.leftovers():
-        with contextlib.suppress(ProcessLookupError):  # the end of a container takes its processes along
-            os.kill(process.pid, signal.SIGKILL)
+    end_service(script, on_redis)
 
 
 @pytest.fixture
@@ -123,6 +128,41 @@ def test_the_next_holders_of_the_file_get_past_a_keeper_that_cannot_see_them(mak
     wait_until(lambda: on_redis.waiters("./f") == 3, what="they wait for the file")
     script.popen.stdin.close()
     assert [(waiter.wait(), waiter.out) for waiter in waiters] == [(0, "ran\n")] * 3
+
+
+@pytest.mark.parametrize("line", ["klock flock f true", "exec 9>f; klock flock 9", "exec 9<f; klock flock -s 9"])
+def test_a_keeper_yields_to_the_next_holders_in_other_containers(make_klock, redis, on_redis, line):
+    service = hardened(make_klock, redis, "subset")
+    service.directory, service.started = on_redis.directory, on_redis.started
+    script = script_up(service, LEFT["descriptor"] + "; echo up")
+    (keeper,) = wait_until(lambda: [p.pid for p in on_redis.leftovers() if p.comm == "klock-keeper"], what="the keeper runs")
+    os.kill(keeper, signal.SIGSTOP)  # it misses the free file, and cannot be asked, as from another container
+    script.popen.stdin.close()
+    waiters = [shells.start(on_redis, line) for _ in range(2)]
+    wait_until(lambda: in_queue(on_redis), timeout=10, what="one has the file, and waits for the store")
+    os.kill(keeper, signal.SIGCONT)
+    assert [waiter.wait() for waiter in waiters] == [0, 0]
+
+
+@pytest.mark.parametrize("line", ["klock flock -s f sh -c '{} cat <&7 &' 7<&0", "( klock flock -s 9; {} cat <&7 & ) 9>f 7<&0"])
+def test_a_reader_s_keeper_does_not_wait_for_a_reader_in_the_queue(service, on_redis, line):
+    script = script_up(service, line.format(OTHER_USER) + "; trap exit TERM; echo up; sleep 1000")
+    writer = on_redis.start("run", name_of(on_redis), "true")  # as on another host, it does not wait for the file
+    wait_until(lambda: in_queue(on_redis) == 1, what="the writer waits")
+    reader = on_redis.start("flock", "-s", "f", "true")
+    wait_until(lambda: in_queue(on_redis) == 2, what="the reader has the file, and waits behind the writer")
+    assert holds_for(lambda: writer.status is None, 0.5)
+    script.popen.stdin.close()
+    assert (writer.wait(), reader.wait()) == (0, 0)
+    end_service(script, on_redis)
+
+
+def test_a_wait_for_the_store_leaves_no_byte_lock(on_redis):
+    holder = on_redis.hold(name_of(on_redis))
+    waiter = on_redis.start("flock", "f", sys.executable, "-c", "import fcntl; fcntl.lockf(open('f', 'w'), fcntl.LOCK_EX | fcntl.LOCK_NB)")
+    wait_until(lambda: in_queue(on_redis), what="it waits")
+    holder.popen.terminate()
+    assert (waiter.wait(), waiter.err) == (0, "")
 
 
 @pytest.mark.parametrize("mode", ["-x", "-s"])

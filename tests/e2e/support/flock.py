@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """For the tests of `klock flock`. Their lock file is "f" in the directory of a Klock."""
+import json
 import os
 
 from . import shells
@@ -13,6 +14,11 @@ def name_of(klock, file="f"):
 
 def in_store(klock):
     return klock.run("list", "--names").out.split()
+
+
+def in_queue(klock):
+    """How many wait in the store, and not for the file."""
+    return sum(len(lock["waiters"]) for lock in json.loads(klock.run("list", "--json").out))
 
 
 def file_is_free(klock, *options):

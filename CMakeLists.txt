@@ -18,7 +18,6 @@ set(KLOCK_SANITIZE "" CACHE STRING "Value for -fsanitize=, for example address,u
 find_package(PkgConfig REQUIRED)
 find_package(CLI11 REQUIRED)
 find_package(nlohmann_json REQUIRED)
-find_package(tl-expected REQUIRED)
 find_package(tomlplusplus QUIET)
 find_package(Threads REQUIRED)
 # The tests start klock many thousand times, and a start pays for what is linked dynamically. libpq and klock must use
@@ -32,16 +31,20 @@ pkg_check_modules(hiredis REQUIRED IMPORTED_TARGET hiredis)
 pkg_check_modules(libmd REQUIRED IMPORTED_TARGET libmd)
 pkg_check_modules(libutf8proc REQUIRED IMPORTED_TARGET libutf8proc)
 
-add_compile_options(-Wall -Wextra -Wpedantic -Wshadow -Wconversion -Wsign-conversion -Wnon-virtual-dtor
-                    -Wold-style-cast -Wcast-qual -Wformat=2 -fno-plt)
-if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
-  add_compile_options(-Wno-restrict)  # GCC 12 warns about its own std::string (GCC bug 105329)
-endif()
+add_compile_options(-fno-plt)
+# Looking for what to warn of takes a tenth of the compiler's time, which only developers should spend.
 if(KLOCK_DEV)
-  add_compile_options(-Werror)
+  add_compile_options(-Werror -Wall -Wextra -Wpedantic -Wshadow -Wconversion -Wsign-conversion -Wnon-virtual-dtor
+                      -Wold-style-cast -Wcast-qual -Wformat=2)
+  add_compile_options($<$<CXX_COMPILER_ID:GNU>:-Wno-restrict>)  # GCC 12 warns about its own std::string (GCC bug 105329)
+  add_compile_options($<$<CXX_COMPILER_ID:Clang>:-Wthread-safety>)
 endif()
-if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
-  add_compile_options(-Wthread-safety)
+# GCC spends a tenth of its time on collecting garbage, to save memory that most machines can spare.
+cmake_host_system_information(RESULT megabytes QUERY TOTAL_PHYSICAL_MEMORY)
+cmake_host_system_information(RESULT processors QUERY NUMBER_OF_LOGICAL_CORES)
+math(EXPR megabytes_each "${megabytes} / (${processors} + 2)")  # as many compilers as Ninja starts
+if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND megabytes_each GREATER 1500)
+  add_compile_options(--param=ggc-min-heapsize=1000000)
 endif()
 if(KLOCK_SANITIZE)
   # Not vptr: it wants descriptors, and some tests leave none.

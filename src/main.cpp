@@ -1,27 +1,34 @@
 // SPDX-License-Identifier: MIT
-// The entry point of klock: runs the command line, and reports an uncaught exception as an internal error.
+// The entry point of klock: runs the command line, and reports a library's exception as an internal error.
 #include "cli/parser.hpp"
 #include "util/command_line.hpp"
-#include "util/exit_status.hpp"
+#include "util/fatal.hpp"
 
 #include <malloc.h>
-#include <unistd.h>
 
-#include <cstring>
 #include <exception>
+#include <new>
+
+namespace {
+
+[[noreturn]] void report_exception() {
+  try {
+    if (const auto thrown = std::current_exception()) std::rethrow_exception(thrown);
+  } catch (const std::exception& fault) {
+    klock::fail_fatally(fault.what());
+  }
+  klock::fail_fatally("terminated");
+}
+
+}  // namespace
 
 int main(int argc, char** argv) {
 #ifdef M_ARENA_MAX
   // Use one malloc arena: klock's threads allocate very little, and an arena for each costs time and memory.
   mallopt(M_ARENA_MAX, 1);
 #endif
+  std::set_new_handler(klock::fail_for_memory);
+  std::set_terminate(report_exception);
   klock::note_command_line(argc, argv);
-  try {
-    return klock::run_cli(argc, argv);
-  } catch (const std::exception& fault) {
-    const char* const parts[] = {"klock: internal error: ", fault.what(), "\n"};
-    for (const char* part : parts)
-      if (write(STDERR_FILENO, part, std::strlen(part)) < 0) break;
-    return klock::k_exit_internal;
-  }
+  return klock::run_cli(argc, argv);
 }

@@ -29,7 +29,7 @@ Result<std::size_t> chosen_replicas(const Settings& settings, const Capabilities
   const Setting<std::size_t>& replicas = settings.wait_replicas;
   if (replicas.value == 0 || store.no_replicas == nullptr) return replicas.value;
   const Origin url = settings.url_text.origin;
-  if (replicas.from_file() && !store.leases && (url == Origin::flag || url == Origin::hold)) return 0;
+  if (replicas.from_file() && !store.leases && (url == Origin::flag || url == Origin::hold)) return 0U;
   return failure(kind_of_mistake(replicas.origin), replicas.where + ": " + store.no_replicas);
 }
 

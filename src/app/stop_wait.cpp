@@ -69,7 +69,7 @@ class StopWait {
       const Instant sent = BootClock::now();
       const auto state = store_.inspect(stop_.lock, store_deadline(settings_), {});
       const bool is_late = BootClock::now() >= limit;
-      if (!state && (is_late || !is_transient(state.error().kind))) return tl::unexpected(state.error());
+      if (!state && (is_late || !is_transient(state.error().kind))) return Unexpected(state.error());
       if (state) update(*state, sent);
       if (is_late || are_all_over()) break;
       sleep_until(std::min(limit, BootClock::now() + pauses.next()), {});

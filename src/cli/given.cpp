@@ -13,7 +13,7 @@
 
 namespace klock {
 
-tl::unexpected<Error> usage_error(std::string what) {
+Unexpected<Error> usage_error(std::string what) {
   return failure(ErrorKind::usage, std::move(what));
 }
 

@@ -12,7 +12,7 @@
 
 namespace klock {
 
-tl::unexpected<Error> usage_error(std::string what);
+Unexpected<Error> usage_error(std::string what);
 
 // Finds the last occurrence of an option: by `letter` if that is not 0, and otherwise by its long `name`.
 // Returns nullptr if the option was not given.

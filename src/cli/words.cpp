@@ -88,7 +88,7 @@ class Splitter {
     return {};
   }
 
-  tl::unexpected<Error> unknown(const std::string& option) const {
+  Unexpected<Error> unknown(const std::string& option) const {
     std::string what = unknown_option(syntax_, option, words_.subspan(at_ - 1));
     if (!has_command() || split_.operands.empty()) return failure(ErrorKind::usage, what);
     // After the lock's name, an unknown letter most likely belongs to the command, as in `klock run rsync

@@ -23,13 +23,13 @@
 #include "proc/procfs.hpp"
 #include "supervise/signals.hpp"
 #include "util/exit_status.hpp"
+#include "util/fatal.hpp"
 #include "util/interrupt_set.hpp"
 #include "util/text/wall_time.hpp"
 
 #include <unistd.h>
 
 #include <algorithm>
-#include <exception>
 
 namespace klock {
 namespace {
@@ -71,7 +71,7 @@ class ShellAcquisition {
     if (claim_.detached) {
       if (auto told = tell_shell(*lease); !told) {
         release(*lease);
-        return tl::unexpected(std::move(told).error());
+        return Unexpected(std::move(told).error());
       }
       tell_person(*lease);
       return ExitResult{k_exit_ok};
@@ -177,7 +177,7 @@ class ShellAcquisition {
         signal_);
     if (!keeper) {
       release(lease);
-      return tl::unexpected(std::move(keeper).error());
+      return Unexpected(std::move(keeper).error());
     }
     KLOCK_CHECK(tell_shell(lease));
     KLOCK_CHECK(keeper->confirm());
@@ -307,15 +307,8 @@ ExitResult acquire_for_shell(const AcquireRequest& request) {
 }  // namespace
 
 int acquire(const AcquireRequest& request) {
-  ExitResult end{k_exit_internal};
-  try {
-    end = acquire_for_shell(request);
-  } catch (const std::exception& fault) {
-    // The exception is caught here and not in main(), because the shell must still get the code that makes it
-    // fail.
-    end.status = report_failure(request.flags, request.name,
-                                {ErrorKind::internal, std::string("internal error: ") + fault.what()});
-  }
+  set_fatal_output(shell_failure(k_exit_internal, request.shell));
+  const ExitResult end = acquire_for_shell(request);
   // A write error is ignored: the reader may be gone, and the exit status reports the failure too.
   if (end.status != k_exit_ok) static_cast<void>(write_stdout(shell_failure(end.status, request.shell)));
   if (end.die_of != 0) die_of(end.die_of);

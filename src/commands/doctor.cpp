@@ -10,9 +10,9 @@
 #include "output/stdout.hpp"
 #include "proc/procfs.hpp"
 #include "util/exit_status.hpp"
-#include "util/parked_thread.hpp"
 #include "util/random.hpp"
 #include "util/text/shell_word.hpp"
+#include "util/threads/parked_thread.hpp"
 
 #include <algorithm>
 #include <cstring>

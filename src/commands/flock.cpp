@@ -165,7 +165,7 @@ class Flock {
     if (!fallback.is_locked()) return ExitResult{k_exit_ok};
     Error error = invocation.become_keeper_of(fallback.context(), lock, claim.token, shell_.pid, ready_);
     static_cast<void>(lock.hold->release({}, store_deadline(context_.settings), {}));
-    return tl::unexpected(std::move(error));
+    return Unexpected(std::move(error));
   }
 
   const FlockRequest& request_;

@@ -85,7 +85,7 @@ class Log {
         context_.say.tell(about({}, more.error().what, context_.store->describe(), "trying again"));
       return {};
     }
-    if (!more) return tl::unexpected(std::move(more).error());
+    if (!more) return Unexpected(std::move(more).error());
     if (std::exchange(away_, false))
       context_.say.tell(about({}, "the store answers again", context_.store->describe(), {}));
     return print(*more);

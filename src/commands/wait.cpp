@@ -53,7 +53,7 @@ class FreedomWatch {
       }
       // The time limit may have cut the last poll short, so report an outage only if the poll before it has
       // failed too.
-      if (failed_polls_ > 1 && now >= policy_.limit) return tl::unexpected(*std::move(away_));
+      if (failed_polls_ > 1 && now >= policy_.limit) return Unexpected(*std::move(away_));
       if (!policy_.wait || now >= policy_.limit) {
         const int status = settings_.conflict_exit_code.value;
         report_busy(context_, name_, busy_, true, status);
@@ -99,7 +99,7 @@ class FreedomWatch {
       ++failed_polls_;
       return std::nullopt;
     }
-    return tl::unexpected(std::move(state).error());
+    return Unexpected(std::move(state).error());
   }
 
   const std::string& name_;

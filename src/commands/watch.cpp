@@ -46,7 +46,7 @@ class Watch {
   Result<ExitResult> run() {
     auto states = context_.store->list(request_.pattern, store_deadline(context_.settings), {signals_.fd()});
     if (const int signal = signal_to_end()) return interruption(signal);
-    if (!states) return tl::unexpected(std::move(states).error());
+    if (!states) return Unexpected(std::move(states).error());
     picture_ = picture_of(*std::move(states), context_, stale_read_);
     next_poll_ = BootClock::now() + request_.interval;
     KLOCK_CHECK(listen());
@@ -138,7 +138,7 @@ class Watch {
         return {};
       }
       const ErrorKind kind = states.error().kind;
-      if (!is_transient(kind) && kind != ErrorKind::system) return tl::unexpected(std::move(states).error());
+      if (!is_transient(kind) && kind != ErrorKind::system) return Unexpected(std::move(states).error());
       if (picture_.failed_wall_ms == 0) picture_.failed_wall_ms = wall_ms();
       picture_.failure = states.error().what;
     }

@@ -53,7 +53,7 @@ std::string expected_type(TomlType type) {
   return {};
 }
 
-tl::unexpected<Error> unknown_key(const std::string& where, std::string_view name, const toml::node& node) {
+Unexpected<Error> unknown_key(const std::string& where, std::string_view name, const toml::node& node) {
   const std::string advice = node.is_table() ? "the file has no [sections]" : key_advice(excerpt(name));
   return failure(ErrorKind::config, where + ": unknown key '" + excerpt(name) + "'",
                  advice.empty() ? "the keys are the long option names of 'klock run'" : advice);

@@ -21,7 +21,7 @@ namespace {
 
 constexpr Duration k_pipe_time = std::chrono::seconds(5);
 
-tl::expected<std::string, int> read_to_end(const Fd& file, Extent extent = Extent::whole) {
+Expected<std::string, int> read_to_end(const Fd& file, Extent extent = Extent::whole) {
   constexpr std::size_t k_most = 1 << 20;
   const Instant deadline = BootClock::now() + k_pipe_time;
   std::string text;
@@ -34,23 +34,23 @@ tl::expected<std::string, int> read_to_end(const Fd& file, Extent extent = Exten
     if (count == 0) return text;
     if (count > 0) {
       text.append(part.data(), static_cast<std::size_t>(count));
-      if (text.size() > k_most) return tl::unexpected<int>(EFBIG);
+      if (text.size() > k_most) return Unexpected<int>(EFBIG);
       if (extent == Extent::first_line && text.back() == '\n') return text;
     } else if (errno == EAGAIN) {
       if (wait_ready(file.get(), POLLIN, deadline, {}) != Ready::descriptor)
-        return tl::unexpected<int>(ETIMEDOUT);
+        return Unexpected<int>(ETIMEDOUT);
     } else if (errno != EINTR) {
-      return tl::unexpected<int>(errno);
+      return Unexpected<int>(errno);
     }
   }
 }
 
 }  // namespace
 
-tl::expected<std::string, int> read_config_text(const std::string& path, Extent extent) {
+Expected<std::string, int> read_config_text(const std::string& path, Extent extent) {
   // O_NONBLOCK: open() would hang on a pipe that nobody writes to.
   const Fd file(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY));
-  if (!file) return tl::unexpected<int>(errno);
+  if (!file) return Unexpected<int>(errno);
   struct stat status {};
   if (::fstat(file.get(), &status) != 0 || !S_ISFIFO(status.st_mode)) return read_to_end(file);
   static std::map<std::pair<std::string, ino_t>, std::string> of_pipes;
@@ -58,7 +58,7 @@ tl::expected<std::string, int> read_config_text(const std::string& path, Extent 
   // A named pipe reads as empty until its writer has opened it, so wait before the first read.
   if (!of_pipes.contains(key) &&
       wait_ready(file.get(), POLLIN, BootClock::now() + k_pipe_time, {}) != Ready::descriptor)
-    return tl::unexpected<int>(ETIMEDOUT);
+    return Unexpected<int>(ETIMEDOUT);
   if (extent == Extent::first_line && of_pipes.contains(key)) return of_pipes[key];
   auto text = read_to_end(file, extent);
   if (!text) return text;
@@ -67,15 +67,15 @@ tl::expected<std::string, int> read_config_text(const std::string& path, Extent 
   return last;
 }
 
-tl::expected<std::string, int> read_trusted_text(const std::string& path) {
+Expected<std::string, int> read_trusted_text(const std::string& path) {
   const Fd file(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY));
   struct stat status {};
-  if (!file || ::fstat(file.get(), &status) != 0) return tl::unexpected<int>(errno);
+  if (!file || ::fstat(file.get(), &status) != 0) return Unexpected<int>(errno);
   // Refusing size 0 keeps out the files in /proc, which can belong to root and still show another user's
   // text.
   if (!S_ISREG(status.st_mode) || status.st_size == 0 || (status.st_mode & S_IWOTH) != 0 ||
       (status.st_uid != 0 && status.st_uid != ::geteuid()))
-    return tl::unexpected<int>(EPERM);
+    return Unexpected<int>(EPERM);
   return read_to_end(file);
 }
 

@@ -2,7 +2,7 @@
 // Reads small files, such as configuration files and password files, with limits on size and time.
 #pragma once
 
-#include <tl/expected.hpp>
+#include "util/expected.hpp"
 
 #include <string>
 
@@ -16,10 +16,10 @@ enum class Extent { whole, first_line };
 // first byte, and up to 5 s more for the rest. The text of a pipe is cached, so a second call returns that
 // text although the pipe is drained. Call it from the main thread only.
 // Errors are errno values: EFBIG if the file is too large, ETIMEDOUT if a pipe stays silent.
-tl::expected<std::string, int> read_config_text(const std::string& path, Extent extent = Extent::whole);
+Expected<std::string, int> read_config_text(const std::string& path, Extent extent = Extent::whole);
 
 // Reads a file as read_config_text() does, but only a regular file that is not empty, belongs to this user or
 // to root, and is not writable for everybody. Any other file gives EPERM.
-tl::expected<std::string, int> read_trusted_text(const std::string& path);
+Expected<std::string, int> read_trusted_text(const std::string& path);
 
 }  // namespace klock

@@ -72,7 +72,7 @@ std::string to_text(const Option& row, const T& value) {
 
 template <class T>
 T default_of(const Option& row) {
-  return row.preset.empty() ? T{} : from_text<T>(row, row.preset).value();
+  return row.preset.empty() ? T{} : *from_text<T>(row, row.preset);
 }
 
 template <class T>

@@ -39,8 +39,8 @@ std::vector<std::string> setting_lines(const Settings& settings, std::string_vie
 // Makes the error for an invalid value, beginning with the value's source: "--ttl: WHY", "KLOCK_TTL: WHY" or
 // "/etc/klock/klock.toml:3: ttl: WHY". The kind is usage if the value came from a flag, and config otherwise.
 template <class T>
-tl::unexpected<Error> wrong_value(const Setting<T>& given, std::string_view name, const std::string& why,
-                                  std::string hint = {}) {
+Unexpected<Error> wrong_value(const Setting<T>& given, std::string_view name, const std::string& why,
+                              std::string hint = {}) {
   return failure(given.origin == Origin::flag ? ErrorKind::usage : ErrorKind::config,
                  given.source() + ": " + (given.from_file() ? std::string(name) + ": " : "") + why,
                  std::move(hint));

@@ -288,7 +288,7 @@ std::string why_user_file_is_skipped(const RawValues& flags) {
          " is not read";
 }
 
-tl::unexpected<Error> password_in_flag() {
+Unexpected<Error> password_in_flag() {
   return failure(ErrorKind::usage,
                  "--url: a password on the command line can be read by everyone on this host",
                  "put the URL into KLOCK_URL or klock.toml, or the password into KLOCK_PASSWORD_FILE or "

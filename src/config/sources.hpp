@@ -19,7 +19,7 @@ std::vector<std::string> config_paths(const RawValues& flags);
 std::string why_user_file_is_skipped(const RawValues& flags);
 
 // The error for a --url that contains a password.
-tl::unexpected<Error> password_in_flag();
+Unexpected<Error> password_in_flag();
 
 // Fills in the passwords of settings.url. If the URL itself has no password, the first of
 // KLOCK_PASSWORD_FILE, REDISCLI_AUTH (for Redis), password-file and PGPASSWORD (for PostgreSQL) that is set

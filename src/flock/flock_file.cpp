@@ -69,7 +69,7 @@ int flock_until(int fd, int operation, Instant limit) {
   return ::flock(fd, operation | LOCK_NB) == 0 ? 0 : errno;
 }
 
-tl::unexpected<Error> cannot_open(int code) {
+Unexpected<Error> cannot_open(int code) {
   ErrorKind kind = ErrorKind::no_file;
   if (code == EROFS || code == ENOSPC) kind = ErrorKind::no_room;
   if (code == ENOMEM || code == EMFILE || code == ENFILE) kind = ErrorKind::system;
@@ -132,7 +132,7 @@ Result<bool> FlockFile::lock(bool shared, Instant limit) {
     if (reopened) continue;
     // If the directory is gone too, there is no other file to lock, so the removed one has to do.
     if (code != 0 || ::access(path_.c_str(), F_OK) == 0 || errno != ENOENT)
-      return tl::unexpected(reopened.error());
+      return Unexpected(reopened.error());
     opened_ = std::move(previous);
     return true;
   }

@@ -22,7 +22,7 @@
 namespace klock {
 namespace {
 
-tl::unexpected<Error> cannot_write(const std::string& path, int code) {
+Unexpected<Error> cannot_write(const std::string& path, int code) {
   return system_failure("cannot write the outcome file " + path, code);
 }
 

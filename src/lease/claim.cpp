@@ -20,7 +20,7 @@ std::string_view result_name(RunResult result) {
   return result == RunResult::succeeded ? "succeeded" : "failed";
 }
 
-tl::unexpected<Error> asks_for_more(Mode held, Mode wanted) {
+Unexpected<Error> asks_for_more(Mode held, Mode wanted) {
   const std::string how = wanted == Mode::slots ? "with --slots" : "exclusively";
   return failure(ErrorKind::config,
                  std::string("the outer run holds it ") + (held == Mode::slots ? "with --slots" : "shared") +

@@ -90,7 +90,7 @@ struct Claim {
 };
 
 // The error (config) for a nested run that wants a lock in a stronger mode than the outer run holds it in.
-tl::unexpected<Error> asks_for_more(Mode held, Mode wanted);
+Unexpected<Error> asks_for_more(Mode held, Mode wanted);
 
 inline constexpr std::size_t k_most_slots = 10'000;
 

@@ -4,8 +4,8 @@
 
 #include "lease/lock_store.hpp"
 #include "util/fd.hpp"
-#include "util/mutex.hpp"
-#include "util/parked_thread.hpp"
+#include "util/threads/mutex.hpp"
+#include "util/threads/parked_thread.hpp"
 
 #include <functional>
 #include <optional>

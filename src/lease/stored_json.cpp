@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: MIT
 #include "lease/stored_json.hpp"
 
+#include "util/fatal.hpp"
 #include "util/text/unicode.hpp"
 
+#define JSON_THROW_USER(fault) klock::fail_fatally((fault).what())
 #include <nlohmann/json.hpp>
 
 #include <utility>

@@ -137,7 +137,7 @@ class Wait {
         away_since_ && !policy_.waits_for_store && now - *away_since_ >= policy_.reconnect;
     if (!waits || away_too_long || now >= policy_.limit || !is_transient(error_.kind)) {
       acquisition_.cancel(end_, now + cancel_time);
-      return Result<AcquireResult>(tl::unexpected(std::move(error_)));
+      return Result<AcquireResult>(Unexpected(std::move(error_)));
     }
     report_outage(error_);
     if (!sleep_until(std::min(policy_.limit, now + pauses_.next()), interrupt_))

@@ -74,7 +74,7 @@ Io<Addresses> addresses_of(const RedisUrl& url, Instant deadline, Interrupt inte
   return addresses;
 }
 
-tl::unexpected<Fault> connect_fault(int code) {
+Unexpected<Fault> connect_fault(int code) {
   const std::string what = std::string("cannot connect: ") + std::strerror(code);
   if (code == EACCES || code == EPERM) return fault(Cause::final, ErrorKind::refused, what);
   return fault(Cause::no_contact, ErrorKind::unreachable, what, "is the server running there?");

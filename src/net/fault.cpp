@@ -3,16 +3,16 @@
 
 namespace klock {
 
-tl::unexpected<Fault> interrupted_fault() {
+Unexpected<Fault> interrupted_fault() {
   return fault(Cause::interrupted, ErrorKind::unreachable, "interrupted");
 }
 
-tl::unexpected<Fault> timeout_fault() {
+Unexpected<Fault> timeout_fault() {
   return fault(Cause::timeout, ErrorKind::unreachable, "the server did not answer in time",
                "is it stopped, overloaded, or behind a firewall?");
 }
 
-tl::unexpected<Fault> closed_fault() {
+Unexpected<Fault> closed_fault() {
   return fault(Cause::closed, ErrorKind::unreachable, "the server closed the connection",
                "is it restarting, or did a proxy hang up?");
 }

@@ -37,13 +37,13 @@ struct Fault {
 };
 
 template <class T>
-using Io = tl::expected<T, Fault>;
+using Io = Expected<T, Fault>;
 
-inline tl::unexpected<Fault> fault(Cause cause, ErrorKind kind, std::string what, std::string hint = {}) {
-  return tl::unexpected<Fault>(Fault{cause, Error{kind, std::move(what), std::move(hint)}});
+inline Unexpected<Fault> fault(Cause cause, ErrorKind kind, std::string what, std::string hint = {}) {
+  return Unexpected<Fault>(Fault{cause, Error{kind, std::move(what), std::move(hint)}});
 }
 
-tl::unexpected<Fault> interrupted_fault();
-tl::unexpected<Fault> timeout_fault();
-tl::unexpected<Fault> closed_fault();
+Unexpected<Fault> interrupted_fault();
+Unexpected<Fault> timeout_fault();
+Unexpected<Fault> closed_fault();
 }  // namespace klock

@@ -3,8 +3,8 @@
 
 #include "util/fd.hpp"
 #include "util/files/descriptors.hpp"
-#include "util/mutex.hpp"
 #include "util/small_file.hpp"
+#include "util/threads/mutex.hpp"
 
 #include <fcntl.h>
 #include <netdb.h>
@@ -176,7 +176,7 @@ class Lookup {
   }
 
  private:
-  tl::unexpected<Fault> no_host() const {
+  Unexpected<Fault> no_host() const {
     return fault(Cause::no_contact, ErrorKind::unreachable, "there is no host " + host_,
                  "check the host's name, and that the name server works");
   }

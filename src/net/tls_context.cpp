@@ -4,7 +4,7 @@
 #include "config/read_file.hpp"
 #include "net/ca_bundle.hpp"
 #include "util/environment.hpp"
-#include "util/mutex.hpp"
+#include "util/threads/mutex.hpp"
 
 #include <openssl/err.h>
 #include <openssl/pem.h>
@@ -94,7 +94,7 @@ class Pem {
 Result<std::string> read_pem(const std::string& option, const std::string& path) {
   auto text = read_config_text(path);
   if (text) return *std::move(text);
-  return tl::unexpected(
+  return Unexpected(
       wrong_file(option, path, std::string("cannot read it: ") + std::strerror(text.error())).error());
 }
 
@@ -231,7 +231,7 @@ Result<TlsContext> make_context(const TlsSettings& settings) {
   if (done && !settings.certificate.empty()) done = use_certificate(context.get(), settings.certificate);
   if (done && !settings.certificate.empty()) done = use_key(context.get(), settings);
   ERR_clear_error();
-  if (!done) return tl::unexpected(std::move(done).error());
+  if (!done) return Unexpected(std::move(done).error());
   return context;
 }
 

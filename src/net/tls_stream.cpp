@@ -2,13 +2,13 @@
 #include "net/tls_stream.hpp"
 
 #include "net/tls_fault.hpp"
+#include "util/fatal.hpp"
 
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
 
 #include <array>
-#include <new>
 #include <optional>
 
 namespace klock {
@@ -27,7 +27,7 @@ class TlsStream final : public Stream {
       : socket_(std::move(socket)), name_(name), ssl_(SSL_new(context)) {
     in_ = BIO_new(BIO_s_mem());
     out_ = BIO_new(BIO_s_mem());
-    if (ssl_ == nullptr || in_ == nullptr || out_ == nullptr) throw std::bad_alloc();
+    if (ssl_ == nullptr || in_ == nullptr || out_ == nullptr) fail_for_memory();
     SSL_set_bio(ssl_.get(), in_, out_);
     SSL_set_connect_state(ssl_.get());
     SSL_set_app_data(ssl_.get(), this);
@@ -66,7 +66,7 @@ void TlsStream::expect_name() {
     done = X509_VERIFY_PARAM_set1_host(expected, name_.data(), name_.size()) == 1 &&
            SSL_ctrl(ssl_.get(), SSL_CTRL_SET_TLSEXT_HOSTNAME, TLSEXT_NAMETYPE_host_name, name_.data()) == 1;
   }
-  if (!done) throw std::bad_alloc();
+  if (!done) fail_for_memory();
 }
 
 // Called by OpenSSL for each certificate of the chain.
@@ -100,8 +100,8 @@ Io<void> TlsStream::fill(Instant deadline, Interrupt interrupt) {
   std::array<char, 16 * 1024> buffer;
   KLOCK_TRY(size, socket_->read(buffer, deadline, interrupt));
   if (!std::exchange(has_received_, true) && buffer[0] != k_handshake_record && buffer[0] != k_alert_record)
-    return tl::unexpected<Fault>(no_tls_fault());
-  if (BIO_write(in_, buffer.data(), static_cast<int>(size)) != static_cast<int>(size)) throw std::bad_alloc();
+    return Unexpected<Fault>(no_tls_fault());
+  if (BIO_write(in_, buffer.data(), static_cast<int>(size)) != static_cast<int>(size)) fail_for_memory();
   return {};
 }
 
@@ -112,7 +112,7 @@ Io<void> TlsStream::handshake(Instant deadline, Interrupt interrupt) {
     const bool failed = result != 1 && SSL_get_error(ssl_.get(), result) != SSL_ERROR_WANT_READ;
     const std::optional<Fault> why = failed ? std::optional<Fault>(take_fault()) : std::nullopt;
     auto sent = flush(deadline, interrupt);  // also after a failure, so that the server logs the reason
-    if (why) return tl::unexpected<Fault>(*why);
+    if (why) return Unexpected<Fault>(*why);
     if (!sent || result == 1) return sent;
     if (auto filled = fill(deadline, interrupt); !filled) {
       Fault fault = std::move(filled).error();
@@ -122,7 +122,7 @@ Io<void> TlsStream::handshake(Instant deadline, Interrupt interrupt) {
                                ? "did a proxy hang up, or is the server without TLS on this port?"
                                : "is it stopped or overloaded, or without TLS on this port?";
       }
-      return tl::unexpected<Fault>(std::move(fault));
+      return Unexpected<Fault>(std::move(fault));
     }
   }
 }
@@ -146,7 +146,7 @@ Io<std::size_t> TlsStream::read(std::span<char> buffer, Instant deadline, Interr
     if (result == 1) return size;
     const int error = SSL_get_error(ssl_.get(), result);
     if (error == SSL_ERROR_ZERO_RETURN) return closed_fault();
-    if (error != SSL_ERROR_WANT_READ) return tl::unexpected<Fault>(take_fault());
+    if (error != SSL_ERROR_WANT_READ) return Unexpected<Fault>(take_fault());
     KLOCK_CHECK(flush(deadline, interrupt));  // OpenSSL may have to answer a key update
     KLOCK_CHECK(fill(deadline, interrupt));
   }

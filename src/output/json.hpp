@@ -3,6 +3,9 @@
 // library is slow to compile.
 #pragma once
 
+#define JSON_THROW_USER(fault) klock::fail_fatally((fault).what())
+#include "util/fatal.hpp"
+
 #include <nlohmann/json.hpp>
 
 #include <string>

@@ -34,7 +34,7 @@ struct PidfdInfo {
 };
 constexpr unsigned long k_pidfd_get_info = _IOWR(0xFF, 11, PidfdInfo);
 
-tl::unexpected<Error> no_process(pid_t pid) {
+Unexpected<Error> no_process(pid_t pid) {
   return failure(ErrorKind::usage, "there is no process " + std::to_string(pid));
 }
 

@@ -5,7 +5,7 @@
 
 namespace klock {
 
-tl::unexpected<Error> system_failure(const std::string& what, int code) {
+Unexpected<Error> system_failure(const std::string& what, int code) {
   return failure(ErrorKind::system, what + ": " + std::strerror(code));
 }
 

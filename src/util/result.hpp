@@ -2,7 +2,7 @@
 // How klock reports failures: Error, Result<T>, and the macros that pass an error on to the caller.
 #pragma once
 
-#include <tl/expected.hpp>
+#include "util/expected.hpp"
 
 #include <string>
 #include <utility>
@@ -36,11 +36,11 @@ struct Error {
 };
 
 template <class T>
-using Result = tl::expected<T, Error>;
+using Result = Expected<T, Error>;
 using Status = Result<void>;
 
-inline tl::unexpected<Error> failure(ErrorKind kind, std::string what, std::string hint = {}) {
-  return tl::unexpected<Error>(Error{kind, std::move(what), std::move(hint)});
+inline Unexpected<Error> failure(ErrorKind kind, std::string what, std::string hint = {}) {
+  return Unexpected<Error>(Error{kind, std::move(what), std::move(hint)});
 }
 
 // Whether the error may be temporary, so that a retry makes sense.
@@ -49,7 +49,7 @@ constexpr bool is_transient(ErrorKind kind) {
 }
 
 // "<what>: <strerror(code)>" as ErrorKind::system; `code` is an errno value.
-tl::unexpected<Error> system_failure(const std::string& what, int code);
+Unexpected<Error> system_failure(const std::string& what, int code);
 
 }  // namespace klock
 
@@ -57,12 +57,12 @@ tl::unexpected<Error> system_failure(const std::string& what, int code);
 // Otherwise KLOCK_TRY binds the value to `name`.
 #define KLOCK_CONCAT_(a, b) a##b
 #define KLOCK_CONCAT(a, b) KLOCK_CONCAT_(a, b)
-#define KLOCK_TRY_IMPL(temp, name, expression)                 \
-  auto temp = (expression);                                    \
-  if (!temp) return ::tl::unexpected(std::move(temp).error()); \
+#define KLOCK_TRY_IMPL(temp, name, expression)                    \
+  auto temp = (expression);                                       \
+  if (!temp) return ::klock::Unexpected(std::move(temp).error()); \
   auto name = *std::move(temp)
 #define KLOCK_TRY(name, expression) KLOCK_TRY_IMPL(KLOCK_CONCAT(try_, __LINE__), name, expression)
-#define KLOCK_CHECK(expression)                                                                  \
-  do {                                                                                           \
-    if (auto check_ = (expression); !check_) return ::tl::unexpected(std::move(check_).error()); \
+#define KLOCK_CHECK(expression)                                                                     \
+  do {                                                                                              \
+    if (auto check_ = (expression); !check_) return ::klock::Unexpected(std::move(check_).error()); \
   } while (false)

@@ -13,7 +13,7 @@ namespace klock {
 namespace {
 
 Error denied_call(const char* call, int code) {
-  Error error = system_failure(std::string("cannot use ") + call + "(2)", code).value();
+  Error error = system_failure(std::string("cannot use ") + call + "(2)", code).error;
   error.hint = "allow that call in the seccomp profile";
   return error;
 }
@@ -35,15 +35,15 @@ int poll_or_exit(std::span<pollfd> fds, int timeout_ms) {
 }
 
 Status check_calls_for_waiting() {
-  const auto denied = [](const char* call) { return tl::unexpected(denied_call(call, errno)); };
+  const auto denied = [](const char* call) { return Unexpected(denied_call(call, errno)); };
   siginfo_t child{};
   if (poll(nullptr, 0, 0) < 0 && errno != EINTR) return denied("poll");
   if (waitid(P_ALL, 0, &child, WEXITED | WNOHANG | WNOWAIT) != 0 && errno != ECHILD) return denied("waitid");
   // The C library assumes that getpid() and getppid() cannot fail, so a denied call returns the negated error
   // number and does not set errno.
   const pid_t self = getpid();
-  if (self < 0) return tl::unexpected(denied_call("getpid", -self));
-  if (const pid_t parent = getppid(); parent < 0) return tl::unexpected(denied_call("getppid", -parent));
+  if (self < 0) return Unexpected(denied_call("getpid", -self));
+  if (const pid_t parent = getppid(); parent < 0) return Unexpected(denied_call("getppid", -parent));
   if (kill(self, 0) != 0) return denied("kill");
   return {};
 }

@@ -38,7 +38,7 @@ BELOW = {
 
 # The folders of a room from the bottom up; "." is the room's own. A folder may include those before it.
 LAYERS = {
-    "util": ["text", ".", "files"],
+    "util": ["text", ".", "threads", "files"],
     "config": ["values", "url", "."],
     "output": [".", "statistics", "watch"],
     "store/local": ["directory", "history", "lockfile", "cross_user", "admin", "session", "."],

@@ -39,7 +39,7 @@ class Contender {
     return hold().confirm(deadline, interrupt);
   }
   Result<Released> release(Instant deadline, Interrupt interrupt, const HoldEnd& end = {}) {
-    return hold().release(end, deadline, interrupt).map([](const ReleaseResult& result) {
+    return hold().release(end, deadline, interrupt).transform([](const ReleaseResult& result) {
       return result.status;
     });
   }
@@ -74,7 +74,7 @@ inline std::unique_ptr<Contender> contend(LockStore& store, Claim claim) {
 
 // LockStore::evict() for a single holder.
 inline Result<Eviction> evict_one(LockStore& store, const EvictionRequest& request, const Holder& holder) {
-  return store.evict(request, {&holder, 1}).at(0).map([](const EvictionResult& result) {
+  return std::move(store.evict(request, {&holder, 1}).at(0)).transform([](const EvictionResult& result) {
     return result.outcome;
   });
 }

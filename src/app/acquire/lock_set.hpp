@@ -4,7 +4,7 @@
 
 #include "lease/lock_store.hpp"
 #include "lease/wait_loop.hpp"
-#include "util/parked_thread.hpp"
+#include "util/threads/parked_thread.hpp"
 
 #include <cstddef>
 #include <functional>

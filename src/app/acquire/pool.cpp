@@ -115,9 +115,9 @@ class Pool::Waiter final : public Acquisition {
   }
 
   // After an error any place may have lost its connection, so all are asked again.
-  tl::unexpected<Error> fail(Error error) {
+  Unexpected<Error> fail(Error error) {
     for (Place& place : places_) place.busy.retry_at = {};
-    return tl::unexpected(std::move(error));
+    return Unexpected(std::move(error));
   }
 
   Place place_at(std::size_t item) const {

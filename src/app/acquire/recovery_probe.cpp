@@ -6,7 +6,6 @@
 #include <sys/eventfd.h>
 
 #include <algorithm>
-#include <system_error>
 #include <utility>
 
 namespace klock {
@@ -14,17 +13,13 @@ std::unique_ptr<RecoveryProbe> RecoveryProbe::start(Check check) {
   Fd stop(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK));
   if (!stop) return nullptr;
   std::unique_ptr<RecoveryProbe> probe(new RecoveryProbe(std::move(stop), std::move(check)));
-  try {
-    probe->thread_ = std::thread([&self = *probe] { self.run(); });
-  } catch (const std::system_error&) {
-    return nullptr;
-  }
+  if (probe->thread_.start([&self = *probe] { self.run(); }) != 0) return nullptr;
   return probe;
 }
 
 RecoveryProbe::~RecoveryProbe() {
   eventfd_write(stop_.get(), 1);
-  if (thread_.joinable()) thread_.join();
+  thread_.join();
 }
 
 void RecoveryProbe::run() const {

@@ -4,14 +4,14 @@
 
 #include "util/fd.hpp"
 #include "util/interrupt.hpp"
+#include "util/threads/thread.hpp"
 
 #include <functional>
 #include <memory>
-#include <thread>
 
 namespace klock {
 
-// Polls first after a second, then at growing intervals. Block signals before you start the probe.
+// Polls first after a second, then at growing intervals.
 class RecoveryProbe {
  public:
   // One poll. Returns true if the store is back, which ends the polling. It is called in the probe's thread,
@@ -32,7 +32,7 @@ class RecoveryProbe {
 
   const Fd stop_;
   const Check check_;
-  std::thread thread_;
+  Thread thread_;
 };
 
 }  // namespace klock

@@ -131,7 +131,7 @@ Result<std::vector<LockState>> inspect_with_legacy(LockStore& store, const LockN
   if (lock.legacy_key.empty()) return states;
   auto legacy_state = store.inspect(legacy_lock(lock), deadline, interrupt);
   if (!legacy_state && legacy_state.error().kind != ErrorKind::refused)
-    return tl::unexpected(std::move(legacy_state).error());
+    return Unexpected(std::move(legacy_state).error());
   if (!legacy_state || legacy_state->occupancy == Occupancy::free) return states;
   if (states.front().occupancy == Occupancy::free) states.clear();
   states.push_back(*std::move(legacy_state));

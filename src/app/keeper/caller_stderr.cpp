@@ -5,6 +5,7 @@
 #include "util/files/descriptors.hpp"
 #include "util/interrupt.hpp"
 #include "util/small_file.hpp"
+#include "util/threads/thread.hpp"
 
 #include <fcntl.h>
 #include <poll.h>
@@ -13,8 +14,6 @@
 
 #include <cstdlib>
 #include <future>
-#include <system_error>
-#include <thread>
 
 namespace klock {
 namespace {
@@ -89,11 +88,10 @@ void CallerStderr::write(std::vector<pid_t> processes, std::function<void()> wri
         return file;
       });
   std::future<Shared> written = task->get_future();
-  try {
-    std::thread([task] { (*task)(); }).detach();
-  } catch (const std::system_error&) {
-    (*task)();  // no thread can be started, but the local store must work without threads
-  }
+  const auto perform = [task] { (*task)(); };
+  Thread thread;
+  if (thread.start(perform) != 0) perform();  // the local store must work without threads
+  thread.detach();
   if (written.wait_for(deadline - BootClock::now()) != std::future_status::ready) return;
   if (Shared file = written.get(); keep) kept_ = std::move(file);
 }

@@ -41,7 +41,8 @@ Result<std::optional<LockState>> held_file_of(const Context& context, const Lock
   // A refusal counts as "not held", because this user's rights may be limited to some keys.
   if (state ? state->occupancy == Occupancy::free : state.error().kind == ErrorKind::refused)
     return std::nullopt;
-  return state;
+  KLOCK_TRY(held, std::move(state));
+  return held;
 }
 
 Result<std::vector<LockState>> locks_listed_as(const Context& context, const LockName& lock, Instant deadline,

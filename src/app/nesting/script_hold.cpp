@@ -46,7 +46,7 @@ Result<KnownToken> choose(const Context& context, Stores& stores, Claim claim,
     if (away && known.fallback == Fallback::none) continue;
     claim.token = known.token;
     auto renewal = stores.of(known.fallback).attach(claim)->confirm(store_deadline(context.settings), {});
-    if (!renewal && known.fallback != Fallback::none) return tl::unexpected(std::move(renewal).error());
+    if (!renewal && known.fallback != Fallback::none) return Unexpected(std::move(renewal).error());
     if (!renewal) {
       away = std::move(renewal).error();
       continue;
@@ -56,7 +56,7 @@ Result<KnownToken> choose(const Context& context, Stores& stores, Claim claim,
     if (renewed && !joined) joined = &known;
   }
   if (joined) return *joined;
-  if (away) return tl::unexpected(*std::move(away));
+  if (away) return Unexpected(*std::move(away));
   return tokens.front();
 }
 

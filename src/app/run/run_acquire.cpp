@@ -105,7 +105,7 @@ class LockWait {
     auto job = Job::prepare(run_.plan.job);
     if (!job) {
       locks.cancel(store_deadline(run_.settings));  // the store may have granted the first lock
-      return tl::unexpected(std::move(job).error());
+      return Unexpected(std::move(job).error());
     }
     run_.job = *std::move(job);
     // Create the renewal thread while the store answers, so that it does not delay the start after the grant.

@@ -13,12 +13,12 @@
 namespace klock {
 namespace {
 
-tl::unexpected<Error> no_calling_shell(const std::string& why) {
+Unexpected<Error> no_calling_shell(const std::string& why) {
   return failure(ErrorKind::usage, why + ", so klock cannot tell which process the lock is for",
                  "name the shell with --pid $$, or take a lease with --no-keeper");
 }
 
-tl::unexpected<Error> called_over_ssh() {
+Unexpected<Error> called_over_ssh() {
   return no_calling_shell("the output goes to another host over ssh");
 }
 

@@ -72,10 +72,10 @@ constexpr std::string_view k_unsupported_parameters =
 
 using Parameters = std::map<std::string, std::string>;
 template <class T>
-using OrMistake = tl::expected<T, UrlMistake>;
+using OrMistake = Expected<T, UrlMistake>;
 
-tl::unexpected<UrlMistake> mistake(std::string reason, std::string hint = {}) {
-  return tl::unexpected(UrlMistake{std::move(reason), std::move(hint)});
+Unexpected<UrlMistake> mistake(std::string reason, std::string hint = {}) {
+  return Unexpected(UrlMistake{std::move(reason), std::move(hint)});
 }
 
 std::string_view before_first(std::string_view text, char separator) {
@@ -185,7 +185,7 @@ OrMistake<void> add_parameters(const std::vector<std::string>& written, Paramete
     use_libpq_words(name, value);
     const auto* const known = std::find_if(std::begin(k_parameters), std::end(k_parameters),
                                            [&](const KnownParameter& one) { return one.name == name; });
-    if (known == std::end(k_parameters)) return tl::unexpected(unknown_parameter(name, !may_be_password));
+    if (known == std::end(k_parameters)) return Unexpected(unknown_parameter(name, !may_be_password));
     if (!known->choices.empty() && !has_item(known->choices, value))
       return mistake("klock does not support this value of '" + name + "'",
                      "use one of " + std::string(known->choices));
@@ -264,7 +264,7 @@ bool is_postgres_scheme(std::string_view scheme) {
          driver.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789-") == driver.npos;
 }
 
-tl::expected<PostgresUrl, UrlMistake> parse_postgres_url(std::string_view text) {
+Expected<PostgresUrl, UrlMistake> parse_postgres_url(std::string_view text) {
   const UrlParts parts(text);
   // In "host?password=a@b" the '@' may end a login, or belong to a parameter.
   if (after_first(parts.user + parts.password, '?').find('=') != text.npos)

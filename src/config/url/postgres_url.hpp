@@ -20,7 +20,7 @@ bool is_postgres_scheme(std::string_view scheme);
 
 // Parses postgres://[user[:password]@][host[:port],...][/database][?name=value&...] as libpq does. Parameters
 // that configure only other clients are dropped. Any other parameter that klock cannot obey is a mistake.
-tl::expected<PostgresUrl, UrlMistake> parse_postgres_url(std::string_view text);
+Expected<PostgresUrl, UrlMistake> parse_postgres_url(std::string_view text);
 
 // These find a login both before the '@' and among the parameters.
 bool has_postgres_password(std::string_view text);

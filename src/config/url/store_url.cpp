@@ -21,10 +21,10 @@ constexpr std::string_view k_hidden = "***";
 constexpr std::uint16_t k_sentinel_port = 26379;
 
 using Wrong = UrlMistake;
-using Parsed = tl::expected<StoreUrl, Wrong>;
+using Parsed = Expected<StoreUrl, Wrong>;
 
-tl::unexpected<Wrong> malformed(std::string reason, std::string hint = {}) {
-  return tl::unexpected<Wrong>(Wrong{std::move(reason), std::move(hint)});
+Unexpected<Wrong> malformed(std::string reason, std::string hint = {}) {
+  return Unexpected<Wrong>(Wrong{std::move(reason), std::move(hint)});
 }
 
 std::optional<std::string_view> after(std::string_view text, std::string_view start) {
@@ -116,7 +116,7 @@ struct Place {
   std::string_view hosts;
   std::string_view path;
 };
-tl::expected<Place, Wrong> take_place(std::string_view rest, RedisUrl& url) {
+Expected<Place, Wrong> take_place(std::string_view rest, RedisUrl& url) {
   const std::size_t slash = std::min(rest.find('/'), rest.size());
   std::string_view authority = rest.substr(0, slash);
   const std::string_view path = rest.substr(std::min(slash + 1, rest.size()));
@@ -134,7 +134,7 @@ Parsed parse_socket(std::string_view rest) {
   RedisUrl url;
   if (!rest.starts_with('/')) {
     const auto place = take_place(rest, url);
-    if (!place) return tl::unexpected<Wrong>(place.error());
+    if (!place) return Unexpected<Wrong>(place.error());
     if (place->hosts.empty() && rest.find('/') != std::string_view::npos) rest.remove_prefix(rest.find('/'));
   }
   if (const std::size_t question = rest.find('?'); question != std::string_view::npos) {
@@ -178,7 +178,7 @@ bool take_database(std::string_view path, RedisUrl& url) {
 Parsed parse_tcp(std::string_view rest) {
   RedisUrl url;
   const auto place = take_place(rest, url);
-  if (!place) return tl::unexpected<Wrong>(place.error());
+  if (!place) return Unexpected<Wrong>(place.error());
   if (const std::string wrong = take_endpoint(place->hosts, url); !wrong.empty())
     return malformed(wrong, "after '://' write [USER[:PASSWORD]@]HOST[:PORT][/DB]");
   if (!take_database(place->path, url)) return malformed("after the host only /DB, a number, is allowed");
@@ -198,10 +198,10 @@ std::string take_endpoints(std::string_view hosts, const RedisUrl& like, std::ve
 }
 
 Parsed parse_cluster(std::string_view rest) {
-  if (auto wrong = misplaced_login(rest)) return tl::unexpected<Wrong>(*std::move(wrong));
+  if (auto wrong = misplaced_login(rest)) return Unexpected<Wrong>(*std::move(wrong));
   RedisUrl login;
   const auto place = take_place(rest, login);
-  if (!place) return tl::unexpected<Wrong>(place.error());
+  if (!place) return Unexpected<Wrong>(place.error());
   if (!take_database(place->path, login)) return malformed(k_only_database);
   ClusterUrl url;
   if (const std::string wrong = take_endpoints(place->hosts, login, url.nodes); !wrong.empty())
@@ -211,10 +211,10 @@ Parsed parse_cluster(std::string_view rest) {
 
 // Refuses a server that is named twice, because that server would have two votes.
 Parsed parse_redlock(std::string_view rest) {
-  if (auto wrong = misplaced_login(rest)) return tl::unexpected<Wrong>(*std::move(wrong));
+  if (auto wrong = misplaced_login(rest)) return Unexpected<Wrong>(*std::move(wrong));
   RedisUrl like;
   const auto place = take_place(rest, like);
-  if (!place) return tl::unexpected<Wrong>(place.error());
+  if (!place) return Unexpected<Wrong>(place.error());
   if (!take_database(place->path, like)) return malformed(k_only_database);
   RedlockUrl url;
   if (const std::string wrong = take_endpoints(place->hosts, like, url.servers); !wrong.empty())
@@ -239,9 +239,9 @@ bool is_master_name(std::string_view name) {
 
 Parsed parse_sentinel(std::string_view rest) {
   SentinelUrl url;
-  if (auto wrong = misplaced_login(rest)) return tl::unexpected<Wrong>(*std::move(wrong));
+  if (auto wrong = misplaced_login(rest)) return Unexpected<Wrong>(*std::move(wrong));
   auto place = take_place(rest, url.server);
-  if (!place) return tl::unexpected<Wrong>(place.error());
+  if (!place) return Unexpected<Wrong>(place.error());
   RedisUrl sentinel;
   sentinel.port = k_sentinel_port;
   if (const std::string wrong = take_endpoints(place->hosts, sentinel, url.sentinels); !wrong.empty())
@@ -299,8 +299,9 @@ Parsed parse(const std::string& text) {
   if (const auto rest = after(whole, "unix://")) return parse_socket(*rest);
   if (const auto rest = after(whole, "redlock://")) return parse_redlock(*rest);
   if (const auto rest = after(whole, "redlocks://")) return with_tls(parse_redlock(*rest));
-  if (is_postgres_url(whole)) return parse_postgres_url(whole);
-  return tl::unexpected<Wrong>(scheme_mistake(whole));
+  if (is_postgres_url(whole))
+    return parse_postgres_url(whole).transform([](PostgresUrl url) { return StoreUrl(std::move(url)); });
+  return Unexpected<Wrong>(scheme_mistake(whole));
 }
 
 // Whether the scheme of the well-formed URL `text` allows a login. In "local:" and "unix:///" URLs an '@' is

@@ -10,7 +10,7 @@
 namespace klock {
 namespace {
 
-tl::unexpected<Error> bad_list(const std::string& what) {
+Unexpected<Error> bad_list(const std::string& what) {
   return failure(ErrorKind::usage, "--one-of: " + what);
 }
 

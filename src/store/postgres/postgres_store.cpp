@@ -56,7 +56,7 @@ class Store final : public LockStore, MarkerStore, NewestStore, History {
 
   Result<std::optional<Marker>> marker(const LockName& lock, const std::string& key,
                                        Instant deadline) override {
-    return done(read_record(database(), {lock.key, key}, {deadline}).map(rules::marker_of));
+    return done(read_record(database(), {lock.key, key}, {deadline}).transform(rules::marker_of));
   }
   Result<bool> clear_marker(const LockName& lock, const std::string& key, Instant deadline) override {
     return done(delete_marker(database(), lock.key, key, {deadline}));

@@ -77,19 +77,19 @@ class Store final : public LockStore, MarkerStore, History, Diagnostics, NewestS
 
 Result<LockState> Store::inspect(const LockName& lock, Instant deadline, Interrupt interrupt) {
   auto states = LockReader(topology_, prefix_, role_check_).read({lock}, deadline, interrupt);
-  if (!states) return tl::unexpected(plain_error(std::move(states).error()));
+  if (!states) return Unexpected(plain_error(std::move(states).error()));
   auto& state = states->front();
-  if (!state) return tl::unexpected(plain_error(std::move(state).error()));
+  if (!state) return Unexpected(plain_error(std::move(state).error()));
   return *std::move(state);
 }
 
 Result<std::vector<LockState>> Store::inspect_each(const std::vector<LockName>& locks, Instant deadline,
                                                    Interrupt interrupt) {
   auto readings = LockReader(topology_, prefix_, role_check_).read(locks, deadline, interrupt);
-  if (!readings) return tl::unexpected(plain_error(std::move(readings).error()));
+  if (!readings) return Unexpected(plain_error(std::move(readings).error()));
   std::vector<LockState> states;
   for (auto& state : *readings) {
-    if (!state) return tl::unexpected(plain_error(std::move(state).error()));
+    if (!state) return Unexpected(plain_error(std::move(state).error()));
     states.push_back(*std::move(state));
   }
   return states;
@@ -106,7 +106,7 @@ Io<std::vector<LockName>> Store::known_locks(Client& client, Instant deadline, I
     return fault(Cause::final, ErrorKind::refused, "the key " + index + " is in use for something else",
                  "klock keeps the list of locks there: have the program that owns the key rename it, or "
                  "choose another --prefix on all hosts at once");
-  if (members.is_error()) return tl::unexpected<Fault>(fault_of(members.text));
+  if (members.is_error()) return Unexpected<Fault>(fault_of(members.text));
   std::vector<LockName> locks;
   for (Reply& member : members.items) locks.push_back({"", std::move(member.text)});
   return locks;
@@ -117,7 +117,7 @@ Result<std::vector<LockState>> Store::list(const std::string& pattern, Instant d
   Client client = common_client();
   LockReader reader(topology_, prefix_, role_check_);
   auto locks = known_locks(client, deadline, interrupt);
-  if (!locks) return tl::unexpected(plain_error(std::move(locks).error()));
+  if (!locks) return Unexpected(plain_error(std::move(locks).error()));
   std::erase_if(*locks, [&](const LockName& lock) {
     const auto name = plain_name(prefix_, lock.key);
     return name && !matches(*name, pattern);
@@ -126,13 +126,13 @@ Result<std::vector<LockState>> Store::list(const std::string& pattern, Instant d
   for (auto from = locks->begin(); from != locks->end();) {
     const auto to = from + std::min<std::ptrdiff_t>(k_batch, locks->end() - from);
     auto some = reader.read({from, to}, deadline, interrupt);
-    if (!some) return tl::unexpected(plain_error(std::move(some).error()));
+    if (!some) return Unexpected(plain_error(std::move(some).error()));
     for (auto& state : *some) {
       if (!state && is_command_refused(state.error()))
-        return tl::unexpected(plain_error(std::move(state).error()));
+        return Unexpected(plain_error(std::move(state).error()));
       if (!state && is_transient(state.error().error.kind)) {
         const Error& why = state.error().error;
-        if (!role_check_.on_stale_read) return tl::unexpected(why);
+        if (!role_check_.on_stale_read) return Unexpected(why);
         role_check_.on_stale_read({why.kind, "a lock that may be held is left out: " + why.what, why.hint});
       }
       // A lock that this user may not read must not hide the others.
@@ -154,10 +154,10 @@ Result<std::optional<Marker>> Store::marker(const LockName& lock, const std::str
   const std::string once = LockKeys(lock.key, prefix_).once_key(key);
   Client client(topology_, once, {}, role_check_);
   auto stored = client.command({"GET", once}, deadline, Interrupt{});
-  if (!stored) return tl::unexpected(plain_error(std::move(stored).error()));
+  if (!stored) return Unexpected(plain_error(std::move(stored).error()));
   if (stored->type == Reply::Type::nil) return std::nullopt;
   auto left = client.command({"PTTL", once}, deadline, Interrupt{});
-  if (!left) return tl::unexpected(plain_error(std::move(left).error()));
+  if (!left) return Unexpected(plain_error(std::move(left).error()));
   return parse_marker(key, stored->text, left->integer);
 }
 
@@ -165,7 +165,7 @@ Result<bool> Store::clear_marker(const LockName& lock, const std::string& key, I
   const std::string once = LockKeys(lock.key, prefix_).once_key(key);
   Client client(topology_, once, {}, RoleCheck{});
   auto answer = client.command({"DEL", once}, deadline, Interrupt{});
-  if (!answer) return tl::unexpected(plain_error(std::move(answer).error()));
+  if (!answer) return Unexpected(plain_error(std::move(answer).error()));
   return answer->integer == 1;
 }
 
@@ -176,7 +176,7 @@ Result<std::string> Store::raise_newest(const LockName& lock, const std::string&
   const std::string key = LockKeys(lock.key, prefix_).newest;
   Client client(topology_, key, {}, RoleCheck{});
   auto stored = client.command({"ZRANGE", key, "0", "-1"}, deadline, interrupt);
-  if (!stored) return tl::unexpected(plain_error(std::move(stored).error()));
+  if (!stored) return Unexpected(plain_error(std::move(stored).error()));
   const std::string greatest = stored->items.empty() ? "" : stored->items.back().text;
   if (text <= greatest) return greatest;
   const std::string keep = std::to_string(std::chrono::floor<Milliseconds>(k_keep).count());
@@ -185,9 +185,9 @@ Result<std::string> Store::raise_newest(const LockName& lock, const std::string&
   out.add({"PEXPIRE", key, keep});
   out.add({"ZRANGE", key, "-1", "-1"});
   auto replies = client.commands(out, deadline, interrupt);
-  if (!replies) return tl::unexpected(plain_error(std::move(replies).error()));
+  if (!replies) return Unexpected(plain_error(std::move(replies).error()));
   for (const Reply& reply : *replies)
-    if (reply.is_error()) return tl::unexpected(plain_error(fault_of(reply.text)));
+    if (reply.is_error()) return Unexpected(plain_error(fault_of(reply.text)));
   std::vector<std::string_view> removal{"ZREM", key};
   for (const Reply& lesser : stored->items) removal.push_back(lesser.text);
   if (!stored->items.empty()) static_cast<void>(client.command(removal, deadline, interrupt));
@@ -196,7 +196,7 @@ Result<std::string> Store::raise_newest(const LockName& lock, const std::string&
 
 Result<std::vector<Finding>> Store::examine(Duration ttl, Instant deadline, Interrupt interrupt) {
   auto findings = redis::examine(topology_, prefix_, ttl, deadline, interrupt);
-  if (!findings) return tl::unexpected(plain_error(std::move(findings).error()));
+  if (!findings) return Unexpected(plain_error(std::move(findings).error()));
   return *std::move(findings);
 }
 
@@ -213,14 +213,14 @@ Status Store::record(const Event& event, Instant deadline, Interrupt interrupt) 
                    {event.id, std::string(event_name(event.kind)), mode_text(event.mode, event.slots),
                     details_json(event.lock, event.who), reason}},
                   deadline, interrupt);
-  if (!logged) return tl::unexpected(plain_error(std::move(logged).error()));
+  if (!logged) return Unexpected(plain_error(std::move(logged).error()));
   return {};
 }
 
 Result<EventPage> Store::events(const EventQuery& query, Instant deadline, Interrupt interrupt) {
   Client client = common_client();
   auto page = read_events(client, prefix_, query, deadline, interrupt);
-  if (!page) return tl::unexpected(plain_error(std::move(page).error()));
+  if (!page) return Unexpected(plain_error(std::move(page).error()));
   if (!query.find_expired) return *std::move(page);
   // A user who may not read the statistics still gets the log.
   std::vector<Event> overdue =
@@ -237,7 +237,7 @@ Result<EventPage> Store::events(const EventQuery& query, Instant deadline, Inter
 Result<std::vector<GroupStatistics>> Store::statistics(Instant deadline, Interrupt interrupt) {
   Client client = common_client();
   auto counted = read_statistics(client, prefix_, deadline, interrupt);
-  if (!counted) return tl::unexpected(plain_error(std::move(counted).error()));
+  if (!counted) return Unexpected(plain_error(std::move(counted).error()));
   LockReader reader(topology_, prefix_, role_check_);
   add_to_groups(counted->groups,
                 confirm_expired(std::move(counted->overdue), reader, client, prefix_, deadline, interrupt));
@@ -262,12 +262,11 @@ Result<Eviction> Store::evict_one(const EvictionRequest& request, const Holder& 
   // Check the server's role with a harmless command first. If the script were sent together with the check, a
   // server in the wrong role would run it all the same.
   if (auto pong = client.command({"ECHO", "klock"}, deadline, Interrupt{}); !pong) {
-    if (pong.error().cause != Cause::no_permission)
-      return tl::unexpected(plain_error(std::move(pong).error()));
+    if (pong.error().cause != Cause::no_permission) return Unexpected(plain_error(std::move(pong).error()));
   }
   auto answer =
       client.call({script, keys.own(), keys.common(), {shown.fingerprint, json}}, deadline, Interrupt{});
-  if (!answer) return tl::unexpected(plain_error(std::move(answer).error()));
+  if (!answer) return Unexpected(plain_error(std::move(answer).error()));
   const std::string_view word = answer->text_at(0);
   if (word == "done") return Eviction::done;
   if (word == "changed") return Eviction::changed;
@@ -282,13 +281,13 @@ Status Store::wake_others(const LockName& lock, const Holder& removed, Instant d
   if (const auto list = signal_list_of(lock.key)) {
     Client client(topology_, *list);
     auto pushed = client.call({scripts::k_signal, {*list}, {}, {}}, deadline, Interrupt{});
-    if (!pushed) return tl::unexpected(plain_error(std::move(pushed).error()));
+    if (!pushed) return Unexpected(plain_error(std::move(pushed).error()));
   }
   if (const auto signal = signal_of(lock.key, removed.client)) {
     // A Cluster passes a published message to all its servers, so it does not matter which server gets it.
     auto sent = Client(topology_, lock.key)
                     .command({"PUBLISH", signal->channel, signal->message}, deadline, Interrupt{});
-    if (!sent) return tl::unexpected(plain_error(std::move(sent).error()));
+    if (!sent) return Unexpected(plain_error(std::move(sent).error()));
   }
   return {};
 }

@@ -82,8 +82,8 @@ Error no_quorum(const std::vector<std::string>& servers, const std::vector<std::
                 std::optional<std::size_t> confirmed = std::nullopt);
 
 template <class Answer>
-tl::unexpected<Error> no_quorum_of(const std::vector<std::string>& servers, const Answers<Answer>& answers,
-                                   std::optional<std::size_t> confirmed = std::nullopt) {
+Unexpected<Error> no_quorum_of(const std::vector<std::string>& servers, const Answers<Answer>& answers,
+                               std::optional<std::size_t> confirmed = std::nullopt) {
   std::vector<std::optional<Error>> errors;
   for (const auto& answer : answers)
     if (!answer)
@@ -92,7 +92,7 @@ tl::unexpected<Error> no_quorum_of(const std::vector<std::string>& servers, cons
       errors.emplace_back(answer->error());
     else
       errors.emplace_back(std::nullopt);
-  return tl::unexpected(no_quorum(servers, errors, confirmed));
+  return Unexpected(no_quorum(servers, errors, confirmed));
 }
 
 }  // namespace klock::redlock

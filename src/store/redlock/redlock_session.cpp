@@ -80,7 +80,7 @@ RedlockSession::RedlockSession(const RedlockUrl& url, const std::string& prefix,
 Result<Attempt> RedlockSession::attempt(bool enqueue, Instant deadline, Interrupt interrupt) {
   for (int tries = 1;; ++tries) {
     auto outcome = try_once(deadline, interrupt);
-    if (!outcome) return tl::unexpected(std::move(outcome).error());
+    if (!outcome) return Unexpected(std::move(outcome).error());
     if (*outcome) return **std::move(outcome);
     const Instant again = BootClock::now() + with_jitter(k_first_pause * tries / 2);
     // A rival without a fence has only collected votes, and does not hold the lock yet. If a server is down,
@@ -133,8 +133,8 @@ RedlockSession::Try RedlockSession::try_once(Instant deadline, Interrupt interru
     auto none = no_quorum_of(names_, votes);
     // Some server has answered that the lock is busy. Do not report an outage then, or a fallback
     // (--if-unavailable) could run beside that holder.
-    if (election.held.no > 0 && none.value().kind == ErrorKind::unreachable)
-      none.value().kind = ErrorKind::not_ready;
+    if (election.held.no > 0 && none.error.kind == ErrorKind::unreachable)
+      none.error.kind = ErrorKind::not_ready;
     return none;
   }
   holder_ = election.is_split() ? std::nullopt : election.holder;

@@ -85,7 +85,7 @@ std::vector<std::optional<Answer>> values_of(Answers<Answer>&& answers) {
 }
 
 Status status_of(const Result<Answers<bool>>& answers) {
-  if (!answers) return tl::unexpected(answers.error());
+  if (!answers) return Unexpected(answers.error());
   return {};
 }
 
@@ -164,8 +164,9 @@ std::vector<Result<EvictionResult>> Store::evict(const EvictionRequest& request,
     Answers<bool> woken(answers.size());
     for (std::size_t i = 0; i < answers.size(); ++i) {
       if (!answers[i]) continue;
-      outcomes[i] = answers[i]->map([](const EvictionResult& one) { return one.outcome; });
-      woken[i] = answers[i]->and_then([](const EvictionResult& one) { return answer_of(one.woken); });
+      const Result<EvictionResult>& answer = *answers[i];
+      outcomes[i] = answer ? Result<Eviction>(answer->outcome) : Unexpected(answer.error());
+      woken[i] = answer ? answer_of(answer->woken) : Unexpected(answer.error());
     }
     return EvictionResult{*judge_eviction(outcomes),
                           is_quorate(woken) ? Status() : no_quorum_of(names_, woken)};

@@ -6,8 +6,8 @@
 #include "util/clock.hpp"
 #include "util/fd.hpp"
 #include "util/interrupt.hpp"
-#include "util/mutex.hpp"
 #include "util/result.hpp"
+#include "util/threads/mutex.hpp"
 
 #include <poll.h>
 #include <sys/eventfd.h>
@@ -29,7 +29,7 @@ using Answers = std::vector<std::optional<Result<Answer>>>;
 
 // Turns a Status into an answer, for a call that has no value to return.
 inline Result<bool> answer_of(Status status) {
-  if (!status) return tl::unexpected(std::move(status).error());
+  if (!status) return Unexpected(std::move(status).error());
   return true;
 }
 

@@ -1,10 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "store/redlock/worker.hpp"
 
-#include "util/signal_set.hpp"
-
 #include <chrono>
-#include <system_error>
 
 namespace klock::redlock {
 namespace {
@@ -23,16 +20,10 @@ bool Worker::post(std::function<void()> task) {
     has_work_.notify_one();
     return true;
   }
-  if (thread_.joinable()) thread_.join();  // the previous thread has finished its tasks
-  try {
-    const Blocked blocked(all_signals());  // the main thread handles signals
-    thread_ = std::thread([this] { run(); });
-  } catch (const std::system_error&) {
-    tasks_.pop_back();
-    return false;
-  }
-  running_ = true;
-  return true;
+  thread_.join();  // the previous thread has finished its tasks
+  running_ = thread_.start([this] { run(); }) == 0;
+  if (!running_) tasks_.pop_back();
+  return running_;
 }
 
 void Worker::run() {
@@ -57,7 +48,7 @@ void Worker::stop() {
     stopping_ = true;
   }
   has_work_.notify_one();
-  if (thread_.joinable()) thread_.join();
+  thread_.join();
   const Locked locked(mutex_);
   stopping_ = false;
 }

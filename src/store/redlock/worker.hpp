@@ -2,12 +2,12 @@
 // A thread that runs tasks one after the other, and exists only while it has work.
 #pragma once
 
-#include "util/mutex.hpp"
+#include "util/threads/mutex.hpp"
+#include "util/threads/thread.hpp"
 
 #include <condition_variable>
 #include <deque>
 #include <functional>
-#include <thread>
 
 namespace klock::redlock {
 
@@ -21,7 +21,6 @@ class Worker {
   ~Worker() { stop(); }
 
   // Queues `task` behind all earlier tasks. Returns false, and drops the task, if no thread could be started.
-  // A task must not throw.
   bool post(std::function<void()> task);
 
   // Blocks until everything posted has been done and the thread has ended.
@@ -35,7 +34,7 @@ class Worker {
   std::deque<std::function<void()>> tasks_ KLOCK_GUARDED_BY(mutex_);
   bool running_ KLOCK_GUARDED_BY(mutex_) = false;
   bool stopping_ KLOCK_GUARDED_BY(mutex_) = false;
-  std::thread thread_;
+  Thread thread_;
 };
 
 }  // namespace klock::redlock

@@ -151,7 +151,7 @@ class AttemptRule {
     return lease_of(joined);
   }
 
-  tl::unexpected<Error> wrong_slots(std::size_t theirs) const {
+  Unexpected<Error> wrong_slots(std::size_t theirs) const {
     return failure(
         ErrorKind::config,
         "it is held with " + std::to_string(theirs) + " slots, not " + std::to_string(claim_.slots),

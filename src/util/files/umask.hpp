@@ -2,7 +2,7 @@
 // Creates files regardless of the umask.
 #pragma once
 
-#include "util/mutex.hpp"
+#include "util/threads/mutex.hpp"
 
 #include <sys/stat.h>
 

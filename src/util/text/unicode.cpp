@@ -5,8 +5,8 @@
 
 #include <algorithm>
 #include <cstdlib>
+#include <exception>
 #include <memory>
-#include <new>
 #include <utility>
 
 namespace klock {
@@ -59,7 +59,7 @@ std::string composed(const std::string& text) {
       reinterpret_cast<const utf8proc_uint8_t*>(text.data()), static_cast<utf8proc_ssize_t>(text.size()),
       &bytes, static_cast<utf8proc_option_t>(UTF8PROC_STABLE | UTF8PROC_COMPOSE));
   const std::unique_ptr<void, void (*)(void*)> owner(bytes, std::free);
-  if (size < 0) throw std::bad_alloc();
+  if (size < 0) std::terminate();  // there is no memory
   return {reinterpret_cast<const char*>(bytes), static_cast<std::size_t>(size)};
 }
 

@@ -249,6 +249,7 @@ def test_a_script_locks_the_new_file_after_a_rotation(store):
 
 
 @pytest.mark.parametrize("line", ["flock f true", "flock 9", "run n true", "acquire n"])
-def test_a_small_stack(store, line):
-    done = shells.run(store, f"exec 9>g; (ulimit -s 64; klock {line} && klock list && klock log); echo $? >&2")
+@pytest.mark.parametrize("kilobytes", [64, 1_000_000_000])
+def test_an_odd_limit_for_the_stack(store, line, kilobytes):
+    done = shells.run(store, f"exec 9>g; (ulimit -s {kilobytes}; klock {line} && klock list && klock log); echo $? >&2")
     assert done.err == "0\n"

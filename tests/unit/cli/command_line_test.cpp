@@ -19,7 +19,7 @@ Result<ParsedWords> split(const char* command, const Words_& words) {
 
 Result<RunRequest> run_of(const Words_& words) {
   const auto split_up = split("run", words);
-  if (!split_up) return tl::unexpected<Error>(split_up.error());
+  if (!split_up) return Unexpected<Error>(split_up.error());
   return run_request(*split_up);
 }
 

@@ -65,7 +65,7 @@ std::optional<Finding> judge_kernel_locks(const std::string& path) {
   std::optional<ForeignLock> found;
   const int code = directory ? find_lock(directory.get(), {0, 1}, ByteLock::shared, found) : 0;
   if (code == 0) return std::nullopt;
-  const Error error = lock_failure(path, code).value();
+  const Error error = lock_failure(path, code).error;
   return Finding{Severity::danger, "kernel locks", error.what, error.hint};
 }
 

@@ -234,7 +234,7 @@ class CrossUserEviction {
     for (std::size_t i = 0; i < results.size(); ++i)
       if (results[i] && results[i]->outcome != Eviction::foreign)
         if (auto added = add(holders[i], results[i]); !added)
-          results[i] = tl::unexpected(std::move(added).error());
+          results[i] = Unexpected(std::move(added).error());
     for (const auto& [owner, targets] : by_directory_) evict_as(owner.first, owner.second, targets);
     // The cross-user file keeps only the last stop request, so the holds that depend on it come last, and
     // each gets time to read its request.

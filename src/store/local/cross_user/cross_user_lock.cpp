@@ -32,7 +32,7 @@ bool is_closed_to_us(int code) {
   return code == ENOENT || code == EACCES || code == EPERM || code == EROFS || code == ENOTDIR;
 }
 
-tl::unexpected<Error> cross_user_failure(const std::string& path, int code) {
+Unexpected<Error> cross_user_failure(const std::string& path, int code) {
   if (code != EEXIST) return path_failure("cannot open", path, code);
   return failure(ErrorKind::refused, path + " is not an empty file that everybody may read",
                  "ask its owner or root to remove it");
@@ -192,7 +192,7 @@ Result<CrossUserLock::Try> CrossUserLock::try_take(PublicHold& me) {
   if (!lock_file(me.mode)) {
     if (errno == EWOULDBLOCK) return Try::unsettled;
     auto refusal = path_failure("cannot call flock(2) on", path_, errno);
-    refusal.value().hint = "the default store needs it; allow it, or " + std::string(k_choose_another);
+    refusal.error.hint = "the default store needs it; allow it, or " + std::string(k_choose_another);
     return refusal;
   }
   KLOCK_CHECK(put_tag(me));
@@ -239,7 +239,7 @@ Result<bool> CrossUserLock::retry_until_settled(PublicHold me,
       return true;
     }
     unlock(me.slot);
-    if (!tried) return tl::unexpected(tried.error());
+    if (!tried) return Unexpected(tried.error());
     if (tried == Try::busy || last) return false;
     sleep_until(BootClock::now() + pauses.next(), {});
   }

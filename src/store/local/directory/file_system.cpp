@@ -48,7 +48,7 @@ Status check_file_system(const std::string& path, std::uint32_t type, bool is_de
   return {};
 }
 
-tl::unexpected<Error> lock_failure(const std::string& path, int code) {
+Unexpected<Error> lock_failure(const std::string& path, int code) {
   const bool missing = code == EINVAL || code == ENOSYS || code == EOPNOTSUPP || code == EPERM;
   return failure(
       code == EPERM ? ErrorKind::refused : ErrorKind::system,

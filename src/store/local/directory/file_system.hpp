@@ -24,6 +24,6 @@ bool is_read_only(const std::string& path);
 Status check_file_system(const std::string& path, std::uint32_t type, bool is_default);
 
 // The error for an errno value of byte_locks.hpp, other than EAGAIN.
-tl::unexpected<Error> lock_failure(const std::string& path, int code);
+Unexpected<Error> lock_failure(const std::string& path, int code);
 
 }  // namespace klock

@@ -72,7 +72,7 @@ std::string encode(std::string_view key) {
 
 }  // namespace
 
-tl::unexpected<Error> path_failure(const char* doing, const std::string& path, int code) {
+Unexpected<Error> path_failure(const char* doing, const std::string& path, int code) {
   const std::string what = std::string(doing) + " " + path + ": " + std::strerror(code);
   if (code == EROFS && path.starts_with(k_roots)) return failure(ErrorKind::refused, what, k_make_writable);
   const bool refused = code == EACCES || code == EPERM || code == EROFS || code == ELOOP || code == EISDIR;
@@ -149,7 +149,7 @@ Status LockDirectory::create() const {
   if (ours_alone_) make_directory(parent(), 0755);  // a minimal container has no /run/lock
   if (make_directory(path_, ours_alone_ ? 0700 : mode_of_directory_in(parent()))) return {};
   auto failed = path_failure("cannot create the lock directory", path_, errno);
-  if (const auto advice = advice_to_create(); !advice.empty()) failed.value().hint = advice;
+  if (const auto advice = advice_to_create(); !advice.empty()) failed.error.hint = advice;
   return failed;
 }
 

@@ -72,6 +72,6 @@ bool is_lock_file_name(std::string_view file_name);
 
 // Makes the error "<doing> <path>: <strerror(code)>". Its kind is `refused` if the cause is permissions, a
 // read-only file system, or a symbolic link or directory in place of a file, and `system` otherwise.
-tl::unexpected<Error> path_failure(const char* doing, const std::string& path, int code);
+Unexpected<Error> path_failure(const char* doing, const std::string& path, int code);
 
 }  // namespace klock

@@ -163,7 +163,7 @@ Status EventFile::append(const Event& event) const {
     make_room(opened->file);
     opened = file_.open(O_APPEND);
   }
-  if (!opened) return tl::unexpected(std::move(opened).error());
+  if (!opened) return Unexpected(std::move(opened).error());
   const Fd& file = opened->file;
   if (!has_room(file))
     return failure(ErrorKind::system, file_.path() + " would take the space that locks need");

@@ -150,7 +150,7 @@ Result<std::optional<HolderIndex>> take_index(LockFile& file, Mode mode, std::si
   return std::nullopt;
 }
 
-tl::unexpected<Error> other_slots(std::size_t theirs, std::size_t ours) {
+Unexpected<Error> other_slots(std::size_t theirs, std::size_t ours) {
   return failure(ErrorKind::config,
                  "it is held with " + std::to_string(theirs) + " slots, not " + std::to_string(ours),
                  "every user of a lock must give the same --slots");

@@ -36,7 +36,7 @@ bool is_reserved_against(const LockFile& file, Mode mode, std::optional<HolderIn
 // Locks a free holder index for a reader or a slot holder. Precondition: try_share() has succeeded. nullopt:
 // all slots are taken. Errors: config, if the lock is held with a different number of slots.
 Result<std::optional<HolderIndex>> take_index(LockFile& file, Mode mode, std::size_t slots);
-tl::unexpected<Error> other_slots(std::size_t theirs, std::size_t ours);
+Unexpected<Error> other_slots(std::size_t theirs, std::size_t ours);
 Result<bool> has_free_slot(const LockFile& file, std::size_t slots);
 
 // The order in which a claim tries the slots: the first 16 in order, and then the rest from a random one on,

@@ -136,7 +136,7 @@ Result<Step> Admission::exclude_other_users() {
   auto reserved = state_.cross_user->reserve(state_.record.id, state_.lease->deadline, false);
   if (reserved) return Step::held;
   state_.cross_user->leave();
-  return tl::unexpected(std::move(reserved).error());
+  return Unexpected(std::move(reserved).error());
 }
 
 }  // namespace klock

@@ -116,7 +116,7 @@ Result<std::optional<Attempt>> LocalAcquisition::enter_once(bool enqueue, Instan
   if (!step) {
     file.reset();
     tidy_up(local_->path);
-    return tl::unexpected(std::move(step).error());
+    return Unexpected(std::move(step).error());
   }
   return after_newcomer_step(std::move(file), *step, enqueue, deadline, interrupt);
 }
@@ -176,7 +176,7 @@ Result<std::optional<Busy>> LocalAcquisition::queue_up(std::shared_ptr<LockFile>
   const auto condition = file->condition();
   if (!condition || !condition->linked) {
     file->drop_all();
-    if (!condition) return tl::unexpected(condition.error());
+    if (!condition) return Unexpected(condition.error());
     return std::nullopt;
   }
   place_ = QueuePlace{};
@@ -188,7 +188,7 @@ Result<std::optional<Busy>> LocalAcquisition::queue_up(std::shared_ptr<LockFile>
     if (!busy || busy->ahead >= *local_->claim.max_waiters) {
       file->drop_all();
       tidy_up(local_->path);
-      if (!busy) return tl::unexpected(std::move(busy).error());
+      if (!busy) return Unexpected(std::move(busy).error());
       busy->full = true;
       return *std::move(busy);
     }

@@ -16,7 +16,7 @@ namespace {
 constexpr std::chrono::milliseconds k_first_pause{1};
 constexpr std::chrono::milliseconds k_longest_pause{50};
 
-tl::unexpected<Error> held_elsewhere(const PublicHold& hold) {
+Unexpected<Error> held_elsewhere(const PublicHold& hold) {
   if (hold.uid == geteuid())
     return failure(ErrorKind::refused, "the hold was taken by another user or with another XDG_RUNTIME_DIR",
                    "repeat this where it was taken");

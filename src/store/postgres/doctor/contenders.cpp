@@ -3,8 +3,8 @@
 
 #include "store/postgres/sql/records.hpp"
 #include "store/postgres/sql/schema.hpp"
-#include "util/parked_thread.hpp"
 #include "util/random.hpp"
+#include "util/threads/parked_thread.hpp"
 
 namespace klock::postgres {
 namespace {

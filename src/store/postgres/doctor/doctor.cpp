@@ -60,7 +60,7 @@ class Examination {
   template <class Judge>
   Status check(const char* subject, const std::string& sql, std::size_t columns, Judge judge) {
     const Result<Row> row = first_row(sql, columns);
-    if (!row && is_transient(row.error().kind)) return tl::unexpected(row.error());
+    if (!row && is_transient(row.error().kind)) return Unexpected(row.error());
     std::optional<Finding> finding = row ? judge(*row) : Finding{Severity::unknown, "", row.error().what};
     if (!finding) return {};
     finding->subject = subject;

@@ -134,7 +134,7 @@ Result<std::vector<Rows>> Database::run(const std::vector<Statement>& statements
     }
     if (was_lost() && std::exchange(may_repeat, false)) continue;
     // A try that the deadline has cut short says less than the one before.
-    if (earlier && BootClock::now() >= limits.deadline) return tl::unexpected(*std::move(earlier));
+    if (earlier && BootClock::now() >= limits.deadline) return Unexpected(*std::move(earlier));
     const auto longest = static_cast<std::uint64_t>(pauses.next().count());
     const Instant again = BootClock::now() + Duration(longest / 2 + random_below(longest));
     const bool is_lasting =
@@ -159,7 +159,7 @@ Status Database::check_server(const Row& facts) {
   // After a failover the host's name may lead to another server.
   connection_.close();
   const Error stale = meaning_of({std::string(k_read_only_state), {}});
-  if (!on_stale_read_) return tl::unexpected(stale);
+  if (!on_stale_read_) return Unexpected(stale);
   on_stale_read_(stale);
   return {};
 }
@@ -218,7 +218,7 @@ Status Database::create_schema(Limits limits) {
                          std::string(schema) + std::string(create_tables()) + grants};
   auto created = run({create}, true, limits);
   if (created) return {};
-  if (connection_.sqlstate() != k_forbidden) return tl::unexpected(std::move(created).error());
+  if (connection_.sqlstate() != k_forbidden) return Unexpected(std::move(created).error());
   return failure(ErrorKind::refused, "klock's tables are missing, and this user may not create them",
                  k_rights_hint);
 }
@@ -236,14 +236,13 @@ Result<Rows> Database::write_or_create(const Statement& statement, Commit commit
   const std::vector<Statement> statements{{commit == Commit::durable ? k_durable : k_lazy}, statement};
   // If the creation fails, another client may have created the tables, so the write is tried all the same.
   const Status created = std::exchange(lacks_schema_, false) ? create_schema(limits) : Status();
-  if (!created && is_transient(created.error().kind)) return tl::unexpected(created.error());
+  if (!created && is_transient(created.error().kind)) return Unexpected(created.error());
   auto results = run(statements, false, limits);
   if (results) return std::move(results->back());
   const std::string_view state = connection_.sqlstate();
-  if (!created && (state == k_no_such_table || state == k_no_such_schema))
-    return tl::unexpected(created.error());
+  if (!created && (state == k_no_such_table || state == k_no_such_schema)) return Unexpected(created.error());
   if (state == k_forbidden) results.error().hint = k_rights_hint;
-  if (state != k_no_such_table) return tl::unexpected(std::move(results).error());
+  if (state != k_no_such_table) return Unexpected(std::move(results).error());
   KLOCK_CHECK(create_schema(limits));
   KLOCK_TRY(again, run(statements, false, limits));
   return std::move(again.back());

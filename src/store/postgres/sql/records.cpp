@@ -247,7 +247,7 @@ Result<rules::Written> write_change(Database& database, const std::string& prefi
                                   Commit::lazy, limits);
   if (won) return won->empty() ? rules::Written::conflict : rules::Written::done;
   if (database.was_lost()) return rules::Written::unknown;
-  return tl::unexpected(won.error());
+  return Unexpected(won.error());
 }
 
 }  // namespace klock::postgres

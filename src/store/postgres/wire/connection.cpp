@@ -82,7 +82,7 @@ Result<std::optional<std::vector<Rows>>> Connection::run(std::span<const Stateme
   const bool was_open = is_open();
   if (Io<void> opened = was_open ? Io<void>() : open(deadline, interrupt); !opened) {
     if (opened.error().cause == Cause::interrupted) return std::nullopt;
-    return tl::unexpected(std::move(opened.error().error));
+    return Unexpected(std::move(opened.error().error));
   }
   std::string query;
   for (const Statement& statement : statements)
@@ -104,7 +104,7 @@ Result<std::optional<std::vector<Rows>>> Connection::run(std::span<const Stateme
   // A pooler without a server accepts each login, and then hangs up with 08P01.
   was_lost_ =
       why.cause == Cause::closed && is_transient(why.error.kind) && (was_open || sqlstate_ != "08P01");
-  return tl::unexpected(std::move(why.error));
+  return Unexpected(std::move(why.error));
 }
 
 // Reads the answer to an interrupted request, or closes the connection if that answer does not come soon.
@@ -141,7 +141,7 @@ Io<std::vector<Rows>> Connection::read_answer(Instant deadline, Interrupt interr
       Io<void> received = receive(POLLIN, deadline, interrupt);
       // A server that ends a session says why before it hangs up.
       if (!received && error && received.error().cause == Cause::closed) received.error().error = *error;
-      if (!received) return tl::unexpected(std::move(received).error());
+      if (!received) return Unexpected(std::move(received).error());
     }
     const OwnedResult result(PQgetResult(connection), PQclear);
     if (!result) break;
@@ -156,7 +156,7 @@ Io<std::vector<Rows>> Connection::read_answer(Instant deadline, Interrupt interr
       return broken();
     }
   }
-  if (error) return tl::unexpected(Fault{Cause::final, *std::move(error)});
+  if (error) return Unexpected(Fault{Cause::final, *std::move(error)});
   if (is_unreplicated_)
     return fault(Cause::closed, ErrorKind::not_ready, "the synchronous standby has not confirmed the change",
                  "is it running?");
@@ -176,8 +176,8 @@ Io<void> Connection::receive(short events, Instant deadline, Interrupt interrupt
   return {};
 }
 
-tl::unexpected<Fault> Connection::broken() const {
-  return tl::unexpected(Fault{Cause::closed, meaning_of_report(PQerrorMessage(handle_.get()), true)});
+Unexpected<Fault> Connection::broken() const {
+  return Unexpected(Fault{Cause::closed, meaning_of_report(PQerrorMessage(handle_.get()), true)});
 }
 
 Result<Wake> Connection::wait(std::span<const std::string> payloads, Instant until, Interrupt interrupt) {

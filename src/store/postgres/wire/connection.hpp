@@ -79,7 +79,7 @@ class Connection {
   Io<std::vector<Rows>> read_answer(Instant deadline, Interrupt interrupt);
   void drop_owed_answer(Instant deadline, Interrupt interrupt);
   Io<void> receive(short events, Instant deadline, Interrupt interrupt);
-  tl::unexpected<Fault> broken() const;
+  Unexpected<Fault> broken() const;
 
   const std::shared_ptr<const Target> target_;
   Handle handle_;

@@ -185,7 +185,7 @@ Error meaning_of_report(std::string_view report, bool had_contact) {
     return not_postgres();
   for (const std::string_view words : {"closed", "SSL SYSCALL", "unexpected eof", "could not receive",
                                        "could not send", "no connection to the server", "Connection re"})
-    if (has_words(reason, words)) return closed_fault().value().error;
+    if (has_words(reason, words)) return closed_fault().error.error;
   if (has_words(reason, "SSL error"))
     return {ErrorKind::protocol, "TLS with the server failed: " + quote_of(reason), k_see_log};
   return {ErrorKind::protocol, "the exchange with the server failed: " + quote_of(reason), k_see_log};

@@ -7,6 +7,7 @@
 #include "store/postgres/wire/errors.hpp"
 #include "store/postgres/wire/library.hpp"
 #include "store/postgres/wire/tls_peer.hpp"
+#include "util/fatal.hpp"
 
 #include <arpa/inet.h>
 #include <libpq-fe.h>
@@ -15,7 +16,6 @@
 #include <algorithm>
 #include <array>
 #include <cstdlib>
-#include <new>
 
 namespace klock::postgres {
 namespace {
@@ -25,8 +25,8 @@ constexpr const char* k_no_file = "/dev/null/none";
 // The most time that is spent on asking an unknown server what it is.
 constexpr Duration k_longest_probe = std::chrono::milliseconds(500);
 
-tl::unexpected<Fault> final_fault(Error error) {
-  return tl::unexpected(Fault{Cause::final, std::move(error)});
+Unexpected<Fault> final_fault(Error error) {
+  return Unexpected(Fault{Cause::final, std::move(error)});
 }
 
 // Splits the remaining time evenly, so that a silent server leaves time for the others.
@@ -50,7 +50,7 @@ Io<std::vector<std::string>> addresses_of(const PostgresHost& host, Instant dead
 void override_variables(std::map<std::string, std::string>& parameters) {
   const std::unique_ptr<PQconninfoOption, void (*)(PQconninfoOption*)> options(PQconninfoParse("", nullptr),
                                                                                PQconninfoFree);
-  if (!options) throw std::bad_alloc();
+  if (!options) fail_for_memory();
   for (const PQconninfoOption* option = options.get(); option->keyword != nullptr; ++option)
     if (option->envvar != nullptr && std::getenv(option->envvar) != nullptr &&
         option->keyword != std::string_view("service"))  // libpq has no value for "no service"
@@ -82,7 +82,7 @@ class LoginAttempt {
   Io<Handle> run(Instant contact_by, Instant deadline, Interrupt interrupt) {
     handle_.reset(PQconnectStart(connection_string(parameters()).c_str()));
     PGconn* const connection = handle_.get();
-    if (connection == nullptr) throw std::bad_alloc();
+    if (connection == nullptr) fail_for_memory();
     PQsetNoticeReceiver(
         connection, [](void*, const PGresult*) {}, nullptr);
     PQsetErrorVerbosity(connection, PQERRORS_VERBOSE);  // libpq tells a login's SQLSTATE in no other way
@@ -178,7 +178,7 @@ class LoginAttempt {
     return std::nullopt;
   }
 
-  tl::unexpected<Fault> explain_failure(Instant deadline, Interrupt interrupt) const {
+  Unexpected<Fault> explain_failure(Instant deadline, Interrupt interrupt) const {
     const std::string_view report = PQerrorMessage(handle_.get());
     const bool lacks_password = PQconnectionNeedsPassword(handle_.get()) == 1;
     const auto answer = server_error_in(report);
@@ -189,7 +189,7 @@ class LoginAttempt {
     if (is_about_password && !url_.login_advice.empty()) error.hint = url_.login_advice;
     if (error.what == not_postgres().what)
       error = not_postgres(other_protocol(deadline, interrupt).value_or(""));
-    return tl::unexpected(Fault{has_contact_ ? Cause::final : Cause::no_contact, std::move(error)});
+    return Unexpected(Fault{has_contact_ ? Cause::final : Cause::no_contact, std::move(error)});
   }
 
   const PostgresUrl& url_;
@@ -224,7 +224,7 @@ Io<Handle> log_in_at(const Target& target, const TlsContext& context, const Post
     if (is_conclusive(outcome)) return outcome;
     keep_telling(kept, std::move(outcome).error());
   }
-  return tl::unexpected(kept.value_or(timeout_fault().value()));
+  return Unexpected(kept.value_or(timeout_fault().error));
 }
 
 }  // namespace
@@ -256,7 +256,7 @@ Io<Handle> log_in(const Target& target, Instant deadline, Interrupt interrupt) {
     if (is_conclusive(outcome)) return outcome;
     keep_telling(kept, std::move(outcome).error());
   }
-  return tl::unexpected(kept.value_or(timeout_fault().value()));
+  return Unexpected(kept.value_or(timeout_fault().error));
 }
 
 }  // namespace klock::postgres

@@ -2,13 +2,12 @@
 #include "store/postgres/wire/tls_peer.hpp"
 
 #include "net/tls_fault.hpp"
+#include "util/fatal.hpp"
 
 #include <libpq-fe.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
-
-#include <new>
 
 namespace klock::postgres {
 namespace {
@@ -24,7 +23,7 @@ Verification start_verification(SSL* session, SSL_CTX* context) {
   if (!verification ||
       X509_STORE_CTX_init(verification.get(), SSL_CTX_get_cert_store(context),
                           SSL_get0_peer_certificate(session), SSL_get_peer_cert_chain(session)) != 1)
-    throw std::bad_alloc();
+    fail_for_memory();
   X509_STORE_CTX_set_default(verification.get(), "ssl_server");
   X509_VERIFY_PARAM* const rules = X509_STORE_CTX_get0_param(verification.get());
   X509_VERIFY_PARAM_set_auth_level(rules, SSL_CTX_get_security_level(context));
@@ -58,7 +57,7 @@ Status verify_server(PGconn* connection, const TlsContext& context, std::string 
     X509_STORE_CTX_set_error(verification.get(), X509_V_ERR_HOSTNAME_MISMATCH);
     X509_STORE_CTX_set_current_cert(verification.get(), certificate);
   }
-  return tl::unexpected(refusal_of(verification.get(), name));
+  return Unexpected(refusal_of(verification.get(), name));
 }
 
 bool has_unread_tls(PGconn* connection) {

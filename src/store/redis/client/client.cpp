@@ -18,7 +18,7 @@ constexpr int k_most_redirections = 8;
 constexpr Duration k_short_try = std::chrono::milliseconds(500);
 constexpr Duration k_longest_silence = std::chrono::seconds(1);
 
-tl::unexpected<Fault> unexpected_reply() {
+Unexpected<Fault> unexpected_reply() {
   return fault(Cause::final, ErrorKind::protocol, "unexpected reply from the server");
 }
 
@@ -198,14 +198,14 @@ Io<void> Client::write_whole(const Commands& out, Instant deadline, Interrupt in
 // Returns the script's own answer. On a Cluster the reply also has updates for the index, the log and the
 // statistics, which go into `event_buffer_`.
 Io<Reply> Client::answer_of(const ScriptCall& call, Reply&& reply) {
-  if (reply.is_error()) return tl::unexpected<Fault>(fault_of(reply.text));
+  if (reply.is_error()) return Unexpected<Fault>(fault_of(reply.text));
   if (call.keys.empty() || call.common_keys.empty() || !route_->splits_keys()) return std::move(reply);
   if (reply.items.size() != 2) return unexpected_reply();
   if (!reply.items[0].text.empty()) {
     if (!event_buffer_) event_buffer_ = std::make_unique<ClusterEventBuffer>(topology_, call.common_keys);
     event_buffer_->keep(std::move(reply.items[0].text));
   }
-  if (reply.items[1].is_error()) return tl::unexpected<Fault>(fault_of(reply.items[1].text));
+  if (reply.items[1].is_error()) return Unexpected<Fault>(fault_of(reply.items[1].text));
   return std::move(reply.items[1]);
 }
 
@@ -357,7 +357,7 @@ Io<std::vector<Reply>> Client::ask_here(const Pipeline& commands, Instant deadli
         // Drop the connection, so that the next attempt looks up the server again. But keep it if requests
         // are outstanding, because a release may have to follow them.
         if (!owes_reply()) drop();
-        return tl::unexpected<Fault>(std::move(meaning));
+        return Unexpected<Fault>(std::move(meaning));
       }
     }
     replies.push_back(std::move(reply));
@@ -374,7 +374,7 @@ Io<Reply> Client::command(const std::vector<std::string_view>& words, Instant de
   Pipeline out;
   out.add(words);
   KLOCK_TRY(replies, commands(out, deadline, interrupt));
-  if (replies[0].is_error()) return tl::unexpected<Fault>(fault_of(replies[0].text));
+  if (replies[0].is_error()) return Unexpected<Fault>(fault_of(replies[0].text));
   return std::move(replies[0]);
 }
 
@@ -383,7 +383,7 @@ Io<void> Client::finish_owed(Instant deadline, Interrupt interrupt) {
   Io<Reply> last = connection_->read_last(deadline, interrupt);
   if (last) return {};
   if (!may_have_run(last.error().cause)) drop();
-  return tl::unexpected<Fault>(std::move(last).error());
+  return Unexpected<Fault>(std::move(last).error());
 }
 
 Io<std::vector<Reply>> Client::transact(const std::vector<std::string_view>& watched, const Pipeline& reads,
@@ -400,7 +400,7 @@ Io<std::vector<Reply>> Client::transact(const std::vector<std::string_view>& wat
     for (;;) {
       if (in_order && owes_reply()) KLOCK_CHECK(finish_owed(until, interrupt));
       KLOCK_TRY(seen, exchange(first, until, interrupt));
-      if (seen[0].is_error()) return tl::unexpected<Fault>(fault_of(seen[0].text));
+      if (seen[0].is_error()) return Unexpected<Fault>(fault_of(seen[0].text));
       seen.erase(seen.begin());
       const Pipeline writes = act(seen);
       if (writes.count() == 0) return std::vector<Reply>();
@@ -411,12 +411,12 @@ Io<std::vector<Reply>> Client::transact(const std::vector<std::string_view>& wat
       // The transaction must use the connection that sent the WATCH.
       KLOCK_TRY(answers, ask_here(transaction, until, interrupt));
       for (const Reply& answer : answers)
-        if (answer.is_error()) return tl::unexpected<Fault>(fault_of(answer.text));
+        if (answer.is_error()) return Unexpected<Fault>(fault_of(answer.text));
       Reply& executed = answers.back();
       if (executed.type == Reply::Type::nil) continue;
       if (executed.items.size() != writes.count()) return unexpected_reply();
       for (const Reply& answer : executed.items)
-        if (answer.is_error()) return tl::unexpected<Fault>(fault_of(answer.text));
+        if (answer.is_error()) return Unexpected<Fault>(fault_of(answer.text));
       return std::move(executed.items);
     }
   };
@@ -431,7 +431,7 @@ Io<std::int64_t> Client::await_replicas(std::size_t count, std::chrono::millisec
   out.add(Asked::command, {"WAIT", std::to_string(count), std::to_string(limit.count())});
   KLOCK_CHECK(write_whole(out, deadline, interrupt));
   KLOCK_TRY(received, receive(deadline, interrupt));
-  if (received.reply.is_error()) return tl::unexpected<Fault>(fault_of(received.reply.text));
+  if (received.reply.is_error()) return Unexpected<Fault>(fault_of(received.reply.text));
   return received.reply.integer;
 }
 
@@ -448,7 +448,7 @@ Io<std::string> Client::next_message(Instant until, Interrupt interrupt) {
       const Cause cause = received.error().cause;
       const bool harmless = cause == Cause::timeout || cause == Cause::interrupted;
       if (!harmless) drop();
-      return tl::unexpected<Fault>(std::move(received).error());
+      return Unexpected<Fault>(std::move(received).error());
     }
     auto& [asked, reply] = *received;
     if (is_push(reply, "message")) return std::move(reply.items[2].text);
@@ -457,7 +457,7 @@ Io<std::string> Client::next_message(Instant until, Interrupt interrupt) {
     can_listen_ = can_listen_ && !forbids(reply.text);
     Fault meaning = fault_of(reply.text);
     if (meaning.cause != Cause::no_permission) drop();
-    return tl::unexpected<Fault>(std::move(meaning));
+    return Unexpected<Fault>(std::move(meaning));
   }
 }
 

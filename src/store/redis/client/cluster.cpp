@@ -113,7 +113,7 @@ Io<SlotMap> ask_slots(const std::vector<RedisUrl>& servers, const RedisUrl* exce
     KLOCK_TRY(connection, Connection::open(server, Login::plain, until, interrupt));
     KLOCK_CHECK(connection->write(out, until, interrupt));
     KLOCK_TRY(reply, connection->read(until, interrupt));
-    if (reply.is_error()) return tl::unexpected<Fault>(fault_of(reply.text));
+    if (reply.is_error()) return Unexpected<Fault>(fault_of(reply.text));
     return SlotMap(reply, server);
   };
   Io<SlotMap> slots = fault(Cause::no_contact, ErrorKind::unreachable,
@@ -189,7 +189,7 @@ Io<std::unique_ptr<Connection>> ClusterRoute::open(Instant deadline, Interrupt i
   if (find_owner(deadline, interrupt)) return owner_ ? open_owner() : open_any(deadline, interrupt);
   if (fault.cause == Cause::no_contact || fault.cause == Cause::timeout) fault.cause = Cause::later;
   fault.error.what = "the master " + describe_endpoint(*last_) + ": " + fault.error.what;
-  return tl::unexpected<Fault>(std::move(fault));
+  return Unexpected<Fault>(std::move(fault));
 }
 
 bool ClusterRoute::leads_elsewhere(const Fault& fault, Instant deadline, Interrupt interrupt) {

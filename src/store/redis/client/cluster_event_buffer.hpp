@@ -5,7 +5,7 @@
 
 #include "store/redis/client/route.hpp"
 #include "util/clock.hpp"
-#include "util/parked_thread.hpp"
+#include "util/threads/parked_thread.hpp"
 
 #include <deque>
 #include <memory>

@@ -3,7 +3,7 @@
 
 #include "net/dial.hpp"
 #include "store/redis/facts/failover.hpp"
-#include "util/parked_thread.hpp"
+#include "util/threads/parked_thread.hpp"
 
 #include <algorithm>
 #include <map>
@@ -49,7 +49,7 @@ Io<Reply> ask_about_master(const SentinelUrl& url, const RedisUrl& sentinel, std
   out.add({"SENTINEL", subcommand, url.master});
   KLOCK_CHECK(connection->write(out, until, interrupt));
   KLOCK_TRY(reply, connection->read(until, interrupt));
-  if (reply.is_error()) return tl::unexpected<Fault>(fault_of(reply.text));
+  if (reply.is_error()) return Unexpected<Fault>(fault_of(reply.text));
   return reply;
 }
 
@@ -144,7 +144,7 @@ Io<SentinelRoute::Named> SentinelRoute::find_master(Instant deadline, Interrupt 
   if (unknown)
     return fault(Cause::final, ErrorKind::config, "the Sentinels know no master '" + url_.master + "'",
                  "check the name after the hosts in the URL");
-  return tl::unexpected<Fault>(*std::move(failed));
+  return Unexpected<Fault>(*std::move(failed));
 }
 
 Io<std::unique_ptr<Connection>> SentinelRoute::open(Instant deadline, Interrupt interrupt) {
@@ -165,7 +165,7 @@ Io<std::unique_ptr<Connection>> SentinelRoute::open(Instant deadline, Interrupt 
   // A failover may be in progress.
   if (fault.cause == Cause::no_contact || fault.cause == Cause::timeout) fault.cause = Cause::later;
   fault.error.what = "the master " + describe_endpoint(master) + ": " + fault.error.what;
-  return tl::unexpected<Fault>(std::move(fault));
+  return Unexpected<Fault>(std::move(fault));
 }
 
 bool SentinelRoute::leads_elsewhere(const Fault& fault, Instant deadline, Interrupt interrupt) {

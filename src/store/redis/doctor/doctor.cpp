@@ -93,7 +93,7 @@ Io<std::vector<Finding>> try_permissions(const Topology& topology, const std::st
                                          Instant deadline, Interrupt interrupt) {
   // The name is random, so that the probes touch no real lock.
   const auto random = random_hex128();
-  if (!random) return tl::unexpected<Fault>(Fault{Cause::final, random.error()});
+  if (!random) return Unexpected<Fault>(Fault{Cause::final, random.error()});
   const std::string name = "doctor-" + *random;
   const std::vector<AclProbe> all = trials(prefix, name);
   const bool in_cluster = std::holds_alternative<ClusterUrl>(topology);
@@ -139,7 +139,7 @@ Io<std::vector<Finding>> examine_cluster(const ClusterUrl& url, Duration ttl, In
                                          Interrupt interrupt) {
   auto slots = ask_slots(url.nodes, nullptr, deadline, interrupt);
   if (!slots && slots.error().cause != Cause::no_permission)
-    return tl::unexpected<Fault>(std::move(slots).error());
+    return Unexpected<Fault>(std::move(slots).error());
   std::vector<ServerFindings> servers;
   for (const RedisUrl& master : slots ? slots->masters() : url.nodes) {
     auto found = examine_server(master, true, ttl, deadline, interrupt);

@@ -308,7 +308,7 @@ Io<LockReader::Batches> LockReader::group_by_server(const std::vector<Reading*>&
   while (!slots && slots.error().cause == Cause::timeout && BootClock::now() < deadline)
     slots = ask_slots(cluster->nodes, nullptr, deadline, interrupt);
   const bool may_not_ask = !slots && slots.error().cause == Cause::no_permission;
-  if (!slots && !may_not_ask) return tl::unexpected<Fault>(std::move(slots).error());
+  if (!slots && !may_not_ask) return Unexpected<Fault>(std::move(slots).error());
   std::map<Client*, std::vector<Reading*>> batches;
   for (Reading* const reading : readings) {
     const std::uint16_t slot = slot_of(reading->keys.key);
@@ -340,7 +340,7 @@ Io<void> LockReader::read_all(const std::vector<Reading*>& readings, Instant dea
   for (;;) {
     Io<void> outcome;
     auto batches = group_by_server(readings, deadline, interrupt);
-    if (!batches) outcome = tl::unexpected<Fault>(batches.error());
+    if (!batches) outcome = Unexpected<Fault>(batches.error());
     for (std::size_t i = 0; outcome && i < batches->size(); ++i) {
       auto& [client, some] = (*batches)[i];
       outcome = read_until_settled(*client, some, deadline, interrupt);
@@ -378,7 +378,7 @@ Io<std::vector<Io<LockState>>> LockReader::read(const std::vector<LockName>& loc
   states.reserve(readings.size());
   for (Reading& reading : readings) {
     if (reading.fault)
-      states.emplace_back(tl::unexpected<Fault>(*std::move(reading.fault)));
+      states.emplace_back(Unexpected<Fault>(*std::move(reading.fault)));
     else
       states.emplace_back(std::move(reading.state));
   }

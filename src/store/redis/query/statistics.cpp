@@ -112,8 +112,7 @@ Io<Counted> read_statistics(Client& client, const std::string& prefix, Instant d
       hashes[i] = std::move(moved);
     }
     // Only a refusal is a fault: a key of another type must not hide the other groups.
-    if (hashes[i].is_error() && forbids(hashes[i].text))
-      return tl::unexpected<Fault>(fault_of(hashes[i].text));
+    if (hashes[i].is_error() && forbids(hashes[i].text)) return Unexpected<Fault>(fault_of(hashes[i].text));
     if (hashes[i].items.empty() || !keys[i].starts_with(before)) continue;
     take_group(hashes[i], keys[i].substr(before.size()), now_ms, counted);
   }

@@ -114,7 +114,7 @@ Result<Attempt> ScriptSession::take(How how, Instant deadline, Interrupt interru
     // Run the script again to correct the entry.
     const bool said_we_listen = answer->text_at(0) == "busy" && how == How::enqueue && could_listen;
     if (attempt && !(said_we_listen && !client_.can_listen())) return *std::move(attempt);
-    if (!attempt && BootClock::now() >= deadline) return tl::unexpected(timeout_fault().value().error);
+    if (!attempt && BootClock::now() >= deadline) return Unexpected(timeout_fault().error.error);
   }
 }
 
@@ -127,7 +127,7 @@ Io<void> ScriptSession::check_replicas(Instant deadline, Interrupt interrupt) {
   auto have = client_.await_replicas(claim_.wait_replicas, limit, until, interrupt);
   if (have && *have >= static_cast<std::int64_t>(claim_.wait_replicas)) return {};
   try_release({EventKind::gave_up, "too few replicas have it"}, BootClock::now() + k_undo_time);
-  if (!have) return tl::unexpected<Fault>(std::move(have).error());
+  if (!have) return Unexpected<Fault>(std::move(have).error());
   return fault(Cause::final, ErrorKind::unsafe,
                "only " + std::to_string(*have) + " of " + std::to_string(claim_.wait_replicas) +
                    " replicas have the lock; it is released again",

@@ -6,8 +6,8 @@
 namespace klock::redis {
 namespace {
 
-tl::unexpected<Error> error_of(Fault&& fault) {
-  return tl::unexpected(std::move(fault.error));
+Unexpected<Error> error_of(Fault&& fault) {
+  return Unexpected(std::move(fault.error));
 }
 
 }  // namespace
@@ -40,12 +40,12 @@ Result<bool> ScriptSession::settle(std::uint64_t fence, Milliseconds waited, Ins
 
 Result<Released> ScriptSession::return_vote(Instant deadline, Interrupt interrupt) {
   silent_ = true;
-  const auto released = release({}, deadline, interrupt);
+  auto released = release({}, deadline, interrupt);
   silent_ = false;
   release_sent_ = false;  // reset even without an answer: the next release belongs to another vote
   token_ = claim_.token.value;
   hold_mode_ = mode_;
-  return released.map([](const ReleaseResult& result) { return result.status; });
+  return std::move(released).transform([](const ReleaseResult& result) { return result.status; });
 }
 
 Status ScriptSession::note(EventKind kind, const std::string& reason, Milliseconds waited, Instant deadline,

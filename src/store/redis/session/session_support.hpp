@@ -35,7 +35,7 @@ std::optional<RoleCheck> role_check(const Topology& topology, const Claim& claim
 template <class Outcome, class Value>
 Result<Outcome> outcome_of(Fault&& fault, Value interrupted) {
   if (fault.cause == Cause::interrupted) return Outcome(interrupted);
-  return tl::unexpected(std::move(fault.error));
+  return Unexpected(std::move(fault.error));
 }
 
 // Calls `once`, which makes one try at the release, again and again with pauses until it returns an answer or

@@ -52,7 +52,7 @@ Io<TransactionSession::Seen> TransactionSession::seen_in(const std::vector<Reply
   for (std::size_t i = 0; i < replies.size(); ++i) {
     // Two errors do no harm: a refused TIME, and WRONGTYPE for the value of another program's key.
     const bool matters = i != time && !(i == value && is_refused_type(replies[i]));
-    if (matters && replies[i].is_error()) return tl::unexpected<Fault>(fault_of(replies[i].text));
+    if (matters && replies[i].is_error()) return Unexpected<Fault>(fault_of(replies[i].text));
   }
   Seen seen;
   seen.now_us = wall_ms() * 1000;
@@ -121,11 +121,11 @@ Io<TransactionSession::Done> TransactionSession::read_and_write(const Decide& de
         return decide(done.seen);
       },
       in_order, deadline, interrupt);
-  if (!answers) return tl::unexpected<Fault>(std::move(answers).error());
+  if (!answers) return Unexpected<Fault>(std::move(answers).error());
   // The fault may be a refused GETRANGE, which a lock can do without: try again with GET.
   if (fault && std::exchange(may_read_part_, false))
     return read_and_write(decide, in_order, deadline, interrupt);
-  if (fault) return tl::unexpected<Fault>(*std::move(fault));
+  if (fault) return Unexpected<Fault>(*std::move(fault));
   done.answers = *std::move(answers);
   return done;
 }
@@ -170,7 +170,7 @@ Pipeline TransactionSession::writes_of_take(const Seen& seen, const std::string&
 }
 
 Result<Attempt> TransactionSession::attempt(bool enqueue, Instant deadline, Interrupt interrupt) {
-  if (auto error = refusal()) return tl::unexpected(*std::move(error));
+  if (auto error = refusal()) return Unexpected(*std::move(error));
   tried_ = true;
   for (;;) {
     std::string fence;
@@ -201,7 +201,7 @@ Result<Attempt> TransactionSession::attempt(bool enqueue, Instant deadline, Inte
     const bool is_held = first.type == Reply::Type::integer ? first.integer == 1 : first.text == "OK";
     const Instant until = lease_deadline(client_.sent_at(), claim_.ttl);
     if (!is_held || until <= BootClock::now() + claim_.ttl / 2) {
-      if (BootClock::now() >= deadline) return tl::unexpected(timeout_fault().value().error);
+      if (BootClock::now() >= deadline) return Unexpected(timeout_fault().error.error);
       continue;
     }
     fence_ = fence;
@@ -252,8 +252,7 @@ std::optional<Holder> TransactionSession::holder(const Seen& seen, Instant deadl
 
 Result<Attempt> TransactionSession::busy(const Seen& seen, Instant deadline, Interrupt interrupt) {
   for (const Token& ancestor : claim_.ancestors)
-    if (seen.token == ancestor.value)
-      return tl::unexpected(needs_scripts("a run within a run of the same lock"));
+    if (seen.token == ancestor.value) return Unexpected(needs_scripts("a run within a run of the same lock"));
   Busy result;
   result.holder = holder(seen, deadline, interrupt);
   result.cooldown = result.holder && result.holder->cooldown;

@@ -39,7 +39,7 @@ bool starts_subscription(Asked asked, const Reply& reply) {
 Io<std::unique_ptr<Stream>> open_stream(const RedisUrl& url, Instant deadline, Interrupt interrupt) {
   Result<TlsContext> context;
   if (url.tls) context = tls_context(*url.tls);
-  if (!context) return tl::unexpected<Fault>(Fault{Cause::final, std::move(context).error()});
+  if (!context) return Unexpected<Fault>(Fault{Cause::final, std::move(context).error()});
   KLOCK_TRY(socket, dial(url, deadline, interrupt));
   auto plain = std::make_unique<SocketStream>(std::move(socket));
   if (!url.tls) return plain;
@@ -135,11 +135,11 @@ void Connection::add_probe(Request& out, std::string_view key) const {
 
 Io<void> Connection::read_role(const Reply& reply) {
   if (hello_field(reply, "mode") == "sentinel")
-    return tl::unexpected<Fault>(Fault{Cause::login, sentinel_as_server()});
+    return Unexpected<Fault>(Fault{Cause::login, sentinel_as_server()});
   redirects_ |= hello_field(reply, "mode") == "cluster";
   const auto stale = why_stale(reply, redirects_);
   if (!stale) return {};
-  if (!on_stale_read_) return tl::unexpected<Fault>(Fault{Cause::not_master, *stale});
+  if (!on_stale_read_) return Unexpected<Fault>(Fault{Cause::not_master, *stale});
   on_stale_read_(*stale);
   return {};
 }
@@ -226,7 +226,7 @@ Io<void> Connection::read_login_step(Instant deadline, Interrupt interrupt) {
                           meaning.error.kind == ErrorKind::protocol || reply.text.starts_with("ERR unknown");
   // A refused ROLE is accepted in the same way: we then trust the Sentinels that the server is the master.
   if ((step == Asked::set_name || step == Asked::role) && name_alone) return {};
-  return tl::unexpected<Fault>(meaning);
+  return Unexpected<Fault>(meaning);
 }
 
 Io<Reply> Connection::read_reply(Instant deadline, Interrupt interrupt) {
@@ -236,12 +236,12 @@ Io<Reply> Connection::read_reply(Instant deadline, Interrupt interrupt) {
   for (;;) {
     auto reply = reader_.next();
     if (!reply)
-      return tl::unexpected<Fault>(Fault{Cause::final, other_protocol(first_bytes_).value_or(reply.error())});
+      return Unexpected<Fault>(Fault{Cause::final, other_protocol(first_bytes_).value_or(reply.error())});
     if (reply->has_value()) return std::move(**reply);
     auto size = stream_->read(buffer, deadline, interrupt);
     if (!size && size.error().cause == Cause::closed && plain_tcp_ && first_bytes_.empty())
       size.error().error.hint = "is it restarting, did a proxy hang up, or does it need TLS (rediss://)?";
-    if (!size) return tl::unexpected<Fault>(std::move(size).error());
+    if (!size) return Unexpected<Fault>(std::move(size).error());
     first_bytes_.append(buffer.data(), std::min(*size, k_http.size() - first_bytes_.size()));
     reader_.feed(buffer.data(), *size);
   }

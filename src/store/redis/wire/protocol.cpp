@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: MIT
 #include "store/redis/wire/protocol.hpp"
 
-#include <hiredis/hiredis.h>
+#include "util/fatal.hpp"
 
-#include <new>
+#include <hiredis/hiredis.h>
 
 namespace klock::redis {
 namespace {
@@ -212,7 +212,7 @@ void Pipeline::append(const std::string_view* words, std::size_t count) {
   }
   char* command = nullptr;
   const auto size = redisFormatCommandArgv(&command, static_cast<int>(count), texts.data(), sizes.data());
-  if (size < 0) throw std::bad_alloc();
+  if (size < 0) fail_for_memory();
   bytes_.append(command, static_cast<std::size_t>(size));
   redisFreeCommand(command);
   ++count_;

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: MIT
 #include "store/redis/wire/reply.hpp"
 
+#include "util/fatal.hpp"
 #include "util/text/number.hpp"
 
 #include <hiredis/read.h>
 
 #include <algorithm>
-#include <new>
 
 namespace klock::redis {
 namespace {
@@ -116,7 +116,7 @@ std::int64_t Reply::number_at(std::size_t index) const {
 }
 
 ReplyReader::ReplyReader() : reader_(redisReaderCreateWithFunctions(reply_functions())) {
-  if (reader_ == nullptr) throw std::bad_alloc();
+  if (reader_ == nullptr) fail_for_memory();
   reader_->privdata = &elements_;
 }
 

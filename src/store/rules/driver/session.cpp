@@ -41,7 +41,7 @@ Result<Reply> Session::apply(const Query& query, Limits limits, Rule rule) {
   };
   KLOCK_CHECK(transact(*backend_, query, decide, limits, tries_));
   caller_.memory = std::move(decision->memory);
-  return Result<Reply>(tl::in_place, std::move(decision->reply));
+  return Result<Reply>(std::in_place, std::move(decision->reply));
 }
 
 Query Session::whole_record() const {
@@ -196,7 +196,7 @@ Result<ReleaseResult> Session::release(const HoldEnd& end, Instant deadline, Int
     const bool is_hopeless =
         !is_transient(released.error().kind) || again >= deadline || end.kind == EventKind::lost;
     if (!sleep_until(is_hopeless ? Instant() : again, interrupt)) return ReleaseResult{Released::interrupted};
-    if (is_hopeless) return tl::unexpected(std::move(released).error());
+    if (is_hopeless) return Unexpected(std::move(released).error());
   }
 }
 

@@ -92,7 +92,7 @@ std::vector<Result<EvictionResult>> evict_all(Backend& backend, const EvictionRe
     const Status done = transact(backend, {.key = request.lock.key, .is_urgent = true}, decide,
                                  {BootClock::now() + request.timeout}, tries);
     if (!done) {
-      results.emplace_back(tl::unexpected(done.error()));
+      results.emplace_back(Unexpected(done.error()));
       break;
     }
     for (const Eviction outcome : outcomes) results.emplace_back(EvictionResult{outcome});

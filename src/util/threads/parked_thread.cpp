@@ -1,24 +1,16 @@
 // SPDX-License-Identifier: MIT
-#include "util/parked_thread.hpp"
+#include "util/threads/parked_thread.hpp"
 
-#include "util/signal_set.hpp"
-
-#include <system_error>
 #include <utility>
 
 namespace klock {
 
 int ParkedThread::reserve() {
-  if (thread_.joinable()) return 0;
-  try {
-    const Blocked blocked(all_signals());
-    inbox_ = std::make_shared<Inbox>();
-    thread_ = std::thread([inbox = inbox_] { inbox->take()(); });
-  } catch (const std::system_error& fault) {
-    return fault.code().value();
-  }
-  parked_ = true;
-  return 0;
+  if (thread_.is_joinable()) return 0;
+  inbox_ = std::make_shared<Inbox>();
+  const int code = thread_.start([inbox = inbox_] { inbox->take()(); });
+  parked_ = code == 0;
+  return code;
 }
 
 std::function<void()> ParkedThread::Inbox::take() {
@@ -44,7 +36,7 @@ void ParkedThread::abandon() {
 
 void ParkedThread::join() {
   if (parked_) run([] {});
-  if (thread_.joinable()) thread_.join();
+  thread_.join();
 }
 
 }  // namespace klock

@@ -2,17 +2,13 @@
 // A thread that is created in advance and sleeps until it gets work, so that starting the work cannot fail.
 #pragma once
 
-#include "util/mutex.hpp"
+#include "util/threads/mutex.hpp"
+#include "util/threads/thread.hpp"
 
 #include <functional>
 #include <memory>
-#include <thread>
 
 namespace klock {
-
-// The hint for the user when a thread cannot be created.
-inline constexpr char k_thread_hint[] =
-    "check the limits (ulimit -u, -n, -v), and that a container allows clone3";
 
 // All signals are blocked in the parked thread. Only the thread that owns this object may call its functions.
 class ParkedThread {
@@ -44,7 +40,7 @@ class ParkedThread {
 
   std::shared_ptr<Inbox> inbox_;  // shared, because an abandoned thread outlives this object
   bool parked_ = false;
-  std::thread thread_;
+  Thread thread_;
 };
 
 }  // namespace klock

@@ -24,7 +24,7 @@ def released_path():
         sources = subprocess.run(["git", "archive", RELEASED], cwd=TOP, check=True, stdout=subprocess.PIPE).stdout
         subprocess.run(["tar", "-x"], input=sources, cwd=tree, check=True)
         subprocess.run(["cmake", "--preset", "release", "-DCMAKE_CXX_FLAGS_RELEASE=-O0"], cwd=tree, check=True)
-        subprocess.run(["cmake", "--build", "--preset", "release"], cwd=tree, check=True)
+        subprocess.run(["cmake", "--build", "--preset", "release", "--parallel", "2"], cwd=tree, check=True)
     return str(program)
 
 

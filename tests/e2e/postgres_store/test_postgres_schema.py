@@ -67,6 +67,19 @@ def test_a_second_user_is_told_how_to_get_the_rights(make_postgres, make_klock):
     assert second.run("run", "-n", "n", "true").status == 75
 
 
+def test_a_policy_makes_no_lock_look_free(make_postgres, make_klock):
+    server = make_postgres(roles={"batch": "secret"})
+    first, second = make_klock(server.url), make_klock(server.url_of("batch"))
+    first.hold("n")
+    run_script(server, second.run("doctor", "--sql").out)
+    server.psql("ALTER TABLE klock.entries ENABLE ROW LEVEL SECURITY")
+    for words in ["status", "n"], ["wait", "n"], ["list"], ["run", "n", "true"]:
+        done = second.run(*words)
+        assert (done.status, done.out) == (77, "") and "DISABLE ROW LEVEL SECURITY" in done.err, words
+    assert "row-level security, which klock refuses: klock.entries" in second.run("doctor").out
+    assert first.run("run", "-n", "n", "true").status == 75
+
+
 def test_the_script_is_for_postgresql_alone(on_local):
     done = on_local.run("doctor", "--sql")
     assert (done.status, done.out) == (64, "") and "PostgreSQL" in done.err

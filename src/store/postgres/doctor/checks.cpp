@@ -158,13 +158,17 @@ std::string tables_sql() {
   return of_tables(
       "string_agg('klock.' || name, ', ') FILTER (WHERE relpersistence = 'u'), "
       "string_agg('klock.' || name, ', ') FILTER (WHERE c.oid NOT IN "
-      "(SELECT indrelid FROM pg_index WHERE indisprimary))");
+      "(SELECT indrelid FROM pg_index WHERE indisprimary)), "
+      "string_agg('klock.' || name, ', ') FILTER (WHERE row_security_active(c.oid))");
 }
 
 Verdict judge_tables(const Row& row) {
   if (!row[1].empty())
     return Finding{Severity::danger, "", "without a primary key, so no lock can be taken: " + row[1],
                    "let a restore finish; or run DROP SCHEMA klock CASCADE while no job runs"};
+  if (!row[2].empty())
+    return Finding{Severity::danger, "", "with row-level security, which klock refuses: " + row[2],
+                   k_no_row_security};
   if (row[0].empty()) return std::nullopt;
   return Finding{Severity::danger, "", "unlogged, so a crash or a failover empties them: " + row[0],
                  "ALTER TABLE ... SET LOGGED for each"};
@@ -205,7 +209,7 @@ std::vector<CatalogueCheck> catalogue_checks() {
           {"permissions", permissions_sql(), 4, judge_permissions},
           {"publication", of_tables(std::string("bool_or(c.oid IS NULL) AND ") + k_publishes_new_tables), 1,
            judge_publication},
-          {"tables", tables_sql(), 2, judge_tables}};
+          {"tables", tables_sql(), 3, judge_tables}};
 }
 
 Finding judge_product(const std::string& version) {

@@ -31,9 +31,11 @@ constexpr char k_rights_hint[] = "an administrator can run the SQL that klock do
 
 // The role's defaults must not apply. Under a stricter isolation level, concurrent changes would fail instead
 // of finding the record changed. The timeout ends a statement that waits for a row after its client has gone.
+// A policy that hides rows would make a held lock look free; without row security it causes an error instead.
 std::string settings_for(Instant deadline) {
   const auto left = std::chrono::ceil<Milliseconds>(std::max(deadline - BootClock::now(), Duration()));
   return "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout = 0; "
+         "SET LOCAL row_security = off; "
          "SET LOCAL statement_timeout = " +
          std::to_string((std::min(left, k_longest_timeout) + k_timeout_margin).count());
 }
@@ -60,6 +62,12 @@ constexpr char k_connection_limit[] =
     ", least(current_setting('max_connections')::int, "
     "(SELECT nullif(rolconnlimit, -1) FROM pg_roles WHERE rolname = session_user), "
     "(SELECT nullif(datconnlimit, -1) FROM pg_database WHERE datname = current_database()))";
+
+// No grant helps against a policy.
+void advise_on_rights(Error& refusal) {
+  const bool is_policy = refusal.what.find("row-level security") != std::string::npos;
+  refusal.hint = is_policy ? k_no_row_security : k_rights_hint;
+}
 
 std::string plan_name(std::size_t index) {
   return "klock_" + std::to_string(index);
@@ -177,7 +185,7 @@ Result<Snapshot> Database::read_unchecked(const Statement& query, Limits limits)
 Result<Snapshot> Database::read(const Statement& query, Limits limits) {
   auto snapshot = read_unchecked(query, limits);
   if (snapshot) return snapshot;
-  if (connection_.sqlstate() == k_forbidden) snapshot.error().hint = k_rights_hint;
+  if (connection_.sqlstate() == k_forbidden) advise_on_rights(snapshot.error());
   if (connection_.sqlstate() == k_no_such_column) KLOCK_CHECK(check_version(limits));
   if (connection_.sqlstate() != k_no_such_table) return snapshot;
   const std::string exist =
@@ -241,7 +249,7 @@ Result<Rows> Database::write_or_create(const Statement& statement, Commit commit
   if (results) return std::move(results->back());
   const std::string_view state = connection_.sqlstate();
   if (!created && (state == k_no_such_table || state == k_no_such_schema)) return Unexpected(created.error());
-  if (state == k_forbidden) results.error().hint = k_rights_hint;
+  if (state == k_forbidden) advise_on_rights(results.error());
   if (state != k_no_such_table) return Unexpected(std::move(results).error());
   KLOCK_CHECK(create_schema(limits));
   KLOCK_TRY(again, run(statements, false, limits));

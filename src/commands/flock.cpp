@@ -73,6 +73,9 @@ class Flock {
   Result<ExitResult> lock_in_keeper() {
     KLOCK_CHECK(check_calls_for_waiting());
     const pid_t front = getpid();
+    if (front == 1 && context_.store->capabilities().leases)
+      return failure(ErrorKind::usage, "klock is process 1 here, so its keeper would end with it",
+                     "use klock flock FILE COMMAND, or lock the descriptor outside of the container");
     if (is_our_proc()) shell_ = facts_of(getppid()).value_or(ProcessFacts{});
     while (is_wrapper(shell_)) shell_ = facts_of(shell_.parent).value_or(ProcessFacts{});
     KLOCK_TRY(signals, SignalReader::open());

@@ -45,17 +45,6 @@ bool lists_all_locks() {
          access("/proc/locks", R_OK) == 0;
 }
 
-// Whether some process may have a descriptor that we cannot see.
-bool hides_descriptors() {
-  const std::vector<pid_t> processes = all_processes();
-  if (std::find(processes.begin(), processes.end(), 1) == processes.end()) return true;  // hidepid
-  return std::any_of(processes.begin(), processes.end(), [](pid_t pid) {
-    ProcessFacts process;
-    process.pid = pid;
-    return process.is_hidden();
-  });
-}
-
 }  // namespace
 
 LockWatch::LockWatch(const std::string& link, const std::string& path, const FileLockUser& likely_user,
@@ -124,7 +113,9 @@ LockWatch::Seen LockWatch::check_without_user() {
 }
 
 bool LockWatch::tags_show_end() const {
-  return is_tag_present(probe_->fd(), successor_tag_) || (own_tag_ && is_tag_absent(probe_->fd(), *own_tag_));
+  if (is_tag_present(probe_->fd(), successor_tag_)) return true;
+  return own_tag_ &&
+         (is_tag_absent(probe_->fd(), *own_tag_) || is_unlocked_with_byte(user_, own_tag_->start));
 }
 
 std::optional<ProcessFacts> LockWatch::hidden_user() const {
@@ -170,7 +161,8 @@ LockWatch::Seen LockWatch::check_in_proc() {
   if (is_listed) return Seen::held;
   const bool is_replaced =
       std::any_of(holders.begin(), holders.end(), [this](auto& other) { return is_ended_by(other); });
-  return is_replaced || !hides_descriptors() ? Seen::ended : Seen::locked_unseen;
+  // To find no user proves nothing: a mapping keeps a lock too, and /proc hides descriptors in many ways.
+  return is_replaced ? Seen::ended : Seen::locked_unseen;
 }
 
 // Whether `other` could not have been granted while the watched lock lasted.

@@ -68,6 +68,12 @@ std::optional<FileLock> lock_of_descriptor(pid_t pid, int fd) {
   return std::move(locks.front());
 }
 
+bool is_unlocked_with_byte(const FileLockUser& user, off_t byte) {
+  const std::string path = "/proc/" + std::to_string(user.pid) + "/fdinfo/" + std::to_string(user.fd);
+  const std::string text = read_small_file(path, k_largest_listing);
+  return text.find(" " + std::to_string(byte) + " ") != std::string::npos && parse_file_locks(text).empty();
+}
+
 std::vector<FileLock> locks_of_process(pid_t pid) {
   std::vector<FileLock> locks;
   any_descriptor(pid, [&](const std::string& link) {

@@ -375,7 +375,7 @@ bool ProcessGroup::any_alive() const {
     siginfo_t info{};
     while (waitid(P_PGID, static_cast<id_t>(group_), &info, WEXITED | WNOHANG) == 0 && info.si_pid != 0)
       info = {};
-    return kill(-group_, 0) == 0;
+    return kill(-group_, 0) == 0 || errno == EPERM;
   }
   for (const pid_t pid : processes.pids()) {
     Process process;

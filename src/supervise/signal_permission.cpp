@@ -14,6 +14,7 @@
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <sys/syscall.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include <array>
@@ -54,12 +55,14 @@ bool refuses_signals(pid_t pid) {
 }
 
 // Whether the process has ended. A zombie counts as ended, although it still refuses signals. A pidfd shows
-// this even where /proc hides other users' processes.
+// this even where /proc hides the process, and so does waitid(2) for our own child.
 bool has_died(pid_t pid) {
   const Fd process(static_cast<int>(syscall(SYS_pidfd_open, pid, 0)));
   if (process) return wait_ready(process.get(), POLLIN, BootClock::now(), {}) == Ready::descriptor;
-  const auto facts = facts_of(pid);
-  return !facts || facts->state == 'Z';
+  siginfo_t child{};
+  if (waitid(P_PID, static_cast<id_t>(pid), &child, WEXITED | WNOHANG | WNOWAIT) == 0)
+    return child.si_pid != 0;
+  return has_ended({.pid = pid, .name = {}});
 }
 
 // Whether /proc does not show the process: the mount option hidepid hides it, or it is gone.

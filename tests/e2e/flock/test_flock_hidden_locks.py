@@ -3,6 +3,7 @@
 import contextlib
 import fcntl
 import os
+import pathlib
 import shutil
 import signal
 import sys
@@ -155,6 +156,52 @@ def test_a_reader_s_keeper_does_not_wait_for_a_reader_in_the_queue(service, on_r
     script.popen.stdin.close()
     assert (writer.wait(), reader.wait()) == (0, 0)
     end_service(script, on_redis)
+
+
+# Keeps the file's lock without a descriptor, until the standard input ends.
+MAPS_THE_FILE = """import ctypes, os
+libc = ctypes.CDLL(None)
+libc.mmap(None, ctypes.c_size_t(1), 1, 1, 9, ctypes.c_long(0))
+os.close(9)
+print('up', flush=True)
+os.read(7, 1)"""
+
+
+@pytest.mark.parametrize("mode", ["-x", "-s"])
+@pytest.mark.parametrize("line", ["( klock flock {} --fd 9 true; python3 maps.py & ) 9<f", "( exec 9<f; klock flock {} 9; python3 maps.py & )"])
+def test_finding_no_descriptor_is_no_proof(on_redis, line, mode):
+    need_mount_namespace()
+    on_redis.let("f")
+    pathlib.Path(on_redis.directory, "maps.py").write_text(MAPS_THE_FILE)
+    on_redis.through = CONTAINER
+    script = script_up(on_redis, f"exec 7<&0; {line.format(mode).replace('python3', sys.executable)}; sleep 1000")
+    on_redis.through = []
+    assert holds_for(lambda: in_store(on_redis), 1) and not file_is_free(on_redis)
+    script.popen.stdin.close()
+    await_free(on_redis)
+    end_service(script, on_redis)
+
+
+def test_a_reader_that_unlocks_ends_its_hold_beside_another_reader(service):
+    done = shells.run(service, """exec 8>f 9>f; flock -s 8; klock flock -s 9; klock list --names | wc -l
+        flock -u 9; until [ -z "$(klock list --names)" ]; do sleep 0.01; done""")
+    assert (done.status, done.out.split(), done.err) == (0, ["1"], "")
+
+
+@pytest.mark.usefixtures("hidden_cat")
+@pytest.mark.parametrize("level", [1, 2])
+def test_a_hidden_step_is_awaited_without_a_pidfd(on_redis, tmp_path, deny, level):
+    on_redis.through = [*after_mounts(f"mount -t proc -o hidepid={level} none /proc"), deny("pidfd_open", "ENOSYS"), *OTHER_USER.split()]
+    shells.start(on_redis, f"""{tmp_path}/klock-binary run -k 0.2 n sh -c '(trap "" TERM; exec ./cat); :'""")
+    on_redis.through = []
+    cat = await_cat(on_redis)
+    assert on_redis.run("force-release", "--yes", "n").status == 0 and not alive(cat)
+
+
+def test_process_1_leaves_no_file_locked_without_a_keeper(on_redis):
+    need_mount_namespace()
+    done = shells.run(on_redis, f"exec 9>f; {' '.join(CONTAINER)} klock flock 9; echo $?; flock -n f echo free")
+    assert done.out.split() == ["64", "free"] and "process 1" in done.err
 
 
 def test_a_wait_for_the_store_leaves_no_byte_lock(on_redis):

@@ -8,6 +8,7 @@ import signal
 import subprocess
 
 import pytest
+from support.mounts import after_mounts
 from support.proc import SLOW, alive, guard_of, wait_until
 from support.runner import NOBODY, give_away
 
@@ -71,6 +72,20 @@ def finish(klock, run):
     status = run.wait()
     assert "was stopped" not in run.err and "is stopped in" not in run.err
     return status
+
+
+def test_the_lock_is_kept_for_a_step_of_another_user_without_proc(on_local, as_nobody, local_directory, become, tmp_path):
+    give_away(local_directory)
+    os.chmod(on_local.directory, 0o755)
+    as_nobody(on_local, "--version").wait()  # makes the copy of klock that nobody may run
+    on_local.through = [*after_mounts("mount -t tmpfs none /proc"), "setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups"]
+    run = on_local.start_program(str(tmp_path / "klock-binary"), "run", "-k", "50ms", "n", "sh", "-c", f"{become} itself; :")
+    on_local.through = []
+    run.job = int(wait_until(lambda: run.out, 10, "the job runs"))
+    assert as_nobody(on_local, "force-release", "-y", "-w", "1", "n").wait() == 75
+    assert as_nobody(on_local, "run", "-n", "n", "true").wait() == 75 and alive(run.job)
+    on_local.let("go")
+    assert run.wait() == 79
 
 
 @pytest.mark.parametrize("shell", [False, True])

@@ -185,6 +185,28 @@ def test_the_first_run_does_not_stop_logical_replication(make_postgres, make_klo
     assert klock.run("run", "n", "true").status == 0 and "FOR ALL TABLES" not in klock.run("doctor").out
 
 
+def test_a_move_by_logical_replication(make_postgres, make_klock):
+    old, new = make_postgres({"wal_level": "logical"}), make_postgres()
+    on_old, on_new = make_klock(old.url), make_klock(new.url)
+    for server in old, new:
+        server.psql("CREATE TABLE orders (id integer PRIMARY KEY)")
+    old.psql("CREATE PUBLICATION everything FOR ALL TABLES")
+    new.psql(f"CREATE SUBSCRIPTION move CONNECTION 'host={old.directory} port={old.port} dbname=app user=postgres' PUBLICATION everything")
+    for server in new, old:
+        server.psql(on_old.run("doctor", "--sql").out)
+    assert on_old.run("run", "--once", "k", "n", "true").status == 0
+    old.psql("INSERT INTO klock.events (prefix, data) SELECT '', '' FROM generate_series(1, 1000)")
+    new.psql("ALTER SUBSCRIPTION move REFRESH PUBLICATION")
+    wait_until(lambda: new.psql("SELECT bool_and(srsubstate IN ('s', 'r')) FROM pg_subscription_rel") == "t", 30, "all is copied")
+    assert "copies from a publisher" in on_new.run("doctor").out
+    new.psql("DROP SUBSCRIPTION move")
+    failed = on_new.run("run", "--store-timeout", str(SLOW), "n", "true")
+    assert failed.status == 69 and "sequence" in failed.err
+    new.psql(failed.err.split("; run ")[1])
+    done = on_new.run("run", "--once", "k", "n", "echo", "again")
+    assert (done.status, done.out, done.err) == (0, "", "")
+
+
 def test_a_distant_client_takes_and_releases_a_lock_that_near_ones_keep_changing(on_postgres, postgres, make_klock):
     loop = 'until [ -e done ]; do "$0" run -s n true || exit; done'
     near = [on_postgres.start_program("sh", "-c", loop, on_postgres.path) for _ in range(2)]

@@ -174,6 +174,14 @@ Verdict judge_tables(const Row& row) {
                  "ALTER TABLE ... SET LOGGED for each"};
 }
 
+Verdict judge_subscription(const Row& row) {
+  if (row[0] != "t") return std::nullopt;
+  return Finding{Severity::danger, "",
+                 "klock's tables are copies from a publisher: a lock here excludes nobody there, and stops "
+                 "the replication",
+                 "give the publisher's address, or keep the locks in another database"};
+}
+
 Verdict judge_publication(const Row& row) {
   if (row[0] != "t") return std::nullopt;
   return Finding{Severity::danger, "", k_published, k_published_hint};
@@ -209,6 +217,8 @@ std::vector<CatalogueCheck> catalogue_checks() {
           {"permissions", permissions_sql(), 4, judge_permissions},
           {"publication", of_tables(std::string("bool_or(c.oid IS NULL) AND ") + k_publishes_new_tables), 1,
            judge_publication},
+          {"subscription", of_tables("bool_or(c.oid IN (SELECT srrelid FROM pg_subscription_rel))"), 1,
+           judge_subscription},
           {"tables", tables_sql(), 3, judge_tables}};
 }
 

@@ -76,7 +76,7 @@ class Examination {
         "AND has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT')",
         1);
     if (!readable || number_at(*readable, 0) == 0) return {};
-    return check("schema", "SELECT max(version) FROM klock.version", 1,
+    return check("schema", "SELECT coalesce(max(version), 1) FROM klock.version", 1,
                  [](const Row& row) { return judge_schema_version(number_at(row, 0)); });
   }
 

@@ -12,7 +12,8 @@ constexpr std::size_t k_longest_stored_key = 400;
 }  // namespace
 
 // Each table has a primary key, which logical replication needs. An identity column, unlike a serial one,
-// needs no right on its sequence.
+// needs no right on its sequence. A missing version means 1; a subscriber gets none, as the publisher's row
+// would collide with it.
 std::string_view create_tables() {
   return R"(CREATE TABLE IF NOT EXISTS klock.version (version integer PRIMARY KEY);
 CREATE TABLE IF NOT EXISTS klock.locks (
@@ -30,7 +31,8 @@ CREATE TABLE IF NOT EXISTS klock.events (
   uncounted text);
 CREATE TABLE IF NOT EXISTS klock.statistics (
   prefix text COLLATE "C" PRIMARY KEY, version bigint NOT NULL, changed_us bigint NOT NULL, data text NOT NULL);
-INSERT INTO klock.version SELECT 1 WHERE NOT EXISTS (SELECT FROM klock.version);
+INSERT INTO klock.version SELECT 1 WHERE NOT EXISTS (SELECT FROM klock.version)
+  AND NOT EXISTS (SELECT FROM pg_subscription_rel);
 )";
 }
 

@@ -51,6 +51,8 @@ constexpr Meaning k_server_errors[] = {
     {"42P10", "", ErrorKind::not_ready, k_incomplete, k_is_restoring},
     {"42P06", "", ErrorKind::not_ready, k_incomplete, k_is_restoring},
     {"42P07", "", ErrorKind::not_ready, k_incomplete, k_is_restoring},
+    {"23505", "events_pkey", ErrorKind::not_ready, "the sequence of klock's log is behind its rows",
+     "run SELECT setval('klock.events_id_seq', max(id)) FROM klock.events"},
     {"23505", "", ErrorKind::not_ready, k_incomplete, k_is_restoring},
     {"53300", "", ErrorKind::not_ready, "the server has too many connections",
      "raise max_connections or the role's limit there, or use a pooler"},

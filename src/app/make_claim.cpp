@@ -44,6 +44,11 @@ Result<Claim> make_claim(const LockRequest& request, const Context& context) {
             about(request.name,
                   "warning: the quotes are part of the lock's name, so it differs from the lock without them",
                   {}, "remove them on all hosts at once"));
+  if (request.key && request.key->ends_with('\r'))
+    Messenger(settings.verbosity.value)
+        .tell(about(request.name,
+                    "warning: the value of --key ends with a carriage return (CR), which is part of it", {},
+                    "remove it on all hosts at once"));
   KLOCK_TRY(token, random_hex128());
   KLOCK_TRY(replicas, chosen_replicas(settings, context.store->capabilities()));
   KLOCK_TRY(group, chosen_group(settings.group));

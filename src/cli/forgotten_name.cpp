@@ -3,6 +3,7 @@
 
 #include "cli/given.hpp"
 #include "config/values/duration.hpp"
+#include "config/values/stray_character.hpp"
 #include "output/message.hpp"
 
 #include <sys/stat.h>
@@ -59,6 +60,28 @@ bool begins_with_argument(const ParsedWords& words) {
   return is_amount(first) || is_assignment(first) || is_amount(value_of(words, {}, 'c').value_or(""));
 }
 
+// Whether the command is like `sync -- ./sync.sh`: a lock's name, and then the real command.
+bool follows_a_stray_word(const ParsedWords& words) {
+  const std::vector<std::string>& command = words.command;
+  if (words.has_double_dash || command.size() < 3 || command[1] != "--") return false;
+  const std::string_view program = std::string_view(command[0]).substr(command[0].rfind('/') + 1);
+  if (is_wrapper(program) || is_interpreter(program) || has_item("tini, dumb-init, shellcheck", program))
+    return false;
+  const std::string& name = words.operands.front();
+  return is_amount(name) || is_amount("1 " + name) || (program == command[0] && is_script(command[2]));
+}
+
+// Says why the name is almost surely not the one that was meant, or returns "".
+std::string slip_in_name(const ParsedWords& words) {
+  const std::string& name = words.operands.front();
+  const std::string taken = "'" + name + "' was taken as the lock's name";
+  if (begins_with_typographic_dash(name))
+    return taken + ", as its dash is a typographic one; retype the option";
+  if (has_unexpanded_variable(name)) return taken + ", with a variable that was not expanded";
+  if (!follows_a_stray_word(words)) return {};
+  return taken + ", and '" + words.command.front() + "' as the command; if that is right, put '--' before it";
+}
+
 }  // namespace
 
 bool is_wrapper(std::string_view name) {
@@ -82,6 +105,8 @@ Status check_name_is_given(const ParsedWords& words) {
   // This catches `klock run $UNSET -- sudo job`. It only warns, because a name after `--` is valid syntax.
   if (words.name_after_double_dash && (is_wrapper(name) || is_interpreter(name) || is_script(name)))
     Messenger(0).usage(no_name_given(name));
+  else if (const std::string slip = slip_in_name(words); !slip.empty() && !is_given(words, "quiet"))
+    Messenger(0).tell("warning: " + slip);
   return {};
 }
 

@@ -19,6 +19,7 @@ std::string no_name_given(const std::string& name);
 // Guesses whether the first operand of `klock run` is a program rather than a lock name; `words` must have
 // that operand. A suspect operand is a usage error if no `--` ended the options, gets a warning if it came
 // after the `--`, and is accepted if a `--` follows it. The rule is in klock-syntax(7), "A forgotten name".
+// Also warns of a name that is a stray word, or an unexpanded variable.
 Status check_name_is_given(const ParsedWords& words);
 
 }  // namespace klock

@@ -3,29 +3,42 @@
 
 #include "config/setting_table.hpp"
 #include "config/values/nearest.hpp"
+#include "config/values/stray_character.hpp"
+#include "util/files/directory.hpp"
 
 #include <unistd.h>
 
+#include <cerrno>
 #include <cstdlib>
+#include <span>
 
 namespace klock {
 namespace {
 
-constexpr std::string_view k_variable_start = "KLOCK_";
-constexpr std::string_view k_other_words_for_url = "uri, dsn, store, redis-url, database-url";
-constexpr const char* k_other_system_files[] = {"/etc/klock.toml", "/etc/klock/config.toml",
-                                                "/etc/klock/klock.conf"};
+constexpr std::string_view k_other_words_for_url =
+    "uri, dsn, store, server, redis, url-file, store-url, redis-url, database-url, postgres-url";
+constexpr std::string_view k_other_words_for_config = "conf, config-file, config-path";
+constexpr const char* k_other_system_files[] = {"/etc/klock.toml", "/etc/klock.conf"};
 constexpr const char* k_other_user_files[] = {"/.klock.toml", "/.config/klock.toml"};
+constexpr std::string_view k_extensions = "toml, toml.txt, conf, cfg, ini, json, yaml, yml";
 
 // The setting that a variable of this name is meant to give, or nullptr. A file of variables may have added a
 // byte order mark in front of the name, or spaces behind it.
 const Option* setting_meant_by(std::string_view variable) {
-  if (constexpr std::string_view k_mark = "\xef\xbb\xbf"; variable.starts_with(k_mark))
-    variable.remove_prefix(k_mark.size());
-  if (!variable.starts_with(k_variable_start)) return nullptr;
+  variable = without_byte_order_mark(variable);
+  if (!variable.starts_with("KLOCK_") && !variable.starts_with("klock_")) return nullptr;
   variable = variable.substr(0, variable.find_last_not_of(" \t") + 1);
-  const std::string name = usual_spelling(variable.substr(k_variable_start.size()));
+  const std::string name = usual_spelling(variable.substr(variable.find('_') + 1));
+  if (has_item(k_other_words_for_config, name)) return find_setting("config");
   return find_setting(has_item(k_other_words_for_url, name) ? "url" : name);
+}
+
+// Other files of the directory may well be meant for --config.
+bool is_near_miss(const std::string& file) {
+  const std::string name = usual_spelling(file);
+  const std::size_t dot = name.find('.');
+  return file != "klock.toml" && dot != name.npos && has_item("klock, config", name.substr(0, dot)) &&
+         has_item(k_extensions, name.substr(dot + 1));
 }
 
 void add_variables(const RawValues& values, std::string_view subcommand, std::vector<std::string>& warnings) {
@@ -42,14 +55,19 @@ void add_variables(const RawValues& values, std::string_view subcommand, std::ve
   }
 }
 
-void add_files(std::vector<std::string>& warnings) {
-  const auto check = [&](const std::string& path, const char* right_path) {
-    if (access(path.c_str(), F_OK) == 0)
-      warnings.push_back("warning: klock does not read " + path + "; move it to " + right_path);
+// `others` are the paths outside of `directory`, each without `base` in front.
+void add_files(const std::string& directory, const std::string& base, std::span<const char* const> others,
+               std::vector<std::string>& warnings) {
+  const auto warn = [&](const std::string& path) {
+    warnings.push_back("warning: klock does not read " + path + "; move it to " + directory + "/klock.toml");
   };
-  for (const char* path : k_other_system_files) check(path, "/etc/klock/klock.toml");
-  if (const char* const home = std::getenv("HOME"))
-    for (const char* path : k_other_user_files) check(home + std::string(path), "~/.config/klock/klock.toml");
+  for (const char* path : others)
+    if (access((base + path).c_str(), F_OK) == 0) warn(base + path);
+  const Directory entries = open_directory(directory);
+  // A file that was copied to a missing directory takes that directory's name.
+  if (!entries && errno == ENOTDIR && access(directory.c_str(), F_OK) == 0) warn(directory);
+  while (const dirent* entry = entries ? readdir(entries.get()) : nullptr)
+    if (is_near_miss(entry->d_name)) warn(directory + "/" + entry->d_name);
 }
 
 }  // namespace
@@ -57,7 +75,10 @@ void add_files(std::vector<std::string>& warnings) {
 std::vector<std::string> misplaced_settings(const RawValues& values, std::string_view subcommand) {
   std::vector<std::string> warnings;
   if (has_item("run, acquire, flock, doctor", subcommand)) add_variables(values, subcommand, warnings);
-  if (!values.contains("url") && !values.contains("config")) add_files(warnings);
+  if (values.contains("url") || values.contains("config")) return warnings;
+  add_files("/etc/klock", "", k_other_system_files, warnings);
+  if (const char* const home = std::getenv("HOME"))
+    add_files(home + std::string("/.config/klock"), home, k_other_user_files, warnings);
   return warnings;
 }
 

@@ -106,9 +106,7 @@ Result<Secret> read_password(const std::string& source, const std::string& path)
   if (!text)
     return failure(kind_of(text.error(), ErrorKind::config),
                    source + ": cannot read " + path + ": " + std::strerror(text.error()));
-  std::string_view line = std::string_view(*text).substr(0, text->find('\n'));
-  if (constexpr std::string_view k_byte_order_mark = "\xef\xbb\xbf"; line.starts_with(k_byte_order_mark))
-    line.remove_prefix(k_byte_order_mark.size());
+  std::string_view line = without_byte_order_mark(std::string_view(*text).substr(0, text->find('\n')));
   if (line.ends_with('\r')) line.remove_suffix(1);
   if (line.empty()) return failure(ErrorKind::config, source + ": the first line of " + path + " is empty");
   return Secret(std::string(line));

@@ -61,7 +61,7 @@ std::string hidden_cause(std::string_view text, std::size_t number) {
   for (std::size_t at = text.find('\r'); at != std::string_view::npos; at = text.find('\r', at + 1))
     if (!text.substr(at).starts_with("\r\n"))
       return "a line ends with a carriage return (CR) alone; save the file with Unix line ends";
-  if (text.starts_with("\xef\xbb\xbf")) text.remove_prefix(3);  // the parser accepts this byte order mark
+  text = without_byte_order_mark(text);  // the parser accepts this byte order mark
   const std::string syntax = syntax_of(text);
   std::string_view line = syntax;
   for (; number > 1; --number) line.remove_prefix(line.find('\n') + 1);

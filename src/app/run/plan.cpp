@@ -36,8 +36,7 @@ std::string command_line(const std::vector<std::string>& argv) {
   return line;
 }
 
-// Warns of values of --once, --also and the message that are valid, but almost surely not what the user has
-// meant.
+// Warns of values of options that are valid, but almost surely not what the user has meant.
 void warn_of_slips(const RunRequest& request, const Context& context) {
   const auto warn = [&](const std::string& what, const char* hint) {
     context.say.tell(about(request.name, "warning: " + what, {}, hint));
@@ -50,12 +49,19 @@ void warn_of_slips(const RunRequest& request, const Context& context) {
            "it is taken as it stands");
   };
   if (request.once) check("the key of --once", *request.once);
+  if (request.once && (request.once->starts_with('%') || request.once->starts_with("+%")))
+    warn("the key of --once '" + *request.once + "' is a format, and so never changes",
+         "use $(date +FORMAT)");
+  if (request.key) check("the value of --key", *request.key);
+  const Settings& settings = context.settings;
+  for (const auto* setting : {&settings.outcome_file, &settings.audit_file, &settings.group})
+    if (looks_like_an_option(setting->value)) check("the value of " + setting->source(), setting->value);
   for (const std::string& name : request.also) {
     check("the name of --also", name);
     if (name.find(',') != std::string::npos)
       warn("--also takes '" + name + "' as one name", "repeat --also for each lock");
   }
-  const std::string& message = context.settings.message.value;
+  const std::string& message = settings.message.value;
   if (looks_like_an_option(message) && message.find(' ') == std::string::npos) check("the message", message);
 }
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "config/values/item_list.hpp"
 
+#include "config/values/stray_character.hpp"
 #include "util/text/number.hpp"
 #include "util/text/split.hpp"
 
@@ -59,6 +60,11 @@ Result<std::vector<std::string>> parse_items(std::string_view list) {
   if (list.find_first_of(";'\"[]") != std::string_view::npos || list.find("\u2013") != std::string_view::npos)
     return bad_list("'" + std::string(list) +
                     "' has quotes, brackets, a semicolon or a long dash; write a,b,c or 0-3");
+  if (has_unexpanded_variable(list))
+    return bad_list("'" + std::string(list) + "' contains a variable that was not expanded");
+  if (list.find('|') != std::string_view::npos || list.find("\uff0c") != std::string_view::npos)
+    return bad_list("put plain commas between the items, as in a,b,c");
+  if (is_range(list, ":")) return bad_list("write a range as 0-3, not as '" + std::string(list) + "'");
   if (list.find(',') == std::string_view::npos && !is_range(list, "-") && is_range_with_stem(list))
     return bad_list("'" + std::string(list) + "' would be one item; a range has only numbers, as in 0-3");
   std::vector<std::string> items;

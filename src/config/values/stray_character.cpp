@@ -13,6 +13,10 @@ bool is_typographic_quote(char32_t code) {
   return (code >= 0x2018 && code <= 0x201f) || code == 0xab || code == 0xbb || code == 0xb4;
 }
 
+bool is_typographic_dash(char32_t code) {
+  return (code >= 0x2010 && code <= 0x2015) || code == 0x2212;
+}
+
 std::string describe_at_an_end(char32_t code) {
   if (code == ' ') return "a space";
   if (code == '\t') return "a tab";
@@ -37,7 +41,7 @@ std::string describe_look_alike(char32_t code) {
     kind = "an invisible character";
   else if (is_typographic_quote(code))
     kind = "a typographic quote";
-  else if ((code >= 0x2010 && code <= 0x2015) || code == 0x2212)
+  else if (is_typographic_dash(code))
     kind = "a typographic dash";
   else
     return {};
@@ -72,6 +76,15 @@ bool is_in_quotes(std::string_view text) {
   if (text.empty()) return false;
   const std::size_t last = first_bytes(text, text.size() - 1).size();
   return last > 0 && is_quote(text) && is_quote(text.substr(last));
+}
+
+bool begins_with_typographic_dash(std::string_view text) {
+  return !text.empty() && is_typographic_dash(decode_utf8(text).value);
+}
+
+std::string_view without_byte_order_mark(std::string_view text) {
+  constexpr std::string_view k_mark = "\xef\xbb\xbf";
+  return text.substr(text.starts_with(k_mark) ? k_mark.size() : 0);
 }
 
 bool is_utf16(std::string_view text) {

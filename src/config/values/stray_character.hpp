@@ -28,6 +28,11 @@ bool has_unexpanded_variable(std::string_view text);
 // Whether `text` begins and ends with a quote, straight or typographic.
 bool is_in_quotes(std::string_view text);
 
+bool begins_with_typographic_dash(std::string_view text);
+
+// Leaves out the byte order mark of UTF-8, if `text` begins with it.
+std::string_view without_byte_order_mark(std::string_view text);
+
 // Guesses whether `text`, the start of a file, is UTF-16: from a byte order mark, or from NULs in its first
 // four bytes.
 bool is_utf16(std::string_view text);

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Settings, files and times as people and other programs write them: understood, or the real cause is named."""
 import json
+import os
 import time
 
 import pytest
@@ -140,10 +141,20 @@ def test_a_named_pipe_is_read_when_its_writer_comes(on_local):
 
 @pytest.mark.parametrize("words, warning", [
     (["--also", "a,b"], "as one name"), (["--also", "-n"], "looks like an option"), (["-m", "-n"], "looks like an option"),
-    (["--once", "${TODAY}"], "not expanded")])
+    (["--once", "${TODAY}"], "not expanded"), (["--once", "%F"], "is a format"), (["--key", "$K"], "not expanded"),
+    (["--key", "k\r"], "carriage return"), (["--outcome-file", "-n"], "looks like an option"), (["--group", "-n"], "looks like an option")])
 def test_a_slip_in_an_option_gets_a_warning(on_local, words, warning):
     done = on_local.run("run", *words, "n", "--", "echo", "ran")
     assert (done.status, done.out) == (0, "ran\n") and warning in done.err
+
+
+@pytest.mark.parametrize("words, warning", [
+    ("-w 5 min true -- job", "'min' was taken"), ("-n 1 true -- job", "'1' was taken"), ("\u2013n true -- job", "typographic"),
+    ("-m hello world true -- /bin/true", "'world' was taken"), ("job-${ENV} true", "not expanded"),
+    ("n env -- /bin/true", ""), ("n true -- file", ""), ("min -- true -- /bin/true", "")])
+def test_a_slip_in_the_name_gets_a_warning(on_local, words, warning):
+    done = on_local.run("run", *words.split())
+    assert done.status == 0 and warning in done.err and bool(done.err) == bool(warning)
 
 
 def test_a_blank_check_is_refused(on_local):
@@ -170,7 +181,8 @@ def test_the_shell_of_a_service_account_is_not_used(on_local, shell):
     assert on_local.run("run", "n", "-c", "echo ran", env={"SHELL": shell}).out == "ran\n"
 
 
-@pytest.mark.parametrize("words", ["-max-hold=1s n", "-min-hold 5 n", "--one-of db[1-3] n"])
+@pytest.mark.parametrize("words", ["-max-hold=1s n", "-min-hold 5 n", "--one-of db[1-3] n", "--one-of $GPUS n",
+                                   "--one-of 0:3 n", "--one-of a|b n", "--one-of 0\uff0c1 n"])
 def test_the_forms_of_other_programs_are_refused(on_local, words):
     done = on_local.run("run", *words.split(), "echo", "ran")
     assert (done.status, done.out) == (64, "")
@@ -187,7 +199,7 @@ def test_a_pipe_in_the_environment_serves_only_the_outer_klock(on_local):
 
 
 @pytest.mark.parametrize("variable, advice", [("KLOCK_URI", "KLOCK_URL"), ("KLOCK_URL ", "KLOCK_URL"), ("\ufeffKLOCK_URL", "KLOCK_URL"),
-                                              ("KLOCK_MAX_HOLD", "--max-hold")])
+                                              ("KLOCK_URL_FILE", "KLOCK_URL"), ("klock_url", "KLOCK_URL"), ("KLOCK_MAX_HOLD", "--max-hold")])
 def test_a_variable_that_is_not_read_gets_a_warning(make_klock, tmp_path, variable, advice):
     klock, name = make_klock(), tmp_path.name
     done = klock.run("run", name, "true", env={variable: "5"})
@@ -195,10 +207,14 @@ def test_a_variable_that_is_not_read_gets_a_warning(make_klock, tmp_path, variab
     assert klock.run("run", "--url", "local:", "--max-hold", "5", name, "true", env={variable: "5"}).err == ""
 
 
-def test_a_file_that_is_not_read_gets_a_warning(make_klock, tmp_path):
+@pytest.mark.parametrize("file, is_slip", [(".klock.toml", True), (".config/klock", True), (".config/klock/Klock.toml", True),
+                                           (".config/klock/config.yaml", True), (".config/klock/staging.toml", False)])
+def test_a_file_that_is_not_read_gets_a_warning(make_klock, tmp_path, file, is_slip):
     klock = make_klock()
-    klock.let("home/.klock.toml")
-    assert "does not read" in klock.run("run", tmp_path.name, "true").err
+    os.makedirs(os.path.dirname(f"{klock.directory}/home/{file}"), exist_ok=True)
+    klock.let(f"home/{file}")
+    done = klock.run("run", tmp_path.name, "true")
+    assert done.status == 0 and (f"does not read {klock.directory}/home/{file};" in done.err if is_slip else done.err == "")
 
 
 def test_replicas_in_the_file_do_not_apply_to_the_local_store(on_local, tmp_path):

@@ -153,6 +153,18 @@ def test_a_commit_that_the_standby_lacks_starts_no_job(postgres, make_standby, o
     assert (run.wait(), run.out) == (0, "ran\n")
 
 
+def test_a_release_that_waits_for_the_standby_blocks_no_notification(postgres, on_postgres):
+    holder = on_postgres.hold("n", "--once", "k", "--ttl", "1m", command="until [ -e go ]; do sleep 0.01; done")
+    on_postgres.queue("n", 1)
+    postgres.set("synchronous_standby_names", "away")
+    on_postgres.let("go")
+    wait_until(lambda: postgres.psql("SELECT pid FROM pg_stat_activity WHERE wait_event = 'SyncRep'"), what="the release waits")
+    assert postgres.psql("SELECT count(*) FROM pg_locks WHERE locktype = 'object' AND mode = 'AccessExclusiveLock'") == "0"
+    postgres.psql("SET synchronous_commit = local", "NOTIFY application")
+    postgres.set("synchronous_standby_names", "")
+    assert holder.wait() == 0
+
+
 def test_a_server_that_waits_for_its_standby_is_not_unreachable(postgres, on_postgres):
     assert on_postgres.run("run", "n", "true").status == 0
     postgres.set("synchronous_standby_names", "away")

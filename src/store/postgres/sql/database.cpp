@@ -15,6 +15,7 @@ constexpr std::string_view k_no_such_table = "42P01";
 constexpr std::string_view k_no_such_column = "42703";
 constexpr std::string_view k_no_such_schema = "3F000";
 constexpr std::string_view k_no_such_plan = "26000";
+constexpr std::string_view k_outdated_plan = "0A000";
 constexpr std::string_view k_forbidden = "42501";
 constexpr std::string_view k_read_only_state = "25006";
 // The server gives up a little after the client, whose message is the better one.
@@ -136,8 +137,11 @@ Result<std::vector<Rows>> Database::run(const std::vector<Statement>& statements
   for (Backoff pauses(Milliseconds(20), Milliseconds(500));;) {
     auto results = run_once(statements, limits);
     if (results) return results;
-    if (connection_.sqlstate() == k_no_such_plan && !std::exchange(prepared_, {}).empty()) {
-      can_prepare_ = false;  // a pooler that hides itself has given us another session
+    // A pooler that hides itself has given us another session, or somebody has altered a table.
+    const bool lacks_plan =
+        connection_.sqlstate() == k_no_such_plan || connection_.sqlstate() == k_outdated_plan;
+    if (lacks_plan && !std::exchange(prepared_, {}).empty()) {
+      can_prepare_ = false;
       continue;
     }
     if (was_lost() && std::exchange(may_repeat, false)) continue;

@@ -70,6 +70,17 @@ std::map<std::string, Record> records_by_lock(const Snapshot& snapshot) {
   return records;
 }
 
+std::string notify(Values& values, const std::vector<std::string>& ids) {
+  return std::string("SELECT count(pg_notify('") + k_channel_prefix + "' || id, id)) FROM unnest(" +
+         values.array(ids) + ") AS id";
+}
+
+// A transaction that notifies keeps all others of the whole server from notifying until it has committed. So
+// it must never wait for a standby.
+bool wakes_afterwards(const Change& change) {
+  return change.durable && !change.wake.empty();
+}
+
 // One statement whose first part, `won`, has a row if the record is unchanged. The other parts depend on it.
 class ChangeStatement {
  public:
@@ -92,9 +103,10 @@ class ChangeStatement {
     // A loser keeps the row locked until it has committed. If it waited for the disk or a standby too, each
     // change would cost one such wait for every rival.
     sql += " SELECT set_config('synchronous_commit', " + values_(change_.durable ? "on" : "off") + ", true)";
-    if (!has_all_parts_ && change_.wake.empty()) return values_.in(sql + " FROM won");
-    return values_.in(sql + ", (SELECT count(pg_notify('" + k_channel_prefix + "' || id, id)) FROM unnest(" +
-                      values_.array(change_.wake) + ") AS id) FROM won");
+    const std::vector<std::string> woken =
+        wakes_afterwards(change_) ? std::vector<std::string>() : change_.wake;
+    if (!has_all_parts_ && woken.empty()) return values_.in(sql + " FROM won");
+    return values_.in(sql + ", (" + notify(values_, woken) + ") FROM won");
   }
 
  private:
@@ -245,9 +257,13 @@ Result<rules::Written> write_change(Database& database, const std::string& prefi
                                     const Record& read, const Change& change, Limits limits) {
   const auto won = database.write(ChangeStatement(prefix, key, read, change).build(database.has_prepared()),
                                   Commit::lazy, limits);
-  if (won) return won->empty() ? rules::Written::conflict : rules::Written::done;
-  if (database.was_lost()) return rules::Written::unknown;
-  return Unexpected(won.error());
+  if (!won && database.was_lost()) return rules::Written::unknown;
+  KLOCK_CHECK(won);
+  if (won->empty()) return rules::Written::conflict;
+  // If this fails, the others find the change at their next look.
+  if (Values values; wakes_afterwards(change))
+    static_cast<void>(database.write(values.in(notify(values, change.wake)), Commit::lazy, limits));
+  return rules::Written::done;
 }
 
 }  // namespace klock::postgres

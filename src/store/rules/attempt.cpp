@@ -85,7 +85,9 @@ class AttemptRule {
   // have vanished too. Its holder learns that at its next renewal, and needs the lock to be still free then.
   bool leaves_time_to_reclaim() {
     const std::optional<Entry>& remembered = caller_.memory.own;
-    if (!claim_.reclaim || !remembered || !draft_.holds().empty()) return false;
+    // One reader or slot holder that is back does not show that all are.
+    const auto is_alone = [](const Entry* hold) { return hold->mode == Mode::exclusive; };
+    if (!claim_.reclaim || !remembered || std::ranges::any_of(draft_.holds(), is_alone)) return false;
     const bool has_vanished = queued_ == nullptr && remembered->state == State::waiting &&
                               remembered->expires + k_silent_waiter_life > draft_.latest_now();
     const Duration time = renewal_interval(claim_.ttl) + time_to_reconnect(claim_.ttl);

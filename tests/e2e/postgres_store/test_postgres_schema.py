@@ -5,7 +5,7 @@ import signal
 import subprocess
 
 import pytest
-from support.proc import holds_for, wait_until
+from support.proc import SLOW, holds_for, wait_until
 
 TABLES = "SELECT count(*) FROM pg_tables WHERE schemaname = '{}'"
 
@@ -117,6 +117,16 @@ def test_names_and_messages_stay_text(postgres, make_klock, encoding):
     assert {lock["holders"][0]["message"] for lock in listed} == {message}
 
 
+def test_a_waiter_outlasts_a_change_of_a_column_s_type(on_postgres, postgres):
+    holder = on_postgres.hold("n")
+    (waiter,) = on_postgres.queue("n", 1)
+    wait_until(lambda: postgres.psql("SELECT pid FROM pg_stat_activity WHERE query LIKE '%EXECUTE klock%' AND backend_type = "
+                                     "'client backend' AND pid <> pg_backend_pid()"), what="a plan is in use")
+    postgres.psql("ALTER TABLE klock.entries ALTER data TYPE varchar", "ALTER TABLE klock.locks ALTER data TYPE varchar")
+    holder.send(signal.SIGTERM)
+    assert (holder.wait(), holder.err, waiter.wait(), waiter.err) == (143, "", 0, "")
+
+
 def test_the_tables_have_no_token(on_postgres, postgres):
     holder = on_postgres.hold("n", command="echo $KLOCK_TOKEN; exec sleep 1000")
     (token,) = wait_until(lambda: holder.out.split()[1:], what="the token")
@@ -147,6 +157,19 @@ def test_a_waiter_leaves_the_lock_to_a_holder_whose_hold_a_restore_has_erased(on
     holder.send(signal.SIGCONT)
     holder.send(signal.SIGTERM)
     assert holder.wait() == 143 and waiter.wait(20) == 0
+
+
+def test_a_waiter_leaves_time_to_every_slot_holder_after_a_restore(on_postgres, postgres):
+    assert on_postgres.run("run", "n", "true").status == 0
+    backup = dump(postgres)
+    options = "--on-gone", "reclaim", "--slots", "2", "--ttl"
+    on_postgres.hold("n", *options, f"{3 * SLOW:g}s")
+    late = on_postgres.hold("n", *options, "30s")
+    (waiter,) = on_postgres.queue("n", 1, options=(*options, "30s"))
+    late.send(signal.SIGSTOP)
+    run_script(postgres, f"BEGIN; {backup} COMMIT;")
+    wait_until(lambda: on_postgres.state("n")["holders"], what="the first holder is back")
+    assert holds_for(lambda: waiter.status is None, 1.5)
 
 
 def test_the_owner_can_still_dump_a_database_in_which_another_role_came_first(postgres, on_postgres, make_klock):

@@ -32,6 +32,12 @@ void pause_after_conflict(Duration tries, Limits limits) {
   sleep_until(now + Duration(pause), limits.interrupt);
 }
 
+// Returns the version that marks the priority as ours, or 0. `last_try` is how long a read and a write took.
+std::uint64_t claim_priority(Backend& backend, const std::string& key, Duration last_try, Limits limits) {
+  const Time time = std::min(std::chrono::ceil<Time>(k_tries_in_priority * last_try), k_longest_priority);
+  return backend.claim_priority(key, time, limits).value_or(0);
+}
+
 Status try_until_written(Backend& backend, const Query& query,
                          const std::function<Change(const Record&)>& decide, Limits limits, Tries& tries) {
   const int most = query.is_urgent ? k_most_urgent_tries_to_pause : k_most_tries_to_pause;
@@ -52,9 +58,7 @@ Status try_until_written(Backend& backend, const Query& query,
     KLOCK_CHECK(written);
     const Instant now = BootClock::now();
     if (written == Written::conflict && change.header && !yields && spread > 1 && now >= impatient_from) {
-      const Time time =
-          std::min(std::chrono::ceil<Time>(k_tries_in_priority * (now - record.sent)), k_longest_priority);
-      our_priority = backend.claim_priority(query.key, time, limits).value_or(0);
+      our_priority = claim_priority(backend, query.key, now - record.sent, limits);
       if (our_priority != 0) continue;
     }
     // Somebody else's priority lasts for a while, so looking sooner would only load the store.

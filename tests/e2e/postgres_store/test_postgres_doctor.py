@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """klock doctor on PostgreSQL: finds each fault in a server that really has it, and changes nothing."""
 import shutil
+import signal
 import subprocess
 
 from support.proc import wait_until
@@ -64,6 +65,17 @@ def test_a_standby_whose_clock_is_ahead(postgres, make_standby, make_klock, wron
     make_standby(postgres, env=clock)
     postgres.psql("GRANT pg_read_all_stats TO app")
     assert faults(make_klock(postgres.url))["standby clock"] == "danger"
+
+
+def test_an_archiver_is_no_standby(postgres, on_postgres, tmp_path):
+    postgres.psql("GRANT pg_read_all_stats TO app")
+    archiver = on_postgres.start_program(str(postgres.programs / "pg_receivewal"), "--synchronous", "--no-loop", "-D", str(tmp_path),
+                                         "-h", str(postgres.directory), "-p", str(postgres.port), "-U", "postgres")
+    postgres.set("synchronous_standby_names", "pg_receivewal")
+    wait_until(lambda: postgres.psql("SELECT sync_state FROM pg_stat_replication") == "sync", what="commits wait for it")
+    finding = examine(on_postgres, *PATIENT)["replication"]
+    assert finding["severity"] == "warning" and "archiver" in finding["what"]
+    archiver.send(signal.SIGINT)
 
 
 def test_standbys(postgres, on_postgres, make_standby, make_klock):

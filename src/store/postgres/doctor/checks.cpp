@@ -45,7 +45,10 @@ constexpr char k_replication_sql[] =
     "SELECT current_setting('synchronous_standby_names'), pg_is_in_recovery(), "
     "count(*) FILTER (WHERE pid NOT IN (SELECT active_pid FROM pg_replication_slots "
     "WHERE slot_type = 'logical' AND active_pid IS NOT NULL)), "
-    "count(*) FILTER (WHERE sync_state IN ('sync', 'quorum') OR sync_state IS NULL) FROM pg_stat_replication";
+    "count(*) FILTER (WHERE sync_state IN ('sync', 'quorum') OR sync_state IS NULL), "
+    // A receiver that only archives the log replays nothing.
+    "bool_and(replay_lsn IS NULL) FILTER (WHERE sync_state IN ('sync', 'quorum')), "
+    "bool_or(sync_state IS NULL) FROM pg_stat_replication";
 
 Verdict judge_replication(const Row& row) {
   const std::string& names = row[0];
@@ -59,9 +62,14 @@ Verdict judge_replication(const Row& row) {
     return Finding{Severity::danger, "",
                    "commits wait for a synchronous standby (" + names + "), but none is connected",
                    "bring it back, or empty synchronous_standby_names"};
-  return fine("commits wait for " + names + ": a hold survives a failover to " +
-              (number_at(row, 2) > 1 ? "the most advanced standby, but perhaps not to another"
-                                     : "a synchronous standby"));
+  if (row[4] == "t")
+    return Finding{Severity::warning, "",
+                   "commits wait only for an archiver of the log (" + names + "): a failover can lose a lock",
+                   "name a standby in synchronous_standby_names, or let the resource check KLOCK_FENCE"};
+  const char* const heir = number_at(row, 2) <= 1 ? "a synchronous standby"
+                           : row[5] == "t" ? "a standby that has confirmed it; this user may not see which do"
+                                           : "the most advanced standby, but perhaps not to another";
+  return fine("commits wait for " + names + ": a hold survives a failover to " + heir);
 }
 
 // reply_time is what a standby's clock showed at its last report. The column exists from PostgreSQL 12 on.
@@ -209,7 +217,7 @@ constexpr std::pair<std::string_view, std::string_view> k_other_products[] = {
 std::vector<CatalogueCheck> catalogue_checks() {
   return {{"role", k_role_sql, 2, judge_role},
           {"persistence", "SHOW fsync", 1, judge_fsync},
-          {"replication", k_replication_sql, 4, judge_replication},
+          {"replication", k_replication_sql, 6, judge_replication},
           {"standby clock", k_standby_clock_sql, 1, judge_standby_clock},
           {"failover", k_failover_sql, 1, judge_failover},
           {"connections", k_connections_sql, 3, judge_connections},

@@ -12,18 +12,27 @@ from support.loops import Loops
 from support.proc import wait_until, wipe_out
 
 RELEASED = "2e3c62f"
+# Compiling the files of a library together takes a quarter of the time. These have private names that clash.
+COMPILED_ALONE = """commands/keeper.cpp commands/locks.cpp commands/run.cpp commands/wait.cpp lease/renewer.cpp
+    lease/stored_json.cpp output/escape.cpp store/local/local_session.cpp store/local/markers.cpp
+    store/local/statistics_file.cpp store/redis/outcome.cpp store/redis/record.cpp store/redis/redis_store.cpp
+    store/redis/server_facts.cpp store/redis/session.cpp store/redis/tls_fault.cpp store/redlock/redlock_store.cpp"""
 TOP = pathlib.Path(__file__).parents[3]
 
 
 @pytest.fixture(scope="session")
 def released_path():
+    """Only this build needs the package libexpected-dev."""
     tree = TOP / "build/released" / RELEASED
     program = tree / "build/release/klock"
     if not program.exists():
         tree.mkdir(parents=True, exist_ok=True)
         sources = subprocess.run(["git", "archive", RELEASED], cwd=TOP, check=True, stdout=subprocess.PIPE).stdout
         subprocess.run(["tar", "-x"], input=sources, cwd=tree, check=True)
-        subprocess.run(["cmake", "--preset", "release", "-DCMAKE_CXX_FLAGS_RELEASE=-O0"], cwd=tree, check=True)
+        with open(tree / "src/CMakeLists.txt", "a", encoding="utf8") as rules:
+            rules.write(f"set_source_files_properties({COMPILED_ALONE} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)\n")
+        subprocess.run(["cmake", "--preset", "release", "-DCMAKE_CXX_FLAGS_RELEASE=-O0", "-DCMAKE_UNITY_BUILD=ON",
+                        "-DCMAKE_UNITY_BUILD_BATCH_SIZE=0"], cwd=tree, check=True)
         subprocess.run(["cmake", "--build", "--preset", "release", "--parallel", "2"], cwd=tree, check=True)
     return str(program)
 

@@ -3,7 +3,9 @@
 
 #include "proc/procfs.hpp"
 
+#include <linux/magic.h>
 #include <sys/inotify.h>
+#include <sys/vfs.h>
 
 #include <algorithm>
 #include <array>
@@ -38,10 +40,10 @@ bool is_in_list(const FileLock& lock) {
   return std::find(holders.begin(), holders.end(), lock) != holders.end();
 }
 
-// A hardened service has no /proc/locks, or a device in its place.
-bool lists_all_locks() {
-  struct stat list {};
-  return is_initial_pid_namespace() && stat("/proc/locks", &list) == 0 && S_ISREG(list.st_mode) &&
+// A hardened service has no /proc/locks, or another file in its place.
+bool has_lock_list() {
+  struct statfs mount {};
+  return statfs("/proc/locks", &mount) == 0 && mount.f_type == PROC_SUPER_MAGIC &&
          access("/proc/locks", R_OK) == 0;
 }
 
@@ -56,10 +58,9 @@ LockWatch::LockWatch(const std::string& link, const std::string& path, const Fil
       closes_(inotify_init1(IN_CLOEXEC | IN_NONBLOCK)) {
   // Without inotify, the periodic checks have to suffice.
   if (inotify_add_watch(closes_.get(), link.c_str(), IN_CLOSE) < 0) closes_.reset();
-  // We still have the descriptor, so the lock is certainly held, and /proc/locks can be put to the test.
-  trusts_list_ = access(link.c_str(), R_OK) != 0 && lock_.locker == pid_in_proc() && is_in_list(lock_);
+  trusts_list_ = has_lock_list() && (lock_.locker == pid_in_proc() || is_initial_pid_namespace());
   // Other readers may keep the file locked for ever, so the probe is not enough to see the end of a reader.
-  if (lock_.shared && !lists_all_locks()) own_tag_ = tag_description(user_.fd, hold.place);
+  if (lock_.shared && !trusts_list_) own_tag_ = tag_description(user_.fd, hold.place);
   if (still_uses(user_, lock_))
     if (auto process = ProcessHandle::open(user_.pid)) first_user_.emplace(*std::move(process));
 }
@@ -104,9 +105,10 @@ LockWatch::Seen LockWatch::check_without_user() {
   const std::optional<bool> is_locked = probe_->is_locked(lock_.shared);
   if (is_locked == false) return Seen::ended;
   const Seen seen = check_in_proc();
-  if (seen == Seen::locked_unseen && tags_show_end()) return Seen::ended;
-  if (seen != Seen::locked_unseen || is_locked) return seen;
-  if (trusts_list_) return is_in_list(lock_) ? Seen::held : Seen::ended;
+  if (seen != Seen::locked_unseen) return seen;
+  if (tags_show_end()) return Seen::ended;
+  if (trusts_list_ && (lock_.shared || !is_locked)) return is_in_list(lock_) ? Seen::held : Seen::ended;
+  if (is_locked) return seen;
   // If neither the probe nor the list can tell whether the file is locked, the lock counts as held only while
   // a hidden process lives that may have the descriptor.
   return has_hidden_heir() ? Seen::held : Seen::ended;

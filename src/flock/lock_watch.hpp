@@ -66,7 +66,7 @@ class LockWatch {
   FileLockUser user_;
   Instant user_seen_at_ = BootClock::now();
   bool may_find_user_ = true;
-  // We may not open the file, but /proc/locks shows the lock. It will do so to the end, as we are the locker.
+  // /proc/locks shows the lock to its end. In a container it does so only if we are the locker.
   bool trusts_list_ = false;
   const pid_t session_ = getsid(0);  // the caller's process session, which the keeper leaves only later
   const Instant begun_ = facts_of(getpid()).value_or(ProcessFacts{}).started;

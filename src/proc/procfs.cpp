@@ -83,7 +83,7 @@ std::vector<pid_t> ProcessTree::children_of(pid_t parent) {
   const std::string path = "/proc/" + std::to_string(parent) + "/task/";
   const Directory threads = open_directory(path);
   // A process that /proc hides lists no children, but those that /proc shows name it as their parent.
-  if (!threads && getpgid(parent) > 0) {
+  if (!threads && getpgid(parent) >= 0) {  // 0: its group began outside of our pid namespace
     found = all_processes();
     std::erase_if(found, [&](pid_t pid) { return parent_of(pid) != parent; });
   }

@@ -100,7 +100,8 @@ bool runs_as_other_user(const std::string& path) {
 }
 
 std::optional<Unstoppable> UnstoppableSearch::find(pid_t root, const IsMember& is_member, std::size_t most) {
-  if (may_signal_all() || !is_our_proc()) return std::nullopt;
+  // The right to signal all processes is not the right to see them.
+  if (!is_our_proc()) return std::nullopt;
   ProcessTree tree;
   std::optional<Unstoppable> found;
   std::set<pid_t> roots_children;

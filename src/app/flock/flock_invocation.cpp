@@ -64,13 +64,6 @@ bool is_being_taken(const FileLock& lock) {
   return !is_our_caller(lock.locker);
 }
 
-// Our living descendants whose descriptors /proc hides.
-std::vector<ProcessFacts> hidden_descendants() {
-  std::vector<ProcessFacts> found = all_descendants(getpid());
-  std::erase_if(found, [](auto& one) { return has_ended(one) || (one.state != 0 && !one.is_hidden()); });
-  return found;
-}
-
 }  // namespace
 
 FlockInvocation::FlockInvocation(const FlockRequest& request, const Context& context, FlockFile& file,
@@ -283,7 +276,7 @@ Error FlockInvocation::become_keeper_of(const Context& context, HeldLock& lock, 
               "klock can neither see its caller nor open the file, so the lock may end early for other hosts",
               context.store->describe(), "make the file readable for this user"));
   LockedFile work({watch, socket, is_unknown ? std::nullopt : std::optional(outermost_user(shell, fd())),
-                   hidden_, stop_signal_, kill_after_within_lease(context.settings)});
+                   left_behind_, stop_signal_, kill_after_within_lease(context.settings)});
   // adopt_holds_of_callers() in a nested klock reads these variables.
   const Fd shown = show_variables(
       {"KLOCK_HELD=" + held_tokens({token}), k_taker_variable + ("=" + std::to_string(shell))});
@@ -352,12 +345,12 @@ bool FlockInvocation::hand_over(const Context& context, HeldLock& lock, const To
     stop_left_behind(lock.lease.deadline);
     give_back_ = file_.is_inherited();
     // A child whose descriptors /proc hides may still have the file. A keeper can find out whether it does.
-    if (give_back_ || hidden_descendants().empty()) return false;
+    if (give_back_ || hidden_among(all_descendants(getpid())).empty()) return false;
     if (lock.lost && file_.reopen_and_check_for_copies(is_shared()))
       return warn("the command has left a process behind that /proc hides, and that still has the file");
   }
   if (lock.lost || !has_lock) return false;
-  hidden_ = hidden_descendants();
+  left_behind_ = all_descendants(getpid());
   if (!start_keeper(context, lock, token)) return warn("cannot start the keeper");
   // If no other process has the file after all, wait for the keeper's release, so that the store is free
   // before we exit.

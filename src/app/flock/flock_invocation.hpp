@@ -39,7 +39,8 @@ class FlockInvocation {
   // With a store of this host only, the file's lock does the excluding, and the store only displays the hold.
   bool is_host_only() const { return context_.store->capabilities().host_only; }
   bool is_inherited() const { return file_.is_inherited(); }
-  void close_file() { file_.close(); }  // see FlockFile::close()
+  bool passes_file() const { return !request_.close; }  // the command inherits the descriptor
+  void close_file() { file_.close(); }                  // see FlockFile::close()
 
   // Limits the wait for the store's lock to the part of -w that the wait for the file has not used up. If
   // is_host_only(), `policy` does not wait at all. This object must outlive `policy`.
@@ -95,7 +96,7 @@ class FlockInvocation {
   std::string path_;                        // the file's real path
   std::string name_;                        // the lock's name in the store
   std::optional<FileLock> lock_;            // our lock on the file; nullopt: /proc does not show it
-  std::vector<ProcessFacts> hidden_;        // see LockedFile::Options
+  std::vector<ProcessFacts> left_behind_;   // see LockedFile::Options
   std::optional<ByteRange> successor_tag_;  // set only while we wait for the store
   Overdue overdue_;
   bool give_back_ = false;

@@ -14,10 +14,16 @@ StopPlan stop_plan_for_file(const FileLock& lock, int signal, Duration grace) {
   return {.find = find, .spares_daemons = true, .signal = signal, .grace = grace};
 }
 
+std::vector<ProcessFacts> hidden_among(std::vector<ProcessFacts> processes) {
+  std::erase_if(processes,
+                [](auto& one) { return has_ended(one) || (facts_of(one.pid) && !one.is_hidden()); });
+  return processes;
+}
+
 LockedFile::LockedFile(const Options& options)
     : watch_(options.watch),
       socket_(options.socket),
-      hidden_(options.hidden),
+      left_behind_(options.left_behind),
       signal_(options.signal),
       grace_(options.grace) {
   if (!options.taker) return;
@@ -37,7 +43,7 @@ bool LockedFile::is_abandoned() const {
 }
 
 const char* LockedFile::end(bool is_stopping) {
-  std::erase_if(hidden_, has_ended);  // their pids may be reused
+  std::erase_if(left_behind_, has_ended);  // their pids may be reused
   question_ = socket_.take_question();
   const LockWatch::Seen seen = question_ ? watch_.check() : watch_.check_if_due();
   if (seen == LockWatch::Seen::ended) return "the file was closed or unlocked";
@@ -53,9 +59,9 @@ StopPlan LockedFile::stop_plan() const {
     std::vector<ProcessFacts> found = visible(thorough);
     if (auto hidden = watch_.hidden_user()) found.push_back(*std::move(hidden));
     // If the file stays locked although no process is seen to have it, a hidden process has it.
-    if (thorough && found.empty() && !hidden_.empty() && watch_.check() != LockWatch::Seen::ended)
-      return hidden_;
-    return found;
+    if (!thorough || !found.empty()) return found;
+    std::vector<ProcessFacts> hidden = hidden_among(left_behind_);
+    return hidden.empty() || watch_.check() == LockWatch::Seen::ended ? found : hidden;
   };
   return plan;
 }

@@ -13,6 +13,9 @@ namespace klock {
 // their descendants in the same session, since ksh and Python do not pass descriptors on.
 StopPlan stop_plan_for_file(const FileLock& lock, int signal, Duration grace);
 
+// Returns those of `processes` that are alive, and whose descriptors /proc hides now.
+std::vector<ProcessFacts> hidden_among(std::vector<ProcessFacts> processes);
+
 // The work that runs under a file's lock. A file's lock cannot be taken away from its processes, so the
 // keeper stops them even if the hold is ended by SIGTERM.
 class LockedFile final : public KeptWork {
@@ -22,8 +25,8 @@ class LockedFile final : public KeptWork {
     KeeperSocket& socket;
     // The process for which the file was locked. 0 means that it has ended, nullopt that it is unknown.
     std::optional<pid_t> taker;
-    std::vector<ProcessFacts> hidden;  // what the command has left behind, if /proc hides its descriptors
-    int signal;                        // the first signal of a stop
+    std::vector<ProcessFacts> left_behind;  // by the command; /proc may come to hide their descriptors
+    int signal;                             // the first signal of a stop
     Duration grace;
   };
 
@@ -47,7 +50,7 @@ class LockedFile final : public KeptWork {
   KeeperSocket& socket_;
   std::optional<ProcessHandle> taker_;
   bool knows_taker_ = false;  // if true, an empty `taker_` means that the process has ended
-  std::vector<ProcessFacts> hidden_;
+  std::vector<ProcessFacts> left_behind_;
   const int signal_;
   const Duration grace_;
   Fd question_;  // a klock's connection that asks about the file's lock; closing it means "released"

@@ -91,9 +91,20 @@ def test_a_process_below_a_hidden_one_is_stopped(on_redis, tmp_path, line, level
 
 
 @pytest.mark.usefixtures("hidden_cat")
-def test_a_lost_lease_stops_the_hidden_process_that_the_command_has_left(on_redis, client, tmp_path):
-    script = shells.start(on_redis, f"{OTHER_USER} {tmp_path}/klock-binary flock --ttl {SLOW} f sh -c "
-                                    "'./cat <&7 & until pgrep -P $$ -x cat; do sleep 0.01; done' 7<&0")
+def test_a_step_below_a_hidden_one_is_stopped_in_a_container(on_redis, tmp_path):
+    os.chmod(shutil.copy("/bin/sh", on_redis.directory), 0o711)
+    on_redis.through = [*CONTAINER, "sh", "-c", 'mount -t proc -o hidepid=2 none /proc && "$@"; sleep 1000', "sh", *OTHER_USER.split()]
+    script = shells.start(on_redis, f"""eval "$({tmp_path}/klock-binary acquire n)"; ./sh -c 'cat; :'; :""")
+    on_redis.through = []
+    cat = await_cat(on_redis)
+    assert on_redis.run("force-release", "--yes", "n").status == 0 and not alive(cat)
+    end_service(script, on_redis)
+
+
+@pytest.mark.usefixtures("hidden_cat")
+@pytest.mark.parametrize("then", ["until pgrep -P $$ -x cat; do sleep 0.01; done", ""], ids=["hidden by then", "about to be hidden"])
+def test_a_lost_lease_stops_the_hidden_process_that_the_command_has_left(on_redis, client, tmp_path, then):
+    script = shells.start(on_redis, f"{OTHER_USER} {tmp_path}/klock-binary flock --ttl {SLOW} f sh -c './cat <&7 & {then}' 7<&0")
     cat = await_cat(on_redis)
     assert script.wait() == 0
     client.flushall()
@@ -182,6 +193,15 @@ def test_finding_no_descriptor_is_no_proof(on_redis, line, mode):
     end_service(script, on_redis)
 
 
+@pytest.mark.usefixtures("hidden_cat")
+@pytest.mark.parametrize("end", ["rm f; flock -u 9", "chmod 0 f; exec 9>&-"])
+def test_a_hidden_stranger_does_not_prolong_the_hold_of_a_file_out_of_reach(on_redis, tmp_path, end):
+    script = script_up(on_redis, f"""exec {OTHER_USER} sh -c 'exec 9>f 7<&0; {tmp_path}/klock-binary flock 9
+        ./cat <&7 9>&- & until pgrep -P $$ -x cat; do sleep 0.01; done; {end}; echo up; wait'""")
+    wait_until(lambda: not in_store(on_redis), what="the store is free")
+    shells.finish(script)
+
+
 def test_a_reader_that_unlocks_ends_its_hold_beside_another_reader(service):
     done = shells.run(service, """exec 8>f 9>f; flock -s 8; klock flock -s 9; klock list --names | wc -l
         flock -u 9; until [ -z "$(klock list --names)" ]; do sleep 0.01; done""")
@@ -202,6 +222,23 @@ def test_process_1_leaves_no_file_locked_without_a_keeper(on_redis):
     need_mount_namespace()
     done = shells.run(on_redis, f"exec 9>f; {' '.join(CONTAINER)} klock flock 9; echo $?; flock -n f echo free")
     assert done.out.split() == ["64", "free"] and "process 1" in done.err
+
+
+def test_a_reader_in_a_container_is_not_in_the_way_of_fcntl(on_redis):
+    need_mount_namespace()
+    on_redis.through = CONTAINER
+    done = shells.run(on_redis, f"""exec 9>f; klock flock -s 9
+        {sys.executable} -c "import fcntl; fcntl.lockf(open('f', 'w'), fcntl.LOCK_EX | fcntl.LOCK_NB)"; echo $?""")
+    assert (done.out, done.err) == ("0\n", "")
+
+
+@pytest.mark.parametrize("level", [2, 4])
+def test_root_awaits_a_step_that_proc_hides_from_it(on_redis, level):
+    on_redis.through = [*after_mounts(f"mount -t proc -o hidepid={level},gid=99 none /proc"), *NO_PTRACE]
+    shells.start(on_redis, f"""klock run -k 0.2 n sh -c '(trap "" TERM; exec {OTHER_USER} cat); :'""")
+    on_redis.through = []
+    cat = await_cat(on_redis)
+    assert on_redis.run("force-release", "--yes", "n").status == 0 and not alive(cat)
 
 
 def test_a_wait_for_the_store_leaves_no_byte_lock(on_redis):

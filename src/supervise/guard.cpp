@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "supervise/guard.hpp"
 
+#include "proc/process_facts.hpp"
 #include "proc/procfs.hpp"
 #include "supervise/process_group.hpp"
 #include "supervise/signals.hpp"
@@ -30,6 +31,17 @@
 
 namespace klock {
 namespace {
+
+// Without WEXITED, waitid(2) passes over the dead.
+bool has_living_child() {
+  siginfo_t info{};
+  return waitid(P_ALL, 0, &info, WSTOPPED | WNOHANG | WNOWAIT) == 0;
+}
+
+bool is_setsid(pid_t pid) {
+  const auto process = is_our_proc() ? facts_of(pid) : std::nullopt;
+  return process && process->name == "setsid";
+}
 
 using std::chrono::milliseconds;
 
@@ -370,6 +382,7 @@ void Guard::on_child(const siginfo_t& info) {
   status_ = wait_status(info);
   command_dead_ = true;
   end_interrupted_steps();
+  shared_.forked_by_setsid = own_group_ && !options_.tree && has_living_child() && is_setsid(command_);
   if (keep_leader_) return;
   reap(command_);
   group_.forget_command();

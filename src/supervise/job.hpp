@@ -78,6 +78,7 @@ struct CommandNotStarted {
 struct CommandEnded {
   std::optional<int> wait_status;  // nullopt: the command was never started
   StopCause stopped;
+  bool forked_by_setsid = false;  // the command became setsid(1), which forks in the leader of a group
 };  // The command and all processes that had to end with it are dead. The last event of this start().
 using JobEvent = std::variant<CommandStarted, CommandNotStarted, CommandEnded>;
 

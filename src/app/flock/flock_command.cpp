@@ -64,6 +64,7 @@ Status flock_steps(Run& run, FlockInvocation& invocation) {
   KLOCK_TRY(can_start, plan_run(run));
   if (!can_start) return {};
   if (invocation.is_inherited()) run.plan.job.kept_fd = invocation.fd();
+  run.plan.children_keep_lock = invocation.passes_file();
   // flock(1) kills nothing. Survivors that have the file keep the lock through a keeper.
   run.plan.job.spare_survivors = !run.plan.job.bound_forwarded;
   run.plan.job.on_klock_gone = [&](bool started) { end_in_guard(run, invocation, started); };

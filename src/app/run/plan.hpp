@@ -22,10 +22,11 @@ struct Plan {
     int error;  // errno
   };
 
-  std::vector<Claim> claims;       // the claim for NAME, then those of --also
-  std::unique_ptr<Pool> pool;      // with --one-of. Once an item is held, the first claim is for that item
-  JobOptions job;                  // plan_run() adds the signal state and the guard's callbacks
-  std::optional<Missing> missing;  // if set, no lock is acquired
+  std::vector<Claim> claims;        // the claim for NAME, then those of --also
+  std::unique_ptr<Pool> pool;       // with --one-of. Once an item is held, the first claim is for that item
+  JobOptions job;                   // plan_run() adds the signal state and the guard's callbacks
+  std::optional<Missing> missing;   // if set, no lock is acquired
+  bool children_keep_lock = false;  // they inherit the file of `klock flock`
 };
 
 // Errors: usage and config; system (no random numbers).

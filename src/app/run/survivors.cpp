@@ -42,4 +42,14 @@ std::optional<Warning> await_survivors(int signal, Instant since, Instant limit)
   }
 }
 
+std::optional<Warning> setsid_warning(const std::vector<std::string>& argv) {
+  const auto asks_for_fork = [](const std::string& word) {
+    return word == "-f" || word == "--fork" || word.find("setsid -f") != word.npos ||
+           word.find("setsid --fork") != word.npos;
+  };
+  if (std::ranges::any_of(argv, asks_for_fork)) return std::nullopt;
+  return Warning{"setsid has put the job into the background, where it goes on without the lock",
+                 "write setsid -w, or use klock run --tree"};
+}
+
 }  // namespace klock

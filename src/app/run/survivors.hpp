@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
-// The processes that are left when a key of the terminal, such as Ctrl-C, has ended the command. A key is no
-// stop, so they get no signal from klock.
+// Warnings about processes that go on after the command, although the user hardly wants that. Neither a key
+// of the terminal nor a normal end is a stop, so these processes get no signal from klock.
 #pragma once
 
 #include "app/unstoppable.hpp"
@@ -11,5 +11,8 @@ namespace klock {
 // `limit`. Returns a warning if a process is left then, other than a daemon. `since` is when the command
 // began.
 std::optional<Warning> await_survivors(int signal, Instant since, Instant limit);
+
+// For CommandEnded::forked_by_setsid. Returns a warning unless the command `argv` has asked setsid to fork.
+std::optional<Warning> setsid_warning(const std::vector<std::string>& argv);
 
 }  // namespace klock

@@ -203,6 +203,14 @@ def test_without_prctl_it_is_refused(on_local, deny):
     assert (done.wait(), done.out) == (71, "") and "prctl" in done.err and on_local.is_free("n")
 
 
+@pytest.mark.parametrize("line, warns", [
+    ("run n nohup setsid", True), ("flock -o f env setsid", True), ("run n setsid -f", False), ("flock f env setsid", False)])
+def test_a_setsid_that_forks_unasked_gets_a_warning(on_local, line, warns):
+    done = on_local.run(*line.split(), "sh", "-c", "until [ -e go ]; do sleep 0.01; done", start_new_session=True)
+    on_local.let("go")
+    assert done.status == 0 and ("goes on without the lock" in done.err if warns else done.err == "")
+
+
 def test_setsid_as_the_command_keeps_the_lock_and_the_status(store):
     assert store.run("run", "n", "setsid", "sh", "-c", "sleep 0.1; exit 3").status == 3
     job = store.start("run", "n", "setsid", "sh", "-c", "echo $$; exec sleep 1000")

@@ -36,12 +36,12 @@ int expect_success(const Context& context, const std::vector<GroupStatistics>& g
   const std::string text = groups.empty()
                                ? about(pattern, "no statistics found, and so no success", store, hint) + "\n"
                                : missed_successes(groups, std::chrono::ceil<Milliseconds>(period), store);
-  // Warn only for a pattern with wildcards, which may also match jobs that are counted under (other). An
-  // exact name is fully answered by its own group.
+  // Warn only for no pattern, or one with wildcards, which may also match jobs that are counted under
+  // (other). An exact name is fully answered by its own group.
   const bool hides_runs =
       other && Milliseconds(other->read_wall_ms -
                             std::max(other->last_success_wall_ms, other->last_failure_wall_ms)) < period;
-  if (hides_runs && !groups.empty() && pattern.find_first_of("*?[") != std::string::npos)
+  if (hides_runs && !groups.empty() && (pattern.empty() || pattern.find_first_of("*?[") != std::string::npos))
     context.say.tell(about(pattern, "the statistics are full, and jobs that count as (other) are not checked",
                            store, "give other jobs a common --group"));
   if (text.empty()) return k_exit_ok;

@@ -49,7 +49,10 @@ void add_variables(const RawValues& values, std::string_view subcommand, std::ve
     if (setting == nullptr || setting->is_switch() || values.contains(std::string(setting->name)) ||
         !counts_for(*setting, subcommand))
       continue;
-    if (setting->variable != nullptr && variable == setting->variable) continue;
+    // A setting without a flag has its own code for the environment.
+    if (setting->variable != nullptr ? variable == setting->variable
+                                     : setting->uses.begin() == setting->uses.end())
+      continue;
     warnings.push_back("warning: klock does not read the variable '" + variable + "'; use " +
                        (setting->variable != nullptr ? setting->variable : setting->written()));
   }

@@ -26,7 +26,7 @@ std::string base_name(const std::string& path) {
 std::vector<std::string> shell_command(const std::string& text) {
   const char* const variable = std::getenv("SHELL");
   const std::string shell = variable != nullptr ? variable : "";
-  const bool is_usable = !shell.empty() && base_name(shell) != "false" && base_name(shell) != "nologin";
+  const bool is_usable = !shell.empty() && !has_item("false, true, nologin", base_name(shell));
   return {is_usable ? shell : "/bin/sh", "-c", text};
 }
 
@@ -52,6 +52,8 @@ void warn_of_slips(const RunRequest& request, const Context& context) {
   if (request.once && (request.once->starts_with('%') || request.once->starts_with("+%")))
     warn("the key of --once '" + *request.once + "' is a format, and so never changes",
          "use $(date +FORMAT)");
+  if (request.once && request.shell_command == "")
+    warn("the command of -c is empty, but --once will mark it as done", "is a variable empty?");
   if (request.key) check("the value of --key", *request.key);
   const Settings& settings = context.settings;
   for (const auto* setting : {&settings.outcome_file, &settings.audit_file, &settings.group})

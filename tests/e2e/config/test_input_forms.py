@@ -2,6 +2,8 @@
 """Settings, files and times as people and other programs write them: understood, or the real cause is named."""
 import json
 import os
+import pathlib
+import re
 import time
 
 import pytest
@@ -157,6 +159,10 @@ def test_a_slip_in_the_name_gets_a_warning(on_local, words, warning):
     assert done.status == 0 and warning in done.err and bool(done.err) == bool(warning)
 
 
+def test_an_empty_command_that_sets_a_mark_gets_a_warning(on_local):
+    assert "is empty" in on_local.run("run", "--once", "k", "n", "-c", "").err
+
+
 def test_a_blank_check_is_refused(on_local):
     assert on_local.run("run", "--unless", " ", "n", "--", "true").status == 64
 
@@ -175,7 +181,7 @@ def test_a_path_in_the_configuration_may_begin_at_home(on_local, tmp_path):
     assert (tmp_path / "outcome.json").read_text().startswith("{")
 
 
-@pytest.mark.parametrize("shell", ["/bin/false", "/usr/sbin/nologin"])
+@pytest.mark.parametrize("shell", ["/bin/false", "/bin/true", "/usr/sbin/nologin"])
 def test_the_shell_of_a_service_account_is_not_used(on_local, shell):
     assert on_local.run("run", "--unless", "true", "n", "echo", "ran", env={"SHELL": shell}).out == ""
     assert on_local.run("run", "n", "-c", "echo ran", env={"SHELL": shell}).out == "ran\n"
@@ -205,6 +211,15 @@ def test_a_variable_that_is_not_read_gets_a_warning(make_klock, tmp_path, variab
     done = klock.run("run", name, "true", env={variable: "5"})
     assert done.status == 0 and "does not read" in done.err and done.err.endswith(f"use {advice}\n")
     assert klock.run("run", "--url", "local:", "--max-hold", "5", name, "true", env={variable: "5"}).err == ""
+
+
+@pytest.mark.parametrize("words", ["run n true", "flock f true", "acquire --for 1 n", "doctor"])
+def test_no_variable_of_the_manual_gets_that_warning(on_local, words):
+    manual = pathlib.Path(__file__).parents[3] / "man"
+    names = set(re.findall(r"`(KLOCK_\w+)`", (manual / "klock.1.md").read_text()))
+    assert "KLOCK_PASSWORD_FILE" in names
+    for name in names - {"KLOCK_URL"}:
+        assert "does not read" not in on_local.run(*words.split(), env={name: "1"}).err, name
 
 
 @pytest.mark.parametrize("file, is_slip", [(".klock.toml", True), (".config/klock", True), (".config/klock/Klock.toml", True),

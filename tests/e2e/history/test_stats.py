@@ -95,6 +95,7 @@ def test_many_groups_become_others(on_redis, client):
     assert on_redis.run("stats", "--expect", "1h", "g7").err == ""
     partial = on_redis.run("stats", "--expect", "1h", "[go]*")
     assert partial.status == 0 and "(other) are not checked" in partial.err
+    assert "(other) are not checked" in on_redis.run("stats", "--expect", "1h").err
 
 
 def test_groups_that_are_not_used_make_room(on_redis, client):

@@ -7,6 +7,8 @@ import subprocess
 import time
 
 import pytest
+from support.hosts import become
+from support.mounts import after_mounts
 from support.proc import SLOW, alive, wait_until
 from support.runner import NOBODY, give_away, lock_files
 from support.sizes import sizes
@@ -76,6 +78,13 @@ def test_default_directory_of_a_user_is_private(make_klock, as_nobody):
     done = as_nobody(klock, "run", f"klock-test-{klock.mark}", "--", "echo", "ran")
     assert done.wait() == 0, done.err
     assert stat.S_IMODE(os.stat(f"{klock.directory}/runtime/klock").st_mode) == 0o700
+
+
+def test_the_session_of_the_user_before_su_is_ignored(host):
+    mounts = "mount -t tmpfs -o mode=755 none /run && mkdir -m 1777 /run/lock && mkdir -p /run/user && mkdir -m 700 /run/user/0"
+    done = host.root.start_program(*after_mounts(mounts), *become(NOBODY), "klock", "run", "n", "true",
+                                   env={"XDG_RUNTIME_DIR": "/run/user/0", "HOME": "/var/lib/work"})
+    assert (done.wait(), done.err) == (0, "")
 
 
 def test_a_cron_job_meets_the_locks_of_the_login_session(make_klock, as_nobody):

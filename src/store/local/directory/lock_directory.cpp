@@ -34,6 +34,9 @@ std::optional<std::string> runtime_directory(uid_t uid) {
   const char* runtime = std::getenv("XDG_RUNTIME_DIR");
   if (uid == 0 || runtime == nullptr || runtime[0] != '/' || runtime == "/run/user/" + std::to_string(uid))
     return std::nullopt;
+  // su(1) leaves the variable of the former user's session.
+  if (std::string_view(runtime).starts_with("/run/user/") && access(runtime, X_OK) != 0 && errno == EACCES)
+    return std::nullopt;
   return std::string(runtime) + "/klock";
 }
 

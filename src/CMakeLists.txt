@@ -11,7 +11,7 @@ if(KLOCK_STATIC)
   add_compile_options(-fno-pie -ffunction-sections -fdata-sections)
 endif()
 
-# Errors are values, and the code that would clean up after an exception takes a third of the compiler's time. Only these
+# Errors are values, and the code that would clean up after an exception takes much of the compiler's time. Only these
 # files need exceptions: CLI11 throws, and main() reports what a library has thrown.
 add_compile_options(-fno-exceptions)
 set_source_files_properties(cli/app.cpp main.cpp PROPERTIES COMPILE_OPTIONS -fexceptions SKIP_PRECOMPILE_HEADERS ON)

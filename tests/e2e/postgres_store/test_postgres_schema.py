@@ -16,7 +16,13 @@ def dump(server, user="postgres"):
 
 
 def run_script(server, script):
-    subprocess.run(server.psql_command(), input=script, capture_output=True, text=True, check=True)
+    """A restore locks the tables in another order than a running klock, and the server may end either."""
+    def has_run():
+        done = subprocess.run(server.psql_command(), input=script, capture_output=True, text=True, check=False)
+        assert done.returncode == 0 or "deadlock detected" in done.stderr, done.stderr
+        return done.returncode == 0
+
+    wait_until(has_run, what="the script has run")
 
 
 @pytest.mark.parametrize("way", ["on_postgres", "on_pgbouncer"])
@@ -163,7 +169,7 @@ def test_a_waiter_leaves_time_to_every_slot_holder_after_a_restore(on_postgres, 
     assert on_postgres.run("run", "n", "true").status == 0
     backup = dump(postgres)
     options = "--on-gone", "reclaim", "--slots", "2", "--ttl"
-    on_postgres.hold("n", *options, f"{3 * SLOW:g}s")
+    on_postgres.hold("n", *options, f"{4.5 * SLOW:g}s")
     late = on_postgres.hold("n", *options, "30s")
     (waiter,) = on_postgres.queue("n", 1, options=(*options, "30s"))
     late.send(signal.SIGSTOP)

@@ -25,6 +25,7 @@ class PostgresBackend final : public rules::Backend {
 
   void disconnect() override { database_.disconnect(); }
   std::size_t kept_connections() const override;
+  bool is_crowded(Limits limits) override { return database_.count_sessions(limits) > kept_connections(); }
   void finish(Limits limits) override;
 
   Database& database() { return database_; }

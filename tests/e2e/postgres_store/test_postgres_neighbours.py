@@ -173,6 +173,37 @@ def test_waiters_leave_the_job_some_connections_of_its_role(on_postgres, postgre
     assert [waiter.wait(30) for waiter in waiters] == [0] * 7 and len(sections.check()) == 7
 
 
+def test_the_waiters_of_several_locks_leave_connections_too(on_postgres, postgres):
+    postgres.psql("ALTER ROLE app CONNECTION LIMIT 12")
+    holders = [on_postgres.hold(name) for name in "ab"]
+    waiters = [waiter for name in "ab" for waiter in on_postgres.queue(name, 4)]
+    kept = f"SELECT count(*) {OURS} AND now() - backend_start > '500ms'"
+    wait_until(lambda: int(postgres.psql(kept)) <= 4 and holds_for(lambda: int(postgres.psql(kept)) <= 4, 1), what="a third of the limit")
+    for holder in holders:
+        holder.send(signal.SIGTERM)
+    assert [(waiter.wait(30), waiter.err) for waiter in waiters] == [(0, "")] * 8
+
+
+@pytest.mark.parametrize("words", [["log", "--since", "1h"], ["list"]])
+def test_a_klock_that_is_frozen_in_a_long_answer_keeps_no_snapshot(on_postgres, postgres, words):
+    assert on_postgres.run("acquire", "--for", "1h", "n").status == 0
+    padded = "data || repeat(' ', 3000)"
+    postgres.psql(f"INSERT INTO klock.events (prefix, at_us, data) SELECT prefix, at_us, {padded} FROM klock.events, generate_series(1, 4000)",
+                  f"INSERT INTO klock.entries SELECT lock || n, id, prefix, version, expires_us, {padded} FROM klock.entries, generate_series(1, 4000) n")
+    gate = "BEGIN; LOCK TABLE klock.version; DO $$ BEGIN WHILE NOT EXISTS (SELECT FROM go) LOOP PERFORM pg_sleep(0.01); END LOOP; END $$; COMMIT"
+    postgres.psql("CREATE TABLE go ()")
+    on_postgres.start_program(*postgres.psql_command(), "-c", gate)
+    wait_until(lambda: postgres.psql("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'") == "1", what="the table is locked")
+    reader = on_postgres.start(*words, "--store-timeout", "30")
+    wait_until(lambda: postgres.psql(f"SELECT wait_event {OURS}") == "relation", what="the request has arrived")
+    reader.send(signal.SIGSTOP)
+    postgres.psql("INSERT INTO go DEFAULT VALUES")
+    wait_until(lambda: postgres.psql(f"SELECT wait_event {OURS}") == "ClientWrite", what="the answer is stuck")
+    assert postgres.psql(f"SELECT backend_xmin IS NULL AND pid NOT IN (SELECT pid FROM pg_locks WHERE locktype = 'relation') {OURS}") == "t"
+    reader.send(signal.SIGCONT)
+    assert reader.wait(30) == 0 and len(reader.out.splitlines()) > 4000
+
+
 def test_the_first_run_does_not_stop_logical_replication(make_postgres, make_klock):
     server = make_postgres({"wal_level": "logical"})
     klock = make_klock(server.url)

@@ -70,6 +70,18 @@ void advise_on_rights(Error& refusal) {
   refusal.hint = is_policy ? k_no_row_security : k_rights_hint;
 }
 
+// The rows of `query` are the result of the last command but one. The cursor's name is random, because after
+// an error it may stay in a pooler's session.
+std::vector<Statement> through_cursor(const Statement& query) {
+  const std::string name = "klock_" + std::to_string(random_below(UINT64_MAX));
+  return {{"BEGIN"},
+          {"DECLARE " + name + " NO SCROLL CURSOR WITH HOLD FOR " + query.sql, query.values},
+          {"COMMIT"},
+          {"SET LOCAL statement_timeout = 0"},
+          {"FETCH ALL " + name},
+          {"CLOSE " + name}};
+}
+
 std::string plan_name(std::size_t index) {
   return "klock_" + std::to_string(index);
 }
@@ -176,18 +188,21 @@ Status Database::check_server(const Row& facts) {
   return {};
 }
 
-Result<Snapshot> Database::read_unchecked(const Statement& query, Limits limits) {
+Result<Snapshot> Database::read_unchecked(const Statement& query, Limits limits, Answer size) {
   const char* const limit = max_connections_ ? "" : k_connection_limit;
-  KLOCK_TRY(results, run({{facts_with(k_stored_version) + limit}, query}, true, limits));
-  const Row& facts = results.at(results.size() - 2).at(0);
+  std::vector<Statement> statements = size == Answer::large ? through_cursor(query) : std::vector{query};
+  statements.insert(statements.begin(), {facts_with(k_stored_version) + limit});
+  KLOCK_TRY(results, run(statements, true, limits));
+  const Row facts = results.at(results.size() - statements.size()).at(0);
+  if (size == Answer::large) results.pop_back();
   if (!max_connections_) max_connections_ = static_cast<std::size_t>(number_at(facts, most_connections));
   KLOCK_CHECK(check_server(facts));
   lacks_schema_ = false;
   return Snapshot{std::move(results.back()), Time(number_at(facts, now_us)), sent_, BootClock::now()};
 }
 
-Result<Snapshot> Database::read(const Statement& query, Limits limits) {
-  auto snapshot = read_unchecked(query, limits);
+Result<Snapshot> Database::read(const Statement& query, Limits limits, Answer size) {
+  auto snapshot = read_unchecked(query, limits, size);
   if (snapshot) return snapshot;
   if (connection_.sqlstate() == k_forbidden) advise_on_rights(snapshot.error());
   if (connection_.sqlstate() == k_no_such_column) KLOCK_CHECK(check_version(limits));
@@ -202,10 +217,19 @@ Result<Snapshot> Database::read(const Statement& query, Limits limits) {
   lacks_schema_ = facts.at(schema_version + 1) != "t";
   if (lacks_schema_) return nothing;
   // Another client has just created the schema, or somebody has dropped one of its tables.
-  snapshot = read_unchecked(query, limits);
+  snapshot = read_unchecked(query, limits, size);
   if (snapshot || connection_.sqlstate() != k_no_such_table) return snapshot;
   KLOCK_CHECK(create_schema(limits));
-  return read_unchecked(query, limits);
+  return read_unchecked(query, limits, size);
+}
+
+std::size_t Database::count_sessions(Limits limits) {
+  if (is_pooled_) return 0;
+  const Statement count{
+      "SELECT count(*) FROM pg_stat_get_activity(NULL) WHERE application_name = 'klock' "
+      "AND usesysid = (SELECT usesysid FROM pg_stat_get_activity(pg_backend_pid()))"};
+  const auto results = run_once({count}, limits);
+  return results ? static_cast<std::size_t>(number_at(results->back().at(0), 0)) : 0;
 }
 
 Status Database::check_version(Limits limits) {

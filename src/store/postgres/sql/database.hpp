@@ -26,6 +26,9 @@ struct Snapshot {
 using MadeTarget = Result<std::shared_ptr<const Target>>;
 
 enum class Commit { lazy, durable };
+// A `large` answer may not fit into the socket's buffers. The server then finishes the query before it sends
+// the answer, so that a client that is frozen meanwhile keeps no snapshot and no lock on a table.
+enum class Answer { small, large };
 
 // One thread at a time may use it. Each call returns by its deadline; an interrupted call fails as
 // unreachable.
@@ -34,7 +37,7 @@ class Database {
   explicit Database(const MadeTarget& target) : target_(target), connection_(target.value_or(nullptr)) {}
 
   // Without klock's schema there are no rows, and nothing is created.
-  Result<Snapshot> read(const Statement& query, Limits limits);
+  Result<Snapshot> read(const Statement& query, Limits limits, Answer size = Answer::small);
   // Precondition: a read has succeeded, which checks the server and the schema. Errors: refused if the schema
   // is missing and this user may not create it.
   Result<Rows> write(const Statement& statement, Commit commit, Limits limits);
@@ -58,12 +61,14 @@ class Database {
   void disconnect() { connection_.close(); }
   // The lowest of the limits of the server, the role and the database; 0 until a read has found the tables.
   std::size_t max_connections() const { return max_connections_.value_or(0); }
+  // How many sessions of klock our role has, including this one. 0 behind a pooler, and after an error.
+  std::size_t count_sessions(Limits limits);
 
  private:
   Statement with_plan(Statement statement) const;
   Result<std::vector<Rows>> run_once(std::vector<Statement> statements, Limits limits);
   Result<std::vector<Rows>> run(const std::vector<Statement>& statements, bool may_repeat, Limits limits);
-  Result<Snapshot> read_unchecked(const Statement& query, Limits limits);
+  Result<Snapshot> read_unchecked(const Statement& query, Limits limits, Answer size);
   Result<Rows> write_or_create(const Statement& statement, Commit commit, Limits limits);
   Status check_server(const Row& facts);
   Status check_version(Limits limits);

@@ -64,7 +64,7 @@ Result<EventPage> read_events(Database& database, const std::string& prefix, con
                           " THEN data END FROM klock.events WHERE id > " +
                           values(leading_number<std::int64_t>(position.front())) + " OR id = ANY (" +
                           values.array({position.begin() + 1, position.end()}) + "::bigint[]) ORDER BY id";
-  KLOCK_TRY(snapshot, database.read(values.in(sql), limits));
+  KLOCK_TRY(snapshot, database.read(values.in(sql), limits, Answer::large));
   EventPage page;
   for (const Row& row : snapshot.rows)
     if (auto event = parse_event(row.at(1))) page.events.push_back(*std::move(event));

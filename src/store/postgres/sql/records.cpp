@@ -233,7 +233,9 @@ Result<std::vector<Record>> read_records(Database& database, const std::string& 
   std::string locks = "SELECT lock FROM klock.entries WHERE prefix = " + values(stored_key(prefix));
   if (selection != Selection::all) locks += std::string(" AND expires_us < ") + k_now_us;
   if (selection == Selection::abandoned) locks += " - 3600000000 ORDER BY random() LIMIT 8";
-  KLOCK_TRY(snapshot, database.read(values.in(select_entries("lock IN (" + locks + ")")), limits));
+  // With IN, the planner may choose a nested loop that repeats the search for each entry.
+  KLOCK_TRY(snapshot, database.read(values.in(select_entries("lock = ANY (ARRAY(" + locks + "))")), limits,
+                                    Answer::large));
   std::vector<Record> records;
   for (auto& [lock, record] : records_by_lock(snapshot)) records.push_back(std::move(record));
   return records;

@@ -26,7 +26,7 @@ struct Query {
   std::string key;                       // LockName::key
   std::optional<std::string> once = {};  // also read the marker with this key
   std::vector<std::string> ids = {};     // read only these entries; empty: all
-  bool is_urgent = false;  // others wait for the change, so it is tried again sooner after a conflict
+  bool is_urgent = false;  // others wait for the change, so it pauses less and yields to one priority only
 };
 
 enum class Written {
@@ -62,6 +62,9 @@ class Backend {
   // How many holders of one lock, and how many of its waiters, may keep their connections between two
   // requests. Known after a read.
   virtual std::size_t kept_connections() const = 0;
+  // Whether the clients of all locks together have more connections than that. Asks the store; false if it
+  // does not answer.
+  virtual bool is_crowded(Limits limits) = 0;
 
   // Disconnects a client that is done with its lock. Now and then it removes old data first.
   virtual void finish(Limits limits) = 0;

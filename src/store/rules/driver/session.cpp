@@ -62,6 +62,7 @@ Result<Attempt> Session::attempt(bool enqueue, Instant deadline, Interrupt inter
   Query query = whole_record();
   // A waiter that pauses for long would miss its turn.
   query.is_urgent = is_waiting() && !caller_.memory.own->asleep;
+  const bool has_waited = is_waiting();
   if (caller_.claim.once) query.once = caller_.claim.once->key;
   for (;;) {
     auto answer = apply<Result<Attempt>>(query, {deadline, interrupt}, [&](const Record& record) {
@@ -74,8 +75,10 @@ Result<Attempt> Session::attempt(bool enqueue, Instant deadline, Interrupt inter
     if (lease == nullptr) {
       if (!is_waiting()) backend_->finish({deadline, interrupt});
       const Busy* const busy = reply ? std::get_if<Busy>(&*reply) : nullptr;
+      // The first look does not count the connections, as most waits are over before the second.
       if (is_waiting() && busy != nullptr &&
-          (caller_.memory.own->asleep || busy->ahead >= backend_->kept_connections()))
+          (caller_.memory.own->asleep || busy->ahead >= backend_->kept_connections() ||
+           (has_waited && backend_->is_crowded({deadline, interrupt}))))
         backend_->disconnect();
       return reply;
     }

@@ -43,11 +43,15 @@ Status try_until_written(Backend& backend, const Query& query,
   const int most = query.is_urgent ? k_most_urgent_tries_to_pause : k_most_tries_to_pause;
   const Instant impatient_from = BootClock::now() + k_patience;
   std::uint64_t our_priority = 0;
+  std::uint64_t first_priority = 0;  // the first that we have yielded to
   for (int spread = 1;; spread = std::min(2 * spread, most)) {
     KLOCK_TRY(record, backend.read(query, limits));
     const Change change = decide(record);
     if (change.is_empty()) return {};
-    const bool yields = change.header && has_priority(record) && record.version != our_priority;
+    // In a crowd one priority follows the other, and the change that all wait for must not be among them.
+    const bool is_patient = !query.is_urgent || first_priority == 0 || first_priority == record.version;
+    const bool yields = change.header && has_priority(record) && record.version != our_priority && is_patient;
+    if (yields) first_priority = record.version;
     const Result<Written> written =
         yields ? Written::conflict : backend.write(query.key, record, change, limits);
     if (written == Written::done) return {};

@@ -109,6 +109,7 @@ class Connection final : public rules::Backend {
     is_woken_ = false;
   }
   std::size_t kept_connections() const override { return 3; }
+  bool is_crowded(rules::Limits /*limits*/) override { return network_.listeners.size() > 4; }
   void finish(rules::Limits /*limits*/) override { disconnect(); }
 
  private:

@@ -110,15 +110,20 @@ class Run:
         """The former binary takes no part, as it may not have this store."""
         with setups.postgres_server(self.bench) as url:
             klock = self.tool(KLOCK, url)
-            commands = {KLOCK: [*klock("run"), TRUE], "floor": [setups.postgres_floor(self.bench), url, TRUE]}
+            commands = {KLOCK: [*klock("run"), TRUE], "floor": [setups.postgres_floor(self.bench, "postgres_floor"), url, TRUE]}
             self.bench.output(*commands[KLOCK])  # creates the schema
             walls = Walls(self.bench, commands, self.count(30), 3)
             yield Figure("a run, PostgreSQL", KLOCK, walls.ratio(KLOCK, "floor"), walls.median(KLOCK))
             if "etcdctl" not in self.bench.tools:
                 return
+            floor = setups.postgres_floor(self.bench, "postgres_queue_floor")
+            tools = {("PostgreSQL", KLOCK): klock, ("PostgreSQL's floor", KLOCK): lambda name: [floor, url],
+                     ("etcdctl", KLOCK): self.bench.tools["etcdctl"]}
             for row, waiters, queues in (("1 waiter", 1, 12), ("8 waiters", 8, 3)):
-                ours, etcd = self.gaps({("PostgreSQL", KLOCK): klock, ("etcdctl", KLOCK): self.bench.tools["etcdctl"]}, waiters, queues).values()
-                yield Figure(f"hand-over, PostgreSQL, {row}", KLOCK, ours / etcd, ours)
+                gaps = self.gaps(tools, waiters, queues)
+                etcd = gaps.pop(("etcdctl", KLOCK))
+                for (store, _), gap in gaps.items():
+                    yield Figure(f"hand-over, {store}, {row}", KLOCK, gap / etcd, gap)
 
     def measure(self) -> list[Figure]:
         with setups.tls_server(self.bench) as (server, ca):

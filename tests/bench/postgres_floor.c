@@ -2,7 +2,8 @@
 // The floor of a lock in PostgreSQL: a static client that logs in, and takes and releases a lease around a spawned
 // command, with one statement each. The table is floor(name text PRIMARY KEY, token text, ends timestamptz).
 //   postgres_floor URL CMD...
-#include <libpq-fe.h>
+#include "postgres_login.h"
+
 #include <spawn.h>
 #include <string.h>
 #include <sys/wait.h>
@@ -15,10 +16,7 @@ static int changes_a_row(PGconn* connection, const char* statement) {
 
 int main(int count, char** words) {
   if (count < 3) return 2;
-  const char* const names[] = {"dbname", "gssencmode", NULL};
-  const char* const values[] = {words[1], "disable", NULL};
-  PGconn* connection = PQconnectdbParams(names, values, 1);
-  if (PQstatus(connection) != CONNECTION_OK) return 111;
+  PGconn* connection = log_in(words[1]);
   if (!changes_a_row(connection,
                      "INSERT INTO floor VALUES ('name', 'token', clock_timestamp() + '15 s') ON CONFLICT (name) DO UPDATE "
                      "SET token = excluded.token, ends = excluded.ends WHERE floor.ends < clock_timestamp()"))

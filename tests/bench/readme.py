@@ -45,6 +45,8 @@ AIMS = {
     "hand-over, Redis with TLS": Aim(),
     "hand-over, PostgreSQL, 1 waiter": Aim("below 1", "etcdctl"),
     "hand-over, PostgreSQL, 8 waiters": Aim("below 1", "etcdctl"),
+    "hand-over, PostgreSQL's floor, 1 waiter": Aim(base="etcdctl"),
+    "hand-over, PostgreSQL's floor, 8 waiters": Aim(base="etcdctl"),
     "short commands a second, `local:/DIR`": Aim("at least 0.85", unit=""),
     "short commands a second, Redis": Aim("at least 0.7", unit=""),
     "the Redis server's time for a run": Aim("at most 2.1", "lean", " µs"),

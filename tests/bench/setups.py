@@ -37,9 +37,10 @@ def tls_server(bench: Bench) -> Iterator[tuple[RedisServer, str]]:
 
 @contextlib.contextmanager
 def postgres_server(bench: Bench) -> Iterator[str]:
-    """The URL of a server that flushes its commits, as etcd does, and has the floor's table. Meanwhile its password is set."""
+    """The URL of a server that flushes its commits, as etcd does, and has the floors' tables. Meanwhile its password is set."""
     with Postgres({"fsync": "on"}, hba=["local all all trust", "host all app 127.0.0.1/32 scram-sha-256"], roles={"app": "bench"}) as server:
-        server.psql("CREATE TABLE floor (name text PRIMARY KEY, token text, ends timestamptz)", user="app")
+        server.psql("CREATE TABLE floor (name text PRIMARY KEY, token text, ends timestamptz)",
+                    "CREATE TABLE floor_queue (ticket bigserial PRIMARY KEY, holds boolean)", user="app")
         bench.env["PGPASSWORD"] = "bench"
         try:
             yield server.url
@@ -60,9 +61,9 @@ def tls_floor(bench: Bench) -> str:
     return build_floor(bench, "tls_floor")
 
 
-def postgres_floor(bench: Bench) -> str:
+def postgres_floor(bench: Bench, name: str) -> str:
     """It takes libpq's archives from where the release takes them (src/cmake/Libpq.cmake)."""
     places = [*(HERE / "../../build/libpq").glob("*"), *pathlib.Path("/usr/lib/postgresql").glob("*/lib")]
     # Debian has no static Kerberos, and this login calls neither that nor LDAP.
-    return build_floor(bench, "postgres_floor", *bench.output("pkg-config", "--cflags", "libpq").split(), *(f"-L{place}" for place in places),
+    return build_floor(bench, name, *bench.output("pkg-config", "--cflags", "libpq").split(), *(f"-L{place}" for place in places),
                        "-lpq", "-lpgcommon_shlib", "-lpgport_shlib", "-Wl,--unresolved-symbols=ignore-all")

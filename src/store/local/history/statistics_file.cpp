@@ -2,13 +2,14 @@
 #include "store/local/history/statistics_file.hpp"
 
 #include "store/local/directory/lock_directory.hpp"
+#include "util/backoff.hpp"
 #include "util/fd.hpp"
 #include "util/files/file_limit.hpp"
+#include "util/interrupt.hpp"
 #include "util/text/unicode.hpp"
 
 #include <fcntl.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -30,8 +31,10 @@ constexpr std::size_t k_most_kinds = 32;
 constexpr std::size_t k_reminders = 1531;
 constexpr std::int64_t k_forget_after_ms = std::int64_t{30} * 86'400'000;
 constexpr int k_tries = 5;
-constexpr int k_tries_for_result = 100;
-constexpr timespec k_between_tries{0, 1'000'000};
+constexpr int k_tries_for_result = 20;
+// The pauses grow, or hundreds of readers that end together would take the processor from the one that
+// writes.
+constexpr Backoff k_between_tries(std::chrono::microseconds(250), std::chrono::milliseconds(8));
 
 struct StoredHistogram {
   std::array<std::uint64_t, Histogram::k_buckets> counts;
@@ -199,9 +202,9 @@ bool lock_slot(const Fd& file, std::size_t number, int tries) {
   range.l_whence = SEEK_SET;
   range.l_start = offset_of(number);
   range.l_len = k_slot_size;
-  for (int i = 0; i < tries; ++i) {
+  for (Backoff pauses = k_between_tries; tries > 0; --tries) {
     if (fcntl(file.get(), F_OFD_SETLK, &range) == 0) return true;
-    nanosleep(&k_between_tries, nullptr);
+    sleep_until(BootClock::now() + pauses.next(), {});
   }
   return false;
 }

@@ -13,8 +13,8 @@ namespace klock {
 
 // Each group has a slot of 8 KiB in the file, which is found by the digest of the group's name and written
 // under a kernel lock on that slot. An event is not counted if that lock stays busy for a few milliseconds,
-// or for 100 ms if the event has a run's result. When all slots are taken, a group that has not been used for
-// 30 days gives way to a new group; see also k_most_groups. Thread-safe.
+// or for about 130 ms if the event has a run's result. When all slots are taken, a group that has not been
+// used for 30 days gives way to a new group; see also k_most_groups. Thread-safe.
 //
 //   [0, 8192)   the slot of k_other_group
 //   from 8192   k_most_groups slots

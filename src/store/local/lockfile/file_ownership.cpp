@@ -3,6 +3,7 @@
 
 #include "store/local/directory/lock_directory.hpp"
 #include "store/local/lockfile/holder_table.hpp"
+#include "util/files/base_name.hpp"
 
 #include <sys/file.h>
 #include <sys/stat.h>
@@ -23,7 +24,7 @@ bool has_records_alone(const LockFile& file, off_t size, bool made_by_klock) {
 }
 
 bool has_klocks_name(const LockFile& file) {
-  return std::string_view(file.path()).substr(file.path().rfind('/') + 1).starts_with("klock:");
+  return base_name(file.path()).starts_with("klock:");
 }
 
 }  // namespace

@@ -192,7 +192,10 @@ ReleaseResult KernelHold::end_hold() {
   unlock_file();
   file_.reset();
   if (local_->claim.mode == Mode::slots) file->touch();
-  if (current && !cooling && !closing) tidy_up(local_->path);
+  // The last of several holders tidies up. The kernel finds another holder at once, whereas each step of
+  // tidy_up() walks through the locks of them all.
+  const bool is_last = local_->is_exclusive() || file->hold_kind().value_or(std::nullopt) != ByteLock::shared;
+  if (current && !cooling && !closing && is_last) tidy_up(local_->path);
   // Our lock file stays for the cooldown, and no process will remove it afterwards. So remove some files that
   // the expired cooldowns of earlier runs have left.
   if (cooling) collect_some_garbage(*local_->directory);

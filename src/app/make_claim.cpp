@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "app/make_claim.hpp"
 
-#include "config/values/stray_character.hpp"
-#include "output/message.hpp"
+#include "app/slip_warnings.hpp"
 #include "util/random.hpp"
 
 #include <variant>
@@ -38,17 +37,7 @@ Result<std::size_t> chosen_replicas(const Settings& settings, const Capabilities
 Result<Claim> make_claim(const LockRequest& request, const Context& context) {
   const Settings& settings = context.settings;
   KLOCK_TRY(lock, make_lock_name(settings.prefix.value, request.name, request.key));
-  if (is_in_quotes(request.key.value_or(request.name)))
-    Messenger(settings.verbosity.value)
-        .tell(
-            about(request.name,
-                  "warning: the quotes are part of the lock's name, so it differs from the lock without them",
-                  {}, "remove them on all hosts at once"));
-  if (request.key && request.key->ends_with('\r'))
-    Messenger(settings.verbosity.value)
-        .tell(about(request.name,
-                    "warning: the value of --key ends with a carriage return (CR), which is part of it", {},
-                    "remove it on all hosts at once"));
+  warn_of_slips_in_name(request.name, request.key, context);
   KLOCK_TRY(token, random_hex128());
   KLOCK_TRY(replicas, chosen_replicas(settings, context.store->capabilities()));
   KLOCK_TRY(group, chosen_group(settings.group));

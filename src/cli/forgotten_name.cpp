@@ -5,6 +5,7 @@
 #include "config/values/duration.hpp"
 #include "config/values/stray_character.hpp"
 #include "output/message.hpp"
+#include "util/files/base_name.hpp"
 
 #include <sys/stat.h>
 
@@ -63,12 +64,27 @@ bool begins_with_argument(const ParsedWords& words) {
 // Whether the command is like `sync -- ./sync.sh`: a lock's name, and then the real command.
 bool follows_a_stray_word(const ParsedWords& words) {
   const std::vector<std::string>& command = words.command;
-  if (words.has_double_dash || command.size() < 3 || command[1] != "--") return false;
-  const std::string_view program = std::string_view(command[0]).substr(command[0].rfind('/') + 1);
+  if (!words.has_word_before_double_dash()) return false;
+  const std::string_view program = base_name(command[0]);
   if (is_wrapper(program) || is_interpreter(program) || has_item("tini, dumb-init, shellcheck", program))
     return false;
   const std::string& name = words.operands.front();
-  return is_amount(name) || is_amount("1 " + name) || (program == command[0] && is_script(command[2]));
+  return is_amount(name) || (program == command[0] && is_script(command[2]));
+}
+
+// Whether the line ends like `--nonblock true ./job.sh`.
+bool follows_a_switch(const ParsedWords& words) {
+  if (words.options.empty() || !words.options.back().option->is_switch()) return false;
+  if (words.has_word_before_double_dash()) return has_item("true, false, yes", words.command[0]);
+  return !words.has_double_dash && words.command.size() > 1 && has_item("true, false", words.command[0]);
+}
+
+// Whether the line is like `bash ./job.sh`: the name is a program, and the command is its script.
+bool is_program_and_script(const ParsedWords& words) {
+  const std::string& name = words.operands.front();
+  if (words.has_double_dash || words.command.empty() || !(is_wrapper(name) || is_interpreter(name)))
+    return false;
+  return is_script(words.command.front());
 }
 
 // Says why the name is almost surely not the one that was meant, or returns "".
@@ -77,8 +93,9 @@ std::string slip_in_name(const ParsedWords& words) {
   const std::string taken = "'" + name + "' was taken as the lock's name";
   if (begins_with_typographic_dash(name))
     return taken + ", as its dash is a typographic one; retype the option";
-  if (has_unexpanded_variable(name)) return taken + ", with a variable that was not expanded";
-  if (!follows_a_stray_word(words)) return {};
+  if (follows_a_switch(words) && !is_amount(name))
+    return "'" + words.command.front() + "' was taken as the command; a switch takes no value";
+  if (!follows_a_stray_word(words) && !is_program_and_script(words)) return {};
   return taken + ", and '" + words.command.front() + "' as the command; if that is right, put '--' before it";
 }
 

@@ -104,17 +104,6 @@ Status add_items(const ParsedWords& words, LockRequest& request) {
   return {};
 }
 
-void warn_of_repeated_options(const ParsedWords& words) {
-  for (const std::string name : {"once", "unless", "key"}) {
-    const GivenOption* const last = find_given(words, name);
-    const auto is_dropped = [&](const GivenOption& given) {
-      return given.option->name == name && given.value != last->value;
-    };
-    if (std::ranges::any_of(words.options, is_dropped) && !is_given(words, "quiet"))
-      Messenger(0).tell("warning: --" + name + " is given more than once; only its last value counts");
-  }
-}
-
 Status add_mode(const ParsedWords& words, LockRequest& request) {
   KLOCK_CHECK(check_not_both(words, "exclusive", "shared"));
   KLOCK_CHECK(check_not_both(words, "exclusive", "slots"));

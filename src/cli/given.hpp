@@ -46,10 +46,6 @@ Status refuse_together(const ParsedWords& words, std::string_view one, std::stri
 // Fails with a usage error if the options `one` and `other` were both given.
 Status check_not_both(const ParsedWords& words, std::string_view one, std::string_view other);
 
-// Warns if --once, --unless or --key has several different values. The last one wins, as with any option, but
-// the user probably expects all to count.
-void warn_of_repeated_options(const ParsedWords& words);
-
 // Makes a request with the parts that all requests for one lock share: flags, name and key. Errors: usage.
 template <class Request>
 Result<Request> request_for_a_lock(const ParsedWords& words) {

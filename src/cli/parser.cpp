@@ -3,9 +3,9 @@
 
 #include "cli/app.hpp"
 #include "cli/given.hpp"
+#include "cli/option_warnings.hpp"
 #include "cli/requests.hpp"
-#include "cli/unknown_command.hpp"
-#include "cli/unknown_option.hpp"
+#include "cli/unknown_word.hpp"
 #include "cli/version.hpp"
 #include "output/message.hpp"
 #include "output/shell_quote.hpp"
@@ -89,7 +89,7 @@ int parse_and_run(const CommandLine args) {
   if (after->asks_about_klock()) return print_help_or_version(*after);
   // Options after the subcommand come later in the list, so they win.
   after->options.insert(after->options.begin(), before->options.begin(), before->options.end());
-  warn_of_repeated_options(*after);
+  warn_of_options(*after);
   const Result<int> status = (*syntax)->perform(*after);
   return status ? *status : usage_failure(status.error(), **syntax, args);
 }

@@ -9,6 +9,7 @@
 #include "config/values/value_forms.hpp"
 #include "output/message.hpp"
 #include "output/shell_quote.hpp"
+#include "util/text/number.hpp"
 #include "util/text/wall_time.hpp"
 
 #include <algorithm>
@@ -78,6 +79,27 @@ Status refuse_key(const ParsedWords& words) {
   return usage_error("--key names a single lock: use 'klock status --key KEY NAME'");
 }
 
+// Whether the time `text`, which means `moment_ms`, may well have been meant otherwise.
+bool is_doubtful(const std::string& text, std::int64_t moment_ms, const ParsedWords& words,
+                 const LogRequest& request) {
+  constexpr std::int64_t k_day_ms = 86'400'000;
+  const auto is_time_of_day = [](const std::string& one) {
+    return one.size() <= 8 && (one.find(':') != one.npos || (one.size() == 4 && one.starts_with('0')));
+  };
+  const std::string since = value_of(words, "since").value_or("");
+  // The user may think of the day of --since.
+  if (is_time_of_day(text))
+    return since.size() >= 8 && has_item("20, ye", since.substr(0, 2)) && request.since_ms > 0 &&
+           moment_ms > request.since_ms + k_day_ms;
+  // An hour on its own is read as seconds.
+  const bool has_both = is_given(words, "since") && is_given(words, "until");
+  if (has_both && text != "0" && to_number<unsigned>(text).value_or(99) <= 24) return true;
+  if (text.size() != 4 || text.find_first_not_of("0123456789.") != text.npos) return false;
+  if (text[0] == '0' || text[2] > '5') return false;
+  if (text[1] == '.') return true;
+  return text < "24" && (is_time_of_day(since) || is_time_of_day(value_of(words, "until").value_or("")));
+}
+
 Status add_period(const ParsedWords& words, LogRequest& request) {
   const std::int64_t now = wall_ms();
   for (const std::string name : {"since", "until"}) {
@@ -94,7 +116,21 @@ Status add_period(const ParsedWords& words, LogRequest& request) {
       if (!is_word || request.pattern == "UTC") return usage_error(advice);
       if (request.pattern.size() > 1)
         Messenger(0).usage("'" + request.pattern + "' is taken as the NAME; if it is not, " + advice);
+    } else if (name == "since" && request.pattern.find(':') != std::string::npos &&
+               parse_moment(request.pattern, now)) {
+      Messenger(0).usage("'" + request.pattern + "' is taken as the NAME; the end of a range needs --until");
     }
+    if (const std::string both = request.pattern + " " + *text;
+        has_item("yesterday, today", request.pattern) && parse_moment(both, now))
+      Messenger(0).usage("'" + request.pattern + "' is taken as the NAME; if it is not, write --" + name +
+                         " '" + both + "'");
+    if (looks_like_a_range(*text))
+      Messenger(0).usage(
+          "'" + *text +
+          "' is taken as a time and its offset from UTC; for a range, give --since and --until");
+    if (is_doubtful(*text, moment->first_ms, words, request))
+      Messenger(0).usage("--" + name + " " + *text + " is taken as " + local_time(moment->first_ms) +
+                         "; for another time, write 'YYYY-MM-DD HH:MM'");
     if (name == "since")
       request.since_ms = std::max<std::int64_t>(moment->first_ms, 0);
     else

@@ -3,7 +3,7 @@
 
 #include "cli/flock_dialect.hpp"
 #include "cli/forgotten_name.hpp"
-#include "cli/unknown_option.hpp"
+#include "cli/unknown_word.hpp"
 
 #include <cstddef>
 #include <string_view>

@@ -22,6 +22,11 @@ struct ParsedWords {
   std::size_t used = 0;
   bool has_double_dash = false;  // a `--` ended the options
 
+  // Whether the command is like `WORD -- ./job.sh`, so that WORD was probably not meant as the program.
+  bool has_word_before_double_dash() const {
+    return !has_double_dash && command.size() > 2 && command[1] == "--";
+  }
+
   // Whether parsing has stopped at --help or --version.
   bool asks_about_klock() const {
     return !options.empty() && options.back().option->trait == Trait::ends_line;

@@ -13,6 +13,7 @@
 #include "app/script/owner_check.hpp"
 #include "app/script/script_keeper.hpp"
 #include "app/script/stdout_consumer.hpp"
+#include "app/slip_warnings.hpp"
 #include "app/wait_progress.hpp"
 #include "app/waiting.hpp"
 #include "commands/commands.hpp"
@@ -27,6 +28,7 @@
 #include "util/interrupt_set.hpp"
 #include "util/text/wall_time.hpp"
 
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -287,6 +289,12 @@ Result<ProcessHandle> find_shell(const AcquireRequest& request) {
   return shell || is_kept(request) ? std::move(shell) : ProcessHandle::open(getpid());
 }
 
+// ksh uses a socket for a pipe.
+bool is_pipe(int fd) {
+  struct stat info {};
+  return fstat(fd, &info) == 0 && (S_ISFIFO(info.st_mode) || S_ISSOCK(info.st_mode));
+}
+
 ExitResult acquire_for_shell(const AcquireRequest& request) {
   const auto fail = [&](const Error& error) {
     return ExitResult{report_failure(request.flags, request.name, error)};
@@ -298,6 +306,12 @@ ExitResult acquire_for_shell(const AcquireRequest& request) {
   if (!shell) return fail(shell.error());
   const auto context = open_context(request.flags, "acquire");
   if (!context) return fail(context.error());
+  warn_of_lock_file(request, request.maintenance.has_value(), *context);
+  // Only the shell that evaluates our output can find out that our parent was a wrapper.
+  if (is_kept(request) && !request.pid && !is_our_proc() && !is_pipe(STDOUT_FILENO))
+    context->say.tell(about(
+        request.name, "warning: without /proc, the hold ends with klock's parent, even if that is a wrapper",
+        {}, "name the shell with --pid $$"));
   ShellAcquisition acquisition(request, *context, *signals, *shell);
   const auto end = acquisition.run();
   if (end) return *end;

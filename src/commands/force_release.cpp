@@ -86,7 +86,8 @@ class ForcedRelease {
       if (!request_.id || holder.id == *request_.id) holders_.push_back(std::move(holder));
     }
     if (holders_.empty() && !state.holders.empty())
-      no("now held by somebody else, not by id " + *request_.id, {});
+      no("now held by somebody else, not by id " + *request_.id,
+         request_.id->size() == state.holders.front().id.size() ? "" : "give the whole id, and nothing else");
     std::erase_if(holders_, [&](const Holder& holder) { return is_refused(holder); });
     return {};
   }

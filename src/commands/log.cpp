@@ -30,6 +30,9 @@ class Log {
     query_.since_wall_ms = request_.since_ms;
     query_.find_expired = true;
     KLOCK_TRY(events, next());
+    if (events.empty() && is_full_ && request_.since_ms == 0)
+      context_.say.tell(about({}, "the log is full, and may have dropped older events",
+                              context_.store->describe(), "--audit-file keeps all events"));
     if (events.empty() && !request_.json)
       tell_nothing_found(context_, request_.pattern, "no events found" + period());
     if (request_.timeline)
@@ -52,6 +55,7 @@ class Log {
       context_.say.tell(
           about({}, "the log is full, and may have dropped events since " + local_time(read_until_ms_),
                 context_.store->describe(), "--audit-file keeps all events"));
+    is_full_ = page.may_be_cut;
     read_until_ms_ = wall_ms();
     query_.position = page.position;
     std::vector<Event> wanted;
@@ -95,6 +99,7 @@ class Log {
     if (event.wall_ms() < request_.since_ms || event.wall_ms() > request_.until_ms) return false;
     if (request_.key) return event.lock.key == *request_.key;
     if (of_file_ && event.lock.key == of_file_->key) return true;
+    if (of_files_ && matches(event.lock.name, *of_files_)) return true;
     const auto listed = plain_name(context_.settings.prefix.value, event.lock.key);
     return matches(event.lock.name, request_.pattern) || (listed && matches(*listed, request_.pattern));
   }
@@ -114,11 +119,13 @@ class Log {
   const LogRequest& request_;
   const Context& context_;
   const std::optional<LockName> of_file_ = file_lock_for(context_.settings.prefix.value, request_.pattern);
+  const std::optional<std::string> of_files_ = file_pattern_for(request_.pattern);
   EventQuery query_;
   // When we last read the log; before the first read, the time of --since, or 0 without --since. If the log
   // is full, next() warns that events after this time may be missing, unless this time is 0.
   std::int64_t read_until_ms_ = request_.since_ms;
   std::set<std::string> ended_;  // the hold_key() of each hold whose end we have seen
+  bool is_full_ = false;
   bool away_ = false;
 };
 

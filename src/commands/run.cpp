@@ -3,6 +3,7 @@
 // steps.
 #include "app/run/run.hpp"
 
+#include "app/slip_warnings.hpp"
 #include "commands/commands.hpp"
 #include "journal/outcome_file.hpp"
 
@@ -56,6 +57,7 @@ int run(const RunRequest& request) {
   if (!signals) return report_failure(request.flags, request.name, signals.error());
   const auto context = open_context(request.flags, "run");
   if (!context) return conclude_without_settings(request, context.error());
+  warn_of_lock_file(request, false, *context);
   const RunOutcome outcome = perform_run(request, *context, *signals, run_steps);
   context->settings_list.show();
   return conclude(outcome, context->say, context->settings.outcome_file.value);

@@ -32,7 +32,7 @@ int expect_success(const Context& context, const std::vector<GroupStatistics>& g
   const std::string store = context.store->describe();
   const char* const hint =
       other ? "the statistics are full and may count it as (other); give other jobs a common --group"
-            : "has the job ever run with this store and prefix?";
+            : "has the job ever run with this store and prefix? 'klock stats' lists the groups";
   const std::string text = groups.empty()
                                ? about(pattern, "no statistics found, and so no success", store, hint) + "\n"
                                : missed_successes(groups, std::chrono::ceil<Milliseconds>(period), store);

@@ -4,6 +4,7 @@
 #include "app/lookup/flock_state.hpp"
 #include "app/lookup/resolve_name.hpp"
 #include "app/nesting/self_deadlock.hpp"
+#include "app/slip_warnings.hpp"
 #include "app/wait_progress.hpp"
 #include "app/waiting.hpp"
 #include "commands/commands.hpp"
@@ -38,7 +39,10 @@ class FreedomWatch {
   Result<ExitResult> run() {
     for (Backoff pauses(k_first_wait_pause, k_longest_wait_pause);;) {
       KLOCK_TRY(state, poll_store());
-      if (state && state->occupancy == Occupancy::free) return ExitResult{k_exit_ok};
+      if (state && state->occupancy == Occupancy::free) {
+        if (!exact_) warn_of_pattern(context_, name_);
+        return ExitResult{k_exit_ok};
+      }
       if (!state && !away_) return report_interruption(context_, name_, signals_);
       const Instant now = BootClock::now();
       Instant again = std::min(now + pauses.next(), policy_.limit);
@@ -130,6 +134,8 @@ int wait_until_free(const WaitRequest& request) {
   };
   const auto lock = lock_to_inspect(context->settings.prefix.value, request.name, request.key);
   if (!lock) return fail(lock.error());
+  warn_of_slips_in_name(request.name, request.key, *context);
+  if (lock->name != request.name) warn_of_slips_in_path(request.name, *context);
   const auto end = FreedomWatch(request.name, *context, *lock, request.key.has_value(), *signals).run();
   if (!end) return fail(end.error());
   context->settings_list.show();

@@ -8,6 +8,7 @@
 
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstdlib>
 #include <span>
@@ -16,26 +17,35 @@ namespace klock {
 namespace {
 
 constexpr std::string_view k_other_words_for_url =
-    "uri, dsn, store, server, redis, url-file, store-url, redis-url, database-url, postgres-url";
+    "uri, dsn, store, server, host, redis, url-file, store-url, redis-url, redis-host, database-url, "
+    "postgres-url";
+constexpr std::string_view k_other_words_for_prefix = "namespace, key-prefix";
 constexpr std::string_view k_other_words_for_config = "conf, config-file, config-path";
 constexpr const char* k_other_system_files[] = {"/etc/klock.toml", "/etc/klock.conf"};
-constexpr const char* k_other_user_files[] = {"/.klock.toml", "/.config/klock.toml"};
+constexpr const char* k_other_user_files[] = {"/.klock.toml", "/.klockrc", "/.config/klock.toml"};
 constexpr std::string_view k_extensions = "toml, toml.txt, conf, cfg, ini, json, yaml, yml";
 
 // The setting that a variable of this name is meant to give, or nullptr. A file of variables may have added a
 // byte order mark in front of the name, or spaces behind it.
 const Option* setting_meant_by(std::string_view variable) {
   variable = without_byte_order_mark(variable);
+  variable.remove_prefix(std::min(variable.find_first_not_of(" \t"), variable.size()));
   if (!variable.starts_with("KLOCK_") && !variable.starts_with("klock_")) return nullptr;
   variable = variable.substr(0, variable.find_last_not_of(" \t") + 1);
   const std::string name = usual_spelling(variable.substr(variable.find('_') + 1));
   if (has_item(k_other_words_for_config, name)) return find_setting("config");
-  return find_setting(has_item(k_other_words_for_url, name) ? "url" : name);
+  if (name == "timeout") return find_setting("wait");
+  if (has_item(k_other_words_for_url, name)) return find_setting("url");
+  if (has_item(k_other_words_for_prefix, name)) return find_setting("prefix");
+  const Option* const named = find_setting(name);
+  // A typing error in these two would give other locks.
+  return named != nullptr ? named : find_setting(nearest_word(name, {"url", "prefix"}));
 }
 
 // Other files of the directory may well be meant for --config.
 bool is_near_miss(const std::string& file) {
-  const std::string name = usual_spelling(file);
+  const std::string name = usual_spelling(file.substr(0, file.find_last_not_of(" \r") + 1));
+  if (has_item("config, conf.d", name)) return true;
   const std::size_t dot = name.find('.');
   return file != "klock.toml" && dot != name.npos && has_item("klock, config", name.substr(0, dot)) &&
          has_item(k_extensions, name.substr(dot + 1));
@@ -46,8 +56,8 @@ void add_variables(const RawValues& values, std::string_view subcommand, std::ve
     const std::string_view text = *entry;
     const std::string variable(text.substr(0, text.find('=')));
     const Option* const setting = text.size() > variable.size() + 1 ? setting_meant_by(variable) : nullptr;
-    if (setting == nullptr || setting->is_switch() || values.contains(std::string(setting->name)) ||
-        !counts_for(*setting, subcommand))
+    if (setting == nullptr || values.contains(std::string(setting->name)) ||
+        values.contains(std::string(setting->stands_for.setting)) || !counts_for(*setting, subcommand))
       continue;
     // A setting without a flag has its own code for the environment.
     if (setting->variable != nullptr ? variable == setting->variable
@@ -77,8 +87,11 @@ void add_files(const std::string& directory, const std::string& base, std::span<
 
 std::vector<std::string> misplaced_settings(const RawValues& values, std::string_view subcommand) {
   std::vector<std::string> warnings;
-  if (has_item("run, acquire, flock, doctor", subcommand)) add_variables(values, subcommand, warnings);
-  if (values.contains("url") || values.contains("config")) return warnings;
+  const bool takes_locks = has_item("run, acquire, flock, doctor", subcommand);
+  if (takes_locks) add_variables(values, subcommand, warnings);
+  // Beside a URL, an unread file may still have the prefix.
+  if (values.contains("config") || (values.contains("url") && (!takes_locks || values.contains("prefix"))))
+    return warnings;
   add_files("/etc/klock", "", k_other_system_files, warnings);
   if (const char* const home = std::getenv("HOME"))
     add_files(home + std::string("/.config/klock"), home, k_other_user_files, warnings);

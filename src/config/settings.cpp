@@ -59,6 +59,11 @@ Status take_url(Settings& settings, const RawValues& values) {
                               settings.tls_server_name.value};
   }
   if (in_the_clear) KLOCK_CHECK(refuse_tls_flags(settings, "rediss://HOST"));
+  // A setting from another source may be meant for another URL.
+  for (const auto* tls : {&settings.tls_ca, &settings.tls_cert})
+    if (in_the_clear && tls->given() && tls->origin == text.origin && text.origin != Origin::hold)
+      settings.warnings.push_back("warning: " + tls->source() +
+                                  " has no effect, as the URL has no TLS; use rediss://");
   if (auto* const postgres = std::get_if<PostgresUrl>(&settings.url))
     KLOCK_CHECK(add_tls_settings(settings, *postgres));
   settings.plain_url = without_login(text.value, Keep::user);
@@ -138,6 +143,8 @@ Result<Settings> load_settings(const RawValues& flags, std::string_view subcomma
   // locks of an existing service to another store.
   if (const std::string why = settings.url_text.given() ? "" : why_user_file_is_skipped(flags); !why.empty())
     settings.warnings.push_back("warning: " + why + "; set HOME or KLOCK_CONFIG");
+  if (const std::string why = settings.url_text.given() ? "" : why_usual_url_is_skipped(values); !why.empty())
+    settings.warnings.push_back("warning: " + why + "; add the url, or url = \"local:\"");
   for (std::string& warning : misplaced_settings(values, subcommand))
     settings.warnings.push_back(std::move(warning));
   fit_waiting(settings, subcommand);

@@ -279,11 +279,20 @@ std::vector<std::string> config_paths(const RawValues& flags) {
 std::string why_user_file_is_skipped(const RawValues& flags) {
   if (flags.contains("config") || environment("KLOCK_CONFIG")) return {};
   const std::string wanted = user_file();
-  if (!wanted.empty() && !is_in_others_home(wanted)) return {};
+  if (access(wanted.c_str(), F_OK) == 0) return {};
   const std::string own = account_of(geteuid()).home + "/.config/klock/klock.toml";
-  if (access(own.c_str(), F_OK) != 0) return {};
-  return (wanted.empty() ? "HOME is not set" : "HOME is another user's directory") + (", so " + own) +
-         " is not read";
+  if (own == wanted || access(own.c_str(), F_OK) != 0) return {};
+  if (wanted.empty()) return "HOME is not set, so " + own + " is not read";
+  return own + " is not read, as HOME or XDG_CONFIG_HOME leads to " + wanted;
+}
+
+std::string why_usual_url_is_skipped(const RawValues& values) {
+  const auto named = values.find("config");
+  RawValues usual;
+  if (named == values.end() || named->second.value == "/dev/null" || !add_usual_files(usual) ||
+      !usual.contains("url"))
+    return {};
+  return named->second.value + " has no url, and replaces the file that has one, so the store is this host";
 }
 
 Unexpected<Error> password_in_flag() {

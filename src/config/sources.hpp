@@ -14,9 +14,12 @@ Result<RawValues> collect_values(const RawValues& flags);
 std::vector<std::string> config_paths(const RawValues& flags);
 
 // Returns a message if the home directory that /etc/passwd names has a .config/klock/klock.toml that klock
-// does not read, because HOME is not set or is another user's directory that we may not search. Returns "" in
-// all other cases.
+// does not read, because HOME is not set or leads to no such file. Returns "" in all other cases.
 std::string why_user_file_is_skipped(const RawValues& flags);
+
+// For `values` without a URL. Returns a message if a named configuration file replaces one that has a URL,
+// and "" otherwise.
+std::string why_usual_url_is_skipped(const RawValues& values);
 
 // The error for a --url that contains a password.
 Unexpected<Error> password_in_flag();

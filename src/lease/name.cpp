@@ -107,7 +107,7 @@ std::optional<std::string> plain_name(const std::string& prefix, const std::stri
 }
 
 bool matches(const std::string& name, const std::string& pattern) {
-  if (pattern.empty() || fnmatch(pattern.c_str(), name.c_str(), 0) == 0) return true;
+  if (pattern.empty() || pattern == name || fnmatch(pattern.c_str(), name.c_str(), 0) == 0) return true;
   return fnmatch(normal_spelling(pattern).c_str(), normal_spelling(name).c_str(), 0) == 0;
 }
 

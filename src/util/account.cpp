@@ -18,7 +18,7 @@ std::string_view field_of(std::string_view line, int number) {
 
 Account account_of(uid_t uid) {
   const std::string wanted = std::to_string(uid);
-  const std::string accounts = read_small_file("/etc/passwd", std::size_t{1} << 20);
+  static const std::string accounts = read_small_file("/etc/passwd", std::size_t{1} << 20);
   for (std::size_t at = 0; at < accounts.size();) {
     const std::size_t end = std::min(accounts.find('\n', at), accounts.size());
     const std::string_view line = std::string_view(accounts).substr(at, end - at);

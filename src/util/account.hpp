@@ -14,7 +14,7 @@ struct Account {
   std::string home;
 };
 
-// Both members are empty if the file has no such user.
+// Both members are empty if the file has no such user. Only the first call reads the file. Thread-safe.
 Account account_of(uid_t uid);
 
 }  // namespace klock

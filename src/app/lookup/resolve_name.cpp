@@ -71,6 +71,18 @@ Result<std::vector<LockState>> locks_listed_as(const Context& context, const Loc
   return states;
 }
 
+void warn_of_pattern(const Context& context, const std::string& name) {
+  if (name.find_first_of("*?[") == std::string::npos) return;
+  const auto matches_any = [&](const std::string& pattern) {
+    const auto states = context.store->list(pattern, store_deadline(context.settings), {});
+    return states && !states->empty();
+  };
+  const auto of_files = file_pattern_for(name);
+  if (!matches_any(name) && !(of_files && matches_any(*of_files))) return;
+  context.say.tell(about(name, "warning: this is taken as one name, but as a pattern it matches locks in use",
+                         context.store->describe(), "klock list takes a pattern"));
+}
+
 Result<LockName> only_one_of(const std::vector<LockState>& namesakes) {
   if (namesakes.size() == 1) return namesakes.front().lock;
   return failure(ErrorKind::usage, "several locks have this name",

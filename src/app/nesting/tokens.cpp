@@ -3,6 +3,7 @@
 
 #include "app/compat/legacy_keys.hpp"
 #include "config/read_file.hpp"
+#include "config/values/stray_character.hpp"
 
 #include <algorithm>
 #include <cstdlib>
@@ -24,8 +25,8 @@ Result<KnownToken> read_token(const std::string& path) {
   if (!text)
     return failure(ErrorKind::system,
                    "--token-file: cannot read " + path + ": " + std::strerror(text.error()));
-  std::string_view line = std::string_view(*text).substr(0, text->find('\n'));
-  if (line.ends_with('\r')) line.remove_suffix(1);
+  std::string_view line = without_byte_order_mark(std::string_view(*text).substr(0, text->find('\n')));
+  line = line.substr(0, line.find_last_not_of(" \t\r") + 1);
   return checked(line, "--token-file: the first line of " + path, ErrorKind::config);
 }
 

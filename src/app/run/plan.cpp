@@ -3,11 +3,12 @@
 
 #include "app/context.hpp"
 #include "app/make_claim.hpp"
-#include "config/values/stray_character.hpp"
+#include "app/slip_warnings.hpp"
 #include "holder/hold_environment.hpp"
 #include "holder/identity.hpp"
 #include "output/shell_quote.hpp"
 #include "supervise/program.hpp"
+#include "util/files/base_name.hpp"
 
 #include <sys/stat.h>
 
@@ -17,10 +18,6 @@
 
 namespace klock {
 namespace {
-
-std::string base_name(const std::string& path) {
-  return path.substr(path.rfind('/') + 1);
-}
 
 // The SHELL of a service account is a program that refuses logins, and would never run the text.
 std::vector<std::string> shell_command(const std::string& text) {
@@ -34,37 +31,6 @@ std::string command_line(const std::vector<std::string>& argv) {
   std::string line;
   for (const std::string& word : argv) line += (line.empty() ? "" : " ") + shell_quoted(word);
   return line;
-}
-
-// Warns of values of options that are valid, but almost surely not what the user has meant.
-void warn_of_slips(const RunRequest& request, const Context& context) {
-  const auto warn = [&](const std::string& what, const char* hint) {
-    context.say.tell(about(request.name, "warning: " + what, {}, hint));
-  };
-  const auto check = [&](const std::string& subject, const std::string& value) {
-    if (looks_like_an_option(value))
-      warn(subject + " is '" + value + "', which looks like an option", "is a variable empty?");
-    else if (has_unexpanded_variable(value))
-      warn(subject + " '" + value + "' contains a variable that was not expanded",
-           "it is taken as it stands");
-  };
-  if (request.once) check("the key of --once", *request.once);
-  if (request.once && (request.once->starts_with('%') || request.once->starts_with("+%")))
-    warn("the key of --once '" + *request.once + "' is a format, and so never changes",
-         "use $(date +FORMAT)");
-  if (request.once && request.shell_command == "")
-    warn("the command of -c is empty, but --once will mark it as done", "is a variable empty?");
-  if (request.key) check("the value of --key", *request.key);
-  const Settings& settings = context.settings;
-  for (const auto* setting : {&settings.outcome_file, &settings.audit_file, &settings.group})
-    if (looks_like_an_option(setting->value)) check("the value of " + setting->source(), setting->value);
-  for (const std::string& name : request.also) {
-    check("the name of --also", name);
-    if (name.find(',') != std::string::npos)
-      warn("--also takes '" + name + "' as one name", "repeat --also for each lock");
-  }
-  const std::string& message = settings.message.value;
-  if (looks_like_an_option(message) && message.find(' ') == std::string::npos) check("the message", message);
 }
 
 // Checks that the run can wait in a queue, as --latest and --replace must.
@@ -103,7 +69,7 @@ Result<std::vector<Claim>> make_claims(const RunRequest& request, const Context&
   if (claims.size() > k_most_holds)
     return failure(ErrorKind::usage,
                    "at most " + std::to_string(k_most_holds) + " locks are allowed in one run");
-  warn_of_slips(request, context);
+  warn_of_slips_in_options(request, context);
   if (request.once) claims.front().once = make_once(*request.once, request.key.has_value(), settings);
   return claims;
 }
@@ -164,7 +130,7 @@ Result<Plan> make_plan(const RunRequest& request, const Context& context) {
   plan.job = std::move(job);
   plan.missing = find(plan.job.argv, plan.job.program);
   if (!plan.missing) plan.missing = find(plan.job.check, plan.job.check_program);
-  ProcessInfo who = describe_self(base_name(plan.job.argv[0]), settings.message.value);
+  ProcessInfo who = describe_self(std::string(base_name(plan.job.argv[0])), settings.message.value);
   if (settings.record_command.value == RecordCommand::full) who.command = command_line(plan.job.argv);
   // The statistics count a run once in each group, so only the run's first lock of a group has a result.
   std::set<std::string> groups;

@@ -62,7 +62,7 @@ constexpr std::string_view k_ignored_parameters =
     "pool_max_conn_lifetime, "
     "pool_max_conn_idle_time, default_query_exec_mode, binary_parameters, uselibpqcompat, supa, workaround, "
     "currentSchema, ApplicationName, prepareThreshold, reWriteBatchedInserts, connectTimeout, socketTimeout, "
-    "loginTimeout, tcpKeepAlive";
+    "loginTimeout, tcpKeepAlive, targetServerType, reconnect";
 
 // These are libpq's, and ignoring them would be wrong or less safe than the URL asks.
 constexpr std::string_view k_unsupported_parameters =
@@ -156,19 +156,35 @@ UrlMistake unknown_parameter(const std::string& name, bool may_quote) {
   if (!may_quote) return {"a parameter is unknown", "in a password write & as %26, / as %2F and ? as %3F"};
   std::vector<std::string_view> names;
   for (const KnownParameter& known : k_parameters) names.push_back(known.name);
-  const std::string nearest(nearest_word(name, names));
+  std::string nearest(nearest_word(name, names));
+  // Without these, the URL would name another database or server.
+  if (has_item("database, db", name)) nearest = "dbname";
+  if (has_item("unix_sock, socket", name)) nearest = "host";
   return {"unknown parameter '" + name.substr(0, 40) + "'",
           nearest.empty() ? "give klock a URL without it" : "did you mean " + nearest + "?"};
+}
+
+// Returns "true" or "false" for any usual spelling of these, and other text unchanged.
+std::string plain_boolean(const std::string& value) {
+  const std::string lower = usual_spelling(value);
+  if (has_item("true, 1, on, yes", lower)) return "true";
+  return has_item("false, 0, off, no", lower) ? "false" : value;
 }
 
 // Translates how JDBC, node-postgres and asyncpg ask for TLS.
 void use_libpq_words(std::string& name, std::string& value) {
   if (name == "ssl") {
     name = "sslmode";
-    if (value == "true" || value == "1") value = "require";
-    if (value == "false" || value == "0") value = "disable";
+    if (value == "true") value = "require";
+    if (value == "false") value = "disable";
   }
   if (name == "sslmode" && value == "no-verify") value = "require";
+}
+
+// "?schema=public?sslmode=require" comes of appending to a URL, and must not lose its sslmode.
+bool swallows_a_parameter(std::string_view name, std::string_view value) {
+  if (name == "password" || name == "sslpassword") return false;
+  return (name == "options" ? after_first(value, '?') : value).find('=') != value.npos;
 }
 
 OrMistake<void> add_parameters(const std::vector<std::string>& written, Parameters& parameters) {
@@ -179,9 +195,15 @@ OrMistake<void> add_parameters(const std::vector<std::string>& written, Paramete
     KLOCK_TRY(value, decoded(after_first(parameter, '=')));
     if (parameter.find('=') == parameter.npos)
       return mistake("a parameter has no '='", "in a password write & as %26");
+    if (swallows_a_parameter(name, after_first(parameter, '=')))
+      return mistake("the value of a parameter has a second '='",
+                     "write ?NAME=VALUE&NAME=VALUE, with one '?'");
+    if (name == "ssl") value = plain_boolean(value);
     if (has_item(k_ignored_parameters, name) || name.starts_with("x-")) continue;  // x-: golang-migrate
     // "ssl=true" only asks for TLS, and must not weaken an sslmode beside it.
-    if (name == "ssl" && parameters.contains("sslmode")) continue;
+    if (name == "ssl" && parameters.contains("sslmode") &&
+        (value != "true" || !has_item("disable, allow, prefer", parameters["sslmode"])))
+      continue;
     use_libpq_words(name, value);
     const auto* const known = std::find_if(std::begin(k_parameters), std::end(k_parameters),
                                            [&](const KnownParameter& one) { return one.name == name; });

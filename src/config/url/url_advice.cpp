@@ -43,8 +43,8 @@ std::string query_advice(const std::string& scheme, std::string_view query) {
     return "for a password use KLOCK_PASSWORD_FILE, or password-file in klock.toml";
   if (has_part(query, "ssl") || has_part(query, "tls")) return "for TLS use rediss://HOST and --tls-ca";
   if (has_part(query, "timeout")) return "use --store-timeout";
-  if (!query.starts_with("db=")) return "leave them out";
-  const auto number = to_number<unsigned>(query.substr(3));
+  if (!has_part(query, "db=") && !has_part(query, "database=")) return "leave them out";
+  const auto number = to_number<unsigned>(query.substr(query.find('=') + 1));
   const char* const place = scheme.ends_with("sentinel") ? "://HOST/MASTER/" : "://HOST/";
   return "the database goes after a slash: " + scheme + place + (number ? std::to_string(*number) : "DB");
 }

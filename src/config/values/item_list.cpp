@@ -35,6 +35,15 @@ bool is_range_with_stem(std::string_view word) {
   return is_all_digits(last.substr(last.starts_with(stem) ? stem.size() : 0));
 }
 
+// Whether `word` is a range in another notation, or half of one: a-d, 0-, 0~3, 0-3/2.
+bool is_other_range(std::string_view word) {
+  const std::size_t end = std::min(word.find_first_not_of("0123456789"), word.size());
+  const bool begins_like_one =
+      end > 0 && end < word.size() &&
+      (word[end] == '-' || word[end] == '~' || static_cast<unsigned char>(word[end]) >= 0x80);
+  return begins_like_one || (word.size() == 3 && word[1] == '-');
+}
+
 // Stops at one item more than a list may have.
 Status add_range(const std::string& word, std::vector<std::string>& items) {
   const std::size_t dash = word.find('-');
@@ -51,13 +60,26 @@ Status add_range(const std::string& word, std::vector<std::string>& items) {
 
 }  // namespace
 
+std::string item_like_a_range(const std::vector<std::string>& items) {
+  for (const std::string& item : items) {
+    // Items such as rack1-3 and rack1-4 are names.
+    const std::string start = item.substr(0, item.rfind('-') + 1);
+    const auto is_sibling = [&](const std::string& other) {
+      return other != item && other.starts_with(start);
+    };
+    if (is_range_with_stem(item) && std::ranges::none_of(items, is_sibling)) return item;
+  }
+  return {};
+}
+
 Result<std::vector<std::string>> parse_items(std::string_view list) {
   if (list.empty()) return bad_list("the list is empty; is a shell variable unset?");
   if (list.starts_with(',') || list.ends_with(',') || list.find(",,") != std::string_view::npos)
     return bad_list("'" + std::string(list) + "' has an empty item; write a,b,c without spaces");
   if (list.find_first_of(" \t\n") != std::string_view::npos)
     return bad_list("put commas between the items, and no spaces, as in a,b,c");
-  if (list.find_first_of(";'\"[]") != std::string_view::npos || list.find("\u2013") != std::string_view::npos)
+  if (list.find_first_of(";'\"[]") != std::string_view::npos || has_typographic_dash(list) ||
+      is_in_quotes(list))
     return bad_list("'" + std::string(list) +
                     "' has quotes, brackets, a semicolon or a long dash; write a,b,c or 0-3");
   if (has_unexpanded_variable(list))
@@ -65,11 +87,12 @@ Result<std::vector<std::string>> parse_items(std::string_view list) {
   if (list.find('|') != std::string_view::npos || list.find("\uff0c") != std::string_view::npos)
     return bad_list("put plain commas between the items, as in a,b,c");
   if (is_range(list, ":")) return bad_list("write a range as 0-3, not as '" + std::string(list) + "'");
-  if (list.find(',') == std::string_view::npos && !is_range(list, "-") && is_range_with_stem(list))
+  if (list.find(',') == std::string_view::npos && !is_range(list, "-") &&
+      (is_range_with_stem(list) || is_other_range(list)))
     return bad_list("'" + std::string(list) + "' would be one item; a range has only numbers, as in 0-3");
   std::vector<std::string> items;
   for (const std::string& word : split_at(list, ',')) {
-    if (word.find("..") != word.npos && (is_range(word, "..") || word.starts_with('{')))
+    if (word.find("..") != word.npos && (is_range(word, "..") || word.find('{') != word.npos))
       return bad_list("write a range as 0-3, not as '" + word + "'");
     if (is_range(word, "-"))
       KLOCK_CHECK(add_range(word, items));

@@ -10,6 +10,7 @@
 #include <algorithm>
 #include <chrono>
 #include <string>
+#include <tuple>
 
 namespace klock {
 namespace {
@@ -82,11 +83,20 @@ bool take_zone(std::string_view& text, TimeOfDay& time) {
   return true;
 }
 
-// Reads a time of day: H:MM[:SS[.FRACTION]][ZONE].
+// Reads "am" or "pm".
+bool take_half_of_day(std::string_view& text, TimeOfDay& time) {
+  const bool is_late = text == "pm" || text == " pm";
+  if ((!is_late && text != "am" && text != " am") || time.hour < 1 || time.hour > 12) return false;
+  time.hour = time.hour % 12 + (is_late ? 12 : 0);
+  text = {};
+  return true;
+}
+
+// Reads a time of day: H:MM[:SS[.FRACTION]][ZONE], or one with "am" or "pm".
 bool take_time(std::string_view& text, TimeOfDay& time) {
-  if (!take_field(text, count_digits(text) == 1 ? 1 : 2, 23, time.hour) || !skip_over(text, ":") ||
-      !take_field(text, 2, 59, time.minute))
-    return false;
+  if (!take_field(text, count_digits(text) == 1 ? 1 : 2, 23, time.hour)) return false;
+  if (take_half_of_day(text, time)) return true;
+  if (!skip_over(text, ":") || !take_field(text, 2, 59, time.minute)) return false;
   if (skip_over(text, ":")) {
     if (!take_field(text, 2, 59, time.second)) return false;
     time.within_second = {0, 999};
@@ -98,7 +108,7 @@ bool take_time(std::string_view& text, TimeOfDay& time) {
       time.within_second = {ms, ms};
     }
   }
-  return text.empty() || take_zone(text, time);
+  return text.empty() || take_half_of_day(text, time) || take_zone(text, time);
 }
 
 // Converts a local time to seconds since 1970, with `summer` as its tm_isdst. If `summer` is wrong for that
@@ -153,6 +163,35 @@ std::string with_separators(std::string_view text) {
   return result.append(text.substr(clock));
 }
 
+// Parses a time as journalctl, systemctl, date(1) and mail print it. A zone's name must be UTC or our own.
+std::optional<Moment> printed_time(std::string text, time_t now) {
+  tm today{};
+  ::localtime_r(&now, &today);
+  TimeOfDay time{.within_second = {0, 999}};
+  for (const std::string_view zone :
+       {"UTC", "GMT", static_cast<const char*>(tzname[0]), static_cast<const char*>(tzname[1])})
+    if (const std::size_t at = text.find(" " + std::string(zone));
+        at != text.npos && !zone.empty() && (text + " ").compare(at + 1 + zone.size(), 1, " ") == 0) {
+      text.erase(at, zone.size() + 1);
+      time.is_local = zone != "UTC" && zone != "GMT";
+      break;
+    }
+  for (const std::string_view format :
+       {"%b %d %T", "%b %d %R", "%a %Y-%m-%d %T", "%a, %d %b %Y %T", "%a %b %d %T %Y", "%a %b %d %r %Y",
+        "%a %d %b %T %Y", "%a %d %b %Y %T", "%a %d %b %Y %r", "%a, %d %b %Y %T %z"}) {
+    tm day{};
+    day.tm_year = today.tm_year;
+    const char* const end = ::strptime(text.c_str(), format.data(), &day);
+    if (end == nullptr || *end != '\0') continue;
+    if (format.starts_with("%b") && day.tm_mon > today.tm_mon) --day.tm_year;
+    time.is_local = time.is_local && !format.ends_with("%z");
+    time.minutes_east = static_cast<int>(day.tm_gmtoff / 60);
+    std::tie(time.hour, time.minute, time.second) = std::tuple(day.tm_hour, day.tm_min, day.tm_sec);
+    return moment_at(day, time);
+  }
+  return std::nullopt;
+}
+
 // Parses a time since 1970: "@SECONDS[.FRACTION]", ten digits of seconds without the '@', or thirteen digits
 // of milliseconds.
 std::optional<Moment> since_1970(std::string_view text) {
@@ -188,6 +227,18 @@ std::optional<Duration> time_ago(std::string_view text) {
 
 }  // namespace
 
+bool looks_like_a_range(std::string_view typed) {
+  const std::size_t dash = typed.rfind('-');
+  if (dash == typed.npos || std::ranges::count(typed, ':') != 2) return false;
+  std::string_view from = typed.substr(0, typed.find_last_not_of(' ', dash - 1) + 1);
+  from.remove_prefix(from.rfind(' ') + 1);
+  std::string_view to = typed.substr(dash + 1);
+  TimeOfDay first;
+  TimeOfDay last;
+  return take_time(from, first) && take_time(to, last) &&
+         std::pair(first.hour, first.minute) < std::pair(last.hour, last.minute);
+}
+
 std::optional<Moment> parse_moment(std::string_view typed, std::int64_t now_ms, std::int64_t after_ms) {
   const std::string lower = usual_spelling(typed);
   const std::string separated = with_separators(lower);
@@ -198,6 +249,7 @@ std::optional<Moment> parse_moment(std::string_view typed, std::int64_t now_ms, 
   }
   std::string_view text = separated;
   const auto now = static_cast<time_t>(now_ms / 1000);
+  if (const auto printed = printed_time(std::string(typed), now)) return printed;
   tm day{};
   if (!::localtime_r(&now, &day)) return std::nullopt;
   TimeOfDay time;

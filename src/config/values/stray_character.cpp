@@ -4,6 +4,7 @@
 #include "util/text/unicode.hpp"
 
 #include <algorithm>
+#include <cctype>
 #include <cstdio>
 
 namespace klock {
@@ -82,6 +83,11 @@ bool begins_with_typographic_dash(std::string_view text) {
   return !text.empty() && is_typographic_dash(decode_utf8(text).value);
 }
 
+bool has_typographic_dash(std::string_view text) {
+  while (!text.empty() && !begins_with_typographic_dash(text)) text.remove_prefix(1);
+  return !text.empty();
+}
+
 std::string_view without_byte_order_mark(std::string_view text) {
   constexpr std::string_view k_mark = "\xef\xbb\xbf";
   return text.substr(text.starts_with(k_mark) ? k_mark.size() : 0);
@@ -96,15 +102,19 @@ bool is_utf16(std::string_view text) {
 std::string accident_in(std::string_view text) {
   if (std::string stray = stray_character(text); !stray.empty()) return stray;
   if (looks_like_an_option(text)) return "looks like an option (is a variable empty?)";
-  if (text.find(" #") != std::string_view::npos) return "contains a comment";
+  if (text.find(" #") != text.npos || text.find(" ;") != text.npos) return "contains a comment";
+  if (text.find(" KLOCK_") != text.npos) return "contains another variable";
   return has_unexpanded_variable(text) ? "contains a variable that was not expanded" : "";
 }
 
 bool has_unexpanded_variable(std::string_view text) {
   const std::size_t dollar = text.find('$');
   const char next = dollar != text.npos && dollar + 1 < text.size() ? text[dollar + 1] : ' ';
-  return next == '{' || next == '(' || (next >= 'A' && next <= 'Z') || text.find("{{") != text.npos ||
-         std::ranges::count(text, '`') >= 2;
+  // A dollar within a word may be part of a name, as in that of Java's Outer$inner.
+  const bool begins_word =
+      next != ' ' && (dollar == 0 || std::isalnum(static_cast<unsigned char>(text[dollar - 1])) == 0);
+  return (begins_word && next >= 'a' && next <= 'z') || next == '{' || next == '(' ||
+         (next >= 'A' && next <= 'Z') || text.find("{{") != text.npos || std::ranges::count(text, '`') >= 2;
 }
 
 }  // namespace klock

@@ -21,14 +21,15 @@ std::string stray_character(std::string_view text);
 // `docker --env-file` pass it on: a comment, a variable, or an option in the place of an empty variable.
 std::string accident_in(std::string_view text);
 
-// Whether `text` has something that a shell, Kubernetes or a template should have replaced: $NAME, ${name},
-// $(name), `command` or {{name}}.
+// Whether `text` has something that a shell, Kubernetes or a template should have replaced: $NAME, $name,
+// ${name}, $(name), `command` or {{name}}.
 bool has_unexpanded_variable(std::string_view text);
 
 // Whether `text` begins and ends with a quote, straight or typographic.
 bool is_in_quotes(std::string_view text);
 
 bool begins_with_typographic_dash(std::string_view text);
+bool has_typographic_dash(std::string_view text);
 
 // Leaves out the byte order mark of UTF-8, if `text` begins with it.
 std::string_view without_byte_order_mark(std::string_view text);

@@ -8,6 +8,7 @@ import time
 
 import pytest
 from support import shells
+from support.flock import script_up
 
 
 @pytest.mark.parametrize("prefix, cause", [
@@ -20,7 +21,7 @@ def test_a_prefix_by_accident_gets_a_warning_and_stays(on_redis, client, prefix,
     assert on_redis.run("run", "-q", "m", "true", env={"KLOCK_PREFIX": prefix}).err == ""
 
 
-@pytest.mark.parametrize("end, cause", [(" ", "ends with a space"), ('"', "quote"), (" # shared", "comment")])
+@pytest.mark.parametrize("end, cause", [(" ", "ends with a space"), ('"', "quote"), (" # shared", "comment"), (" KLOCK_TTL=2m", "another variable")])
 def test_a_directory_by_accident_gets_a_warning_and_stays(make_klock, tmp_path, end, cause):
     done = make_klock(f"local:{tmp_path}/locks{end}").run("run", "n", "true")
     assert done.status == 0 and "KLOCK_URL" in done.err and cause in done.err and (tmp_path / f"locks{end}").is_dir()
@@ -58,6 +59,11 @@ def test_password_files(make_klock, make_redis, tmp_path, content, cause):
     (tmp_path / "password").write_bytes(content)
     done = make_klock(make_redis("--requirepass", "s3cret").url).run("list", env={"KLOCK_PASSWORD_FILE": f"{tmp_path}/password"})
     assert done.status == (77 if cause else 0) and (cause or "") in done.err and "s3cret" not in done.err
+
+
+def test_a_certificate_beside_a_url_without_tls_gets_a_warning(on_redis, redis):
+    assert "use rediss://" in on_redis.run("run", "n", "true", env={"KLOCK_TLS_CA": "ca.pem"}).err
+    assert on_redis.run("run", "--url", redis.url, "n", "true", env={"KLOCK_TLS_CA": "ca.pem"}).err == ""
 
 
 def test_a_password_may_really_end_with_a_space(make_klock, make_redis):
@@ -114,9 +120,16 @@ def test_times_of_the_log(on_local):
         return [json.loads(line)["event"] for line in done.out.splitlines()]
 
     tomorrow = time.strftime("%Y%m%d", time.gmtime(time.time() + 86_400))
-    for words in (("--since", "-1h"), ("--since", "1 hour ago"), ("--since", "400d"), ("--until", tomorrow)):
+    for words in (("--since", "-1h"), ("--since", "1 hour ago"), ("--since", "400d"), ("--until", tomorrow),
+                  ("--since", "3600", "--until", time.strftime("%H:%M:%S", time.gmtime(time.time() + 60)))):
         assert events(*words) == ["acquired", "released"], words
     assert events("--since", tomorrow) == []
+    for text, is_range in ("10:00-12:00", True), ("today 3:00 -03:30", True), ("10:00-05:00", False), ("2026-01-01T01:00-05:00", False):
+        assert ("for a range" in on_local.run("log", "--since", text).err) == is_range, text
+    for words in (["--since", "9.30"], ["--since", "1200", "--until", "23:59:59"], ["--since", "2020-01-01 22:00", "--until", "23:00"],
+                  ["--since", "3:00", "pm"], ["--since", "22", "--until", "6"], ["--since", "22:00", "06:00"], ["--since", "05:00", "yesterday"],
+                  ["--since", "yesterday 00:00", "--until", "00:00:01"]):
+        assert "is taken as" in on_local.run("log", *words).err, words
     unquoted = on_local.run("log", "--since", "3600", "hours")
     assert "released" in unquoted.out and "--since '3600 hours'" in unquoted.err
 
@@ -144,6 +157,10 @@ def test_a_named_pipe_is_read_when_its_writer_comes(on_local):
 @pytest.mark.parametrize("words, warning", [
     (["--also", "a,b"], "as one name"), (["--also", "-n"], "looks like an option"), (["-m", "-n"], "looks like an option"),
     (["--once", "${TODAY}"], "not expanded"), (["--once", "%F"], "is a format"), (["--key", "$K"], "not expanded"),
+    (["--once", "2026-12"], "give --once-ttl"), (["--once", "report-%F"], "is a format"),
+    (["--audit-file", "-"], "a file named '-'"), (["--once", "$today"], "not expanded"),
+    (["--one-of", "gpu0-gpu3,gpu5"], "as one item"), (["--one-of", "db1-4,db7"], "as one item"),
+    (["--key", "k "], "ends with a space"), (["--also", '"a"'], "quotes"), (["--once", '"k"'], "quotes"),
     (["--key", "k\r"], "carriage return"), (["--outcome-file", "-n"], "looks like an option"), (["--group", "-n"], "looks like an option")])
 def test_a_slip_in_an_option_gets_a_warning(on_local, words, warning):
     done = on_local.run("run", *words, "n", "--", "echo", "ran")
@@ -153,10 +170,55 @@ def test_a_slip_in_an_option_gets_a_warning(on_local, words, warning):
 @pytest.mark.parametrize("words, warning", [
     ("-w 5 min true -- job", "'min' was taken"), ("-n 1 true -- job", "'1' was taken"), ("\u2013n true -- job", "typographic"),
     ("-m hello world true -- /bin/true", "'world' was taken"), ("job-${ENV} true", "not expanded"),
-    ("n env -- /bin/true", ""), ("n true -- file", ""), ("min -- true -- /bin/true", "")])
+    ("job-$ENV true", "not expanded"), ("n --nonblock true -- job", "takes no value"), ("-w 5 day -- true", ""),
+    ("n --tree true ./job", "takes no value"), ("nice /bin/true", "'nice' was taken"), ("nice -- /bin/true", ""), ("a$b true", ""),
+    ("--one-of rack1-3,rack1-4 n true", ""), ("n env -- /bin/true", ""), ("n true -- file", ""), ("min -- true -- /bin/true", "")])
 def test_a_slip_in_the_name_gets_a_warning(on_local, words, warning):
     done = on_local.run("run", *words.split())
     assert done.status == 0 and warning in done.err and bool(done.err) == bool(warning)
+
+
+@pytest.mark.parametrize("words, warning", [
+    ("list --older-than 6 hours", "'6 hours'"), ("wait -w 5 min", "'5 min'"), ("acquire --for 1 hour", "'1 hour'"),
+    ("acquire --for 1 ${JOB}", "not expanded"), ('wait "n"', "quotes"), ("wait gpu:*", "as a pattern"), ("status gpu:?", "as a pattern"),
+    ("list --older-than 1h 30m", "'1h 30m'"), ("wait cpu:*", "")])
+def test_a_slip_in_another_subcommand_gets_a_warning(on_local, words, warning):
+    assert on_local.run("acquire", "--for", "1h", "gpu:0").status == 0
+    done = on_local.run(*words.split())
+    assert done.status in (0, 1) and warning in done.err and bool(done.err) == bool(warning)
+
+
+def test_a_name_that_is_meant_as_the_file_of_flock_gets_a_warning(on_redis, tmp_path):
+    file, link = tmp_path / "f", tmp_path / "link"
+    link.symlink_to(file)
+    advice = f"the name of that lock is flock:{file}"
+    assert advice in on_redis.run("flock", file, on_redis.path, "run", file, "true").err
+    assert on_redis.run("run", file, "true").err == on_redis.run("run", f"flock:{file}", "true").err == ""
+    for name in file, f"flock:{link}":
+        assert advice in on_redis.run("acquire", "--for", "1h", name).err
+
+
+@pytest.mark.parametrize("path, cause", [("f ", "a space"), ("f\r", "carriage return"), ("f # nightly", "a comment"), ("${F}", "not expanded")])
+def test_a_slip_in_the_path_of_flock_gets_a_warning(on_redis, path, cause):
+    done = on_redis.run("flock", path, "true")
+    assert done.status == 0 and cause in done.err
+
+
+def test_wait_warns_of_a_path_that_is_not_the_locked_one(on_redis, tmp_path):
+    script_up(on_redis, f"exec 9>{tmp_path}/f.lock; klock flock 9; echo up; read -r line")
+    assert "as a pattern" in on_redis.run("wait", f"{tmp_path}/*.lock").err
+    assert "carriage return" in on_redis.run("wait", f"{tmp_path}/f.lock\r").err
+
+
+def test_the_log_finds_what_list_finds(on_local, tmp_path):
+    assert on_local.run("run", "job[1]", "true").status == 0 and on_local.run("flock", tmp_path / "f.lock", "true").status == 0
+    for pattern in "job[1]", f"{tmp_path}/*.lock":
+        assert "acquired" in on_local.run("log", pattern).out, pattern
+
+
+def test_a_switch_in_the_environment_gets_a_warning(on_local):
+    assert "use --nonblock" in on_local.run("run", "n", "true", env={"KLOCK_NONBLOCK": "1"}).err
+    assert on_local.run("run", "-n", "n", "true", env={"KLOCK_NONBLOCK": "1"}).err == ""
 
 
 def test_an_empty_command_that_sets_a_mark_gets_a_warning(on_local):
@@ -188,7 +250,7 @@ def test_the_shell_of_a_service_account_is_not_used(on_local, shell):
 
 
 @pytest.mark.parametrize("words", ["-max-hold=1s n", "-min-hold 5 n", "--one-of db[1-3] n", "--one-of $GPUS n",
-                                   "--one-of 0:3 n", "--one-of a|b n", "--one-of 0\uff0c1 n"])
+                                   "--one-of a-d n", "--one-of 0- n", "--one-of 0\u20143 n", "--one-of 0:3 n", "--one-of a|b n", "--one-of 0\uff0c1 n"])
 def test_the_forms_of_other_programs_are_refused(on_local, words):
     done = on_local.run("run", *words.split(), "echo", "ran")
     assert (done.status, done.out) == (64, "")
@@ -205,12 +267,21 @@ def test_a_pipe_in_the_environment_serves_only_the_outer_klock(on_local):
 
 
 @pytest.mark.parametrize("variable, advice", [("KLOCK_URI", "KLOCK_URL"), ("KLOCK_URL ", "KLOCK_URL"), ("\ufeffKLOCK_URL", "KLOCK_URL"),
-                                              ("KLOCK_URL_FILE", "KLOCK_URL"), ("klock_url", "KLOCK_URL"), ("KLOCK_MAX_HOLD", "--max-hold")])
+                                              ("KLOCK_URL_FILE", "KLOCK_URL"), ("klock_url", "KLOCK_URL"), ("KLOCK_MAX_HOLD", "--max-hold"),
+                                              ("KLOCK_ULR", "KLOCK_URL"), ("KLOCK_PREFX", "KLOCK_PREFIX"), ("KLOCK_NAMESPACE", "KLOCK_PREFIX")])
 def test_a_variable_that_is_not_read_gets_a_warning(make_klock, tmp_path, variable, advice):
     klock, name = make_klock(), tmp_path.name
     done = klock.run("run", name, "true", env={variable: "5"})
     assert done.status == 0 and "does not read" in done.err and done.err.endswith(f"use {advice}\n")
-    assert klock.run("run", "--url", "local:", "--max-hold", "5", name, "true", env={variable: "5"}).err == ""
+    assert klock.run("run", "--url", "local:", "--prefix", "p:", "--max-hold", "5", name, "true", env={variable: "5"}).err == ""
+
+
+@pytest.mark.parametrize("variable, option", [("KLOCK_ONCE", "--once"), ("KLOCK_SLOTS", "--slots"), ("KLOCK_KEY", "--key")])
+def test_a_variable_for_an_option_that_chooses_the_lock_gets_a_warning(on_local, variable, option):
+    done = on_local.run("run", "n", "true", env={variable: "5"})
+    assert done.status == 0 and done.err.endswith(f"does not read the variable '{variable}'; use {option}\n")
+    nested = shells.run(on_local, f'export {variable}=5; klock run {option} "${variable}" n klock run m true')
+    assert (nested.status, nested.err) == (0, "")
 
 
 @pytest.mark.parametrize("words", ["run n true", "flock f true", "acquire --for 1 n", "doctor"])
@@ -223,13 +294,31 @@ def test_no_variable_of_the_manual_gets_that_warning(on_local, words):
 
 
 @pytest.mark.parametrize("file, is_slip", [(".klock.toml", True), (".config/klock", True), (".config/klock/Klock.toml", True),
-                                           (".config/klock/config.yaml", True), (".config/klock/staging.toml", False)])
+                                           (".config/klock/config.yaml", True), (".config/klock/conf.d", True), (".klockrc", True),
+                                           (".config/klock/staging.toml", False)])
 def test_a_file_that_is_not_read_gets_a_warning(make_klock, tmp_path, file, is_slip):
     klock = make_klock()
     os.makedirs(os.path.dirname(f"{klock.directory}/home/{file}"), exist_ok=True)
     klock.let(f"home/{file}")
     done = klock.run("run", tmp_path.name, "true")
     assert done.status == 0 and (f"does not read {klock.directory}/home/{file};" in done.err if is_slip else done.err == "")
+
+
+def test_a_file_that_is_not_read_may_have_the_prefix_of_a_url(on_local):
+    os.makedirs(f"{on_local.directory}/home", exist_ok=True)
+    on_local.let("home/.klock.toml")
+    assert "does not read" in on_local.run("run", "n", "true").err
+    assert on_local.run("run", "--prefix", "p:", "n", "true").err == ""
+
+
+def test_a_named_file_that_drops_the_usual_url_gets_a_warning(make_klock, tmp_path):
+    klock = make_klock()
+    usual = pathlib.Path(klock.directory, "config/klock/klock.toml")
+    usual.parent.mkdir(parents=True)
+    usual.write_text("url = 'unix:///nowhere.sock'\n")
+    (tmp_path / "job.toml").write_text("max-hold = '1h'\n")
+    assert "has no url" in klock.run("run", "--config", tmp_path / "job.toml", tmp_path.name, "true").err
+    assert klock.run("run", "--config", "/dev/null", tmp_path.name, "true").err == ""
 
 
 def test_replicas_in_the_file_do_not_apply_to_the_local_store(on_local, tmp_path):

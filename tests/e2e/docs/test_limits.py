@@ -25,7 +25,8 @@ REFUSED = {
     "locks of one run": [(lambda n: ["run", *also(n), "n", "true"], 64)],
     "items of --one-of": [(lambda n: ["run", "--one-of", f"1-{n}", "n", "true"], 256)],
 }
-FILES = {"configuration, password file": "#" * (1 << 20) + "\n", "dots in keys of klock.toml": "a." * 100_000 + "a = 1\n"}
+FILES = {"configuration, password, token or certificate file": "#" * (1 << 20) + "\n",
+         "dots in keys of klock.toml": "a." * 100_000 + "a = 1\n"}
 
 
 @pytest.fixture
@@ -52,6 +53,15 @@ def test_a_limit_of_a_file(bounded, tmp_path, row):
     (tmp_path / "klock.toml").write_text(FILES[row])
     done = bounded.run("run", "n", "true", env={"KLOCK_CONFIG": str(tmp_path / "klock.toml")})
     assert done.status == 78 and len(done.err) < 1000
+
+
+def test_the_limit_of_a_token_or_certificate_file(bounded, tmp_path):
+    large = tmp_path / "large"
+    large.write_text("a" * (1 << 20) + "\n")
+    for words in (["check", "--token-file", large, "n"],
+                  ["list", "--url", "rediss://127.0.0.1:1", "--tls-cert", large, "--tls-key", large]):
+        done = bounded.run(*words)
+        assert done.status != 0 and "too large" in done.err, done.err
 
 
 def test_the_shortest_lease(bounded):

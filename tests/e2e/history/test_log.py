@@ -58,6 +58,7 @@ def test_the_whole_command_only_on_demand(store):
 
 def test_a_killed_klock_is_told_by_its_guard(store):
     holder = store.hold("n", "--ttl", "60s")
+    wait_until(lambda: kinds(store) == ["acquired"], what="its start is logged")
     holder.send(signal.SIGKILL)
     wait_until(lambda: "released" in kinds(store), what="the guard has released")
     assert only(store, "released")["reason"] == "klock was killed"
@@ -508,6 +509,7 @@ def test_a_full_log_says_that_it_may_not_reach_back_far_enough(on_redis, client)
             many.xadd("{klock:}:events", event)
         many.execute()
     assert "may have dropped events" in on_redis.run("log", "--since", "1h", "other").err
+    assert "may have dropped older events" in on_redis.run("log", "never").err
 
 
 def test_follow_says_when_it_has_fallen_behind_a_whole_log(on_redis, client):

@@ -57,6 +57,14 @@ TEST_F(MomentTest, ReadsTheFormsOfOtherPrograms) {
        {"1 hour ago", "-1h", "now-1h", "PT1H", "-01:00:00", "@1798765200", "@1798765200.5", "1798765200",
         "1798765200000", "Today 02:00", "2027/01/01 02:00", "2027-01-01t01:00z"})
     EXPECT_EQ(first(text), "2027-01-01 02:00:00") << text;
+  for (const char* text :
+       {"2am", "today 2:00 AM", "Jan  1 02:00:00", "Fri 2027-01-01 02:00:00 CET",
+        "Fri Jan  1 01:00:00 UTC 2027", "Fri, 01 Jan 2027 01:00:00 GMT", "Fri Jan  1 01:00:00 AM UTC 2027",
+        "Fri  1 Jan 02:00:00 CET 2027", "Fri 01 Jan 2027 02:00:00 AM CET", "Thu, 31 Dec 2026 20:00:00 -0500"})
+    EXPECT_EQ(first(text), "2027-01-01 02:00:00") << text;
+  EXPECT_EQ(first("Dec 23 22:00"), "2026-12-23 22:00:00");
+  EXPECT_EQ(first("12am"), "2027-01-01 00:00:00");
+  EXPECT_FALSE(parse_moment("Fri 2027-01-01 02:00:00 PST", now_));
   EXPECT_EQ(first("+1h"), "2027-01-01 04:00:00");
   EXPECT_EQ(first("400d"), "2025-11-27 03:00:00");
 }

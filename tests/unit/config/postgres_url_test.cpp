@@ -37,6 +37,12 @@ TEST(PostgresUrl, NoParameterWeakensTls) {
   };
   EXPECT_EQ(mode_of(""), std::nullopt);
   EXPECT_EQ(mode_of("ssl=true"), SslMode::require);
+  EXPECT_EQ(mode_of("ssl=True"), SslMode::require);
+  EXPECT_EQ(mode_of("sslmode=disable&ssl=true"), SslMode::require);
+  for (const char* const url :
+       {"postgres://h/d?schema=public?sslmode=require", "postgres://h/d?pool=1;sslmode=require",
+        "postgres://h/d?options=a=b?sslmode=require"})
+    EXPECT_FALSE(parse_postgres_url(url)) << url;
   EXPECT_EQ(mode_of("sslmode=no-verify"), SslMode::require);
   EXPECT_EQ(mode_of("sslmode=verify-ca&sslnegotiation=direct"), SslMode::verify_ca);
   for (const char* const query : {"sslmode=verify-full&ssl=true", "ssl=true&sslmode=verify-full",

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// Advice for an option that a subcommand does not have.
+// Advice for a word of the command line that klock does not know: a subcommand or an option.
 #pragma once
 
 #include "cli/subcommands.hpp"
@@ -9,6 +9,13 @@
 #include <string_view>
 
 namespace klock {
+
+// Returns the subcommand that `word` is, abbreviates or misspells, or "" if there is none.
+std::string_view nearest_subcommand(std::string_view word);
+
+// The message for an unknown subcommand, such as "unknown command 'lsit', did you mean 'list'?". `words` is
+// the command line from the unknown word on, and must not be empty. A password in a URL is hidden.
+std::string unknown_command(std::span<const std::string> words);
 
 // Whether `word` is a long option written with one dash, in the style of consul: `-timeout=5s`, `-wait`. Only
 // the names of klock's options and well-known names from other programs count, and only if the word has at

@@ -1,0 +1,123 @@
+// SPDX-License-Identifier: MIT
+#include "app/slip_warnings.hpp"
+
+#include "config/values/item_list.hpp"
+#include "config/values/stray_character.hpp"
+#include "flock/file_name.hpp"
+#include "output/message.hpp"
+#include "util/files/base_name.hpp"
+
+#include <fnmatch.h>
+#include <unistd.h>
+
+#include <cctype>
+
+namespace klock {
+namespace {
+
+// A script may take any text for a name, such as that of a file. So only `run` warns of all forms of
+// variables.
+bool has_braced_variable(const std::string& name) {
+  return name.find("${") != std::string::npos || name.find("{{") != std::string::npos;
+}
+
+// A key may also be part of a URL, in which %F0 is a byte.
+bool has_date_format(const std::string& key) {
+  const std::size_t day = key.find("%F");
+  return key.starts_with('%') || key.starts_with("+%") || key.find("%Y") != key.npos ||
+         (day != key.npos && std::isxdigit(static_cast<unsigned char>(key[day + 2])) == 0);
+}
+
+// Whether `key` ends like 2026-12 or 2026-Q4.
+bool names_a_month_or_quarter(const std::string& key) {
+  return fnmatch("*20[0-9][0-9]-[01Q][0-9]", key.c_str(), 0) == 0;
+}
+
+// A store that is slow or away must not delay the run for the sake of a warning.
+bool is_known_to_be_held(const std::string& name, const Context& context) {
+  const LockName lock{name, context.settings.prefix.value + name};
+  const auto state = context.store->inspect(lock, BootClock::now() + std::chrono::milliseconds(250), {});
+  return state && !state->holders.empty();
+}
+
+}  // namespace
+
+void warn_of_slips_in_name(const std::string& name, const std::optional<std::string>& key,
+                           const Context& context) {
+  const auto warn = [&](const std::string& what, const char* hint) {
+    Messenger(context.settings.verbosity.value).tell(about(name, "warning: " + what, {}, hint));
+  };
+  if (is_in_quotes(key.value_or(name)))
+    warn("the quotes are part of the lock's name, so it differs from the lock without them",
+         "remove them on all hosts at once");
+  else if (const std::string stray = key ? stray_character(*key) : ""; !stray.empty())
+    warn("the value of --key " + stray + ", which is part of it", "remove it on all hosts at once");
+  if (has_braced_variable(name))
+    warn("the name contains a variable that was not expanded", "it is taken as it stands");
+}
+
+void warn_of_lock_file(const LockRequest& request, bool is_maintenance, const Context& context) {
+  const auto named = flock_path(request.name);
+  const bool is_file = request.name.starts_with('/') && access(request.name.c_str(), F_OK) == 0;
+  if (request.key || !(named || is_file)) return;
+  const std::string files = flock_name(real_path(named.value_or(request.name)));
+  if (files == request.name || !(named || is_maintenance || is_known_to_be_held(files, context))) return;
+  context.say.tell(about(request.name, "warning: this is not the lock that 'klock flock' takes for the file",
+                         {}, "the name of that lock is " + files));
+}
+
+void warn_of_slips_in_path(const std::string& path, const Context& context) {
+  const std::string accident = path.find(" #") != path.npos ? "contains a comment" : stray_character(path);
+  if (has_braced_variable(path))
+    context.say.tell(about(path, "warning: the path contains a variable that was not expanded", {},
+                           "it is taken as it stands"));
+  if (accident.empty() || context.store->capabilities().host_only) return;
+  context.say.tell(
+      about(path, "warning: the path " + accident + ", so its lock differs from that of the plain path", {},
+            "remove it on all hosts at once"));
+}
+
+void warn_of_slips_in_options(const RunRequest& request, const Context& context) {
+  const auto warn = [&](const std::string& what, const char* hint) {
+    context.say.tell(about(request.name, "warning: " + what, {}, hint));
+  };
+  const auto check = [&](const std::string& subject, const std::string& value) {
+    if (looks_like_an_option(value))
+      warn(subject + " is '" + value + "', which looks like an option", "is a variable empty?");
+    else if (has_unexpanded_variable(value))
+      warn(subject + " '" + value + "' contains a variable that was not expanded",
+           "it is taken as it stands");
+    else if (is_in_quotes(value) && value != request.key)
+      warn("the quotes are part of " + subject, "remove them on all hosts at once");
+  };
+  if (!has_braced_variable(request.name) && has_unexpanded_variable(request.name))
+    check("the name", request.name);
+  if (request.once) check("the key of --once", *request.once);
+  if (request.once && has_date_format(*request.once))
+    warn("the key of --once '" + *request.once + "' is a format, and so never changes",
+         "use $(date +FORMAT)");
+  if (request.once && !context.settings.once_ttl.given() && names_a_month_or_quarter(*request.once))
+    warn("the mark of --once is kept for 30 days, which may be less than the period of '" + *request.once +
+             "'",
+         "give --once-ttl");
+  if (request.once && request.shell_command == "")
+    warn("the command of -c is empty, but --once will mark it as done", "is a variable empty?");
+  if (request.key) check("the value of --key", *request.key);
+  const Settings& settings = context.settings;
+  for (const auto* setting : {&settings.outcome_file, &settings.audit_file, &settings.group})
+    if (looks_like_an_option(setting->value)) check("the value of " + setting->source(), setting->value);
+  for (const auto* file : {&settings.outcome_file, &settings.audit_file})
+    if (base_name(file->value) == "-")
+      warn(file->source() + " writes to a file named '-'", "for the standard output, write /dev/stdout");
+  for (const std::string& name : request.also) {
+    check("the name of --also", name);
+    if (name.find(',') != std::string::npos)
+      warn("--also takes '" + name + "' as one name", "repeat --also for each lock");
+  }
+  if (const std::string item = item_like_a_range(request.items); !item.empty())
+    warn("--one-of takes '" + item + "' as one item", "a range has only numbers, as in 0-3");
+  const std::string& message = settings.message.value;
+  if (looks_like_an_option(message) && message.find(' ') == std::string::npos) check("the message", message);
+}
+
+}  // namespace klock

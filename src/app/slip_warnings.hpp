@@ -1,0 +1,23 @@
+// SPDX-License-Identifier: MIT
+// Warns of values in a request that are valid, but almost surely not what the user has meant. No value is
+// corrected, because other hosts may have the same slip. Slips in the order of the words are found by
+// cli/forgotten_name.hpp, and those in the URL and the prefix by load_settings().
+#pragma once
+
+#include "app/context.hpp"
+#include "app/requests.hpp"
+
+namespace klock {
+
+// `key` is the value of --key.
+void warn_of_slips_in_name(const std::string& name, const std::optional<std::string>& key,
+                           const Context& context);
+void warn_of_slips_in_options(const RunRequest& request, const Context& context);
+
+// For `run` and `acquire`, whose name may be meant as a file of `klock flock`. If the name is the path of an
+// existing file, this may ask the store, which takes 250 ms at most.
+void warn_of_lock_file(const LockRequest& request, bool is_maintenance, const Context& context);
+// For the file of `klock flock`.
+void warn_of_slips_in_path(const std::string& path, const Context& context);
+
+}  // namespace klock

@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: MIT
+#include "cli/option_warnings.hpp"
+
+#include "cli/given.hpp"
+#include "config/values/duration.hpp"
+#include "output/message.hpp"
+
+#include <algorithm>
+#include <cctype>
+#include <cstdlib>
+#include <utility>
+
+namespace klock {
+namespace {
+
+void warn(const std::string& what) {
+  Messenger(0).tell("warning: " + what);
+}
+
+// The last value wins, as with any option, but here the user probably expects all to count.
+void warn_of_repeated_options(const ParsedWords& words) {
+  for (const std::string name : {"once", "unless", "key"}) {
+    const GivenOption* const last = find_given(words, name);
+    const auto is_dropped = [&](const GivenOption& given) {
+      return given.option->name == name && given.value != last->value;
+    };
+    if (std::ranges::any_of(words.options, is_dropped))
+      warn("--" + name + " is given more than once; only its last value counts");
+  }
+}
+
+// The unit of a duration may have become an operand, as in `list --older-than 6 hours` or `-w 1h 30m`.
+void warn_of_stray_unit(const ParsedWords& words) {
+  for (const GivenOption& given : words.options) {
+    if (given.option->value.noun != "duration") continue;
+    for (const std::string& word : words.operands) {
+      // "day" and "h" are likely names, unless they follow a 1 or the command line has another stray word.
+      const bool is_unit = has_item("sec, min, hr", word) || (word.size() > 1 && word.ends_with('s')) ||
+                           (word.size() > 1 && given.value == "1") || words.has_word_before_double_dash();
+      const std::string both = given.value + " " + word;
+      const bool continues =
+          parse_duration(word) ? std::isalpha(static_cast<unsigned char>(word.back())) != 0 : is_unit;
+      if (continues && parse_duration(both))
+        return warn("'" + word + "' was taken as a name, and not as part of the duration; write " +
+                    given.written() + " '" + both + "'");
+    }
+  }
+}
+
+// These options say which lock is meant, and so have no variable. config/misplaced_settings.cpp does the same
+// for settings. Inside a hold such a variable is probably the script's own, and was meant for the outer line.
+void warn_of_unread_variables(const ParsedWords& words) {
+  constexpr std::pair<const char*, const char*> k_unread[] = {
+      {"KLOCK_KEY", "key"},      {"KLOCK_SHARED", "shared"}, {"KLOCK_SLOTS", "slots"},
+      {"KLOCK_ALSO", "also"},    {"KLOCK_ONE_OF", "one-of"}, {"KLOCK_ONCE", "once"},
+      {"KLOCK_UNLESS", "unless"}};
+  if (words.syntax->command != "run" || std::getenv("KLOCK_HELD") != nullptr) return;
+  for (const auto& [variable, option] : k_unread) {
+    const char* const value = std::getenv(variable);
+    if (value != nullptr && *value != '\0' && !has_item("0, false, no", value) && !is_given(words, option))
+      warn(std::string("klock does not read the variable '") + variable + "'; use --" + option);
+  }
+}
+
+}  // namespace
+
+void warn_of_options(const ParsedWords& words) {
+  if (is_given(words, "quiet")) return;
+  warn_of_repeated_options(words);
+  warn_of_stray_unit(words);
+  warn_of_unread_variables(words);
+}
+
+}  // namespace klock

@@ -85,8 +85,11 @@ endfunction()
 
 # These keep all processors busy, and need them.
 set(races *NeverOverlap:*.SurvivesKillsAtAnyMoment:*.ContendersTakeTurns)
-klock_cpp_tests(klock_unit_tests unit *-${races})
+# These allow a process a tenth of a second to end, which it does not get beside other tests.
+set(deadlines Deadline.StopsWithTermFirstAndIsDeadBeforeIt:Deadline.AWillingCommandGoesAtTheFirstWord)
+klock_cpp_tests(klock_unit_tests unit *-${races}:${deadlines})
 klock_test(unit.races ALONE COMMAND klock_unit_tests --gtest_brief=1 --gtest_filter=${races})
+klock_test(unit.deadlines ALONE COMMAND klock_unit_tests --gtest_brief=1 --gtest_filter=${deadlines})
 if(NOT KLOCK_SANITIZE STREQUAL "thread")
   add_subdirectory(unit/store/rules/simulation)
 endif()

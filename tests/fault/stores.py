@@ -4,9 +4,13 @@
 A fault is a method `begin_KIND()` that returns when it has begun; what it returns undoes it, and returns when all is as it
 was. One at a time befalls a store, or a host (`begin_KIND(host)`). Network faults are for `direct` and `redlock`: Sentinels
 and a Cluster tell klock the addresses of their servers themselves."""
+import atexit
 import contextlib
+import os
 import pathlib
 import resource
+import shutil
+import tempfile
 import time
 
 import plan
@@ -104,8 +108,10 @@ class Direct(Servers):
     on_hosts = ("fade", "cut", "blackhole", "delay", "lose_answers", "lose_scripts")
 
     def __init__(self, directory):
-        place = pathlib.Path(directory, "server")
-        place.mkdir()
+        # The server's files are in memory. On a disk, a build beside the test can stall an fsync for half a second, which would
+        # be a fault that the journal does not know.
+        place = pathlib.Path(tempfile.mkdtemp(prefix="klock-fault-", dir="/dev/shm" if os.access("/dev/shm", os.W_OK) else directory))
+        atexit.register(shutil.rmtree, place, ignore_errors=True)
         self._server = RedisServer(place, *DURABLE)
         self.servers = (self._server,)
         self._proxies = HostProxies(self._server.port)

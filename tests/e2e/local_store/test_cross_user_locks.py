@@ -367,11 +367,12 @@ def test_a_file_that_is_skipped_for_want_of_home_is_named(host):
     without_home = ["env", "-u", "HOME", "klock", "run", "n", "true"]
     shell(host.root, "mkdir -m 700 root")
     with_roots_home = ["env", "HOME=/var/lib/work/root", "klock", "run", "n", "true"]
-    for words in without_home, with_roots_home:
+    elsewhere = [["env", setting, "klock", "run", "n", "true"] for setting in ("HOME=/", "XDG_CONFIG_HOME=/nonexistent")]
+    for words in without_home, with_roots_home, *elsewhere:
         quiet = host.nobody.start_program(*words)
         assert (quiet.wait(), quiet.err) == (0, "")
     shell(host.root, "mkdir -p .config/klock; touch .config/klock/klock.toml")
-    for words in without_home, with_roots_home:
+    for words in without_home, with_roots_home, *elsewhere:
         told = host.nobody.start_program(*words)
         assert told.wait() == 0 and "/var/lib/work/.config/klock/klock.toml is not read" in told.err
 

@@ -1,11 +1,13 @@
 # SPDX-License-Identifier: MIT
 """Looks at processes through /proc, and waits for things with a deadline."""
 import os
+import re
 import signal
 import time
 from typing import NamedTuple
 
 SLOW = float(os.environ.get("KLOCK_TEST_SLOW", "1"))
+KERNEL = tuple(map(int, re.findall(r"\d+", os.uname().release)[:2]))
 
 
 def wait_until(condition, timeout=5.0, what="the condition", pause=0.005):

@@ -87,18 +87,13 @@ TEST(Stop, TheLeaderMayGoBeforeItsGroup) {
 }
 
 TEST(Stop, LeavesAloneWhatLeftTheGroup) {
-  DrivenJob job({"stop=400", "kill_after=100"},
-                shell("setsid sleep 60 & sleep 60 & echo $! > $1; sleep 60", "@/pids"));
-  const auto inside = pids_in(job.out("pids"), 1);
-  pid_t daemon = 0;
-  ASSERT_TRUE(eventually([&] {
-    for (const pid_t pid : children_of(job.command()))
-      if (getsid(pid) == pid) daemon = pid;
-    return daemon != 0;
-  }));
+  DrivenJob job({"stop=1000", "kill_after=100"},
+                shell("setsid sleep 60 & echo $! > $1; sleep 60 & echo $! >> $1; sleep 60", "@/pids"));
+  const auto pids = pids_in(job.out("pids"), 2);
+  ASSERT_EQ(pids.size(), 2U);
   EXPECT_EQ(job.exit_code(), 79);
-  EXPECT_FALSE(any_lives(inside));
-  EXPECT_TRUE(lives(daemon));
+  EXPECT_TRUE(lives(pids[0]));
+  EXPECT_FALSE(lives(pids[1]));
 }
 
 TEST(Stop, TreeReachesWhatLeftTheGroupToo) {

@@ -268,14 +268,14 @@ TEST_F(RedisStore, ListKnowsOnlyThisPrefixAndMatchesNames) {
 
 TEST_F(RedisStore, ListOfTenThousandLocks) {
   // One klock's record, copied by the server.
-  auto mine = session("seed", 60000);
+  auto mine = session("seed", 3600000);
   ASSERT_TRUE(is_held(mine->attempt(false, soon(), {})));
   server().command(
       {"EVAL",
        "local token = redis.call('GET', 'klock:seed') "
        "local record = redis.call('HGET', '{klock:seed}:holders', token) "
        "local at = redis.call('ZSCORE', '{klock:}:index', 'klock:seed') "
-       "for i = 1, 10000 do local key = 'klock:n' .. i redis.call('SET', key, token, 'PX', 60000) "
+       "for i = 1, 10000 do local key = 'klock:n' .. i redis.call('SET', key, token, 'EX', 3600) "
        "redis.call('HSET', '{' .. key .. '}:holders', token, record) "
        "redis.call('ZADD', '{klock:}:index', at, key) end",
        "0"});

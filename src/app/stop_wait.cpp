@@ -139,9 +139,10 @@ class StopWait {
     const bool is_released = end != nullptr
                                  ? end->kind == EventKind::released || end->kind == EventKind::forced
                                  : !hold.may_have_expired;
-    if (is_released || provably_dead(holder.who, stop_.lock.name, holder.id))
-      return stop_.tell(holder, "the hold has ended", {});
+    // The death of a script's shell proves nothing if its keeper has reported that it may have missed steps.
     const bool is_lost = end != nullptr && end->kind == EventKind::lost;
+    if (is_released || (!is_lost && provably_dead(holder.who, stop_.lock.name, holder.id)))
+      return stop_.tell(holder, "the hold has ended", {});
     stop_.tell(holder,
                (is_lost ? "its holder has lost the lock (" + escape_text(end->reason) + ")"
                         : "its lease ran out without an answer from its holder") +

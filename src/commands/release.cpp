@@ -29,8 +29,8 @@ bool await_keeper(const ProcessHandle& keeper, const Settings& settings) {
 bool has_foreground_sibling() {
   const auto shell = is_our_proc() ? facts_of(getppid()) : std::nullopt;
   return shell && is_shell(*shell) && !is_interactive_shell(*shell) &&
-         std::ranges::any_of(child_processes(*shell), [](const ProcessFacts& child) {
-           return child.pid != getpid() && child.state != 'Z' && !looks_like_background(child);
+         std::ranges::any_of(child_processes(*shell), [&](const ProcessFacts& child) {
+           return child.pid != getpid() && child.state != 'Z' && !is_background_job(child, *shell);
          });
 }
 

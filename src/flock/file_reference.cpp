@@ -14,15 +14,26 @@ bool is_same_inode(const struct stat& a, const struct stat& b) {
   return a.st_dev == b.st_dev && a.st_ino == b.st_ino;
 }
 
+// The device of the nearest directory above `path` that exists.
+dev_t device_above(std::string path) {
+  struct stat info {};
+  do {
+    path.resize(path.find('/') == path.npos ? 0 : path.rfind('/'));
+  } while (stat((path + "/").c_str(), &info) != 0 && !path.empty());
+  return info.st_dev;
+}
+
 }  // namespace
 
 FileReference::FileReference(const std::string& link, std::string path) : path_(std::move(path)) {
   stat(link.c_str(), &identity_);
+  const bool has_name = !current_path().empty();
+  directory_device_ = has_name ? device_above(path_) : identity_.st_dev;
   // Keep the file open if its path and inode number cannot identify it: the path leads elsewhere already, or
   // the file is on overlayfs, which may change the inode number at the first write.
   struct statfs system {};
-  if (statfs(link.c_str(), &system) != 0 || system.f_type == OVERLAYFS_SUPER_MAGIC || current_path().empty())
-    file_.reset(open(link.c_str(), O_PATH | O_CLOEXEC));
+  if (statfs(link.c_str(), &system) != 0 || system.f_type == OVERLAYFS_SUPER_MAGIC || !has_name)
+    file_.reset(::open(link.c_str(), O_PATH | O_CLOEXEC));
 }
 
 std::string FileReference::current_path() const {
@@ -31,11 +42,22 @@ std::string FileReference::current_path() const {
   return stat(path_.c_str(), &named) == 0 && is_same_inode(named, identity_) ? path_ : "";
 }
 
+Fd FileReference::open(int flags) const {
+  Fd opened(::open(current_path().c_str(), flags));
+  // The name may have passed to another file since current_path() has looked.
+  struct stat info {};
+  return file_ || (fstat(opened.get(), &info) == 0 && is_same_inode(info, identity_)) ? std::move(opened)
+                                                                                      : Fd();
+}
+
 bool FileReference::has_lost_name() const {
-  struct stat named {};
-  if (stat(path_.c_str(), &named) != 0) return errno == ENOENT;
   struct stat locked = identity_;
-  return (!file_ || fstat(file_.get(), &locked) == 0) && locked.st_ino != 0 && !is_same_inode(named, locked);
+  if (file_ && fstat(file_.get(), &locked) != 0) return false;
+  struct stat named {};
+  const bool is_gone = stat(path_.c_str(), &named) != 0 ? errno == ENOENT
+                                                        : locked.st_ino != 0 && !is_same_inode(named, locked);
+  // A mount or an unmount in our namespace hides the name from us, but not from others.
+  return is_gone && ((file_ && locked.st_nlink == 0) || device_above(path_) == directory_device_);
 }
 
 }  // namespace klock

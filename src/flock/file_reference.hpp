@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// Remembers which file is locked, if possible without keeping it open, so that its file system can be
+// Remembers a file, if possible without keeping it open, so that its file system can be
 // unmounted as soon as the script has closed the file. Nothing here blocks, unless the file system hangs.
 #pragma once
 
@@ -19,13 +19,16 @@ class FileReference {
   // Returns a path that leads to the file now. The result is empty if the file was removed or renamed, unless
   // this object has had to keep the file open.
   std::string current_path() const;
+  // Opens the file with these flags of open(2). The result is invalid if the file is out of reach.
+  Fd open(int flags) const;
   // Whether the file's real name is gone, or leads to another file by now. False if that cannot be told.
   bool has_lost_name() const;
 
  private:
   const std::string path_;
   struct stat identity_ {};
-  Fd file_;  // open only if the name and the inode number cannot identify the file
+  dev_t directory_device_ = 0;  // on overlayfs it may differ from the file's
+  Fd file_;                     // open only if the name and the inode number cannot identify the file
 };
 
 }  // namespace klock

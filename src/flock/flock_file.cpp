@@ -143,7 +143,7 @@ void FlockFile::unlock() const {
 }
 
 // We tag the old descriptor, close our copy, and check whether the tag is still there.
-bool FlockFile::reopen_and_check_for_copies(bool shared) {
+bool FlockFile::reopen_and_check_for_copies() {
   struct stat info {};
   // Opening a device or a FIFO has effects of its own.
   if (fstat(fd(), &info) != 0 || !(S_ISREG(info.st_mode) || S_ISDIR(info.st_mode))) return false;
@@ -152,7 +152,7 @@ bool FlockFile::reopen_and_check_for_copies(bool shared) {
   const auto tag = tag_description(fd(), "copies");
   opened_ = std::move(again);
   if (tag && is_tag_absent(fd(), *tag)) return false;
-  return LockProbe(proc_path()).is_locked(shared) != false;
+  return LockProbe(proc_path()).is_locked(true) != false;
 }
 
 void FlockFile::hide_from_command() const {

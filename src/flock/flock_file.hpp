@@ -33,7 +33,7 @@ class FlockFile {
   // of the old one. If the kernel does not tell, returns true unless the file is free. Does not block. The
   // old descriptor is not replaced if the file is a device or a FIFO (returns false), or cannot be reopened
   // (returns true).
-  bool reopen_and_check_for_copies(bool shared);
+  bool reopen_and_check_for_copies();
   void hide_from_command() const;
 
   int fd() const { return is_inherited() ? inherited_ : opened_.get(); }

@@ -24,20 +24,24 @@ bool still_uses(const FileLockUser& user, const FileLock& lock) {
 }
 
 // The kernel hands out /proc/locks page by page, and skips a line if another lock ends between two pages. So
-// one reading without our lock proves nothing, and we read up to `readings` times.
-std::vector<FileLock> listed_holders(const FileLock& lock, int readings = 3) {
+// one reading without our lock proves nothing, and we read up to `readings` times. Returns nullopt if the
+// list cannot be read, as when the host has run out of descriptors.
+std::optional<std::vector<FileLock>> listed_holders(const FileLock& lock, int readings = 3) {
   std::vector<FileLock> holders;
   for (int reading = 0;
-       reading < readings && std::find(holders.begin(), holders.end(), lock) == holders.end(); ++reading)
-    for (FileLock& seen : locks_on(lock.file))
+       reading < readings && std::find(holders.begin(), holders.end(), lock) == holders.end(); ++reading) {
+    auto listed = locks_on(lock.file);
+    if (!listed) return std::nullopt;
+    for (FileLock& seen : *listed)
       if (!seen.waits) holders.push_back(std::move(seen));
+  }
   return holders;
 }
 
-bool is_in_list(const FileLock& lock) {
+bool may_be_in_list(const FileLock& lock) {
   constexpr int k_readings = 10;
-  const std::vector<FileLock> holders = listed_holders(lock, k_readings);
-  return std::find(holders.begin(), holders.end(), lock) != holders.end();
+  const auto holders = listed_holders(lock, k_readings);
+  return !holders || std::find(holders->begin(), holders->end(), lock) != holders->end();
 }
 
 // A hardened service has no /proc/locks, or another file in its place.
@@ -50,7 +54,7 @@ bool has_lock_list() {
 }  // namespace
 
 LockWatch::LockWatch(const std::string& link, const std::string& path, const FileLockUser& likely_user,
-                     const TiedHold& hold)
+                     const TiedHold& hold, std::optional<LockProbe> early_probe)
     : lock_(likely_user.lock),
       user_(likely_user),
       file_(link, path),
@@ -59,8 +63,12 @@ LockWatch::LockWatch(const std::string& link, const std::string& path, const Fil
   // Without inotify, the periodic checks have to suffice.
   if (inotify_add_watch(closes_.get(), link.c_str(), IN_CLOSE) < 0) closes_.reset();
   trusts_list_ = has_lock_list() && (lock_.locker == pid_in_proc() || is_initial_pid_namespace());
+  // Without the list only the probe can tell, and the file may be out of reach by the time that we need it.
+  if (!trusts_list_)
+    probe_ = early_probe && early_probe->is_possible() ? *std::move(early_probe) : LockProbe(link);
   // Other readers may keep the file locked for ever, so the probe is not enough to see the end of a reader.
-  if (lock_.shared && !trusts_list_) own_tag_ = tag_description(user_.fd, hold.place);
+  if (lock_.shared && !trusts_list_ && is_same_lock(lock_, lock_of_descriptor(0, user_.fd)))
+    own_tag_ = tag_description(user_.fd, hold.place);
   if (still_uses(user_, lock_))
     if (auto process = ProcessHandle::open(user_.pid)) first_user_.emplace(*std::move(process));
 }
@@ -91,11 +99,11 @@ LockWatch::Seen LockWatch::check_if_due() {
 LockWatch::Seen LockWatch::check() {
   if (const Instant now = BootClock::now(); still_uses(user_, lock_)) {
     user_seen_at_ = now;
-    probe_.reset();
+    if (trusts_list_) probe_.reset();
     return Seen::held;
   }
   // The probe stays open between checks, because each close would wake all keepers of the file.
-  if (!probe_) probe_.emplace(file_.current_path());
+  if (!probe_ || !probe_->is_possible()) probe_.emplace(file_.current_path());
   const Seen seen = check_without_user();
   if (seen == Seen::ended) probe_.reset();
   return seen;
@@ -107,7 +115,7 @@ LockWatch::Seen LockWatch::check_without_user() {
   const Seen seen = check_in_proc();
   if (seen != Seen::locked_unseen) return seen;
   if (tags_show_end()) return Seen::ended;
-  if (trusts_list_ && (lock_.shared || !is_locked)) return is_in_list(lock_) ? Seen::held : Seen::ended;
+  if (trusts_list_ && (lock_.shared || !is_locked)) return may_be_in_list(lock_) ? Seen::held : Seen::ended;
   if (is_locked) return seen;
   // If neither the probe nor the list can tell whether the file is locked, the lock counts as held only while
   // a hidden process lives that may have the descriptor.
@@ -143,15 +151,16 @@ bool LockWatch::has_hidden_heir() const {
 // Called when the file is locked, or the probe cannot tell. Finds out from /proc whether the watched lock is
 // still held, or has ended and perhaps been followed by another.
 LockWatch::Seen LockWatch::check_in_proc() {
-  std::vector<FileLock> holders = listed_holders(lock_);
+  std::vector<FileLock> holders = listed_holders(lock_).value_or(std::vector<FileLock>());
   const bool is_listed = std::find(holders.begin(), holders.end(), lock_) != holders.end();
   if (is_listed && !may_find_user_) return Seen::held;
   // A lock that is missing from /proc/locks has ended, except in a container: there the list leaves out a
   // lock once the process that took it has ended.
   if (!is_listed && !holders.empty() && (lock_.locker == pid_in_proc() || is_initial_pid_namespace()))
     return Seen::ended;
-  for (int search = 0; search < 2; ++search)  // twice, as a forking daemon may escape one search
-    for (FileLockUser& user : users_of(lock_.file)) {
+  // A forking daemon may escape one search, so the second one reads the low descriptors again.
+  for (const Descriptors which : {Descriptors::low, Descriptors::all})
+    for (FileLockUser& user : users_of(lock_.file, which)) {
       if (is_same_lock(lock_, user.lock)) {
         user_ = std::move(user);
         user_seen_at_ = BootClock::now();
@@ -172,9 +181,9 @@ bool LockWatch::is_ended_by(const FileLock& other) const {
   return other.is_on_file_of(lock_) && !is_same_lock(lock_, other) && !(other.shared && lock_.shared);
 }
 
-std::vector<FileLockUser> users_of(const FileLock& lock) {
+std::vector<FileLockUser> users_of(const FileLock& lock, Descriptors which) {
   std::vector<FileLockUser> users;
-  for (FileLockUser& user : users_of(lock.file))
+  for (FileLockUser& user : users_of(lock.file, which))
     if (is_same_lock(lock, user.lock) && (users.empty() || users.back().pid != user.pid))
       users.push_back(std::move(user));
   return users;

@@ -32,9 +32,10 @@ class LockWatch {
 
   // `link` is a path that leads to the file, and `path` is the file's real name. `likely_user` is a process
   // that has the lock and probably keeps it; if its pid is 0, the watch searches for such a process.
-  // Precondition: this process too has the lock, at the descriptor `likely_user.fd`.
+  // If this process too has the lock, it is at the descriptor `likely_user.fd`. `early_probe` was opened
+  // before the work could change the file's owner or mode.
   LockWatch(const std::string& link, const std::string& path, const FileLockUser& likely_user,
-            const TiedHold& hold);
+            const TiedHold& hold, std::optional<LockProbe> early_probe);
 
   // Call check_if_due() when fd() is readable, or when the time next_check() has come.
   int fd() const { return closes_.get(); }
@@ -49,6 +50,9 @@ class LockWatch {
   // Returns the process user() if it still lives but /proc now hides its descriptors, as after it has
   // executed a set-user-ID program.
   std::optional<ProcessFacts> hidden_user() const;
+
+  // Whether the end of the lock can only be guessed once its visible users have gone.
+  bool has_to_guess() const { return !trusts_list_ && !(probe_ && probe_->is_possible()); }
 
   const FileReference& file() const { return file_; }
   const FileLock& lock() const { return lock_; }
@@ -74,7 +78,7 @@ class LockWatch {
   const ByteRange successor_tag_;
   std::optional<ByteRange> own_tag_;         // on the description that has the lock
   std::optional<ProcessHandle> first_user_;  // `likely_user`, watched even if /proc hides it later
-  std::optional<LockProbe> probe_;           // open only while /proc shows no user of the lock
+  std::optional<LockProbe> probe_;           // with `trusts_list_`, open only while /proc shows no user
   Fd closes_;                                // inotify: reports when a descriptor of the file is closed
   Backoff pauses_{std::chrono::milliseconds(4), std::chrono::milliseconds(500)};
   Instant next_check_{};
@@ -82,6 +86,6 @@ class LockWatch {
 
 // The processes besides this one that have a descriptor with `lock`, as far as we may see them. Each process
 // is listed once. Reads all of /proc.
-std::vector<FileLockUser> users_of(const FileLock& lock);
+std::vector<FileLockUser> users_of(const FileLock& lock, Descriptors which);
 
 }  // namespace klock

@@ -15,15 +15,6 @@
 namespace klock {
 namespace {
 
-// Returns the context switch counts of a sleeping process, or "" if it is not asleep. The counts stay the
-// same as long as the process sleeps.
-std::string activity_of(const ProcessFacts& process) {
-  const std::string status = read_small_file(process.path("status"), 16384);
-  const std::size_t counts = status.find("\nvoluntary_ctxt_switches");
-  if (counts == std::string::npos || status.find("\nState:\tS") == std::string::npos) return {};
-  return status.substr(counts);
-}
-
 // Whether the process has a handler for a signal by which programs are told to do something, such as unlock.
 bool awaits_a_signal(const ProcessFacts& process) {
   constexpr std::string_view k_field = "\nSigCgt:";
@@ -70,7 +61,7 @@ bool outlasts_us(const FileLock& lock) {
   for (const ProcessFacts& caller : callers)
     if (!only_waits_for(caller, std::exchange(child, caller.pid))) return false;
   // A process that has the descriptor and is not one of our callers might unlock the file.
-  const std::vector<FileLockUser> users = users_of(lock);
+  const std::vector<FileLockUser> users = users_of(lock, Descriptors::all);
   const auto is_caller = [&](const FileLockUser& user) {
     return std::any_of(callers.begin(), callers.end(), [&](auto& caller) { return caller.pid == user.pid; });
   };

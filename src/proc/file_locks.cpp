@@ -3,6 +3,7 @@
 
 #include "proc/mounts.hpp"
 #include "proc/procfs.hpp"
+#include "util/fd.hpp"
 #include "util/small_file.hpp"
 #include "util/text/number.hpp"
 #include "util/text/split.hpp"
@@ -20,6 +21,17 @@ namespace klock {
 namespace {
 
 constexpr std::size_t k_largest_listing = std::size_t{64} << 20;
+constexpr int k_low_descriptors = 1024;
+
+// A `pid` of 0 is this process.
+std::string descriptor_path(pid_t pid, const char* directory, int fd) {
+  const std::string file = directory + ("/" + std::to_string(fd));
+  return pid == 0 ? "/proc/self/" + file : in_proc(pid, file);
+}
+
+std::string descriptor_info(pid_t pid, int fd) {
+  return read_small_file(descriptor_path(pid, "fdinfo", fd), k_largest_listing);
+}
 
 }  // namespace
 
@@ -51,26 +63,23 @@ dev_t device_of(const std::string& path) {
   return makedev(info.stx_dev_major, info.stx_dev_minor);
 }
 
-std::vector<FileLock> locks_on(const std::string& file) {
-  if (file.empty()) return {};
-  std::vector<FileLock> locks = parse_file_locks(read_small_file("/proc/locks", k_largest_listing));
+std::optional<std::vector<FileLock>> locks_on(const std::string& file) {
+  const Fd list(file.empty() ? -1 : open("/proc/locks", O_RDONLY | O_CLOEXEC));
+  if (!list) return std::nullopt;
+  std::vector<FileLock> locks = parse_file_locks(read_all(list.get(), k_largest_listing));
   std::erase_if(locks, [&](const FileLock& lock) { return lock.file != file; });
   return locks;
 }
 
 std::optional<FileLock> lock_of_descriptor(pid_t pid, int fd) {
-  const std::string process = "/proc/" + (pid == 0 ? "self" : std::to_string(pid));
-  const std::string number = std::to_string(fd);
-  std::vector<FileLock> locks =
-      parse_file_locks(read_small_file(process + "/fdinfo/" + number, k_largest_listing));
+  std::vector<FileLock> locks = parse_file_locks(descriptor_info(pid, fd));
   if (locks.empty()) return std::nullopt;
-  locks.front().device = device_of(process + "/fd/" + number);
+  locks.front().device = device_of(descriptor_path(pid, "fd", fd));
   return std::move(locks.front());
 }
 
 bool is_unlocked_with_byte(const FileLockUser& user, off_t byte) {
-  const std::string path = "/proc/" + std::to_string(user.pid) + "/fdinfo/" + std::to_string(user.fd);
-  const std::string text = read_small_file(path, k_largest_listing);
+  const std::string text = user.pid != 0 ? descriptor_info(user.pid, user.fd) : "";
   return text.find(" " + std::to_string(byte) + " ") != std::string::npos && parse_file_locks(text).empty();
 }
 
@@ -84,15 +93,16 @@ std::vector<FileLock> locks_of_process(pid_t pid) {
   return locks;
 }
 
-std::vector<FileLockUser> users_of(const std::string& file, pid_t pid) {
+std::vector<FileLockUser> users_of(const std::string& file, pid_t pid, Descriptors which) {
   const auto inode = number_after<ino_t>(file, ":");
   std::vector<FileLockUser> users;
   any_descriptor(pid, [&](const std::string& link) {
+    const int fd = number_after<int>(link, "/");
+    if (which == Descriptors::low && fd >= k_low_descriptors) return true;  // /proc lists them in order
     // Use only cached attributes: the descriptor may be for a file on a network server that is down.
     struct statx info {};
     if (statx(AT_FDCWD, link.c_str(), AT_STATX_DONT_SYNC, STATX_INO, &info) == 0 && info.stx_ino != inode)
       return false;
-    const int fd = number_after<int>(link, "/");
     if (auto lock = lock_of_descriptor(pid, fd); lock && lock->file == file)
       users.push_back({pid, fd, *std::move(lock)});
     return false;
@@ -100,12 +110,13 @@ std::vector<FileLockUser> users_of(const std::string& file, pid_t pid) {
   return users;
 }
 
-std::vector<FileLockUser> users_of(const std::string& file) {
+std::vector<FileLockUser> users_of(const std::string& file, Descriptors which) {
   std::vector<FileLockUser> users;
   if (file.empty() || !is_our_proc()) return users;
   for (const pid_t pid : all_processes())
     if (pid != getpid())
-      for (FileLockUser& user : users_of(file, pid)) users.push_back(std::move(user));
+      for (FileLockUser& user : users_of(file, living_thread_of(pid), which))
+        users.push_back(std::move(user));
   return users;
 }
 

@@ -52,8 +52,9 @@ dev_t device_of(const std::string& path);
 
 // The holders and waiters of `file` (a file_identity()), from /proc/locks. Blocks for up to some 20 ms. The
 // list may be incomplete: inside a container the kernel leaves out a lock whose locker has ended or is
-// outside the container. Anywhere, a lock may be missed if the list changes while it is read.
-std::vector<FileLock> locks_on(const std::string& file);
+// outside the container. Anywhere, a lock may be missed if the list changes while it is read. Returns nullopt
+// if the list cannot be opened.
+std::optional<std::vector<FileLock>> locks_on(const std::string& file);
 
 // The lock that descriptor `fd` of process `pid` holds; `pid` 0 means this process. Returns nullopt if there
 // is no lock, or we may not inspect the process. Takes microseconds.
@@ -65,10 +66,14 @@ bool is_unlocked_with_byte(const FileLockUser& user, off_t byte);
 // All locks that the descriptors of one process hold; empty if we may not inspect the process.
 std::vector<FileLock> locks_of_process(pid_t pid);
 
+// Which descriptors of each process a search reads. A server may have a hundred thousand, which take a second
+// to read, whereas a lock file nearly always has one of the `low` ones, below 1024.
+enum class Descriptors { low, all };
+
 // The descriptors of one process that hold a lock on `file`; empty if we may not inspect the process.
-std::vector<FileLockUser> users_of(const std::string& file, pid_t pid);
+std::vector<FileLockUser> users_of(const std::string& file, pid_t pid, Descriptors which = Descriptors::all);
 // The descriptors that hold a lock on `file`, in all processes that we may inspect except this one. Reads all
 // of /proc. Empty if /proc belongs to another pid namespace.
-std::vector<FileLockUser> users_of(const std::string& file);
+std::vector<FileLockUser> users_of(const std::string& file, Descriptors which = Descriptors::all);
 
 }  // namespace klock

@@ -22,6 +22,7 @@ extern "C" {  // the header of glibc 2.36 lacks this wrapper (bug 29655)
 namespace klock {
 namespace {
 
+constexpr int k_time_to_reap_ms = 50;
 constexpr Duration k_poll_without_pidfd = std::chrono::milliseconds(100);
 
 // The argument of the ioctl PIDFD_GET_INFO, which is newer than Debian 12's headers.
@@ -77,8 +78,19 @@ bool ProcessHandle::has_ended() const {
 int ProcessHandle::wait_status() const {
   const auto zombie = is_our_proc() ? facts_of(pid_) : std::nullopt;
   PidfdInfo info;
-  if (has_pidfd_ && ioctl(fd_.get(), k_pidfd_get_info, &info) == 0 && (info.mask & PidfdInfo::k_exit) != 0)
-    return info.exit_code;
+  const auto ask = [&] {
+    info = {};
+    return has_pidfd_ && ioctl(fd_.get(), k_pidfd_get_info, &info) == 0;
+  };
+  const auto has_status = [&] { return (info.mask & PidfdInfo::k_exit) != 0; };
+  bool is_answered = ask();
+  if (is_answered && !has_status() && !zombie && has_ended()) {
+    // /proc does not show the zombie, so give its parent a moment to reap it, which hangs up the pidfd.
+    pollfd reaped{fd_.get(), 0, 0};
+    poll(&reaped, 1, k_time_to_reap_ms);
+    is_answered = ask();
+  }
+  if (is_answered && has_status()) return info.exit_code;
   return zombie ? zombie->wait_status : 0;
 }
 

@@ -2,6 +2,7 @@
 #include "proc/process_kind.hpp"
 
 #include "proc/procfs.hpp"
+#include "util/files/base_name.hpp"
 #include "util/small_file.hpp"
 
 #include <sys/stat.h>
@@ -54,7 +55,7 @@ bool is_shell(const ProcessFacts& process) {
   // Go by argv[0], because the process name may be that of a script.
   const std::vector<std::string> words = program_words(process);
   if (words.empty()) return false;
-  std::string_view program = std::string_view(words[0]).substr(words[0].rfind('/') + 1);
+  std::string_view program = base_name(words[0]);
   if (program.starts_with('-')) program.remove_prefix(1);              // a login shell
   program = program.substr(0, program.find_first_of("-.0123456789"));  // ksh93, bash-static
   return is_any_of(program, {"sh", "ash", "dash", "bash", "rbash", "zsh", "ksh", "mksh", "lksh", "oksh",
@@ -73,6 +74,10 @@ bool looks_like_background(const ProcessFacts& process) {
   return process.ignores(SIGINT) && process.ignores(SIGQUIT);
 }
 
+bool is_background_job(const ProcessFacts& child, const ProcessFacts& shell) {
+  return looks_like_background(child) && !looks_like_background(shell);
+}
+
 bool is_klock(const ProcessFacts& process) {
   const auto self = facts_of(getpid());
   return is_any_of(process.name, {"klock", "flock"}) || (self && self->name == process.name);
@@ -82,6 +87,13 @@ bool waits_for_a_child(const ProcessFacts& process) {
   const std::string place = read_small_file(process.path("wchan"), 64);
   return process.threads == 1 &&
          (place.starts_with("do_wait") || (place.starts_with("sigsuspend") && is_shell(process)));
+}
+
+std::string activity_of(const ProcessFacts& process) {
+  const std::string status = read_small_file(process.path("status"), 16384);
+  const std::size_t counts = status.find("\nvoluntary_ctxt_switches");
+  if (counts == std::string::npos || status.find("\nState:\tS") == std::string::npos) return {};
+  return status.substr(counts);
 }
 
 bool captures_output_of(const ProcessFacts& shell, const ProcessFacts& child) {
@@ -109,7 +121,8 @@ bool only_acquires(const ProcessFacts& process) {
 }
 
 bool is_init(const ProcessFacts& process) {
-  return is_any_of(process.name, {"init", "systemd", "tini", "dumb-init", "docker-init", "catatonit"});
+  return is_any_of(process.name,
+                   {"init", "systemd", "tini", "dumb-init", "docker-init", "catatonit", "slurmstepd"});
 }
 
 bool is_ssh_server(const ProcessFacts& process) {

@@ -16,6 +16,9 @@ bool is_interactive_shell(const ProcessFacts& process);
 // Whether the process ignores INT and QUIT, as does a command that a script has started with `&`. A shell
 // with job control does not make its background jobs ignore them, so those are not recognised.
 bool looks_like_background(const ProcessFacts& process);
+// Whether `shell` is known to have started `child` with `&`. If the shell itself was started that way, all
+// its children ignore those signals, and the result is false.
+bool is_background_job(const ProcessFacts& child, const ProcessFacts& shell);
 
 // Whether the process is named "klock" or "flock", or has the same name as our own process. A "flock" may be
 // a link to klock, or the real flock(1).
@@ -24,6 +27,10 @@ bool is_klock(const ProcessFacts& process);
 // Whether the process has only one thread, and that thread sleeps in wait(2) or the like. For a shell,
 // sigsuspend(2) counts too, as some shells wait for their children with it. False if /proc does not tell.
 bool waits_for_a_child(const ProcessFacts& process);
+
+// Returns the context switch counts of a sleeping process, or "" if it is not asleep. The counts stay the
+// same as long as the process sleeps.
+std::string activity_of(const ProcessFacts& process);
 
 // Guesses whether `shell` waits for all the output of `child`, as in `out=$(step)`: the shell sleeps on some
 // pipe, and has the pipe of the child's stdout open, but not as its own stdin or stdout. False if /proc does

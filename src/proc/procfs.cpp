@@ -95,6 +95,15 @@ std::vector<pid_t> ProcessTree::children_of(pid_t parent) {
   return found;
 }
 
+pid_t living_thread_of(pid_t pid) {
+  char first = 0;
+  if (readlink(in_proc(pid, "cwd").c_str(), &first, 1) >= 0 || errno != ENOENT) return pid;
+  const Directory threads = open_directory(in_proc(pid, "task"));
+  while (const dirent* entry = threads ? readdir(threads.get()) : nullptr)
+    if (const auto thread = leading_number<pid_t>(entry->d_name); thread != 0 && thread != pid) return thread;
+  return pid;
+}
+
 bool any_descriptor(pid_t pid, const std::function<bool(const std::string& path)>& matches) {
   const std::string path = "/proc/" + std::to_string(pid) + "/fd/";
   const Directory listing = open_directory(path);
@@ -104,8 +113,9 @@ bool any_descriptor(pid_t pid, const std::function<bool(const std::string& path)
   return false;
 }
 
-bool shares_cgroup(pid_t pid) {
-  return read_small_file(in_proc(pid, "cgroup"), 4096) == read_small_file("/proc/self/cgroup", 4096);
+bool may_share_cgroup(pid_t pid) {
+  const std::string its = read_small_file(in_proc(pid, "cgroup"), 4096);
+  return its.empty() || its == read_small_file("/proc/self/cgroup", 4096);
 }
 
 ino_t pipe_at(const std::string& path) {

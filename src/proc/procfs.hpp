@@ -55,12 +55,16 @@ class ProcessTree {
   std::map<pid_t, std::vector<pid_t>> by_parent_;
 };
 
+// Returns `pid`, or the id of another thread if the process's main thread has ended. /proc then shows the
+// descriptors only under that id, and kill(2) accepts it too.
+pid_t living_thread_of(pid_t pid);
+
 // Calls `matches` with the path of each entry of /proc/PID/fd, "." and ".." included, and returns true at the
 // first match. False if nothing matches, or if we may not inspect the process.
 bool any_descriptor(pid_t pid, const std::function<bool(const std::string& path)>& matches);
 
-// Whether process `pid` is in the same control groups as we are.
-bool shares_cgroup(pid_t pid);
+// Whether process `pid` is in the same control groups as we are, or /proc does not tell.
+bool may_share_cgroup(pid_t pid);
 
 // The inode of the pipe that `path` leads to, such as /proc/PID/fd/1; 0 if it leads to no pipe.
 ino_t pipe_at(const std::string& path);

@@ -65,6 +65,7 @@ struct CommandState {
   pid_t command_ = 0;
   bool command_dead_ = false;
   int status_ = 0;
+  Leftover leftover_ = Leftover::none;
   StopCause cause_ = StopCause::none;
   bool asked_to_end_ = false;  // the command's processes were sent a HUP, INT, QUIT or TERM
   Instant kill_at_ = k_never;
@@ -179,7 +180,8 @@ void Guard::set_up() {
 }
 
 std::vector<int> Guard::own_descriptors() const {
-  std::vector<int> kept{socket_.get(), signals_.get(), timer_.get(), stderr_.get(), options_.kept_fd};
+  std::vector<int> kept{socket_.get(), signals_.get(), timer_.get(), stderr_.get()};
+  kept.insert(kept.end(), options_.kept_fds.begin(), options_.kept_fds.end());
   for (const Fd& hold : holds_) kept.push_back(hold.get());
   return kept;
 }
@@ -382,7 +384,8 @@ void Guard::on_child(const siginfo_t& info) {
   status_ = wait_status(info);
   command_dead_ = true;
   end_interrupted_steps();
-  shared_.forked_by_setsid = own_group_ && !options_.tree && has_living_child() && is_setsid(command_);
+  if (own_group_ && !options_.tree && has_living_child() && is_setsid(command_))
+    leftover_ = Leftover::forked_by_setsid;
   if (keep_leader_) return;
   reap(command_);
   group_.forget_command();
@@ -461,6 +464,10 @@ void Guard::finish_when_all_dead(Instant now) {
 void Guard::finish() {
   if (keep_leader_) reap(command_);
   if (!socket_) leave();
+  if (const Instant deadline = shared_.deadline(); cause_ != StopCause::none && options_.on_stopped)
+    options_.on_stopped(deadline == k_never ? k_never : deadline - margin());
+  if ((cause_ != StopCause::none || asked_to_end_) && has_living_child() && !is_our_proc())
+    leftover_ = Leftover::unseen;
   if (!at_check_) holds_.clear();
   report(ReportKind::ended, status_);
   if (!std::exchange(at_check_, false)) _exit(0);
@@ -468,7 +475,7 @@ void Guard::finish() {
 }
 
 void Guard::report(ReportKind kind, int value, SignalDenied refusal) const {
-  const Report packet{kind, value, static_cast<std::int32_t>(cause_), refusal};
+  const Report packet{kind, value, static_cast<std::int32_t>(cause_), refusal, leftover_};
   send(socket_.get(), &packet, sizeof packet, MSG_DONTWAIT | MSG_NOSIGNAL);
 }
 

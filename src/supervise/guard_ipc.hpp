@@ -21,7 +21,6 @@ struct GuardState {
   std::atomic<std::int64_t> deadline_ns{INT64_MAX};  // the end of the lease, as an Instant
   std::atomic<StopCause> stop{StopCause::none};      // why the klock process wants a stop; set only once
   std::atomic<std::int64_t> most_kill_after_ns{INT64_MAX};  // see Job::bound_kill_after()
-  std::atomic<bool> forked_by_setsid{false};                // see CommandEnded
   // The command's process writes the next four members itself, between its fork and its exec.
   std::atomic<pid_t> command{0};
   std::atomic<bool> in_group{false};  // the command has entered its process group
@@ -56,8 +55,9 @@ struct Report {
   // status for `ended`. It is unused for `too_late` (too little of the lease was left to start the command)
   // and for `refused` (a process could not be signalled).
   std::int32_t value = 0;
-  std::int32_t stopped = 0;  // for `ended`: a StopCause
-  SignalDenied refusal{};    // for `refused`
+  std::int32_t stopped = 0;            // for `ended`: a StopCause
+  SignalDenied refusal{};              // for `refused`
+  Leftover leftover = Leftover::none;  // for `ended`
 };
 
 // The pause between checks of a process that cannot be stopped. It is long, as the process may run for hours.

@@ -325,7 +325,7 @@ std::optional<JobEvent> Job::Impl::on_report(const Report& report, const OnSigna
   }
   over = true;
   take_terminal_back();
-  return CommandEnded{report.value, static_cast<StopCause>(report.stopped), shared->forked_by_setsid};
+  return CommandEnded{report.value, static_cast<StopCause>(report.stopped), report.leftover};
 }
 
 // Called when job control has suspended a command that runs in a process group of its own.

@@ -52,10 +52,13 @@ struct JobOptions {
   sigset_t original_mask{};      // the command's signal mask: SignalReader::original_mask()
   bool ignore_chld = false;      // the command starts with SIGCHLD ignored, because klock did
   bool report_start = true;      // false: no CommandStarted event, which spares klock a wake-up
-  int kept_fd = -1;              // an inherited descriptor that the guard keeps open for on_klock_gone
+  std::vector<int> kept_fds;     // descriptors that the guard keeps open for on_klock_gone
   // If the klock process has died, the guard calls this just before it exits, when no command runs any more.
   // `started` is true if the command itself was started, and not only its check.
   std::function<void(bool started)> on_klock_gone;
+  // The guard calls this when a stop has ended the command while the klock process lives, which may be frozen
+  // or blocked. The function stops further processes, and kills them by `limit`.
+  std::function<void(Instant limit)> on_stopped;
   // The guard calls this once, before on_klock_gone, if the klock process is gone and the command cannot be
   // stopped. The callback may write to stderr, and start threads.
   std::function<void(const SignalDenied& refusal, Instant deadline)> on_outlived;
@@ -69,6 +72,13 @@ inline constexpr std::size_t k_most_hold_fds = 2 * k_most_holds;
 // a renewal. `klock_gone`, `guard_gone`: that process has died.
 enum class StopCause : std::uint8_t { none, lost, forced, max_hold, deadline, klock_gone, guard_gone };
 
+// Processes that go on after the command, although the user hardly wants that.
+enum class Leftover : std::int32_t {
+  none,
+  forked_by_setsid,  // the command became setsid(1), which forks in the leader of a group
+  unseen             // a stop without /proc has missed them, as they are not in the command's process group
+};
+
 struct CommandStarted {
   pid_t pid;
 };
@@ -78,7 +88,7 @@ struct CommandNotStarted {
 struct CommandEnded {
   std::optional<int> wait_status;  // nullopt: the command was never started
   StopCause stopped;
-  bool forked_by_setsid = false;  // the command became setsid(1), which forks in the leader of a group
+  Leftover leftover = Leftover::none;
 };  // The command and all processes that had to end with it are dead. The last event of this start().
 using JobEvent = std::variant<CommandStarted, CommandNotStarted, CommandEnded>;
 

@@ -6,6 +6,7 @@
 #include "supervise/signals.hpp"
 #include "util/fd.hpp"
 #include "util/files/directory.hpp"
+#include "util/system_calls.hpp"
 #include "util/text/number.hpp"
 
 #include <fcntl.h>
@@ -55,12 +56,11 @@ class Processes {
   Processes() {
     if (!is_our_proc()) return;
     const Directory directory = open_directory("/proc");
-    usable_ = directory != nullptr;
     while (const dirent* entry = directory ? readdir(directory.get()) : nullptr)
       if (const auto pid = parse_pid(entry->d_name)) pids_.push_back(*pid);
   }
 
-  bool usable() const { return usable_; }
+  bool usable() const { return !pids_.empty(); }
   const std::vector<pid_t>& pids() const { return pids_; }
 
   Presence presence(pid_t pid, Process& process) {
@@ -113,7 +113,6 @@ class Processes {
     return true;
   }
 
-  bool usable_ = false;
   std::vector<pid_t> pids_;
   std::unordered_map<pid_t, Seen> seen_;
 };
@@ -365,10 +364,12 @@ bool ProcessGroup::alive() const {
 
 bool ProcessGroup::any_alive() const {
   const Children ours = children();
-  if (ours == Children::none) return false;
+  // Our children stand for all descendants only if orphans come to us, which a sandbox may deny.
+  const bool has_all = is_subreaper();
+  if (has_all && ours == Children::none) return false;
   // With Scope::tree every descendant counts, so one living child is proof enough.
   if (ours == Children::living && scope_ == Scope::tree) return true;
-  if (ours == Children::some_dead && is_only_child_and_dead(command_)) return false;
+  if (has_all && ours == Children::some_dead && is_only_child_and_dead(command_)) return false;
   Processes processes;
   if (!processes.usable()) {
     if (scope_ != Scope::own_group) return true;

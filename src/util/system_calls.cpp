@@ -4,6 +4,7 @@
 #include "util/exit_status.hpp"
 
 #include <signal.h>
+#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -44,8 +45,14 @@ Status check_calls_for_waiting() {
   const pid_t self = getpid();
   if (self < 0) return Unexpected(denied_call("getpid", -self));
   if (const pid_t parent = getppid(); parent < 0) return Unexpected(denied_call("getppid", -parent));
+  if (getpgid(0) < 0) return denied("getpgid");
   if (kill(self, 0) != 0) return denied("kill");
   return {};
+}
+
+bool is_subreaper() {
+  int flag = 0;
+  return prctl(PR_GET_CHILD_SUBREAPER, &flag) == 0 && flag != 0;
 }
 
 }  // namespace klock

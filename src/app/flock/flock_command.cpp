@@ -11,15 +11,16 @@ namespace klock {
 namespace {
 
 // Runs in the guard once the klock process and the command are dead. If klock opened the file itself, stops
-// the processes that still have the file's lock. If the descriptor is the caller's and still locked, the
-// command was started and the store has leases, hands the hold to a keeper. Releases the hold unless a keeper
-// has taken it.
+// the processes that still have the file's lock. If the file stays locked all the same, the command was
+// started and the store has leases, hands the hold to a keeper. Releases the hold unless a keeper has taken
+// it.
 void end_in_guard(Run& run, FlockInvocation& invocation, bool started) {
   if (started) invocation.stop_left_behind(BootClock::now());
   run.guard_renewal.reset();
   if (started && run.fallback.is_locked() &&
       invocation.hand_over_in_guard(run.context(), run.plan.claims.front()))
     return;
+  invocation.close_file();
   release_in_guard(run, started);
 }
 
@@ -63,10 +64,11 @@ void release_promptly(Run& run, FlockInvocation& invocation, Work& work) {
 Status flock_steps(Run& run, FlockInvocation& invocation) {
   KLOCK_TRY(can_start, plan_run(run));
   if (!can_start) return {};
-  if (invocation.is_inherited()) run.plan.job.kept_fd = invocation.fd();
+  run.plan.job.kept_fds = {invocation.fd(), invocation.open_probe()};
   run.plan.children_keep_lock = invocation.passes_file();
   // flock(1) kills nothing. Survivors that have the file keep the lock through a keeper.
   run.plan.job.spare_survivors = !run.plan.job.bound_forwarded;
+  run.plan.job.on_stopped = [&](Instant limit) { invocation.stop_left_behind(limit); };
   run.plan.job.on_klock_gone = [&](bool started) { end_in_guard(run, invocation, started); };
 
   const AcquireOptions options{.purpose = SelfDeadlockCheck::Purpose::flock,

@@ -4,10 +4,10 @@
 #include "app/flock/flock_keeper.hpp"
 #include "app/lookup/flock_state.hpp"
 #include "app/run/plan.hpp"
+#include "app/slip_warnings.hpp"
 #include "app/waiting.hpp"
 #include "flock/file_name.hpp"
 #include "flock/file_tags.hpp"
-#include "flock/lock_probe.hpp"
 #include "flock/own_lock.hpp"
 #include "holder/hold_environment.hpp"
 #include "holder/hold_label.hpp"
@@ -15,10 +15,10 @@
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
 #include "util/exit_status.hpp"
+#include "util/system_calls.hpp"
 #include "util/text/number.hpp"
 
 #include <fcntl.h>
-#include <sys/prctl.h>
 #include <sys/wait.h>
 
 #include <algorithm>
@@ -170,16 +170,26 @@ Result<std::optional<int>> FlockInvocation::await_old_keepers(const Keepers& kee
 // caller's file was removed. The store must let us in too, so we adopt the caller's tokens and join its hold,
 // as a nested run does.
 void FlockInvocation::adopt_holds_of_callers(const Keepers& keepers) const {
-  if (keepers.is_empty() || !lock_) return;
+  if (!lock_) return;
+  // A caller's hold without a keeper is known from the environment, unless that has been cleared.
+  const bool may_have_lost = is_shared() && !is_host_only() && known_tokens().empty();
+  const auto lost = parse_tokens(may_have_lost ? values_among_ancestors("KLOCK_HELD") : "");
+  if (keepers.is_empty() && lost.empty()) return;
   const auto adopt = [](pid_t keeper) { adopt_tokens(parse_tokens(shown_values(keeper, "KLOCK_HELD"))); };
-  for (const FileLock& lock : is_shared() ? locks_of_callers() : std::vector<FileLock>())
-    if (lock.is_on_file_of(*lock_) && lock != *lock_)
-      if (const auto keeper = keepers.ask_about(lock, place())) adopt(*keeper);
+  for (const FileLock& lock : is_shared() ? locks_of_callers() : std::vector<FileLock>()) {
+    if (!lock.is_on_file_of(*lock_) || lock == *lock_) continue;
+    if (const auto keeper = keepers.ask_about(lock, place()))
+      adopt(*keeper);
+    else
+      adopt_tokens(lost);
+  }
   for (const pid_t keeper : keepers.of_removed_files(*lock_)) {
     // In another namespace the same path may be another file that was never removed, and the same pid another
     // process.
     if (!shares_namespace(keeper, "mnt") || !shares_namespace(keeper, "pid")) continue;
-    if (is_our_caller(leading_number<pid_t>(shown_values(keeper, k_taker_variable)))) adopt(keeper);
+    // A shell may have become this process, by exec(2) of its last command.
+    const auto taker = leading_number<pid_t>(shown_values(keeper, k_taker_variable));
+    if (taker == getpid() || is_our_caller(taker)) adopt(keeper);
   }
 }
 
@@ -197,6 +207,7 @@ Result<std::optional<int>> FlockInvocation::lock_file() {
   std::string name = flock_name(path);
   const Keepers keepers(name);
   if (!give_back_ && keepers.ask_about(*lock_, place())) return std::nullopt;
+  warn_of_slips_in_path(path, context_);
   KLOCK_TRY(lost, await_old_keepers(keepers));
   if (lost) return lost;
   if (request_.close) file_.hide_from_command();  // the file may have been reopened
@@ -209,6 +220,15 @@ Result<std::optional<int>> FlockInvocation::lock_file() {
 int FlockInvocation::report_busy_file() const {
   if (request_.verbose || context_.say.verbose()) on_busy({.holder = holder_of_file(file_.proc_path())});
   return request_.busy_status;
+}
+
+int FlockInvocation::open_probe() {
+  return is_host_only() || !passes_file() ? -1 : probe_.emplace(file_.proc_path()).fd();
+}
+
+void FlockInvocation::close_file() {
+  file_.close();
+  probe_.reset();
 }
 
 RunRequest FlockInvocation::store_request() const {
@@ -262,19 +282,20 @@ void FlockInvocation::on_acquired() {
 
 Error FlockInvocation::become_keeper_of(const Context& context, HeldLock& lock, const Token& token,
                                         pid_t shell, const Fd& ready) {
-  LockWatch watch(file_.proc_path(), path_, {shell, fd(), lock_.value_or(FileLock{})}, {place(), token.id()});
+  LockWatch watch(file_.proc_path(), path_, {shell, fd(), lock_.value_or(FileLock{})}, {place(), token.id()},
+                  std::exchange(probe_, std::nullopt));
   KeeperSocket socket(name_, watch.lock(), place(), token.id());
   if (shell != 0 && context.store->capabilities().leases && kill(shell, 0) != 0 && errno == EPERM)
     context.say.tell(about(
         request_.name,
         "klock cannot stop pid " + std::to_string(shell) + " if the lease is lost: it runs as another user",
         context.store->describe(), "run klock as that user"));
+  if (context.store->capabilities().leases && watch.has_to_guess())
+    context.say.tell(about(
+        request_.name,
+        "klock can neither rely on /proc/locks nor open the file, so the lock may end early for other hosts",
+        context.store->describe(), "make the file readable for this user"));
   const bool is_unknown = shell == 0 && file_.is_inherited();
-  if (is_unknown && context.store->capabilities().leases && !LockProbe(file_.proc_path()).is_possible())
-    context.say.tell(
-        about(request_.name,
-              "klock can neither see its caller nor open the file, so the lock may end early for other hosts",
-              context.store->describe(), "make the file readable for this user"));
   LockedFile work({watch, socket, is_unknown ? std::nullopt : std::optional(outermost_user(shell, fd())),
                    left_behind_, stop_signal_, kill_after_within_lease(context.settings)});
   // adopt_holds_of_callers() in a nested klock reads these variables.
@@ -286,17 +307,24 @@ Error FlockInvocation::become_keeper_of(const Context& context, HeldLock& lock, 
   return keep_hold({context, lock.name, *lock.hold, lock.lease, token.id(), {}, lock.succeeded}, work, ready);
 }
 
+// Returns whether our descriptor still has a lock, for which the hold stands from now on. That lock may
+// differ from the one that we took: the command may have called plain flock(1), and a container forgets a
+// dead locker.
+bool FlockInvocation::follow_lock() {
+  const auto now = lock_of_descriptor(0, fd());
+  if (now) lock_ = now;
+  return now.has_value();
+}
+
 bool FlockInvocation::is_left_to_others() {
   if (file_.is_inherited()) return lock_.has_value();
   if (request_.close) return false;
   // Orphans of the command become our children. If we could not become a subreaper, we cannot rule orphans
   // out, and a keeper has to search for them.
-  int is_subreaper = 0;
-  prctl(PR_GET_CHILD_SUBREAPER, &is_subreaper);
   siginfo_t child{};
-  if (is_subreaper == 0 || waitid(P_ALL, 0, &child, WEXITED | WNOHANG | WNOWAIT) == 0) return true;
+  if (!is_subreaper() || waitid(P_ALL, 0, &child, WEXITED | WNOHANG | WNOWAIT) == 0) return true;
   // The command may also have sent the descriptor over a socket, as ssh and tmux do with theirs.
-  return !is_host_only() && file_.reopen_and_check_for_copies(is_shared());
+  return !is_host_only() && file_.reopen_and_check_for_copies();
 }
 
 bool FlockInvocation::start_keeper(const Context& context, HeldLock& lock, const Token& token) {
@@ -311,8 +339,9 @@ bool FlockInvocation::start_keeper(const Context& context, HeldLock& lock, const
 }
 
 bool FlockInvocation::hand_over_in_guard(const Context& context, const Claim& claim) {
-  if (!context.store->capabilities().leases || !file_.is_inherited() || lock_of_descriptor(0, fd()) != lock_)
-    return false;
+  if (!context.store->capabilities().leases || !follow_lock()) return false;
+  if (!file_.is_inherited() && !file_.reopen_and_check_for_copies()) return false;
+  left_behind_ = all_descendants(getpid());
   Claim kept = claim;
   kept.reclaim = false;  // reclaiming needs the fence, which only the klock process knew
   HeldLock lock{claim.lock.name, context.store->attach(kept)};
@@ -329,7 +358,7 @@ bool FlockInvocation::hand_over_in_guard(const Context& context, const Claim& cl
 
 bool FlockInvocation::hand_over(const Context& context, HeldLock& lock, const Token& token,
                                 const JobOutcome& end) {
-  const bool has_lock = lock_of_descriptor(0, fd()) == lock_;
+  const bool has_lock = follow_lock();
   if (!is_left_to_others()) return false;
   const auto warn = [&](const char* why) {
     context.say.tell(about(request_.name, why, context.store->describe(),
@@ -344,9 +373,12 @@ bool FlockInvocation::hand_over(const Context& context, HeldLock& lock, const To
   if (end.stopped != StopCause::none || end.stop_request) {
     stop_left_behind(lock.lease.deadline);
     give_back_ = file_.is_inherited();
-    // A child whose descriptors /proc hides may still have the file. A keeper can find out whether it does.
-    if (give_back_ || hidden_among(all_descendants(getpid())).empty()) return false;
-    if (lock.lost && file_.reopen_and_check_for_copies(is_shared()))
+    if (give_back_) return false;
+    // The stop has missed a process whose descriptors /proc does not show. A keeper can stop a hidden child.
+    const bool has_hidden_child = !hidden_among(all_descendants(getpid())).empty();
+    if ((lock.lost || !has_hidden_child) && (is_host_only() || !file_.reopen_and_check_for_copies()))
+      return false;
+    if (lock.lost)
       return warn("the command has left a process behind that /proc hides, and that still has the file");
   }
   if (lock.lost || !has_lock) return false;
@@ -354,7 +386,7 @@ bool FlockInvocation::hand_over(const Context& context, HeldLock& lock, const To
   if (!start_keeper(context, lock, token)) return warn("cannot start the keeper");
   // If no other process has the file after all, wait for the keeper's release, so that the store is free
   // before we exit.
-  file_.close();
+  close_file();
   if (!file_.is_inherited()) await_keeper_of(*lock_);
   return true;
 }
@@ -363,7 +395,13 @@ void FlockInvocation::stop_left_behind(Instant deadline) const {
   // An inherited descriptor belongs to the caller, which we do not stop: the exit status tells the caller
   // what has happened.
   if (!lock_ || file_.is_inherited()) return;
-  ProcessStop stop(stop_plan_for_file(*lock_, stop_signal_, context_.settings.kill_after.value));
+  StopPlan plan = stop_plan_for_file(*lock_, stop_signal_, context_.settings.kill_after.value);
+  plan.find = [this, users = std::move(plan.find)](bool thorough) {
+    std::vector<ProcessFacts> found = users(thorough);
+    std::erase_if(found, [this](const ProcessFacts& user) { return user.pid == klock_; });
+    return found;
+  };
+  ProcessStop stop(std::move(plan));
   for (Instant next = stop.tend(deadline); stop.any_alive() && !stop.is_stuck(); next = stop.tend(deadline))
     sleep_until(next, {});
 }

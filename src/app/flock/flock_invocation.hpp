@@ -9,6 +9,7 @@
 #include "app/run/supervisor.hpp"
 #include "flock/flock_file.hpp"
 #include "flock/keeper_socket.hpp"
+#include "flock/lock_probe.hpp"
 #include "proc/file_locks.hpp"
 #include "proc/process_facts.hpp"
 #include "util/files/byte_locks.hpp"
@@ -40,7 +41,11 @@ class FlockInvocation {
   bool is_host_only() const { return context_.store->capabilities().host_only; }
   bool is_inherited() const { return file_.is_inherited(); }
   bool passes_file() const { return !request_.close; }  // the command inherits the descriptor
-  void close_file() { file_.close(); }                  // see FlockFile::close()
+  void close_file();                                    // see FlockFile::close(); closes the probe too
+
+  // Opens the file a second time for a later keeper, because the command may change the file's owner or mode.
+  // Returns that descriptor, or -1.
+  int open_probe();
 
   // Limits the wait for the store's lock to the part of -w that the wait for the file has not used up. If
   // is_host_only(), `policy` does not wait at all. This object must outlive `policy`.
@@ -62,9 +67,9 @@ class FlockInvocation {
   // inherited descriptor are not stopped here.
   bool hand_over(const Context& context, HeldLock& lock, const Token& token, const JobOutcome& end);
 
-  // Runs in the guard once the klock process and the command are dead. If the caller's descriptor is still
-  // locked and the store has leases, hands the hold to a keeper; if that fails, unlocks the descriptor.
-  // Returns true if a keeper has taken the hold over.
+  // Runs in the guard once the klock process and the command are dead. If the caller or a hidden process
+  // still has the file's lock and the store has leases, hands the hold to a keeper; if that fails, unlocks
+  // the descriptor. Returns true if a keeper has taken the hold over.
   bool hand_over_in_guard(const Context& context, const Claim& claim);
 
   // Stops the processes that the command has left behind and that still have the file's lock. They are killed
@@ -82,6 +87,7 @@ class FlockInvocation {
   void put_successor_tag(const Holder& holder);
   void remove_successor_tag();
   bool has_overdue_holder();
+  bool follow_lock();
   bool is_left_to_others();
   bool start_keeper(const Context& context, HeldLock& lock, const Token& token);
   int report_busy_file() const;
@@ -91,11 +97,13 @@ class FlockInvocation {
   FlockFile& file_;
   const int stop_signal_;
   const pid_t caller_ = file_.is_inherited() ? getppid() : 0;  // the parent that shares the descriptor
+  const pid_t klock_ = getpid();                               // stays the klock process in the guard
   const Instant begun_ = BootClock::now();
   const Instant limit_;
   std::string path_;                        // the file's real path
   std::string name_;                        // the lock's name in the store
   std::optional<FileLock> lock_;            // our lock on the file; nullopt: /proc does not show it
+  std::optional<LockProbe> probe_;          // see open_probe()
   std::vector<ProcessFacts> left_behind_;   // see LockedFile::Options
   std::optional<ByteRange> successor_tag_;  // set only while we wait for the store
   Overdue overdue_;

@@ -7,7 +7,10 @@ StopPlan stop_plan_for_file(const FileLock& lock, int signal, Duration grace) {
   const auto find = [lock](bool thorough) {
     std::vector<ProcessFacts> found;
     if (!thorough) return found;
-    for (const FileLockUser& user : users_of(lock))
+    // The slow search must not delay the first signal. It follows when the processes found so far are dead.
+    std::vector<FileLockUser> users = users_of(lock, Descriptors::low);
+    if (users.empty()) users = users_of(lock, Descriptors::all);
+    for (const FileLockUser& user : users)
       if (auto process = facts_of(user.pid)) found.push_back(*std::move(process));
     return found;
   };
@@ -68,7 +71,7 @@ StopPlan LockedFile::stop_plan() const {
 
 std::vector<pid_t> LockedFile::listeners() const {
   std::vector<pid_t> processes;
-  for (const FileLockUser& user : users_of(watch_.lock())) processes.push_back(user.pid);
+  for (const FileLockUser& user : users_of(watch_.lock(), Descriptors::low)) processes.push_back(user.pid);
   if (taker_ && !taker_->has_ended()) processes.push_back(taker_->pid());
   return processes;
 }

@@ -39,6 +39,7 @@ class LockedFile final : public KeptWork {
   StopPlan stop_plan() const override;
   std::string describe_stop() const override { return "stopping the processes that hold the file"; }
   bool is_visible() const override { return is_our_proc(); }
+  bool goes_on_unseen() override { return watch_.check() != LockWatch::Seen::ended; }
   std::vector<pid_t> listeners() const override;
   pid_t main_process() const override { return watch_.user(); }
   void close() override;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "app/keeper/caller_stderr.hpp"
 
+#include "flock/file_name.hpp"
 #include "proc/procfs.hpp"
 #include "util/files/descriptors.hpp"
 #include "util/interrupt.hpp"
@@ -8,8 +9,10 @@
 #include "util/threads/thread.hpp"
 
 #include <fcntl.h>
+#include <linux/kcmp.h>
 #include <poll.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include <cstdlib>
@@ -17,6 +20,9 @@
 
 namespace klock {
 namespace {
+
+constexpr char k_own_stderr[] = "/proc/self/fd/2";
+constexpr int k_for_messages = O_WRONLY | O_APPEND | O_NONBLOCK | O_NOCTTY | O_CLOEXEC;
 
 // Returns the lines of an fdinfo text that identify the file. Before Linux 5.14 they identify only its mount.
 std::string file_of(const std::string& info) {
@@ -30,14 +36,20 @@ std::string file_of(const std::string& info) {
 bool is_stderr_of(pid_t pid, const Fd& file) {
   struct stat its {};
   struct stat ours {};
-  return stat(in_proc(pid, "fd/2").c_str(), &its) == 0 && fstat(file.get(), &ours) == 0 &&
-         its.st_ino == ours.st_ino && its.st_dev == ours.st_dev;
+  if (fstat(file.get(), &ours) != 0) return false;
+  if (is_our_proc())
+    return stat(in_proc(pid, "fd/2").c_str(), &its) == 0 && its.st_ino == ours.st_ino &&
+           its.st_dev == ours.st_dev;
+  const long order = syscall(SYS_kcmp, getpid(), pid, KCMP_FILE, file.get(), STDERR_FILENO);
+  // If the kernel does not tell, we keep only a file whose end nobody waits for.
+  return order < 0 ? !S_ISFIFO(ours.st_mode) && !S_ISSOCK(ours.st_mode) : order == 0;
 }
 
 // Opens the standard error of `pid` with our own rights, which may be root's. So we check that the process
 // has that very file open for writing, and return an invalid Fd if it has not. The mode and the file's
 // identity come from one read, because the process may change its descriptor at any time.
 Fd open_stderr_anew(pid_t pid) {
+  if (!is_our_proc()) return {};
   const Fd place(::open(in_proc(pid, "fd/2").c_str(), O_PATH | O_CLOEXEC));
   const std::string info = place ? read_small_file(in_proc(pid, "fdinfo/2"), 256) : "";
   const auto flags = info.find("flags:");
@@ -45,19 +57,20 @@ Fd open_stderr_anew(pid_t pid) {
     return {};
   const std::string number = std::to_string(place.get());
   if (file_of(info) != file_of(read_small_file("/proc/self/fdinfo/" + number, 256))) return {};
-  return Fd(
-      ::open(("/proc/self/fd/" + number).c_str(), O_WRONLY | O_APPEND | O_NONBLOCK | O_NOCTTY | O_CLOEXEC));
+  return Fd(::open(("/proc/self/fd/" + number).c_str(), k_for_messages));
+}
+
+std::shared_ptr<const Fd> if_writable(const std::shared_ptr<const Fd>& file) {
+  return wait_ready(file->get(), POLLOUT, BootClock::now(), {}) == Ready::descriptor ? file : nullptr;
 }
 
 // Opens the standard error of the first reachable process. If that is the file `inherited`, returns
 // `inherited`, or nullptr if the file cannot take output now. Writing a line to the result does not block,
 // unless the file system hangs.
 std::shared_ptr<const Fd> open_stderr(const std::vector<pid_t>& processes,
-                                      std::shared_ptr<const Fd> inherited) {
+                                      const std::shared_ptr<const Fd>& inherited) {
   for (const pid_t pid : processes) {
-    if (inherited && is_stderr_of(pid, *inherited))
-      return wait_ready(inherited->get(), POLLOUT, BootClock::now(), {}) == Ready::descriptor ? inherited
-                                                                                              : nullptr;
+    if (inherited && is_stderr_of(pid, *inherited)) return if_writable(inherited);
     if (Fd file = open_stderr_anew(pid)) return std::make_shared<const Fd>(std::move(file));
   }
   return nullptr;
@@ -70,18 +83,25 @@ CallerStderr::CallerStderr() {
   const int flags = fcntl(STDERR_FILENO, F_GETFL);
   if (fstat(STDERR_FILENO, &info) != 0 || (flags & O_ACCMODE) == O_RDONLY) return;
   if (S_ISREG(info.st_mode)) fcntl(STDERR_FILENO, F_SETFL, flags | O_APPEND);
-  if (S_ISSOCK(info.st_mode) ||
-      (access("/proc/self/fd/2", W_OK) != 0 && (S_ISREG(info.st_mode) || errno == EACCES)))
+  if (S_ISSOCK(info.st_mode) || !is_our_proc() ||
+      (access(k_own_stderr, W_OK) != 0 && (S_ISREG(info.st_mode) || errno == EACCES)))
     inherited_ = std::make_shared<const Fd>(fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1));
+  // A regular file goes by its name, so that we do not keep its file system busy. A terminal must not,
+  // because its name passes to the next user.
+  if (!inherited_)
+    original_ = std::make_shared<const FileReference>(k_own_stderr,
+                                                      S_ISREG(info.st_mode) ? real_path(k_own_stderr) : "");
 }
 
 void CallerStderr::write(std::vector<pid_t> processes, std::function<void()> write, bool keep, int harmless,
                          Instant deadline) {
   const auto task = std::make_shared<std::packaged_task<Shared()>>(
       [processes = std::move(processes), write = std::move(write), inherited = inherited_, kept = kept_,
-       harmless] {
+       original = original_, harmless] {
         Shared file = open_stderr(processes, inherited);
         if (!file) file = kept;
+        if (!file && inherited) file = if_writable(inherited);
+        if (!file && original) file = std::make_shared<const Fd>(original->open(k_for_messages));
         if (!file || dup2(file->get(), STDERR_FILENO) < 0) return file;
         write();
         detach_stdio(harmless);

@@ -3,6 +3,7 @@
 // keeps a pipe open only if it could not reopen it, because the pipe's reader waits for end of file.
 #pragma once
 
+#include "flock/file_reference.hpp"
 #include "util/clock.hpp"
 #include "util/fd.hpp"
 
@@ -21,10 +22,11 @@ class CallerStderr {
   CallerStderr();
 
   // Calls `write` with descriptor 2 pointing at the current standard error of the first reachable process in
-  // `processes`. With `keep`, that file stays open, and later calls write to it if they reach no process. If
-  // there is no file to write to, `write` is not called. Afterwards descriptor 2 points at /dev/null again,
-  // or at `harmless` if /dev/null cannot be opened. If a thread can be started, returns by `deadline` even if
-  // a file system hangs; that thread may then still call `write` later.
+  // `processes`. With `keep`, that file stays open, and later calls write to it if they reach no process. The
+  // last resort is the inherited standard error. If that is gone too, `write` is not called. Afterwards
+  // descriptor 2 points at /dev/null again, or at `harmless` if /dev/null cannot be opened. If a thread can
+  // be started, returns by `deadline` even if a file system hangs; that thread may then still call `write`
+  // later.
   void write(std::vector<pid_t> processes, std::function<void()> write, bool keep, int harmless,
              Instant deadline);
 
@@ -34,7 +36,11 @@ class CallerStderr {
  private:
   using Shared = std::shared_ptr<const Fd>;
 
-  Shared inherited_;  // set only if it cannot be reopened: a socket, or a file or pipe that we may not open
+  // Set only if it cannot be reopened: a socket, a file or pipe that we may not open, or anything without
+  // /proc.
+  Shared inherited_;
+  // Set otherwise. It leads to the inherited standard error, but does not count as a writer of a pipe.
+  std::shared_ptr<const FileReference> original_;
   Shared kept_;
 };
 

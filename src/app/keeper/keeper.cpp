@@ -65,8 +65,13 @@ class Keeper {
     // EPIPE is no failure: if the caller has died, the loop below notices that as the end of the work.
     if (send(ready.get(), "\n", 1, MSG_NOSIGNAL) != 1 && errno != EPIPE) _exit(k_exit_system);
     if (options_.begin) options_.begin();
+    // Ask now, because the manager's TERM may have ended the shell by the time that ours arrives.
+    is_in_service_ = work_.may_release() && may_share_cgroup(first_process);
     for (;;) {
       const bool is_terminated = sleep();
+      // The renewals begin before the first check of the work, which may take seconds if it searches /proc.
+      if (const Instant now = BootClock::now(); now >= start_at_)
+        start_at_ = renewer_.start_or_poll() ? k_never : now + k_start_again;
       if (ended_ == nullptr) ended_ = work_.end(stop_.has_value());
       if (ended_ != nullptr && work_.was_cut_short()) stop(ended_);
       if (ended_ != nullptr && !stop_) release_and_exit(ended_);
@@ -75,9 +80,7 @@ class Keeper {
       if (is_terminated) on_terminate();
       for (const RenewalEvent& event : renewer_.take_events())
         std::visit([this](const auto& one) { on(one); }, event);
-      const Instant now = BootClock::now();
-      if (now >= start_at_) start_at_ = renewer_.start_or_poll() ? k_never : now + k_start_again;
-      if (now >= stop_time()) stop_for_outage();
+      if (BootClock::now() >= stop_time()) stop_for_outage();
       if (stop_) tend_stop();
     }
   }
@@ -99,12 +102,14 @@ class Keeper {
 
   Instant before_deadline(Duration time) const {
     const Instant deadline = deadline_.load();
-    const Duration margin = std::min(settings_.ttl.value / 20, k_longest_kill_margin);
+    const Duration margin = std::min(ttl_ / 20, k_longest_kill_margin);
     return stops_when_lost() && deadline != k_never ? deadline - std::max(time, margin) : k_never;
   }
   // If no further renewal succeeds, the stop must begin at stop_time(), and the work must be killed at
   // kill_limit().
-  Instant stop_time() const { return stop_ ? k_never : before_deadline(kill_after_within_lease(settings_)); }
+  Instant stop_time() const {
+    return stop_ ? k_never : before_deadline(std::min(kill_after_within_lease(settings_), ttl_ / 3));
+  }
   Instant kill_limit() const { return before_deadline({}); }
 
   void on_terminate() {
@@ -113,14 +118,14 @@ class Keeper {
     const auto sender_pid = static_cast<pid_t>(signal.ssi_pid);
     const auto sender = is_read ? facts_of(sender_pid) : std::nullopt;
     // A service manager sends TERM to all processes of a service. The script may still have to tidy up, and
-    // to release.
-    if (work_.may_release() && sender && is_init(*sender) && shares_cgroup(work_.main_process())) return;
+    // to release. If /proc hides the sender, we know the manager as the process that adopts orphans.
+    const bool is_manager =
+        sender ? is_init(*sender) : sender_pid != 0 && (sender_pid == 1 || sender_pid == getppid());
+    if (is_in_service_ && is_manager) return;
     terminate_.reset();
     if (!work_.may_release()) return stop("the keeper was sent TERM");
     if (sender && is_klock(*sender)) return on_release("klock release");
-    // A sender that lives but is hidden may be a `klock release`, which waits for us.
-    const bool is_known = sender || (kill(sender_pid, 0) != 0 && errno == ESRCH);
-    if (is_known && !stop_) tell("the keeper was ended by TERM", "the script goes on without the lock");
+    if (!stop_) tell("the keeper was ended by TERM", "the script goes on without the lock");
     on_release("the keeper was ended by TERM");
   }
 
@@ -188,11 +193,20 @@ class Keeper {
                                                    ? "process 1 cannot be killed, so only its steps are"
                                                    : "it is sent SIGKILL");
     tend_at_ = stop_->tend(kill_limit());
+    if (stop_->opaque() != 0 && !is_blind_ && !std::exchange(told_opaque_, true))
+      tell("/proc hides process " + std::to_string(stop_->opaque()) + " and may hide its children",
+           "those may still run after the stop");
     if (ended_ != nullptr && !stop_->any_alive())
       release_and_exit(is_blind_ ? why_ + "; /proc did not show what the shell had started" : why_);
     if (stop_->refused() != 0 && !std::exchange(told_refusal_, true)) {
       const Warning warning = warn_of_denied_signal({stop_->refused(), SIGKILL, SignalDenied::Of::stop});
       tell(warning.what, warning.hint);
+    }
+    if (stop_->is_stuck() && !stop_->any_alive() && !told_survivor_ && work_.goes_on_unseen()) {
+      told_survivor_ = true;
+      tell("a process that /proc hides still has the file, and klock cannot stop it",
+           lost_ || expired_ ? "other hosts can take the lock while it runs, so end it yourself"
+                             : "the lock stays held until that process ends");
     }
     if (stop_->is_stuck() && lost_) release_and_exit(why_);
   }
@@ -205,7 +219,7 @@ class Keeper {
                         text = about(options_.name, what, options_.context.store->describe(), hint)] {
       say.tell(text);
     };
-    const Duration time = std::min(k_longest_message_time, settings_.ttl.value / 10);
+    const Duration time = std::min(k_longest_message_time, ttl_ / 10);
     stderr_.write(work_.listeners(), write, !why_.empty(), timer_.get(), BootClock::now() + time);
   }
 
@@ -243,6 +257,10 @@ class Keeper {
 
   const KeeperOptions& options_;
   const Settings& settings_;
+  // A hold that we have joined may have a shorter lease than we asked for.
+  const Duration ttl_ = options_.lease.joined
+                            ? std::min(settings_.ttl.value, options_.lease.deadline - BootClock::now())
+                            : settings_.ttl.value;
   KeptWork& work_;
   CallerStderr stderr_;
   Fd terminate_;
@@ -254,12 +272,15 @@ class Keeper {
   const char* ended_ = nullptr;  // why the work has ended
   std::optional<ProcessStop> stop_;
   Instant tend_at_ = k_never;
-  std::string why_;        // the reason for the stop
-  bool lost_ = false;      // the renewer has reported the hold as lost (by the store or the deadline)
-  bool expired_ = false;   // no renewal came before stop_time(), so we have begun the stop
-  bool is_blind_ = false;  // the stop may have missed processes, so the hold does not end cleanly
+  std::string why_;             // the reason for the stop
+  bool lost_ = false;           // the renewer has reported the hold as lost (by the store or the deadline)
+  bool expired_ = false;        // no renewal came before stop_time(), so we have begun the stop
+  bool is_blind_ = false;       // the stop may have missed processes, so the hold does not end cleanly
+  bool is_in_service_ = false;  // a service manager that stops us stops the script too
   bool told_kill_ = false;
   bool told_refusal_ = false;
+  bool told_opaque_ = false;
+  bool told_survivor_ = false;
 };
 
 }  // namespace

@@ -45,6 +45,8 @@ class KeptWork {
   virtual std::string describe_stop() const = 0;
   // Whether stop_plan() can find all processes of the work.
   virtual bool is_visible() const = 0;
+  // Called when a stop finds no more processes. Returns true if the work is known to go on all the same.
+  virtual bool goes_on_unseen() { return false; }
 
   // The processes whose standard error may get the keeper's messages, the preferred one first. The keeper has
   // no standard error of its own, because a pipe that it kept open would keep the pipe's reader waiting.

@@ -34,15 +34,16 @@ void OrphanSearch::add_parent(const ProcessFacts& parent) {
 
 std::vector<ProcessFacts> OrphanSearch::find(Instant since, const Test& is_ours) const {
   std::vector<ProcessFacts> found;
-  const auto reaper = is_our_proc() ? facts_of(getppid()) : std::nullopt;
-  if (!reaper) return found;
+  if (!is_our_proc()) return found;
+  // Even if /proc hides the reaper, its children name it as their parent.
+  const ProcessFacts reaper = facts_of(getppid()).value_or(ProcessFacts{.pid = getppid(), .name = {}});
   const Instant limit = BootClock::now() + k_longest_exec;
-  for (ProcessFacts& orphan : child_processes(*reaper)) {
+  for (ProcessFacts& orphan : child_processes(reaper)) {
     if (orphan.started + k_start_tolerance < since || !sessions_.contains(getsid(orphan.pid))) continue;
     const std::vector<std::string> words = words_after_exec(orphan, limit);
     // All guards have the same command line.
     const bool is_fork = orphan.only_forked && orphan.name != k_guard_name &&
-                         command_lines_.contains(words) && words != reaper->words();
+                         command_lines_.contains(words) && words != reaper.words();
     if (is_fork || (is_ours && is_ours(orphan))) found.push_back(std::move(orphan));
   }
   return found;

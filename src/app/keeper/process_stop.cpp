@@ -44,6 +44,7 @@ void ProcessStop::add(Member member) {
   if (facts.pid == getpid() || facts.name == k_keeper_name || is_member(facts.pid) || has_ended(facts))
     return;
   orphans_.add_parent(facts);
+  if (facts.state == 0) opaque_ = facts.pid;
   members_.push_back(std::move(member));
 }
 
@@ -124,7 +125,11 @@ void ProcessStop::send_kills(Instant limit) {
 Instant ProcessStop::tend(Instant limit) {
   const bool had_shell = is_shell_alive();
   search(false);
-  if (members_.empty() ? !had_shell : BootClock::now() >= kill_time(limit)) search(true);
+  if (members_.empty() ? !had_shell : BootClock::now() >= kill_time(limit)) {
+    // On a host with very many descriptors the search takes longer than the rest of the lease.
+    if (plan_.shell == nullptr) send_kills(limit);
+    search(true);
+  }
   // A shell that has ended during the search may have left a process that we have not seen.
   has_seen_shell_ = is_shell_alive();
   if (had_shell && !has_seen_shell_) search(true);

@@ -50,13 +50,15 @@ class ProcessStop {
   // From now on the shell and the processes of its trap are left alone, and StopPlan::find is not called.
   void spare_shell();
 
-  // The next three functions report what the last tend() has found.
+  // The next four functions report what the last tend() has found.
   bool any_alive() const { return !members_.empty() || has_seen_shell_ || is_shell_alive(); }
   // Whether SIGKILL was due for all processes but reached none: either those that are left run as another
   // user, or none could be found.
   bool is_stuck() const { return stuck_; }
   // A process to which we were not permitted to send SIGKILL, or 0 if there is none.
   pid_t refused() const { return refused_; }
+  // A process of the stop that /proc hides altogether, or 0. Its children may have been missed.
+  pid_t opaque() const { return opaque_; }
   // Whether the shell is still alive although its SIGKILL is due, so that the next tend() kills it.
   bool is_shell_overdue(Instant limit) const;
 
@@ -91,6 +93,7 @@ class ProcessStop {
   Backoff pauses_{std::chrono::milliseconds(1), std::chrono::milliseconds(50)};
   bool stuck_ = false;
   pid_t refused_ = 0;
+  pid_t opaque_ = 0;
 };
 
 }  // namespace klock

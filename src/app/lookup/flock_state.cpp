@@ -47,7 +47,8 @@ std::vector<FileLockUser> locks_with_users(const std::string& path) {
       *known = user;
   };
   for (const FileLockUser& user : users_of(ours.file)) add(user);
-  for (const FileLock& lock : locks_on(ours.file)) add({lock.locker, -1, lock});
+  for (const FileLock& lock : locks_on(ours.file).value_or(std::vector<FileLock>()))
+    add({lock.locker, -1, lock});
   // /proc/locks does not tell the files of btrfs subvolumes, or of the layers of an overlay, apart.
   std::erase_if(found, [&](const FileLockUser& user) { return !user.lock.is_on_file_of(ours); });
   const auto is_seen = [](const FileLockUser& user) { return user.fd >= 0; };

@@ -139,9 +139,9 @@ bool SelfDeadlockCheck::is_contender(const Context& context, const ProcessFacts&
   const bool tree = context.settings.tree.value && context.settings.tree.from_file();
   if (!tree && is_left_behind(ancestors(), holder)) return true;
   if (!of_a_shell && purpose_ != Purpose::wait && !dropped_on_purpose()) return false;
-  // looks_like_background() goes by ignored signals, which reveal nothing under a shell with job control.
+  // is_background_job() goes by ignored signals, which reveal nothing under a shell with job control.
   if (is_interactive_shell(holder)) return false;
-  return looks_like_background(ancestors().front()) && !looks_like_background(holder);
+  return is_background_job(ancestors().front(), holder);
 }
 
 bool SelfDeadlockCheck::adopt(std::vector<Claim>& claims) {

@@ -65,7 +65,7 @@ Result<JobOutcome> run_command(Run& run, bool can_lose_lock) {
     static_cast<void>(run.locks->set_command_started(false));
     run.fallback.log_failure(describe_end(end));
   }
-  if (end.forked_by_setsid && !run.plan.children_keep_lock) run.warn(setsid_warning(run.plan.job.argv));
+  if (!run.plan.children_keep_lock) run.warn(leftover_warning(end.leftover, run.plan.job.argv));
   const int signal = fatal_signal(end.wait_status.value_or(0));
   if ((signal == SIGINT || signal == SIGQUIT) && !run.plan.job.spare_survivors) {
     // Nobody renews the lease meanwhile.

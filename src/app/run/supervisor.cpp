@@ -256,7 +256,7 @@ Result<bool> Supervisor::on_job_event() {
     if (const auto* ended = std::get_if<CommandEnded>(&*event)) {
       end_.wait_status = ended->wait_status;
       end_.stopped = ended->stopped;
-      end_.forked_by_setsid = ended->forked_by_setsid;
+      end_.leftover = ended->leftover;
       return true;
     }
   }

@@ -36,7 +36,7 @@ struct JobOutcome {
   std::string lock;                         // the lock that `lost` or `stop_request` is about
   int asked_to_end = 0;                     // the first INT, TERM, HUP or QUIT that klock got
   bool stop_refused = false;                // a process ran as another user, and had to be waited for
-  bool forked_by_setsid = false;            // see CommandEnded
+  Leftover leftover = Leftover::none;
 };
 
 // From the command's start to its end, the supervisor forwards signals and keeps the leases alive. It has the

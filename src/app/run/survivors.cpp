@@ -42,7 +42,11 @@ std::optional<Warning> await_survivors(int signal, Instant since, Instant limit)
   }
 }
 
-std::optional<Warning> setsid_warning(const std::vector<std::string>& argv) {
+std::optional<Warning> leftover_warning(Leftover leftover, const std::vector<std::string>& argv) {
+  if (leftover == Leftover::none) return std::nullopt;
+  if (leftover == Leftover::unseen)
+    return Warning{"the stop has missed a process of the command, which goes on without the lock",
+                   "mount /proc, so that klock can find such processes"};
   const auto asks_for_fork = [](const std::string& word) {
     return word == "-f" || word == "--fork" || word.find("setsid -f") != word.npos ||
            word.find("setsid --fork") != word.npos;

@@ -4,6 +4,7 @@
 #pragma once
 
 #include "app/unstoppable.hpp"
+#include "supervise/job.hpp"
 
 namespace klock {
 
@@ -12,7 +13,7 @@ namespace klock {
 // began.
 std::optional<Warning> await_survivors(int signal, Instant since, Instant limit);
 
-// For CommandEnded::forked_by_setsid. Returns a warning unless the command `argv` has asked setsid to fork.
-std::optional<Warning> setsid_warning(const std::vector<std::string>& argv);
+// Returns no warning for Leftover::none, or if the command `argv` has asked setsid to fork.
+std::optional<Warning> leftover_warning(Leftover leftover, const std::vector<std::string>& argv);
 
 }  // namespace klock

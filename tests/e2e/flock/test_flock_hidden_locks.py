@@ -12,7 +12,7 @@ import pytest
 from support import shells
 from support.flock import await_free, file_is_free, in_queue, in_store, name_of, script_up
 from support.mounts import after_mounts, need_mount_namespace
-from support.proc import SLOW, alive, holds_for, wait_until
+from support.proc import KERNEL, SLOW, alive, holds_for, wait_until
 
 OTHER_USER = "setpriv --reuid=65534 --regid=65534 --clear-groups"
 NO_PTRACE = ["setpriv", "--bounding-set=-sys_ptrace", "--inh-caps=-sys_ptrace"]
@@ -286,7 +286,8 @@ def test_a_file_is_not_taken_for_another_with_its_inode_number(on_redis):
         exec 9<a; klock flock 9
         klock status ./b >/dev/null; echo $?
         timeout 5 klock flock b echo nested
-        flock b sleep 0.3 9<&- & until klock status ./b >/dev/null; do :; done; klock flock b echo waited'""")
+        flock b sh -c "until [ -e ../seen ]; do sleep 0.02; done; sleep 0.3" 9<&- &
+        until klock status ./b >/dev/null; do :; done; touch ../seen; klock flock b echo waited'""")
     assert (done.out.split(), done.err) == (["1", "1", "nested", "waited"], "")
 
 
@@ -374,3 +375,100 @@ def test_an_unsure_keeper_of_another_file_delays_nobody(make_klock, redis, on_re
     on_redis.through = []
     script.popen.stdin.close()
     await_free(on_redis)
+
+
+@pytest.mark.parametrize("line", ["exec 9>d/f; unshare -m sh -c '{cover}; klock flock 9; {job}'",
+                                  "unshare -m sh -c \"klock flock d/f sh -c '{job}'; {cover}\""])
+def test_a_file_that_a_mount_hides_is_not_taken_for_removed(on_redis, line):
+    job = "setsid -f timeout 60 cat gate >/dev/null 2>&1"
+    shells.run(on_redis, "mkdir d; mkfifo gate; " + line.format(cover="mount -t tmpfs none d", job=job))
+    assert holds_for(lambda: in_store(on_redis), 1)
+    shells.run(on_redis, ": >gate")
+    wait_until(lambda: not in_store(on_redis), what="the hold ends")
+
+
+def test_a_stop_that_has_missed_a_holder_of_the_file_keeps_the_hold(on_redis):
+    job = "setsid -f sh -c \\\"until [ -e done ]; do sleep 0.02; done\\\"; echo up; sleep 1000"
+    script = script_up(on_redis, f"""unshare -pf sh -c 'klock flock f sh -c "{job}"; echo ended; cat'""")
+    on_redis.run("force-release", "--yes", "-w", "0.1", name_of(on_redis))
+    wait_until(lambda: "ended" in script.out, what="the command is stopped")
+    assert holds_for(lambda: in_store(on_redis), 0.5)
+    on_redis.let("done")
+    wait_until(lambda: not in_store(on_redis), what="the hold ends")
+    shells.finish(script)
+
+
+@pytest.mark.parametrize("line", ["klock flock f", "exec 9>f; klock flock --fd 9"])
+def test_a_killed_klock_s_guard_keeps_the_hold_for_a_hidden_daemon(service, on_redis, line):
+    job = f"{OTHER_USER} setsid -f sh -c \\\"echo up; exec cat\\\" <&7; sleep 1000"
+    script = script_up(service, f"""exec 7<&0; {line} sh -c "{job}" & until [ -e kill ]; do sleep 0.02; done
+        kill -9 $!; wait; exec 9>&-; sleep 1000""")
+    on_redis.let("kill")
+    wait_until(lambda: shells.keepers(service), what="a keeper takes over")
+    assert holds_for(lambda: in_store(on_redis), 0.5) and not file_is_free(on_redis)
+    script.popen.stdin.close()
+    await_free(on_redis)
+    end_service(script, service)
+
+
+@pytest.mark.usefixtures("hidden_cat")
+@pytest.mark.parametrize("line", ["{} flock f sh -c '{}'", "exec 9>f; {} flock 9; {}"])
+def test_the_store_stays_held_when_the_work_takes_the_file_out_of_reach(on_redis, tmp_path, line):
+    on_redis.through = [*after_mounts("mount -t proc -o subset=pid none /proc"), *OTHER_USER.split()]
+    work = "chmod 0 f; setsid -f ./cat <&7"
+    script = script_up(on_redis, "exec 7<&0; " + line.format(tmp_path / "klock-binary", work) + "; echo up")
+    on_redis.through = []
+    assert holds_for(lambda: in_store(on_redis), 1)
+    shells.finish(script)
+    await_free(on_redis)
+
+
+@pytest.mark.parametrize("options, said", [("", "klock cannot stop it"), ("--on-lost warn", "the lease was lost")])
+def test_a_loss_is_told_though_no_holder_of_the_file_can_be_seen(service, on_redis, client, options, said):
+    script = script_up(service, f"( klock flock --ttl {2 * SLOW} {options} 9; {OTHER_USER} setsid -f sh -c 'echo up; exec cat' <&7 ) 9>f 7<&0; sleep 1000")
+    client.flushall()
+    wait_until(lambda: said in script.err, what="the message")
+    end_service(script, service)
+
+
+@pytest.fixture
+def under_hidepid(on_redis, hidden_cat, tmp_path):
+    """Starts a script of nobody's below a process 1 of root's that /proc hides. That process then runs `then`."""
+
+    def start(text, then):
+        on_redis.through = [*CONTAINER, "sh", "-c", f'mount -t proc -o hidepid=2 none /proc; exec 7<&0; "$@" <&7 & {then}; wait',
+                            "sh", *OTHER_USER.split()]
+        script = script_up(on_redis, f"""eval "$({tmp_path}/klock-binary acquire n)"; echo up; {text}""")
+        on_redis.through = []
+        return script
+
+    return start
+
+
+@pytest.mark.parametrize("sender, is_kept", [("kill $keeper", True), ("sh -c 'kill $0; sleep 0.3' $keeper", False)], ids=["init", "other"])
+def test_term_to_the_keeper_from_a_hidden_sender(on_redis, under_hidepid, sender, is_kept):
+    script = under_hidepid("read -r line", f"until [ -e go ]; do sleep 0.02; done; keeper=$(pgrep -x klock-keeper); {sender}; echo sent")
+    on_redis.let("go")
+    wait_until(lambda: "sent" in script.out, what="TERM is sent")
+    if is_kept:
+        assert holds_for(lambda: not on_redis.is_free("n"), 0.5)
+    else:
+        wait_until(lambda: "goes on without the lock" in script.err and on_redis.is_free("n"), what="the script is told")
+    shells.finish(script)
+
+
+def test_a_stop_says_that_it_cannot_see_below_a_hidden_step(on_redis, under_hidepid):
+    script = under_hidepid("./cat; :", "true")
+    await_cat(on_redis)
+    assert on_redis.run("force-release", "--yes", "n").status == 0
+    script.wait()
+    assert "may hide its children" in script.err
+
+
+if KERNEL >= (6, 15):  # an older kernel forgets the status of a shell that has been reaped
+    def test_an_orphaned_step_is_found_below_a_hidden_process_1(on_redis, under_hidepid):
+        """The keeper is frozen, and so never sees the step below the script."""
+        script = under_hidepid("pkill -STOP -x klock-keeper; sh -c 'kill -9 $PPID; exec cat'; :",
+                               "wait; pkill -CONT -x klock-keeper; while pgrep -r RS -x cat >/dev/null; do sleep 0.02; done; echo stopped")
+        wait_until(lambda: "stopped" in script.out and "its steps are stopped" in script.err, what="the step is stopped")
+        shells.finish(script)

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Whom `klock flock` excludes, and for how long."""
 import os
+import resource
 import signal
 import socket
 import subprocess
@@ -178,6 +179,14 @@ def test_a_reader_within_a_reader_passes_a_writer_of_another_host(on_redis, call
     assert (shells.finish(script), script.out, script.err) == (0, "up\nin\n", "") and writer.wait() == 0
 
 
+@pytest.mark.parametrize("options", ["-s", "-so"])
+def test_a_reader_with_a_cleared_environment_passes_a_writer_too(on_redis, options):
+    inner = """env -i PATH="$PATH" KLOCK_URL="$KLOCK_URL" sh -c 'echo up; read -r line; klock flock -s -w 20 f echo in'"""
+    script = script_up(on_redis, f"klock flock {options} f {inner}")
+    (writer,) = on_redis.queue(name_of(on_redis), 1)
+    assert (shells.finish(script), script.out, script.err) == (0, "up\nin\n", "") and writer.wait() == 0
+
+
 @pytest.mark.parametrize("end", ["rm f", "mv f g", "rm f; : >f"])
 def test_the_hold_of_a_removed_file_ends_with_its_taker(on_redis, end):
     script = script_up(on_redis, f"exec 9>f; klock flock 9; sleep 1000 & {end}; echo up $!; read -r line")
@@ -185,6 +194,11 @@ def test_the_hold_of_a_removed_file_ends_with_its_taker(on_redis, end):
     shells.finish(script)
     assert on_redis.run("flock", "-n", "f", "true").status == 0 and not in_store(on_redis)
     os.kill(int(script.out.split()[1]), signal.SIGTERM)
+
+
+def test_a_script_that_ends_in_a_lock_of_its_new_file(store):
+    done = shells.run(store, "exec 9>f; klock flock 9; rm f; exec klock flock -w 5 f echo in")
+    assert (done.out, done.err) == ("in\n", "")
 
 
 def test_a_name_and_a_file_are_two_locks(store):
@@ -233,6 +247,17 @@ def test_a_caller_that_may_unlock_on_a_signal_is_waited_for(store):
     assert holds_for(lambda: script.status is None, 0.5)
     script.send(signal.SIGUSR1)
     assert (script.wait(), script.out, script.err) == (0, "up\nran\n", "")
+
+
+def test_a_keeper_that_has_run_out_of_descriptors_keeps_the_hold(on_redis):
+    script = script_up(on_redis, "exec 9>f; klock flock 9; echo up; read -r line")
+    keeper = shells.keeper(on_redis)
+    limits = resource.prlimit(keeper, resource.RLIMIT_NOFILE)
+    resource.prlimit(keeper, resource.RLIMIT_NOFILE, (6, limits[1]))
+    assert holds_for(lambda: in_store(on_redis), 1.2)
+    resource.prlimit(keeper, resource.RLIMIT_NOFILE, limits)
+    shells.finish(script)
+    await_free(on_redis)
 
 
 def test_a_waiter_whose_directory_is_removed_runs(store):

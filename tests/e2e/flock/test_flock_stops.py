@@ -1,11 +1,12 @@
 # SPDX-License-Identifier: MIT
 """What holds a file through `klock flock` does not outlive the lease."""
 import signal
+import sys
 
 import pytest
 from support import shells
 from support.flock import await_free, file_is_free, in_store, name_of, script_up
-from support.proc import SLOW, holds_for, wait_until
+from support.proc import SLOW, alive, holds_for, wait_until
 
 # The script, and its status once it has been stopped.
 FORMS = {
@@ -34,6 +35,47 @@ def test_the_server_hangs(on_redis, redis, form):
     redis.freeze()
     wait_until(lambda: file_is_free(on_redis), what="all that had the file is dead")
     assert script.wait() == status and "lease" in script.err
+
+
+@pytest.mark.parametrize("end", ["sleep 1000", "exit"])
+def test_a_stop_reaches_a_daemon_that_has_the_file_at_a_high_descriptor(on_redis, end):
+    daemon = "setsid -f bash -c 'ulimit -n 2000; exec 1500>&9 9>&-; echo up; exec sleep 1000'"
+    script = shells.start(on_redis, f"exec 9>f; klock flock 9; {daemon}; {end}")
+    wait_until(lambda: "up" in script.out, what="the daemon is up")
+    assert holds_for(lambda: in_store(on_redis), 0.3)
+    assert on_redis.run("force-release", "--yes", "./f").status == 0 and file_is_free(on_redis)
+
+
+# The main thread ends, and /proc shows the process as a zombie without descriptors.
+ONLY_A_THREAD = "import ctypes, threading, time; threading.Thread(target=time.sleep, args=[1000]).start(); ctypes.CDLL(None).pthread_exit(None)"
+
+
+def test_a_stop_reaches_a_process_whose_main_thread_has_ended(on_redis):
+    script_up(on_redis, f"""exec 9>f; klock flock 9; setsid {sys.executable} -c '{ONLY_A_THREAD}' &
+        until grep -q '^State:.Z' /proc/$!/status; do sleep 0.02; done; echo up""")
+    assert on_redis.run("force-release", "--yes", "./f").status == 0 and file_is_free(on_redis)
+
+
+@pytest.mark.parametrize("change", ["flock -s 3", "flock -u 3; flock 3"])
+def test_the_hold_follows_a_lock_that_the_command_has_changed(on_redis, change):
+    script = script_up(on_redis, f"klock flock f sh -c '{change}; exec 7<&0; cat <&7 &'; echo up")
+    assert holds_for(lambda: in_store(on_redis), 0.7)
+    shells.finish(script)
+    await_free(on_redis)
+
+
+def test_the_guard_of_a_frozen_klock_stops_a_daemon_that_has_the_file(on_redis):
+    line = script_up(on_redis, f"exec klock flock --ttl {2 * SLOW} f sh -c 'setsid sleep 1000 & echo up $!; wait'")
+    line.send(signal.SIGSTOP)
+    wait_until(lambda: not alive(int(line.out.split()[1])), what="the daemon is dead")
+    line.send(signal.SIGCONT)
+    assert line.wait() == 79
+
+
+def test_a_keeper_that_has_joined_a_short_lease_lets_the_work_run(on_redis):
+    line = script_up(on_redis, f"exec klock flock --ttl {2 * SLOW} f sh -c 'klock flock --ttl 10m 3 && echo up && read -r line; exit 3'")
+    assert holds_for(lambda: line.status is None, 2.2 * SLOW)
+    assert (shells.finish(line), line.err) == (3, "")
 
 
 def test_the_keeper_renews_and_notices_a_loss(on_redis, client):

@@ -3,6 +3,7 @@
 import json
 import os
 import platform
+import signal
 import subprocess
 
 import pytest
@@ -94,7 +95,7 @@ def test_a_token_needs_getrandom(on_local, deny, error):
     assert doctor.status == 2 and "getrandom" in doctor.out
 
 
-@pytest.mark.parametrize("call", ["poll", "waitid", "getpid", "getppid", "kill", "timerfd_settime"])
+@pytest.mark.parametrize("call", ["poll", "waitid", "getpid", "getppid", "getpgid", "kill", "timerfd_settime"])
 @pytest.mark.parametrize("line", ["{} run n sleep 1000", 'lock=$({} acquire --pid $$ n) && eval "$lock" && sleep 1000',
                                   "exec 9>f; {} flock 9 && sleep 1000"], ids=["run", "acquire", "flock"])
 def test_a_call_that_is_needed_for_waiting_ends_in_a_message(on_redis, deny, call, line):
@@ -103,6 +104,14 @@ def test_a_call_that_is_needed_for_waiting_ends_in_a_message(on_redis, deny, cal
     done = shells.run(on_redis, line.format(deny(call) + " klock") + "; exit")
     assert done.status == 71 and "klock: " in done.err, done.err
     wait_until(lambda: not on_redis.leftovers(), what="nothing spins")
+
+
+@pytest.mark.parametrize("call", ["prctl", "getdents64"])
+def test_a_step_that_outlasts_term_is_awaited_without(on_redis, deny, call):
+    script = script_up(on_redis, f"""exec {deny(call)} klock run -k 0.2 n sh -c '(trap "" TERM; exec sh -c "echo up \\$\\$; exec sleep 1000"); :'""")
+    waiter = on_redis.next_holder_sees(int(script.out.split()[1]))
+    script.send(signal.SIGTERM)
+    assert (waiter.wait(), waiter.out) == (0, "")
 
 
 def test_flock_keeps_the_hold_for_an_orphan_that_it_may_not_adopt(on_redis, deny):

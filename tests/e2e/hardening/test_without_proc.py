@@ -5,7 +5,7 @@ import signal
 import pytest
 from support import shells
 from support.mounts import after_mounts
-from support.proc import holds_for, wait_until
+from support.proc import KERNEL, holds_for, wait_until
 
 NONE, ONLY_PROCESSES = "-t tmpfs", "-t proc -o subset=pid"
 
@@ -50,10 +50,45 @@ def test_a_shell_does_not_go_on_when_the_hold_has_ended_with_a_wrapper(with_proc
     assert (script.status, script.out) == (64, "") and "--pid $$" in script.err
 
 
+def test_a_parent_that_cannot_be_checked_is_told(with_proc):
+    assert "--pid $$" in shells.run(with_proc(NONE), "timeout 20 klock acquire n >/dev/null").err
+    assert shells.run(with_proc(NONE), "timeout 20 klock acquire --pid $$ m >/dev/null").err == ""
+
+
 def test_a_stop_that_cannot_see_the_steps_says_so(with_proc, on_local):
     script = shells.hold(with_proc(NONE), "n")
     forced = on_local.run("force-release", "--yes", "n")
     assert script.wait() == 143 and "may still run" in forced.err and "has ended" not in forced.err
+    assert "may still run" in script.err
+
+
+def test_the_death_of_the_shell_does_not_prove_that_unseen_steps_have_ended(with_proc, on_local):
+    script = shells.start(with_proc(NONE), """sh -c 'eval "$(klock acquire n)"; echo up; cat <&7; exit' 7<&0; echo reaped""")
+    wait_until(lambda: "up" in script.out, what="it holds")
+    forced = on_local.run("force-release", "--yes", "n")
+    assert "may still run" in forced.err and "has ended" not in forced.err
+    shells.finish(script)
+
+
+if KERNEL >= (6, 15):  # an older kernel tells the status of the shell only through /proc
+    def test_a_killed_script_s_keeper_says_that_a_step_may_still_run(with_proc):
+        script = shells.start(with_proc(NONE), """sh -c 'eval "$(klock acquire n)"; cat <&7 & kill $$' 7<&0; read -r line""")
+        wait_until(lambda: "may still run" in script.err, what="the message")
+        shells.finish(script)
+
+
+def test_a_run_says_that_its_stop_has_missed_a_step(with_proc):
+    blind = with_proc(NONE)
+    holder = blind.start("run", "n", "sh", "-c", "timeout 1000 sh -c 'echo up; until [ -e go ]; do sleep 0.02; done'; :")
+    wait_until(lambda: "up" in holder.out, what="the step runs")
+    holder.send(signal.SIGTERM)
+    assert holder.wait() == 143 and "has missed a process" in holder.err
+    blind.let("go")
+
+
+def test_the_keeper_leaves_a_pipe_that_only_captures_the_messages_of_acquire(with_proc):
+    script = shells.run(with_proc(NONE), 'said=$(klock acquire --pid $$ n 2>&1 >token); . ./token; klock check n && echo held')
+    assert (script.status, script.out) == (0, "held\n")
 
 
 def test_a_file_that_stays_locked_without_a_keeper_is_told(with_proc, redis):

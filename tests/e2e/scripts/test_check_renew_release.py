@@ -90,6 +90,7 @@ def test_release_by_token_file(store, held, tmp_path):
     path = tmp_path / "token"
     path.write_text(held.token + "\nmore\n")
     assert store.run("check", "--token-file", str(path), "n").status == 0
+    path.write_text(held.token + "\r\n", encoding="utf-8-sig")
     assert store.run("release", "--token-file", str(path), "n").status == 0
     assert store.is_free("n")
 

@@ -1,16 +1,17 @@
 # SPDX-License-Identifier: MIT
 """When a script's hold is forced or lost, its keeper stops the steps too, and releases only then."""
+import contextlib
 import json
 import os
 import pathlib
-import re
 import signal
+import subprocess
 import sys
 
 import pytest
 from support import shells
 from support.mounts import need_mount_namespace
-from support.proc import SLOW, alive, holds_for, wait_until
+from support.proc import KERNEL, SLOW, alive, holds_for, wait_until
 
 ACQUIRE = 'lock=$(klock acquire {} n) && eval "$lock" || exit'
 ACQUIRE_IN_FISH = "klock acquire --shell fish {} n | source; or exit"
@@ -123,7 +124,7 @@ def test_a_captured_or_interrupted_step_is_stopped_before_the_release(store, she
 
 
 # A zombie shows its status on every kernel. Once its parent has waited for it, only Linux 6.15 and later do.
-PARENTS = ["sleeps"] + ["waits"] * (tuple(map(int, re.findall(r"\d+", os.uname().release)[:2])) >= (6, 15))
+PARENTS = ["sleeps"] + ["waits"] * (KERNEL >= (6, 15))
 
 
 @pytest.mark.parametrize("parent", PARENTS)
@@ -141,16 +142,22 @@ def test_the_steps_of_a_killed_script_are_stopped_whatever_it_was_doing(on_local
     assert (waiter.wait(), waiter.out) == (0, "") and not alive(step)
 
 
-def test_a_step_that_the_keeper_has_never_seen_is_stopped(on_local):
-    script = start(on_local, f"read x; {write_step(on_local)}")
-    keeper = shells.keeper(on_local)
-    waiter = on_local.next_holder_sees("$(cat step.pid)")
+def kill_unseen_by_the_keeper(klock, command, number):
+    """Runs `command` in a script and kills that script, all while its keeper is frozen. Returns the step and the next holder."""
+    script = start(klock, f"read x; {command}")
+    keeper = shells.keeper(klock)
+    waiter = klock.next_holder_sees("$(cat step.pid)")
     os.kill(keeper, signal.SIGSTOP)
     script.popen.stdin.close()
-    pid_in(on_local, "step.pid")
-    os.kill(script.pid, signal.SIGKILL)
+    step = pid_in(klock, "step.pid")
+    os.kill(script.pid, number)
     wait_until(lambda: not alive(script.pid), what="the shell is dead")
     os.kill(keeper, signal.SIGCONT)
+    return step, waiter
+
+
+def test_a_step_that_the_keeper_has_never_seen_is_stopped(on_local):
+    _, waiter = kill_unseen_by_the_keeper(on_local, write_step(on_local), signal.SIGKILL)
     assert (waiter.wait(), waiter.out) == (0, "")
 
 
@@ -165,9 +172,10 @@ def test_a_script_that_is_process_1_is_stopped(on_redis, shell):
     assert (script.wait(), script.out) == (143, "")
 
 
-@pytest.mark.parametrize("before, after", [("trap '' HUP", ""), ("true", "trap '' HUP; ")])
-def test_the_step_of_a_killed_script_that_runs_under_nohup_is_stopped(store, before, after):
-    script = start(store, after + write_step(store), before=before)
+@pytest.mark.parametrize("before, after", [("trap '' HUP", ""), ("trap '' HUP INT QUIT", ""), ("true", "trap '' HUP; ")])
+@pytest.mark.parametrize("form", ["{}", "{} & wait"])
+def test_the_step_of_a_killed_script_that_runs_under_nohup_is_stopped(store, before, after, form):
+    script = start(store, after + form.format(write_step(store)), before=before)
     waiter = store.next_holder_sees(pid_in(store, "step.pid"))
     assert holds_for(lambda: waiter.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
     script.send(signal.SIGTERM)
@@ -217,6 +225,78 @@ def test_a_trap_that_releases_waits_for_the_step(store):
     assert (waiter.wait(), waiter.out) == (0, "")
     wait_until(lambda: script.out == "released 0\n" and not shells.keepers(store), what="the trap goes on")
     assert shells.finish(script) == 3
+
+
+def test_a_trap_that_releases_waits_for_the_step_of_a_script_in_the_background(store):
+    step = write_step(store)
+    script = start(store, f"trap 'klock release n' EXIT; {step}", before="trap '' INT QUIT")
+    waiter = store.next_holder_sees(pid_in(store, "step.pid"))
+    assert holds_for(lambda: waiter.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
+    script.send(signal.SIGTERM)
+    assert (waiter.wait(), waiter.out) == (0, "")
+
+
+@pytest.mark.parametrize("with_script", [False, True])
+def test_the_step_of_a_killed_subshell_that_ends_the_script_is_stopped(store, with_script):
+    script = start(store, f"echo a | while read -r x; do echo $BASHPID >subshell.pid; {write_step(store)}; done || exit")
+    waiter = store.next_holder_sees(pid_in(store, "step.pid"))
+    assert holds_for(lambda: waiter.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
+    for pid in [script.pid] * with_script + [pid_in(store, "subshell.pid")]:
+        with contextlib.suppress(ProcessLookupError):  # the keeper may be quicker
+            os.kill(pid, signal.SIGTERM)
+    assert (waiter.wait(), waiter.out) == (0, "") and script.wait() == 143
+
+
+@pytest.mark.parametrize("end, before", [("by itself", "true"), ("by itself", "trap '' INT QUIT"), ("forced", "true")])
+def test_a_step_under_nohup_keeps_the_lock_of_a_script_that_hangs_up(store, end, before):
+    script = start(store, f"nohup {write_step(store)} >/dev/null 2>&1", before=before)
+    step = pid_in(store, "step.pid")
+    waiter = store.next_holder_sees(step)
+    assert holds_for(lambda: waiter.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
+    script.send(signal.SIGHUP)
+    assert holds_for(lambda: alive(step) and waiter.status is None, 0.5)
+    if end == "forced":
+        assert store.run("force-release", "--yes", "n").status == 0
+    else:
+        os.kill(step, signal.SIGTERM)
+    assert (waiter.wait(), waiter.out) == (0, "")
+
+
+def test_a_step_under_nohup_that_the_keeper_has_never_seen_keeps_the_lock(on_local):
+    step, waiter = kill_unseen_by_the_keeper(on_local, f"nohup {write_step(on_local)} >/dev/null 2>&1", signal.SIGHUP)
+    assert holds_for(lambda: alive(step) and waiter.status is None, 0.5)
+    os.kill(step, signal.SIGTERM)
+    assert (waiter.wait(), waiter.out) == (0, "")
+
+
+@pytest.mark.parametrize("form", ["{} | cat", "sleep 1000 & {} >/dev/null"])
+def test_a_step_under_nohup_keeps_the_lock_beside_other_steps(on_local, form):
+    script = start(on_local, form.format(f"nohup {write_step(on_local)} 2>&1"))
+    step = pid_in(on_local, "step.pid")
+    waiter = on_local.next_holder_sees(step)
+    script.send(signal.SIGTERM)
+    assert holds_for(lambda: alive(step) and waiter.status is None, 0.5)
+    os.kill(step, signal.SIGTERM)
+    assert (waiter.wait(), waiter.out) == (0, "")
+
+
+def test_a_service_under_nohup_outlives_a_killed_script_without_the_lock(store):
+    script = start(store, f"nohup {write_step(store, 'service')} >/dev/null 2>&1 & {write_step(store)}")
+    service, waiter = pid_in(store, "service.pid"), store.next_holder_sees(pid_in(store, "step.pid"))
+    assert holds_for(lambda: waiter.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
+    script.send(signal.SIGTERM)
+    assert (waiter.wait(), waiter.out) == (0, "") and alive(service)
+    os.kill(service, signal.SIGKILL)
+
+
+def test_a_step_that_tidies_up_keeps_the_lock_when_systemd_stops_the_script(store):
+    script = start(store, write_step(store, first="trap '' TERM"), f"--ttl {3 * SLOW}")
+    step = pid_in(store, "step.pid")
+    waiter = store.next_holder_sees(step)
+    assert holds_for(lambda: waiter.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
+    os.symlink("/bin/sh", f"{store.directory}/systemd")
+    store.start_program("./systemd", "-c", f"kill {script.pid} {shells.keeper(store)} {step}; read x", stdin=subprocess.PIPE)
+    assert (waiter.wait(), waiter.out) == (0, "") and "without the lock" not in script.err
 
 
 def test_a_run_within_the_script_gets_one_signal_and_frees_its_own_lock(store, signal_log):

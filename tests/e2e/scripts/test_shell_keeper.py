@@ -24,8 +24,8 @@ def telling(klock, words, trap="TERM"):
 
 @pytest.mark.parametrize("shell", [*shells.POSIX, "fish"])
 def test_renews_until_the_shell_ends(store, shell):
-    script = shells.hold(store, "--ttl 300ms n", shell)
-    assert holds_for(lambda: not store.is_free("n"), 0.8)
+    script = shells.hold(store, f"--ttl {0.5 * SLOW} n", shell)
+    assert holds_for(lambda: not store.is_free("n"), 0.7 * SLOW)
     assert shells.finish(script) == 0
     wait_until(lambda: store.is_free("n") and not shells.keepers(store), what="released, and the keeper gone")
 

@@ -33,7 +33,7 @@ uid_t user_of(pid_t pid) {
 
 std::vector<PublicHold> flock_holders(const std::string& path) {
   std::vector<PublicHold> holders;
-  for (const FileLock& lock : locks_on(file_identity(path))) {
+  for (const FileLock& lock : locks_on(file_identity(path)).value_or(std::vector<FileLock>())) {
     if (lock.waits) continue;
     PublicHold& holder = holders.emplace_back();
     holder.mode = lock.shared ? Mode::shared : Mode::exclusive;

@@ -1,0 +1,169 @@
+// SPDX-License-Identifier: MIT
+#include "app/script/script_steps.hpp"
+
+#include "holder/hold_label.hpp"
+#include "proc/process_kind.hpp"
+#include "proc/procfs.hpp"
+#include "supervise/signals.hpp"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
+namespace klock {
+
+ScriptSteps::ScriptSteps(const ProcessHandle& shell, std::string hold_id)
+    : shell_(shell), hold_id_(std::move(hold_id)), session_(getsid(shell.pid())), earlier_(children()) {
+  const auto facts = facts_of(shell_.pid());
+  last_shell_ = facts.value_or(ProcessFacts{.pid = shell_.pid(), .name = {}});
+  if (!facts) return;
+  orphans_.add_parent(*facts);
+  is_interactive_ = is_interactive_shell(*facts);
+}
+
+bool ScriptSteps::keep_the_lock() {
+  std::erase_if(immune_, has_ended);
+  return !immune_.empty();
+}
+
+bool ScriptSteps::were_cut_short() const {
+  if (!is_shell_gone_) return false;
+  // Without /proc no step is known, but a killed script has probably left one.
+  return is_our_proc() ? !to_stop().empty() : fatal_signal(shell_.wait_status()) != 0;
+}
+
+bool ScriptSteps::prepare_release() {
+  find_interrupted(children());
+  std::erase_if(interrupted_, has_ended);
+  return is_releasing_ = !interrupted_.empty();
+}
+
+std::vector<ProcessFacts> ScriptSteps::children() const {
+  std::vector<ProcessFacts> found = all_children(shell_.pid());
+  if (shell_.has_ended()) found.clear();  // the shell's pid may have been reused
+  return found;
+}
+
+bool ScriptSteps::is_earlier(const ProcessFacts& child) const {
+  return std::any_of(earlier_.begin(), earlier_.end(),
+                     [&](const ProcessFacts& earlier) { return is_same_process(earlier, child); });
+}
+
+// Whether `child` is spared when the shell ends or releases: it is older than the hold, or it ignores SIGHUP,
+// as under nohup(1), and so is meant to outlive the shell. If the whole script runs under nohup, that tells
+// nothing.
+bool ScriptSteps::may_outlive_hold(const ProcessFacts& child) const {
+  return is_earlier(child) || (child.ignores(SIGHUP) && !last_shell_.ignores(SIGHUP));
+}
+
+// Adds to `interrupted_` the steps that the shell has stopped waiting for; `now` has its current children.
+// A shell starts nothing new while it waits for a step. So if it has a new child and the step still runs,
+// we assume that the shell is in a trap for a fatal signal, and will never come back to that step.
+void ScriptSteps::find_interrupted(const std::vector<ProcessFacts>& now) {
+  const auto was_awaited = [this](const ProcessFacts& child) {
+    return std::ranges::any_of(all_at_last_check_,
+                               [&](auto& known) { return is_same_process(known, child); });
+  };
+  if (awaited_.empty() || std::ranges::all_of(now, was_awaited) || std::ranges::any_of(awaited_, has_ended))
+    return;
+  const auto shell = facts_of(shell_.pid());
+  if (!shell || !is_shell(*shell) || is_interactive_shell(*shell)) return;
+  for (const ProcessFacts& step : awaited_)
+    if (!may_outlive_hold(step) && !is_background_job(step, *shell)) interrupted_.push_back(step);
+  awaited_.clear();
+}
+
+OrphanSearch::Test ScriptSteps::has_our_token() const {
+  return [this](const ProcessFacts& orphan) { return runs_under_hold(orphan.pid, hold_id_); };
+}
+
+// Sets `awaited_` to the steps that must not outlive the shell, which has ended. All steps of a killed
+// script are unfinished work, unlike the jobs of a person who closes a terminal. The shell's status may be
+// unknown or set by a trap, so a shell also counts as killed if all children that it waited for are still
+// running.
+void ScriptSteps::on_shell_end() {
+  is_shell_gone_ = true;
+  if (std::any_of(awaited_.begin(), awaited_.end(), has_ended)) awaited_.clear();
+  if (!is_interactive_ && fatal_signal(shell_.wait_status()) != 0) {
+    awaited_ = orphans_.find(checked_at_, has_our_token());
+    awaited_.insert(awaited_.end(), all_at_last_check_.begin(), all_at_last_check_.end());
+  } else {
+    below_at_last_check_.clear();
+  }
+  awaited_.insert(awaited_.end(), interrupted_.begin(), interrupted_.end());
+  std::erase_if(awaited_, [](auto& child) { return child.name == k_keeper_name || has_ended(child); });
+  set_immune_steps_apart();
+}
+
+// Takes the processes that may outlive the hold out of `awaited_`. A step in the foreground that ignores
+// SIGHUP is meant to outlive the shell, but it is the work too, and so keeps the lock. A process is not in
+// the foreground if the shell has started another step after it, other than the next one of its pipeline.
+void ScriptSteps::set_immune_steps_apart() {
+  std::erase_if(awaited_, [this](const ProcessFacts& child) {
+    if (!may_outlive_hold(child)) return false;
+    if (!is_interactive_ && !is_earlier(child) && !is_background_job(child, last_shell_))
+      immune_.push_back(child);
+    return true;
+  });
+  std::erase_if(immune_, [this](const ProcessFacts& child) {
+    const ino_t output = pipe_at(child.path("fd/1"));
+    const auto is_fed = [&](const ProcessFacts& step) {
+      return output != 0 && pipe_at(step.path("fd/0")) == output;
+    };
+    const auto is_later = [&](const ProcessFacts& step) {
+      return std::pair(step.started, step.pid) > std::pair(child.started, child.pid);
+    };
+    return std::ranges::any_of(awaited_, is_later) && std::ranges::none_of(awaited_, is_fed);
+  });
+}
+
+// For a killed script. The signal may kill a subshell too, even a little later, and its step then loses its
+// parent. The other descendants are found below their parents.
+std::vector<ProcessFacts> ScriptSteps::orphaned_steps() const {
+  std::vector<ProcessFacts> found = below_at_last_check_;
+  std::erase_if(found, [this](const ProcessFacts& one) {
+    return parent_of(one.pid) == one.parent || getsid(one.pid) != session_ || one.name == k_keeper_name ||
+           may_outlive_hold(one);
+  });
+  return found;
+}
+
+std::vector<ProcessFacts> ScriptSteps::to_stop() const {
+  std::vector<ProcessFacts> found = is_releasing_ ? interrupted_ : shell_.has_ended() ? awaited_ : children();
+  found.insert(found.end(), immune_.begin(), immune_.end());
+  if (is_shell_gone_ && !is_releasing_) std::ranges::move(orphaned_steps(), std::back_inserter(found));
+  std::erase_if(found, [this](const ProcessFacts& child) { return is_earlier(child) || has_ended(child); });
+  return found;
+}
+
+// Records the children that the shell is waiting for. They cannot be found any more once the shell has been
+// killed.
+void ScriptSteps::record() {
+  const Instant now = BootClock::now();
+  const std::string activity = activity_of(last_shell_);
+  std::vector<ProcessFacts> before = children();
+  find_interrupted(before);
+  const auto shell = before.empty() ? std::nullopt : facts_of(shell_.pid());
+  if (shell && shell->state != 'Z') last_shell_ = *shell;  // the script may have set a trap meanwhile
+  std::vector<ProcessFacts> awaited = before;
+  const bool waits = shell && waits_for_a_child(*shell);
+  if (!waits)
+    std::erase_if(awaited,
+                  [&](const ProcessFacts& child) { return !shell || !captures_output_of(*shell, child); });
+  // Unless the shell has slept all along, it may have waited for a short step that we have not seen. A
+  // shell that captures output wakes up to read it.
+  const bool has_woken = waits && (activity.empty() || activity_of(*shell) != activity);
+  if (has_woken || !std::ranges::equal(before, children(), is_same_process)) awaited.clear();
+  std::vector<ProcessFacts> below;
+  for (const ProcessFacts& child : before)
+    if (!may_outlive_hold(child)) std::ranges::move(all_descendants(child.pid), std::back_inserter(below));
+  if (shell_.has_ended()) return;
+  below_at_last_check_ = std::move(below);
+  awaited_ = std::move(awaited);
+  all_at_last_check_ = std::move(before);
+  checked_at_ = now;
+}
+
+}  // namespace klock

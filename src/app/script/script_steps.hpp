@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: MIT
+// Follows the steps of a script that holds a lock, so that its keeper knows which processes must not outlive
+// the hold.
+#pragma once
+
+#include "app/keeper/orphan_search.hpp"
+#include "proc/process_facts.hpp"
+#include "proc/process_handle.hpp"
+
+#include <string>
+#include <vector>
+
+namespace klock {
+
+// A step is a child that the shell has started since it acquired. All functions read /proc; on_shell_end()
+// may wait 100 ms for orphans to finish their exec. Only one thread may use the object.
+class ScriptSteps {
+ public:
+  // `shell` must outlive this object.
+  ScriptSteps(const ProcessHandle& shell, std::string hold_id);
+
+  // Call record() regularly while the shell lives, and on_shell_end() once when it has ended.
+  void record();
+  void on_shell_end();
+  bool is_shell_gone() const { return is_shell_gone_; }
+
+  // After on_shell_end(): whether a step goes on that is not to be stopped, and under whose work the lock has
+  // to stay.
+  bool keep_the_lock();
+  // After on_shell_end(): whether the shell has left steps behind that have to be stopped.
+  bool were_cut_short() const;
+
+  // Call it when the script asks for the release. Returns true if a trap has interrupted steps, which have to
+  // be stopped first. to_stop() then returns only those.
+  bool prepare_release();
+  bool is_releasing() const { return is_releasing_; }
+
+  // The living processes with which a stop begins.
+  std::vector<ProcessFacts> to_stop() const;
+  // Recognises a process that runs under our hold. The result refers to this object.
+  OrphanSearch::Test has_our_token() const;
+
+ private:
+  std::vector<ProcessFacts> children() const;
+  bool is_earlier(const ProcessFacts& child) const;
+  bool may_outlive_hold(const ProcessFacts& child) const;
+  void find_interrupted(const std::vector<ProcessFacts>& now);
+  void set_immune_steps_apart();
+  std::vector<ProcessFacts> orphaned_steps() const;
+
+  const ProcessHandle& shell_;
+  const std::string hold_id_;
+  const pid_t session_;
+  const std::vector<ProcessFacts> earlier_;  // the shell's children from before the hold
+  ProcessFacts last_shell_;                  // as last seen alive
+  std::vector<ProcessFacts> awaited_;        // the children that the shell was waiting for at the last check
+  std::vector<ProcessFacts> all_at_last_check_;  // all the shell's children at the last check, awaited or not
+  std::vector<ProcessFacts> below_at_last_check_;  // the descendants of those children
+  std::vector<ProcessFacts> immune_;  // steps that ignore SIGHUP, and keep the lock after the shell's end
+  std::vector<ProcessFacts> interrupted_;  // steps that the shell has stopped waiting for
+  Instant checked_at_ = BootClock::now();  // when the last check began
+  OrphanSearch orphans_;
+  bool is_shell_gone_ = false;
+  bool is_interactive_ = false;
+  bool is_releasing_ = false;
+};
+
+}  // namespace klock

@@ -4,7 +4,6 @@ import getpass
 import os
 import signal
 import socket
-import threading
 import time
 
 import pexpect
@@ -147,14 +146,14 @@ def test_a_stop_request_stays_until_a_frozen_holder_reads_it(on_redis, client):
 
 
 def test_a_failed_query_does_not_end_the_wait_for_the_holder(on_redis, redis):
-    holder = on_redis.hold("n", "--ttl", "60s", "-k", "3s", command="trap '' TERM; while :; do sleep 1; done")
-    release = on_redis.start("force-release", "--yes", "--store-timeout", "500ms", "n")
-    wait_until(lambda: redis.client().hlen("{klock:n}:requests"), what="it is asked")
+    holder = on_redis.hold("n", "--ttl", "90s", "-k", "30s", command="trap '' TERM; until [ -e go ]; do sleep 0.05; done")
+    release = on_redis.start("force-release", "--yes", "--store-timeout", "1s", "n")
+    wait_until(lambda: "waiting for its holder" in release.err, what="the request has been answered")
     redis.freeze()
-    thaw = threading.Timer(1.5, redis.thaw)
-    thaw.start()
+    assert holds_for(lambda: release.status is None, 2), release.err
+    redis.thaw()
+    on_redis.let("go")
     assert release.wait(20) == 0, release.err
-    thaw.join()
     assert holder.wait() == 79
 
 

@@ -458,9 +458,11 @@ def test_term_to_the_keeper_from_a_hidden_sender(on_redis, under_hidepid, sender
 
 
 def test_a_stop_says_that_it_cannot_see_below_a_hidden_step(on_redis, under_hidepid):
-    script = under_hidepid("./cat; :", "true")
+    """Process 1 stays, as its end would kill the keeper."""
+    script = under_hidepid("./cat; :", "until [ -e go ]; do sleep 0.02; done")
     await_cat(on_redis)
     assert on_redis.run("force-release", "--yes", "n").status == 0
+    on_redis.let("go")
     script.wait()
     assert "may hide its children" in script.err
 

@@ -24,24 +24,23 @@ bool await_keeper(const ProcessHandle& keeper, const Settings& settings) {
   return keeper.has_ended();
 }
 
-// Whether our parent is a non-interactive shell with another live child that does not look like a background
-// job.
-bool has_foreground_sibling() {
+// Whether our parent is a non-interactive shell with another live child.
+bool has_sibling() {
   const auto shell = is_our_proc() ? facts_of(getppid()) : std::nullopt;
   return shell && is_shell(*shell) && !is_interactive_shell(*shell) &&
          std::ranges::any_of(child_processes(*shell), [&](const ProcessFacts& child) {
-           return child.pid != getpid() && child.state != 'Z' && !is_background_job(child, *shell);
+           return child.pid != getpid() && child.state != 'Z';
          });
 }
 
 // Leaves the release to the keeper if a step may still run. A trap may call us while the step that it has
 // interrupted still runs, during a forced release or after a signal to the shell, and only the keeper knows
-// that step. We suspect such a step if a forced release is under way, or if has_foreground_sibling(). Returns
+// that step. We suspect such a step if a forced release is under way, or if has_sibling(). Returns
 // false if we suspect no step, or find no keeper on this host. Otherwise asks the keeper to release, waits a
 // limited time for it to end, and returns true even if it has not ended.
 bool release_through_keeper(const ScriptHold& held, const Renewal& renewal) {
   const auto* state = std::get_if<Renewed>(&renewal);
-  if (state == nullptr || !(state->stop ? !state->stop->released : has_foreground_sibling())) return false;
+  if (state == nullptr || !(state->stop ? !state->stop->released : has_sibling())) return false;
   const std::vector<ProcessHandle> keepers = end_keepers(held.token.token.id());
   if (keepers.empty()) return false;
   if (!await_keeper(keepers.front(), held.context.settings))

@@ -13,6 +13,14 @@
 #include <utility>
 
 namespace klock {
+namespace {
+
+bool is_one_of(const std::vector<ProcessFacts>& processes, const ProcessFacts& process) {
+  return std::ranges::any_of(processes,
+                             [&](const ProcessFacts& one) { return is_same_process(one, process); });
+}
+
+}  // namespace
 
 ScriptSteps::ScriptSteps(const ProcessHandle& shell, std::string hold_id)
     : shell_(shell), hold_id_(std::move(hold_id)), session_(getsid(shell.pid())), earlier_(children()) {
@@ -47,8 +55,7 @@ std::vector<ProcessFacts> ScriptSteps::children() const {
 }
 
 bool ScriptSteps::is_earlier(const ProcessFacts& child) const {
-  return std::any_of(earlier_.begin(), earlier_.end(),
-                     [&](const ProcessFacts& earlier) { return is_same_process(earlier, child); });
+  return is_one_of(earlier_, child);
 }
 
 // Whether `child` is spared when the shell ends or releases: it is older than the hold, or it ignores SIGHUP,
@@ -60,18 +67,16 @@ bool ScriptSteps::may_outlive_hold(const ProcessFacts& child) const {
 
 // Adds to `interrupted_` the steps that the shell has stopped waiting for; `now` has its current children.
 // A shell starts nothing new while it waits for a step. So if it has a new child and the step still runs,
-// we assume that the shell is in a trap for a fatal signal, and will never come back to that step.
+// we assume that the shell is in a trap for a fatal signal. record() notices if the shell comes back to the
+// step, as it may after `step & wait`.
 void ScriptSteps::find_interrupted(const std::vector<ProcessFacts>& now) {
-  const auto was_awaited = [this](const ProcessFacts& child) {
-    return std::ranges::any_of(all_at_last_check_,
-                               [&](auto& known) { return is_same_process(known, child); });
-  };
+  const auto was_awaited = [this](const ProcessFacts& child) { return is_one_of(all_at_last_check_, child); };
   if (awaited_.empty() || std::ranges::all_of(now, was_awaited) || std::ranges::any_of(awaited_, has_ended))
     return;
   const auto shell = facts_of(shell_.pid());
   if (!shell || !is_shell(*shell) || is_interactive_shell(*shell)) return;
   for (const ProcessFacts& step : awaited_)
-    if (!may_outlive_hold(step) && !is_background_job(step, *shell)) interrupted_.push_back(step);
+    if (!may_outlive_hold(step)) interrupted_.push_back(step);
   awaited_.clear();
 }
 
@@ -92,7 +97,9 @@ void ScriptSteps::on_shell_end() {
   } else {
     below_at_last_check_.clear();
   }
-  awaited_.insert(awaited_.end(), interrupted_.begin(), interrupted_.end());
+  // A harmless trap interrupts `wait` too, after which the script may go on and leave its jobs behind.
+  std::ranges::copy_if(interrupted_, std::back_inserter(awaited_),
+                       [this](const ProcessFacts& step) { return !is_background_job(step, last_shell_); });
   std::erase_if(awaited_, [](auto& child) { return child.name == k_keeper_name || has_ended(child); });
   set_immune_steps_apart();
 }
@@ -156,6 +163,10 @@ void ScriptSteps::record() {
   // shell that captures output wakes up to read it.
   const bool has_woken = waits && (activity.empty() || activity_of(*shell) != activity);
   if (has_woken || !std::ranges::equal(before, children(), is_same_process)) awaited.clear();
+  const auto is_new = [this](auto& child) {
+    return !is_one_of(interrupted_, child) && !may_outlive_hold(child);
+  };
+  if (waits && !awaited.empty() && std::ranges::none_of(awaited, is_new)) interrupted_.clear();
   std::vector<ProcessFacts> below;
   for (const ProcessFacts& child : before)
     if (!may_outlive_hold(child)) std::ranges::move(all_descendants(child.pid), std::back_inserter(below));

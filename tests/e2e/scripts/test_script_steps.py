@@ -114,7 +114,8 @@ def test_the_step_of_a_shell_that_is_killed_is_stopped_before_the_release(store,
 
 @pytest.mark.parametrize("shell, text", [
     ("bash", "out=$({})"), ("dash", "out=$({})"), ("bash", "trap 'klock release n' EXIT; {}"),
-    ("bash", "trap 'sleep 1.5' EXIT; {}")])
+    ("bash", "trap 'sleep 1.5' EXIT; {}"), ("bash", "trap 'klock release n' EXIT; {} & wait"),
+    ("dash", "trap 'sleep 1.5; klock release n; exit 1' TERM; {} & wait $!")])
 def test_a_captured_or_interrupted_step_is_stopped_before_the_release(store, shell, text):
     script = start(store, text.format(write_step(store)), shell=shell)
     waiter = store.next_holder_sees(pid_in(store, "step.pid"))
@@ -188,6 +189,19 @@ def test_a_release_beside_other_children_stops_nothing(store, text):
     script = start(store, f"{text} && klock run -n n true || exit")
     assert (script.wait(), script.out, script.err) == (0, "next\n", "")
     wait_until(lambda: "klock release" in store.run("log", "n").out, what="the log has the reason")
+
+
+def test_a_release_stops_nothing_after_a_trap_has_returned_to_its_wait(on_local):
+    script = start(on_local, f"""trap 'sleep 1.5; echo trapped' USR1; {write_step(on_local, "service")} & {write_step(on_local)} &
+        wait $!; wait $!; klock release n""", shell="dash")
+    service, step = pid_in(on_local, "service.pid"), pid_in(on_local, "step.pid")
+    assert holds_for(lambda: script.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
+    script.send(signal.SIGUSR1)
+    wait_until(lambda: "trapped" in script.out, what="the trap has ended")
+    assert holds_for(lambda: script.status is None, 1 + 0.5 * SLOW)
+    os.kill(step, signal.SIGKILL)
+    assert script.wait() == 0 and alive(service) and on_local.is_free("n") and "klock" not in script.err
+    os.kill(service, signal.SIGKILL)
 
 
 @pytest.mark.parametrize("wrapper", ["sh lock.sh >lock.env && . ./lock.env", "exec busybox sh -c '. ./function.sh'"])

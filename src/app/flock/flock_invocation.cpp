@@ -395,13 +395,7 @@ void FlockInvocation::stop_left_behind(Instant deadline) const {
   // An inherited descriptor belongs to the caller, which we do not stop: the exit status tells the caller
   // what has happened.
   if (!lock_ || file_.is_inherited()) return;
-  StopPlan plan = stop_plan_for_file(*lock_, stop_signal_, context_.settings.kill_after.value);
-  plan.find = [this, users = std::move(plan.find)](bool thorough) {
-    std::vector<ProcessFacts> found = users(thorough);
-    std::erase_if(found, [this](const ProcessFacts& user) { return user.pid == klock_; });
-    return found;
-  };
-  ProcessStop stop(std::move(plan));
+  ProcessStop stop(stop_plan_for_file(*lock_, stop_signal_, context_.settings.kill_after.value, klock_));
   for (Instant next = stop.tend(deadline); stop.any_alive() && !stop.is_stuck(); next = stop.tend(deadline))
     sleep_until(next, {});
 }

@@ -10,8 +10,9 @@
 namespace klock {
 
 // Returns the plan for stopping the processes that work under `lock`: those that have its descriptor, and
-// their descendants in the same session, since ksh and Python do not pass descriptors on.
-StopPlan stop_plan_for_file(const FileLock& lock, int signal, Duration grace);
+// their descendants in the same session, since ksh and Python do not pass descriptors on. The process
+// `spared` is left out.
+StopPlan stop_plan_for_file(const FileLock& lock, int signal, Duration grace, pid_t spared = 0);
 
 // Returns those of `processes` that are alive, and whose descriptors /proc hides now.
 std::vector<ProcessFacts> hidden_among(std::vector<ProcessFacts> processes);

@@ -5,6 +5,8 @@
 #include "config/values/duration.hpp"
 #include "output/message.hpp"
 
+#include <fnmatch.h>
+
 #include <algorithm>
 #include <cctype>
 #include <cstdlib>
@@ -47,6 +49,15 @@ void warn_of_stray_unit(const ParsedWords& words) {
   }
 }
 
+// In ISO 8601, P5M is five months. Only a marker is likely to be kept that long.
+void warn_of_months(const ParsedWords& words) {
+  for (const GivenOption& given : words.options)
+    if (given.option->value.noun == "duration" && given.option->name != "once-ttl" &&
+        fnmatch("P*[0-9]M", given.value.c_str(), FNM_CASEFOLD) == 0 &&
+        given.value.find_first_of("Tt") == std::string::npos)
+      warn(given.written() + " " + given.value + " is taken as months; minutes need a T, as in PT5M");
+}
+
 // These options say which lock is meant, and so have no variable. config/misplaced_settings.cpp does the same
 // for settings. Inside a hold such a variable is probably the script's own, and was meant for the outer line.
 void warn_of_unread_variables(const ParsedWords& words) {
@@ -68,6 +79,7 @@ void warn_of_options(const ParsedWords& words) {
   if (is_given(words, "quiet")) return;
   warn_of_repeated_options(words);
   warn_of_stray_unit(words);
+  warn_of_months(words);
   warn_of_unread_variables(words);
 }
 

@@ -25,14 +25,16 @@ bool is_range(std::string_view word, std::string_view separator) {
          is_all_digits(word.substr(at + separator.size()));
 }
 
-// Whether `word` is like gpu0-3 or gpu0-gpu3.
+// Whether `word` is like gpu0-3 or gpu0-gpu3. The numbers of ec2-1 do not ascend, so that is a name.
 bool is_range_with_stem(std::string_view word) {
   const std::size_t dash = word.rfind('-');
   const std::string_view first = word.substr(0, dash);
   const std::string_view stem = first.substr(0, first.find_last_not_of("0123456789") + 1);
   if (dash == std::string_view::npos || stem == first) return false;
-  const std::string_view last = word.substr(dash + 1);
-  return is_all_digits(last.substr(last.starts_with(stem) ? stem.size() : 0));
+  std::string_view last = word.substr(dash + 1);
+  if (last.starts_with(stem)) last.remove_prefix(stem.size());
+  return is_all_digits(last) &&
+         leading_number<std::uint64_t>(first.substr(stem.size())) < leading_number<std::uint64_t>(last);
 }
 
 // Whether `word` is a range in another notation, or half of one: a-d, 0-, 0~3, 0-3/2.

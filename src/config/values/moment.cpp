@@ -8,6 +8,7 @@
 #include <time.h>
 
 #include <algorithm>
+#include <cctype>
 #include <chrono>
 #include <string>
 #include <tuple>
@@ -69,11 +70,17 @@ struct TimeOfDay {
   int minutes_east = 0;  // the offset from UTC; not used if is_local
 };
 
-// Reads a time zone: "Z", " UTC", "+01", "+0100" or "-01:00".
+// Reads a time zone: "Z", " UTC", "+01", "+0100", "-01:00", or the name of our own zone.
 bool take_zone(std::string_view& text, TimeOfDay& time) {
   time.is_local = false;
   skip_over(text, " ");
-  if (skip_over(text, "z") || skip_over(text, "utc")) return true;
+  if (skip_over(text, "z") || skip_over(text, "utc") || skip_over(text, "gmt")) return true;
+  for (const char* const ours : tzname)
+    if (std::isalpha(static_cast<unsigned char>(*ours)) != 0 && text == usual_spelling(ours)) {
+      text = {};
+      time.is_local = true;
+      return true;
+    }
   const bool west = skip_over(text, "-");
   int hours = 0;
   int minutes = 0;

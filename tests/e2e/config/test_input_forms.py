@@ -172,7 +172,8 @@ def test_a_slip_in_an_option_gets_a_warning(on_local, words, warning):
     ("-m hello world true -- /bin/true", "'world' was taken"), ("job-${ENV} true", "not expanded"),
     ("job-$ENV true", "not expanded"), ("n --nonblock true -- job", "takes no value"), ("-w 5 day -- true", ""),
     ("n --tree true ./job", "takes no value"), ("nice /bin/true", "'nice' was taken"), ("nice -- /bin/true", ""), ("a$b true", ""),
-    ("--one-of rack1-3,rack1-4 n true", ""), ("n env -- /bin/true", ""), ("n true -- file", ""), ("min -- true -- /bin/true", "")])
+    ("--one-of rack1-3,rack1-4 n true", ""), ("--one-of us-east-1,ec2-1 n true", ""),
+    ("n env -- /bin/true", ""), ("n true -- file", ""), ("min -- true -- /bin/true", "")])
 def test_a_slip_in_the_name_gets_a_warning(on_local, words, warning):
     done = on_local.run("run", *words.split())
     assert done.status == 0 and warning in done.err and bool(done.err) == bool(warning)
@@ -181,7 +182,7 @@ def test_a_slip_in_the_name_gets_a_warning(on_local, words, warning):
 @pytest.mark.parametrize("words, warning", [
     ("list --older-than 6 hours", "'6 hours'"), ("wait -w 5 min", "'5 min'"), ("acquire --for 1 hour", "'1 hour'"),
     ("acquire --for 1 ${JOB}", "not expanded"), ('wait "n"', "quotes"), ("wait gpu:*", "as a pattern"), ("status gpu:?", "as a pattern"),
-    ("list --older-than 1h 30m", "'1h 30m'"), ("wait cpu:*", "")])
+    ("list --older-than 1h 30m", "'1h 30m'"), ("wait cpu:*", ""), ("acquire --for P5M n", "as months"), ("list --older-than PT5M", "")])
 def test_a_slip_in_another_subcommand_gets_a_warning(on_local, words, warning):
     assert on_local.run("acquire", "--for", "1h", "gpu:0").status == 0
     done = on_local.run(*words.split())

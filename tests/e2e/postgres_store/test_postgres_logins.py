@@ -66,6 +66,10 @@ def test_the_sources_of_the_password_in_their_order(klock, server, tmp_path):
     passfile.chmod(0o600)
     assert says(klock, server.url) == FINE
     assert "did not accept the user or the password" in refusal(klock, server.url, PGPASSWORD="wrong")
+    line = passfile.read_text()
+    for encoding in "utf-8-sig", "utf-16":
+        passfile.write_text(line, encoding=encoding)
+        assert "without a byte order mark" in refusal(klock, server.url)
     passfile.unlink()
     assert says(klock, server.url, PGPASSWORD=PASSWORD) == FINE
     config.write_text(f'password-file = "{right}"\n')

@@ -58,9 +58,10 @@ TEST_F(MomentTest, ReadsTheFormsOfOtherPrograms) {
         "1798765200000", "Today 02:00", "2027/01/01 02:00", "2027-01-01t01:00z"})
     EXPECT_EQ(first(text), "2027-01-01 02:00:00") << text;
   for (const char* text :
-       {"2am", "today 2:00 AM", "Jan  1 02:00:00", "Fri 2027-01-01 02:00:00 CET",
-        "Fri Jan  1 01:00:00 UTC 2027", "Fri, 01 Jan 2027 01:00:00 GMT", "Fri Jan  1 01:00:00 AM UTC 2027",
-        "Fri  1 Jan 02:00:00 CET 2027", "Fri 01 Jan 2027 02:00:00 AM CET", "Thu, 31 Dec 2026 20:00:00 -0500"})
+       {"2am", "2027-01-01 02:00:00 CET", "2027-01-01 01:00 GMT", "today 2:00 AM", "Jan  1 02:00:00",
+        "Fri 2027-01-01 02:00:00 CET", "Fri Jan  1 01:00:00 UTC 2027", "Fri, 01 Jan 2027 01:00:00 GMT",
+        "Fri Jan  1 01:00:00 AM UTC 2027", "Fri  1 Jan 02:00:00 CET 2027", "Fri 01 Jan 2027 02:00:00 AM CET",
+        "Thu, 31 Dec 2026 20:00:00 -0500"})
     EXPECT_EQ(first(text), "2027-01-01 02:00:00") << text;
   EXPECT_EQ(first("Dec 23 22:00"), "2026-12-23 22:00:00");
   EXPECT_EQ(first("12am"), "2027-01-01 00:00:00");

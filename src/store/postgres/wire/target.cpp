@@ -2,8 +2,10 @@
 #include "store/postgres/wire/target.hpp"
 
 #include "config/url/postgres_url.hpp"
+#include "config/values/stray_character.hpp"
 #include "util/account.hpp"
 #include "util/environment.hpp"
+#include "util/small_file.hpp"
 
 #include <sys/stat.h>
 #include <unistd.h>
@@ -34,9 +36,13 @@ void choose_passfile(PostgresUrl& url) {
   if (url.passfile.empty()) url.passfile = existing_in_home(".pgpass");
   struct stat status {};
   if (!url.password.empty() || stat(url.passfile.c_str(), &status) != 0) return url.passfile.clear();
-  if (S_ISREG(status.st_mode) && (status.st_mode & (S_IRWXG | S_IRWXO)) == 0) return;
-  url.login_advice = url.passfile + " is ignored, because it is not a plain file with mode 0600";
-  url.passfile.clear();
+  if (!S_ISREG(status.st_mode) || (status.st_mode & (S_IRWXG | S_IRWXO)) != 0) {
+    url.login_advice = url.passfile + " is ignored, because it is not a plain file with mode 0600";
+    return url.passfile.clear();
+  }
+  const std::string start = read_small_file(url.passfile, 4);
+  if (is_utf16(start) || without_byte_order_mark(start) != start)
+    url.login_advice = "save " + url.passfile + " as UTF-8 without a byte order mark, as libpq needs it";
 }
 
 Status choose_tls_files(PostgresUrl& url) {

@@ -124,6 +124,7 @@ Result<std::optional<int>> FlockInvocation::await_file() {
   const auto locked = file_.lock(is_shared(), begun_);
   // A change of mode ends the descriptor's previous lock, even if the new lock is not granted.
   if (before && before->shared != is_shared()) await_keeper_of(*before);
+  is_downgrade_ |= before && !before->shared && is_shared();
   KLOCK_CHECK(locked);
   if (!*locked) {
     KLOCK_TRY(busy, await_busy_file());
@@ -217,7 +218,7 @@ Result<std::optional<int>> FlockInvocation::lock_file() {
   return std::nullopt;
 }
 
-int FlockInvocation::report_busy_file() const {
+int FlockInvocation::report_busy_file() {
   if (request_.verbose || context_.say.verbose()) on_busy({.holder = holder_of_file(file_.proc_path())});
   return request_.busy_status;
 }
@@ -252,6 +253,7 @@ void FlockInvocation::remove_successor_tag() {
 void FlockInvocation::fit(WaitPolicy& policy) {
   policy.on_wait = [this](const Busy& busy) {
     if (busy.holder) put_successor_tag(*busy.holder);
+    warn_of_lost_downgrade();
   };
   policy.wait = limit_ != begun_ && !is_host_only();
   policy.limit = limit_;
@@ -260,7 +262,16 @@ void FlockInvocation::fit(WaitPolicy& policy) {
   if (is_host_only()) policy.is_overdue = nullptr;
 }
 
-void FlockInvocation::on_busy(const Busy& busy) const {
+// Linux changes a file's lock to a shared one without a gap, and scripts rely on that. The store does not.
+void FlockInvocation::warn_of_lost_downgrade() {
+  if (!std::exchange(is_downgrade_, false) || is_host_only()) return;
+  context_.say.tell(
+      about(request_.name, "warning: another host has come between the exclusive and the shared lock",
+            context_.store->describe(), "keep the exclusive lock if the work must not be interrupted"));
+}
+
+void FlockInvocation::on_busy(const Busy& busy) {
+  warn_of_lost_downgrade();
   if (!request_.verbose && !context_.say.verbose()) return;
   std::string what = limit_ == begun_ ? "failed to get lock" : "timeout while waiting to get lock";
   // flock(1) prints this text, and scripts may search for it.

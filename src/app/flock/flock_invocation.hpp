@@ -52,7 +52,7 @@ class FlockInvocation {
   void fit(WaitPolicy& policy);
   // on_busy() reports that the lock is busy, and on_acquired() that it has been acquired; like flock(1), they
   // print only if verbose output was asked for. After on_acquired() the destructor leaves the file locked.
-  void on_busy(const Busy& busy) const;
+  void on_busy(const Busy& busy);
   void on_acquired();
 
   // Turns this process into the keeper of `lock`, and returns only on failure; see keep_hold(). `shell` is
@@ -90,7 +90,8 @@ class FlockInvocation {
   bool follow_lock();
   bool is_left_to_others();
   bool start_keeper(const Context& context, HeldLock& lock, const Token& token);
-  int report_busy_file() const;
+  int report_busy_file();
+  void warn_of_lost_downgrade();
 
   const FlockRequest& request_;
   const Context& context_;
@@ -108,6 +109,7 @@ class FlockInvocation {
   std::optional<ByteRange> successor_tag_;  // set only while we wait for the store
   Overdue overdue_;
   bool give_back_ = false;
+  bool is_downgrade_ = false;  // our descriptor had an exclusive lock, and we have not warned yet
 };
 
 }  // namespace klock

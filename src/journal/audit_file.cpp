@@ -2,8 +2,10 @@
 #include "journal/audit_file.hpp"
 
 #include "lease/event_json.hpp"
+#include "util/files/descriptors.hpp"
 #include "util/files/line_file.hpp"
 
+#include <fcntl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
@@ -48,10 +50,18 @@ int send_to_syslog(const std::string& path, const Event& event, const std::strin
                                                                                                     : 0;
 }
 
+int send_line(int socket, const std::string& line) {
+  return send(socket, (line + '\n').c_str(), line.size() + 1, MSG_NOSIGNAL | MSG_DONTWAIT) < 0 ? errno : 0;
+}
+
 int write_line(const std::string& path, const Event& event, const std::string& line) {
   struct stat facts {};
-  if (stat(path.c_str(), &facts) == 0 && S_ISSOCK(facts.st_mode)) return send_to_syslog(path, event, line);
-  const Fd file = open_for_lines(path, k_mode);
+  if (stat(path.c_str(), &facts) != 0) facts = {};
+  const auto ours = standard_descriptor(path);
+  if (S_ISSOCK(facts.st_mode)) return ours ? send_line(*ours, line) : send_to_syslog(path, event, line);
+  // A pipe or terminal is opened anew all the same, so that the write cannot block.
+  const Fd file = ours && S_ISREG(facts.st_mode) ? Fd(fcntl(*ours, F_DUPFD_CLOEXEC, STDERR_FILENO + 1))
+                                                 : open_for_lines(path, k_mode);
   return file ? append_line(file, line) : errno;
 }
 

@@ -3,6 +3,7 @@
 
 #include "util/clock.hpp"
 #include "util/fd.hpp"
+#include "util/files/descriptors.hpp"
 #include "util/files/file_limit.hpp"
 #include "util/files/may_access.hpp"
 #include "util/interrupt.hpp"
@@ -16,7 +17,6 @@
 
 #include <cerrno>
 #include <cstdio>
-#include <optional>
 #include <string_view>
 
 namespace klock {
@@ -46,15 +46,6 @@ Status write_in_place(const std::string& path, const std::string& text, int flag
   const Fd file(::open(path.c_str(), O_WRONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK | flags, 0666));
   if (!file) return cannot_write(path, errno);
   return write_all(file.get(), text, path);
-}
-
-// Returns 1 or 2 if `path` is one of the usual names of our standard output or error, such as "/dev/stderr".
-// Such a path must neither be replaced nor opened: a reopened file would be written from its start, and a
-// socket cannot be opened at all.
-std::optional<int> standard_descriptor(const std::string& path) {
-  if (path == "/dev/stdout" || path == "/dev/fd/1" || path == "/proc/self/fd/1") return 1;
-  if (path == "/dev/stderr" || path == "/dev/fd/2" || path == "/proc/self/fd/2") return 2;
-  return std::nullopt;
 }
 
 // Returns 0666 less the umask. The umask can only be read by setting it, which is safe here: the command has

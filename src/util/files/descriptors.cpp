@@ -70,6 +70,12 @@ Fd above_stdio(Fd fd) {
   return Fd(fcntl(fd.get(), F_DUPFD_CLOEXEC, STDERR_FILENO + 1));
 }
 
+std::optional<int> standard_descriptor(std::string_view path) {
+  if (path == "/dev/stdout" || path == "/dev/fd/1" || path == "/proc/self/fd/1") return 1;
+  if (path == "/dev/stderr" || path == "/dev/fd/2" || path == "/proc/self/fd/2") return 2;
+  return std::nullopt;
+}
+
 void close_descriptors_of_klock(const std::vector<int>& kept) {
   const auto unwanted = [&](int fd) { return !is_among(kept, fd) && is_close_on_exec(fd); };
   if (close_each(unwanted)) return;

@@ -6,6 +6,8 @@
 
 #include "util/fd.hpp"
 
+#include <optional>
+#include <string_view>
 #include <vector>
 
 namespace klock {
@@ -13,6 +15,11 @@ namespace klock {
 // Moves `fd` to a number above 2, unless it has one already. A new descriptor can be 0, 1 or 2 if klock was
 // started without stdin, stdout or stderr.
 Fd above_stdio(Fd fd);
+
+// Returns 1 or 2 if `path` is one of the usual names of our standard output or error, such as "/dev/stderr".
+// Such a path must neither be replaced nor opened: a reopened file would be written from its start, and a
+// socket cannot be opened at all.
+std::optional<int> standard_descriptor(std::string_view path);
 
 // Closes every close-on-exec descriptor except `kept`. Those are the ones that the klock process has opened;
 // in a forked child they would keep klock's connection to the store open after klock's death. Inherited

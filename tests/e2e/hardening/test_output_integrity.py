@@ -2,6 +2,7 @@
 """What klock writes for people and for other programs says what is so, and does them no harm."""
 import json
 import re
+import socket
 
 import pytest
 
@@ -56,3 +57,13 @@ def test_too_large_a_fence_in_a_file(on_local, local_directory):
     path = local_directory / "klock:n.lock"
     path.write_text(re.sub(r'"fence":\d+,"reserved_until_ns":\d+', f'"fence":{2**63 - 1}', path.read_text()))
     assert goes_on_from_a_sane_fence(on_local).err == ""
+
+
+@pytest.mark.parametrize("kind", ["file", "socket"])
+def test_events_on_the_standard_output_and_the_command_s_output_both_stay_whole(on_local, kind):
+    ours, theirs = socket.socketpair()
+    with ours:
+        done = on_local.run("run", "--audit-file", "/dev/stdout", "n", "--", "seq", "3", stdout=theirs if kind == "socket" else None)
+        theirs.close()
+        first, *numbers, last = (done.out if kind == "file" else ours.recv(65536).decode()).splitlines()
+    assert (json.loads(first)["event"], numbers, json.loads(last)["event"]) == ("acquired", ["1", "2", "3"], "released")

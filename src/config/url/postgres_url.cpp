@@ -286,6 +286,18 @@ bool is_postgres_scheme(std::string_view scheme) {
          driver.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789-") == driver.npos;
 }
 
+std::string with_postgres_scheme(std::string text) {
+  const bool is_jdbc = usual_spelling(before_first(text, ':')) == "jdbc";
+  text.replace(0, text.find("://"), "postgres");
+  if (!is_jdbc || text.find("sslmode=") != text.npos) return text;
+  // JDBC's ssl=true checks the server's certificate, unlike that of other clients.
+  UrlParts parts(text);
+  const auto ssl = std::ranges::find(parts.parameters, "ssl=true");
+  if (ssl == parts.parameters.end()) return text;
+  *ssl = "sslmode=verify-full";
+  return parts.text();
+}
+
 Expected<PostgresUrl, UrlMistake> parse_postgres_url(std::string_view text) {
   const UrlParts parts(text);
   // In "host?password=a@b" the '@' may end a login, or belong to a parameter.

@@ -18,6 +18,9 @@ bool is_postgres_url(std::string_view text);
 // lower case.
 bool is_postgres_scheme(std::string_view scheme);
 
+// Rewrites a URL with such a scheme as one that begins with "postgres://" and has the same meaning.
+std::string with_postgres_scheme(std::string text);
+
 // Parses postgres://[user[:password]@][host[:port],...][/database][?name=value&...] as libpq does. Parameters
 // that configure only other clients are dropped. Any other parameter that klock cannot obey is a mistake.
 Expected<PostgresUrl, UrlMistake> parse_postgres_url(std::string_view text);

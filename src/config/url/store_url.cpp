@@ -350,7 +350,7 @@ std::string with_usual_scheme(std::string text) {
   if (colon == std::string::npos) return text;
   if (const std::size_t end = text.find("://");
       end != std::string::npos && is_postgres_scheme(usual_spelling(std::string_view(text).substr(0, end))))
-    return text.replace(0, end, "postgres");
+    return with_postgres_scheme(std::move(text));
   std::string scheme = usual_spelling(std::string_view(text).substr(0, colon));
   if (scheme.starts_with("valkey")) scheme.replace(0, 6, "redis");
   if (text.compare(0, colon, scheme) == 0) return text;

@@ -68,7 +68,11 @@ int stats(const StatsRequest& request) {
       request.prometheus ? statistics_prometheus(*groups, store, read_activities(*context, request.pattern))
       : request.json     ? statistics_json(*groups)
                          : statistics_text(*groups);
-  if (text.empty()) tell_nothing_found(*context, request.pattern, "no statistics found");
+  if (groups->empty() && other)
+    context->say.tell(about(request.pattern, "the statistics are full, and may count it as (other)", store,
+                            "give other jobs a common --group"));
+  else if (text.empty())
+    tell_nothing_found(*context, request.pattern, "no statistics found");
   if (const auto written = write_stdout(text); !written)
     return report_failure(context->say, {}, {}, written.error());
   return k_exit_ok;

@@ -90,6 +90,7 @@ def test_many_groups_become_others(on_redis, client):
     on_redis.run("run", "g7:x", "--", "true")
     groups = groups_of(on_redis)
     assert groups["(other)"]["acquired"] == 1 and groups["g7"]["acquired"] == 1 and "one-more" not in groups
+    assert "are full" in on_redis.run("stats", "--json", "one-more").err
     missed = on_redis.run("stats", "--expect", "1h", "one-more")
     assert missed.status == 1 and "(other)" in missed.out
     assert on_redis.run("stats", "--expect", "1h", "g7").err == ""

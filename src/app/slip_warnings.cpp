@@ -28,9 +28,25 @@ bool has_date_format(const std::string& key) {
          (day != key.npos && std::isxdigit(static_cast<unsigned char>(key[day + 2])) == 0);
 }
 
-// Whether `key` ends like 2026-12 or 2026-Q4.
-bool names_a_month_or_quarter(const std::string& key) {
-  return fnmatch("*20[0-9][0-9]-[01Q][0-9]", key.c_str(), 0) == 0;
+// The most days of the period that the end of `key` names, if that is a month or longer; otherwise 0.
+int days_named_by(const std::string& key) {
+  constexpr std::pair<const char*, int> k_periods[] = {{"*[!0-9]20[2-9][0-9][-/_.][01][0-9]", 31},
+                                                       {"*[!0-9]20[2-9][0-9]0[1-9]", 31},
+                                                       {"*[!0-9]20[2-9][0-9]1[0-2]", 31},
+                                                       {"*[!0-9][!0-9][01][0-9][-/_.]20[2-9][0-9]", 31},
+                                                       {"*20[2-9][0-9]*Q[1-4]", 92},
+                                                       {"*20[2-9][0-9]-H[12]", 184},
+                                                       {"  20[23][0-9]", 365}};
+  // The spaces let a pattern say "no digit before this" at the start of the key too.
+  for (const auto& [pattern, days] : k_periods)
+    if (fnmatch(pattern, ("  " + key).c_str(), 0) == 0) return days;
+  return 0;
+}
+
+// A few days on the command line are on purpose, for a job that is only tried at the start of its period.
+bool is_mark_too_short(int days, const Setting<Duration>& ttl) {
+  const bool is_on_purpose = ttl.origin == Origin::flag && ttl.value < std::chrono::days(28);
+  return ttl.value < std::chrono::days(days) && !is_on_purpose;
 }
 
 // A store that is slow or away must not delay the run for the sake of a warning.
@@ -66,6 +82,12 @@ void warn_of_lock_file(const LockRequest& request, bool is_maintenance, const Co
                          {}, "the name of that lock is " + files));
 }
 
+void warn_of_several_names(const std::string& name, const Context& context) {
+  if (!name.ends_with('*') && fnmatch("*:[0-9]-[0-9]*", name.c_str(), 0) != 0) return;
+  context.say.tell(about(name, "warning: this is taken as one name, and not as a pattern or a range", {},
+                         "acquire each lock on its own"));
+}
+
 void warn_of_slips_in_path(const std::string& path, const Context& context) {
   const std::string accident = path.find(" #") != path.npos ? "contains a comment" : stray_character(path);
   if (has_braced_variable(path))
@@ -78,7 +100,7 @@ void warn_of_slips_in_path(const std::string& path, const Context& context) {
 }
 
 void warn_of_slips_in_options(const RunRequest& request, const Context& context) {
-  const auto warn = [&](const std::string& what, const char* hint) {
+  const auto warn = [&](const std::string& what, const std::string& hint) {
     context.say.tell(about(request.name, "warning: " + what, {}, hint));
   };
   const auto check = [&](const std::string& subject, const std::string& value) {
@@ -96,10 +118,10 @@ void warn_of_slips_in_options(const RunRequest& request, const Context& context)
   if (request.once && has_date_format(*request.once))
     warn("the key of --once '" + *request.once + "' is a format, and so never changes",
          "use $(date +FORMAT)");
-  if (request.once && !context.settings.once_ttl.given() && names_a_month_or_quarter(*request.once))
-    warn("the mark of --once is kept for 30 days, which may be less than the period of '" + *request.once +
-             "'",
-         "give --once-ttl");
+  if (const int days = request.once ? days_named_by(*request.once) : 0;
+      is_mark_too_short(days, context.settings.once_ttl))
+    warn("the mark of --once may end before the period of '" + *request.once + "' does",
+         "give --once-ttl " + std::to_string(days) + "d");
   if (request.once && request.shell_command == "")
     warn("the command of -c is empty, but --once will mark it as done", "is a variable empty?");
   if (request.key) check("the value of --key", *request.key);

@@ -5,7 +5,9 @@
 #include "config/values/duration.hpp"
 #include "config/values/stray_character.hpp"
 #include "output/message.hpp"
+#include "util/environment.hpp"
 #include "util/files/base_name.hpp"
+#include "util/text/split.hpp"
 
 #include <sys/stat.h>
 
@@ -87,6 +89,21 @@ bool is_program_and_script(const ParsedWords& words) {
   return is_script(words.command.front());
 }
 
+bool is_in_path(const std::string& name) {
+  return std::ranges::any_of(split_at(variable_text("PATH"), ':'),
+                             [&](const std::string& directory) { return is_script(directory + "/" + name); });
+}
+
+// Whether the name is really the start of the command: `DRY_RUN=1 ./job.sh`, `./manage.py migrate` or
+// `rclone sync a b`. Most subcommands are no programs, and so fail anyway. sync(1) and test(1) would succeed.
+bool begins_the_command(const ParsedWords& words) {
+  const std::string& name = words.operands.front();
+  if (words.has_double_dash || words.command.empty() || name == words.command.front()) return false;
+  if (is_assignment(name)) return name.find_first_of("abcdefghijklmnopqrstuvwxyz") > name.find('=');
+  if (name.starts_with("./")) return is_script(name);
+  return has_item("sync, test", words.command.front()) && is_in_path(name);
+}
+
 // Says why the name is almost surely not the one that was meant, or returns "".
 std::string slip_in_name(const ParsedWords& words) {
   const std::string& name = words.operands.front();
@@ -95,7 +112,7 @@ std::string slip_in_name(const ParsedWords& words) {
     return taken + ", as its dash is a typographic one; retype the option";
   if (follows_a_switch(words) && !is_amount(name))
     return "'" + words.command.front() + "' was taken as the command; a switch takes no value";
-  if (!follows_a_stray_word(words) && !is_program_and_script(words)) return {};
+  if (!follows_a_stray_word(words) && !is_program_and_script(words) && !begins_the_command(words)) return {};
   return taken + ", and '" + words.command.front() + "' as the command; if that is right, put '--' before it";
 }
 

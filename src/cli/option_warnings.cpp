@@ -21,13 +21,15 @@ void warn(const std::string& what) {
 
 // The last value wins, as with any option, but here the user probably expects all to count.
 void warn_of_repeated_options(const ParsedWords& words) {
-  for (const std::string name : {"once", "unless", "key"}) {
-    const GivenOption* const last = find_given(words, name);
+  for (const GivenOption* last :
+       {find_given(words, "once"), find_given(words, "unless"), find_given(words, "key"),
+        find_given(words, "config"), find_given(words, {}, 'c')}) {
     const auto is_dropped = [&](const GivenOption& given) {
-      return given.option->name == name && given.value != last->value;
+      return given.option->name == last->option->name && given.option->letter == last->option->letter &&
+             given.value != last->value;
     };
-    if (std::ranges::any_of(words.options, is_dropped))
-      warn("--" + name + " is given more than once; only its last value counts");
+    if (last != nullptr && std::ranges::any_of(words.options, is_dropped))
+      warn(last->written() + " is given more than once; only its last value counts");
   }
 }
 

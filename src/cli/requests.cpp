@@ -6,6 +6,7 @@
 #include "cli/given.hpp"
 #include "config/values/duration.hpp"
 #include "config/values/moment.hpp"
+#include "config/values/stray_character.hpp"
 #include "config/values/value_forms.hpp"
 #include "output/message.hpp"
 #include "output/shell_quote.hpp"
@@ -71,7 +72,11 @@ Result<std::string> pattern_of(const ParsedWords& words, const std::string& what
   if (words.operands.size() > 1)
     return usage_error(std::string(words.syntax->command) + " takes one " + what +
                        "; quote it, or the shell expands it");
-  return words.operands.empty() ? std::string() : words.operands.front();
+  if (words.operands.empty()) return std::string();
+  if (const std::string stray = stray_character(words.operands.front());
+      !stray.empty() && !is_given(words, "quiet"))
+    Messenger(0).tell("warning: the pattern " + stray + ", which it has to match");
+  return words.operands.front();
 }
 
 Status refuse_key(const ParsedWords& words) {
@@ -97,7 +102,9 @@ bool is_doubtful(const std::string& text, std::int64_t moment_ms, const ParsedWo
   if (text.size() != 4 || text.find_first_not_of("0123456789.") != text.npos) return false;
   if (text[0] == '0' || text[2] > '5') return false;
   if (text[1] == '.') return true;
-  return text < "24" && (is_time_of_day(since) || is_time_of_day(value_of(words, "until").value_or("")));
+  const bool is_round = text == "1000" || leading_number<int>(text) % 60 == 0;
+  return text < "24" &&
+         (!is_round || is_time_of_day(since) || is_time_of_day(value_of(words, "until").value_or("")));
 }
 
 Status add_period(const ParsedWords& words, LogRequest& request) {

@@ -307,6 +307,7 @@ ExitResult acquire_for_shell(const AcquireRequest& request) {
   const auto context = open_context(request.flags, "acquire");
   if (!context) return fail(context.error());
   warn_of_lock_file(request, request.maintenance.has_value(), *context);
+  if (request.maintenance) warn_of_several_names(request.name, *context);
   // Only the shell that evaluates our output can find out that our parent was a wrapper.
   if (is_kept(request) && !request.pid && !is_our_proc() && !is_pipe(STDOUT_FILENO))
     context->say.tell(about(

@@ -102,6 +102,9 @@ int doctor(const DoctorRequest& request) {
   const auto context = open_context(request.flags, "doctor");
   if (!context) return report_failure(request.flags, "doctor", context.error());
   const Settings& settings = context->settings;
+  // Whoever has silenced these warnings for cron still wants to hear of them here.
+  if (settings.verbosity.value < 0)
+    for (const std::string& warning : settings.warnings) Messenger(0).tell(about({}, warning, {}, {}));
   if (request.sql) {
     const Status written = setup_sql(*context).and_then(write_stdout);
     return written ? k_exit_ok : report_failure(context->say, "doctor", {}, written.error());

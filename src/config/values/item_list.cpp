@@ -94,8 +94,7 @@ Result<std::vector<std::string>> parse_items(std::string_view list) {
     return bad_list("'" + std::string(list) + "' would be one item; a range has only numbers, as in 0-3");
   std::vector<std::string> items;
   for (const std::string& word : split_at(list, ',')) {
-    if (word.find("..") != word.npos && (is_range(word, "..") || word.find('{') != word.npos))
-      return bad_list("write a range as 0-3, not as '" + word + "'");
+    if (word.find("..") != word.npos) return bad_list("write a range as 0-3, not as '" + word + "'");
     if (is_range(word, "-"))
       KLOCK_CHECK(add_range(word, items));
     else

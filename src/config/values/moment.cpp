@@ -68,6 +68,7 @@ struct TimeOfDay {
   Moment within_second{0, 0};
   bool is_local = true;
   int minutes_east = 0;  // the offset from UTC; not used if is_local
+  int summer = -1;       // as tm_isdst, if the name of our own zone tells
 };
 
 // Reads a time zone: "Z", " UTC", "+01", "+0100", "-01:00", or the name of our own zone.
@@ -75,9 +76,11 @@ bool take_zone(std::string_view& text, TimeOfDay& time) {
   time.is_local = false;
   skip_over(text, " ");
   if (skip_over(text, "z") || skip_over(text, "utc") || skip_over(text, "gmt")) return true;
-  for (const char* const ours : tzname)
-    if (std::isalpha(static_cast<unsigned char>(*ours)) != 0 && text == usual_spelling(ours)) {
+  for (const int summer : {0, 1})
+    if (std::isalpha(static_cast<unsigned char>(*tzname[summer])) != 0 &&
+        text == usual_spelling(tzname[summer])) {
       text = {};
+      time.summer = summer;
       time.is_local = true;
       return true;
     }
@@ -131,8 +134,12 @@ Moment moment_at(tm day, const TimeOfDay& time) {
   day.tm_hour = time.hour;
   day.tm_min = time.minute - time.minutes_east;
   day.tm_sec = time.second;
-  const std::int64_t one = time.is_local ? local_seconds(day, 0) : ::timegm(&day);
-  const std::int64_t other = time.is_local ? local_seconds(day, 1) : one;
+  day.tm_isdst = time.summer;
+  const bool is_exact = !time.is_local || time.summer >= 0;
+  const std::int64_t one = !is_exact       ? local_seconds(day, 0)
+                           : time.is_local ? ::mktime(&day)
+                                           : ::timegm(&day);
+  const std::int64_t other = is_exact ? one : local_seconds(day, 1);
   return {std::min(one, other) * 1000 + time.within_second.first_ms,
           std::max(one, other) * 1000 + time.within_second.last_ms};
 }
@@ -181,6 +188,7 @@ std::optional<Moment> printed_time(std::string text, time_t now) {
         at != text.npos && !zone.empty() && (text + " ").compare(at + 1 + zone.size(), 1, " ") == 0) {
       text.erase(at, zone.size() + 1);
       time.is_local = zone != "UTC" && zone != "GMT";
+      time.summer = zone == tzname[0] ? 0 : 1;
       break;
     }
   for (const std::string_view format :
@@ -242,8 +250,7 @@ bool looks_like_a_range(std::string_view typed) {
   std::string_view to = typed.substr(dash + 1);
   TimeOfDay first;
   TimeOfDay last;
-  return take_time(from, first) && take_time(to, last) &&
-         std::pair(first.hour, first.minute) < std::pair(last.hour, last.minute);
+  return take_time(from, first) && take_time(to, last);
 }
 
 std::optional<Moment> parse_moment(std::string_view typed, std::int64_t now_ms, std::int64_t after_ms) {

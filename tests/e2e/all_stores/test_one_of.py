@@ -230,6 +230,7 @@ def test_a_user_who_may_not_inspect_locks_gets_an_item(on_redis, redis, client):
     (["gpu0-3"], "would be one item"), (["gpu0-gpu3"], "would be one item"), (["0;1"], "a semicolon"), (['"0-3"'], "quotes"),
     (["0\N{EN DASH}3"], "a long dash"), (["0\N{NON-BREAKING HYPHEN}3,5"], "a long dash"),
     (["{0..3}"], "write a range as 0-3"), (["gpu{0..3}"], "write a range as 0-3"),
+    (["gpu0..gpu3"], "write a range as 0-3"), (["0,1,...,3"], "write a range as 0-3"),
     (["0..3"], "write a range as 0-3"), (["0-256"], "at most 256 items"), (["0-4294967295"], "at most 256 items"),
     (["0-99999999999"], "too large"), (["0-3,2"], "has the item '2' twice"), (["x" * 200], "longer than 200 bytes"),
     (["a", "--one-of", "b"], "in one list"), (["a", "--once", "k"], "its own mark"), (["a", "--also", "b"], "fixed order"),

@@ -124,9 +124,9 @@ def test_times_of_the_log(on_local):
                   ("--since", "3600", "--until", time.strftime("%H:%M:%S", time.gmtime(time.time() + 60)))):
         assert events(*words) == ["acquired", "released"], words
     assert events("--since", tomorrow) == []
-    for text, is_range in ("10:00-12:00", True), ("today 3:00 -03:30", True), ("10:00-05:00", False), ("2026-01-01T01:00-05:00", False):
+    for text, is_range in ("10:00-12:00", True), ("today 3:00 -03:30", True), ("22:00-06:00", True), ("2026-01-01T01:00-05:00", False):
         assert ("for a range" in on_local.run("log", "--since", text).err) == is_range, text
-    for words in (["--since", "9.30"], ["--since", "1200", "--until", "23:59:59"], ["--since", "2020-01-01 22:00", "--until", "23:00"],
+    for words in (["--since", "9.30"], ["--since", "2200"], ["--since", "1200", "--until", "23:59:59"], ["--since", "2020-01-01 22:00", "--until", "23:00"],
                   ["--since", "3:00", "pm"], ["--since", "22", "--until", "6"], ["--since", "22:00", "06:00"], ["--since", "05:00", "yesterday"],
                   ["--since", "yesterday 00:00", "--until", "00:00:01"]):
         assert "is taken as" in on_local.run("log", *words).err, words
@@ -158,6 +158,9 @@ def test_a_named_pipe_is_read_when_its_writer_comes(on_local):
     (["--also", "a,b"], "as one name"), (["--also", "-n"], "looks like an option"), (["-m", "-n"], "looks like an option"),
     (["--once", "${TODAY}"], "not expanded"), (["--once", "%F"], "is a format"), (["--key", "$K"], "not expanded"),
     (["--once", "2026-12"], "give --once-ttl"), (["--once", "report-%F"], "is a format"),
+    (["--once", "bill-202612"], "--once-ttl 31d"), (["--once", "12/2026", "--once-ttl", "1month"], "--once-ttl 31d"),
+    (["--once", "2026Q4", "--once-ttl", "90d"], "--once-ttl 92d"), (["--once", "2026"], "--once-ttl 365d"),
+    (["--config", "other.toml", "--config", "/dev/null"], "only its last value"),
     (["--audit-file", "-"], "a file named '-'"), (["--once", "$today"], "not expanded"),
     (["--one-of", "gpu0-gpu3,gpu5"], "as one item"), (["--one-of", "db1-4,db7"], "as one item"),
     (["--key", "k "], "ends with a space"), (["--also", '"a"'], "quotes"), (["--once", '"k"'], "quotes"),
@@ -173,8 +176,14 @@ def test_a_slip_in_an_option_gets_a_warning(on_local, words, warning):
     ("job-$ENV true", "not expanded"), ("n --nonblock true -- job", "takes no value"), ("-w 5 day -- true", ""),
     ("n --tree true ./job", "takes no value"), ("nice /bin/true", "'nice' was taken"), ("nice -- /bin/true", ""), ("a$b true", ""),
     ("--one-of rack1-3,rack1-4 n true", ""), ("--one-of us-east-1,ec2-1 n true", ""),
-    ("n env -- /bin/true", ""), ("n true -- file", ""), ("min -- true -- /bin/true", "")])
+    ("n env -- /bin/true", ""), ("n true -- file", ""), ("min -- true -- /bin/true", ""),
+    ("DRY_RUN=1 true", "'DRY_RUN=1' was taken"), ("DRY_RUN=1 -- true", ""), ("tenant=5 true", ""), ("cat test x", "'cat' was taken"),
+    ("./import.sh true", "'./import.sh' was taken"), ("./import.sh ./import.sh", ""), ("test test x", ""),
+    ("n -c false -c true", "only its last value"),
+    ("--once 27.12.2026 n true", ""), ("--once 2026-12-27 n true", ""), ("--once 2026-12 --once-ttl 2d n true", ""),
+    ("--once 2026-12 --once-ttl 31d n true", "")])
 def test_a_slip_in_the_name_gets_a_warning(on_local, words, warning):
+    os.symlink("/bin/true", os.path.join(on_local.directory, "import.sh"))
     done = on_local.run("run", *words.split())
     assert done.status == 0 and warning in done.err and bool(done.err) == bool(warning)
 
@@ -182,7 +191,9 @@ def test_a_slip_in_the_name_gets_a_warning(on_local, words, warning):
 @pytest.mark.parametrize("words, warning", [
     ("list --older-than 6 hours", "'6 hours'"), ("wait -w 5 min", "'5 min'"), ("acquire --for 1 hour", "'1 hour'"),
     ("acquire --for 1 ${JOB}", "not expanded"), ('wait "n"', "quotes"), ("wait gpu:*", "as a pattern"), ("status gpu:?", "as a pattern"),
-    ("list --older-than 1h 30m", "'1h 30m'"), ("wait cpu:*", ""), ("acquire --for P5M n", "as months"), ("list --older-than PT5M", "")])
+    ("list --older-than 1h 30m", "'1h 30m'"), ("wait cpu:*", ""), ("acquire --for P5M n", "as months"), ("list --older-than PT5M", ""),
+    ("acquire --for 1h gpu:*", "as one name"), ("acquire --for 1h gpu:0-3", "as one name"), ("acquire --for 1h bill:2026-12", ""),
+    ('list "gpu*"', "begins with a quote"), ("log 'gpu:0'", "begins with a quote")])
 def test_a_slip_in_another_subcommand_gets_a_warning(on_local, words, warning):
     assert on_local.run("acquire", "--for", "1h", "gpu:0").status == 0
     done = on_local.run(*words.split())
@@ -326,3 +337,10 @@ def test_replicas_in_the_file_do_not_apply_to_the_local_store(on_local, tmp_path
     (tmp_path / "klock.toml").write_text("wait-replicas = 1\n")
     done = on_local.run("run", "--url", on_local.url, "n", "true", env={"KLOCK_CONFIG": str(tmp_path / "klock.toml")})
     assert (done.status, done.err) == (0, "")
+
+
+def test_the_doctor_warns_of_an_accident_even_if_klock_is_told_to_be_quiet(on_local, tmp_path):
+    (tmp_path / "klock.toml").write_text("quiet = true\n")
+    env = {"KLOCK_PREFIX": '"app:"', "KLOCK_CONFIG": str(tmp_path / "klock.toml")}
+    assert on_local.run("run", "n", "true", env=env).err == ""
+    assert "a quote" in on_local.run("doctor", env=env).err

@@ -64,6 +64,10 @@ TEST_F(MomentTest, ReadsTheFormsOfOtherPrograms) {
         "Thu, 31 Dec 2026 20:00:00 -0500"})
     EXPECT_EQ(first(text), "2027-01-01 02:00:00") << text;
   EXPECT_EQ(first("Dec 23 22:00"), "2026-12-23 22:00:00");
+  const auto instant = [&](const char* text) { return parse_moment(text, now_).value_or(Moment{}).first_ms; };
+  EXPECT_EQ(instant("2026-10-25 02:30 CET"), instant("2026-10-25 01:30Z"));
+  EXPECT_EQ(instant("Sun Oct 25 02:30:00 CEST 2026"), instant("2026-10-25 00:30Z"));
+  EXPECT_EQ(first("2026-07-23 03:00 CET"), "2026-07-23 04:00:00");
   EXPECT_EQ(first("12am"), "2027-01-01 00:00:00");
   EXPECT_FALSE(parse_moment("Fri 2027-01-01 02:00:00 PST", now_));
   EXPECT_EQ(first("+1h"), "2027-01-01 04:00:00");

@@ -64,6 +64,10 @@ Enough enough_of(const Answers<Attempt>& votes) {
   return election.held.is_quorate() ? Enough::yes : Enough::nearly;
 }
 
+bool is_vote(const Holder& holder) {
+  return holder.fence == 0 && !holder.foreign && !holder.cooldown;
+}
+
 RenewalBallot judge_renewal(const Answers<Renewal>& answers, const std::vector<bool>& lacking, bool reclaim) {
   RenewalBallot result;
   std::vector<Instant> deadlines;
@@ -83,7 +87,8 @@ RenewalBallot judge_renewal(const Answers<Renewal>& answers, const std::vector<b
       renewed.joined |= yes->joined;
       renewed.reclaimed |= yes->reclaimed && !lacking[i];
     } else if (const auto* not_mine = std::get_if<NotMine>(&answer)) {
-      if (others++ == 0) other.holder = not_mine->holder;
+      // A snapshot may bring back the vote of a finished job, and a vote alone holds nothing.
+      if (!(not_mine->holder && is_vote(*not_mine->holder)) && others++ == 0) other.holder = not_mine->holder;
       if (!removed) removed = not_mine->removed;
     } else if (const auto* gone = std::get_if<Gone>(&answer); gone != nullptr && !removed) {
       removed = gone->removed;

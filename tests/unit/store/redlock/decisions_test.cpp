@@ -118,6 +118,19 @@ TEST(RenewalBallot, IsUnconfirmedUntilAMajoritySaysNo) {
   EXPECT_TRUE(std::holds_alternative<Gone>(*vanished.outcome));
 }
 
+TEST(RenewalBallot, AVoteAloneIsNoOtherHolder) {
+  NotMine other;
+  other.holder.emplace();
+  const auto is_taken = [&] {
+    const auto lost =
+        judge_renewal({Renewal(other), gone(), gone(), gone(), gone()}, k_none_lacks, false).outcome;
+    return lost && std::holds_alternative<NotMine>(*lost);
+  };
+  EXPECT_FALSE(is_taken());
+  other.holder->fence = 1;
+  EXPECT_TRUE(is_taken());
+}
+
 TEST(RenewalBallot, OneThatHadLostItCountsOnlyWithReclaim) {
   const Answers<Renewal> answers{renewed(k_later, true), renewed(k_later, true), renewed(k_later, true),
                                  renewed(k_later), renewed(k_later)};

@@ -56,6 +56,12 @@ int wait_status(const siginfo_t& info) {
   return info.si_status | (info.si_code == CLD_DUMPED ? 0x80 : 0);
 }
 
+// When a signal was last forwarded, and by which way it had come.
+struct Forwarded {
+  Instant duplicate_until{};
+  bool direct = false;
+};
+
 // The state of one command, from its start until its processes have ended.
 struct CommandState {
   ProcessGroup group_;  // the processes that get forwarded signals
@@ -128,11 +134,7 @@ class Guard : private CommandState {
   const JobOptions& options_;
   std::optional<Instant> armed_for_ = k_never;  // the time `timer_` is set to; nullopt once it has fired
   Instant max_hold_at_ = k_never;
-  struct {
-    int signal = 0;
-    bool direct = false;
-    Instant time{};
-  } last_;                                   // the signal that was forwarded last
+  std::array<Forwarded, NSIG> forwarded_{};  // by signal number
   bool at_check_ = !options_.check.empty();  // true until the check (JobOptions::check) has ended
 };
 
@@ -282,14 +284,14 @@ void Guard::take_signal() {
   if (const int signal = static_cast<int>(info.ssi_signo); asks_to_end(signal)) forward_once(signal, true);
 }
 
-// Forwards a signal unless it duplicates the previous one: whoever signals a whole process tree or cgroup
-// reaches both the guard and the klock process. `direct` is true if the signal came to the guard itself, and
-// false if the klock process passed it on.
+// Forwards a signal unless it is a duplicate: whoever signals a whole process tree or cgroup reaches both the
+// guard and the klock process. Other signals may come between the two, such as the SIGCONT of a service
+// manager. `direct` is true if the signal came to the guard itself, and false if klock passed it on.
 void Guard::forward_once(int signal, bool direct) {
   const Instant now = BootClock::now();
-  const bool is_duplicate =
-      signal == last_.signal && direct != last_.direct && now < last_.time + k_duplicate_window;
-  last_ = {is_duplicate ? 0 : signal, direct, now};
+  Forwarded& last = forwarded_.at(static_cast<std::size_t>(signal));
+  const bool is_duplicate = direct != last.direct && now < last.duplicate_until;
+  last = {is_duplicate ? Instant{} : now + k_duplicate_window, direct};
   if (!is_duplicate) forward(signal);
 }
 

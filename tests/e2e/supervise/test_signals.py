@@ -31,6 +31,22 @@ def test_term_to_the_child_of_klock_reaches_the_command_once(store, signal_log, 
     assert run.wait() == 0 and signal_log.count(signal.SIGTERM) == 1
 
 
+@pytest.mark.parametrize("between", ["CONT", "HUP"])
+def test_term_to_each_process_arrives_once_although_another_signal_comes_between(on_local, signal_log, between):
+    """systemd sends TERM, CONT and perhaps HUP to one process of a service after the other."""
+    run = on_local.start("run", "n", *signal_log.command)
+    signal_log.wait_ready()
+    guard = guard_of(run.pid)
+    for number in signal.SIGTERM, number_of(between):
+        run.send(number)
+        signal_log.wait_for(number)
+    os.kill(guard, signal.SIGTERM)
+    run.send(signal.SIGWINCH)  # it comes behind a second TERM
+    signal_log.wait_for(signal.SIGWINCH)
+    signal_log.end()
+    assert run.wait() == 0 and signal_log.count(signal.SIGTERM) == 1
+
+
 def test_term_reaches_the_command_and_the_lock_is_free_after_it(every_store):  # C2, C7
     holder = every_store.hold("n")
     command = holder.command

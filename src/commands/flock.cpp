@@ -149,7 +149,7 @@ class Flock {
       fallback.observe(policy);
       invocation.fit(policy);
       WaitProgress waiting(context.say, lock.name, context.store->describe(), BootClock::now());
-      attempts = context.store->acquire(claim);
+      attempts = invocation.acquire(*context.store, claim);
       return acquire(*attempts, policy, interrupt, std::ref(waiting));
     };
     KLOCK_TRY(acquisition, fallback.acquire_or_fall_back({claim}, take));

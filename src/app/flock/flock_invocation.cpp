@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "app/flock/flock_invocation.hpp"
 
+#include "app/flock/downgrade.hpp"
 #include "app/flock/flock_keeper.hpp"
 #include "app/lookup/flock_state.hpp"
 #include "app/run/plan.hpp"
@@ -194,7 +195,48 @@ void FlockInvocation::adopt_holds_of_callers(const Keepers& keepers) const {
   }
 }
 
+// The keeper of an exclusive hold releases once the file's lock has changed. So the change has to wait until
+// we have our place in the store. Returns false if this is no downgrade, or the keeper's tokens are hidden.
+Result<bool> FlockInvocation::defer_downgrade() {
+  if (!is_shared() || is_host_only() || !command_of(request_).empty()) return false;
+  const auto lock = lock_of_descriptor(0, fd());
+  if (!lock || lock->shared) return false;
+  KLOCK_TRY(path, file_.path());
+  if (path.empty()) return false;
+  const Keepers keepers(flock_name(path));
+  if (const auto keeper = keepers.ask_about(*lock, place()))
+    for (const KnownToken& known : parse_tokens(shown_values(*keeper, "KLOCK_HELD")))
+      exclusive_.push_back(known.token);
+  if (exclusive_.empty()) return false;
+  lock_ = lock;
+  adopt_holds_of_callers(keepers);
+  name_ = flock_name(path);
+  path_ = std::move(path);
+  return true;
+}
+
+Status FlockInvocation::downgrade_file() {
+  const FileLock before = lock_.value_or(FileLock{});
+  is_downgrade_ = give_back_ = true;
+  // If we have joined the exclusive hold, a nested reader needs that hold's token besides ours.
+  for (const Token& token : exclusive_) adopt_tokens({{token}});
+  const auto locked = file_.lock(true, {});
+  await_keeper_of(before);
+  KLOCK_CHECK(locked);
+  lock_ = lock_of_descriptor(0, fd());
+  if (*locked && lock_) return {};
+  return failure(ErrorKind::system, "the file's lock was lost on the way from exclusive to shared",
+                 "keep the exclusive lock on this file system");
+}
+
+std::unique_ptr<Acquisition> FlockInvocation::acquire(LockStore& store, const Claim& claim) {
+  if (exclusive_.empty()) return store.acquire(claim);
+  return acquire_as_downgrade(store, claim, exclusive_, [this] { return downgrade_file(); });
+}
+
 Result<std::optional<int>> FlockInvocation::lock_file() {
+  KLOCK_TRY(is_deferred, defer_downgrade());
+  if (is_deferred) return std::nullopt;
   KLOCK_TRY(busy, await_descriptor());
   if (busy) return busy;
   if (request_.close) file_.hide_from_command();
@@ -253,17 +295,21 @@ void FlockInvocation::remove_successor_tag() {
 void FlockInvocation::fit(WaitPolicy& policy) {
   policy.on_wait = [this](const Busy& busy) {
     if (busy.holder) put_successor_tag(*busy.holder);
-    warn_of_lost_downgrade();
+    warn_of_lost_downgrade(busy);
   };
-  policy.wait = limit_ != begun_ && !is_host_only();
-  policy.limit = limit_;
+  // A downgrade needs a place in the queue even with -n, for as long as the exclusive hold takes to end.
+  policy.limit = exclusive_.empty() ? limit_ : std::max(limit_, store_deadline(context_.settings));
+  policy.wait = policy.limit != begun_ && !is_host_only();
   if (!policy.wait || limit_ != k_never) policy.is_own = nullptr;
   // With a store of this host only, the file's lock does the excluding, and we already have that lock.
   if (is_host_only()) policy.is_overdue = nullptr;
 }
 
-// Linux changes a file's lock to a shared one without a gap, and scripts rely on that. The store does not.
-void FlockInvocation::warn_of_lost_downgrade() {
+// Linux changes a file's lock to a shared one without a gap, and scripts rely on that. A deferred downgrade
+// waits only for our own hold and for readers, unless it has lost its place in the queue.
+void FlockInvocation::warn_of_lost_downgrade(const Busy& busy) {
+  const bool is_other_writer = busy.holder && !busy.holder->shares && !is_among({*busy.holder}, exclusive_);
+  if (!exclusive_.empty() && !is_other_writer) return;
   if (!std::exchange(is_downgrade_, false) || is_host_only()) return;
   context_.say.tell(
       about(request_.name, "warning: another host has come between the exclusive and the shared lock",
@@ -271,7 +317,7 @@ void FlockInvocation::warn_of_lost_downgrade() {
 }
 
 void FlockInvocation::on_busy(const Busy& busy) {
-  warn_of_lost_downgrade();
+  warn_of_lost_downgrade(busy);
   if (!request_.verbose && !context_.say.verbose()) return;
   std::string what = limit_ == begun_ ? "failed to get lock" : "timeout while waiting to get lock";
   // flock(1) prints this text, and scripts may search for it.

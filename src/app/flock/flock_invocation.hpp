@@ -28,7 +28,8 @@ class FlockInvocation {
   FlockInvocation& operator=(const FlockInvocation&) = delete;
 
   // Locks the file, and blocks like FlockFile::lock(). Returns nullopt once the file is locked. Otherwise
-  // returns the exit status, and has printed all messages.
+  // returns the exit status, and has printed all messages. A descriptor whose keeper has an exclusive hold
+  // becomes shared only in acquire(), unless there is a command.
   Result<std::optional<int>> lock_file();
 
   // The functions from here on are for use after lock_file(). needs_store() says whether the store's lock has
@@ -50,8 +51,11 @@ class FlockInvocation {
   // Limits the wait for the store's lock to the part of -w that the wait for the file has not used up. If
   // is_host_only(), `policy` does not wait at all. This object must outlive `policy`.
   void fit(WaitPolicy& policy);
-  // on_busy() reports that the lock is busy, and on_acquired() that it has been acquired; like flock(1), they
-  // print only if verbose output was asked for. After on_acquired() the destructor leaves the file locked.
+  // Like LockStore::acquire(), for an invocation without a command. This object must outlive the result.
+  std::unique_ptr<Acquisition> acquire(LockStore& store, const Claim& claim);
+  // on_busy() reports that the lock is busy, and on_acquired() that it has been acquired. Like flock(1), they
+  // print only if verbose output was asked for, except that on_busy() warns of a writer that has interrupted
+  // a downgrade. After on_acquired() the destructor leaves the file locked.
   void on_busy(const Busy& busy);
   void on_acquired();
 
@@ -91,7 +95,9 @@ class FlockInvocation {
   bool is_left_to_others();
   bool start_keeper(const Context& context, HeldLock& lock, const Token& token);
   int report_busy_file();
-  void warn_of_lost_downgrade();
+  Result<bool> defer_downgrade();
+  Status downgrade_file();
+  void warn_of_lost_downgrade(const Busy& busy);
 
   const FlockRequest& request_;
   const Context& context_;
@@ -107,6 +113,7 @@ class FlockInvocation {
   std::optional<LockProbe> probe_;          // see open_probe()
   std::vector<ProcessFacts> left_behind_;   // see LockedFile::Options
   std::optional<ByteRange> successor_tag_;  // set only while we wait for the store
+  std::vector<Token> exclusive_;            // for a deferred downgrade: the tokens of the exclusive hold
   Overdue overdue_;
   bool give_back_ = false;
   bool is_downgrade_ = false;  // our descriptor had an exclusive lock, and we have not warned yet

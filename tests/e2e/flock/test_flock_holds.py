@@ -278,15 +278,3 @@ def test_a_script_locks_the_new_file_after_a_rotation(store):
 def test_an_odd_limit_for_the_stack(store, line, kilobytes):
     done = shells.run(store, f"exec 9>g; (ulimit -s {kilobytes}; klock {line} && klock list && klock log); echo $? >&2")
     assert done.err == "0\n"
-
-
-@pytest.mark.parametrize("option", ["", "-n"])
-def test_a_downgrade_that_lets_another_host_in_gets_a_warning(on_redis, option):
-    script = script_up(on_redis, f"""exec 9>f; klock flock -x 9; klock flock -s 9; klock flock -x 9; echo up
-        read -r line; klock flock {option} -s 9""")
-    assert script.err == ""
-    writer, = on_redis.queue(name_of(on_redis), 1, "sh", "-c", "until [ -e go ]; do sleep 0.02; done")
-    script.popen.stdin.close()
-    wait_until(lambda: "has come between" in script.err, what="the warning")
-    on_redis.let("go")
-    assert (writer.wait(), script.wait()) == (0, 1 if option else 0) and script.err.count("\n") == 1

@@ -27,9 +27,14 @@ bool awaits_a_signal(const ProcessFacts& process) {
 }
 
 bool sleeps_until_the_end_of(const ProcessFacts& process, pid_t child) {
-  if (is_klock(process) || process.name == k_guard_name || changes_user(process)) return true;
+  if (process.name == k_guard_name || changes_user(process)) return true;
+  const ProcessFacts below = facts_of(child).value_or(ProcessFacts{});
+  // klock waits for its guard and for the fork that is to become a keeper, but not for an orphan that it has
+  // adopted. The real flock(1) waits as other programs do.
+  if (is_klock(process))
+    return below.name == k_guard_name || (below.only_forked && is_klock(below)) || waits_for_a_child(process);
   // A shell runs no trap while it waits for a command in the foreground.
-  const bool is_deaf = is_shell(process) && !looks_like_background(facts_of(child).value_or(ProcessFacts{}));
+  const bool is_deaf = is_shell(process) && !looks_like_background(below);
   return waits_for_a_child(process) && (is_deaf || !awaits_a_signal(process));
 }
 

@@ -165,6 +165,17 @@ def test_a_wait_that_can_end_is_not_refused(store, line):
     assert (done.status, done.out, done.err) == (0, "ran\n", "")
 
 
+def test_a_detached_line_is_not_refused_while_its_caller_releases(on_redis, redis):
+    """By then klock has adopted the line, and sleeps with the line as its only child."""
+    script = script_up(on_redis, "klock flock -o --store-timeout 30 f sh -c 'setsid -f klock flock f echo ran; echo up; cat'")
+    redis.freeze()
+    script.popen.stdin.close()
+    is_silent = holds_for(lambda: script.err == "", 1.2)
+    redis.thaw()
+    wait_until(lambda: "ran" in script.out or script.err, what="the line has its turn")
+    assert (is_silent, script.wait(), script.err) == (True, 0, "")
+
+
 @pytest.mark.parametrize("shell", ["bash", "dash", "zsh", "mksh"])
 def test_a_wait_is_refused_once_it_cannot_end_any_more(on_local, shell):
     done = shells.run(on_local, "exec 9>f; klock flock 9 9>&9; sleep 0.2 & klock flock f true & wait $!; exit", shell)

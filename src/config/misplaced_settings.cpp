@@ -18,7 +18,7 @@ namespace {
 
 constexpr std::string_view k_other_words_for_url =
     "uri, dsn, store, server, host, redis, url-file, store-url, redis-url, redis-host, database-url, "
-    "postgres-url";
+    "postgres-url, backend, addr, address, endpoint, dir, lock-dir";
 constexpr std::string_view k_other_words_for_prefix = "namespace, key-prefix";
 constexpr std::string_view k_other_words_for_config = "conf, config-file, config-path";
 constexpr const char* k_other_system_files[] = {"/etc/klock.toml", "/etc/klock.conf"};

@@ -139,12 +139,9 @@ Result<Settings> load_settings(const RawValues& flags, std::string_view subcomma
   KLOCK_CHECK(take_url(settings, values));
   warn_of_accident(settings.url_text, "URL", settings);
   warn_of_accident(settings.prefix, "prefix", settings);
-  // If no URL is set and the user's file was skipped, warn, but do not read that file: it could move the
-  // locks of an existing service to another store.
-  if (const std::string why = settings.url_text.given() ? "" : why_user_file_is_skipped(flags); !why.empty())
-    settings.warnings.push_back("warning: " + why + "; set HOME or KLOCK_CONFIG");
-  if (const std::string why = settings.url_text.given() ? "" : why_usual_url_is_skipped(values); !why.empty())
-    settings.warnings.push_back("warning: " + why + "; add the url, or url = \"local:\"");
+  // A file that was skipped is not used all the same: it could move the locks of an existing service.
+  for (const std::string& why : {why_user_file_is_skipped(values), why_usual_files_are_missed(values)})
+    if (!why.empty()) settings.warnings.push_back("warning: " + why);
   for (std::string& warning : misplaced_settings(values, subcommand))
     settings.warnings.push_back(std::move(warning));
   fit_waiting(settings, subcommand);

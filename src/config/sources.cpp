@@ -99,6 +99,15 @@ Status add_usual_files(RawValues& values) {
   return add_file(path, Origin::user_file, Need::optional, ErrorKind::config, k_hint, values);
 }
 
+// Whether the url or the prefix, as `name` says, would be another if the file with `skipped` had been read.
+bool would_change(const RawValues& skipped, const RawValues& values, const std::string& name) {
+  const auto theirs = skipped.find(name);
+  if (theirs == skipped.end()) return false;
+  const auto ours = values.find(name);
+  if (ours == values.end()) return name == "url" || theirs->second.value != find_setting(name)->preset;
+  return ours->second.origin == Origin::system_file && ours->second.value != theirs->second.value;
+}
+
 // Reads a password from the first line of the file at `path`. `source` is the variable or key that names the
 // file, for error messages.
 Result<Secret> read_password(const std::string& source, const std::string& path) {
@@ -276,23 +285,38 @@ std::vector<std::string> config_paths(const RawValues& flags) {
   return {k_system_file, user_file()};
 }
 
-std::string why_user_file_is_skipped(const RawValues& flags) {
-  if (flags.contains("config") || environment("KLOCK_CONFIG")) return {};
+std::string why_user_file_is_skipped(const RawValues& values) {
+  const auto url = values.find("url");
+  if (values.contains("config") || (url != values.end() && url->second.origin != Origin::system_file))
+    return {};
   const std::string wanted = user_file();
   if (access(wanted.c_str(), F_OK) == 0) return {};
   const std::string own = account_of(geteuid()).home + "/.config/klock/klock.toml";
   if (own == wanted || access(own.c_str(), F_OK) != 0) return {};
-  if (wanted.empty()) return "HOME is not set, so " + own + " is not read";
-  return own + " is not read, as HOME or XDG_CONFIG_HOME leads to " + wanted;
+  if (RawValues skipped; url != values.end() &&
+                         add_file(own, Origin::user_file, Need::optional, ErrorKind::config, "", skipped) &&
+                         !would_change(skipped, values, "url") && !would_change(skipped, values, "prefix"))
+    return {};
+  return (wanted.empty() ? "HOME is not set, so " + own + " is not read"
+                         : own + " is not read, as HOME or XDG_CONFIG_HOME leads to " + wanted) +
+         "; set HOME or KLOCK_CONFIG";
 }
 
-std::string why_usual_url_is_skipped(const RawValues& values) {
+std::string why_usual_files_are_missed(const RawValues& values) {
   const auto named = values.find("config");
   RawValues usual;
-  if (named == values.end() || named->second.value == "/dev/null" || !add_usual_files(usual) ||
-      !usual.contains("url"))
+  if (named == values.end() || named->second.value == "/dev/null" ||
+      (values.contains("url") && values.contains("prefix")) || !add_usual_files(usual))
     return {};
-  return named->second.value + " has no url, and replaces the file that has one, so the store is this host";
+  const std::string& path = named->second.value;
+  if (would_change(usual, values, "url"))
+    return path + " has no url, and replaces the file that has one, so the store is this host; " +
+           "add the url, or url = \"local:\"";
+  // Another store is likely to have other locks on purpose.
+  if (usual.contains("url") && with_usual_scheme(usual.at("url").value) != values.at("url").value) return {};
+  if (!would_change(usual, values, "prefix")) return {};
+  return path +
+         " has no prefix, and replaces the file that has one, so the locks are different; add a prefix";
 }
 
 Unexpected<Error> password_in_flag() {

@@ -13,13 +13,12 @@ Result<RawValues> collect_values(const RawValues& flags);
 // The configuration files that collect_values() looks for.
 std::vector<std::string> config_paths(const RawValues& flags);
 
-// Returns a message if the home directory that /etc/passwd names has a .config/klock/klock.toml that klock
-// does not read, because HOME is not set or leads to no such file. Returns "" in all other cases.
-std::string why_user_file_is_skipped(const RawValues& flags);
-
-// For `values` without a URL. Returns a message if a named configuration file replaces one that has a URL,
-// and "" otherwise.
-std::string why_usual_url_is_skipped(const RawValues& values);
+// These two return a warning, with its advice, if a file that klock does not read may have given other locks
+// than `values` do, and "" otherwise. The first is for the .config/klock/klock.toml in the home directory
+// that /etc/passwd names, if HOME is not set or leads to no such file. The second is for the files that a
+// named file replaces. Blocking: they read files only.
+std::string why_user_file_is_skipped(const RawValues& values);
+std::string why_usual_files_are_missed(const RawValues& values);
 
 // The error for a --url that contains a password.
 Unexpected<Error> password_in_flag();

@@ -375,6 +375,11 @@ def test_a_file_that_is_skipped_for_want_of_home_is_named(host):
     for words in without_home, with_roots_home, *elsewhere:
         told = host.nobody.start_program(*words)
         assert told.wait() == 0 and "/var/lib/work/.config/klock/klock.toml is not read" in told.err
+    shell(host.root, """mkdir -p etc/klock; cp passwd etc; echo "url = 'local:'" >etc/klock/klock.toml; mount --bind etc /etc""")
+    for text, is_told in ("ttl = 60", False), ("url = 'local:'", False), ("url = 'local:/x'", True), ("prefix = 'a:'", True):
+        shell(host.root, f'echo "{text}" >.config/klock/klock.toml')
+        told = host.nobody.start_program(*without_home)
+        assert (told.wait(), "is not read" in told.err) == (0, is_told)
 
 
 @pytest.mark.parametrize("user", ["root", "nobody"])

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include <cctype>
+#include <ctime>
 
 namespace klock {
 namespace {
@@ -40,6 +41,12 @@ int days_named_by(const std::string& key) {
   // The spaces let a pattern say "no digit before this" at the start of the key too.
   for (const auto& [pattern, days] : k_periods)
     if (fnmatch(pattern, ("  " + key).c_str(), 0) == 0) return days;
+  for (const char* format : {"%B", "%B%Y", "%B-%Y", "%B_%Y", "%Y%B", "%Y-%B", "%Y_%B"}) {
+    tm month{};
+    month.tm_year = 120;  // a smaller number than 2020 is a day, as in Dec-23
+    const char* const end = strptime(key.c_str(), format, &month);
+    if (end != nullptr && *end == '\0' && month.tm_year >= 120) return 31;
+  }
   return 0;
 }
 

@@ -36,7 +36,7 @@ Status add_keeper(const ParsedWords& words, AcquireRequest& request) {
 
 Result<Shell> shell_of(const ParsedWords& words) {
   const auto shell = value_of(words, "shell");
-  if (!shell || *shell == "sh") return Shell::posix;
+  if (!shell || has_item("sh, bash, dash, zsh, ksh", *shell)) return Shell::posix;
   if (*shell == "fish") return Shell::fish;
   return usage_error("--shell: '" + *shell + "' is neither sh (also bash, dash, zsh, ksh) nor fish");
 }

@@ -206,6 +206,12 @@ class ShellAcquisition {
 
   Status tell_shell(const Lease& lease) {
     fallback_policy_.tell_fallback();
+    if (has_too_many_holds())
+      tell(
+          "warning: KLOCK_HELD is full, so the token of an earlier hold is dropped, and that hold lasts "
+          "until "
+          "its shell ends",
+          "release some locks first");
     std::string text;
     for (const auto& [variable, value] :
          variables_with_place(request_, settings_, {claim_}, fallback_policy_.fallback(), lease.fence))

@@ -12,6 +12,8 @@
 #include "util/interrupt.hpp"
 #include "util/text/wall_time.hpp"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <set>
 
@@ -30,7 +32,8 @@ class Log {
     query_.since_wall_ms = request_.since_ms;
     query_.find_expired = true;
     KLOCK_TRY(events, next());
-    if (events.empty() && is_full_ && request_.since_ms == 0)
+    // A busy store's log is always full, so a script that gets events is not told each time.
+    if (is_full_ && request_.since_ms == 0 && (events.empty() || isatty(STDERR_FILENO) == 1))
       context_.say.tell(about({}, "the log is full, and may have dropped older events",
                               context_.store->describe(), "--audit-file keeps all events"));
     if (events.empty() && !request_.json)

@@ -43,14 +43,19 @@ void drop_from_middle(std::vector<KnownToken>& tokens, std::size_t most) {
   tokens.erase(middle, middle + surplus);
 }
 
-// Shortens `tokens` towards `most` by dropping tokens that have no live keeper, oldest first. The first
-// `most` / 2 tokens always stay. More than `most` tokens may remain. Reads all of /proc if there are more
-// than `most` tokens.
-void drop_unkept(std::vector<KnownToken>& tokens, std::size_t most) {
-  if (tokens.size() <= most) return;
+std::vector<pid_t> all_keepers() {
   std::vector<pid_t> keepers = all_processes();
   std::erase_if(keepers,
                 [](pid_t pid) { return facts_of(pid).value_or(ProcessFacts{}).name != k_keeper_name; });
+  return keepers;
+}
+
+// Shortens `tokens` towards `most` by dropping tokens that have no live keeper, oldest first. The first
+// `most` / 2 tokens always stay. More than `most` tokens may remain. Reads all of /proc the first time that
+// there are more than `most` tokens.
+void drop_unkept(std::vector<KnownToken>& tokens, std::size_t most) {
+  if (tokens.size() <= most) return;
+  static const std::vector<pid_t> keepers = all_keepers();
   auto next = tokens.begin() + static_cast<std::ptrdiff_t>(most / 2);
   while (tokens.size() > most && next != tokens.end()) {
     const auto keeps_it = [id = next->token.id()](pid_t keeper) { return has_hold_label(keeper, id); };
@@ -105,6 +110,12 @@ std::string held_tokens(const KnownToken& own) {
   std::string text;
   for (const KnownToken& known : tokens) text += token_text(known) + " ";
   return text + token_text(own);
+}
+
+bool has_too_many_holds() {
+  std::vector<KnownToken> tokens = known_tokens();
+  drop_unkept(tokens, k_most_ancestors - 1);
+  return tokens.size() >= k_most_ancestors;
 }
 
 std::vector<std::pair<std::string, std::string>> hold_variables(const Claim& claim, Fallback fallback,

@@ -49,6 +49,8 @@ std::vector<Token> ancestor_tokens();
 // has at most 64 tokens. If there are too many, the oldest 31 stay; of the others, those without a live
 // keeper are dropped first.
 std::string held_tokens(const KnownToken& own);
+// Whether held_tokens() has to drop the token of a hold that has a live keeper.
+bool has_too_many_holds();
 
 // The variables that describe a hold to its command or shell: KLOCK_NAME, KLOCK_TOKEN, KLOCK_FENCE,
 // KLOCK_MODE and KLOCK_HELD, each with its value.

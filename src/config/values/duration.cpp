@@ -27,8 +27,8 @@ bool is_digit(char c) {
   return c >= '0' && c <= '9';
 }
 
-// The lengths of a month and a year are those of systemd.time(7).
-constexpr Unit k_spellings[] = {{"y, year, years", std::chrono::seconds(31'557'600)},
+// The length of a month is that of systemd.time(7). Its year is six hours longer, and would pass our limit.
+constexpr Unit k_spellings[] = {{"y, year, years", std::chrono::days(365)},
                                 {"month, months", std::chrono::seconds(2'629'800)},
                                 {"w, week, weeks", std::chrono::hours(7 * 24)},
                                 {"d, day, days", std::chrono::hours(24)},

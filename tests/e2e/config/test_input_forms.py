@@ -160,6 +160,7 @@ def test_a_named_pipe_is_read_when_its_writer_comes(on_local):
     (["--once", "2026-12"], "give --once-ttl"), (["--once", "report-%F"], "is a format"),
     (["--once", "bill-202612"], "--once-ttl 31d"), (["--once", "12/2026", "--once-ttl", "1month"], "--once-ttl 31d"),
     (["--once", "2026Q4", "--once-ttl", "90d"], "--once-ttl 92d"), (["--once", "2026"], "--once-ttl 365d"),
+    (["--once", "December"], "--once-ttl 31d"), (["--once", "Dec-2026"], "--once-ttl 31d"),
     (["--config", "other.toml", "--config", "/dev/null"], "only its last value"),
     (["--audit-file", "-"], "a file named '-'"), (["--once", "$today"], "not expanded"),
     (["--one-of", "gpu0-gpu3,gpu5"], "as one item"), (["--one-of", "db1-4,db7"], "as one item"),
@@ -280,6 +281,7 @@ def test_a_pipe_in_the_environment_serves_only_the_outer_klock(on_local):
 
 @pytest.mark.parametrize("variable, advice", [("KLOCK_URI", "KLOCK_URL"), ("KLOCK_URL ", "KLOCK_URL"), ("\ufeffKLOCK_URL", "KLOCK_URL"),
                                               ("KLOCK_URL_FILE", "KLOCK_URL"), ("klock_url", "KLOCK_URL"), ("KLOCK_MAX_HOLD", "--max-hold"),
+                                              ("KLOCK_ADDR", "KLOCK_URL"), ("KLOCK_DIR", "KLOCK_URL"),
                                               ("KLOCK_ULR", "KLOCK_URL"), ("KLOCK_PREFX", "KLOCK_PREFIX"), ("KLOCK_NAMESPACE", "KLOCK_PREFIX")])
 def test_a_variable_that_is_not_read_gets_a_warning(make_klock, tmp_path, variable, advice):
     klock, name = make_klock(), tmp_path.name
@@ -331,6 +333,18 @@ def test_a_named_file_that_drops_the_usual_url_gets_a_warning(make_klock, tmp_pa
     (tmp_path / "job.toml").write_text("max-hold = '1h'\n")
     assert "has no url" in klock.run("run", "--config", tmp_path / "job.toml", tmp_path.name, "true").err
     assert klock.run("run", "--config", "/dev/null", tmp_path.name, "true").err == ""
+
+
+def test_a_named_file_that_drops_the_usual_prefix_gets_a_warning(make_klock, tmp_path):
+    klock = make_klock()
+    usual, named = pathlib.Path(klock.directory, "config/klock/klock.toml"), tmp_path / "job.toml"
+    usual.parent.mkdir(parents=True)
+    url = f"url = 'local:{tmp_path}'\n"
+    usual.write_text(url + "prefix = 'prod:'\n")
+    for text, is_told in (url, True), (url + "prefix = 'klock:'", False), (f"url = 'local:{klock.directory}'", False):
+        named.write_text(text)
+        done = klock.run("run", "--config", named, "n", "true")
+        assert (done.status, "has no prefix" in done.err, bool(done.err)) == (0, is_told, is_told)
 
 
 def test_replicas_in_the_file_do_not_apply_to_the_local_store(on_local, tmp_path):

@@ -54,6 +54,20 @@ def test_acquire_without_eval_says_how_to_release(store, prompt, options, until)
     assert tty.enter('eval "$(klock acquire n)"; klock release n') == ""
 
 
+def test_a_person_is_told_that_a_full_log_has_dropped_events(on_redis, client, prompt):
+    on_redis.run("run", "other", "true")
+    (_, event), *_ = client.xrange("{klock:}:events")
+    tty = prompt(on_redis)
+    assert "dropped" not in tty.enter("klock log")
+    with client.pipeline() as many:
+        for _ in range(10_000):
+            many.xadd("{klock:}:events", event)
+        many.execute()
+    on_redis.run("run", "n", "true")
+    shown = tty.enter("klock log n")
+    assert "may have dropped older events" in shown and "acquired" in shown and on_redis.run("log", "n").err == ""
+
+
 def test_a_shell_is_not_advised_to_force_its_own_hold(on_local, prompt):
     tty = prompt(on_local)
     tty.enter("klock acquire n")

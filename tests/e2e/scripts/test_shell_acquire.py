@@ -264,3 +264,14 @@ def test_unwritable_output_releases_again(store, stdout):
 def test_quiet_and_verbose(store):
     script = shells.run(store, 'eval "$(klock acquire -v n)" && klock status -q n')
     assert script.status == 0 and "acquired, fence" in script.err
+
+
+def test_the_65th_hold_of_a_shell_gets_a_warning(on_local):
+    script = shells.run(on_local, 'for i in $(seq 65); do eval "$(klock acquire n$i)"; done', timeout=30)
+    assert script.status == 0 and script.err.startswith("klock: n65: warning: KLOCK_HELD is full") and script.err.count("\n") == 1
+
+
+@pytest.mark.parametrize("shell", ["bash", "dash", "zsh"])
+def test_the_option_shell_takes_the_name_of_a_posix_shell(on_local, shell):
+    script = shells.run(on_local, f'eval "$(klock acquire --shell {shell} n)"; klock check n', shell)
+    assert (script.status, script.err) == (0, "")

@@ -54,7 +54,7 @@ TEST(ParseDuration, ReadsTheFormsOfOtherPrograms) {
 }
 
 TEST(ParseDuration, StopsAt365Days) {
-  EXPECT_EQ(parse_duration("365d"), 365 * k_day);
+  for (const char* year : {"365d", "1y", "P1Y"}) EXPECT_EQ(parse_duration(year), 365 * k_day) << year;
   EXPECT_EQ(parse_duration("8760h"), 365 * k_day);
   EXPECT_EQ(parse_duration("31536000"), 365 * k_day);
   EXPECT_EQ(parse_duration("31536000000ms"), 365 * k_day);
@@ -70,7 +70,7 @@ TEST(ParseDuration, RefusesNonsense) {
         "1e3",   "nan",   "inf",     "5x",     "s",        "ms",       ".",      ".s",    "5.",
         "5.s",   "1.2.3", "5ss",     "5M",     "1 5s",     "0x10",     "1,5s",   "30s5m", "five",
         "5s\n",  "٥",     "1_000",   "P",      "PT",       "PT5",      "P5H",    "PT1D",  "P1TS",
-        "PT5MS", "05:00", "0:60:00", "0:05:0", "0:05:001", "0:05:00m", ":05:00", "1y"})
+        "PT5MS", "05:00", "0:60:00", "0:05:0", "0:05:001", "0:05:00m", ":05:00", "2y"})
     EXPECT_EQ(parse_duration(text), std::nullopt) << "'" << text << "'";
   EXPECT_EQ(parse_duration(std::string_view("5\0s", 3)), std::nullopt);
   EXPECT_EQ(parse_duration(std::string_view("5s\0", 3)), std::nullopt);

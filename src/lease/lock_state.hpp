@@ -40,6 +40,9 @@ struct Holder {
   std::optional<Milliseconds> ttl;         // the length of the renewed lease; nullopt: none, or unknown
   std::optional<StopRequest> stop;  // a pending stop request; set only by LockStore::inspect() and list()
 
+  // Whether this is only a grant that its waiter has not taken up, or a vote in a Redlock.
+  bool is_unconfirmed() const { return fence == 0 && !foreign && !cooldown; }
+
   // The time since the last renewal, if the next renewal is overdue by more than half an interval; otherwise
   // nullopt. Such a holder may be frozen, cut off or dead.
   std::optional<Milliseconds> unrenewed_for() const {

@@ -37,11 +37,9 @@ std::string holder_id(const LockState& state) {
   return state.holders.empty() ? "" : state.holders.front().id;
 }
 
-// Whether the item's holder has only a grant or the votes of a Redlock, and may yet leave the item free.
+// Whether the item's holder may yet leave the item free.
 bool is_unsettled(const LockState& state) {
-  return std::ranges::any_of(state.holders, [](const Holder& holder) {
-    return holder.fence == 0 && !holder.foreign && !holder.cooldown;
-  });
+  return std::ranges::any_of(state.holders, &Holder::is_unconfirmed);
 }
 
 // An item that is out of service is nobody's to share, even if our caller has its token.
@@ -209,25 +207,48 @@ class Pool::Waiter final : public Acquisition {
     return std::nullopt;
   }
 
-  // Reads the states of all items, and notes which have changed hands.
+  // An item in whose queue we wait wakes us by itself, and its state is as long as its queue. So the further
+  // back we are, the more rarely we read it; else the cost would grow with the square of the waiters.
+  std::vector<std::size_t> items_to_poll() {
+    const Instant now = BootClock::now();
+    has_polled_all_ = places_.empty() || pool_.needs_ages_ ||
+                      now >= polled_all_at_ + k_pool_poll * static_cast<Duration::rep>(front().busy.ahead);
+    if (has_polled_all_) polled_all_at_ = now;
+    std::vector<std::size_t> items;
+    for (std::size_t item = 0; item < pool_.items_.size(); ++item)
+      if (has_polled_all_ || !has_place(item)) items.push_back(item);
+    return items;
+  }
+
+  // Keeps the state of an item, and notes whether the item has changed hands.
+  void note_state(std::size_t item, LockState state) {
+    const bool has_moved = !places_.empty() && holder_id(state) != holder_id(pool_.states_[item]);
+    pool_.states_[item] = std::move(state);
+    if (!has_moved) return;
+    const auto place = std::ranges::find(places_, item, &Place::item);
+    if (place != places_.end())
+      place->moved_at = BootClock::now();
+    else
+      missed_ = item;
+  }
+
   Status poll() {
-    if (is_blind_) return {};
+    const std::vector<std::size_t> items = is_blind_ ? std::vector<std::size_t>() : items_to_poll();
+    if (items.empty()) return {};
+    std::vector<LockName> locks;
+    for (const std::size_t item : items) locks.push_back(pool_.items_[item]);
     const Instant begun = BootClock::now();
-    auto states = store_.inspect_each(pool_.items_, begun + request_time_, interrupt_);
+    auto states = store_.inspect_each(locks, begun + request_time_, interrupt_);
     // A user may have the right to take locks but not to inspect them. All items then look free.
     is_blind_ = !states && states.error().kind == ErrorKind::refused;
-    if (is_blind_) states = std::vector<LockState>(pool_.items_.size());
+    if (is_blind_) {
+      pool_.states_.assign(pool_.items_.size(), {});
+      return {};
+    }
     KLOCK_CHECK(states);
     poll_time_ = BootClock::now() - begun;
-    for (std::size_t item = 0; item < states->size() && !places_.empty(); ++item) {
-      if (holder_id((*states)[item]) == holder_id(pool_.states_[item])) continue;
-      const auto place = std::ranges::find(places_, item, &Place::item);
-      if (place != places_.end())
-        place->moved_at = BootClock::now();
-      else
-        missed_ = item;
-    }
-    pool_.states_ = *std::move(states);
+    pool_.states_.resize(pool_.items_.size());
+    for (std::size_t i = 0; i < items.size(); ++i) note_state(items[i], std::move(states->at(i)));
     for (const LockState& state : pool_.states_)
       if (is_out_of_service(state))
         std::erase_if(claim_.ancestors, [&](const Token& token) { return token.id() == holder_id(state); });
@@ -244,7 +265,8 @@ class Pool::Waiter final : public Acquisition {
         if (pool_.states_[item].waiters.empty() != with_waiters && !has_place(item))
           places_.push_back(place_at(item));
     Place& stalled = *std::ranges::min_element(places_, {}, &Place::moved_at);
-    if (!has_queues || !missed_ || BootClock::now() < stalled.moved_at + patience_) return;
+    if (!has_queues || !missed_ || !has_polled_all_ || BootClock::now() < stalled.moved_at + patience_)
+      return;
     stalled.acquisition->cancel(
         {EventKind::gave_up, "it waits for " + pool_.items_[*missed_].name + " instead"},
         BootClock::now() + k_leave_time);
@@ -277,6 +299,8 @@ class Pool::Waiter final : public Acquisition {
   std::optional<std::size_t> missed_;  // an item that has changed hands while we were not in its queue
   Duration patience_ = k_first_patience;
   Duration poll_time_{};  // how long the last poll took
+  Instant polled_all_at_{};
+  bool has_polled_all_ = false;  // the last poll has also read the items of `places_`
   std::size_t turns_ = 0;
   bool has_asked_ = false;
   bool is_blind_ = false;
@@ -285,6 +309,7 @@ class Pool::Waiter final : public Acquisition {
 Result<std::unique_ptr<Pool>> Pool::make(const LockRequest& request, const Settings& settings) {
   if (request.items.empty()) return nullptr;
   auto pool = std::make_unique<Pool>();
+  pool->needs_ages_ = settings.overdue.value != Duration::zero();
   std::set<std::string> keys;
   for (const std::string& item : request.items) {
     auto lock = make_lock_name(settings.prefix.value, request.name + ':' + item, {});

@@ -45,6 +45,7 @@ class Pool {
   std::vector<LockName> items_;
   std::vector<LockState> states_;                    // of each item at the last poll
   std::shared_ptr<std::atomic<std::size_t>> asked_;  // an index into `items_`, in shared memory
+  bool needs_ages_ = false;                          // for --overdue, every poll reads all items
   bool is_not_own_ = false;                          // is_own() has said no, which stays true
 };
 

@@ -64,10 +64,6 @@ Enough enough_of(const Answers<Attempt>& votes) {
   return election.held.is_quorate() ? Enough::yes : Enough::nearly;
 }
 
-bool is_vote(const Holder& holder) {
-  return holder.fence == 0 && !holder.foreign && !holder.cooldown;
-}
-
 RenewalBallot judge_renewal(const Answers<Renewal>& answers, const std::vector<bool>& lacking, bool reclaim) {
   RenewalBallot result;
   std::vector<Instant> deadlines;
@@ -88,7 +84,8 @@ RenewalBallot judge_renewal(const Answers<Renewal>& answers, const std::vector<b
       renewed.reclaimed |= yes->reclaimed && !lacking[i];
     } else if (const auto* not_mine = std::get_if<NotMine>(&answer)) {
       // A snapshot may bring back the vote of a finished job, and a vote alone holds nothing.
-      if (!(not_mine->holder && is_vote(*not_mine->holder)) && others++ == 0) other.holder = not_mine->holder;
+      if (!(not_mine->holder && not_mine->holder->is_unconfirmed()) && others++ == 0)
+        other.holder = not_mine->holder;
       if (!removed) removed = not_mine->removed;
     } else if (const auto* gone = std::get_if<Gone>(&answer); gone != nullptr && !removed) {
       removed = gone->removed;

@@ -51,7 +51,4 @@ std::optional<Released> judge_release(const Answers<Released>& answers);
 // The combined outcome of LockStore::evict() on all servers; nullopt if no majority has answered.
 std::optional<Eviction> judge_eviction(const Answers<Eviction>& answers);
 
-// Whether `holder` has only this server's vote, and no fence that a majority has given it.
-bool is_vote(const Holder& holder);
-
 }  // namespace klock::redlock

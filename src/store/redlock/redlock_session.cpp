@@ -85,7 +85,7 @@ Result<Attempt> RedlockSession::attempt(bool enqueue, Instant deadline, Interrup
     const Instant again = BootClock::now() + with_jitter(k_first_pause * tries / 2);
     // A rival without a fence has only collected votes, and does not hold the lock yet. If a server is down,
     // that rival may be giving its votes back just as we are, so another try is worthwhile.
-    const bool is_taken = holder_ && !is_vote(*holder_);
+    const bool is_taken = holder_ && !holder_->is_unconfirmed();
     if (is_taken || tries == k_tries_when_split || again >= deadline) return busy(enqueue, deadline);
     if (!sleep_until(again, interrupt)) return Attempt(Interrupted{});
   }

@@ -9,6 +9,8 @@
 #include <unistd.h>
 
 #include <cerrno>
+#include <chrono>
+#include <thread>
 
 namespace klock {
 namespace {
@@ -31,8 +33,11 @@ void exit_for_call(const char* call) {
 int poll_or_exit(std::span<pollfd> fds, int timeout_ms) {
   const int ready = poll(fds.data(), fds.size(), timeout_ms);
   if (ready >= 0) return ready;
-  if (errno == EINTR || errno == ENOMEM || errno == EAGAIN) return 0;
-  exit_for_call("poll");
+  if (errno == EINTR) return 0;
+  if (errno != ENOMEM && errno != EAGAIN) exit_for_call("poll");
+  // The caller tries again at once, and must not spin while the kernel is short of memory.
+  if (timeout_ms != 0) std::this_thread::sleep_for(std::chrono::milliseconds(10));
+  return 0;
 }
 
 Status check_calls_for_waiting() {

@@ -7,14 +7,13 @@ StopPlan stop_plan_for_file(const FileLock& lock, int signal, Duration grace, pi
   const auto find = [lock, spared](bool thorough) {
     std::vector<ProcessFacts> found;
     if (!thorough) return found;
-    const auto is_spared = [spared](const FileLockUser& user) { return user.pid == spared; };
     // The slow search must not delay the first signal. It follows when the processes found so far are dead.
-    std::vector<FileLockUser> users = users_of(lock, Descriptors::low);
-    std::erase_if(users, is_spared);
-    if (users.empty()) users = users_of(lock, Descriptors::all);
-    for (const FileLockUser& user : users)
-      if (auto process = is_spared(user) ? std::nullopt : facts_of(user.pid))
-        found.push_back(*std::move(process));
+    for (const Descriptors which : {Descriptors::low, Descriptors::all}) {
+      for (const FileLockUser& user : users_of(lock, which))
+        if (auto process = user.pid == spared ? std::nullopt : facts_of(user.pid))
+          found.push_back(*std::move(process));
+      if (!found.empty()) break;
+    }
     return found;
   };
   return {.find = find, .spares_daemons = true, .signal = signal, .grace = grace};

@@ -23,6 +23,7 @@
 #include <algorithm>
 #include <atomic>
 #include <cerrno>
+#include <set>
 
 namespace klock {
 namespace {
@@ -86,6 +87,9 @@ class Keeper {
   }
 
  private:
+  // The messages of a stop that are printed only once.
+  enum class Notice { kill, opaque, refusal, survivor };
+
   // Blocks until there is something to do. Returns true if SIGTERM has arrived.
   bool sleep() {
     const bool goes_on = ended_ == nullptr;
@@ -188,27 +192,31 @@ class Keeper {
   }
 
   void tend_stop() {
-    if (stop_->is_shell_overdue(kill_limit()) && !std::exchange(told_kill_, true))
-      tell("this shell has not ended in time", work_.main_process() == 1
-                                                   ? "process 1 cannot be killed, so only its steps are"
-                                                   : "it is sent SIGKILL");
+    if (stop_->is_shell_overdue(kill_limit()))
+      tell_once(Notice::kill, "this shell has not ended in time",
+                work_.main_process() == 1 ? "process 1 cannot be killed, so only its steps are"
+                                          : "it is sent SIGKILL");
     tend_at_ = stop_->tend(kill_limit());
-    if (stop_->opaque() != 0 && !is_blind_ && !std::exchange(told_opaque_, true))
-      tell("/proc hides process " + std::to_string(stop_->opaque()) + " and may hide its children",
-           "those may still run after the stop");
+    if (stop_->opaque() != 0 && !is_blind_)
+      tell_once(Notice::opaque,
+                "/proc hides process " + std::to_string(stop_->opaque()) + " and may hide its children",
+                "those may still run after the stop");
     if (ended_ != nullptr && !stop_->any_alive())
       release_and_exit(is_blind_ ? why_ + "; /proc did not show what the shell had started" : why_);
-    if (stop_->refused() != 0 && !std::exchange(told_refusal_, true)) {
+    if (stop_->refused() != 0 && !told_.contains(Notice::refusal)) {
       const Warning warning = warn_of_denied_signal({stop_->refused(), SIGKILL, SignalDenied::Of::stop});
-      tell(warning.what, warning.hint);
+      tell_once(Notice::refusal, warning.what, warning.hint);
     }
-    if (stop_->is_stuck() && !stop_->any_alive() && !told_survivor_ && work_.goes_on_unseen()) {
-      told_survivor_ = true;
-      tell("a process that /proc hides still has the file, and klock cannot stop it",
-           lost_ || expired_ ? "other hosts can take the lock while it runs, so end it yourself"
-                             : "the lock stays held until that process ends");
-    }
+    if (stop_->is_stuck() && !stop_->any_alive() && !told_.contains(Notice::survivor) &&
+        work_.goes_on_unseen())
+      tell_once(Notice::survivor, "a process that /proc hides still has the file, and klock cannot stop it",
+                lost_ || expired_ ? "other hosts can take the lock while it runs, so end it yourself"
+                                  : "the lock stays held until that process ends");
     if (stop_->is_stuck() && lost_) release_and_exit(why_);
+  }
+
+  void tell_once(Notice notice, const std::string& what, const std::string& hint) {
+    if (told_.insert(notice).second) tell(what, hint);
   }
 
   // Prints a message on the work's standard error. A message must never delay a stop, so the write has a
@@ -277,10 +285,7 @@ class Keeper {
   bool expired_ = false;        // no renewal came before stop_time(), so we have begun the stop
   bool is_blind_ = false;       // the stop may have missed processes, so the hold does not end cleanly
   bool is_in_service_ = false;  // a service manager that stops us stops the script too
-  bool told_kill_ = false;
-  bool told_refusal_ = false;
-  bool told_opaque_ = false;
-  bool told_survivor_ = false;
+  std::set<Notice> told_;
 };
 
 }  // namespace

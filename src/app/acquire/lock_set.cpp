@@ -140,8 +140,10 @@ Result<AcquireResult> LockSet::take_all(const WaitPolicy& policy, Interrupt inte
   Result<AcquireResult> got = Interrupted{};
   std::size_t count = 0;
   const bool keep_at_once = std::exchange(again, false);
+  const Instant keep_from = BootClock::now() + renewal_interval(claims_.front().ttl) / 2;
   while (count < locks_.size()) {
-    if (keep_at_once) renewal.keep(count);
+    // Many locks in a distant store take a good part of the first lease, even if all are free.
+    if (keep_at_once || BootClock::now() >= keep_from) renewal.keep(count);
     HeldLock& next = locks_[count];
     last_name_ = next.name;
     got = take(count, policy, renewal.interrupt(), [&](const Busy& busy) {

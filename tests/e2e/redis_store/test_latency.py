@@ -4,7 +4,7 @@ import contextlib
 
 import pytest
 from support import shells
-from support.proc import wait_until
+from support.proc import SLOW, wait_until
 from support.servers import Proxy
 
 WAITS = ["1ms", "50ms", *(f"0.{hundredths}" for hundredths in range(60, 80, 3))]
@@ -43,6 +43,13 @@ def test_a_wait_that_runs_out_is_busy(far, words):
 def test_a_short_wait_gets_a_free_lock(far):
     done = far.run("run", "-w", "1ms", "n", "echo", "ran")
     assert (done.status, done.out, done.err) == (0, "ran\n", "")
+
+
+def test_many_locks_are_renewed_while_the_others_are_taken(make_klock, redis):
+    with Proxy(redis, 0.04 * SLOW) as proxy:
+        others = [word for number in range(30) for word in ("--also", f"n{number}")]
+        done = make_klock(proxy.url).run("run", "--ttl", str(2 * SLOW), *others, "n", "echo", "ran", timeout=30)
+    assert (done.status, done.out) == (0, "ran\n") and "given back" not in make_klock(redis.url).run("log").out
 
 
 def test_only_the_store_timeout_leads_to_a_fallback(make_klock, redis, client):

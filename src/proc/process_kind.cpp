@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <csignal>
 #include <initializer_list>
 
@@ -100,9 +101,13 @@ bool captures_output_of(const ProcessFacts& shell, const ProcessFacts& child) {
   if (read_small_file(shell.path("wchan"), 64).find("pipe_") == std::string::npos) return false;
   // A shell that reads the pipe as its standard input may leave its loop before the child has ended.
   const ino_t output = pipe_at(child.path("fd/1"));
-  if (output == 0 || output == pipe_at(shell.path("fd/0")) || output == pipe_at(shell.path("fd/1")))
-    return false;
-  return any_descriptor(shell.pid, [&](const std::string& path) { return pipe_at(path) == output; });
+  const bool is_any_pipe = child.is_hidden() && !looks_like_background(child);
+  const std::array standard{pipe_at(shell.path("fd/0")), pipe_at(shell.path("fd/1")),
+                            pipe_at(shell.path("fd/2"))};
+  return any_descriptor(shell.pid, [&](const std::string& path) {
+    const ino_t pipe = pipe_at(path);
+    return pipe != 0 && (pipe == output || is_any_pipe) && std::ranges::count(standard, pipe) == 0;
+  });
 }
 
 bool changes_user(const ProcessFacts& process) {

@@ -33,8 +33,8 @@ bool waits_for_a_child(const ProcessFacts& process);
 std::string activity_of(const ProcessFacts& process);
 
 // Guesses whether `shell` waits for all the output of `child`, as in `out=$(step)`: the shell sleeps on some
-// pipe, and has the pipe of the child's stdout open, but not as its own stdin or stdout. False if /proc does
-// not tell.
+// pipe, and has the pipe of the child's stdout open, but not as a standard descriptor. If the child's
+// descriptors are hidden, any such pipe counts, except for a background job. False if /proc hides the shell.
 bool captures_output_of(const ProcessFacts& shell, const ProcessFacts& child);
 
 // Whether the process is named sudo, doas, su or runuser.

@@ -35,7 +35,8 @@ class Script final : public KeptWork {
       : options_(options), shell_(shell), signal_(signal), socket_(socket), steps_(shell, options.id) {}
 
   std::array<int, 2> fds() const override {
-    return steps_.is_shell_gone() ? std::array{-1, -1} : std::array{shell_.fd(), socket_.get()};
+    if (steps_.is_shell_gone()) return {-1, -1};
+    return {shell_.fd(), socket_ || !step_ ? socket_.get() : step_->fd()};
   }
   Instant next_check() const override { return std::min(shell_.look(), next_check_); }
 
@@ -46,10 +47,7 @@ class Script final : public KeptWork {
       if (steps_.keep_the_lock() && !is_stopping) return nullptr;
       return was_cut_short() ? "the shell has ended during a step" : "the shell has ended";
     }
-    if (const Instant now = BootClock::now(); now >= next_check_) {
-      next_check_ = now + pauses_.next();
-      steps_.record();
-    }
+    follow_steps();
     if (!socket_ || wait_ready(socket_.get(), POLLIN, {}, {}) != Ready::descriptor) return nullptr;
     char byte = 0;
     const ssize_t got = read(socket_.get(), &byte, 1);
@@ -93,6 +91,24 @@ class Script final : public KeptWork {
   pid_t main_process() const override { return shell_.pid(); }
 
  private:
+  // Nothing tells us when the shell starts a step. Mostly it does so when the step before has ended, so from
+  // then on we look often again.
+  void follow_steps() {
+    const Instant now = BootClock::now();
+    if (step_ && step_->has_ended()) {
+      step_.reset();
+      pauses_.restart();
+      next_check_ = std::min(next_check_, now + pauses_.next());
+    }
+    if (now < next_check_) return;
+    next_check_ = now + pauses_.next();
+    steps_.record();
+    const pid_t youngest = steps_.youngest();
+    if (youngest == 0 || (step_ && step_->pid() == youngest)) return;
+    step_.reset();
+    if (auto step = ProcessHandle::open(youngest)) step_.emplace(*std::move(step));
+  }
+
   int shell_signal() const { return signal_for(facts_of(shell_.pid()).value_or(ProcessFacts{}), signal_); }
 
   const KeeperOptions& options_;
@@ -100,6 +116,7 @@ class Script final : public KeptWork {
   const int signal_;
   Fd& socket_;
   ScriptSteps steps_;
+  std::optional<ProcessHandle> step_;  // the youngest step at the last check
   Backoff pauses_{std::chrono::milliseconds(10), std::chrono::seconds(1)};
   Instant next_check_ = BootClock::now() + pauses_.next();
 };

@@ -31,6 +31,12 @@ ScriptSteps::ScriptSteps(const ProcessHandle& shell, std::string hold_id)
   is_interactive_ = is_interactive_shell(*facts);
 }
 
+pid_t ScriptSteps::youngest() const {
+  // /proc lists children in the order of their birth. A shell may leave a zombie for a long time.
+  const auto last = std::find_if_not(all_at_last_check_.rbegin(), all_at_last_check_.rend(), has_ended);
+  return last == all_at_last_check_.rend() ? 0 : last->pid;
+}
+
 bool ScriptSteps::keep_the_lock() {
   std::erase_if(immune_, has_ended);
   return !immune_.empty();

@@ -22,6 +22,7 @@ class ScriptSteps {
   // Call record() regularly while the shell lives, and on_shell_end() once when it has ended.
   void record();
   void on_shell_end();
+  pid_t youngest() const;  // of the living children at the last record(); 0 if there is none
   bool is_shell_gone() const { return is_shell_gone_; }
 
   // After on_shell_end(): whether a step goes on that is not to be stopped, and under whose work the lock has

@@ -64,6 +64,12 @@ def test_the_hold_follows_a_lock_that_the_command_has_changed(on_redis, change):
     await_free(on_redis)
 
 
+def test_a_step_in_a_session_of_its_own_is_stopped_below_its_wrapper(store):
+    script = script_up(store, "exec 9>f; klock flock 9; setsid -f -w sh -c 'sleep 1000 & echo up $!; wait' 9>&-; true")
+    assert store.run("force-release", "--yes", "./f").status == 0
+    assert not alive(int(script.out.split()[1])) and script.wait() == 143
+
+
 def test_the_guard_of_a_frozen_klock_stops_a_daemon_that_has_the_file(on_redis):
     line = script_up(on_redis, f"exec klock flock --ttl {2 * SLOW} f sh -c 'setsid sleep 1000 & echo up $!; wait'")
     line.send(signal.SIGSTOP)

@@ -124,6 +124,27 @@ def test_a_captured_or_interrupted_step_is_stopped_before_the_release(store, she
     assert (waiter.wait(), waiter.out) == (0, "") and "stopped" in script.err
 
 
+def test_the_keeper_watches_each_step_for_the_start_of_the_next(on_local):
+    """Otherwise a step would be unknown for up to a second, and could outlive the release in a trap."""
+    script = start(on_local, f"trap 'klock release n' EXIT; {write_step(on_local, 'first')}; {write_step(on_local)}")
+    first = pid_in(on_local, "first.pid")
+    descriptors = pathlib.Path(f"/proc/{shells.keeper(on_local)}/fdinfo")
+
+    def is_watched(pid):
+        with contextlib.suppress(FileNotFoundError):
+            return any(f"Pid:\t{pid}\n" in one.read_text() for one in descriptors.iterdir())
+        return False
+
+    wait_until(lambda: is_watched(first), what="the keeper watches the first step")
+    os.kill(first, signal.SIGKILL)
+    step = pid_in(on_local, "step.pid")
+    wait_until(lambda: is_watched(step), what="the keeper watches the second step")
+    waiter = on_local.next_holder_sees(step)
+    assert holds_for(lambda: waiter.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
+    script.send(signal.SIGTERM)
+    assert (waiter.wait(), waiter.out) == (0, "")
+
+
 # A zombie shows its status on every kernel. Once its parent has waited for it, only Linux 6.15 and later do.
 PARENTS = ["sleeps"] + ["waits"] * (KERNEL >= (6, 15))
 

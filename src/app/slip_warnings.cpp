@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: MIT
 #include "app/slip_warnings.hpp"
 
+#include "config/values/duration.hpp"
 #include "config/values/item_list.hpp"
+#include "config/values/option.hpp"
 #include "config/values/stray_character.hpp"
 #include "flock/file_name.hpp"
 #include "output/message.hpp"
@@ -16,6 +18,8 @@
 namespace klock {
 namespace {
 
+constexpr std::size_t k_longest_listed_key = 1000;
+
 // A script may take any text for a name, such as that of a file. So only `run` warns of all forms of
 // variables.
 bool has_braced_variable(const std::string& name) {
@@ -27,6 +31,14 @@ bool has_date_format(const std::string& key) {
   const std::size_t day = key.find("%F");
   return key.starts_with('%') || key.starts_with("+%") || key.find("%Y") != key.npos ||
          (day != key.npos && std::isxdigit(static_cast<unsigned char>(key[day + 2])) == 0);
+}
+
+// The limit on the length keeps a commit id such as "0000012d" out.
+bool is_period(const std::string& key) {
+  return has_item("hourly, daily, nightly, weekly, monthly, yearly",
+                  key.substr(key.starts_with('@') ? 1 : 0)) ||
+         (key.size() <= 6 && parse_duration(key) &&
+          std::isalpha(static_cast<unsigned char>(key.back())) != 0);
 }
 
 // The most days of the period that the end of `key` names, if that is a month or longer; otherwise 0.
@@ -75,6 +87,8 @@ void warn_of_slips_in_name(const std::string& name, const std::optional<std::str
          "remove them on all hosts at once");
   else if (const std::string stray = key ? stray_character(*key) : ""; !stray.empty())
     warn("the value of --key " + stray + ", which is part of it", "remove it on all hosts at once");
+  if (key && key->size() > k_longest_listed_key && context.store->capabilities().host_only)
+    warn("this store may not list a key of more than 1,000 bytes", "give --key to status and wait too");
   if (has_braced_variable(name))
     warn("the name contains a variable that was not expanded", "it is taken as it stands");
 }
@@ -129,6 +143,9 @@ void warn_of_slips_in_options(const RunRequest& request, const Context& context)
       is_mark_too_short(days, context.settings.once_ttl))
     warn("the mark of --once may end before the period of '" + *request.once + "' does",
          "give --once-ttl " + std::to_string(days) + "d");
+  if (request.once && is_period(*request.once) && context.settings.once_ttl.origin != Origin::flag)
+    warn("--once takes '" + *request.once + "' as a key that never changes, and not as a period",
+         "use a date, as in $(date +%F), or --min-hold");
   if (request.once && request.shell_command == "")
     warn("the command of -c is empty, but --once will mark it as done", "is a variable empty?");
   if (request.key) check("the value of --key", *request.key);

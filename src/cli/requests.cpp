@@ -252,6 +252,8 @@ Result<StatsRequest> stats_request(const ParsedWords& words) {
   KLOCK_CHECK(check_not_both(words, "expect", "json"));
   KLOCK_CHECK(check_not_both(words, "expect", "prometheus"));
   KLOCK_TRY(expect, duration_of(words, "expect"));
+  if (expect && pattern.empty() && !words.operands.empty())
+    return usage_error("the group is empty (an unset variable?); to check all groups, give none");
   return StatsRequest{flags_of(words), std::move(pattern), is_given(words, "json"),
                       is_given(words, "prometheus"), expect};
 }

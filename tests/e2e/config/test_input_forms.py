@@ -161,6 +161,7 @@ def test_a_named_pipe_is_read_when_its_writer_comes(on_local):
     (["--once", "bill-202612"], "--once-ttl 31d"), (["--once", "12/2026", "--once-ttl", "1month"], "--once-ttl 31d"),
     (["--once", "2026Q4", "--once-ttl", "90d"], "--once-ttl 92d"), (["--once", "2026"], "--once-ttl 365d"),
     (["--once", "December"], "--once-ttl 31d"), (["--once", "Dec-2026"], "--once-ttl 31d"),
+    (["--once", "daily"], "not as a period"), (["--once", "24h"], "not as a period"), (["--key", "k" * 2000], "may not list"),
     (["--config", "other.toml", "--config", "/dev/null"], "only its last value"),
     (["--audit-file", "-"], "a file named '-'"), (["--once", "$today"], "not expanded"),
     (["--one-of", "gpu0-gpu3,gpu5"], "as one item"), (["--one-of", "db1-4,db7"], "as one item"),

@@ -135,6 +135,7 @@ def test_expect(anywhere):
     done = anywhere.run("stats", "--expect", "1ms")
     assert done.status == 1 and [line.split(":")[0] for line in done.out.splitlines()] == ["bad", "good"]
     assert anywhere.run("stats", "--expect", "1h", "none").status == 1
+    assert anywhere.run("stats", "--expect", "1h", "").status == 64
 
 
 def test_expect_goes_by_the_clock_of_the_store(on_redis, wrong_clock):

@@ -119,7 +119,9 @@ class Guard : private CommandState {
   bool is_lock_going(Instant now) const;
   void report_refusal(pid_t pid, int signal);
   void report_outlived();
+  bool borrow_stderr() const { return stderr_ && dup2(stderr_.get(), STDERR_FILENO) >= 0; }
   void finish_when_all_dead(Instant now);
+  bool has_missed_a_process() const;
   void finish();
   void report(ReportKind kind, int value, SignalDenied refusal = {}) const;
 
@@ -127,7 +129,7 @@ class Guard : private CommandState {
   Fd socket_;            // to the klock process; closed once that process is gone
   Fd signals_;
   Fd timer_;
-  Fd stderr_;  // a copy of the caller's stderr, to which on_outlived writes
+  Fd stderr_;  // a copy of the caller's stderr, to which on_outlived and on_missed write
   bool outlived_ = false;
   std::vector<Fd> holds_;  // descriptors that keep kernel locks held while they are open
   GuardState& shared_;
@@ -262,8 +264,8 @@ void Guard::start(const GuardMessage& message) {
   all_ = options_.tree ? ProcessGroup(Scope::tree, command_, group) : group_;
   if (options_.report_start) report(ReportKind::started, command_);
   if (at_check_) return close_klock_descriptors();
-  // Keep a copy of stderr for on_outlived. Descriptor 2 is the caller's stderr only if not close-on-exec.
-  if (options_.on_outlived && !may_signal_all() && fcntl(STDERR_FILENO, F_GETFD) == 0)
+  // Descriptor 2 is the caller's stderr only if it is not close-on-exec.
+  if (options_.on_outlived && (!may_signal_all() || !is_our_proc()) && fcntl(STDERR_FILENO, F_GETFD) == 0)
     stderr_.reset(fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1));
   detach_stdio(signals_.get());
   close_all_but(own_descriptors());
@@ -357,7 +359,7 @@ void Guard::report_refusal(pid_t pid, int signal) {
 
 void Guard::report_outlived() {
   if (std::exchange(outlived_, true) || !options_.on_outlived) return;
-  if (stderr_) dup2(stderr_.get(), STDERR_FILENO);
+  borrow_stderr();
   options_.on_outlived(*refusal_, shared_.deadline());
 }
 
@@ -463,13 +465,19 @@ void Guard::finish_when_all_dead(Instant now) {
   poll_at_ = now + (refusal_ && killing_ ? k_unstoppable_poll : poll_pauses_.next());
 }
 
+bool Guard::has_missed_a_process() const {
+  return (cause_ != StopCause::none || asked_to_end_) && has_living_child() && !is_our_proc();
+}
+
 void Guard::finish() {
   if (keep_leader_) reap(command_);
-  if (!socket_) leave();
+  if (!socket_) {
+    if (has_missed_a_process() && options_.on_missed && borrow_stderr()) options_.on_missed();
+    leave();
+  }
   if (const Instant deadline = shared_.deadline(); cause_ != StopCause::none && options_.on_stopped)
     options_.on_stopped(deadline == k_never ? k_never : deadline - margin());
-  if ((cause_ != StopCause::none || asked_to_end_) && has_living_child() && !is_our_proc())
-    leftover_ = Leftover::unseen;
+  if (has_missed_a_process()) leftover_ = Leftover::unseen;
   if (!at_check_) holds_.clear();
   report(ReportKind::ended, status_);
   if (!std::exchange(at_check_, false)) _exit(0);

@@ -62,6 +62,8 @@ struct JobOptions {
   // The guard calls this once, before on_klock_gone, if the klock process is gone and the command cannot be
   // stopped. The callback may write to stderr, and start threads.
   std::function<void(const SignalDenied& refusal, Instant deadline)> on_outlived;
+  // Likewise, but in place of a report of Leftover::unseen. It needs on_outlived to be set too.
+  std::function<void()> on_missed;
 };
 
 inline constexpr std::size_t k_most_holds = 64;

@@ -3,6 +3,7 @@
 
 #include "app/acquire/release_rounds.hpp"
 #include "app/run/start_hint.hpp"
+#include "app/run/survivors.hpp"
 #include "util/text/join.hpp"
 
 namespace klock {
@@ -80,6 +81,7 @@ Result<bool> plan_run(Run& run) {
   job.ignore_chld = run.signals.chld_was_ignored();
   job.on_klock_gone = [&run](bool started) { release_in_guard(run, started); };
   job.on_outlived = [&run](auto& denied, Instant deadline) { renew_in_guard(run, denied, deadline); };
+  job.on_missed = [&run] { run.warn(leftover_warning(Leftover::unseen, {})); };
   return true;
 }
 

@@ -77,12 +77,14 @@ if KERNEL >= (6, 15):  # an older kernel tells the status of the shell only thro
         shells.finish(script)
 
 
-def test_a_run_says_that_its_stop_has_missed_a_step(with_proc):
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGKILL])
+def test_a_run_says_that_its_stop_has_missed_a_step(with_proc, number):
     blind = with_proc(NONE)
     holder = blind.start("run", "n", "sh", "-c", "timeout 1000 sh -c 'echo up; until [ -e go ]; do sleep 0.02; done'; :")
     wait_until(lambda: "up" in holder.out, what="the step runs")
-    holder.send(signal.SIGTERM)
-    assert holder.wait() == 143 and "has missed a process" in holder.err
+    holder.send(number)
+    assert holder.wait() == 128 + number
+    wait_until(lambda: "has missed a process" in holder.err, what="it is told")
     blind.let("go")
 
 

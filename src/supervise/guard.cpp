@@ -324,7 +324,7 @@ void Guard::leave() {
   detach_stdio(signals_.get());
   stderr_.reset();
   holds_.clear();
-  if (options_.on_klock_gone) options_.on_klock_gone(command_ != 0 && !at_check_);
+  if (options_.on_klock_gone) options_.on_klock_gone(command_ != 0 && !at_check_, shared_.deadline());
   _exit(0);
 }
 

@@ -54,8 +54,8 @@ struct JobOptions {
   bool report_start = true;      // false: no CommandStarted event, which spares klock a wake-up
   std::vector<int> kept_fds;     // descriptors that the guard keeps open for on_klock_gone
   // If the klock process has died, the guard calls this just before it exits, when no command runs any more.
-  // `started` is true if the command itself was started, and not only its check.
-  std::function<void(bool started)> on_klock_gone;
+  // `started` is true if the command itself was started, and not only its check. `deadline` is the lease's.
+  std::function<void(bool started, Instant deadline)> on_klock_gone;
   // The guard calls this when a stop has ended the command while the klock process lives, which may be frozen
   // or blocked. The function stops further processes, and kills them by `limit`.
   std::function<void(Instant limit)> on_stopped;

@@ -81,7 +81,7 @@ class Driver {
     options_.original_mask = signals.original_mask();
     options_.ignore_chld = signals.chld_was_ignored();
     if (has("will"))
-      options_.on_klock_gone = [this](bool started) {
+      options_.on_klock_gone = [this](bool started, klock::Instant) {
         if (started && has("started")) append(settings_["started"], "started");
         append(settings_["will"], "will");
       };

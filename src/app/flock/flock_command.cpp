@@ -14,11 +14,11 @@ namespace {
 // the processes that still have the file's lock. If the file stays locked all the same, the command was
 // started and the store has leases, hands the hold to a keeper. Releases the hold unless a keeper has taken
 // it.
-void end_in_guard(Run& run, FlockInvocation& invocation, bool started) {
+void end_in_guard(Run& run, FlockInvocation& invocation, bool started, Instant deadline) {
   if (started) invocation.stop_left_behind(BootClock::now());
   run.guard_renewal.reset();
   if (started && run.fallback.is_locked() &&
-      invocation.hand_over_in_guard(run.context(), run.plan.claims.front()))
+      invocation.hand_over_in_guard(run.context(), run.plan.claims.front(), deadline))
     return;
   invocation.close_file();
   release_in_guard(run, started);
@@ -69,7 +69,9 @@ Status flock_steps(Run& run, FlockInvocation& invocation) {
   // flock(1) kills nothing. Survivors that have the file keep the lock through a keeper.
   run.plan.job.spare_survivors = !run.plan.job.bound_forwarded;
   run.plan.job.on_stopped = [&](Instant limit) { invocation.stop_left_behind(limit); };
-  run.plan.job.on_klock_gone = [&](bool started) { end_in_guard(run, invocation, started); };
+  run.plan.job.on_klock_gone = [&](bool started, Instant deadline) {
+    end_in_guard(run, invocation, started, deadline);
+  };
 
   const AcquireOptions options{.purpose = SelfDeadlockCheck::Purpose::flock,
                                .descriptor = invocation.fd(),

@@ -395,20 +395,21 @@ bool FlockInvocation::start_keeper(const Context& context, HeldLock& lock, const
   return keeper && !keeper->await();
 }
 
-bool FlockInvocation::hand_over_in_guard(const Context& context, const Claim& claim) {
+bool FlockInvocation::hand_over_in_guard(const Context& context, const Claim& claim, Instant deadline) {
   if (!context.store->capabilities().leases || !follow_lock()) return false;
   if (!file_.is_inherited() && !file_.reopen_and_check_for_copies()) return false;
   left_behind_ = all_descendants(getpid());
   Claim kept = claim;
   kept.reclaim = false;  // reclaiming needs the fence, which only the klock process knew
   HeldLock lock{claim.lock.name, context.store->attach(kept)};
-  const auto renewal = lock.hold->renew(store_deadline(context.settings), {});
+  const Instant now = BootClock::now();
+  const auto renewal =
+      lock.hold->renew(std::min(store_deadline(context.settings), now + (deadline - now) / 2), {});
   const auto* renewed = renewal ? std::get_if<Renewed>(&*renewal) : nullptr;
-  if (renewed != nullptr) {
-    lock.lease = {.acquired_at = BootClock::now(), .deadline = renewed->deadline};
-    static_cast<void>(lock.hold->set_command_started(true));
-    if (start_keeper(context, lock, claim.token)) return true;
-  }
+  // Without a renewal the keeper is needed all the more: it stops the work in time, and says why.
+  lock.lease = {.acquired_at = now, .deadline = renewed != nullptr ? renewed->deadline : deadline};
+  static_cast<void>(lock.hold->set_command_started(true));
+  if (start_keeper(context, lock, claim.token)) return true;
   file_.unlock();
   return false;
 }

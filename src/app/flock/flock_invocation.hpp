@@ -73,8 +73,9 @@ class FlockInvocation {
 
   // Runs in the guard once the klock process and the command are dead. If the caller or a hidden process
   // still has the file's lock and the store has leases, hands the hold to a keeper; if that fails, unlocks
-  // the descriptor. Returns true if a keeper has taken the hold over.
-  bool hand_over_in_guard(const Context& context, const Claim& claim);
+  // the descriptor. `deadline` is the last one that the store has confirmed. Returns true if a keeper has
+  // taken the hold over.
+  bool hand_over_in_guard(const Context& context, const Claim& claim, Instant deadline);
 
   // Stops the processes that the command has left behind and that still have the file's lock. They are killed
   // by `deadline`. Does nothing if the descriptor is the caller's. The guard may call this too.

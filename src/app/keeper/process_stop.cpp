@@ -107,7 +107,10 @@ void ProcessStop::send_kills(Instant limit) {
     reached |= sent;
     if (!sent && errno == EPERM) refused_ = pid;
   };
-  if (all_are_due && is_shell_alive()) record_kill(plan_.shell->pid(), plan_.shell->send(SIGKILL));
+  // Process 1 ignores even SIGKILL. A shell there works only through steps, so its stop is never stuck.
+  if (all_are_due && is_shell_alive() &&
+      (plan_.shell->pid() != 1 || is_shell(facts_of(1).value_or(ProcessFacts{}))))
+    record_kill(plan_.shell->pid(), plan_.shell->send(SIGKILL));
   for (const Member& member : members_) {
     const Instant due = member.of_trap ? all_due : steps_due;
     if (now < due) continue;

@@ -79,7 +79,7 @@ Result<bool> plan_run(Run& run) {
   JobOptions& job = run.plan.job;
   job.original_mask = run.signals.original_mask();
   job.ignore_chld = run.signals.chld_was_ignored();
-  job.on_klock_gone = [&run](bool started) { release_in_guard(run, started); };
+  job.on_klock_gone = [&run](bool started, Instant) { release_in_guard(run, started); };
   job.on_outlived = [&run](auto& denied, Instant deadline) { renew_in_guard(run, denied, deadline); };
   job.on_missed = [&run] { run.warn(leftover_warning(Leftover::unseen, {})); };
   return true;

@@ -15,15 +15,33 @@
 namespace klock {
 namespace {
 
+constexpr Duration k_longest_doubt = std::chrono::milliseconds(1500);
+
 bool is_one_of(const std::vector<ProcessFacts>& processes, const ProcessFacts& process) {
   return std::ranges::any_of(processes,
                              [&](const ProcessFacts& one) { return is_same_process(one, process); });
 }
 
+// Groups children of one shell, which are in the order of their birth, into pipelines.
+std::vector<std::vector<ProcessFacts>> jobs_of(const std::vector<ProcessFacts>& children) {
+  std::vector<std::vector<ProcessFacts>> jobs;
+  ino_t output = 0;
+  for (const ProcessFacts& child : children) {
+    if (output == 0 || pipe_at(child.path("fd/0")) != output) jobs.emplace_back();
+    jobs.back().push_back(child);
+    output = pipe_at(child.path("fd/1"));
+  }
+  return jobs;
+}
+
 }  // namespace
 
 ScriptSteps::ScriptSteps(const ProcessHandle& shell, std::string hold_id)
-    : shell_(shell), hold_id_(std::move(hold_id)), session_(getsid(shell.pid())), earlier_(children()) {
+    : shell_(shell),
+      hold_id_(std::move(hold_id)),
+      session_(getsid(shell.pid())),
+      is_init_(shell.pid() == 1 && is_init(facts_of(1).value_or(ProcessFacts{}))),
+      earlier_(children()) {
   const auto facts = facts_of(shell_.pid());
   last_shell_ = facts.value_or(ProcessFacts{.pid = shell_.pid(), .name = {}});
   if (!facts) return;
@@ -55,7 +73,7 @@ bool ScriptSteps::prepare_release() {
 }
 
 std::vector<ProcessFacts> ScriptSteps::children() const {
-  std::vector<ProcessFacts> found = all_children(shell_.pid());
+  std::vector<ProcessFacts> found = is_init_ ? std::vector<ProcessFacts>() : all_children(shell_.pid());
   if (shell_.has_ended()) found.clear();  // the shell's pid may have been reused
   return found;
 }
@@ -71,14 +89,20 @@ bool ScriptSteps::may_outlive_hold(const ProcessFacts& child) const {
   return is_earlier(child) || (child.ignores(SIGHUP) && !last_shell_.ignores(SIGHUP));
 }
 
+// Whether the shell may have stopped waiting because a job has ended. A signal to the script's process group
+// may end only a part of a pipeline, such as its tee(1).
+bool ScriptSteps::has_a_job_ended() const {
+  return std::ranges::any_of(awaited_jobs_,
+                             [](const auto& job) { return std::ranges::all_of(job, has_ended); });
+}
+
 // Adds to `interrupted_` the steps that the shell has stopped waiting for; `now` has its current children.
 // A shell starts nothing new while it waits for a step. So if it has a new child and the step still runs,
 // we assume that the shell is in a trap for a fatal signal. record() notices if the shell comes back to the
 // step, as it may after `step & wait`.
 void ScriptSteps::find_interrupted(const std::vector<ProcessFacts>& now) {
   const auto was_awaited = [this](const ProcessFacts& child) { return is_one_of(all_at_last_check_, child); };
-  if (awaited_.empty() || std::ranges::all_of(now, was_awaited) || std::ranges::any_of(awaited_, has_ended))
-    return;
+  if (awaited_.empty() || std::ranges::all_of(now, was_awaited) || has_a_job_ended()) return;
   const auto shell = facts_of(shell_.pid());
   if (!shell || !is_shell(*shell) || is_interactive_shell(*shell)) return;
   for (const ProcessFacts& step : awaited_)
@@ -92,11 +116,11 @@ OrphanSearch::Test ScriptSteps::has_our_token() const {
 
 // Sets `awaited_` to the steps that must not outlive the shell, which has ended. All steps of a killed
 // script are unfinished work, unlike the jobs of a person who closes a terminal. The shell's status may be
-// unknown or set by a trap, so a shell also counts as killed if all children that it waited for are still
+// unknown or set by a trap, so a shell also counts as killed if all jobs that it waited for are still
 // running.
 void ScriptSteps::on_shell_end() {
   is_shell_gone_ = true;
-  if (std::any_of(awaited_.begin(), awaited_.end(), has_ended)) awaited_.clear();
+  if (has_a_job_ended()) awaited_.clear();
   if (!is_interactive_ && fatal_signal(shell_.wait_status()) != 0) {
     awaited_ = orphans_.find(checked_at_, has_our_token());
     awaited_.insert(awaited_.end(), all_at_last_check_.begin(), all_at_last_check_.end());
@@ -116,8 +140,7 @@ void ScriptSteps::on_shell_end() {
 void ScriptSteps::set_immune_steps_apart() {
   std::erase_if(awaited_, [this](const ProcessFacts& child) {
     if (!may_outlive_hold(child)) return false;
-    if (!is_interactive_ && !is_earlier(child) && !is_background_job(child, last_shell_))
-      immune_.push_back(child);
+    if (!is_earlier(child) && !is_background_job(child, last_shell_)) immune_.push_back(child);
     return true;
   });
   std::erase_if(immune_, [this](const ProcessFacts& child) {
@@ -158,6 +181,9 @@ void ScriptSteps::record() {
   const std::string activity = activity_of(last_shell_);
   std::vector<ProcessFacts> before = children();
   find_interrupted(before);
+  // A shell that a signal has just woken has not shown yet whether it goes on or ends.
+  if (activity.empty() && !awaited_.empty() && !has_a_job_ended() && now < checked_at_ + k_longest_doubt)
+    return;
   const auto shell = before.empty() ? std::nullopt : facts_of(shell_.pid());
   if (shell && shell->state != 'Z') last_shell_ = *shell;  // the script may have set a trap meanwhile
   std::vector<ProcessFacts> awaited = before;
@@ -178,6 +204,7 @@ void ScriptSteps::record() {
     if (!may_outlive_hold(child)) std::ranges::move(all_descendants(child.pid), std::back_inserter(below));
   if (shell_.has_ended()) return;
   below_at_last_check_ = std::move(below);
+  awaited_jobs_ = jobs_of(awaited);
   awaited_ = std::move(awaited);
   all_at_last_check_ = std::move(before);
   checked_at_ = now;

@@ -45,6 +45,7 @@ class ScriptSteps {
   std::vector<ProcessFacts> children() const;
   bool is_earlier(const ProcessFacts& child) const;
   bool may_outlive_hold(const ProcessFacts& child) const;
+  bool has_a_job_ended() const;
   void find_interrupted(const std::vector<ProcessFacts>& now);
   void set_immune_steps_apart();
   std::vector<ProcessFacts> orphaned_steps() const;
@@ -52,9 +53,11 @@ class ScriptSteps {
   const ProcessHandle& shell_;
   const std::string hold_id_;
   const pid_t session_;
+  const bool is_init_;  // with --pid 1; the services and orphans below an init are no steps
   const std::vector<ProcessFacts> earlier_;  // the shell's children from before the hold
   ProcessFacts last_shell_;                  // as last seen alive
   std::vector<ProcessFacts> awaited_;        // the children that the shell was waiting for at the last check
+  std::vector<std::vector<ProcessFacts>> awaited_jobs_;  // the same, grouped into pipelines
   std::vector<ProcessFacts> all_at_last_check_;  // all the shell's children at the last check, awaited or not
   std::vector<ProcessFacts> below_at_last_check_;  // the descendants of those children
   std::vector<ProcessFacts> immune_;  // steps that ignore SIGHUP, and keep the lock after the shell's end

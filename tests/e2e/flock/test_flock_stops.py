@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: MIT
 """What holds a file through `klock flock` does not outlive the lease."""
+import os
+import pathlib
 import signal
 import sys
 
@@ -68,6 +70,15 @@ def test_a_step_in_a_session_of_its_own_is_stopped_below_its_wrapper(store):
     script = script_up(store, "exec 9>f; klock flock 9; setsid -f -w sh -c 'sleep 1000 & echo up $!; wait' 9>&-; true")
     assert store.run("force-release", "--yes", "./f").status == 0
     assert not alive(int(script.out.split()[1])) and script.wait() == 143
+
+
+def test_a_script_is_stopped_if_its_klock_is_killed_during_an_outage(on_redis, redis):
+    script = script_up(on_redis, f"exec 9>f; klock flock --ttl {2 * SLOW} --fd 9 sh -c 'echo up; sleep 1000' & echo $! >pid; wait; read -r line")
+    path = pathlib.Path(on_redis.directory, "pid")
+    pid = int(wait_until(lambda: path.exists() and path.read_text(), what="the pid is written"))
+    redis.freeze()
+    os.kill(pid, signal.SIGKILL)
+    assert script.wait() == 143 and "lease" in script.err
 
 
 def test_the_guard_of_a_frozen_klock_stops_a_daemon_that_has_the_file(on_redis):

@@ -124,6 +124,16 @@ def test_a_captured_or_interrupted_step_is_stopped_before_the_release(store, she
     assert (waiter.wait(), waiter.out) == (0, "") and "stopped" in script.err
 
 
+def test_the_rest_of_a_pipeline_is_stopped_before_the_release_in_a_trap(on_local):
+    """timeout(1) signals the script's process group, which ends tee but not a step in another group."""
+    text = f"{ACQUIRE.format('')}; trap 'klock release n' EXIT; timeout 1000 {write_step(on_local)} | tee /dev/null; echo next"
+    script = shells.start(on_local, text, start_new_session=True)
+    waiter = on_local.next_holder_sees(pid_in(on_local, "step.pid"))
+    assert holds_for(lambda: waiter.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
+    os.killpg(script.pid, signal.SIGTERM)
+    assert (waiter.wait(), waiter.out) == (0, "") and "stopped" in script.err
+
+
 def test_the_keeper_watches_each_step_for_the_start_of_the_next(on_local):
     """Otherwise a step would be unknown for up to a second, and could outlive the release in a trap."""
     script = start(on_local, f"trap 'klock release n' EXIT; {write_step(on_local, 'first')}; {write_step(on_local)}")
@@ -373,3 +383,33 @@ def test_an_orphan_does_not_give_its_hold_to_init(on_local):
             "print(os.waitstatus_to_exitcode(os.wait()[1]))")
     done = on_local.start_program("unshare", "--pid", "--fork", "--mount-proc", sys.executable, "-c", init, orphan, on_local.path)
     assert (done.wait(), done.out) == (0, "64\n") and "the calling process has ended" in done.err
+
+
+def test_a_step_that_ignores_the_hang_up_of_an_interactive_shell_keeps_the_lock(on_local):
+    text = f"{ACQUIRE.format('')}; nohup {write_step(on_local)} >/dev/null 2>&1; echo next"
+    script = on_local.start_program("bash", "--norc", "-ic", text, env=shells.environment(on_local), start_new_session=True)
+    step = pid_in(on_local, "step.pid")
+    waiter = on_local.next_holder_sees(step)
+    assert holds_for(lambda: waiter.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
+    script.send(signal.SIGHUP)
+    script.wait()
+    assert holds_for(lambda: alive(step) and waiter.status is None, 0.5)
+    os.kill(step, signal.SIGTERM)
+    assert (waiter.wait(), waiter.out) == (0, "")
+
+
+def test_a_hold_for_an_init_ends_without_killing_its_services(on_redis):
+    """Process 1 here is called init, ignores TERM, and starts a service after the hold has begun."""
+    need_mount_namespace()
+    init = """if True:
+        import ctypes, subprocess, sys, time
+        ctypes.CDLL(None).prctl(15, b"init")
+        subprocess.run([sys.argv[1], "acquire", "--ttl", sys.argv[2], "--pid", "1", "n"], stdout=subprocess.DEVNULL, check=True)
+        service = subprocess.Popen(["sleep", "1000"])
+        subprocess.run([sys.argv[1], "force-release", "--yes", "--now", "n"], check=True)
+        while "klock-keeper" in subprocess.getoutput("ps -e -o stat=,comm= | grep -v ^Z"):
+            time.sleep(0.05)
+        print(service.poll())"""
+    done = on_redis.start_program("unshare", "--pid", "--fork", "--mount-proc", "--kill-child", sys.executable, "-c", init,
+                                  on_redis.path, str(2 * SLOW))
+    assert (done.wait(30), done.out) == (0, "None\n")

@@ -87,11 +87,15 @@ std::vector<pid_t> ProcessTree::children_of(pid_t parent) {
     found = all_processes();
     std::erase_if(found, [&](pid_t pid) { return parent_of(pid) != parent; });
   }
-  while (const dirent* entry = threads ? readdir(threads.get()) : nullptr) {
-    if (entry->d_name[0] == '.') continue;
-    const std::string list = read_small_file(path + entry->d_name + "/children", std::size_t{1} << 20);
+  const auto add_children_of = [&](const std::string& thread) {
+    const std::string list = read_small_file(path + thread + "/children", std::size_t{1} << 20);
     for (const std::string& word : split_at(list, ' ')) found.push_back(leading_number<pid_t>(word));
-  }
+  };
+  // The main thread's children are found even if the directory cannot be listed.
+  const std::string main_thread = std::to_string(parent);
+  if (threads) add_children_of(main_thread);
+  while (const dirent* entry = threads ? readdir(threads.get()) : nullptr)
+    if (entry->d_name[0] != '.' && entry->d_name != main_thread) add_children_of(entry->d_name);
   return found;
 }
 

@@ -34,6 +34,19 @@ std::vector<std::vector<ProcessFacts>> jobs_of(const std::vector<ProcessFacts>& 
   return jobs;
 }
 
+// Adds to `job` the processes that its members are waiting for, and so on down. If a member dies before such
+// a process, it was killed. A member with several jobs of its own may be waiting for only one of them.
+void add_awaited_descendants(std::vector<ProcessFacts>& job) {
+  for (std::size_t i = 0; i < job.size(); ++i) {  // NOLINT(modernize-loop-convert): the list grows
+    const std::string activity = activity_of(job[i]);
+    if (activity.empty() || !waits_for_a_child(job[i])) continue;
+    const auto below = jobs_of(all_children(job[i].pid));
+    if (below.size() == 1 && !is_background_job(below.front().front(), job[i]) &&
+        activity_of(job[i]) == activity)
+      job.insert(job.end(), below.front().begin(), below.front().end());
+  }
+}
+
 }  // namespace
 
 ScriptSteps::ScriptSteps(const ProcessHandle& shell, std::string hold_id)
@@ -90,7 +103,7 @@ bool ScriptSteps::may_outlive_hold(const ProcessFacts& child) const {
 }
 
 // Whether the shell may have stopped waiting because a job has ended. A signal to the script's process group
-// may end only a part of a pipeline, such as its tee(1).
+// may end only a part of a job, such as the tee(1) of a pipeline, or the script that waits for a program.
 bool ScriptSteps::has_a_job_ended() const {
   return std::ranges::any_of(awaited_jobs_,
                              [](const auto& job) { return std::ranges::all_of(job, has_ended); });
@@ -105,8 +118,11 @@ void ScriptSteps::find_interrupted(const std::vector<ProcessFacts>& now) {
   if (awaited_.empty() || std::ranges::all_of(now, was_awaited) || has_a_job_ended()) return;
   const auto shell = facts_of(shell_.pid());
   if (!shell || !is_shell(*shell) || is_interactive_shell(*shell)) return;
+  // The last job is the one in the foreground, if there is one. Even under nohup(1) it is part of the work.
   for (const ProcessFacts& step : awaited_)
-    if (!may_outlive_hold(step)) interrupted_.push_back(step);
+    if (!may_outlive_hold(step) ||
+        (is_one_of(awaited_jobs_.back(), step) && !is_earlier(step) && !looks_like_background(step)))
+      interrupted_.push_back(step);
   awaited_.clear();
 }
 
@@ -169,6 +185,7 @@ std::vector<ProcessFacts> ScriptSteps::orphaned_steps() const {
 std::vector<ProcessFacts> ScriptSteps::to_stop() const {
   std::vector<ProcessFacts> found = is_releasing_ ? interrupted_ : shell_.has_ended() ? awaited_ : children();
   found.insert(found.end(), immune_.begin(), immune_.end());
+  if (!shell_.has_ended()) found.insert(found.end(), interrupted_.begin(), interrupted_.end());
   if (is_shell_gone_ && !is_releasing_) std::ranges::move(orphaned_steps(), std::back_inserter(found));
   std::erase_if(found, [this](const ProcessFacts& child) { return is_earlier(child) || has_ended(child); });
   return found;
@@ -202,10 +219,14 @@ void ScriptSteps::record() {
   std::vector<ProcessFacts> below;
   for (const ProcessFacts& child : before)
     if (!may_outlive_hold(child)) std::ranges::move(all_descendants(child.pid), std::back_inserter(below));
+  auto jobs = jobs_of(awaited);
+  for (auto& job : jobs)
+    if (!may_outlive_hold(job.front())) add_awaited_descendants(job);
   if (shell_.has_ended()) return;
   below_at_last_check_ = std::move(below);
-  awaited_jobs_ = jobs_of(awaited);
-  awaited_ = std::move(awaited);
+  awaited_jobs_ = std::move(jobs);
+  awaited_.clear();
+  for (const auto& job : awaited_jobs_) awaited_.insert(awaited_.end(), job.begin(), job.end());
   all_at_last_check_ = std::move(before);
   checked_at_ = now;
 }

@@ -56,8 +56,8 @@ class ScriptSteps {
   const bool is_init_;  // with --pid 1; the services and orphans below an init are no steps
   const std::vector<ProcessFacts> earlier_;  // the shell's children from before the hold
   ProcessFacts last_shell_;                  // as last seen alive
-  std::vector<ProcessFacts> awaited_;        // the children that the shell was waiting for at the last check
-  std::vector<std::vector<ProcessFacts>> awaited_jobs_;  // the same, grouped into pipelines
+  std::vector<ProcessFacts> awaited_;        // the processes that the shell was waiting for at the last check
+  std::vector<std::vector<ProcessFacts>> awaited_jobs_;  // the same, grouped into jobs
   std::vector<ProcessFacts> all_at_last_check_;  // all the shell's children at the last check, awaited or not
   std::vector<ProcessFacts> below_at_last_check_;  // the descendants of those children
   std::vector<ProcessFacts> immune_;  // steps that ignore SIGHUP, and keep the lock after the shell's end

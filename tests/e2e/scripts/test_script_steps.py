@@ -124,14 +124,29 @@ def test_a_captured_or_interrupted_step_is_stopped_before_the_release(store, she
     assert (waiter.wait(), waiter.out) == (0, "") and "stopped" in script.err
 
 
-def test_the_rest_of_a_pipeline_is_stopped_before_the_release_in_a_trap(on_local):
-    """timeout(1) signals the script's process group, which ends tee but not a step in another group."""
-    text = f"{ACQUIRE.format('')}; trap 'klock release n' EXIT; timeout 1000 {write_step(on_local)} | tee /dev/null; echo next"
-    script = shells.start(on_local, text, start_new_session=True)
+@pytest.mark.parametrize("shell, trap, form", [
+    ("bash", "trap 'klock release n' EXIT", "timeout 1000 {} | tee /dev/null"),
+    ("bash", "trap 'klock release n' EXIT", "sh -c 'timeout 1000 {}; echo next'"),
+    ("bash", "trap 'klock release n' EXIT", "nohup timeout 1000 {} >/dev/null 2>&1"),
+    ("dash", "trap 'exit 79' TERM", "sh -c 'timeout 1000 {}; echo next'")])
+def test_what_a_signal_to_the_group_leaves_of_a_step_is_stopped(on_local, shell, trap, form):
+    """timeout(1) signals the script's process group, which ends tee and sh, but not a step in another group."""
+    text = f"{ACQUIRE.format('')}; {trap}; {form.format(write_step(on_local))}; echo next"
+    script = shells.start(on_local, text, shell, start_new_session=True)
     waiter = on_local.next_holder_sees(pid_in(on_local, "step.pid"))
     assert holds_for(lambda: waiter.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
     os.killpg(script.pid, signal.SIGTERM)
     assert (waiter.wait(), waiter.out) == (0, "") and "stopped" in script.err
+
+
+@pytest.mark.parametrize("end", ["klock release n", "true"])
+def test_a_service_that_a_step_has_started_goes_on(on_local, end):
+    script = start(on_local, f"bash -c '({write_step(on_local, 'service')}) & sleep 1.2'; {end}")
+    service = pid_in(on_local, "service.pid")
+    assert script.wait() == 0
+    wait_until(lambda: not shells.keepers(on_local), what="released")
+    assert alive(service) and script.err == ""
+    os.kill(service, signal.SIGKILL)
 
 
 def test_the_keeper_watches_each_step_for_the_start_of_the_next(on_local):

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "lease/name.hpp"
 
+#include "util/text/pattern.hpp"
 #include "util/text/unicode.hpp"
-
-#include <fnmatch.h>
 
 namespace klock {
 namespace {
@@ -107,8 +106,8 @@ std::optional<std::string> plain_name(const std::string& prefix, const std::stri
 }
 
 bool matches(const std::string& name, const std::string& pattern) {
-  if (pattern.empty() || pattern == name || fnmatch(pattern.c_str(), name.c_str(), 0) == 0) return true;
-  return fnmatch(normal_spelling(pattern).c_str(), normal_spelling(name).c_str(), 0) == 0;
+  if (pattern.empty() || pattern == name || matches_pattern(name, pattern)) return true;
+  return matches_pattern(normal_spelling(name), normal_spelling(pattern));
 }
 
 }  // namespace klock

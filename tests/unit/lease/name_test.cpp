@@ -55,6 +55,14 @@ TEST(LockNames, HashTagIsWhatTheClusterHashes) {
   EXPECT_EQ(hash_tag("{{x}}"), "{x");
 }
 
+TEST(LockNames, APatternMatchesWholeCharacters) {
+  for (const char* pattern : {"m?ller", "m[u\u00fc]ller", "m[\u00e4-\u00ff]ller", "m[!\u00e4]ller", "m?l*"})
+    EXPECT_TRUE(matches("m\u00fcller", pattern)) << pattern;
+  for (const char* pattern : {"m??ller", "m[\u00e4\u00f6]ller", "m[!\u00fc]ller", "m[\u00e4-\u00f6]*"})
+    EXPECT_FALSE(matches("m\u00fcller", pattern)) << pattern;
+  EXPECT_TRUE(matches("\u65e5\xff", "??"));
+}
+
 TEST(LockNames, ThoseThatLookTheSameHaveOneKey) {
   for (const char* name :
        {"caf\u00e9", "cafe\u0301", "ca\u00adf\u00e9", "\ufeffcafe\u200d\u0301", "c\u202eaf\u202c\u00e9"}) {

@@ -7,11 +7,14 @@
 #include "config/values/stray_character.hpp"
 #include "flock/file_name.hpp"
 #include "output/message.hpp"
+#include "store/open.hpp"
 #include "util/files/base_name.hpp"
 
 #include <fnmatch.h>
 #include <unistd.h>
 
+#include <algorithm>
+#include <array>
 #include <cctype>
 #include <ctime>
 
@@ -30,15 +33,25 @@ bool has_braced_variable(const std::string& name) {
 bool has_date_format(const std::string& key) {
   const std::size_t day = key.find("%F");
   return key.starts_with('%') || key.starts_with("+%") || key.find("%Y") != key.npos ||
+         key.find("YYYY") != key.npos ||
          (day != key.npos && std::isxdigit(static_cast<unsigned char>(key[day + 2])) == 0);
 }
 
 // The limit on the length keeps a commit id such as "0000012d" out.
 bool is_period(const std::string& key) {
-  return has_item("hourly, daily, nightly, weekly, monthly, yearly",
+  return has_item("hourly, daily, nightly, weekly, monthly, yearly, today",
                   key.substr(key.starts_with('@') ? 1 : 0)) ||
          (key.size() <= 6 && parse_duration(key) &&
           std::isalpha(static_cast<unsigned char>(key.back())) != 0);
+}
+
+// Whether `key` is a time of day or a day of the week, which comes round again within the life of a mark.
+bool is_recurring(const std::string& key) {
+  return std::ranges::any_of(std::array{"%a", "%H:%M", "%H:%M:%S"}, [&](const char* format) {
+    tm time{};
+    const char* const end = strptime(key.c_str(), format, &time);
+    return end != nullptr && *end == '\0';
+  });
 }
 
 // The most days of the period that the end of `key` names, if that is a month or longer; otherwise 0.
@@ -73,6 +86,28 @@ bool is_known_to_be_held(const std::string& name, const Context& context) {
   const LockName lock{name, context.settings.prefix.value + name};
   const auto state = context.store->inspect(lock, BootClock::now() + std::chrono::milliseconds(250), {});
   return state && !state->holders.empty();
+}
+
+void warn_of_slips_in_once(const std::string& key, const RunRequest& request, const Context& context) {
+  const auto warn = [&](const std::string& what, const std::string& hint) {
+    context.say.tell(about(request.name, "warning: " + what, {}, hint));
+  };
+  const Setting<Duration>& ttl = context.settings.once_ttl;
+  if (has_date_format(key))
+    warn("the key of --once '" + key + "' is a format, and so never changes", "use $(date +FORMAT)");
+  if (const int days = days_named_by(key); is_mark_too_short(days, ttl))
+    warn("the mark of --once may end before the period of '" + key + "' does",
+         "give --once-ttl " + std::to_string(days) + "d");
+  if (is_period(key) && ttl.origin != Origin::flag)
+    warn("--once takes '" + key + "' as a key that never changes, and not as a period",
+         "use a date, as in $(date +%F), or --min-hold");
+  if (is_recurring(key) && !ttl.given())
+    warn("the key of --once '" + key + "' comes round again while its mark lasts", "add the date to it");
+  if (request.shell_command == "")
+    warn("the command of -c is empty, but --once will mark it as done", "is a variable empty?");
+  if (const std::string path = unread_markers(context.settings.url); !path.empty())
+    warn("the marks in " + path + " do not count, as HOME or XDG_STATE_HOME leads elsewhere",
+         "give all runs the same variables, or remove that directory");
 }
 
 }  // namespace
@@ -136,18 +171,7 @@ void warn_of_slips_in_options(const RunRequest& request, const Context& context)
   if (!has_braced_variable(request.name) && has_unexpanded_variable(request.name))
     check("the name", request.name);
   if (request.once) check("the key of --once", *request.once);
-  if (request.once && has_date_format(*request.once))
-    warn("the key of --once '" + *request.once + "' is a format, and so never changes",
-         "use $(date +FORMAT)");
-  if (const int days = request.once ? days_named_by(*request.once) : 0;
-      is_mark_too_short(days, context.settings.once_ttl))
-    warn("the mark of --once may end before the period of '" + *request.once + "' does",
-         "give --once-ttl " + std::to_string(days) + "d");
-  if (request.once && is_period(*request.once) && context.settings.once_ttl.origin != Origin::flag)
-    warn("--once takes '" + *request.once + "' as a key that never changes, and not as a period",
-         "use a date, as in $(date +%F), or --min-hold");
-  if (request.once && request.shell_command == "")
-    warn("the command of -c is empty, but --once will mark it as done", "is a variable empty?");
+  if (request.once) warn_of_slips_in_once(*request.once, request, context);
   if (request.key) check("the value of --key", *request.key);
   const Settings& settings = context.settings;
   for (const auto* setting : {&settings.outcome_file, &settings.audit_file, &settings.group})

@@ -4,6 +4,7 @@
 #include "cli/given.hpp"
 #include "config/values/duration.hpp"
 #include "output/message.hpp"
+#include "util/text/number.hpp"
 
 #include <fnmatch.h>
 
@@ -60,6 +61,13 @@ void warn_of_months(const ParsedWords& words) {
       warn(given.written() + " " + given.value + " is taken as months; minutes need a T, as in PT5M");
 }
 
+void warn_of_count(const ParsedWords& words) {
+  const std::string list = value_of(words, "one-of").value_or("");
+  if (to_number<unsigned>(list).value_or(0) > 1)
+    warn("--one-of takes '" + list + "' as one item, and not as a count; write 1-" + list + " or " + list +
+         "-" + list);
+}
+
 // These options say which lock is meant, and so have no variable. config/misplaced_settings.cpp does the same
 // for settings. Inside a hold such a variable is probably the script's own, and was meant for the outer line.
 void warn_of_unread_variables(const ParsedWords& words) {
@@ -82,6 +90,7 @@ void warn_of_options(const ParsedWords& words) {
   warn_of_repeated_options(words);
   warn_of_stray_unit(words);
   warn_of_months(words);
+  warn_of_count(words);
   warn_of_unread_variables(words);
 }
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "store/open.hpp"
 
+#include "store/local/directory/state_directory.hpp"
 #include "store/local/local_store.hpp"
 #include "store/postgres/postgres_store.hpp"
 #include "store/redis/redis_store.hpp"
@@ -25,6 +26,11 @@ Result<std::string> setup_sql(const StoreUrl& url) {
 std::optional<Finding> exclusion_gap(const StoreUrl& url) {
   const auto* local = std::get_if<LocalUrl>(&url);
   return local != nullptr ? missing_exclusion(local->directory) : std::nullopt;
+}
+
+std::string unread_markers(const StoreUrl& url) {
+  const auto* local = std::get_if<LocalUrl>(&url);
+  return local != nullptr && local->directory.empty() ? unread_state("/once") : "";
 }
 
 }  // namespace klock

@@ -104,6 +104,7 @@ bool take_half_of_day(std::string_view& text, TimeOfDay& time) {
 
 // Reads a time of day: H:MM[:SS[.FRACTION]][ZONE], or one with "am" or "pm".
 bool take_time(std::string_view& text, TimeOfDay& time) {
+  if (text == "noon" || text == "midnight") text = text == "noon" ? "12:00" : "00:00";
   if (!take_field(text, count_digits(text) == 1 ? 1 : 2, 23, time.hour)) return false;
   if (take_half_of_day(text, time)) return true;
   if (!skip_over(text, ":") || !take_field(text, 2, 59, time.minute)) return false;
@@ -192,13 +193,16 @@ std::optional<Moment> printed_time(std::string text, time_t now) {
       break;
     }
   for (const std::string_view format :
-       {"%b %d %T", "%b %d %R", "%a %Y-%m-%d %T", "%a, %d %b %Y %T", "%a %b %d %T %Y", "%a %b %d %r %Y",
-        "%a %d %b %T %Y", "%a %d %b %Y %T", "%a %d %b %Y %r", "%a, %d %b %Y %T %z"}) {
+       {"%b %d %T", "%b %d %R", "%b %d", "%a %Y-%m-%d %T", "%a, %d %b %Y %T", "%a %b %d %T %Y",
+        "%a %b %d %r %Y", "%a %d %b %T %Y", "%a %d %b %Y %T", "%a %d %b %Y %r", "%a, %d %b %Y %T %z"}) {
     tm day{};
     day.tm_year = today.tm_year;
     const char* const end = ::strptime(text.c_str(), format.data(), &day);
     if (end == nullptr || *end != '\0') continue;
-    if (format.starts_with("%b") && day.tm_mon > today.tm_mon) --day.tm_year;
+    // Without a year, a day after tomorrow is one of last year.
+    if (format.starts_with("%b") &&
+        std::pair(day.tm_mon, day.tm_mday) > std::pair(today.tm_mon, today.tm_mday + 1))
+      --day.tm_year;
     time.is_local = time.is_local && !format.ends_with("%z");
     time.minutes_east = static_cast<int>(day.tm_gmtoff / 60);
     std::tie(time.hour, time.minute, time.second) = std::tuple(day.tm_hour, day.tm_min, day.tm_sec);

@@ -162,6 +162,8 @@ def test_a_named_pipe_is_read_when_its_writer_comes(on_local):
     (["--once", "2026Q4", "--once-ttl", "90d"], "--once-ttl 92d"), (["--once", "2026"], "--once-ttl 365d"),
     (["--once", "December"], "--once-ttl 31d"), (["--once", "Dec-2026"], "--once-ttl 31d"),
     (["--once", "daily"], "not as a period"), (["--once", "24h"], "not as a period"), (["--key", "k" * 2000], "may not list"),
+    (["--once", "Mon"], "comes round again"), (["--once", "03:00"], "comes round again"), (["--once", "YYYY-MM-DD"], "is a format"),
+    (["--one-of", "4"], "not as a count"),
     (["--config", "other.toml", "--config", "/dev/null"], "only its last value"),
     (["--audit-file", "-"], "a file named '-'"), (["--once", "$today"], "not expanded"),
     (["--one-of", "gpu0-gpu3,gpu5"], "as one item"), (["--one-of", "db1-4,db7"], "as one item"),

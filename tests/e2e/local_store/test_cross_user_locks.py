@@ -362,6 +362,13 @@ def test_a_keeper_writes_to_a_pipe_that_root_has_made(host):
     assert cron.wait() == 0 and "stuck" in cron.out
 
 
+def test_marks_that_another_home_hides_are_named(host):
+    shell(host.root, "echo 'nobody:x:65534:65534::/var/lib/work/real:/bin/sh' >passwd; mount --bind passwd /etc/passwd; ln -s real link")
+    for home, is_told in ("other", False), ("real", False), ("link", False), ("other", True):
+        run = host.nobody.start_program("env", f"HOME=/var/lib/work/{home}", "klock", "run", "--once", "k", "n", "true")
+        assert (run.wait(), "real/.local/state/klock/once do not count" in run.err, bool(run.err)) == (0, is_told, is_told)
+
+
 def test_a_file_that_is_skipped_for_want_of_home_is_named(host):
     shell(host.root, "echo 'nobody:x:65534:65534::/var/lib/work:/bin/sh' >passwd; mount --bind passwd /etc/passwd")
     without_home = ["env", "-u", "HOME", "klock", "run", "n", "true"]

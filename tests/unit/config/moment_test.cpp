@@ -64,6 +64,10 @@ TEST_F(MomentTest, ReadsTheFormsOfOtherPrograms) {
         "Thu, 31 Dec 2026 20:00:00 -0500"})
     EXPECT_EQ(first(text), "2027-01-01 02:00:00") << text;
   EXPECT_EQ(first("Dec 23 22:00"), "2026-12-23 22:00:00");
+  EXPECT_EQ(first("Jan 5 22:00"), "2026-01-05 22:00:00");
+  EXPECT_EQ(first("Dec 23"), "2026-12-23 00:00:00");
+  EXPECT_EQ(first("noon"), "2026-12-31 12:00:00");
+  EXPECT_EQ(first("midnight"), "2027-01-01 00:00:00");
   const auto instant = [&](const char* text) { return parse_moment(text, now_).value_or(Moment{}).first_ms; };
   EXPECT_EQ(instant("2026-10-25 02:30 CET"), instant("2026-10-25 01:30Z"));
   EXPECT_EQ(instant("Sun Oct 25 02:30:00 CEST 2026"), instant("2026-10-25 00:30Z"));

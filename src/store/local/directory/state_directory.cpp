@@ -2,21 +2,39 @@
 #include "store/local/directory/state_directory.hpp"
 
 #include "store/local/directory/access.hpp"
+#include "util/account.hpp"
 
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <cerrno>
 #include <cstdlib>
 
 namespace klock {
+namespace {
+
+constexpr char k_below_home[] = "/.local/state/klock";
+
+}  // namespace
 
 std::string state_directory() {
   if (geteuid() == 0) return "/var/lib/klock";
   const char* state = std::getenv("XDG_STATE_HOME");
   if (state != nullptr && state[0] == '/') return std::string(state) + "/klock";
   const char* home = std::getenv("HOME");
-  if (home != nullptr && home[0] == '/') return std::string(home) + "/.local/state/klock";
+  if (home != nullptr && home[0] == '/') return std::string(home) + k_below_home;
   return {};
+}
+
+std::string unread_state(const std::string& part) {
+  if (geteuid() == 0) return {};
+  const std::string usual = account_of(geteuid()).home + k_below_home + part;
+  struct stat theirs {};
+  struct stat ours {};
+  if (stat(usual.c_str(), &theirs) != 0) return {};
+  const bool is_same = stat((state_directory() + part).c_str(), &ours) == 0 && ours.st_dev == theirs.st_dev &&
+                       ours.st_ino == theirs.st_ino;
+  return is_same ? "" : usual;
 }
 
 bool make_private_directories(const std::string& path) {

@@ -26,6 +26,29 @@ std::string escape_unit(char32_t unit) {
   return text;
 }
 
+// Appends at most `limit` bytes to `text`. Returns whether all of `value` has fitted.
+bool append_escaped(std::string& text, std::string_view value, std::size_t limit) {
+  const std::size_t end = text.size() + limit;
+  for (;;) {
+    const std::size_t plain = std::min(plain_length(value), end - text.size());
+    text += value.substr(0, plain);
+    value.remove_prefix(plain);
+    if (value.empty()) return true;
+    const std::size_t length = decode_utf8(value).length;
+    std::string piece(value.substr(0, length));
+    const auto byte = static_cast<unsigned char>(value.front());
+    if (length == 0)
+      piece = "\xEF\xBF\xBD";
+    else if (byte < 0x20)
+      piece = escape_unit(byte);
+    else if (byte == '"' || byte == '\\')
+      piece.insert(0, 1, '\\');
+    if (text.size() + piece.size() > end) return false;
+    text += piece;
+    value.remove_prefix(length == 0 ? 1 : length);
+  }
+}
+
 }  // namespace
 
 void JsonText::start(std::string_view member) {
@@ -36,26 +59,14 @@ void JsonText::start(std::string_view member) {
 }
 
 void JsonText::add(std::string_view member, std::string_view value, std::size_t limit) {
+  constexpr std::string_view k_dots = "...";
   start(member);
   text_ += '"';
-  const std::size_t end = text_.size() + limit;
-  while (!value.empty()) {
-    const std::size_t plain = plain_length(value);
-    text_ += value.substr(0, std::min(plain, end - text_.size()));
-    value.remove_prefix(plain);
-    if (value.empty()) break;
-    const std::size_t length = decode_utf8(value).length;
-    std::string piece(value.substr(0, length));
-    const auto byte = static_cast<unsigned char>(value.front());
-    if (length == 0)
-      piece = "\xEF\xBF\xBD";
-    else if (byte < 0x20)
-      piece = escape_unit(byte);
-    else if (byte == '"' || byte == '\\')
-      piece.insert(0, 1, '\\');
-    if (text_.size() + piece.size() > end) break;
-    text_ += piece;
-    value.remove_prefix(length == 0 ? 1 : length);
+  const std::size_t begin = text_.size();
+  if (!append_escaped(text_, value, limit) && limit >= k_dots.size()) {
+    text_.resize(begin);
+    append_escaped(text_, value, limit - k_dots.size());
+    text_ += k_dots;
   }
   text_ += '"';
 }

@@ -16,7 +16,7 @@ class JsonText {
   static constexpr std::size_t k_whole = SIZE_MAX / 2;
 
   // Adds a string member. Its value is cut between two characters so that, once escaped, it takes at most
-  // `limit` bytes. Invalid UTF-8 becomes U+FFFD.
+  // `limit` bytes, and then ends in three dots. Invalid UTF-8 becomes U+FFFD.
   void add(std::string_view member, std::string_view value, std::size_t limit = k_whole);
   void add(std::string_view member, std::int64_t value);
   void add_unsigned(std::string_view member, std::uint64_t value);

@@ -524,3 +524,11 @@ def test_follow_says_when_it_has_fallen_behind_a_whole_log(on_redis, client):
     wait_until(lambda: "may have dropped events" in follower.err, what="it is told")
     follower.send(signal.SIGTERM)
     follower.wait()
+
+
+@pytest.mark.parametrize("word", ["r" * 2500, '"\n' * 450])
+def test_a_command_that_is_cut_in_an_event_ends_in_dots(store, tmp_path, word):
+    audit = tmp_path / "audit"
+    assert store.run("run", "--audit-file", audit, "--record-command", "full", "n", "true", word).status == 0
+    for text in audit.read_text(), store.run("log", "--json").out:
+        assert json.loads(text.splitlines()[0])["command"].endswith("...")

@@ -90,6 +90,12 @@ bool waits_for_a_child(const ProcessFacts& process) {
          (place.starts_with("do_wait") || (place.starts_with("sigsuspend") && is_shell(process)));
 }
 
+bool runs_in_foreground_of(const ProcessFacts& parent, const ProcessFacts& child) {
+  const std::string activity = activity_of(parent);
+  return !activity.empty() && waits_for_a_child(parent) && !is_background_job(child, parent) &&
+         ProcessTree().children_of(parent.pid) == std::vector{child.pid} && activity_of(parent) == activity;
+}
+
 std::string activity_of(const ProcessFacts& process) {
   const std::string status = read_small_file(process.path("status"), 16384);
   const std::size_t counts = status.find("\nvoluntary_ctxt_switches");

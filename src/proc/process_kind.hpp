@@ -28,6 +28,10 @@ bool is_klock(const ProcessFacts& process);
 // sigsuspend(2) counts too, as some shells wait for their children with it. False if /proc does not tell.
 bool waits_for_a_child(const ProcessFacts& process);
 
+// Whether `parent` is seen to wait for `child`, which is its only child and no background job. Such a child
+// is no daemon, even if it has a session of its own.
+bool runs_in_foreground_of(const ProcessFacts& parent, const ProcessFacts& child);
+
 // Returns the context switch counts of a sleeping process, or "" if it is not asleep. The counts stay the
 // same as long as the process sleeps.
 std::string activity_of(const ProcessFacts& process);

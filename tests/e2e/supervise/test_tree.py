@@ -172,7 +172,7 @@ def test_outcome_file_tells_the_commands_status_after_the_last_daemon(store, tmp
 
 
 @pytest.mark.parametrize("how", ["forced", "TERM", "KILL"])
-@pytest.mark.parametrize("through", ["timeout 1000 sh", "bash -c 'set -m; . ./$0'", "./su -fw sh"])
+@pytest.mark.parametrize("through", ["timeout 1000 sh", "bash -c 'set -m; . ./$0'", "./su -fw sh", "setsid -fw sh"])
 def test_without_tree_a_stop_reaches_the_groups_that_work_for_the_command(on_local, through, how):
     os.symlink(shutil.which("setsid"), f"{on_local.directory}/su")  # the real one does that too, but needs root
     with open(f"{on_local.directory}/job", "w", encoding="ascii") as job:

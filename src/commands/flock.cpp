@@ -162,13 +162,21 @@ class Flock {
     if (!std::holds_alternative<Lease>(acquisition)) return interruption(SIGTERM);
     lock.hold = attempts->take_hold();
     lock.lease = std::get<Lease>(acquisition);
-    fallback.tell_fallback();
-    fallback.log_fallback();
+    auto kept = keep(invocation, lock, claim.token);
+    if (!kept) static_cast<void>(lock.hold->release({}, store_deadline(context_.settings), {}));
+    return kept;
+  }
+
+  // Returns only if there is no hold to keep, or on failure.
+  Result<ExitResult> keep(FlockInvocation& invocation, HeldLock& lock, const Token& token) {
+    if (!invocation.is_host_only() && !lock_of_descriptor(0, file_.fd()))
+      return failure(ErrorKind::system, "the descriptor was unlocked while klock waited for the store",
+                     "give each process a descriptor of its own");
+    fallback_->tell_fallback();
+    fallback_->log_fallback();
     invocation.on_acquired();
-    if (!fallback.is_locked()) return ExitResult{k_exit_ok};
-    Error error = invocation.become_keeper_of(fallback.context(), lock, claim.token, shell_.pid, ready_);
-    static_cast<void>(lock.hold->release({}, store_deadline(context_.settings), {}));
-    return Unexpected(std::move(error));
+    if (!fallback_->is_locked()) return ExitResult{k_exit_ok};
+    return Unexpected(invocation.become_keeper_of(fallback_->context(), lock, token, shell_.pid, ready_));
   }
 
   const FlockRequest& request_;

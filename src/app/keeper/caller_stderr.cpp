@@ -13,6 +13,7 @@
 #include <poll.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <sys/sysmacros.h>
 #include <unistd.h>
 
 #include <cstdlib>
@@ -45,12 +46,19 @@ bool is_stderr_of(pid_t pid, const Fd& file) {
   return order < 0 ? !S_ISFIFO(ours.st_mode) && !S_ISSOCK(ours.st_mode) : order == 0;
 }
 
+// A daemon that has no use for its standard error must not swallow a message that the caller could get.
+bool is_null_device(const Fd& file) {
+  struct stat info {};
+  return fstat(file.get(), &info) == 0 && S_ISCHR(info.st_mode) && info.st_rdev == makedev(1, 3);
+}
+
 // Opens the standard error of `pid` with our own rights, which may be root's. So we check that the process
 // has that very file open for writing, and return an invalid Fd if it has not. The mode and the file's
 // identity come from one read, because the process may change its descriptor at any time.
 Fd open_stderr_anew(pid_t pid) {
   if (!is_our_proc()) return {};
   const Fd place(::open(in_proc(pid, "fd/2").c_str(), O_PATH | O_CLOEXEC));
+  if (is_null_device(place)) return {};
   const std::string info = place ? read_small_file(in_proc(pid, "fdinfo/2"), 256) : "";
   const auto flags = info.find("flags:");
   if (flags == std::string::npos || (std::strtoul(&info[flags + 6], nullptr, 8) & O_ACCMODE) == O_RDONLY)

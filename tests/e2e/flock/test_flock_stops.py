@@ -81,6 +81,23 @@ def test_a_script_is_stopped_if_its_klock_is_killed_during_an_outage(on_redis, r
     assert script.wait() == 143 and "lease" in script.err
 
 
+def test_a_daemon_without_a_standard_error_does_not_swallow_the_reason(store):
+    script = script_up(store, "klock flock f sh -c 'sleep 1000 >/dev/null 2>&1 &'; echo up; read -r line")
+    assert store.run("force-release", "--yes", "--reason", "stuck", "./f").status == 0
+    wait_until(lambda: "reason: stuck" in script.err, what="the line's standard error has the reason")
+
+
+def test_a_waiter_whose_descriptor_was_unlocked_does_not_report_success(on_redis):
+    holder = on_redis.hold(name_of(on_redis))
+    script = script_up(on_redis, "exec 9>f; klock flock 9 & echo up; read -r line; klock flock -u 9; echo unlocked; wait $!")
+    wait_until(lambda: on_redis.waiters(name_of(on_redis)), what="it waits for the store")
+    script.popen.stdin.close()
+    wait_until(lambda: "unlocked" in script.out, what="the descriptor is unlocked")
+    holder.send(signal.SIGTERM)
+    assert script.wait() == 71 and "was unlocked" in script.err
+    await_free(on_redis)
+
+
 def test_the_guard_of_a_frozen_klock_stops_a_daemon_that_has_the_file(on_redis):
     line = script_up(on_redis, f"exec klock flock --ttl {2 * SLOW} f sh -c 'setsid sleep 1000 & echo up $!; wait'")
     line.send(signal.SIGSTOP)

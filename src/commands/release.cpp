@@ -4,6 +4,7 @@
 #include "app/nesting/script_hold.hpp"
 #include "app/script/script_keeper.hpp"
 #include "commands/commands.hpp"
+#include "holder/hold_label.hpp"
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
 #include "util/exit_status.hpp"
@@ -24,23 +25,32 @@ bool await_keeper(const ProcessHandle& keeper, const Settings& settings) {
   return keeper.has_ended();
 }
 
-// Whether our parent is a non-interactive shell with another live child.
-bool has_sibling() {
-  const auto shell = is_our_proc() ? facts_of(getppid()) : std::nullopt;
-  return shell && is_shell(*shell) && !is_interactive_shell(*shell) &&
-         std::ranges::any_of(child_processes(*shell), [&](const ProcessFacts& child) {
-           return child.pid != getpid() && child.state != 'Z';
-         });
+// Whether our parent is a non-interactive shell that may have left a step of the hold `id`: it has another
+// live child, or one of its ancestors has adopted a process of that hold.
+bool may_have_step(const std::string& id) {
+  const std::vector<ProcessFacts> callers = ancestor_processes();
+  if (callers.empty() || !is_shell(callers.front()) || is_interactive_shell(callers.front())) return false;
+  if (std::ranges::any_of(child_processes(callers.front()), [](const ProcessFacts& child) {
+        return child.pid != getpid() && child.state != 'Z';
+      }))
+    return true;
+  ProcessTree tree;
+  const pid_t session = getsid(0);
+  for (std::size_t i = 1; i < callers.size(); ++i)
+    for (const pid_t child : tree.children_of(callers[i].pid))
+      if (child != callers[i - 1].pid && getsid(child) == session && runs_under_hold(child, id)) return true;
+  return false;
 }
 
 // Leaves the release to the keeper if a step may still run. A trap may call us while the step that it has
 // interrupted still runs, during a forced release or after a signal to the shell, and only the keeper knows
-// that step. We suspect such a step if a forced release is under way, or if has_sibling(). Returns
+// that step. We suspect such a step if a forced release is under way, or if may_have_step(). Returns
 // false if we suspect no step, or find no keeper on this host. Otherwise asks the keeper to release, waits a
 // limited time for it to end, and returns true even if it has not ended.
 bool release_through_keeper(const ScriptHold& held, const Renewal& renewal) {
   const auto* state = std::get_if<Renewed>(&renewal);
-  if (state == nullptr || !(state->stop ? !state->stop->released : has_sibling())) return false;
+  if (state == nullptr || !(state->stop ? !state->stop->released : may_have_step(held.token.token.id())))
+    return false;
   const std::vector<ProcessHandle> keepers = end_keepers(held.token.token.id());
   if (keepers.empty()) return false;
   if (!await_keeper(keepers.front(), held.context.settings))

@@ -105,8 +105,12 @@ bool ScriptSteps::may_outlive_hold(const ProcessFacts& child) const {
 // Whether the shell may have stopped waiting because a job has ended. A signal to the script's process group
 // may end only a part of a job, such as the tee(1) of a pipeline, or the script that waits for a program.
 bool ScriptSteps::has_a_job_ended() const {
-  return std::ranges::any_of(awaited_jobs_,
-                             [](const auto& job) { return std::ranges::all_of(job, has_ended); });
+  const auto is_in_background = [](const auto& job) { return looks_like_background(job.front()); };
+  return std::ranges::any_of(awaited_jobs_, [&](const auto& job) {
+    // The end of a watchdog, for example, does not end the wait for a later job in the foreground.
+    return (!is_in_background(job) || is_in_background(awaited_jobs_.back())) &&
+           std::ranges::all_of(job, has_ended);
+  });
 }
 
 // Adds to `interrupted_` the steps that the shell has stopped waiting for; `now` has its current children.

@@ -128,12 +128,15 @@ def test_a_captured_or_interrupted_step_is_stopped_before_the_release(store, she
     ("bash", "trap 'klock release n' EXIT", "timeout 1000 {} | tee /dev/null"),
     ("bash", "trap 'klock release n' EXIT", "sh -c 'timeout 1000 {}; echo next'"),
     ("bash", "trap 'klock release n' EXIT", "nohup timeout 1000 {} >/dev/null 2>&1"),
+    ("dash", "trap 'klock release n' EXIT; trap 'exit 1' TERM", "sh -c 'timeout 1000 {}; echo next'"),
+    ("bash", "trap 'klock release n' EXIT", "sleep 1000 & timeout 1000 {}"),
     ("dash", "trap 'exit 79' TERM", "sh -c 'timeout 1000 {}; echo next'")])
-def test_what_a_signal_to_the_group_leaves_of_a_step_is_stopped(on_local, shell, trap, form):
+def test_what_a_signal_to_the_group_leaves_of_a_step_is_stopped(on_redis, shell, trap, form):
     """timeout(1) signals the script's process group, which ends tee and sh, but not a step in another group."""
-    text = f"{ACQUIRE.format('')}; {trap}; {form.format(write_step(on_local))}; echo next"
-    script = shells.start(on_local, text, shell, start_new_session=True)
-    waiter = on_local.next_holder_sees(pid_in(on_local, "step.pid"))
+    step = write_step(on_redis, first="trap '' TERM")
+    text = f"{ACQUIRE.format(f'--ttl {3 * SLOW}')}; {trap}; {form.format(step)}; echo next"
+    script = shells.start(on_redis, text, shell, start_new_session=True)
+    waiter = on_redis.next_holder_sees(pid_in(on_redis, "step.pid"))
     assert holds_for(lambda: waiter.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
     os.killpg(script.pid, signal.SIGTERM)
     assert (waiter.wait(), waiter.out) == (0, "") and "stopped" in script.err

@@ -79,6 +79,8 @@ class AttemptRule {
     waiter_ = entry_for(caller_, State::waiting, draft_.now());
     const auto waiters = draft_.waiters();
     waiter_.ticket = std::max(draft_.now(), waiters.empty() ? Time() : waiters.back()->ticket + Time(1));
+    // Claim::max_waiters counts those ahead, and so holds only if each newcomer goes to the end.
+    if (!claim_.max_waiters) waiter_.ticket = caller_.ticket.value_or(waiter_.ticket);
   }
 
   // If our place in the queue has vanished, as when a backup is restored, the hold that we waited for may

@@ -31,6 +31,8 @@ struct Caller {
   std::string id;        // of the claim's entry
   bool started = false;  // see Hold::set_command_started()
   bool listens = true;   // false: Change::wake does not reach this process, so it has to look more often
+  // The place in the queue that a newcomer would have had if it had not yielded to another client's priority.
+  std::optional<Time> ticket;
   Memory memory;
 };
 

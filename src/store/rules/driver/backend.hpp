@@ -16,6 +16,10 @@ namespace klock::rules {
 // A longer priority is left over from before the store's clock was set back, and does not count.
 inline constexpr Time k_longest_priority = std::chrono::seconds(2);
 
+inline bool has_priority(const Record& record) {
+  return record.priority_until > record.now && record.priority_until <= record.now + k_longest_priority;
+}
+
 // The limits of one call. A call that is interrupted fails as unreachable.
 struct Limits {
   Instant deadline{};

@@ -66,8 +66,14 @@ Result<Attempt> Session::attempt(bool enqueue, Instant deadline, Interrupt inter
   if (caller_.claim.once) query.once = caller_.claim.once->key;
   for (;;) {
     auto answer = apply<Result<Attempt>>(query, {deadline, interrupt}, [&](const Record& record) {
-      return rules::attempt(record, caller_, enqueue);
+      auto decision = rules::attempt(record, caller_, enqueue);
+      // Newcomers yield to the priority of a slow client for up to seconds, and then write in any order.
+      const std::optional<Entry>& own = decision.memory.own;
+      if (enqueue && !caller_.ticket && has_priority(record))
+        caller_.ticket = own && own->state == State::waiting ? own->ticket : record.now;
+      return decision;
     });
+    if (answer) caller_.ticket.reset();
     if (!answer && is_raised(interrupt)) return Interrupted{};
     if (!answer && tries_.lost_race && enqueue) return Busy{.retry_at = BootClock::now()};
     KLOCK_TRY(reply, std::move(answer));

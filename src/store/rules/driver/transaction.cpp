@@ -19,10 +19,6 @@ constexpr Duration k_patience = Milliseconds(250);
 // From the claim to the arrival of the write takes as long as one try.
 constexpr int k_tries_in_priority = 2;
 
-bool has_priority(const Record& record) {
-  return record.priority_until > record.now && record.priority_until <= record.now + k_longest_priority;
-}
-
 // The pause is measured in tries like the last one, and never takes more than a part of the time that is
 // left.
 void pause_after_conflict(Duration tries, Limits limits) {

@@ -70,6 +70,25 @@ TEST_F(RulesOfALock, AReleaseLeavesNoCooldownAfterTheClockHasSteppedBack) {
   EXPECT_TRUE(record.entries.empty());
 }
 
+TEST_F(RulesOfALock, ANewcomerThatHasYieldedKeepsThePlaceOfItsFirstLook) {
+  Caller holder = caller_with("holder");
+  Caller earlier = caller_with("earlier");
+  Caller later = caller_with("later");
+  ASSERT_TRUE(takes(holder));
+  earlier.ticket = record.now;
+  record.now += 500ms;
+  ASSERT_FALSE(takes(later));
+
+  Caller limited = earlier;
+  limited.claim.max_waiters = 1;
+  EXPECT_TRUE(std::get<Busy>(*attempt(record, limited, true).reply).full);
+
+  ASSERT_FALSE(takes(earlier));
+  releases(holder);
+  EXPECT_FALSE(takes(later));
+  EXPECT_TRUE(takes(earlier));
+}
+
 TEST_F(RulesOfALock, TwoDeletedHoldsDoNotReclaimOneSlot) {
   Caller older = caller_with("older", Mode::slots);
   Caller newer = caller_with("newer", Mode::slots);

@@ -67,6 +67,7 @@ class Connection final : public rules::Backend {
     record.received = scheduler_.now();
     record.sent = network_.store.bug() == Bug::deadline_from_reply ? record.received : sent;
     process_.last_read = sent;
+    if (rules::has_priority(record)) process_.first_yield = std::min(process_.first_yield, sent);
     return std::move(record);
   }
 

@@ -35,6 +35,7 @@ void Referee::report(Law law, const std::string& text) {
 }
 
 void Referee::on_claim(const Claim& claim) {
+  scheduler_.current().first_yield = k_never;
   clients_.emplace(claim.token.id(), Client{claim, rules::entry_id(claim.token), &scheduler_.current()});
 }
 
@@ -159,8 +160,10 @@ void Referee::check_order(const Client& taker) {
   for (const rules::Entry* entry : store_.entries())
     if (entry->occupies() && entry->mode == Mode::slots) ++slots_taken;
   const bool has_last_slot = claim.mode == Mode::slots && slots_taken >= claim.slots;
+  // A client that has yielded to a priority arrived then, although it could not write.
+  const Instant arrived = std::min(taker.queued, taker.process->first_yield);
   for (const auto& [id, waiter] : waiting_) {
-    if (waiter->queued >= taker.queued || waiter->process->is_troubled) continue;
+    if (waiter->queued >= arrived || waiter->process->is_troubled) continue;
     const rules::Entry* const entry = store_.find(waiter->entry);
     if (entry != nullptr && entry->asleep) continue;
     const Mode mode = waiter->claim.mode;

@@ -43,8 +43,9 @@ struct Process {
   bool is_troubled = false;   // a fault has hit it, so it cannot expect to be served fairly
   bool has_ended = false;
   Instant frozen_until{};
-  Instant last_read{};         // when it sent the last read that was answered
-  bool has_lost_race = false;  // a write of its current renewal or release has found the record changed
+  Instant last_read{};            // when it sent the last read that was answered
+  bool has_lost_race = false;     // a write of its current renewal or release has found the record changed
+  Instant first_yield = k_never;  // when its claim first sent a read that found a priority
 
   // The scheduler's own.
   std::function<void()> body;

@@ -67,7 +67,7 @@ class Keeper {
     if (send(ready.get(), "\n", 1, MSG_NOSIGNAL) != 1 && errno != EPIPE) _exit(k_exit_system);
     if (options_.begin) options_.begin();
     // Ask now, because the manager's TERM may have ended the shell by the time that ours arrives.
-    is_in_service_ = work_.may_release() && may_share_cgroup(first_process);
+    is_in_service_ = first_process != 0 && may_share_cgroup(first_process);
     for (;;) {
       const bool is_terminated = sleep();
       // The renewals begin before the first check of the work, which may take seconds if it searches /proc.

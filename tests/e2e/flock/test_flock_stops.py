@@ -3,6 +3,7 @@
 import os
 import pathlib
 import signal
+import subprocess
 import sys
 
 import pytest
@@ -96,6 +97,16 @@ def test_a_waiter_whose_descriptor_was_unlocked_does_not_report_success(on_redis
     holder.send(signal.SIGTERM)
     assert script.wait() == 71 and "was unlocked" in script.err
     await_free(on_redis)
+
+
+def test_a_script_may_tidy_up_when_systemd_stops_its_service(store):
+    script = script_up(store, "exec 9>f; klock flock -k 0.1 9; trap 'echo tidies; read -r line; exit 3' TERM; echo up; while :; do sleep 0.02; done")
+    os.symlink("/bin/sh", f"{store.directory}/systemd")
+    store.start_program("./systemd", "-c", f"kill {shells.keeper(store)} {script.pid}; read x", stdin=subprocess.PIPE)
+    wait_until(lambda: "tidies" in script.out, what="the trap runs")
+    assert holds_for(lambda: script.status is None and in_store(store), 0.5)
+    assert (shells.finish(script), script.err) == (3, "")
+    await_free(store)
 
 
 def test_the_guard_of_a_frozen_klock_stops_a_daemon_that_has_the_file(on_redis):

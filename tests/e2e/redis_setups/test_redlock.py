@@ -104,8 +104,14 @@ def test_two_of_five_are_down(store, site):
 def test_three_of_five_are_down(store, site):
     for server in site.servers[:3]:
         server.kill()
-    done = store.run("run", "n", "--", "touch", "ran")
-    assert done.status == 69 and "only 2 of 5 servers answered, 3 are needed" in done.err
+
+    def counts_both():
+        """Once three have failed, klock waits only 100 ms for the others."""
+        done = store.run("run", "n", "--", "touch", "ran")
+        assert done.status == 69 and "of 5 servers answered, 3 are needed" in done.err
+        return "only 2 of 5" in done.err
+
+    wait_until(counts_both, what="the message counts both living servers")
     assert not os.path.exists(f"{store.directory}/ran")
     assert [server.keys("events", "groups", "index", "stats:n") for server in site.servers[3:]] == [[], []]
     assert store.run("status", "n").status == 69

@@ -39,7 +39,7 @@ bool has_date_format(const std::string& key) {
 
 // The limit on the length keeps a commit id such as "0000012d" out.
 bool is_period(const std::string& key) {
-  return has_item("hourly, daily, nightly, weekly, monthly, yearly, today",
+  return has_item("hourly, daily, nightly, weekly, monthly, yearly",
                   key.substr(key.starts_with('@') ? 1 : 0)) ||
          (key.size() <= 6 && parse_duration(key) &&
           std::isalpha(static_cast<unsigned char>(key.back())) != 0);
@@ -61,11 +61,14 @@ int days_named_by(const std::string& key) {
                                                        {"*[!0-9]20[2-9][0-9]1[0-2]", 31},
                                                        {"*[!0-9][!0-9][01][0-9][-/_.]20[2-9][0-9]", 31},
                                                        {"*20[2-9][0-9]*Q[1-4]", 92},
+                                                       {"*[!a-z]Q[1-4][-/_]20[2-9][0-9]", 92},
                                                        {"*20[2-9][0-9]-H[12]", 184},
                                                        {"  20[23][0-9]", 365}};
+  if (fnmatch("*20[2-9][0-9][01][0-9][0-3][0-9]*", key.c_str(), 0) == 0)
+    return 0;  // a day, perhaps with a time
   // The spaces let a pattern say "no digit before this" at the start of the key too.
   for (const auto& [pattern, days] : k_periods)
-    if (fnmatch(pattern, ("  " + key).c_str(), 0) == 0) return days;
+    if (fnmatch(pattern, ("  " + key).c_str(), FNM_CASEFOLD) == 0) return days;
   for (const char* format : {"%B", "%B%Y", "%B-%Y", "%B_%Y", "%Y%B", "%Y-%B", "%Y_%B"}) {
     tm month{};
     month.tm_year = 120;  // a smaller number than 2020 is a day, as in Dec-23
@@ -77,7 +80,8 @@ int days_named_by(const std::string& key) {
 
 // A few days on the command line are on purpose, for a job that is only tried at the start of its period.
 bool is_mark_too_short(int days, const Setting<Duration>& ttl) {
-  const bool is_on_purpose = ttl.origin == Origin::flag && ttl.value < std::chrono::days(28);
+  const bool is_on_purpose =
+      ttl.origin == Origin::flag && ttl.value >= std::chrono::days(1) && ttl.value < std::chrono::days(28);
   return ttl.value < std::chrono::days(days) && !is_on_purpose;
 }
 
@@ -179,11 +183,15 @@ void warn_of_slips_in_options(const RunRequest& request, const Context& context)
   for (const auto* file : {&settings.outcome_file, &settings.audit_file})
     if (base_name(file->value) == "-")
       warn(file->source() + " writes to a file named '-'", "for the standard output, write /dev/stdout");
+    else if (file->value.ends_with('\r'))
+      warn(file->source() + " ends with a carriage return", "save the script with Unix line ends");
   for (const std::string& name : request.also) {
     check("the name of --also", name);
     if (name.find(',') != std::string::npos)
       warn("--also takes '" + name + "' as one name", "repeat --also for each lock");
   }
+  if (request.items.size() == 1 && looks_like_an_option(request.items.front()))
+    check("the list of --one-of", request.items.front());
   if (const std::string item = item_like_a_range(request.items); !item.empty())
     warn("--one-of takes '" + item + "' as one item", "a range has only numbers, as in 0-3");
   const std::string& message = settings.message.value;

@@ -104,7 +104,29 @@ bool begins_the_command(const ParsedWords& words) {
   return has_item("sync, test", words.command.front()) && is_in_path(name);
 }
 
-// Says why the name is almost surely not the one that was meant, or returns "".
+// Whether the line is like `bash -c STRING`, where our own -c has taken the option of the program.
+bool has_its_own_c(const ParsedWords& words) {
+  const std::string& name = words.operands.front();
+  const auto text = value_of(words, {}, 'c');
+  if (!text || words.has_double_dash || text->starts_with(name + " ") || text == name) return false;
+  return has_item("sh, bash, dash, ash, ksh, zsh, fish, python, python3, psql",
+                  without_bin_directory(name)) ||
+         (name.starts_with("./") && is_script(name));
+}
+
+// Whether the line is like `-c ./job.sh -n`, where we have taken an option of the script.
+bool lacks_quotes(const ParsedWords& words) {
+  const GivenOption* const c = find_given(words, {}, 'c');
+  return c != nullptr && c != &words.options.back() && !words.has_double_dash && is_script(c->value);
+}
+
+// `--quiet true ./job.sh` must not silence the warning about itself.
+bool is_quiet(const ParsedWords& words) {
+  return is_given(words, "quiet") &&
+         !(words.options.back().written() == "--quiet" && follows_a_switch(words));
+}
+
+// Says why the name or the command is almost surely not the one that was meant, or returns "".
 std::string slip_in_name(const ParsedWords& words) {
   const std::string& name = words.operands.front();
   const std::string taken = "'" + name + "' was taken as the lock's name";
@@ -112,6 +134,11 @@ std::string slip_in_name(const ParsedWords& words) {
     return taken + ", as its dash is a typographic one; retype the option";
   if (follows_a_switch(words) && !is_amount(name))
     return "'" + words.command.front() + "' was taken as the command; a switch takes no value";
+  if (has_its_own_c(words))
+    return taken + ", and -c as klock's option; if that is right, end the line with '--'";
+  if (lacks_quotes(words))
+    return words.options.back().written() +
+           " was taken as klock's option; quote the whole command, or put -c last";
   if (!follows_a_stray_word(words) && !is_program_and_script(words) && !begins_the_command(words)) return {};
   return taken + ", and '" + words.command.front() + "' as the command; if that is right, put '--' before it";
 }
@@ -139,7 +166,7 @@ Status check_name_is_given(const ParsedWords& words) {
   // This catches `klock run $UNSET -- sudo job`. It only warns, because a name after `--` is valid syntax.
   if (words.name_after_double_dash && (is_wrapper(name) || is_interpreter(name) || is_script(name)))
     Messenger(0).usage(no_name_given(name));
-  else if (const std::string slip = slip_in_name(words); !slip.empty() && !is_given(words, "quiet"))
+  else if (const std::string slip = slip_in_name(words); !slip.empty() && !is_quiet(words))
     Messenger(0).tell("warning: " + slip);
   return {};
 }

@@ -13,6 +13,8 @@
 #include "util/text/number.hpp"
 #include "util/text/wall_time.hpp"
 
+#include <fnmatch.h>
+
 #include <algorithm>
 #include <cctype>
 
@@ -96,6 +98,12 @@ bool is_doubtful(const std::string& text, std::int64_t moment_ms, const ParsedWo
   if (is_time_of_day(text))
     return since.size() >= 8 && has_item("20, ye", since.substr(0, 2)) && request.since_ms > 0 &&
            moment_ms > request.since_ms + k_day_ms;
+  // A day without a year may be meant in the coming days, and eight digits as a date.
+  const bool lacks_year =
+      fnmatch("[A-Za-z][a-z][a-z] [ 0-9]*", text.c_str(), 0) == 0 && text.find('-') == text.npos;
+  if ((lacks_year && moment_ms < wall_ms() - 300 * k_day_ms) ||
+      (text.size() == 8 && to_number<unsigned>(text) && !text.starts_with("20") && !text.ends_with("00")))
+    return true;
   // An hour on its own is read as seconds.
   const bool has_both = is_given(words, "since") && is_given(words, "until");
   if (has_both && text != "0" && to_number<unsigned>(text).value_or(99) <= 24) return true;
@@ -114,7 +122,8 @@ Status add_period(const ParsedWords& words, LogRequest& request) {
   for (const std::string name : {"since", "until"}) {
     const auto text = value_of(words, name);
     if (!text) continue;
-    const auto moment = parse_moment(*text, now, request.since_ms);
+    const bool is_ahead = name == "until" && is_given(words, "follow") && !is_given(words, "since");
+    const auto moment = parse_moment(*text, now, is_ahead ? now : request.since_ms);
     if (!moment) return usage_error("--" + name + ": " + a_time().refusal(*text));
     // Catch `--since 2026-12-23 22:00` without quotes: the time of day would become the lock's NAME, and the
     // log would seem to be empty.

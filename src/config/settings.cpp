@@ -6,6 +6,7 @@
 #include "config/sources.hpp"
 #include "config/values/duration.hpp"
 #include "config/values/stray_character.hpp"
+#include "util/environment.hpp"
 #include "util/exit_status.hpp"
 
 #include <algorithm>
@@ -135,6 +136,11 @@ Result<Settings> load_settings(const RawValues& flags, std::string_view subcomma
   Settings settings;
   KLOCK_TRY(values, collect_values(flags));
   if (subcommand == "flock") drop_unused_file_settings(values, subcommand);
+  // Later errors quote the path.
+  if (const auto key = values.find("tls-key");
+      key != values.end() && key->second.value.find("-----BEGIN") != std::string::npos)
+    return failure(ErrorKind::config, key->second.where + ": this is a key, and not the path of its file",
+                   "write the key to a file, and name that file");
   KLOCK_CHECK(read_settings(values, settings));
   KLOCK_CHECK(take_url(settings, values));
   warn_of_accident(settings.url_text, "URL", settings);
@@ -142,6 +148,11 @@ Result<Settings> load_settings(const RawValues& flags, std::string_view subcomma
   // A file that was skipped is not used all the same: it could move the locks of an existing service.
   for (const std::string& why : {why_user_file_is_skipped(values), why_usual_files_are_missed(values)})
     if (!why.empty()) settings.warnings.push_back("warning: " + why);
+  if (!settings.url_text.given() &&
+      (settings.password_file.given() || !variable_text("KLOCK_PASSWORD_FILE").empty()))
+    settings.warnings.push_back(
+        "warning: a password file is set, but no URL, so the store is this host; set a URL, or url = "
+        "\"local:\"");
   for (std::string& warning : misplaced_settings(values, subcommand))
     settings.warnings.push_back(std::move(warning));
   fit_waiting(settings, subcommand);

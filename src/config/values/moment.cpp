@@ -17,6 +17,7 @@ namespace klock {
 namespace {
 
 constexpr Duration k_farthest = std::chrono::hours(100 * 365 * 24);
+constexpr time_t k_day_seconds = 86'400;
 
 // skip_over() and the take_*() functions remove what they have read from the front of `text`. They expect
 // `text` in lower case.
@@ -179,7 +180,7 @@ std::string with_separators(std::string_view text) {
 }
 
 // Parses a time as journalctl, systemctl, date(1) and mail print it. A zone's name must be UTC or our own.
-std::optional<Moment> printed_time(std::string text, time_t now) {
+std::optional<Moment> printed_time(std::string text, time_t now, std::int64_t after_ms) {
   tm today{};
   ::localtime_r(&now, &today);
   TimeOfDay time{.within_second = {0, 999}};
@@ -199,14 +200,15 @@ std::optional<Moment> printed_time(std::string text, time_t now) {
     day.tm_year = today.tm_year;
     const char* const end = ::strptime(text.c_str(), format.data(), &day);
     if (end == nullptr || *end != '\0') continue;
-    // Without a year, a day after tomorrow is one of last year.
-    if (format.starts_with("%b") &&
-        std::pair(day.tm_mon, day.tm_mday) > std::pair(today.tm_mon, today.tm_mday + 1))
-      --day.tm_year;
     time.is_local = time.is_local && !format.ends_with("%z");
     time.minutes_east = static_cast<int>(day.tm_gmtoff / 60);
     std::tie(time.hour, time.minute, time.second) = std::tuple(day.tm_hour, day.tm_min, day.tm_sec);
-    return moment_at(day, time);
+    const Moment moment = moment_at(day, time);
+    if (!format.starts_with("%b") || moment.first_ms / 1000 <= now + k_day_seconds) return moment;
+    // Without a year, a time after tomorrow is one of last year.
+    --day.tm_year;
+    const Moment earlier = moment_at(day, time);
+    return earlier.last_ms > after_ms ? earlier : moment;
   }
   return std::nullopt;
 }
@@ -267,7 +269,7 @@ std::optional<Moment> parse_moment(std::string_view typed, std::int64_t now_ms, 
   }
   std::string_view text = separated;
   const auto now = static_cast<time_t>(now_ms / 1000);
-  if (const auto printed = printed_time(std::string(typed), now)) return printed;
+  if (const auto printed = printed_time(std::string(typed), now, after_ms)) return printed;
   tm day{};
   if (!::localtime_r(&now, &day)) return std::nullopt;
   TimeOfDay time;

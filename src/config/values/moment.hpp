@@ -17,7 +17,8 @@ struct Moment {
 
 // Parses a time as klock-syntax(7), "Times", describes it. A time of day without a date means today. If that
 // time has not come yet at `now_ms`, it means yesterday, provided that yesterday's time is later than
-// `after_ms`. Returns nullopt if `typed` is not a time. Blocking: reads the time zone's file.
+// `after_ms`. A day without a year goes back a year in the same way. Returns nullopt if `typed` is not a
+// time. Blocking: reads the time zone's file.
 std::optional<Moment> parse_moment(std::string_view typed, std::int64_t now_ms, std::int64_t after_ms = 0);
 
 // Whether a time with an offset from UTC may be meant as a range, as "22:00-06:00" may.

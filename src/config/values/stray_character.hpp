@@ -38,10 +38,11 @@ std::string_view without_byte_order_mark(std::string_view text);
 // four bytes.
 bool is_utf16(std::string_view text);
 
-// Whether `value` looks like "-n" or "--ttl". An option gets such a value by accident: in `--prefix $P -n`
-// with an empty $P, the next option becomes the value.
+// Whether `value` looks like "-n", "--ttl" or "--". An option gets such a value by accident: in `--prefix $P
+// -n` with an empty $P, the next option becomes the value.
 inline bool looks_like_an_option(std::string_view value) {
   const std::size_t name = value.find_first_not_of('-');
+  if (name == value.npos) return value == "--";
   return (name == 1 || name == 2) && std::isalpha(static_cast<unsigned char>(value[name])) != 0;
 }
 

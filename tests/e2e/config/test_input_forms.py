@@ -9,6 +9,7 @@ import time
 import pytest
 from support import shells
 from support.flock import script_up
+from support.proc import wait_until
 
 
 @pytest.mark.parametrize("prefix, cause", [
@@ -163,7 +164,10 @@ def test_a_named_pipe_is_read_when_its_writer_comes(on_local):
     (["--once", "December"], "--once-ttl 31d"), (["--once", "Dec-2026"], "--once-ttl 31d"),
     (["--once", "daily"], "not as a period"), (["--once", "24h"], "not as a period"), (["--key", "k" * 2000], "may not list"),
     (["--once", "Mon"], "comes round again"), (["--once", "03:00"], "comes round again"), (["--once", "YYYY-MM-DD"], "is a format"),
-    (["--one-of", "4"], "not as a count"),
+    (["--once", "--"], "looks like an option"), (["--key", "--"], "looks like an option"), (["--prefix", "--"], "looks like an option"),
+    (["--once", "2026-12", "--once-ttl", "3m"], "--once-ttl 31d"), (["--once", "q4-2026"], "--once-ttl 92d"),
+    (["--audit-file", "audit\r"], "carriage return"),
+    (["--one-of", "4"], "not as a count"), (["--one-of", "-n"], "looks like an option"),
     (["--config", "other.toml", "--config", "/dev/null"], "only its last value"),
     (["--audit-file", "-"], "a file named '-'"), (["--once", "$today"], "not expanded"),
     (["--one-of", "gpu0-gpu3,gpu5"], "as one item"), (["--one-of", "db1-4,db7"], "as one item"),
@@ -183,6 +187,9 @@ def test_a_slip_in_an_option_gets_a_warning(on_local, words, warning):
     ("n env -- /bin/true", ""), ("n true -- file", ""), ("min -- true -- /bin/true", ""),
     ("DRY_RUN=1 true", "'DRY_RUN=1' was taken"), ("DRY_RUN=1 -- true", ""), ("tenant=5 true", ""), ("cat test x", "'cat' was taken"),
     ("./import.sh true", "'./import.sh' was taken"), ("./import.sh ./import.sh", ""), ("test test x", ""),
+    ("bash -c true", "'bash' was taken"), ("./import.sh -c true", "'./import.sh' was taken"), ("bash -c true --", ""),
+    ("./import.sh -c ./import.sh", ""), ("n -c ./import.sh -s", "-s was taken"), ("n -s -c ./import.sh", ""), ("n -c true -s", ""),
+    ("n --quiet true ./job", "takes no value"), ("n -q true ./job", ""), ("--once 20261227_202511 n true", ""),
     ("n -c false -c true", "only its last value"),
     ("--once 27.12.2026 n true", ""), ("--once 2026-12-27 n true", ""), ("--once 2026-12 --once-ttl 2d n true", ""),
     ("--once 2026-12 --once-ttl 31d n true", "")])
@@ -348,6 +355,25 @@ def test_a_named_file_that_drops_the_usual_prefix_gets_a_warning(make_klock, tmp
         named.write_text(text)
         done = klock.run("run", "--config", named, "n", "true")
         assert (done.status, "has no prefix" in done.err, bool(done.err)) == (0, is_told, is_told)
+
+
+def test_a_password_without_a_url_gets_a_warning(make_klock, tmp_path):
+    klock, env = make_klock(), {"KLOCK_PASSWORD_FILE": "password"}
+    assert "but no URL" in klock.run("run", tmp_path.name, "true", env=env).err
+    assert klock.run("run", "--url", "local:", tmp_path.name, "true", env=env).err == ""
+
+
+def test_a_key_in_place_of_its_path_is_not_printed(on_redis):
+    done = on_redis.run("run", "-v", "n", "true", env={"KLOCK_TLS_CERT": "c", "KLOCK_TLS_KEY": "-----BEGIN PRIVATE KEY-----\nsecret"})
+    assert done.status == 78 and "KLOCK_TLS_KEY" in done.err and "secret" not in done.err
+
+
+def test_following_until_a_time_of_day_looks_ahead(on_local):
+    env = {"TZ": f"X{time.gmtime().tm_hour - 12:+d}"}  # it is about noon there
+    follower = on_local.start("log", "-f", "--until", "23:00", env=env)
+    assert on_local.run("run", "n", "true").status == 0
+    wait_until(lambda: "released" in follower.out, what="the event is shown")
+    assert follower.status is None and follower.err == ""
 
 
 def test_replicas_in_the_file_do_not_apply_to_the_local_store(on_local, tmp_path):

@@ -65,6 +65,7 @@ TEST_F(MomentTest, ReadsTheFormsOfOtherPrograms) {
     EXPECT_EQ(first(text), "2027-01-01 02:00:00") << text;
   EXPECT_EQ(first("Dec 23 22:00"), "2026-12-23 22:00:00");
   EXPECT_EQ(first("Jan 5 22:00"), "2026-01-05 22:00:00");
+  EXPECT_GT(parse_moment("Jan 5", now_, now_).value_or(Moment{}).first_ms, now_);
   EXPECT_EQ(first("Dec 23"), "2026-12-23 00:00:00");
   EXPECT_EQ(first("noon"), "2026-12-31 12:00:00");
   EXPECT_EQ(first("midnight"), "2027-01-01 00:00:00");

@@ -164,9 +164,7 @@ void warn_of_slips_in_options(const RunRequest& request, const Context& context)
     context.say.tell(about(request.name, "warning: " + what, {}, hint));
   };
   const auto check = [&](const std::string& subject, const std::string& value) {
-    if (looks_like_an_option(value))
-      warn(subject + " is '" + value + "', which looks like an option", "is a variable empty?");
-    else if (has_unexpanded_variable(value))
+    if (has_unexpanded_variable(value))
       warn(subject + " '" + value + "' contains a variable that was not expanded",
            "it is taken as it stands");
     else if (is_in_quotes(value) && value != request.key)
@@ -178,8 +176,6 @@ void warn_of_slips_in_options(const RunRequest& request, const Context& context)
   if (request.once) warn_of_slips_in_once(*request.once, request, context);
   if (request.key) check("the value of --key", *request.key);
   const Settings& settings = context.settings;
-  for (const auto* setting : {&settings.outcome_file, &settings.audit_file, &settings.group})
-    if (looks_like_an_option(setting->value)) check("the value of " + setting->source(), setting->value);
   for (const auto* file : {&settings.outcome_file, &settings.audit_file})
     if (base_name(file->value) == "-")
       warn(file->source() + " writes to a file named '-'", "for the standard output, write /dev/stdout");
@@ -190,12 +186,8 @@ void warn_of_slips_in_options(const RunRequest& request, const Context& context)
     if (name.find(',') != std::string::npos)
       warn("--also takes '" + name + "' as one name", "repeat --also for each lock");
   }
-  if (request.items.size() == 1 && looks_like_an_option(request.items.front()))
-    check("the list of --one-of", request.items.front());
   if (const std::string item = item_like_a_range(request.items); !item.empty())
     warn("--one-of takes '" + item + "' as one item", "a range has only numbers, as in 0-3");
-  const std::string& message = settings.message.value;
-  if (looks_like_an_option(message) && message.find(' ') == std::string::npos) check("the message", message);
 }
 
 }  // namespace klock

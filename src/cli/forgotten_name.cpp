@@ -104,13 +104,13 @@ bool begins_the_command(const ParsedWords& words) {
   return has_item("sync, test", words.command.front()) && is_in_path(name);
 }
 
-// Whether the line is like `bash -c STRING`, where our own -c has taken the option of the program.
+// Whether the line is like `bash -c STRING`, where our own -c has taken the option of the program, so that
+// another interpreter gets the string. `sh -c STRING` is a supported line that runs what it says.
 bool has_its_own_c(const ParsedWords& words) {
   const std::string& name = words.operands.front();
   const auto text = value_of(words, {}, 'c');
   if (!text || words.has_double_dash || text->starts_with(name + " ") || text == name) return false;
-  return has_item("sh, bash, dash, ash, ksh, zsh, fish, python, python3, psql",
-                  without_bin_directory(name)) ||
+  return has_item("bash, ksh, zsh, fish, python, python3, psql", without_bin_directory(name)) ||
          (name.starts_with("./") && is_script(name));
 }
 

@@ -3,6 +3,7 @@
 
 #include "cli/given.hpp"
 #include "config/values/duration.hpp"
+#include "config/values/stray_character.hpp"
 #include "output/message.hpp"
 #include "util/text/number.hpp"
 
@@ -52,6 +53,17 @@ void warn_of_stray_unit(const ParsedWords& words) {
   }
 }
 
+// After an empty variable without quotes, an option takes the next option as its value.
+void warn_of_swallowed_option(const ParsedWords& words) {
+  constexpr std::string_view k_texts =
+      "also, once, key, one-of, group, message, reason, outcome-file, audit-file";
+  for (const GivenOption& given : words.options)
+    if (looks_like_an_option(given.value) && given.value.find(' ') == std::string::npos &&
+        has_item(k_texts, given.option->name))
+      warn("the value of " + given.written() + " is '" + given.value +
+           "', which looks like an option; is a variable empty?");
+}
+
 // In ISO 8601, P5M is five months. Only a marker is likely to be kept that long.
 void warn_of_months(const ParsedWords& words) {
   for (const GivenOption& given : words.options)
@@ -89,6 +101,7 @@ void warn_of_options(const ParsedWords& words) {
   if (is_given(words, "quiet")) return;
   warn_of_repeated_options(words);
   warn_of_stray_unit(words);
+  warn_of_swallowed_option(words);
   warn_of_months(words);
   warn_of_count(words);
   warn_of_unread_variables(words);

@@ -88,7 +88,8 @@ void add_files(const std::string& directory, const std::string& base, std::span<
 std::vector<std::string> misplaced_settings(const RawValues& values, std::string_view subcommand) {
   std::vector<std::string> warnings;
   const bool takes_locks = has_item("run, acquire, flock, doctor", subcommand);
-  if (takes_locks) add_variables(values, subcommand, warnings);
+  // The other subcommands name their store in their answer, or go by a token.
+  if (takes_locks || subcommand == "wait") add_variables(values, subcommand, warnings);
   // Beside a URL, an unread file may still have the prefix.
   if (values.contains("config") || (values.contains("url") && (!takes_locks || values.contains("prefix"))))
     return warnings;

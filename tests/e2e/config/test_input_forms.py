@@ -204,6 +204,8 @@ def test_a_slip_in_the_name_gets_a_warning(on_local, words, warning):
     ("acquire --for 1 ${JOB}", "not expanded"), ('wait "n"', "quotes"), ("wait gpu:*", "as a pattern"), ("status gpu:?", "as a pattern"),
     ("list --older-than 1h 30m", "'1h 30m'"), ("wait cpu:*", ""), ("acquire --for P5M n", "as months"), ("list --older-than PT5M", ""),
     ("acquire --for 1h gpu:*", "as one name"), ("acquire --for 1h gpu:0-3", "as one name"), ("acquire --for 1h bill:2026-12", ""),
+    ("acquire --for 1 -m -n n", "looks like an option"), ("acquire --for 1 --key -n n", "looks like an option"),
+    ("force-release --yes --reason --stale none", "looks like an option"),
     ('list "gpu*"', "begins with a quote"), ("log 'gpu:0'", "begins with a quote")])
 def test_a_slip_in_another_subcommand_gets_a_warning(on_local, words, warning):
     assert on_local.run("acquire", "--for", "1h", "gpu:0").status == 0
@@ -297,6 +299,7 @@ def test_a_variable_that_is_not_read_gets_a_warning(make_klock, tmp_path, variab
     klock, name = make_klock(), tmp_path.name
     done = klock.run("run", name, "true", env={variable: "5"})
     assert done.status == 0 and "does not read" in done.err and done.err.endswith(f"use {advice}\n")
+    assert ("does not read" in klock.run("wait", name, env={variable: "5"}).err) == (advice != "--max-hold")
     assert klock.run("run", "--url", "local:", "--prefix", "p:", "--max-hold", "5", name, "true", env={variable: "5"}).err == ""
 
 

@@ -81,5 +81,6 @@ def test_what_administrators_use(watched, store):
     holder = store.hold("n")
     for words in (["status", "n"], ["list"], ["log"], ["stats"], ["force-release", "--yes", "n"]):
         watched.run(*words)
-    watched.run("doctor", status=1 if store.url.startswith("redis") else 0)  # a server that saves nothing
+    # All checks share one timeout, which valgrind can use up on a busy machine. Redis here saves nothing, hence the 1.
+    watched.run("doctor", "--store-timeout", "50", status=1 if store.url.startswith("redis") else 0)
     assert holder.wait() != 0

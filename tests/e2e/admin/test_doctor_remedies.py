@@ -165,7 +165,7 @@ def test_a_cache_keeps_evicting_and_the_locks_move(configured, make_klock):
     for number in range(60):
         cache.client().set(f"app:{number}", "x" * 50_000)
     klock = make_klock(cache.url)
-    cache.client().delete(*[f"app:{number}" for number in range(50, 60)])
+    cache.client().config_set("maxmemory", "30mb")  # the cache has evicted keys, but must keep the mark
     assert once(klock)
     remedy = examine(klock)["eviction"]["remedy"]
     assert "CONFIG SET" not in remedy and "klock-doctor(1)" in remedy

@@ -32,12 +32,6 @@
 namespace klock {
 namespace {
 
-// Without WEXITED, waitid(2) passes over the dead.
-bool has_living_child() {
-  siginfo_t info{};
-  return waitid(P_ALL, 0, &info, WSTOPPED | WNOHANG | WNOWAIT) == 0;
-}
-
 bool is_setsid(pid_t pid) {
   const auto process = is_our_proc() ? facts_of(pid) : std::nullopt;
   return process && process->name == "setsid";

@@ -55,6 +55,12 @@ Status check_calls_for_waiting() {
   return {};
 }
 
+// Without WEXITED, waitid(2) passes over the dead.
+bool has_living_child() {
+  siginfo_t info{};
+  return waitid(P_ALL, 0, &info, WSTOPPED | WNOHANG | WNOWAIT) == 0;
+}
+
 bool is_subreaper() {
   int flag = 0;
   return prctl(PR_GET_CHILD_SUBREAPER, &flag) == 0 && flag != 0;

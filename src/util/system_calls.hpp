@@ -23,6 +23,9 @@ int poll_or_exit(std::span<pollfd> fds, int timeout_ms);
 // kill). Call it before any work relies on them. Errors: system.
 Status check_calls_for_waiting();
 
+// Whether we have a child that is no zombie. Needs neither /proc nor a descriptor.
+bool has_living_child();
+
 // Whether the orphans among our descendants become our children. False if a sandbox denies prctl(2).
 bool is_subreaper();
 

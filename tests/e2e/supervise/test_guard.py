@@ -2,6 +2,7 @@
 """The command never outlives its lease, whoever is killed, frozen or gone."""
 import contextlib
 import os
+import resource
 import signal
 import subprocess
 import time
@@ -109,6 +110,14 @@ def test_killed_guard_takes_a_step_under_timeout_with_it_but_no_daemon(store):
     os.kill(guard_of(holder.pid), signal.SIGKILL)
     assert holder.wait() == 71 and not group(step) and alive(daemon)
     os.kill(daemon, signal.SIGKILL)
+
+
+def test_killed_guard_with_tree_and_no_free_descriptor(on_local):
+    holder = on_local.hold("n", "--tree", command="exec sleep 1000")
+    guard = guard_of(holder.pid)
+    resource.prlimit(holder.pid, resource.RLIMIT_NOFILE, (5, 5))
+    os.kill(guard, signal.SIGKILL)
+    assert holder.wait() == 71 and on_local.is_free("n")
 
 
 def test_killed_guard_with_a_stubborn_command(store):

@@ -20,7 +20,7 @@ flock 9 true && ls 9
 flock -F f echo no fork
 flock f sh -c 'kill $$'; echo $?
 flock f sh -c 'ls -l /proc/$$/fd/3 | grep -c /f$'
-flock -o f sh -c 'ls -l /proc/$$/fd/ | grep -c /f$'
+flock -o f sh -c 'ls -l /proc/$$/fd/ 2>/dev/null | grep -c /f$'
 echo text >f; flock f cat f
 ln -sf missing link; flock link ls missing; rm missing
 echo in | flock f cat

@@ -65,5 +65,7 @@ def test_events_on_the_standard_output_and_the_command_s_output_both_stay_whole(
     with ours:
         done = on_local.run("run", "--audit-file", "/dev/stdout", "n", "--", "seq", "3", stdout=theirs if kind == "socket" else None)
         theirs.close()
-        first, *numbers, last = (done.out if kind == "file" else ours.recv(65536).decode()).splitlines()
-    assert (json.loads(first)["event"], numbers, json.loads(last)["event"]) == ("acquired", ["1", "2", "3"], "released")
+        lines = (done.out if kind == "file" else ours.recv(65536).decode()).splitlines()
+    # klock writes `acquired` after it has started the command, so either of the two can write first.
+    assert [json.loads(line)["event"] if line.startswith("{") else line for line in lines] in (
+        ["acquired", "1", "2", "3", "released"], ["1", "2", "3", "acquired", "released"])

@@ -2,13 +2,13 @@
 #include "flock/keeper_socket.hpp"
 
 #include "proc/procfs.hpp"
+#include "util/files/abstract_socket.hpp"
 #include "util/interrupt.hpp"
 #include "util/small_file.hpp"
 #include "util/text/digest.hpp"
 
 #include <poll.h>
 #include <sys/socket.h>
-#include <sys/un.h>
 
 #include <cstddef>
 
@@ -33,19 +33,6 @@ std::string lock_part(const FileLock& lock, const std::string& place) {
          (place.empty() ? "" : sha1_hex(place).substr(0, 12) + "/");
 }
 
-// Makes a socket and applies `call`, which is bind or connect, to the abstract address `name`.
-Fd socket_at(const std::string& name, int (*call)(int, const sockaddr*, socklen_t)) {
-  sockaddr_un address{};
-  address.sun_family = AF_UNIX;
-  const std::size_t size =
-      offsetof(sockaddr_un, sun_path) + 1 + name.copy(address.sun_path + 1, sizeof address.sun_path - 1);
-  Fd made(socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
-  if (made &&
-      call(made.get(), reinterpret_cast<const sockaddr*>(&address), static_cast<socklen_t>(size)) != 0)
-    made.reset();
-  return made;
-}
-
 struct KeeperAnswer {
   char byte = 0;
   ucred keeper{};
@@ -54,7 +41,7 @@ struct KeeperAnswer {
 // Returns the keeper's answer that its file is still locked. Returns nullopt if the keeper has released,
 // cannot be reached, or has not answered by `deadline`.
 std::optional<KeeperAnswer> ask_keeper(const std::string& address, Instant deadline) {
-  const Fd connection = socket_at(address, connect);
+  const Fd connection = connect_abstract(address, SOCK_STREAM);
   if (!connection || wait_ready(connection.get(), POLLIN, deadline, {}) != Ready::descriptor)
     return std::nullopt;
   KeeperAnswer answer;
@@ -73,7 +60,7 @@ bool contains(const std::string& address, const std::string& part) {
 
 KeeperSocket::KeeperSocket(const std::string& name, const FileLock& lock, const std::string& place,
                            const std::string& id)
-    : socket_(socket_at(name_part(name) + lock_part(lock, place) + id, bind)) {
+    : socket_(bind_abstract(name_part(name) + lock_part(lock, place) + id, SOCK_STREAM)) {
   if (socket_ && listen(socket_.get(), SOMAXCONN) != 0) socket_.reset();
 }
 
@@ -101,6 +88,11 @@ bool Keepers::settle(bool shared, const std::string& file, Instant limit) const 
       if (const auto answer = ask_keeper(address, deadline))
         are_sure &= answer->byte != k_unsure || !(file.empty() || contains(address, "/" + file + "/"));
   return are_sure;
+}
+
+void Keepers::await_probes(Instant limit) const {
+  for (const std::string& address : addresses_)
+    if (ask_keeper(address, limit)) return;
 }
 
 std::optional<pid_t> Keepers::ask_about(const FileLock& lock, const std::string& place) const {

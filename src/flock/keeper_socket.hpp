@@ -51,6 +51,10 @@ class Keepers {
   // "": any file) cannot see who has locked it; that keeper will release only when it finds the file free.
   bool settle(bool shared, const std::string& file = {}, Instant limit = k_never) const;
 
+  // Waits until no keeper locks the free file with a LockProbe, or one of them has found the file locked.
+  // Gives up at `limit`.
+  void await_probes(Instant limit) const;
+
   // Like settle(), but asks only the keeper of `lock` in `place`, or in any place if `place` is empty. If the
   // lock is still held, returns the keeper's pid, which is 0 for a keeper in another container. Only a keeper
   // of our user or of root, or the process that took the lock, is believed.

@@ -30,7 +30,7 @@
 namespace klock {
 namespace {
 
-// A LockProbe locks a free file for less than this time, so a pause of this length outlasts a probe.
+// A LockProbe mostly locks a free file for less than this time.
 constexpr Duration k_probe_time = std::chrono::microseconds(300);
 // The longest time for which we leave the file unlocked, so that a keeper that cannot see who has locked the
 // file finds it free.
@@ -102,6 +102,9 @@ Result<std::optional<int>> FlockInvocation::await_busy_file() {
                   [&](auto& lock) { return !lock.is_on_file_of(wanted) || (lock.shared && is_shared()); });
   } else {
     std::this_thread::sleep_for(k_probe_time);
+    // On a busy host a keeper may be preempted in the middle of its probe.
+    if (const auto path = is_host_only() ? std::string() : file_.path().value_or(""); !path.empty())
+      Keepers(flock_name(path)).await_probes(BootClock::now() + k_least_keeper_time);
   }
   for (Backoff pauses(std::chrono::milliseconds(5), std::chrono::seconds(1));;) {
     const bool is_over = BootClock::now() >= limit_;

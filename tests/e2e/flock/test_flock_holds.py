@@ -65,6 +65,16 @@ def test_a_loop_is_not_blocked_by_its_previous_iteration(on_redis, shell):
     assert (done.out, done.err) == ("had\n" * 15, "")
 
 
+def test_the_probe_of_a_slow_keeper_does_not_make_the_file_busy(on_redis):
+    script = script_up(on_redis, """( klock flock -s 9; echo up; cat ) 9>f
+        until grep -q "FLOCK.*WRITE.*:$(stat -c %i f) " /proc/locks || grep -qs LOCK_UN calls; do :; done
+        klock flock -n f echo had""")
+    tracer = on_redis.start_program("strace", "-o", "calls", "-e", "flock", "-e", "inject=flock:delay_exit=100ms:when=1",
+                                    "-p", str(shells.keeper(on_redis)))
+    wait_until(lambda: "attached" in tracer.err, what="the keeper is slow")
+    assert (shells.finish(script), script.out, script.err) == (0, "up\nhad\n", "")
+
+
 def test_several_at_once_on_one_descriptor(on_redis):
     done = shells.run(on_redis, """for round in 1 2 3 4 5; do
         ( for i in 1 2 3 4; do klock flock -n 9 && echo had & done; wait ) 9>f; done""", timeout=30)

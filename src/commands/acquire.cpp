@@ -8,6 +8,7 @@
 #include "app/nesting/hold_advice.hpp"
 #include "app/nesting/hold_places.hpp"
 #include "app/nesting/self_deadlock.hpp"
+#include "app/nesting/token_limit.hpp"
 #include "app/script/calling_shell.hpp"
 #include "app/script/init_trap.hpp"
 #include "app/script/owner_check.hpp"
@@ -104,6 +105,7 @@ class ShellAcquisition {
     // The store shows the shell's pid, which is the one that an administrator should look for. A detached
     // hold has none, because it outlives the shell.
     claim_.who.pid = claim_.detached ? 0 : shell_.pid();
+    has_room_for_token_ = make_room_for_token();
     return context().store->accepts(claim_);
   }
 
@@ -175,8 +177,8 @@ class ShellAcquisition {
   Result<ExitResult> hand_over(const Lease& lease) {
     std::unique_ptr<RecoveryProbe> probe;  // set only in the keeper process
     auto keeper = ScriptKeeper::start(
-        {context(), name(), *hold_, lease, claim_.token.id(), [&] { probe = probe_for_recovery(); }}, shell_,
-        signal_);
+        {context(), name(), *hold_, lease, claim_.token.id(), [&] { probe = probe_for_recovery(); }}, claim_,
+        shell_, signal_);
     if (!keeper) {
       release(lease);
       return Unexpected(std::move(keeper).error());
@@ -206,12 +208,9 @@ class ShellAcquisition {
 
   Status tell_shell(const Lease& lease) {
     fallback_policy_.tell_fallback();
-    if (has_too_many_holds())
-      tell(
-          "warning: KLOCK_HELD is full, so the token of an earlier hold is dropped, and that hold lasts "
-          "until "
-          "its shell ends",
-          "release some locks first");
+    if (!has_room_for_token_)
+      tell("warning: KLOCK_HELD is full, so this shell loses the token of an earlier hold",
+           "release some locks first");
     std::string text;
     for (const auto& [variable, value] :
          variables_with_place(request_, settings_, {claim_}, fallback_policy_.fallback(), lease.fence))
@@ -283,6 +282,7 @@ class ShellAcquisition {
   std::unique_ptr<Pool> pool_;  // with --one-of
   std::unique_ptr<Hold> hold_;
   bool own_ = false;  // an inherited token shows that this shell or its caller holds the lock already
+  bool has_room_for_token_ = true;  // in KLOCK_HELD
   Overdue overdue_;
   SelfDeadlockCheck without_token_{SelfDeadlockCheck::Purpose::acquire, Interrupt{signals_.fd()}};
 };

@@ -2,6 +2,7 @@
 // `klock release`: ends a script's hold.
 #include "app/nesting/hold_advice.hpp"
 #include "app/nesting/script_hold.hpp"
+#include "app/script/release_notice.hpp"
 #include "app/script/script_keeper.hpp"
 #include "commands/commands.hpp"
 #include "holder/hold_label.hpp"
@@ -86,7 +87,7 @@ Result<int> release_hold(const ScriptHold& held) {
 }  // namespace
 
 int release(const HoldingRequest& request) {
-  return with_script_hold(request, "release", release_hold);
+  return with_script_hold(request, "release", release_hold, send_release_notice);
 }
 
 }  // namespace klock

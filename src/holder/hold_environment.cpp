@@ -2,8 +2,6 @@
 #include "holder/hold_environment.hpp"
 
 #include "holder/hold_label.hpp"
-#include "proc/process_facts.hpp"
-#include "proc/procfs.hpp"
 #include "util/environment.hpp"
 #include "util/text/split.hpp"
 
@@ -15,7 +13,6 @@ namespace klock {
 namespace {
 
 constexpr std::size_t k_token_length = 32;
-constexpr std::size_t k_most_ancestors = 64;
 constexpr std::string_view k_local = "local:";
 constexpr std::string_view k_unlocked = "none:";
 
@@ -26,6 +23,11 @@ std::string_view prefix_of(Fallback fallback) {
 std::string& adopted_tokens() {
   static std::string held;
   return held;
+}
+
+std::string& forgotten_token() {
+  static std::string value;
+  return value;
 }
 
 void add(std::vector<KnownToken>& tokens, std::string_view text) {
@@ -43,24 +45,15 @@ void drop_from_middle(std::vector<KnownToken>& tokens, std::size_t most) {
   tokens.erase(middle, middle + surplus);
 }
 
-std::vector<pid_t> all_keepers() {
-  std::vector<pid_t> keepers = all_processes();
-  std::erase_if(keepers,
-                [](pid_t pid) { return facts_of(pid).value_or(ProcessFacts{}).name != k_keeper_name; });
-  return keepers;
-}
-
 // Shortens `tokens` towards `most` by dropping tokens that have no live keeper, oldest first. The first
-// `most` / 2 tokens always stay. More than `most` tokens may remain. Reads all of /proc the first time that
-// there are more than `most` tokens.
+// `most` / 2 tokens always stay. More than `most` tokens may remain. Reads all of /proc if there are more
+// than `most` tokens.
 void drop_unkept(std::vector<KnownToken>& tokens, std::size_t most) {
   if (tokens.size() <= most) return;
-  static const std::vector<pid_t> keepers = all_keepers();
+  const std::vector<pid_t> keepers = all_keepers();
   auto next = tokens.begin() + static_cast<std::ptrdiff_t>(most / 2);
-  while (tokens.size() > most && next != tokens.end()) {
-    const auto keeps_it = [id = next->token.id()](pid_t keeper) { return has_hold_label(keeper, id); };
-    next = std::any_of(keepers.begin(), keepers.end(), keeps_it) ? next + 1 : tokens.erase(next);
-  }
+  while (tokens.size() > most && next != tokens.end())
+    next = is_kept_by(keepers, next->token.id()) ? next + 1 : tokens.erase(next);
 }
 
 }  // namespace
@@ -89,10 +82,15 @@ void adopt_tokens(const std::vector<KnownToken>& tokens) {
   for (const KnownToken& known : tokens) adopted_tokens() += token_text(known) + " ";
 }
 
+void forget_token(const Token& token) {
+  forgotten_token() = token.value;
+}
+
 std::vector<KnownToken> known_tokens() {
   std::vector<KnownToken> tokens = parse_tokens(adopted_tokens() + variable_text("KLOCK_HELD"));
   add(tokens, variable_text("KLOCK_TOKEN"));
-  drop_from_middle(tokens, k_most_ancestors);
+  drop_from_middle(tokens, k_most_tokens);
+  std::erase_if(tokens, [](const KnownToken& known) { return known.token.value == forgotten_token(); });
   return tokens;
 }
 
@@ -105,17 +103,11 @@ std::vector<Token> ancestor_tokens() {
 
 std::string held_tokens(const KnownToken& own) {
   std::vector<KnownToken> tokens = known_tokens();
-  drop_unkept(tokens, k_most_ancestors - 1);
-  drop_from_middle(tokens, k_most_ancestors - 1);
+  drop_unkept(tokens, k_most_tokens - 1);
+  drop_from_middle(tokens, k_most_tokens - 1);
   std::string text;
   for (const KnownToken& known : tokens) text += token_text(known) + " ";
   return text + token_text(own);
-}
-
-bool has_too_many_holds() {
-  std::vector<KnownToken> tokens = known_tokens();
-  drop_unkept(tokens, k_most_ancestors - 1);
-  return tokens.size() >= k_most_ancestors;
 }
 
 std::vector<std::pair<std::string, std::string>> hold_variables(const Claim& claim, Fallback fallback,

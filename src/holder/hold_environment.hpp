@@ -36,10 +36,16 @@ std::vector<KnownToken> parse_tokens(std::string_view held);
 // itself does not change. For the main thread only.
 void adopt_tokens(const std::vector<KnownToken>& tokens);
 
+// From now on known_tokens() leaves out this token, in place of one that was forgotten earlier. For the main
+// thread only.
+void forget_token(const Token& token);
+
+constexpr std::size_t k_most_tokens = 64;
+
 // Returns the tokens from adopt_tokens(), KLOCK_HELD and KLOCK_TOKEN, oldest first. They belong to the runs
 // that this process is part of, and to the holds of its shell. Anyone may have written these variables, so
 // words that are not tokens are skipped. A shell that acquires in a loop leaves behind many tokens of ended
-// holds, so beyond 64 tokens those in the middle are dropped.
+// holds, so beyond k_most_tokens those in the middle are dropped.
 std::vector<KnownToken> known_tokens();
 
 // Like known_tokens(), but leaves out the tokens of runs that went on without a lock.
@@ -49,8 +55,6 @@ std::vector<Token> ancestor_tokens();
 // has at most 64 tokens. If there are too many, the oldest 31 stay; of the others, those without a live
 // keeper are dropped first.
 std::string held_tokens(const KnownToken& own);
-// Whether held_tokens() has to drop the token of a hold that has a live keeper.
-bool has_too_many_holds();
 
 // The variables that describe a hold to its command or shell: KLOCK_NAME, KLOCK_TOKEN, KLOCK_FENCE,
 // KLOCK_MODE and KLOCK_HELD, each with its value.

@@ -11,6 +11,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <string>
 
@@ -55,6 +56,17 @@ Fd label_hold(std::string_view id) {
 
 bool has_hold_label(pid_t pid, std::string_view id) {
   return !find_memory_file(pid, label_name(id)).empty();
+}
+
+std::vector<pid_t> all_keepers() {
+  std::vector<pid_t> keepers = all_processes();
+  std::erase_if(keepers,
+                [](pid_t pid) { return facts_of(pid).value_or(ProcessFacts{}).name != k_keeper_name; });
+  return keepers;
+}
+
+bool is_kept_by(const std::vector<pid_t>& keepers, std::string_view id) {
+  return std::ranges::any_of(keepers, [id](pid_t keeper) { return has_hold_label(keeper, id); });
 }
 
 bool is_under_hold(const std::string& environment, std::string_view id) {

@@ -20,6 +20,11 @@ Fd label_hold(std::string_view id);
 // Whether `pid` has the hold label for `id`. False if the process cannot be inspected.
 bool has_hold_label(pid_t pid, std::string_view id);
 
+// The keepers that /proc shows. Reads all of /proc.
+std::vector<pid_t> all_keepers();
+// Whether one of `keepers` has the hold label for `id`.
+bool is_kept_by(const std::vector<pid_t>& keepers, std::string_view id);
+
 // Whether a process with this environment, as /proc shows it, was started under the hold with this id: its
 // KLOCK_TOKEN begins with `id`, or its KLOCK_HELD contains `id`.
 bool is_under_hold(const std::string& environment, std::string_view id);

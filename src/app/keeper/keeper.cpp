@@ -136,26 +136,32 @@ class Keeper {
   // Handles a request to release. Releases and exits at once, unless a stop is under way or
   // KeptWork::prepare_release() asks for a stop. A shell's trap may ask for the release while the step that
   // we are stopping still runs; in that case the shell is spared, and the release waits for that step.
-  void on_release(const char* why) {
+  void on_release(const std::string& why) {
     if (!stop_ && !work_.prepare_release()) release_and_exit(why);
     if (!stop_)
       stop(why);
     else
       stop_->spare_shell();
-    ended_ = why;
+    ended_ = "the hold was released";
   }
 
+  // Whether the work does without the lock already, and so need not be stopped or warned.
+  bool is_dismissed() { return !stop_ && work_.has_asked_for_release(); }
+
   void on(const Trouble& trouble) {
+    if (is_dismissed()) return;
     const Instant stop = stop_time();
     tell("the lease can't be renewed just now: " + trouble.error.what,
          stop == k_never ? "trying again" : describe_countdown("the work is stopped", stop));
   }
-  void on(const Recovered&) { tell("the lease is renewed again", {}); }
+  void on(const Recovered&) {
+    if (!is_dismissed()) tell("the lease is renewed again", {});
+  }
   void on(const Reclaimed&) {
     if (options_.context.store->capabilities().leases) tell(k_reclaimed_text, {});
   }
   void on(const StopAsked& asked) {
-    if (asked.request.released && work_.may_release()) return on_release("klock release");
+    if ((asked.request.released && work_.may_release()) || is_dismissed()) return on_release("klock release");
     stop(describe_release(asked.request));
   }
   void on(const Lost& lost) {
@@ -164,8 +170,10 @@ class Keeper {
       if (!stop_) _exit(0);  // the release is logged, and nothing of ours is left
       return on_release("klock release");
     }
-    if (lost.removed) return stop(describe_release(*lost.removed));
-    const std::string why = "the lease was lost: " + lost.why;
+    const std::string why =
+        lost.removed ? describe_release(*lost.removed) : "the lease was lost: " + lost.why;
+    if (is_dismissed()) return on_release(why);
+    if (lost.removed) return stop(why);
     if (stops_when_lost() || stop_) return stop(why, lost.expired ? advise_longer_lease(settings_) : "");
     tell(why, "other hosts can take the lock now (--on-lost warn)");
     release_and_exit(why);
@@ -173,7 +181,9 @@ class Keeper {
 
   void stop_for_outage() {
     expired_ = true;
-    stop("the lease could not be renewed in time", advise_longer_lease(settings_));
+    const std::string why = "the lease could not be renewed in time";
+    if (is_dismissed()) return on_release(why);
+    stop(why, advise_longer_lease(settings_));
   }
 
   void stop(const std::string& why, const std::string& advice = {}) {

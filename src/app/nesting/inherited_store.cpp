@@ -2,7 +2,6 @@
 #include "app/nesting/inherited_store.hpp"
 
 #include "app/context.hpp"
-#include "app/nesting/hold_places.hpp"
 #include "app/nesting/tokens.hpp"
 #include "store/open.hpp"
 
@@ -123,6 +122,12 @@ std::string inherited_name(const LockRequest& request) {
 }
 
 }  // namespace
+
+Result<bool> still_stands_at(const HoldPlace& place, const KnownToken& known) {
+  const auto flags = flags_for(place.store, {}, Origin::flag);
+  if (!flags || place.names.empty()) return failure(ErrorKind::config, "the hold's place is not valid");
+  return still_stands({known, *flags, place.key}, place.names.front());
+}
 
 void inherit_store(HoldingRequest& request) {
   if (known_tokens().empty()) return;

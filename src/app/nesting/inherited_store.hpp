@@ -3,6 +3,7 @@
 // prefix and the key of that hold to a request. See "Where a hold is found" in klock-nesting(7).
 #pragma once
 
+#include "app/nesting/hold_places.hpp"
 #include "app/requests.hpp"
 
 namespace klock {
@@ -19,5 +20,9 @@ void inherit_store(StatusRequest& request);
 void inherit_store(ForceReleaseRequest& request);
 void inherit_store(OnceRequest& request);
 void inherit_store(LogRequest& request);
+
+// Whether `known` still holds the first lock of `place`. Blocks for the answer of the place's store. Errors:
+// config, and the store's.
+Result<bool> still_stands_at(const HoldPlace& place, const KnownToken& known);
 
 }  // namespace klock

@@ -3,9 +3,12 @@
 
 #include "app/compat/legacy_keys.hpp"
 #include "app/nesting/hold_advice.hpp"
+#include "app/nesting/hold_places.hpp"
 #include "app/nesting/tokens.hpp"
 #include "holder/identity.hpp"
 #include "util/exit_status.hpp"
+
+#include <algorithm>
 
 namespace klock {
 namespace {
@@ -87,11 +90,25 @@ Result<std::vector<KnownToken>> tokens_or_advice(const HoldingRequest& request, 
                  "if you have the token, use --token-file FILE; " + advice.hint);
 }
 
-Result<int> find_and_act(const HoldingRequest& request, const Context& context,
-                         const std::function<Result<int>(const ScriptHold&)>& act) {
+// Moves the tokens that are known to be for other locks than `name` to the end. Each token costs a
+// connection, and a script may have collected many.
+void prefer_tokens_of(const std::string& name, std::vector<KnownToken>& tokens) {
+  if (tokens.size() == 1) return;
+  const std::vector<HoldPlace> places = known_places();
+  std::ranges::stable_partition(tokens, [&, word = normal_word(name)](const KnownToken& known) {
+    return std::ranges::none_of(places, [&](const HoldPlace& place) {
+      return place.id == known.token.id() && std::ranges::count(place.names, word) == 0;
+    });
+  });
+}
+
+Result<int> find_and_act(const HoldingRequest& request, const Context& context, const ScriptAction& act,
+                         const Announcement& announce) {
   Claim claim;
   KLOCK_TRY(lock, make_lock_name(context.settings.prefix.value, request.name, request.key));
   KLOCK_TRY(tokens, tokens_or_advice(request, context, lock));
+  prefer_tokens_of(request.name, tokens);
+  if (announce) announce(*context.store, lock, tokens.front().token);
   claim.lock = std::move(lock);
   claim.ttl = context.settings.ttl.value;
   claim.who = describe_self("klock", {});
@@ -120,11 +137,11 @@ int ScriptHold::refuse_quietly(const std::string& what) const {
   return k_exit_no;
 }
 
-int with_script_hold(const HoldingRequest& request, const char* subcommand,
-                     const std::function<Result<int>(const ScriptHold&)>& act) {
+int with_script_hold(const HoldingRequest& request, const char* subcommand, const ScriptAction& act,
+                     const Announcement& announce) {
   const auto context = open_context(request.flags, subcommand);
   if (!context) return report_failure(request.flags, request.name, context.error());
-  const auto status = find_and_act(request, *context, act);
+  const auto status = find_and_act(request, *context, act, announce);
   if (status) return *status;
   return report_failure(context->say, request.name, context->store->describe(), status.error());
 }

@@ -29,10 +29,14 @@ struct ScriptHold {
   int refuse_quietly(const std::string& what) const;
 };
 
+using ScriptAction = std::function<Result<int>(const ScriptHold&)>;
+// Called before the store is asked, with the token that is tried first.
+using Announcement = std::function<void(const LockStore&, const LockName&, const Token&)>;
+
 // Loads the settings of `subcommand`, finds the hold, and returns the exit status of `act`. Reports all
 // errors. If the script has several tokens, blocks while it asks the store which of them holds the lock.
-int with_script_hold(const HoldingRequest& request, const char* subcommand,
-                     const std::function<Result<int>(const ScriptHold&)>& act);
+int with_script_hold(const HoldingRequest& request, const char* subcommand, const ScriptAction& act,
+                     const Announcement& announce = {});
 
 // Returns the text "a stop was requested by ...".
 std::string describe_stop(const StopRequest& request);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "app/script/script_keeper.hpp"
 
+#include "app/script/release_notice.hpp"
 #include "app/script/script_steps.hpp"
 #include "holder/hold_label.hpp"
 #include "proc/process_kind.hpp"
@@ -31,8 +32,13 @@ constexpr char k_handshake = '\n';
 
 class Script final : public KeptWork {
  public:
-  Script(const KeeperOptions& options, const ProcessHandle& shell, int signal, Fd& socket)
-      : options_(options), shell_(shell), signal_(signal), socket_(socket), steps_(shell, options.id) {}
+  Script(const KeeperOptions& options, const Claim& claim, const ProcessHandle& shell, int signal, Fd& socket)
+      : options_(options),
+        shell_(shell),
+        signal_(signal),
+        socket_(socket),
+        steps_(shell, options.id),
+        notices_(*options.context.store, claim.lock, claim.token) {}
 
   std::array<int, 2> fds() const override {
     if (steps_.is_shell_gone()) return {-1, -1};
@@ -58,6 +64,7 @@ class Script final : public KeptWork {
   bool was_cut_short() const override { return steps_.were_cut_short(); }
   bool prepare_release() override { return steps_.prepare_release(); }
   bool may_release() const override { return true; }
+  bool has_asked_for_release() override { return notices_.has_arrived(); }
 
   StopPlan stop_plan() const override {
     const Settings& settings = options_.context.settings;
@@ -116,6 +123,7 @@ class Script final : public KeptWork {
   const int signal_;
   Fd& socket_;
   ScriptSteps steps_;
+  ReleaseNotices notices_;
   std::optional<ProcessHandle> step_;  // the youngest step at the last check
   Backoff pauses_{std::chrono::milliseconds(10), std::chrono::seconds(1)};
   Instant next_check_ = BootClock::now() + pauses_.next();
@@ -123,12 +131,12 @@ class Script final : public KeptWork {
 
 }  // namespace
 
-Result<ScriptKeeper> ScriptKeeper::start(const KeeperOptions& options, const ProcessHandle& shell,
-                                         int signal) {
+Result<ScriptKeeper> ScriptKeeper::start(const KeeperOptions& options, const Claim& claim,
+                                         const ProcessHandle& shell, int signal) {
   options.hold.prepare_fork();
   KLOCK_TRY(child, KeeperFork::make());
   if (child.pid == 0) {
-    Script script(options, shell, signal, child.socket);
+    Script script(options, claim, shell, signal, child.socket);
     const Error error = keep_hold(options, script, child.socket);
     const std::string said = error.what + k_handshake + error.hint;
     send(child.socket.get(), said.data(), said.size(), MSG_NOSIGNAL);

@@ -39,9 +39,8 @@ bool sleeps_until_the_end_of(const ProcessFacts& process, pid_t child) {
 }
 
 bool only_waits_for(const ProcessFacts& parent, pid_t child) {
-  const std::string before = activity_of(parent);
-  return !before.empty() && sleeps_until_the_end_of(parent, child) &&
-         ProcessTree().children_of(parent.pid) == std::vector{child} && activity_of(parent) == before;
+  return holds_while_asleep(
+      parent, [&] { return sleeps_until_the_end_of(parent, child) && is_only_child(parent, child); });
 }
 
 }  // namespace

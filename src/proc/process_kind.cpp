@@ -50,6 +50,16 @@ ShellCall call_of(const ProcessFacts& shell) {
   return call;
 }
 
+// Whether the process has the pipe `wanted` (nullopt: any pipe) open, but not as a standard descriptor.
+bool has_other_pipe(const ProcessFacts& process, std::optional<ino_t> wanted) {
+  const std::array standard{pipe_at(process.path("fd/0")), pipe_at(process.path("fd/1")),
+                            pipe_at(process.path("fd/2"))};
+  return any_descriptor(process.pid, [&](const std::string& path) {
+    const ino_t pipe = pipe_at(path);
+    return pipe != 0 && pipe == wanted.value_or(pipe) && std::ranges::count(standard, pipe) == 0;
+  });
+}
+
 }  // namespace
 
 bool is_shell(const ProcessFacts& process) {
@@ -90,10 +100,24 @@ bool waits_for_a_child(const ProcessFacts& process) {
          (place.starts_with("do_wait") || (place.starts_with("sigsuspend") && is_shell(process)));
 }
 
-bool runs_in_foreground_of(const ProcessFacts& parent, const ProcessFacts& child) {
-  const std::string activity = activity_of(parent);
-  return !activity.empty() && waits_for_a_child(parent) && !is_background_job(child, parent) &&
-         ProcessTree().children_of(parent.pid) == std::vector{child.pid} && activity_of(parent) == activity;
+bool stays_work_of(const ProcessFacts& parent, const ProcessFacts& child) {
+  if (changes_user(parent)) return true;
+  if (child.parent != parent.pid) return false;
+  if (is_wrapper(parent)) return true;
+  if (is_background_job(child, parent)) return false;
+  const ino_t output = pipe_at(child.path("fd/1"));
+  if (output != 0 && has_other_pipe(parent, output)) return true;
+  return holds_while_asleep(parent,
+                            [&] { return waits_for_a_child(parent) && is_only_child(parent, child.pid); });
+}
+
+bool is_only_child(const ProcessFacts& parent, pid_t child) {
+  return ProcessTree().children_of(parent.pid) == std::vector{child};
+}
+
+bool holds_while_asleep(const ProcessFacts& process, const std::function<bool()>& condition) {
+  const std::string activity = activity_of(process);
+  return !activity.empty() && condition() && activity_of(process) == activity;
 }
 
 std::string activity_of(const ProcessFacts& process) {
@@ -106,14 +130,8 @@ std::string activity_of(const ProcessFacts& process) {
 bool captures_output_of(const ProcessFacts& shell, const ProcessFacts& child) {
   if (read_small_file(shell.path("wchan"), 64).find("pipe_") == std::string::npos) return false;
   // A shell that reads the pipe as its standard input may leave its loop before the child has ended.
-  const ino_t output = pipe_at(child.path("fd/1"));
-  const bool is_any_pipe = child.is_hidden() && !looks_like_background(child);
-  const std::array standard{pipe_at(shell.path("fd/0")), pipe_at(shell.path("fd/1")),
-                            pipe_at(shell.path("fd/2"))};
-  return any_descriptor(shell.pid, [&](const std::string& path) {
-    const ino_t pipe = pipe_at(path);
-    return pipe != 0 && (pipe == output || is_any_pipe) && std::ranges::count(standard, pipe) == 0;
-  });
+  if (child.is_hidden() && !looks_like_background(child)) return has_other_pipe(shell, std::nullopt);
+  return has_other_pipe(shell, pipe_at(child.path("fd/1")));
 }
 
 bool changes_user(const ProcessFacts& process) {

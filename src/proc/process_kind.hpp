@@ -4,6 +4,8 @@
 
 #include "proc/process_facts.hpp"
 
+#include <functional>
+
 namespace klock {
 
 bool is_shell(const ProcessFacts& process);
@@ -28,9 +30,16 @@ bool is_klock(const ProcessFacts& process);
 // sigsuspend(2) counts too, as some shells wait for their children with it. False if /proc does not tell.
 bool waits_for_a_child(const ProcessFacts& process);
 
-// Whether `parent` is seen to wait for `child`, which is its only child and no background job. Such a child
-// is no daemon, even if it has a session of its own.
-bool runs_in_foreground_of(const ProcessFacts& parent, const ProcessFacts& child);
+// Whether `child` is work of `parent` and no daemon, although it has a session of its own: `parent` is a
+// wrapper, reads the child's output from a pipe, or is seen to wait for this child alone. The child of sudo
+// and the like counts even after its parent has died.
+bool stays_work_of(const ProcessFacts& parent, const ProcessFacts& child);
+
+bool is_only_child(const ProcessFacts& parent, pid_t child);
+
+// Whether `condition` is true, and the process has slept from before that test until after it. Several
+// readings of /proc then describe one state of the process.
+bool holds_while_asleep(const ProcessFacts& process, const std::function<bool()>& condition);
 
 // Returns the context switch counts of a sleeping process, or "" if it is not asleep. The counts stay the
 // same as long as the process sleeps.

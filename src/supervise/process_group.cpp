@@ -184,15 +184,12 @@ bool is_relay(pid_t pid) {
 }
 
 // Whether `child`, which is in another process group than `parent`, still counts as part of the command. It
-// does not if it has left the terminal session, as a daemon does, unless `parent` is a relay such as sudo,
-// which starts a new session, or waits for it. Nor does the guard of an inner klock, which stops its own
-// command.
+// does not if it is a daemon, or the guard of an inner klock, which stops its own command.
 bool is_subgroup(pid_t parent, pid_t child) {
   if (is_a_guard(child)) return false;
-  if (getsid(child) == getsid(parent) || is_relay(parent)) return true;
+  if (getsid(child) == getsid(parent)) return true;
   const auto above = facts_of(parent);
-  const auto below = facts_of(child);
-  return above && below && runs_in_foreground_of(*above, *below);
+  return above && stays_work_of(*above, facts_of(child).value_or(ProcessFacts{.pid = child, .name = {}}));
 }
 
 // Whether `process` descends from the guard of an inner klock and is in that guard's terminal session. The

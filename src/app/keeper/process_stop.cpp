@@ -64,9 +64,8 @@ void ProcessStop::add_descendants() {
     const bool of_inner_run = parent.of_inner_run || parent.facts.name == k_guard_name;
     for (ProcessFacts& child : all_children(parent.facts.pid)) {
       if (child.name == k_guard_name) members_[i].is_inner_run = true;
-      // su(1) and `setsid -w` start a session for a command that is no daemon.
       if (!plan_.spares_daemons || getsid(child.pid) == getsid(parent.facts.pid) ||
-          is_wrapper(parent.facts) || runs_in_foreground_of(parent.facts, child))
+          stays_work_of(parent.facts, child))
         add({std::move(child), parent.of_trap, of_inner_run});
     }
   }

@@ -76,7 +76,7 @@ class Script final : public KeptWork {
     const Duration with_trap =
         std::max({k_least_shell_grace, settings.kill_after.value, grace + k_least_trap_time});
     return {.find = [this](bool) { return steps_.to_stop(); },
-            .owns_orphan = steps_.has_our_token(),
+            .owns_orphan = steps_.owns_orphan(),
             .grace = grace,
             .shell = &shell_,
             .shell_signal = shell_signal(),

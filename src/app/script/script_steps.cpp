@@ -38,11 +38,12 @@ std::vector<std::vector<ProcessFacts>> jobs_of(const std::vector<ProcessFacts>& 
 // a process, it was killed. A member with several jobs of its own may be waiting for only one of them.
 void add_awaited_descendants(std::vector<ProcessFacts>& job) {
   for (std::size_t i = 0; i < job.size(); ++i) {  // NOLINT(modernize-loop-convert): the list grows
-    const std::string activity = activity_of(job[i]);
-    if (activity.empty() || !waits_for_a_child(job[i])) continue;
-    const auto below = jobs_of(all_children(job[i].pid));
-    if (below.size() == 1 && !is_background_job(below.front().front(), job[i]) &&
-        activity_of(job[i]) == activity)
+    std::vector<std::vector<ProcessFacts>> below;
+    const auto awaits_one_job = [&] {
+      if (waits_for_a_child(job[i])) below = jobs_of(all_children(job[i].pid));
+      return below.size() == 1 && !is_background_job(below.front().front(), job[i]);
+    };
+    if (holds_while_asleep(job[i], awaits_one_job))
       job.insert(job.end(), below.front().begin(), below.front().end());
   }
 }
@@ -53,6 +54,7 @@ ScriptSteps::ScriptSteps(const ProcessHandle& shell, std::string hold_id)
     : shell_(shell),
       hold_id_(std::move(hold_id)),
       session_(getsid(shell.pid())),
+      group_(getpgid(shell.pid())),
       is_init_(shell.pid() == 1 && is_init(facts_of(1).value_or(ProcessFacts{}))),
       earlier_(children()) {
   const auto facts = facts_of(shell_.pid());
@@ -130,8 +132,13 @@ void ScriptSteps::find_interrupted(const std::vector<ProcessFacts>& now) {
   awaited_.clear();
 }
 
-OrphanSearch::Test ScriptSteps::has_our_token() const {
-  return [this](const ProcessFacts& orphan) { return runs_under_hold(orphan.pid, hold_id_); };
+// A step may have cleared its environment, or run as another user. The shell's process group then has to
+// tell. If the shell does not lead that group, the group has the processes of the shell's caller too.
+OrphanSearch::Test ScriptSteps::owns_orphan() const {
+  return [this](const ProcessFacts& orphan) {
+    return runs_under_hold(orphan.pid, hold_id_) ||
+           (!is_init_ && getpgid(orphan.pid) == group_ && (group_ == shell_.pid() || orphan.is_hidden()));
+  };
 }
 
 // Sets `awaited_` to the steps that must not outlive the shell, which has ended. All steps of a killed
@@ -142,7 +149,7 @@ void ScriptSteps::on_shell_end() {
   is_shell_gone_ = true;
   if (has_a_job_ended()) awaited_.clear();
   if (!is_interactive_ && fatal_signal(shell_.wait_status()) != 0) {
-    awaited_ = orphans_.find(checked_at_, has_our_token());
+    awaited_ = orphans_.find(checked_at_, owns_orphan());
     awaited_.insert(awaited_.end(), all_at_last_check_.begin(), all_at_last_check_.end());
   } else {
     below_at_last_check_.clear();
@@ -187,9 +194,11 @@ std::vector<ProcessFacts> ScriptSteps::orphaned_steps() const {
 }
 
 std::vector<ProcessFacts> ScriptSteps::to_stop() const {
-  std::vector<ProcessFacts> found = is_releasing_ ? interrupted_ : shell_.has_ended() ? awaited_ : children();
+  const bool has_shell = !shell_.has_ended();
+  std::vector<ProcessFacts> found;
+  if (!is_releasing_) found = has_shell ? children() : awaited_;
+  if (is_releasing_ || has_shell) found.insert(found.end(), interrupted_.begin(), interrupted_.end());
   found.insert(found.end(), immune_.begin(), immune_.end());
-  if (!shell_.has_ended()) found.insert(found.end(), interrupted_.begin(), interrupted_.end());
   if (is_shell_gone_ && !is_releasing_) std::ranges::move(orphaned_steps(), std::back_inserter(found));
   std::erase_if(found, [this](const ProcessFacts& child) { return is_earlier(child) || has_ended(child); });
   return found;

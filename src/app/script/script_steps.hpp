@@ -38,8 +38,8 @@ class ScriptSteps {
 
   // The living processes with which a stop begins.
   std::vector<ProcessFacts> to_stop() const;
-  // Recognises a process that runs under our hold. The result refers to this object.
-  OrphanSearch::Test has_our_token() const;
+  // Recognises a young orphan as a step. The result refers to this object.
+  OrphanSearch::Test owns_orphan() const;
 
  private:
   std::vector<ProcessFacts> children() const;
@@ -53,6 +53,7 @@ class ScriptSteps {
   const ProcessHandle& shell_;
   const std::string hold_id_;
   const pid_t session_;
+  const pid_t group_;
   const bool is_init_;  // with --pid 1; the services and orphans below an init are no steps
   const std::vector<ProcessFacts> earlier_;  // the shell's children from before the hold
   ProcessFacts last_shell_;                  // as last seen alive

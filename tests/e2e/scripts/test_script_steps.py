@@ -22,12 +22,12 @@ FORMS = {"foreground": "{}", "pipeline": "{} | cat", "subshell": "({}; echo next
          "timeout": "timeout 1000 {}", "script": "sh -c '{}; echo next'", "session": "setsid -w {}"}
 
 
-def start(klock, text, options="", shell="bash", trap=False, before="true"):
+def start(klock, text, options="", shell="bash", trap=False, before="true", **more):
     fish = shell == "fish"
     lines = [before, (ACQUIRE_IN_FISH if fish else ACQUIRE).format(options), text, "echo next"]
     if trap:
         lines.insert(2, TRAP_IN_FISH if fish else TRAP)
-    return shells.start(klock, "\n".join(lines), shell)
+    return shells.start(klock, "\n".join(lines), shell, **more)
 
 
 def pid_in(klock, name):
@@ -192,9 +192,9 @@ def test_the_steps_of_a_killed_script_are_stopped_whatever_it_was_doing(on_local
     assert (waiter.wait(), waiter.out) == (0, "") and not alive(step)
 
 
-def kill_unseen_by_the_keeper(klock, command, number):
+def kill_unseen_by_the_keeper(klock, command, number, **options):
     """Runs `command` in a script and kills that script, all while its keeper is frozen. Returns the step and the next holder."""
-    script = start(klock, f"read x; {command}")
+    script = start(klock, f"read x; {command}", **options)
     keeper = shells.keeper(klock)
     waiter = klock.next_holder_sees("$(cat step.pid)")
     os.kill(keeper, signal.SIGSTOP)
@@ -206,8 +206,9 @@ def kill_unseen_by_the_keeper(klock, command, number):
     return step, waiter
 
 
-def test_a_step_that_the_keeper_has_never_seen_is_stopped(on_local):
-    _, waiter = kill_unseen_by_the_keeper(on_local, write_step(on_local), signal.SIGKILL)
+@pytest.mark.parametrize("through, is_leader", [("", False), ("env -i", True)])
+def test_a_step_that_the_keeper_has_never_seen_is_stopped(on_local, through, is_leader):
+    _, waiter = kill_unseen_by_the_keeper(on_local, f"{through} {write_step(on_local)}", signal.SIGKILL, start_new_session=is_leader)
     assert (waiter.wait(), waiter.out) == (0, "")
 
 

@@ -4,6 +4,7 @@ import json
 import os
 import shutil
 import signal
+import sys
 import time
 
 import pytest
@@ -171,8 +172,12 @@ def test_outcome_file_tells_the_commands_status_after_the_last_daemon(store, tmp
     assert (report["command"], report["outcome"]) == ({"exit": 4}, "completed") and report["held_ms"] >= 300
 
 
+READ_BY_PYTHON = sys.executable + """ -uc 'import subprocess
+for line in subprocess.Popen(["sh", "job"], stdout=subprocess.PIPE, start_new_session=True).stdout: print(int(line))'"""
+
+
 @pytest.mark.parametrize("how", ["forced", "TERM", "KILL"])
-@pytest.mark.parametrize("through", ["timeout 1000 sh", "bash -c 'set -m; . ./$0'", "./su -fw sh", "setsid -fw sh"])
+@pytest.mark.parametrize("through", ["timeout 1000 sh", "bash -c 'set -m; . ./$0'", "./su -fw sh", "setsid -fw sh", READ_BY_PYTHON])
 def test_without_tree_a_stop_reaches_the_groups_that_work_for_the_command(on_local, through, how):
     os.symlink(shutil.which("setsid"), f"{on_local.directory}/su")  # the real one does that too, but needs root
     with open(f"{on_local.directory}/job", "w", encoding="ascii") as job:

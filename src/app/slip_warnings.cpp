@@ -107,8 +107,6 @@ void warn_of_slips_in_once(const std::string& key, const RunRequest& request, co
          "use a date, as in $(date +%F), or --min-hold");
   if (is_recurring(key) && !ttl.given())
     warn("the key of --once '" + key + "' comes round again while its mark lasts", "add the date to it");
-  if (request.shell_command == "")
-    warn("the command of -c is empty, but --once will mark it as done", "is a variable empty?");
   if (const std::string path = unread_markers(context.settings.url); !path.empty())
     warn("the marks in " + path + " do not count, as HOME or XDG_STATE_HOME leads elsewhere",
          "give all runs the same variables, or remove that directory");
@@ -172,6 +170,10 @@ void warn_of_slips_in_options(const RunRequest& request, const Context& context)
   };
   if (!has_braced_variable(request.name) && has_unexpanded_variable(request.name))
     check("the name", request.name);
+  if (request.shell_command == "")
+    warn(request.once ? "the command of -c is empty, but --once will mark it as done"
+                      : "the command of -c is empty",
+         "is a variable empty?");
   if (request.once) check("the key of --once", *request.once);
   if (request.once) warn_of_slips_in_once(*request.once, request, context);
   if (request.key) check("the value of --key", *request.key);

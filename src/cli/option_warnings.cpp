@@ -7,8 +7,6 @@
 #include "output/message.hpp"
 #include "util/text/number.hpp"
 
-#include <fnmatch.h>
-
 #include <algorithm>
 #include <cctype>
 #include <cstdlib>
@@ -64,12 +62,11 @@ void warn_of_swallowed_option(const ParsedWords& words) {
            "', which looks like an option; is a variable empty?");
 }
 
-// In ISO 8601, P5M is five months. Only a marker is likely to be kept that long.
+// Only a marker is likely to be kept for months. load_settings() warns of the values from other sources.
 void warn_of_months(const ParsedWords& words) {
   for (const GivenOption& given : words.options)
     if (given.option->value.noun == "duration" && given.option->name != "once-ttl" &&
-        fnmatch("P*[0-9]M", given.value.c_str(), FNM_CASEFOLD) == 0 &&
-        given.value.find_first_of("Tt") == std::string::npos)
+        ends_with_iso_months(given.value))
       warn(given.written() + " " + given.value + " is taken as months; minutes need a T, as in PT5M");
 }
 

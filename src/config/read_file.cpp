@@ -45,6 +45,14 @@ Expected<std::string, int> read_to_end(const Fd& file, Extent extent = Extent::w
   }
 }
 
+// The text of each pipe that has been read, by its path and inode.
+using PipeTexts = std::map<std::pair<std::string, ino_t>, std::string>;
+
+PipeTexts& pipe_texts() {
+  static PipeTexts texts;
+  return texts;
+}
+
 }  // namespace
 
 Expected<std::string, int> read_config_text(const std::string& path, Extent extent) {
@@ -53,7 +61,7 @@ Expected<std::string, int> read_config_text(const std::string& path, Extent exte
   if (!file) return Unexpected<int>(errno);
   struct stat status {};
   if (::fstat(file.get(), &status) != 0 || !S_ISFIFO(status.st_mode)) return read_to_end(file);
-  static std::map<std::pair<std::string, ino_t>, std::string> of_pipes;
+  PipeTexts& of_pipes = pipe_texts();
   const std::pair key(path, status.st_ino);
   // A named pipe reads as empty until its writer has opened it, so wait before the first read.
   if (!of_pipes.contains(key) &&
@@ -65,6 +73,11 @@ Expected<std::string, int> read_config_text(const std::string& path, Extent exte
   std::string& last = of_pipes[key];
   if (!text->empty()) last = *text;
   return last;
+}
+
+bool was_empty_pipe(const std::string& path) {
+  return std::ranges::any_of(
+      pipe_texts(), [&](const auto& pipe) { return pipe.first.first == path && pipe.second.empty(); });
 }
 
 Expected<std::string, int> read_trusted_text(const std::string& path) {

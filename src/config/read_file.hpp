@@ -18,6 +18,9 @@ enum class Extent { whole, first_line };
 // Errors are errno values: EFBIG if the file is too large, ETIMEDOUT if a pipe stays silent.
 Expected<std::string, int> read_config_text(const std::string& path, Extent extent = Extent::whole);
 
+// Whether read_config_text() has found a pipe at `path` that had no text. Does no I/O.
+bool was_empty_pipe(const std::string& path);
+
 // Reads a file as read_config_text() does, but only a regular file that is not empty, belongs to this user or
 // to root, and is not writable for everybody. Any other file gives EPERM.
 Expected<std::string, int> read_trusted_text(const std::string& path);

@@ -2,6 +2,7 @@
 #include "config/settings.hpp"
 
 #include "config/misplaced_settings.hpp"
+#include "config/read_file.hpp"
 #include "config/setting_table.hpp"
 #include "config/sources.hpp"
 #include "config/values/duration.hpp"
@@ -109,6 +110,16 @@ void warn_of_accident(const Setting<std::string>& setting, const std::string& na
                                 "correct it on all hosts at once");
 }
 
+// Only a marker is likely to be kept for months. cli/option_warnings.cpp warns of options.
+void warn_of_months(const RawValues& values, Settings& settings) {
+  for (const auto& [name, given] : values) {
+    if (given.origin == Origin::flag || name == "once-ttl" || !ends_with_iso_months(given.value)) continue;
+    if (const Option* const row = find_setting(name); row != nullptr && row->value.noun == "duration")
+      settings.warnings.push_back("warning: " + given.where + ": " + given.value +
+                                  " is taken as months; minutes need a T, as in PT5M");
+  }
+}
+
 Duration default_kill_after() {
   return parse_duration(find_setting("kill-after")->preset).value_or(Duration::zero());
 }
@@ -145,6 +156,9 @@ Result<Settings> load_settings(const RawValues& flags, std::string_view subcomma
   KLOCK_CHECK(take_url(settings, values));
   warn_of_accident(settings.url_text, "URL", settings);
   warn_of_accident(settings.prefix, "prefix", settings);
+  warn_of_months(values, settings);
+  if (const auto config = flags.find("config"); config != flags.end() && was_empty_pipe(config->second.value))
+    settings.warnings.emplace_back("warning: --config names an empty pipe; has its writer failed?");
   // A file that was skipped is not used all the same: it could move the locks of an existing service.
   for (const std::string& why : {why_user_file_is_skipped(values), why_usual_files_are_missed(values)})
     if (!why.empty()) settings.warnings.push_back("warning: " + why);

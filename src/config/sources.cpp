@@ -83,8 +83,7 @@ Status add_named_file(const Setting<std::string>& path, RawValues& values) {
   KLOCK_CHECK(add_file(path.value, Origin::user_file, Need::required, ErrorKind::config, "check KLOCK_CONFIG",
                        values));
   // A nested klock inherits the variable, but the outer one has emptied the pipe.
-  if (struct stat info{}; values.empty() && stat(path.value.c_str(), &info) == 0 && S_ISFIFO(info.st_mode) &&
-                          read_config_text(path.value) == "")
+  if (was_empty_pipe(path.value))
     return failure(ErrorKind::config, "KLOCK_CONFIG names an empty pipe",
                    "a pipe serves only one klock, so name a file");
   return {};

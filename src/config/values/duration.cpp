@@ -110,7 +110,8 @@ std::optional<Duration> sum_of_units(std::string_view text, Duration limit) {
     text = without_leading_spaces(text.substr(number.size()));
     const std::string_view name = text.substr(0, std::min(text.find_first_of(k_number), text.find(' ')));
     text = without_leading_spaces(text.substr(name.size()));
-    const std::optional<Duration> unit = unit_length(name);
+    const bool is_after_hours = last_unit == std::chrono::hours(1);
+    const std::optional<Duration> unit = unit_length(name == "M" && is_after_hours ? "m" : name);
     if (!unit || *unit >= last_unit) return std::nullopt;
     const std::optional<Duration> amount = amount_of(number, *unit, limit);
     if (!amount || sum + *amount > limit) return std::nullopt;
@@ -162,6 +163,11 @@ std::optional<Duration> parse_duration(std::string_view text, Duration limit) {
     return sum_of_units(units_of_iso(text.substr(1)), limit);
   if (text.find(':') != std::string_view::npos) return sum_of_units(units_of_clock(text), limit);
   return sum_of_units(text, limit);
+}
+
+bool ends_with_iso_months(std::string_view text) {
+  return text.find_first_of("Pp") == 0 && text.find_first_of("Tt") == text.npos &&
+         text.find_last_of("Mm") == text.size() - 1;
 }
 
 std::string format_duration(Duration value) {

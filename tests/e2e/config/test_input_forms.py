@@ -286,6 +286,14 @@ def test_a_key_that_nobody_has_expanded_gets_a_warning(on_local, key):
     assert "not expanded" in on_local.run("run", "--once", key, "n", "true").err
 
 
+@pytest.mark.parametrize("line, words", [("klock run --config <(false) n true", "empty pipe"), ("klock run n -c ''", "-c is empty"),
+                                         ("KLOCK_TTL=P5M klock run n true", "KLOCK_TTL: P5M is taken as months"),
+                                         ("""klock run --config <(echo 'max-hold = "P5M"') n true""", "as months")])
+def test_a_slip_in_any_source_gets_one_warning(on_local, line, words):
+    done = shells.run(on_local, line)
+    assert done.status == 0 and words in done.err and done.err.count("\n") == 1
+
+
 def test_a_pipe_in_the_environment_serves_only_the_outer_klock(on_local):
     done = shells.run(on_local, """KLOCK_CONFIG=<(echo 'prefix = "p:"') klock run n klock run m echo ran""")
     assert (done.status, done.out) == (78, "") and "empty pipe" in done.err

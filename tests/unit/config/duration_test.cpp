@@ -44,8 +44,8 @@ TEST(ParseDuration, CombinesUnitsFromLargeToSmall) {
 }
 
 TEST(ParseDuration, ReadsTheFormsOfOtherPrograms) {
-  for (const char* text : {"90min", "1h 30m", "1 hour 30 minutes", "1H30m", "5400 sec", "PT1H30M", "pt1,5h",
-                           "P0DT90M", "1:30:00", "01:30:00.0"})
+  for (const char* text : {"90min", "1h 30m", "1 hour 30 minutes", "1H30m", "1H30M", "5400 sec", "PT1H30M",
+                           "pt1,5h", "P0DT90M", "1:30:00", "01:30:00.0"})
     EXPECT_EQ(parse_duration(text), 90min) << text;
   for (const char* text : {"1w", "P1W", "7 Days", "168:00:00"})
     EXPECT_EQ(parse_duration(text), 7 * k_day) << text;

@@ -58,7 +58,7 @@ const char* LockedFile::end(bool is_stopping) {
   return nullptr;
 }
 
-StopPlan LockedFile::stop_plan() const {
+StopPlan LockedFile::stop_plan() {
   StopPlan plan = stop_plan_for_file(watch_.lock(), signal_, grace_);
   plan.find = [this, visible = std::move(plan.find)](bool thorough) {
     std::vector<ProcessFacts> found = visible(thorough);

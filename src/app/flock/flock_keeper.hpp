@@ -37,7 +37,7 @@ class LockedFile final : public KeptWork {
   Instant next_check() const override { return watch_.next_check(); }
   const char* end(bool is_stopping) override;
   bool may_release() const override { return false; }
-  StopPlan stop_plan() const override;
+  StopPlan stop_plan() override;
   std::string describe_stop() const override { return "stopping the processes that hold the file"; }
   bool is_visible() const override { return is_our_proc(); }
   bool goes_on_unseen() override { return watch_.check() != LockWatch::Seen::ended; }

@@ -42,7 +42,8 @@ class KeptWork {
   virtual bool may_release() const = 0;
   // Whether the work has asked for the release, which may have failed. It is then not stopped any more.
   virtual bool has_asked_for_release() { return false; }
-  virtual StopPlan stop_plan() const = 0;
+  // Called once, when a stop begins.
+  virtual StopPlan stop_plan() = 0;
   // Describes what stop_plan() does, for the message to the user.
   virtual std::string describe_stop() const = 0;
   // Whether stop_plan() can find all processes of the work.

@@ -66,10 +66,12 @@ class Script final : public KeptWork {
   bool may_release() const override { return true; }
   bool has_asked_for_release() override { return notices_.has_arrived(); }
 
-  StopPlan stop_plan() const override {
+  StopPlan stop_plan() override {
     const Settings& settings = options_.context.settings;
     const Duration grace = kill_after_within_lease(settings);
     if (steps_.is_releasing()) return {.find = [this](bool) { return steps_.to_stop(); }, .grace = grace};
+    // Our signal may kill the shell. A daemon that has left since the last check would then count as a step.
+    if (!shell_.has_ended()) steps_.record();
     // Only a shell that may have a trap needs more time than its steps.
     const auto shell = facts_of(shell_.pid());
     const bool may_trap = shell && !shell->ignores(shell_signal()) && !is_interactive_shell(*shell);

@@ -101,6 +101,17 @@ def test_processes_from_before_the_hold_and_daemons_are_left_alone(store):
         os.kill(pid, signal.SIGKILL)
 
 
+def test_a_daemon_that_has_left_since_the_keeper_last_looked_is_left_alone(on_local):
+    script = start(on_local, f"read x; ({write_step(on_local, 'daemon')} &); {write_step(on_local)}")
+    assert holds_for(lambda: script.status is None, 1.4), "by now the keeper looks only once a second"
+    script.popen.stdin.close()
+    daemon, step = pid_in(on_local, "daemon.pid"), pid_in(on_local, "step.pid")
+    assert holds_for(lambda: alive(step), 0.05)
+    assert on_local.run("force-release", "--yes", "n").status == 0
+    assert not alive(step) and alive(daemon)
+    os.kill(daemon, signal.SIGKILL)
+
+
 @pytest.mark.parametrize("shell, form, number", [
     ("bash", "foreground", signal.SIGTERM), ("dash", "pipeline", signal.SIGKILL), ("zsh", "timeout", signal.SIGHUP),
     ("bash", "background", signal.SIGTERM), ("ksh93", "script", signal.SIGKILL)])

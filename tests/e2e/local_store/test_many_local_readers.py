@@ -94,9 +94,9 @@ def test_running_readers_are_ended_together(host, user, options):
     """One by one, each would cost a look at all the others, and a wait."""
     costs = []
     for count in FEW // 2, MANY // 2:
-        script = f'for i in $(seq {count}); do klock run -s n sleep 1000 & done; wait'
+        script = f'for i in $(seq {count}); do klock run -s n sh -c "echo; exec sleep 1000" & done; wait'
         readers = host.nobody.start_program("sh", "-c", script)
-        wait_until(lambda: len(host.nobody.state("n")["holders"]) == count, timeout=30, what="all hold")
+        wait_until(lambda: len(readers.out) == count, timeout=30, what="all commands run")
         costs.append(calls(getattr(host, user), "force-release", "-q", "--yes", *options, "n", of="openat"))
         readers.wait()
         assert host.nobody.is_free("n")

@@ -5,6 +5,7 @@ import shlex
 import signal
 
 import pytest
+from support import shells
 from support.certificates import Authority
 from support.proc import SLOW, holds_for, wait_until
 from support.servers import Proxy
@@ -47,7 +48,11 @@ def test_contention_writes_nothing_into_the_servers_log(make_postgres, make_kloc
     assert [klock.run("run", *how, "busy", "true").status for how in (["-n"], ["-w", "0.1"])] == [75, 75]
     for words in ["status", "busy"], ["list"], ["log"], ["force-release", "--yes", "busy"]:
         klock.run(*words)
-    assert klock.start_program("sh", "-c", f'eval "$({klock.path} acquire n)" && {klock.path} release n').wait() == 0
+    wait_until(lambda: server.sessions() == 0, what="all have gone")
+    script = shells.start(klock, 'eval "$(klock acquire n)" && echo up && ! read line && klock release n')
+    # A keeper whose hold ends at once breaks off its login, and the server logs that.
+    wait_until(lambda: "up" in script.out and holds_for(lambda: server.sessions() == 1, 0.2), what="the keeper has logged in")
+    assert shells.finish(script) == 0
     wait_until(lambda: server.sessions() == 0, what="all have gone")
     assert server.log() == logged
 

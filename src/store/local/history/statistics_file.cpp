@@ -31,7 +31,7 @@ constexpr std::size_t k_most_kinds = 32;
 constexpr std::size_t k_reminders = 1531;
 constexpr std::int64_t k_forget_after_ms = std::int64_t{30} * 86'400'000;
 constexpr int k_tries = 5;
-constexpr int k_tries_for_result = 20;
+constexpr int k_tries_for_result = 120;
 // The pauses grow, or hundreds of readers that end together would take the processor from the one that
 // writes.
 constexpr Backoff k_between_tries(std::chrono::microseconds(250), std::chrono::milliseconds(8));

@@ -58,6 +58,9 @@ class Processes {
     const Directory directory = open_directory("/proc");
     while (const dirent* entry = directory ? readdir(directory.get()) : nullptr)
       if (const auto pid = parse_pid(entry->d_name)) pids_.push_back(*pid);
+    // A sandbox may deny the listing. Each process still names its children.
+    if (directory && pids_.empty())
+      for (const ProcessFacts& descendant : all_descendants(getpid())) pids_.push_back(descendant.pid);
   }
 
   bool usable() const { return !pids_.empty(); }

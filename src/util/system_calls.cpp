@@ -30,14 +30,20 @@ void exit_for_call(const char* call) {
   _exit(k_exit_system);
 }
 
-int poll_or_exit(std::span<pollfd> fds, int timeout_ms) {
+int poll_or_fail(std::span<pollfd> fds, int timeout_ms) {
   const int ready = poll(fds.data(), fds.size(), timeout_ms);
   if (ready >= 0) return ready;
   if (errno == EINTR) return 0;
-  if (errno != ENOMEM && errno != EAGAIN) exit_for_call("poll");
+  if (errno != ENOMEM && errno != EAGAIN) return -1;
   // The caller tries again at once, and must not spin while the kernel is short of memory.
   if (timeout_ms != 0) std::this_thread::sleep_for(std::chrono::milliseconds(10));
   return 0;
+}
+
+int poll_or_exit(std::span<pollfd> fds, int timeout_ms) {
+  const int ready = poll_or_fail(fds, timeout_ms);
+  if (ready < 0) exit_for_call("poll");
+  return ready;
 }
 
 Status check_calls_for_waiting() {

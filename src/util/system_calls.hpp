@@ -15,8 +15,10 @@ namespace klock {
 // stops it if the klock process exits here, and the klock process stops it if the guard exits here.
 [[noreturn]] void exit_for_call(const char* call);
 
-// Like poll(2), but returns 0 after EINTR, and after a short pause if memory is lacking. Any other error ends
-// in exit_for_call().
+// Like poll(2), but returns 0 after EINTR, and after a short pause if memory is lacking. Any other error
+// gives -1 and errno.
+int poll_or_fail(std::span<pollfd> fds, int timeout_ms);
+// Like poll_or_fail(), but an error ends in exit_for_call().
 int poll_or_exit(std::span<pollfd> fds, int timeout_ms);
 
 // Checks that we may use the system calls that watch and stop processes (poll, waitid, getpid, getppid,

@@ -8,6 +8,7 @@
 #include "supervise/signal_permission.hpp"
 #include "supervise/terminal.hpp"
 #include "util/signal_set.hpp"
+#include "util/system_calls.hpp"
 
 #include <poll.h>
 #include <unistd.h>
@@ -84,7 +85,7 @@ Result<JobOutcome> Supervisor::run(bool warned) {
     fds[2] = {suspension_ ? suspension_->fd() : -1, POLLIN, 0};
     fds[3] = {next_resume_ == k_never ? child_signals_.get() : -1, POLLIN, 0};
     for (std::size_t i = 0; i < renewers_.size(); ++i) fds[4 + i] = {renewers_[i]->event_fd(), POLLIN, 0};
-    if (poll(fds.data(), fds.size(), poll_timeout(next_due())) < 0 && errno != EINTR)
+    if (poll_or_fail(fds, poll_timeout(next_due())) < 0)
       return system_failure("cannot wait for the command", errno);
     if (fds[0].revents != 0) on_signals();
     if (fds[2].revents != 0) {

@@ -9,7 +9,7 @@ import subprocess
 import pytest
 from support import shells
 from support.flock import await_free, in_store, script_up
-from support.proc import alive, holds_for, wait_until
+from support.proc import SLOW, alive, holds_for, wait_until
 
 ERRORS = ["ENOSYS", "EPERM"]
 OFD = ("F_OFD_GETLK", "F_OFD_SETLKW")
@@ -129,3 +129,19 @@ def test_a_keeper_says_that_it_needs_memfd_create(store, deny):
     assert (script.status, script.out) == (71, "") and "memfd_create" in script.err
     assert "memfd_create" in store.run("doctor").out
     assert store.run("run", "-n", "n", "echo", "ran").out == "ran\n"
+
+
+def test_a_stop_finds_a_subgroup_without_listing_directories(on_local, deny):
+    on_local.through = [deny("getdents64")]
+    run = on_local.start("run", "--max-hold", f"{SLOW:g}", "n", "sh", "-c", "timeout 1000 sh -c 'echo $$; exec sleep 1000'; :")
+    step = int(wait_until(lambda: run.out, what="the step runs"))
+    run.wait()
+    wait_until(lambda: not alive(step), what="the step is stopped")
+
+
+def test_a_poll_that_lacks_memory_is_repeated_after_a_pause(on_local):
+    traced = on_local.start_program("strace", "-f", "-o", "calls", "-e", "poll,ppoll,clock_nanosleep", "-e",
+                                    "inject=poll,ppoll:error=ENOMEM:when=2..4", on_local.path, "run", "n", "sleep", "0.3")
+    assert (traced.wait(), traced.err) == (0, "")
+    with open(f"{on_local.directory}/calls", encoding="ascii") as calls:
+        assert "tv_nsec=10000000}" in calls.read()

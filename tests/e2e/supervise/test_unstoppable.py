@@ -9,7 +9,7 @@ import subprocess
 
 import pytest
 from support.mounts import after_mounts
-from support.proc import SLOW, alive, guard_of, wait_until
+from support.proc import SLOW, alive, descendants, guard_of, holds_for, wait_until
 from support.runner import NOBODY, give_away
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="only root can be two users")
@@ -180,6 +180,21 @@ def test_a_script_keeps_the_lock_while_a_step_of_another_user_lives(store, as_no
     await_text(script, f"process {step} (become) was refused")
     store.let("go")
     assert as_nobody(store, "run", "n", "true").wait() == 0
+
+
+def test_a_captured_step_of_another_user_keeps_the_lock_of_a_script_that_exits_on_hup(on_local, as_nobody, local_directory, become, tmp_path):
+    give_away(local_directory)
+    os.chmod(on_local.directory, 0o755)
+    as_nobody(on_local, "--version").wait()
+    text = f'lock=$({tmp_path}/klock-binary acquire n) && eval "$lock" || exit; out=$(exec {become} itself)'
+    script = on_local.start_program("zsh", "-fc", text, user=NOBODY, group=NOBODY, extra_groups=[])
+    step = wait_until(lambda: next((one.pid for one in descendants(script.pid) if one.comm == "become"), None), 10, "the step runs")
+    assert holds_for(lambda: alive(step), 1 + 0.2 * SLOW), "the keeper looks once a second"
+    script.send(signal.SIGHUP)
+    await_text(script, f"process {step} (become) was refused")
+    assert as_nobody(on_local, "run", "-n", "n", "true").wait() == 75
+    on_local.let("go")
+    assert as_nobody(on_local, "run", "n", "true").wait() == 0
 
 
 def test_a_signal_that_cannot_be_passed_on_is_told(on_local, start, become):

@@ -121,3 +121,12 @@ def test_hold_with_a_process_has_no_lease_on_the_local_store(on_local):
 def test_a_renewal_that_shortens_the_lease_by_default_says_so(store):
     done = shells.run(store, 'eval "$(klock acquire --no-keeper --ttl 10m n)"; klock renew n; klock renew n; klock renew --ttl 5 n')
     assert done.status == 0 and done.err.count("\n") == 1 and "the lease is now shorter" in done.err
+
+
+def test_a_waiter_that_has_no_watch_yet_hears_of_a_sooner_end(on_local):
+    token = re.search("[0-9a-f]{32}", on_local.run("acquire", "--for", "2h", "n").out)[0]
+    waiter = on_local.start_program("strace", "-e", "inotify_init1", "-e", "inject=inotify_init1:delay_enter=1s:when=1",
+                                    on_local.path, "run", "n", "true")
+    wait_until(lambda: "inotify_init1" in waiter.err, what="it has read the old end")
+    renew(on_local, token, "2s")
+    assert waiter.wait() == 0

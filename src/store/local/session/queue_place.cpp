@@ -155,6 +155,8 @@ Result<Wake> QueuePlace::wait_for_change(const LocalClaim& local, CrossUserLock&
       KLOCK_TRY(wake, sleep(local, cross_user, std::min(until, watch_from), interrupt));
       if (wake != Wake::timeout || until <= watch_from) return wake;
     }
+    // A reservation may have been shortened between the last attempt and the start of the watch.
+    if (cooldown && events.fd() < 0 && events.open(local.path)) return Wake::changed;
     // The cross-user file is added each time, as it may have been replaced since the last call.
     if (events.open(local.path) && no_room)
       events.add(cross_user.path(), FileEvents::k_changes | IN_CLOSE_NOWRITE);

@@ -109,6 +109,6 @@ def test_all_of_several_take_their_records_back_with_on_gone_reclaim(on_redis, c
     holders = [on_redis.hold("n", *words, command="until test -e go; do sleep 0.02; done") for _ in range(3)]
     client.flushall()
     wait_until(lambda: len(on_redis.state("n")["holders"]) == 3, what="all are back")
+    wait_until(lambda: all("has been restored" in holder.err for holder in holders), what="all have said so")
     on_redis.let("go")
     assert [holder.wait() for holder in holders] == [0, 0, 0]
-    assert all("has been restored" in holder.err for holder in holders)

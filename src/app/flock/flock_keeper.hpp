@@ -9,6 +9,10 @@
 
 namespace klock {
 
+// A keeper publishes this variable (show_variables()). Its value is the pid of the process for which the file
+// was locked.
+inline constexpr char k_taker_variable[] = "KLOCK_TAKER";
+
 // Returns the plan for stopping the processes that work under `lock`: those that have its descriptor, and
 // their descendants in the same session, since ksh and Python do not pass descriptors on. The process
 // `spared` is left out.

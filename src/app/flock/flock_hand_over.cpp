@@ -1,0 +1,153 @@
+// SPDX-License-Identifier: MIT
+// The part of FlockInvocation that hands the hold to a keeper, for as long as other processes have the file.
+#include "app/flock/flock_invocation.hpp"
+#include "app/flock/flock_keeper.hpp"
+#include "holder/hold_environment.hpp"
+#include "holder/hold_label.hpp"
+#include "proc/procfs.hpp"
+#include "util/exit_status.hpp"
+#include "util/system_calls.hpp"
+
+#include <fcntl.h>
+#include <sys/wait.h>
+
+#include <algorithm>
+#include <cerrno>
+
+namespace klock {
+namespace {
+
+// Returns the outermost process, from `shell` up through its parents, that has the same locked descriptor
+// `fd`. A subshell or wrapper may have called us for a script that has opened the descriptor.
+pid_t outermost_user(pid_t shell, int fd) {
+  const auto lock = shell != 0 ? lock_of_descriptor(shell, fd) : std::nullopt;
+  for (pid_t parent = lock ? parent_of(shell) : 0; parent != 0 && lock_of_descriptor(parent, fd) == lock;
+       parent = parent_of(shell))
+    shell = parent;
+  return shell;
+}
+
+}  // namespace
+
+Error FlockInvocation::become_keeper_of(const Context& context, HeldLock& lock, const Token& token,
+                                        pid_t shell, const Fd& ready) {
+  LockWatch watch(file_.proc_path(), path_, {shell, fd(), lock_.value_or(FileLock{})}, {place(), token.id()},
+                  std::exchange(probe_, std::nullopt));
+  KeeperSocket socket(name_, watch.lock(), place(), token.id());
+  if (shell != 0 && context.store->capabilities().leases && kill(shell, 0) != 0 && errno == EPERM)
+    context.say.tell(about(
+        request_.name,
+        "klock cannot stop pid " + std::to_string(shell) + " if the lease is lost: it runs as another user",
+        context.store->describe(), "run klock as that user"));
+  if (context.store->capabilities().leases && watch.has_to_guess())
+    context.say.tell(about(
+        request_.name,
+        "klock can neither rely on /proc/locks nor open the file, so the lock may end early for other hosts",
+        context.store->describe(), "make the file readable for this user"));
+  const bool is_unknown = shell == 0 && file_.is_inherited();
+  LockedFile work({watch, socket, is_unknown ? std::nullopt : std::optional(outermost_user(shell, fd())),
+                   left_behind_, stop_signal_, kill_after_within_lease(context.settings)});
+  // adopt_holds_of_callers() in a nested klock reads these variables.
+  const Fd shown = show_variables(
+      {"KLOCK_HELD=" + held_tokens({token}), k_taker_variable + ("=" + std::to_string(shell))});
+  file_.close();
+  if (file_.is_inherited()) fcntl(fd(), F_SETFD, 0);  // the keeper closes only what is not close-on-exec
+  give_back_ = true;                                  // unlocks the file if keep_hold() fails
+  return keep_hold({context, lock.name, *lock.hold, lock.lease, token.id(), {}, lock.succeeded}, work, ready);
+}
+
+// Returns whether our descriptor still has a lock, for which the hold stands from now on. That lock may
+// differ from the one that we took: the command may have called plain flock(1), and a container forgets a
+// dead locker.
+bool FlockInvocation::follow_lock() {
+  const auto now = lock_of_descriptor(0, fd());
+  if (now) lock_ = now;
+  return now.has_value();
+}
+
+bool FlockInvocation::is_left_to_others() {
+  if (file_.is_inherited()) return lock_.has_value();
+  if (request_.close) return false;
+  // Orphans of the command become our children. If we could not become a subreaper, we cannot rule orphans
+  // out, and a keeper has to search for them.
+  siginfo_t child{};
+  if (!is_subreaper() || waitid(P_ALL, 0, &child, WEXITED | WNOHANG | WNOWAIT) == 0) return true;
+  // The command may also have sent the descriptor over a socket, as ssh and tmux do with theirs.
+  return !is_host_only() && file_.reopen_and_check_for_copies();
+}
+
+bool FlockInvocation::start_keeper(const Context& context, HeldLock& lock, const Token& token) {
+  lock.thread->join();
+  lock.hold->prepare_fork();
+  auto keeper = KeeperFork::make();
+  if (keeper && keeper->pid == 0) {
+    become_keeper_of(context, lock, token, caller_, keeper->socket);
+    _exit(k_exit_system);
+  }
+  return keeper && !keeper->await();
+}
+
+bool FlockInvocation::hand_over_in_guard(const Context& context, const Claim& claim, Instant deadline) {
+  if (!context.store->capabilities().leases || !follow_lock()) return false;
+  if (!file_.is_inherited() && !file_.reopen_and_check_for_copies()) return false;
+  left_behind_ = all_descendants(getpid());
+  Claim kept = claim;
+  kept.reclaim = false;  // reclaiming needs the fence, which only the klock process knew
+  HeldLock lock{claim.lock.name, context.store->attach(kept)};
+  const Instant now = BootClock::now();
+  const auto renewal =
+      lock.hold->renew(std::min(store_deadline(context.settings), now + (deadline - now) / 2), {});
+  const auto* renewed = renewal ? std::get_if<Renewed>(&*renewal) : nullptr;
+  // Without a renewal the keeper is needed all the more: it stops the work in time, and says why.
+  lock.lease = {.acquired_at = now, .deadline = renewed != nullptr ? renewed->deadline : deadline};
+  static_cast<void>(lock.hold->set_command_started(true));
+  if (start_keeper(context, lock, claim.token)) return true;
+  file_.unlock();
+  return false;
+}
+
+bool FlockInvocation::hand_over(const Context& context, HeldLock& lock, const Token& token,
+                                const JobOutcome& end) {
+  const bool has_lock = follow_lock();
+  if (!is_left_to_others()) return false;
+  const auto warn = [&](const char* why) {
+    context.say.tell(about(request_.name, why, context.store->describe(),
+                           "other hosts can take the lock while the file is still locked here"));
+    return false;
+  };
+  if (!lock_) {
+    file_.close();
+    const bool is_locked = context.store->capabilities().leases && LockProbe(path_).is_locked(true) != false;
+    return is_locked && warn("the command has left a process behind, and a keeper needs /proc");
+  }
+  if (end.stopped != StopCause::none || end.stop_request) {
+    stop_left_behind(lock.lease.deadline);
+    give_back_ = file_.is_inherited();
+    if (give_back_) return false;
+    // The stop has missed a process whose descriptors /proc does not show. A keeper can stop a hidden child.
+    const bool has_hidden_child = !hidden_among(all_descendants(getpid())).empty();
+    if ((lock.lost || !has_hidden_child) && (is_host_only() || !file_.reopen_and_check_for_copies()))
+      return false;
+    if (lock.lost)
+      return warn("the command has left a process behind that /proc hides, and that still has the file");
+  }
+  if (lock.lost || !has_lock) return false;
+  left_behind_ = all_descendants(getpid());
+  if (!start_keeper(context, lock, token)) return warn("cannot start the keeper");
+  // If no other process has the file after all, wait for the keeper's release, so that the store is free
+  // before we exit.
+  close_file();
+  if (!file_.is_inherited()) await_keeper_of(*lock_);
+  return true;
+}
+
+void FlockInvocation::stop_left_behind(Instant deadline) const {
+  // An inherited descriptor belongs to the caller, which we do not stop: the exit status tells the caller
+  // what has happened.
+  if (!lock_ || file_.is_inherited()) return;
+  ProcessStop stop(stop_plan_for_file(*lock_, stop_signal_, context_.settings.kill_after.value, klock_));
+  for (Instant next = stop.tend(deadline); stop.any_alive() && !stop.is_stuck(); next = stop.tend(deadline))
+    sleep_until(next, {});
+}
+
+}  // namespace klock

@@ -101,6 +101,7 @@ klock_test(conformance.Postgres COST 60 COMMAND klock_conformance --gtest_brief=
 
 set(pytest ${KLOCK_PYTHON} -m pytest -q --tb=short -p no:cacheprovider -p klock_no_skips)
 add_subdirectory(e2e)
+add_subdirectory(stalls)
 
 # The rest needs no sanitizer, or does not bear one.
 if(KLOCK_SANITIZE)

@@ -21,6 +21,9 @@ def die(klock, name="n", *options):
     wait_until(lambda: f"pid {holder.pid} " in klock.run("log", name).out, what="its start is logged")
     wipe_out(holder)
     wait_until(lambda: klock.is_free(name), what="the lease has ended")
+    # The statistics of a Redlock are those of one server, where the lease may end later than on the majority.
+    for server in klock.url.removeprefix("redlock://").split(",") if (klock.url or "").startswith("redlock://") else ():
+        wait_until(lambda: klock.is_free(name, "--url", f"redis://{server}"), what="it has ended on each server")
 
 
 def await_expiry(klock, name="n"):

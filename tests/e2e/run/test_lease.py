@@ -114,11 +114,11 @@ def test_min_hold_keeps_the_name_taken_and_returns_at_once(every_store):  # C43,
 
 
 def test_min_hold_longer_than_the_ttl(every_store):
-    first = every_store.run("run", "--ttl", "500ms", "--min-hold", "1600ms", "n", "--", "true")
-    time.sleep(max(0.0, first.started + 1.0 - time.monotonic()))
+    first = every_store.run("run", "--ttl", str(0.5 * SLOW), "--min-hold", str(1.6 * SLOW), "n", "--", "true")
+    time.sleep(max(0.0, first.started + SLOW - time.monotonic()))
     assert every_store.run("run", "-n", "n", "--", "true").status == 75
     wait_until(lambda: every_store.is_free("n"), what="free after the cooldown")
-    assert time.monotonic() - first.started > 1.5
+    assert time.monotonic() - first.started > 1.5 * SLOW
 
 
 def test_min_hold_shorter_than_the_command_adds_nothing(store):

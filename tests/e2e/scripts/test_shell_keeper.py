@@ -9,6 +9,8 @@ import pytest
 from support import shells
 from support.proc import SLOW, alive, children, holds_for, memory_of, process, wait_until
 
+SHORT_TTL = 0.6 * SLOW
+
 
 
 def telling(klock, words, trap="TERM"):
@@ -57,9 +59,9 @@ def test_subshell_has_a_hold_of_its_own(store):
 
 
 def test_hold_outlives_an_exec(store):
-    script = shells.start(store, 'eval "$(klock acquire --ttl 300ms n)" || exit; echo up; exec cat')
+    script = shells.start(store, f'eval "$(klock acquire --ttl {SHORT_TTL} n)" || exit; echo up; exec cat')
     wait_until(lambda: "up" in script.out, what="held")
-    assert holds_for(lambda: not store.is_free("n"), 0.6)
+    assert holds_for(lambda: not store.is_free("n"), 1.5 * SHORT_TTL)
     script.popen.stdin.close()
     wait_until(lambda: store.is_free("n"), what="released")
 
@@ -105,11 +107,11 @@ def test_a_script_keeps_its_lock_while_systemd_stops_it(store):
 
 
 def test_other_signals_are_nothing_to_the_keeper(store):
-    script = shells.hold(store, "--ttl 300ms n")
+    script = shells.hold(store, f"--ttl {SHORT_TTL} n")
     pid = shells.keeper(store)
     for number in (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT, signal.SIGTSTP, signal.SIGUSR1, signal.SIGPIPE):
         os.kill(pid, number)
-    assert holds_for(lambda: alive(pid) and not store.is_free("n"), 0.6)
+    assert holds_for(lambda: alive(pid) and not store.is_free("n"), 1.5 * SHORT_TTL)
     assert shells.finish(script) == 0
 
 
@@ -132,23 +134,23 @@ def lose(klock, request):
 
 
 def test_loss_signals_the_shell(store, request):
-    script = telling(store, "--ttl 600ms n")
+    script = telling(store, f"--ttl {SHORT_TTL} n")
     lose(store, request)
     assert script.wait() == 3 and "told" in script.out
     wait_until(lambda: not shells.keepers(store), what="the keeper ends")
 
 
 def test_loss_ends_a_shell_without_a_trap(store, request):
-    script = shells.hold(store, "--ttl 600ms n")
+    script = shells.hold(store, f"--ttl {SHORT_TTL} n")
     lose(store, request)
     assert script.wait() == 128 + signal.SIGTERM and "over" not in script.out
 
 
 def test_signal_and_on_lost(store, request):
-    script = telling(store, "--ttl 600ms --signal USR1 n", trap="USR1")
+    script = telling(store, f"--ttl {SHORT_TTL} --signal USR1 n", trap="USR1")
     lose(store, request)
     assert script.wait() == 3
-    script = shells.hold(store, "--ttl 600ms --on-lost warn n")
+    script = shells.hold(store, f"--ttl {SHORT_TTL} --on-lost warn n")
     lose(store, request)
     wait_until(lambda: not shells.keepers(store), what="the keeper ends")
     assert shells.finish(script) == 0 and "over" in script.out and "sent SIG" not in script.err
@@ -173,7 +175,7 @@ def test_a_short_outage_is_no_loss(on_redis, redis):
 
 
 def test_frozen_keeper_is_a_loss(on_redis):
-    script = telling(on_redis, "--ttl 400ms n")
+    script = telling(on_redis, f"--ttl {SHORT_TTL} n")
     pid = shells.keeper(on_redis)
     os.kill(pid, signal.SIGSTOP)
     wait_until(lambda: on_redis.is_free("n"), what="the lease has ended")

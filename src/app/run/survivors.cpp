@@ -5,6 +5,7 @@
 #include "proc/procfs.hpp"
 #include "util/interrupt.hpp"
 
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -15,13 +16,23 @@ namespace {
 constexpr Duration k_survivor_poll = Milliseconds(10);
 constexpr Duration k_start_rounding = Milliseconds(10);
 
+// A step below su(1) has another session too, but unlike a daemon it keeps our terminal as its standard
+// error.
+bool is_daemon(const ProcessFacts& process) {
+  struct stat ours {};
+  struct stat its {};
+  return getsid(process.pid) != getsid(0) &&
+         (fstat(STDERR_FILENO, &ours) != 0 || stat(process.path("fd/2").c_str(), &its) != 0 ||
+          ours.st_dev != its.st_dev || ours.st_ino != its.st_ino || isatty(STDERR_FILENO) == 0);
+}
+
 std::vector<ProcessFacts> survivors_since(Instant since) {
   // The orphans pass from the guard to us when the guard exits, which may hide them from one search.
   std::vector<ProcessFacts> found = all_descendants(getpid());
   for (ProcessFacts& again : all_descendants(getpid())) found.push_back(std::move(again));
   std::erase_if(found, [&](const ProcessFacts& one) {
-    return one.started + k_start_rounding < since || one.name == k_guard_name ||
-           getsid(one.pid) != getsid(0) || has_ended(one);
+    return one.started + k_start_rounding < since || one.name == k_guard_name || is_daemon(one) ||
+           has_ended(one);
   });
   return found;
 }

@@ -153,6 +153,7 @@ void ScriptSteps::on_shell_end() {
     awaited_.insert(awaited_.end(), all_at_last_check_.begin(), all_at_last_check_.end());
   } else {
     below_at_last_check_.clear();
+    su_sessions_.clear();
   }
   // A harmless trap interrupts `wait` too, after which the script may go on and leave its jobs behind.
   std::ranges::copy_if(interrupted_, std::back_inserter(awaited_),
@@ -190,7 +191,21 @@ std::vector<ProcessFacts> ScriptSteps::orphaned_steps() const {
     return parent_of(one.pid) == one.parent || getsid(one.pid) != session_ || one.name == k_keeper_name ||
            may_outlive_hold(one);
   });
+  for (const pid_t pid : su_sessions_.empty() ? std::vector<pid_t>() : all_processes()) {
+    const auto one = su_sessions_.contains(getsid(pid)) ? facts_of(pid) : std::nullopt;
+    if (one && one->name != k_keeper_name && !may_outlive_hold(*one)) found.push_back(*one);
+  }
   return found;
+}
+
+// su(1) runs its command in a new session. After a signal it kills only that command, and lives on for two
+// seconds. So by the time that the script ends, the command's own step has long lost its parent.
+void ScriptSteps::record_su_sessions() {
+  std::erase_if(su_sessions_, [](const auto& entry) { return has_ended(entry.second); });
+  for (const auto* processes : {&all_at_last_check_, &below_at_last_check_})
+    for (const ProcessFacts& su : *processes)
+      for (const ProcessFacts& child : changes_user(su) ? all_children(su.pid) : std::vector<ProcessFacts>())
+        if (getsid(child.pid) == child.pid && !may_outlive_hold(su)) su_sessions_.emplace(child.pid, su);
 }
 
 std::vector<ProcessFacts> ScriptSteps::to_stop() const {
@@ -242,6 +257,7 @@ void ScriptSteps::record() {
   for (const auto& job : awaited_jobs_) awaited_.insert(awaited_.end(), job.begin(), job.end());
   all_at_last_check_ = std::move(before);
   checked_at_ = now;
+  record_su_sessions();
 }
 
 }  // namespace klock

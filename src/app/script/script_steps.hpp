@@ -7,6 +7,7 @@
 #include "proc/process_facts.hpp"
 #include "proc/process_handle.hpp"
 
+#include <map>
 #include <string>
 #include <vector>
 
@@ -49,6 +50,7 @@ class ScriptSteps {
   void find_interrupted(const std::vector<ProcessFacts>& now);
   void set_immune_steps_apart();
   std::vector<ProcessFacts> orphaned_steps() const;
+  void record_su_sessions();
 
   const ProcessHandle& shell_;
   const std::string hold_id_;
@@ -61,6 +63,8 @@ class ScriptSteps {
   std::vector<std::vector<ProcessFacts>> awaited_jobs_;  // the same, grouped into jobs
   std::vector<ProcessFacts> all_at_last_check_;  // all the shell's children at the last check, awaited or not
   std::vector<ProcessFacts> below_at_last_check_;  // the descendants of those children
+  std::map<pid_t, ProcessFacts>
+      su_sessions_;                   // the sessions that su and the like have made, and their makers
   std::vector<ProcessFacts> immune_;  // steps that ignore SIGHUP, and keep the lock after the shell's end
   std::vector<ProcessFacts> interrupted_;  // steps that the shell has stopped waiting for
   Instant checked_at_ = BootClock::now();  // when the last check began

@@ -153,6 +153,18 @@ def test_what_a_signal_to_the_group_leaves_of_a_step_is_stopped(on_redis, shell,
     assert (waiter.wait(), waiter.out) == (0, "") and "stopped" in script.err
 
 
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+def test_the_step_that_su_leaves_behind_after_a_signal_is_stopped(on_local, number):
+    if os.geteuid() != 0:
+        pytest.skip("needs root")
+    script = start(on_local, r"""su nobody -s /bin/sh -c 'sh -c "echo \$\$; exec sleep 1000"; echo next'""",
+                   start_new_session=True, preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL))
+    waiter = on_local.next_holder_sees(int(wait_until(lambda: script.out, 10, "the step runs")))
+    assert holds_for(lambda: waiter.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
+    os.killpg(script.pid, number)
+    assert (waiter.wait(), waiter.out) == (0, "")
+
+
 @pytest.mark.parametrize("end", ["klock release n", "true"])
 def test_a_service_that_a_step_has_started_goes_on(on_local, end):
     script = start(on_local, f"bash -c '({write_step(on_local, 'service')}) & sleep 1.2'; {end}")

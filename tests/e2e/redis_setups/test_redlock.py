@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import re
 import signal
 import time
 
@@ -342,7 +343,8 @@ def test_a_minority_that_is_no_redis_is_obeyed(site, make_klock):
     with FalseServer(answer) as web:
         store = make_klock(f"{site.url_of(2)},127.0.0.1:{web.port}")
         done = store.run("run", "--if-unavailable", "run", "n", "--", "touch", "ran", timeout=60)
-    assert done.status == 69 and "1 of 3 servers take part" in done.err
+    # Two failures decide the matter, so klock may not have waited for the third server.
+    assert done.status == 69 and re.search("only [01] of 3 servers take part", done.err)
     assert not os.path.exists(os.path.join(store.directory, "ran"))
 
 

@@ -47,11 +47,12 @@ def commands_of(redis, seen):
         monitor.terminate()
 
 
-def take_part(klock):
+def take_part(klock, is_waiting=lambda waiter: True):
     """All that people who share locks do, on the right way and on others."""
     holder = klock.hold("n", "--min-hold", "10ms", command="read x; true", stdin=subprocess.PIPE)
     waiters = [klock.start("run", "-w", "20", *mode, "n", "--", "true") for mode in (["-x"], ["-s"], ["-s"], ["--slots", "2"])]
     wait_until(lambda: klock.run("run", "-n", "--max-waiters", "9", "n", "--", "true").status == 75)
+    wait_until(lambda: all(map(is_waiting, waiters)), what="all wait")
     holder.popen.stdin.close()
     assert holder.wait() == 0, holder.err
     assert [waiter.wait(30) for waiter in waiters] == [0] * 4
@@ -100,7 +101,7 @@ def test_locks(user, on_redis, redis):
 
 def test_without_channels_a_waiter_is_told_once_that_it_polls(user):
     klock = user(*rights("lock"))
-    holder, waiters = take_part(klock)
+    holder, waiters = take_part(klock, lambda waiter: waiter.err)
     assert holder.err == ""
     for waiter in waiters:
         assert waiter.err.count("does not let us subscribe") == 1 and waiter.err.count("\n") == 1

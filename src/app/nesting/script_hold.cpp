@@ -95,7 +95,7 @@ Result<std::vector<KnownToken>> tokens_or_advice(const HoldingRequest& request, 
 void prefer_tokens_of(const std::string& name, std::vector<KnownToken>& tokens) {
   if (tokens.size() == 1) return;
   const std::vector<HoldPlace> places = known_places();
-  std::ranges::stable_partition(tokens, [&, word = normal_word(name)](const KnownToken& known) {
+  std::stable_partition(tokens.begin(), tokens.end(), [&, word = normal_word(name)](const KnownToken& known) {
     return std::ranges::none_of(places, [&](const HoldPlace& place) {
       return place.id == known.token.id() && std::ranges::count(place.names, word) == 0;
     });

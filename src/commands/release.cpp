@@ -27,7 +27,8 @@ bool await_keeper(const ProcessHandle& keeper, const Settings& settings) {
 }
 
 // Whether our parent is a non-interactive shell that may have left a step of the hold `id`: it has another
-// live child, or one of its ancestors has adopted a process of that hold.
+// live child, or its session has another process of that hold. An orphan is not always found below our
+// ancestors: under `docker exec`, process 1 adopts it, and is not one of them.
 bool may_have_step(const std::string& id) {
   const std::vector<ProcessFacts> callers = ancestor_processes();
   if (callers.empty() || !is_shell(callers.front()) || is_interactive_shell(callers.front())) return false;
@@ -35,12 +36,11 @@ bool may_have_step(const std::string& id) {
         return child.pid != getpid() && child.state != 'Z';
       }))
     return true;
-  ProcessTree tree;
   const pid_t session = getsid(0);
-  for (std::size_t i = 1; i < callers.size(); ++i)
-    for (const pid_t child : tree.children_of(callers[i].pid))
-      if (child != callers[i - 1].pid && getsid(child) == session && runs_under_hold(child, id)) return true;
-  return false;
+  return std::ranges::any_of(all_processes(), [&](pid_t pid) {
+    return getsid(pid) == session && pid != getpid() &&
+           std::ranges::count(callers, pid, &ProcessFacts::pid) == 0 && runs_under_hold(pid, id);
+  });
 }
 
 // Leaves the release to the keeper if a step may still run. A trap may call us while the step that it has

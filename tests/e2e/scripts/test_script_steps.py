@@ -153,6 +153,25 @@ def test_what_a_signal_to_the_group_leaves_of_a_step_is_stopped(on_redis, shell,
     assert (waiter.wait(), waiter.out) == (0, "") and "stopped" in script.err
 
 
+def test_a_release_finds_the_step_that_the_init_of_an_entered_container_has_adopted(on_redis):
+    """As under `docker exec`, process 1 adopts the orphans of the script, and is not one of its ancestors."""
+    need_mount_namespace()
+    container = on_redis.start_program("unshare", "--pid", "--fork", "--mount-proc", "--kill-child", "bash", "-c",
+                                       "echo up; sleep 1000 & wait")
+    wait_until(lambda: container.out, what="the container runs")
+    init = pathlib.Path(f"/proc/{container.pid}/task/{container.pid}/children").read_text().strip()
+    step = write_step(on_redis, first="trap '' TERM; exec 9>step.lock; flock 9")
+    text = f"{ACQUIRE.format(f'--ttl {3 * SLOW}')}; trap 'klock release n' EXIT; sh -c '{step}; echo next'; echo next"
+    script = on_redis.start_program("nsenter", f"--target={init}", "--pid", "--mount", f"--wd={on_redis.directory}", "bash", "-c",
+                                    text, env=shells.environment(on_redis), start_new_session=True)
+    pid_in(on_redis, "step.pid")
+    waiter = on_redis.start("run", "n", "flock", "-n", "step.lock", "true")
+    assert holds_for(lambda: waiter.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
+    os.killpg(script.pid, signal.SIGTERM)
+    assert waiter.wait() == 0 and "stopped" in script.err
+    container.send(signal.SIGKILL)
+
+
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_the_step_that_su_leaves_behind_after_a_signal_is_stopped(on_local, number):
     if os.geteuid() != 0:

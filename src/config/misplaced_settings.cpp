@@ -23,13 +23,14 @@ constexpr std::string_view k_other_words_for_prefix = "namespace, key-prefix";
 constexpr std::string_view k_other_words_for_config = "conf, config-file, config-path";
 constexpr const char* k_other_system_files[] = {"/etc/klock.toml", "/etc/klock.conf"};
 constexpr const char* k_other_user_files[] = {"/.klock.toml", "/.klockrc", "/.config/klock.toml"};
-constexpr std::string_view k_extensions = "toml, toml.txt, conf, cfg, ini, json, yaml, yml";
+constexpr std::string_view k_extensions = "toml, toml.txt, tml, conf, cfg, ini, json, yaml, yml";
 
 // The setting that a variable of this name is meant to give, or nullptr. A file of variables may have added a
-// byte order mark in front of the name, or spaces behind it.
+// byte order mark or a shell's `export` in front of the name, or spaces behind it.
 const Option* setting_meant_by(std::string_view variable) {
   variable = without_byte_order_mark(variable);
   variable.remove_prefix(std::min(variable.find_first_not_of(" \t"), variable.size()));
+  if (variable.starts_with("export ")) variable.remove_prefix(variable.find(' ') + 1);
   if (!variable.starts_with("KLOCK_") && !variable.starts_with("klock_")) return nullptr;
   variable = variable.substr(0, variable.find_last_not_of(" \t") + 1);
   const std::string name = usual_spelling(variable.substr(variable.find('_') + 1));
@@ -45,7 +46,7 @@ const Option* setting_meant_by(std::string_view variable) {
 // Other files of the directory may well be meant for --config.
 bool is_near_miss(const std::string& file) {
   const std::string name = usual_spelling(file.substr(0, file.find_last_not_of(" \r") + 1));
-  if (has_item("config, conf.d", name)) return true;
+  if (has_item("config, conf.d, klock.d, klock.toml.d, klock.conf.d", name)) return true;
   const std::size_t dot = name.find('.');
   return file != "klock.toml" && dot != name.npos && has_item("klock, config", name.substr(0, dot)) &&
          has_item(k_extensions, name.substr(dot + 1));

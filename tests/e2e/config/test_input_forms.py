@@ -302,7 +302,7 @@ def test_a_pipe_in_the_environment_serves_only_the_outer_klock(on_local):
 
 @pytest.mark.parametrize("variable, advice", [("KLOCK_URI", "KLOCK_URL"), ("KLOCK_URL ", "KLOCK_URL"), ("\ufeffKLOCK_URL", "KLOCK_URL"),
                                               ("KLOCK_URL_FILE", "KLOCK_URL"), ("klock_url", "KLOCK_URL"), ("KLOCK_MAX_HOLD", "--max-hold"),
-                                              ("KLOCK_ADDR", "KLOCK_URL"), ("KLOCK_DIR", "KLOCK_URL"),
+                                              ("KLOCK_ADDR", "KLOCK_URL"), ("KLOCK_DIR", "KLOCK_URL"), ("export KLOCK_URL", "KLOCK_URL"),
                                               ("KLOCK_ULR", "KLOCK_URL"), ("KLOCK_PREFX", "KLOCK_PREFIX"), ("KLOCK_NAMESPACE", "KLOCK_PREFIX")])
 def test_a_variable_that_is_not_read_gets_a_warning(make_klock, tmp_path, variable, advice):
     klock, name = make_klock(), tmp_path.name
@@ -331,6 +331,7 @@ def test_no_variable_of_the_manual_gets_that_warning(on_local, words):
 
 @pytest.mark.parametrize("file, is_slip", [(".klock.toml", True), (".config/klock", True), (".config/klock/Klock.toml", True),
                                            (".config/klock/config.yaml", True), (".config/klock/conf.d", True), (".klockrc", True),
+                                           (".config/klock/klock.toml.d", True), (".config/klock/klock.tml", True),
                                            (".config/klock/staging.toml", False)])
 def test_a_file_that_is_not_read_gets_a_warning(make_klock, tmp_path, file, is_slip):
     klock = make_klock()

@@ -8,7 +8,7 @@ import sys
 import time
 
 import pytest
-from support.proc import alive, holds_for, process, wait_until
+from support.proc import SLOW, alive, holds_for, process, wait_until
 
 # Prints its number and sleeps, in a session of its own and with nobody left to wait for it.
 DAEMON = "(setsid sh -c 'echo $$; {0} exec sleep 1000' </dev/null 2>/dev/null &)"
@@ -107,7 +107,7 @@ def test_lost_lease_stops_them_all(on_redis, client, then):
 
 @pytest.mark.parametrize("then", ["exec sleep 1000", "exit 0"])
 def test_no_daemon_outlives_the_lease_of_a_frozen_klock(on_redis, client, then):
-    holder, daemons = hold_with_daemons(on_redis, "--ttl", "2s", "-k", "0.2", traps=STUBBORN, then=then)
+    holder, daemons = hold_with_daemons(on_redis, "--ttl", f"{2 * SLOW}s", "-k", "0.2", traps=STUBBORN, then=then)
     os.kill(holder.pid, signal.SIGSTOP)
 
     def all_dead():

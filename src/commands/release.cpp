@@ -27,8 +27,8 @@ bool await_keeper(const ProcessHandle& keeper, const Settings& settings) {
 }
 
 // Whether our parent is a non-interactive shell that may have left a step of the hold `id`: it has another
-// live child, or its session has another process of that hold. An orphan is not always found below our
-// ancestors: under `docker exec`, process 1 adopts it, and is not one of them.
+// live child, it has run su, or its session has another process of that hold. An orphan is not always found
+// below our ancestors: under `docker exec`, process 1 adopts it, and is not one of them.
 bool may_have_step(const std::string& id) {
   const std::vector<ProcessFacts> callers = ancestor_processes();
   if (callers.empty() || !is_shell(callers.front()) || is_interactive_shell(callers.front())) return false;
@@ -36,6 +36,7 @@ bool may_have_step(const std::string& id) {
         return child.pid != getpid() && child.state != 'Z';
       }))
     return true;
+  if (has_steps_in_other_sessions(id)) return true;
   const pid_t session = getsid(0);
   return std::ranges::any_of(all_processes(), [&](pid_t pid) {
     return getsid(pid) == session && pid != getpid() &&

@@ -7,6 +7,8 @@
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
 #include "supervise/signals.hpp"
+#include "util/files/abstract_socket.hpp"
+#include "util/files/descriptors.hpp"
 #include "util/small_file.hpp"
 
 #include <poll.h>
@@ -29,6 +31,10 @@ constexpr Duration k_poll_of_steps = std::chrono::milliseconds(100);
 // The byte that is sent over the socket. From the keeper, this byte alone means "ready"; after a failure it
 // separates the error from the hint. To the keeper, it means that the shell has received its hold.
 constexpr char k_handshake = '\n';
+
+std::string steps_address(std::string_view id) {
+  return "klock-steps/" + std::string(id);
+}
 
 class Script final : public KeptWork {
  public:
@@ -112,6 +118,8 @@ class Script final : public KeptWork {
     if (now < next_check_) return;
     next_check_ = now + pauses_.next();
     steps_.record();
+    if (!steps_socket_ && steps_.has_su_session())
+      steps_socket_ = above_stdio(bind_abstract(steps_address(options_.id), SOCK_DGRAM));
     const pid_t youngest = steps_.youngest();
     if (youngest == 0 || (step_ && step_->pid() == youngest)) return;
     step_.reset();
@@ -126,6 +134,7 @@ class Script final : public KeptWork {
   Fd& socket_;
   ScriptSteps steps_;
   ReleaseNotices notices_;
+  Fd steps_socket_;                    // its address is what has_steps_in_other_sessions() finds
   std::optional<ProcessHandle> step_;  // the youngest step at the last check
   Backoff pauses_{std::chrono::milliseconds(10), std::chrono::seconds(1)};
   Instant next_check_ = BootClock::now() + pauses_.next();
@@ -166,6 +175,10 @@ Status ScriptKeeper::confirm() {
     return system_failure("the keeper has ended already", errno);
   keeper_.socket.reset();
   return {};
+}
+
+bool has_steps_in_other_sessions(std::string_view id) {
+  return static_cast<bool>(connect_abstract(steps_address(id), SOCK_DGRAM));
 }
 
 std::vector<ProcessHandle> end_keepers(std::string_view id) {

@@ -38,6 +38,10 @@ class ScriptKeeper {
   KeeperFork keeper_;  // its socket is closed once the keeper is confirmed
 };
 
+// Whether the keeper of the hold with this id has seen a step in a session of su(1) or the like. Only the
+// keeper can tell what is left of such a step. Does not block.
+bool has_steps_in_other_sessions(std::string_view id);
+
 // Asks the keepers of the hold with this id to release, and returns them. A keeper that is stopping a step
 // releases when that step has ended. Reads all of /proc. Best effort.
 std::vector<ProcessHandle> end_keepers(std::string_view id);

@@ -208,6 +208,18 @@ void ScriptSteps::record_su_sessions() {
         if (getsid(child.pid) == child.pid && !may_outlive_hold(su)) su_sessions_.emplace(child.pid, su);
 }
 
+bool ScriptSteps::is_left_by_su(const ProcessFacts& step) const {
+  return su_sessions_.contains(getsid(step.pid)) && parent_of(step.pid) != step.parent && !has_ended(step);
+}
+
+// While the shell still waits for su, the step that su has left stays a member of su's job.
+void ScriptSteps::add_steps_left_by_su(std::vector<ProcessFacts>& job) const {
+  for (const auto& earlier_job : awaited_jobs_)
+    if (is_one_of(earlier_job, job.front()))
+      std::ranges::copy_if(earlier_job, std::back_inserter(job),
+                           [this](const ProcessFacts& step) { return is_left_by_su(step); });
+}
+
 std::vector<ProcessFacts> ScriptSteps::to_stop() const {
   const bool has_shell = !shell_.has_ended();
   std::vector<ProcessFacts> found;
@@ -249,7 +261,10 @@ void ScriptSteps::record() {
     if (!may_outlive_hold(child)) std::ranges::move(all_descendants(child.pid), std::back_inserter(below));
   auto jobs = jobs_of(awaited);
   for (auto& job : jobs)
-    if (!may_outlive_hold(job.front())) add_awaited_descendants(job);
+    if (!may_outlive_hold(job.front())) {
+      add_steps_left_by_su(job);
+      add_awaited_descendants(job);
+    }
   if (shell_.has_ended()) return;
   below_at_last_check_ = std::move(below);
   awaited_jobs_ = std::move(jobs);

@@ -25,6 +25,8 @@ class ScriptSteps {
   void on_shell_end();
   pid_t youngest() const;  // of the living children at the last record(); 0 if there is none
   bool is_shell_gone() const { return is_shell_gone_; }
+  // Whether a step ran in a session of su(1) or the like at the last record().
+  bool has_su_session() const { return !su_sessions_.empty(); }
 
   // After on_shell_end(): whether a step goes on that is not to be stopped, and under whose work the lock has
   // to stay.
@@ -51,6 +53,8 @@ class ScriptSteps {
   void set_immune_steps_apart();
   std::vector<ProcessFacts> orphaned_steps() const;
   void record_su_sessions();
+  bool is_left_by_su(const ProcessFacts& step) const;
+  void add_steps_left_by_su(std::vector<ProcessFacts>& job) const;
 
   const ProcessHandle& shell_;
   const std::string hold_id_;

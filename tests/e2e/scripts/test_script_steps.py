@@ -184,6 +184,27 @@ def test_the_step_that_su_leaves_behind_after_a_signal_is_stopped(on_local, numb
     assert (waiter.wait(), waiter.out) == (0, "")
 
 
+@pytest.mark.parametrize("trap", ["trap 'klock release n' EXIT", "trap 'klock release n; exit 1' INT"])
+def test_a_release_after_ctrl_c_stops_the_step_that_su_leaves_behind(store, trap):
+    if os.geteuid() != 0:
+        pytest.skip("needs root")
+    script = start(store, rf"""{trap}; su nobody -s /bin/sh -c 'env -i sh -c "echo \$\$; exec sleep 1000"; echo next'""",
+                   start_new_session=True, preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL))
+    waiter = store.next_holder_sees(int(wait_until(lambda: script.out, 10, "the step runs")))
+    assert holds_for(lambda: waiter.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
+    os.killpg(script.pid, signal.SIGINT)
+    assert (waiter.wait(), waiter.out) == (0, "")
+
+
+def test_a_release_spares_the_service_that_su_has_started(store):
+    if os.geteuid() != 0:
+        pytest.skip("needs root")
+    script = start(store, "su nobody -s /bin/sh -c 'sleep 1000 >/dev/null 2>&1 & echo $!; sleep 1.2'; klock release n")
+    service = int(wait_until(lambda: script.out, 10, "the service runs").split()[0])
+    assert (script.wait(), script.err) == (0, "") and store.is_free("n") and alive(service)
+    os.kill(service, signal.SIGKILL)
+
+
 @pytest.mark.parametrize("end", ["klock release n", "true"])
 def test_a_service_that_a_step_has_started_goes_on(on_local, end):
     script = start(on_local, f"bash -c '({write_step(on_local, 'service')}) & sleep 1.2'; {end}")

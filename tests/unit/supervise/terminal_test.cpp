@@ -206,14 +206,20 @@ bool runs(const TerminalSession& session, const std::string& program, const std:
   });
 }
 
+// The shell has begun to report `$D -- cat` as stopped. Its prompt may come before or after the echo of "fg".
+void resume_cat(TerminalSession& session) {
+  EXPECT_SHOWS(session, "$D -- cat\r\n");  // the end of that report
+  session.type("fg\n");
+  EXPECT_SHOWS(session, "$D -- cat\r\n");
+}
+
 // `$D -- cat` is in the foreground.
 void expect_suspended_and_resumed(TerminalSession& session) {
   session.type("\x1a");
   EXPECT_SHOWS(session, "Stopped");
   // The shell waits for klock alone. A cat that has not stopped yet would read what is typed next.
   EXPECT_TRUE(eventually([&] { return runs(session, "cat", "T"); }));
-  session.type("fg\n");
-  EXPECT_SHOWS(session, "fg\r\n$D -- cat");
+  resume_cat(session);
   session.type("two\n");
   EXPECT_SHOWS(session, "two\r\ntwo");
   session.type("\x04");
@@ -242,8 +248,7 @@ TEST(Terminal, StartedInTheBackgroundAndBroughtToTheFront) {
     session.type("\n");
     return session.shows("Stopped", 100);
   }));
-  session.type("fg\n");
-  EXPECT_SHOWS(session, "fg\r\n$D -- cat");
+  resume_cat(session);
   session.type("one\n");
   EXPECT_SHOWS(session, "one\r\none");
   // The terminal is the command's group's now; Ctrl-Z must suspend the whole job again, and fg resume it.

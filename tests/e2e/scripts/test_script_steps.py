@@ -172,28 +172,26 @@ def test_a_release_finds_the_step_that_the_init_of_an_entered_container_has_adop
     container.send(signal.SIGKILL)
 
 
-@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
-def test_the_step_that_su_leaves_behind_after_a_signal_is_stopped(on_local, number):
+def assert_no_overlap_after_su(klock, text, number):
+    """`text` runs a step below su that prints its pid. The script's process group then gets the signal `number`."""
     if os.geteuid() != 0:
         pytest.skip("needs root")
-    script = start(on_local, r"""su nobody -s /bin/sh -c 'sh -c "echo \$\$; exec sleep 1000"; echo next'""",
-                   start_new_session=True, preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL))
-    waiter = on_local.next_holder_sees(int(wait_until(lambda: script.out, 10, "the step runs")))
+    script = start(klock, text, start_new_session=True, preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL))
+    waiter = klock.next_holder_sees(int(wait_until(lambda: script.out, 10, "the step runs")))
     assert holds_for(lambda: waiter.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
     os.killpg(script.pid, number)
     assert (waiter.wait(), waiter.out) == (0, "")
 
 
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+def test_the_step_that_su_leaves_behind_after_a_signal_is_stopped(on_local, number):
+    assert_no_overlap_after_su(on_local, r"""su nobody -s /bin/sh -c 'sh -c "echo \$\$; exec sleep 1000"; echo next'""", number)
+
+
 @pytest.mark.parametrize("trap", ["trap 'klock release n' EXIT", "trap 'klock release n; exit 1' INT"])
 def test_a_release_after_ctrl_c_stops_the_step_that_su_leaves_behind(store, trap):
-    if os.geteuid() != 0:
-        pytest.skip("needs root")
-    script = start(store, rf"""{trap}; su nobody -s /bin/sh -c 'env -i sh -c "echo \$\$; exec sleep 1000"; echo next'""",
-                   start_new_session=True, preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL))
-    waiter = store.next_holder_sees(int(wait_until(lambda: script.out, 10, "the step runs")))
-    assert holds_for(lambda: waiter.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
-    os.killpg(script.pid, signal.SIGINT)
-    assert (waiter.wait(), waiter.out) == (0, "")
+    text = rf"""{trap}; su nobody -s /bin/sh -c 'env -i sh -c "echo \$\$; exec sleep 1000"; echo next'"""
+    assert_no_overlap_after_su(store, text, signal.SIGINT)
 
 
 def test_a_release_spares_the_service_that_su_has_started(store):

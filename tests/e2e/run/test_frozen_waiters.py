@@ -121,3 +121,14 @@ def test_another_program_releases(on_redis, client):
     client.delete("klock:n")
     assert row.await_running(1) == row.running
     row.thaw()
+
+
+def test_a_local_waiter_is_listed_while_it_checks_a_reservation(on_local):
+    assert on_local.run("acquire", "--for", "2h", "n").status == 0
+    waiter = on_local.start_program("strace", "-e", "fcntl,inotify_init1", "-e", "inject=fcntl:delay_exit=30ms",
+                                    on_local.path, "run", "n", "true")
+    wait_until(lambda: on_local.waiters("n"), what="it has a ticket")
+    counts = set()
+    wait_until(lambda: counts.add(on_local.waiters("n")) or "inotify_init1" in waiter.err, what="it has seen the reservation")
+    assert counts == {1}
+    assert on_local.run("force-release", "--yes", "n").status == 0 and waiter.wait() == 0

@@ -30,7 +30,6 @@ Result<Step> Admission::admit(LockFile& file, std::optional<Ticket> ticket, bool
 }
 
 Result<Step> Admission::try_admit(LockFile& file, std::optional<Ticket> ticket, bool skips_queue) {
-  if (ticket && local_->is_exclusive()) KLOCK_CHECK(file.try_flag_ticket(*ticket));
   KLOCK_TRY(condition, file.condition());
   if (!condition.linked) return Step::again;
   const auto last = condition.size > 0 ? read_hold(file) : std::nullopt;
@@ -41,6 +40,8 @@ Result<Step> Admission::try_admit(LockFile& file, std::optional<Ticket> ticket, 
   if (ticket && !local_->others_leave_room(*state_.cross_user, local_->claim.mode)) return Step::no_room;
   KLOCK_TRY(chosen, choose_index(file));
   if (chosen != Step::held) return chosen;
+  // With its flag a ticket no longer counts as a waiter, so the flag must follow the checks above.
+  if (ticket && local_->is_exclusive()) KLOCK_CHECK(file.try_flag_ticket(*ticket));
   const auto before = local_->is_exclusive() ? last : read_hold(file, state_.index);
   KLOCK_CHECK(write_record(file, last));
   auto step = recheck(file, ticket || skips_queue);

@@ -21,12 +21,6 @@ std::string how_to_reach() {
                         : "start klock as that user: sudo klock run ...";
 }
 
-std::string name_process(pid_t pid) {
-  std::string name = read_small_file("/proc/" + std::to_string(pid) + "/comm", 64);
-  if (name.ends_with('\n')) name.pop_back();
-  return "process " + std::to_string(pid) + (name.empty() ? "" : " (" + name + ")");
-}
-
 // Returns the path of the program that the shell command `text` begins with, or "" if its first word is no
 // program.
 std::string first_program_of(const std::string& text) {
@@ -36,6 +30,12 @@ std::string first_program_of(const std::string& text) {
 }
 
 }  // namespace
+
+std::string name_process(pid_t pid) {
+  std::string name = read_small_file("/proc/" + std::to_string(pid) + "/comm", 64);
+  if (name.ends_with('\n')) name.pop_back();
+  return "process " + std::to_string(pid) + (name.empty() ? "" : " (" + name + ")");
+}
 
 std::optional<Warning> warn_of_program(const std::string& program,
                                        const std::optional<std::string>& shell_command) {

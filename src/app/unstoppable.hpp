@@ -17,6 +17,9 @@ struct Warning {
   std::string hint;
 };
 
+// Returns "process PID (NAME)", or only the pid if /proc hides the name.
+std::string name_process(pid_t pid);
+
 // For use before the start. Returns a warning if `program` is set-user-ID to a user whom klock may not
 // signal. With a `shell_command`, its first word is checked instead.
 std::optional<Warning> warn_of_program(const std::string& program,

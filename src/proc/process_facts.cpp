@@ -2,6 +2,7 @@
 #include "proc/process_facts.hpp"
 
 #include "proc/procfs.hpp"
+#include "util/interrupt.hpp"
 #include "util/small_file.hpp"
 #include "util/text/number.hpp"
 #include "util/text/split.hpp"
@@ -94,6 +95,15 @@ bool has_ended(const ProcessFacts& process) {
   if (!now) return kill(process.pid, 0) != 0 && errno == ESRCH;
   // A process whose main thread has ended looks like a zombie, but is alive while its other threads run.
   return !is_same_process(process, *now) || ((now->state == 'Z' || now->state == 'X') && now->threads <= 1);
+}
+
+pid_t first_to_live_on(std::vector<ProcessFacts> processes) {
+  const Instant limit = BootClock::now() + std::chrono::milliseconds(200);
+  for (;; sleep_until(BootClock::now() + std::chrono::milliseconds(2), {})) {
+    std::erase_if(processes, has_ended);
+    if (processes.empty()) return 0;
+    if (BootClock::now() >= limit) return processes.front().pid;
+  }
 }
 
 }  // namespace klock

@@ -12,6 +12,7 @@
 #include <array>
 #include <csignal>
 #include <initializer_list>
+#include <set>
 
 namespace klock {
 namespace {
@@ -89,9 +90,28 @@ bool is_background_job(const ProcessFacts& child, const ProcessFacts& shell) {
   return looks_like_background(child) && !looks_like_background(shell);
 }
 
+bool is_under_nohup(const ProcessFacts& child, const ProcessFacts& ancestor) {
+  return child.ignores(SIGHUP) && !ancestor.ignores(SIGHUP);
+}
+
 bool is_klock(const ProcessFacts& process) {
   const auto self = facts_of(getpid());
   return is_any_of(process.name, {"klock", "flock"}) || (self && self->name == process.name);
+}
+
+std::vector<ProcessFacts> outside_inner_runs(std::vector<ProcessFacts> processes) {
+  std::set<pid_t> inner;
+  for (const ProcessFacts& one : processes) {
+    if (!is_klock(one) && one.name != k_guard_name && one.name != k_keeper_name) continue;
+    inner.insert(one.pid);
+    for (const ProcessFacts& descendant : all_descendants(one.pid)) inner.insert(descendant.pid);
+  }
+  std::erase_if(processes, [&](const ProcessFacts& one) { return inner.contains(one.pid); });
+  return processes;
+}
+
+bool may_have_trapped(const ProcessFacts& process, int wait_status) {
+  return wait_status != 0 && process.catches(SIGTERM);
 }
 
 bool waits_for_a_child(const ProcessFacts& process) {

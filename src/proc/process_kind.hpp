@@ -21,10 +21,20 @@ bool looks_like_background(const ProcessFacts& process);
 // Whether `shell` is known to have started `child` with `&`. If the shell itself was started that way, all
 // its children ignore those signals, and the result is false.
 bool is_background_job(const ProcessFacts& child, const ProcessFacts& shell);
+// Whether `child` ignores SIGHUP, as under nohup(1), and so is meant to outlive `ancestor`. If the ancestor
+// ignores SIGHUP too, that tells nothing, and the result is false.
+bool is_under_nohup(const ProcessFacts& child, const ProcessFacts& ancestor);
 
 // Whether the process is named "klock" or "flock", or has the same name as our own process. A "flock" may be
 // a link to klock, or the real flock(1).
 bool is_klock(const ProcessFacts& process);
+
+// Leaves out each klock, guard and keeper, and their descendants, as those have a hold of their own.
+std::vector<ProcessFacts> outside_inner_runs(std::vector<ProcessFacts> processes);
+
+// Whether a process that has ended with `wait_status` may have been interrupted, although that status names
+// no signal: it has failed, and had a handler for TERM, as after `trap 'exit 1' TERM`.
+bool may_have_trapped(const ProcessFacts& process, int wait_status);
 
 // Whether the process has only one thread, and that thread sleeps in wait(2) or the like. For a shell,
 // sigsuspend(2) counts too, as some shells wait for their children with it. False if /proc does not tell.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "supervise/guard.hpp"
 
-#include "proc/process_facts.hpp"
+#include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
 #include "supervise/process_group.hpp"
 #include "supervise/signals.hpp"
@@ -32,9 +32,12 @@
 namespace klock {
 namespace {
 
-bool is_setsid(pid_t pid) {
-  const auto process = is_our_proc() ? facts_of(pid) : std::nullopt;
-  return process && process->name == "setsid";
+// Tells from the zombie of the command whether the processes that it has left may be unfinished work.
+Leftover leftover_of(pid_t zombie, int status, bool leads_group) {
+  const auto command = is_our_proc() ? facts_of(zombie) : std::nullopt;
+  if (!command) return Leftover::none;
+  if (leads_group && command->name == "setsid") return Leftover::forked_by_setsid;
+  return may_have_trapped(*command, status) ? Leftover::after_trap : Leftover::none;
 }
 
 using std::chrono::milliseconds;
@@ -259,7 +262,7 @@ void Guard::start(const GuardMessage& message) {
   if (options_.report_start) report(ReportKind::started, command_);
   if (at_check_) return close_klock_descriptors();
   // Descriptor 2 is the caller's stderr only if it is not close-on-exec.
-  if (options_.on_outlived && (!may_signal_all() || !is_our_proc()) && fcntl(STDERR_FILENO, F_GETFD) == 0)
+  if (options_.on_outlived && fcntl(STDERR_FILENO, F_GETFD) == 0)
     stderr_.reset(fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1));
   detach_stdio(signals_.get());
   close_all_but(own_descriptors());
@@ -382,8 +385,7 @@ void Guard::on_child(const siginfo_t& info) {
   status_ = wait_status(info);
   command_dead_ = true;
   end_interrupted_steps();
-  if (own_group_ && !options_.tree && has_living_child() && is_setsid(command_))
-    leftover_ = Leftover::forked_by_setsid;
+  if (!options_.tree && has_living_child()) leftover_ = leftover_of(command_, status_, own_group_);
   if (keep_leader_) return;
   reap(command_);
   group_.forget_command();
@@ -460,18 +462,19 @@ void Guard::finish_when_all_dead(Instant now) {
 }
 
 bool Guard::has_missed_a_process() const {
-  return (cause_ != StopCause::none || asked_to_end_) && has_living_child() && !is_our_proc();
+  return (cause_ != StopCause::none || asked_to_end_) && has_living_child();
 }
 
 void Guard::finish() {
   if (keep_leader_) reap(command_);
   if (!socket_) {
+    holds_.clear();  // a write to stderr may block
     if (has_missed_a_process() && options_.on_missed && borrow_stderr()) options_.on_missed();
     leave();
   }
   if (const Instant deadline = shared_.deadline(); cause_ != StopCause::none && options_.on_stopped)
     options_.on_stopped(deadline == k_never ? k_never : deadline - margin());
-  if (has_missed_a_process()) leftover_ = Leftover::unseen;
+  if (has_missed_a_process()) leftover_ = Leftover::missed;
   if (!at_check_) holds_.clear();
   report(ReportKind::ended, status_);
   if (!std::exchange(at_check_, false)) _exit(0);

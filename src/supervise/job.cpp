@@ -374,7 +374,8 @@ JobEvent Job::Impl::take_over(const OnSignalDenied& on_refusal) {
   while (waitpid(-1, nullptr, WNOHANG) > 0) {
   }
   take_terminal_back();
-  return CommandEnded{status.value_or(SIGKILL), StopCause::guard_gone};
+  return CommandEnded{status.value_or(SIGKILL), StopCause::guard_gone,
+                      has_living_child() ? Leftover::missed : Leftover::none};
 }
 
 void Job::Impl::stop_without_guard(ProcessGroup group, const OnSignalDenied& on_refusal) const {

@@ -62,7 +62,7 @@ struct JobOptions {
   // The guard calls this once, before on_klock_gone, if the klock process is gone and the command cannot be
   // stopped. The callback may write to stderr, and start threads.
   std::function<void(const SignalDenied& refusal, Instant deadline)> on_outlived;
-  // Likewise, but in place of a report of Leftover::unseen. It needs on_outlived to be set too.
+  // Likewise, but in place of a report of Leftover::missed. It needs on_outlived to be set too.
   std::function<void()> on_missed;
 };
 
@@ -78,7 +78,8 @@ enum class StopCause : std::uint8_t { none, lost, forced, max_hold, deadline, kl
 enum class Leftover : std::int32_t {
   none,
   forked_by_setsid,  // the command became setsid(1), which forks in the leader of a group
-  unseen             // a stop without /proc has missed them, as they are not in the command's process group
+  after_trap,        // the command has failed, perhaps in its handler for a signal that klock has not seen
+  missed             // a stop or an ending signal has not reached them; they may be daemons
 };
 
 struct CommandStarted {

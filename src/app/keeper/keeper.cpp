@@ -269,6 +269,10 @@ class Keeper {
       options_.hold.release_as_lost("the lease ended by itself before the release");
     else
       release(why, limit);
+    if (const pid_t survivor = options_.lease.joined ? 0 : work_.survivor(stop_.has_value()); survivor != 0)
+      tell("the script's " + name_process(survivor) + " goes on without the lock",
+           "end it, unless it is a service; with klock run --tree, the lock lasts until all processes have "
+           "ended");
     work_.close();
     _exit(0);
   }

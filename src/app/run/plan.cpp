@@ -101,14 +101,16 @@ std::optional<Plan::Missing> find(const std::vector<std::string>& argv, std::str
 }
 
 // If the command is `setsid PROGRAM`, turns on --tree, which alone reaches a job in another session, and
-// gives setsid the option -w unless setsid is a symbolic link. Without a terminal the command leads a process
+// gives setsid the option -w unless it is busybox's. Without a terminal the command leads a process
 // group, so without -w setsid(1) would fork and return at once, and the job would run without the lock.
 void wait_for_setsid(JobOptions& job) {
-  if (base_name(job.program) != "setsid" || job.argv.size() < 2 || job.argv[1].starts_with('-')) return;
+  const std::size_t at = base_name(job.program) == "busybox" ? 1 : 0;
+  if (job.argv.size() < at + 2 || base_name(job.argv[at]) != "setsid" || job.argv[at + 1].starts_with('-'))
+    return;
   job.tree = true;
   struct stat info {};
   // A link is probably busybox, whose setsid has no -w.
-  if (lstat(job.program.c_str(), &info) == 0 && S_ISREG(info.st_mode))
+  if (at == 0 && lstat(job.program.c_str(), &info) == 0 && S_ISREG(info.st_mode))
     job.argv.insert(job.argv.begin() + 1, "-w");
 }
 

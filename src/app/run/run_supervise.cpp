@@ -65,15 +65,16 @@ Result<JobOutcome> run_command(Run& run, bool can_lose_lock) {
     static_cast<void>(run.locks->set_command_started(false));
     run.fallback.log_failure(describe_end(end));
   }
-  if (!run.plan.children_keep_lock) run.warn(leftover_warning(end.leftover, run.plan.job.argv));
+  const Instant began = run.locks->first().lease.acquired_at;
   const int signal = fatal_signal(end.wait_status.value_or(0));
   if ((signal == SIGINT || signal == SIGQUIT) && !run.plan.job.spare_survivors) {
     // Nobody renews the lease meanwhile.
     const Instant now = BootClock::now();
     const Duration time =
         std::min(run.context().settings.kill_after.value, (run.locks->deadline() - now) / 2);
-    run.warn(await_survivors(signal, run.locks->first().lease.acquired_at, now + time));
+    if (run.warn(await_survivors(signal, began, now + time))) return end;
   }
+  if (!run.plan.children_keep_lock) run.warn(leftover_warning(end.leftover, run.plan.job.argv, began));
   return end;
 }
 

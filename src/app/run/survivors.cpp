@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "app/run/survivors.hpp"
 
-#include "proc/process_facts.hpp"
+#include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
 #include "util/interrupt.hpp"
 
@@ -31,10 +31,30 @@ std::vector<ProcessFacts> survivors_since(Instant since) {
   std::vector<ProcessFacts> found = all_descendants(getpid());
   for (ProcessFacts& again : all_descendants(getpid())) found.push_back(std::move(again));
   std::erase_if(found, [&](const ProcessFacts& one) {
-    return one.started + k_start_rounding < since || one.name == k_guard_name || is_daemon(one) ||
-           has_ended(one);
+    const bool is_older = one.state != 0 && one.started + k_start_rounding < since;
+    return is_older || one.name == k_guard_name || one.name == k_keeper_name || has_ended(one);
   });
   return found;
+}
+
+Warning warn_of_survivor(pid_t pid) {
+  return {"the command's " + name_process(pid) + " goes on without the lock",
+          "end it; with --tree, the lock lasts until all processes have ended"};
+}
+
+// A step that has left the session looks like a daemon, so after a stop the user has to judge. A mere failure
+// is too common for that: then only those processes count that are not meant to outlive the command.
+std::optional<Warning> warn_of_unfinished(Leftover leftover, Instant since) {
+  if (!is_our_proc())
+    return Warning{"the stop has missed a process of the command, which goes on without the lock",
+                   "mount /proc, so that klock can find such processes"};
+  std::vector<ProcessFacts> left = outside_inner_runs(survivors_since(since));
+  const ProcessFacts self = facts_of(getpid()).value_or(ProcessFacts{});
+  if (leftover == Leftover::after_trap)
+    std::erase_if(left, [&](const ProcessFacts& one) { return is_daemon(one) || is_under_nohup(one, self); });
+  const pid_t survivor = first_to_live_on(std::move(left));
+  if (survivor == 0) return std::nullopt;
+  return warn_of_survivor(survivor);
 }
 
 }  // namespace
@@ -44,20 +64,18 @@ std::optional<Warning> await_survivors(int signal, Instant since, Instant limit)
     return !one.ignores(signal) && getpgid(one.pid) == getpgrp();
   };
   for (;; sleep_until(BootClock::now() + k_survivor_poll, {})) {
-    const std::vector<ProcessFacts> left = survivors_since(since);
+    std::vector<ProcessFacts> left = survivors_since(since);
+    std::erase_if(left, is_daemon);
     if (left.empty()) return std::nullopt;
     if (BootClock::now() < limit && std::ranges::any_of(left, was_reached)) continue;
-    return Warning{"the command's process " + std::to_string(left[0].pid) + " (" + left[0].name +
-                       ") goes on without the lock",
-                   "end it; with --tree, the lock lasts until all processes have ended"};
+    return warn_of_survivor(left.front().pid);
   }
 }
 
-std::optional<Warning> leftover_warning(Leftover leftover, const std::vector<std::string>& argv) {
+std::optional<Warning> leftover_warning(Leftover leftover, const std::vector<std::string>& argv,
+                                        Instant since) {
   if (leftover == Leftover::none) return std::nullopt;
-  if (leftover == Leftover::unseen)
-    return Warning{"the stop has missed a process of the command, which goes on without the lock",
-                   "mount /proc, so that klock can find such processes"};
+  if (leftover != Leftover::forked_by_setsid) return warn_of_unfinished(leftover, since);
   const auto asks_for_fork = [](const std::string& word) {
     return word == "-f" || word == "--fork" || word.find("setsid -f") != word.npos ||
            word.find("setsid --fork") != word.npos;

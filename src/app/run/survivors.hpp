@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
-// Warnings about processes that go on after the command, although the user hardly wants that. Neither a key
-// of the terminal nor a normal end is a stop, so these processes get no signal from klock.
+// Warnings about processes that go on after the command, although the user hardly wants that. Nothing here
+// sends a signal.
 #pragma once
 
 #include "app/unstoppable.hpp"
@@ -13,7 +13,9 @@ namespace klock {
 // began.
 std::optional<Warning> await_survivors(int signal, Instant since, Instant limit);
 
-// Returns no warning for Leftover::none, or if the command `argv` has asked setsid to fork.
-std::optional<Warning> leftover_warning(Leftover leftover, const std::vector<std::string>& argv);
+// Returns no warning for Leftover::none, or if the command `argv` has asked setsid to fork. Only
+// descendants that have begun at `since` or later count. May wait 200 ms for them to end.
+std::optional<Warning> leftover_warning(Leftover leftover, const std::vector<std::string>& argv,
+                                        Instant since);
 
 }  // namespace klock

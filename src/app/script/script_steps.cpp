@@ -97,11 +97,9 @@ bool ScriptSteps::is_earlier(const ProcessFacts& child) const {
   return is_one_of(earlier_, child);
 }
 
-// Whether `child` is spared when the shell ends or releases: it is older than the hold, or it ignores SIGHUP,
-// as under nohup(1), and so is meant to outlive the shell. If the whole script runs under nohup, that tells
-// nothing.
+// Whether `child` is spared when the shell ends or releases.
 bool ScriptSteps::may_outlive_hold(const ProcessFacts& child) const {
-  return is_earlier(child) || (child.ignores(SIGHUP) && !last_shell_.ignores(SIGHUP));
+  return is_earlier(child) || is_under_nohup(child, last_shell_);
 }
 
 // Whether the shell may have stopped waiting because a job has ended. A signal to the script's process group
@@ -228,6 +226,29 @@ std::vector<ProcessFacts> ScriptSteps::to_stop() const {
   found.insert(found.end(), immune_.begin(), immune_.end());
   if (is_shell_gone_ && !is_releasing_) std::ranges::move(orphaned_steps(), std::back_inserter(found));
   std::erase_if(found, [this](const ProcessFacts& child) { return is_earlier(child) || has_ended(child); });
+  return found;
+}
+
+// This search makes no guess at what a step is, so it also finds the steps that to_stop() has taken for
+// daemons.
+std::vector<ProcessFacts> ScriptSteps::survivors(bool was_stopped) const {
+  if (!shell_.has_ended() || !is_our_proc()) return {};
+  // A person who closes a terminal interrupts no work.
+  const int status = is_interactive_ ? 0 : shell_.wait_status();
+  const bool was_interrupted = was_stopped || fatal_signal(status) != 0;
+  if (!was_interrupted && !may_have_trapped(facts_of(shell_.pid()).value_or(last_shell_), status)) return {};
+  std::vector<ProcessFacts> found = all_at_last_check_;
+  found.insert(found.end(), below_at_last_check_.begin(), below_at_last_check_.end());
+  for (const pid_t pid : all_processes()) {
+    const auto one = was_interrupted || getsid(pid) == session_ ? facts_of(pid) : std::nullopt;
+    if (one && one->started >= last_shell_.started && runs_under_hold(pid, hold_id_)) found.push_back(*one);
+  }
+  found = outside_inner_runs(std::move(found));
+  std::erase_if(found, [&](const ProcessFacts& one) {
+    // The process may have executed nohup(1) or setsid(1) since the last check.
+    return may_outlive_hold(facts_of(one.pid).value_or(one)) ||
+           (!was_interrupted && getsid(one.pid) != session_);
+  });
   return found;
 }
 

@@ -41,6 +41,9 @@ class ScriptSteps {
 
   // The living processes with which a stop begins.
   std::vector<ProcessFacts> to_stop() const;
+  // The processes of the hold that may be unfinished work, because the shell has not ended normally. Some of
+  // them may have ended. Reads all of /proc, unless the shell lives or has ended normally.
+  std::vector<ProcessFacts> survivors(bool was_stopped) const;
   // Recognises a young orphan as a step. The result refers to this object.
   OrphanSearch::Test owns_orphan() const;
 

@@ -1,0 +1,88 @@
+# SPDX-License-Identifier: MIT
+"""klock names a process that outlives the lock of an interrupted job, whatever has kept the stop from reaching it."""
+import os
+import signal
+
+import pytest
+from support import shells
+from support.proc import alive, guard_of, wait_until
+
+ACQUIRE = 'lock=$(klock acquire n) && eval "$lock" || exit; '
+STEP = "sh -c 'echo $$ >&3; exec sleep 1000'"
+POLLED = f"{STEP} & while kill -0 $!; do sleep 0.05; done"
+DETACHED = f"setsid -f {STEP} >/dev/null 2>&1; sleep 1000"
+
+
+def start(klock, subcommand, text, shell="bash"):
+    """Returns the job, and the pid of its STEP once that has become sleep."""
+    text = f"exec 3>&1; {text}; :"
+    job = klock.start("run", "n", shell, "-c", text) if subcommand == "run" else shells.start(klock, ACQUIRE + text, shell)
+    step = int(wait_until(lambda: job.out, 10, "the step runs"))
+    wait_until(lambda: any(p.pid == step and p.comm == "sleep" for p in klock.leftovers()), what="the step sleeps")
+    job.await_rest()
+    return job, step
+
+
+def assert_named(klock, job, step):
+    # The job is not reaped yet, as before Linux 6.15 only a zombie tells its status to the keeper.
+    wait_until(lambda: f"process {step} (sleep) goes on without the lock" in job.err, 10, "the step is named")
+    wait_until(lambda: klock.is_free("n"), what="released")
+    assert alive(step) and job.err.count("goes on") == 1
+    os.kill(step, signal.SIGKILL)
+
+
+@pytest.mark.parametrize("subcommand", ["run", "acquire"])
+@pytest.mark.parametrize("end", ["forced", "TERM", "KILL"])
+def test_a_process_in_another_session_is_named_after_a_stop(store, subcommand, end):
+    job, step = start(store, subcommand, DETACHED)
+    if end == "forced":
+        assert store.run("force-release", "--yes", "n").status == 0
+    else:
+        job.send(getattr(signal, f"SIG{end}"))
+    assert_named(store, job, step)
+
+
+def test_it_is_named_after_the_death_of_the_guard(on_local):
+    job, step = start(on_local, "run", DETACHED)
+    os.kill(guard_of(job.pid), signal.SIGKILL)
+    assert_named(on_local, job, step)
+
+
+@pytest.mark.parametrize("shell", ["bash", "dash"])
+def test_the_step_of_a_command_whose_trap_hides_the_signal_is_named(on_local, shell):
+    job, step = start(on_local, "run", f"trap 'exit 1' TERM; {STEP} & wait", shell)
+    os.kill(job.command, signal.SIGTERM)
+    assert_named(on_local, job, step)
+    assert job.wait() == 1
+
+
+@pytest.mark.parametrize("shell, text", [("dash", POLLED), ("bash", f"while read x; do :; done < <(exec {STEP})")])
+def test_the_step_of_a_script_whose_trap_hides_the_signal_is_named(on_local, shell, text):
+    job, step = start(on_local, "acquire", f"trap 'exit 1' TERM; {text}", shell)
+    job.send(signal.SIGTERM)
+    assert_named(on_local, job, step)
+
+
+@pytest.mark.parametrize("subcommand", ["run", "acquire"])
+@pytest.mark.parametrize("trap, through, status", [("-", "", 1), (":", "", 0), (":", "nohup", 1), (":", "setsid", 1)])
+def test_a_service_is_left_in_silence(on_local, subcommand, trap, through, status):
+    text = f"trap {trap} TERM; {through} {STEP} & until [ -e go ]; do sleep 0.02; done; exit {status}"
+    job, service = start(on_local, subcommand, text)
+    on_local.let("go")
+    wait_until(lambda: not shells.keepers(on_local), what="no keeper is left")
+    assert (job.wait(), job.err) == (status, "") and alive(service)
+    os.kill(service, signal.SIGKILL)
+
+
+def test_a_run_that_has_joined_the_hold_is_not_named(on_local):
+    job, step = start(on_local, "run", f"setsid -f {on_local.path} run n {STEP}; sleep 1000")
+    job.send(signal.SIGTERM)
+    assert (job.wait(), job.err) == (143, "") and not on_local.is_free("n")
+    os.kill(step, signal.SIGKILL)
+
+
+def test_the_setsid_of_busybox_keeps_the_lock(on_local):
+    job = on_local.start("run", "n", "busybox", "setsid", "sh", "-c", "echo $$; exec sleep 1000", start_new_session=True)
+    step = int(wait_until(lambda: job.out, what="the job runs"))
+    assert on_local.run("force-release", "--yes", "n").status == 0
+    assert job.wait() == 79 and not alive(step)

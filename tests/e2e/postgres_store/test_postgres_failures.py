@@ -137,6 +137,22 @@ def test_a_job_goes_on_after_the_promotion_of_a_synchronous_standby(make_postgre
     assert holder.wait() == 143 and klock.is_free("n")
 
 
+@pytest.mark.parametrize("former", ["down", "read-only"])
+def test_the_new_primary_is_found_behind_poolers_that_remember_the_old_roles(postgres, make_standby, make_pgbouncer, make_klock,
+                                                                             former):
+    standby = make_standby(postgres)
+    poolers = [make_pgbouncer(server) for server in (postgres, standby)]
+    klock = make_klock(f"postgres://app@127.0.0.1:{poolers[0].port},127.0.0.1:{poolers[1].port}/app")
+    assert klock.run("acquire", "--for", "1h", "n").status == 0
+    assert "standby" in klock.run("status", "--url", poolers[1].url, "n").err
+    if former == "down":
+        postgres.crash()
+    else:
+        postgres.set("default_transaction_read_only", "on")
+    standby.promote()
+    assert klock.run("run", "-n", "n", "true").status == 75
+
+
 def test_a_commit_that_the_standby_lacks_starts_no_job(postgres, make_standby, on_postgres):
     assert on_postgres.run("run", "n", "true").status == 0
     postgres.psql("ALTER ROLE app SET client_min_messages = error")

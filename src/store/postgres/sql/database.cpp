@@ -51,10 +51,8 @@ enum Fact : std::size_t {
 };
 
 std::string facts_with(std::string_view version) {
-  return std::string("SELECT ") + k_now_us +
-         ", pg_is_in_recovery() OR current_setting('transaction_read_only') = 'on', pg_backend_pid(), "
-         "current_setting('server_version_num'), " +
-         std::string(version);
+  return std::string("SELECT ") + k_now_us + ", " + k_is_read_only +
+         ", pg_backend_pid(), current_setting('server_version_num'), " + std::string(version);
 }
 
 constexpr std::string_view k_stored_version = "(SELECT max(version) FROM klock.version)";

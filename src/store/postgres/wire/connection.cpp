@@ -72,6 +72,12 @@ void note_unreplicated(void* is_unreplicated, const PGresult* notice) {
     *static_cast<bool*>(is_unreplicated) = true;
 }
 
+// A full pool or a locked table delays the answer. Other hosts may well get their locks meanwhile.
+Error silence_after_login() {
+  return {ErrorKind::not_ready, "the server has accepted the login, but has not answered in time",
+          "is its pool full, or are klock's tables locked?"};
+}
+
 }  // namespace
 
 Result<std::optional<std::vector<Rows>>> Connection::run(std::span<const Statement> statements,
@@ -97,10 +103,7 @@ Result<std::optional<std::vector<Rows>>> Connection::run(std::span<const Stateme
   if (results) return *std::move(results);
   Fault& why = results.error();
   if (why.cause == Cause::interrupted) return std::nullopt;
-  // A full pool or a locked table delays the answer. Other hosts may well get their locks meanwhile.
-  if (why.cause == Cause::timeout && !was_open)
-    return failure(ErrorKind::not_ready, "the server has accepted the login, but has not answered in time",
-                   "is its pool full, or are klock's tables locked?");
+  if (why.cause == Cause::timeout && !was_open) return Unexpected(silence_after_login());
   // A pooler without a server accepts each login, and then hangs up with 08P01.
   was_lost_ =
       why.cause == Cause::closed && is_transient(why.error.kind) && (was_open || sqlstate_ != "08P01");
@@ -115,9 +118,27 @@ void Connection::drop_owed_answer(Instant deadline, Interrupt interrupt) {
   if (PQtransactionStatus(handle_.get()) != PQTRANS_IDLE) close();
 }
 
+// libpq's target_session_attrs goes by what the login announces, which a pooler may remember from before a
+// failover. A pooler also accepts logins while its server is down.
+Io<Handle> Connection::check_primary(Handle handle, Instant deadline, Interrupt interrupt) {
+  handle_ = std::move(handle);
+  auto answer = exchange(std::string("SELECT ") + k_is_read_only, deadline, interrupt);
+  Handle checked = std::exchange(handle_, nullptr);
+  sqlstate_.clear();
+  if (!answer && answer.error().cause == Cause::timeout) answer.error().error = silence_after_login();
+  KLOCK_TRY(results, std::move(answer));
+  if (results == std::vector<Rows>{Rows{Row{"f"}}}) return checked;
+  Error error = meaning_of({"25006", {}});
+  error.hint = "no host of the URL accepts writes now";
+  return Unexpected(Fault{Cause::final, std::move(error)});
+}
+
 Io<void> Connection::open(Instant deadline, Interrupt interrupt) {
   close();
-  KLOCK_TRY(handle, log_in(*target_, deadline, interrupt));
+  const auto check = [&](Handle handle, Instant until) {
+    return check_primary(std::move(handle), until, interrupt);
+  };
+  KLOCK_TRY(handle, log_in(*target_, check, deadline, interrupt));
   handle_ = std::move(handle);
   PQsetNoticeReceiver(handle_.get(), note_unreplicated, &is_unreplicated_);
   owner_ = getpid();

@@ -29,6 +29,10 @@ struct Statement {
 using Row = std::vector<std::string>;  // NULL is ""
 using Rows = std::vector<Row>;
 
+// An SQL expression that is true on a standby, and in a session that may not write.
+inline constexpr char k_is_read_only[] =
+    "pg_is_in_recovery() OR current_setting('transaction_read_only') = 'on'";
+
 // What the login has shown.
 struct LoginFacts {
   bool stays_on_host = false;  // a Unix socket, or a loopback address
@@ -74,6 +78,7 @@ class Connection {
   LoginFacts login_facts() const;  // precondition: is_open()
 
  private:
+  Io<Handle> check_primary(Handle handle, Instant deadline, Interrupt interrupt);
   Io<void> open(Instant deadline, Interrupt interrupt);
   Io<std::vector<Rows>> exchange(const std::string& query, Instant deadline, Interrupt interrupt);
   Io<std::vector<Rows>> read_answer(Instant deadline, Interrupt interrupt);

@@ -102,7 +102,6 @@ constexpr Meaning k_libpq_errors[] = {
     {"", "GSSAPI", ErrorKind::refused, k_no_kerberos, k_use_scram},
     {"", "authentication method", ErrorKind::refused, k_no_kerberos, k_use_scram},
     {"", "SASL authentication mechanisms", ErrorKind::refused, k_no_kerberos, k_use_scram},
-    {"", "session is read-only", ErrorKind::not_ready, k_read_only, "no host of the URL accepts writes now"},
     {"", "could not fork", ErrorKind::not_ready, "the server cannot start another process", k_see_log},
     {"", "error response during SSL exchange", ErrorKind::not_ready, "the server turned the connection down",
      k_see_log},

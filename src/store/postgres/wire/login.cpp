@@ -128,7 +128,7 @@ class LoginAttempt {
                 {"options", ""},
                 {"application_name", "klock"},
                 {"client_encoding", "SQL_ASCII"},  // the server converts nothing
-                {"target_session_attrs", url_.hosts.size() > 1 ? "read-write" : "any"},
+                {"target_session_attrs", "any"},
                 {"gssencmode", "disable"},
                 {"sslmode", k_modes.at(static_cast<std::size_t>(mode))},
                 {"sslrootcert", k_no_file},  // see tls_peer.hpp
@@ -215,12 +215,13 @@ void keep_telling(std::optional<Fault>& kept, Fault fault) {
 }
 
 Io<Handle> log_in_at(const Target& target, const TlsContext& context, const PostgresHost& host,
-                     Instant deadline, Interrupt interrupt) {
+                     const PrimaryCheck& check, Instant deadline, Interrupt interrupt) {
   KLOCK_TRY(addresses, addresses_of(host, deadline, interrupt));
   std::optional<Fault> kept;
   for (std::size_t i = 0; i < addresses.size(); ++i) {
     Io<Handle> outcome = LoginAttempt(target, context, host, addresses[i])
                              .run(share_of(deadline, addresses.size() - i), deadline, interrupt);
+    if (outcome && target.url.hosts.size() > 1) outcome = check(*std::move(outcome), deadline);
     if (is_conclusive(outcome)) return outcome;
     keep_telling(kept, std::move(outcome).error());
   }
@@ -233,7 +234,7 @@ void FinishConnection::operator()(PGconn* connection) const {
   PQfinish(connection);
 }
 
-Io<Handle> log_in(const Target& target, Instant deadline, Interrupt interrupt) {
+Io<Handle> log_in(const Target& target, const PrimaryCheck& check, Instant deadline, Interrupt interrupt) {
   prepare_libpq();
   const PostgresUrl& url = target.url;
   // This also checks the files before there is any traffic. libpq would ignore a missing certificate, and ask
@@ -248,7 +249,7 @@ Io<Handle> log_in(const Target& target, Instant deadline, Interrupt interrupt) {
   for (std::size_t i = 0; i < count; ++i) {
     const std::size_t index = (first + i) % count;
     Io<Handle> outcome =
-        log_in_at(target, *context, url.hosts[index], share_of(deadline, count - i), interrupt);
+        log_in_at(target, *context, url.hosts[index], check, share_of(deadline, count - i), interrupt);
     if (outcome) {
       target.first_host = index;
       target.has_worked = true;

@@ -7,6 +7,7 @@
 #include "util/clock.hpp"
 #include "util/interrupt.hpp"
 
+#include <functional>
 #include <memory>
 
 struct pg_conn;  // libpq's PGconn
@@ -18,9 +19,12 @@ struct FinishConnection {
 };
 using Handle = std::unique_ptr<pg_conn, FinishConnection>;
 
+// Gets a new connection and a deadline, and returns the connection if its server accepts writes.
+using PrimaryCheck = std::function<Io<Handle>(Handle, Instant)>;
+
 // Returns a non-blocking connection that drops the server's notices. Of several hosts it takes the first that
-// accepts writes; a single host may be a standby. Names are looked up anew. Of the faults' causes only
+// passes `check`; a single host is not checked. Names are looked up anew. Of the faults' causes only
 // Cause::interrupted matters to the caller.
-Io<Handle> log_in(const Target& target, Instant deadline, Interrupt interrupt);
+Io<Handle> log_in(const Target& target, const PrimaryCheck& check, Instant deadline, Interrupt interrupt);
 
 }  // namespace klock::postgres

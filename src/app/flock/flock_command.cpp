@@ -66,6 +66,8 @@ Status flock_steps(Run& run, FlockInvocation& invocation) {
   if (!can_start) return {};
   run.plan.job.kept_fds = {invocation.fd(), invocation.open_probe()};
   run.plan.children_keep_lock = invocation.passes_file();
+  // Unlike `klock run`, flock(1) does not wait for the daemons of `setsid PROGRAM`.
+  run.plan.job.tree = run.settings.tree.value;
   // flock(1) kills nothing. Survivors that have the file keep the lock through a keeper.
   run.plan.job.spare_survivors = !run.plan.job.bound_forwarded;
   run.plan.job.on_stopped = [&](Instant limit) { invocation.stop_left_behind(limit); };

@@ -223,3 +223,9 @@ def test_setsid_as_the_command_keeps_the_lock_and_the_status(store):
     assert not store.is_free("n")
     assert store.run("force-release", "--yes", "n").status == 0
     assert job.wait() == 79 and not alive(pid)
+
+
+def test_flock_does_not_wait_for_the_daemons_of_setsid(store):
+    done = store.run("flock", "-o", "f", "setsid", "sh", "-c", "sleep 1000 & echo $!; exit 3")
+    assert (done.status, done.err) == (3, "") and store.run("flock", "-n", "f", "true").status == 0
+    end([int(done.out)])

@@ -164,9 +164,13 @@ void ScriptSteps::on_shell_end() {
 // SIGHUP is meant to outlive the shell, but it is the work too, and so keeps the lock. A process is not in
 // the foreground if the shell has started another step after it, other than the next one of its pipeline.
 void ScriptSteps::set_immune_steps_apart() {
-  std::erase_if(awaited_, [this](const ProcessFacts& child) {
+  // A shell whose last job is in the background has called `wait`, so its background jobs are its work.
+  const bool has_called_wait = !awaited_jobs_.empty() && !has_a_job_ended() &&
+                               is_background_job(awaited_jobs_.back().front(), last_shell_);
+  std::erase_if(awaited_, [&](const ProcessFacts& child) {
     if (!may_outlive_hold(child)) return false;
-    if (!is_earlier(child) && !is_background_job(child, last_shell_)) immune_.push_back(child);
+    if (!is_earlier(child) && (has_called_wait || !is_background_job(child, last_shell_)))
+      immune_.push_back(child);
     return true;
   });
   std::erase_if(immune_, [this](const ProcessFacts& child) {
@@ -245,9 +249,9 @@ std::vector<ProcessFacts> ScriptSteps::survivors(bool was_stopped) const {
   }
   found = outside_inner_runs(std::move(found));
   std::erase_if(found, [&](const ProcessFacts& one) {
-    // The process may have executed nohup(1) or setsid(1) since the last check.
-    return may_outlive_hold(facts_of(one.pid).value_or(one)) ||
-           (!was_interrupted && getsid(one.pid) != session_);
+    // The process may have executed nohup(1) since the last check.
+    const bool is_service = may_outlive_hold(facts_of(one.pid).value_or(one)) || getsid(one.pid) != session_;
+    return is_earlier(one) || (is_service && !was_interrupted);
   });
   return found;
 }

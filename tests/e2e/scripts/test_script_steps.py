@@ -405,12 +405,26 @@ def test_a_step_under_nohup_keeps_the_lock_beside_other_steps(on_local, form):
     assert (waiter.wait(), waiter.out) == (0, "")
 
 
+@pytest.mark.parametrize("trap", [False, True], ids=["", "trap"])
+def test_steps_under_nohup_keep_the_lock_of_a_script_that_was_killed_in_wait(on_local, trap):
+    script = start(on_local, f"nohup {write_step(on_local, 'first')} & nohup {write_step(on_local)} & wait", trap=trap)
+    steps = [pid_in(on_local, "step.pid"), pid_in(on_local, "first.pid")]
+    waiter = on_local.next_holder_sees(steps[1])
+    assert holds_for(lambda: waiter.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
+    script.send(signal.SIGTERM)
+    for step in steps:
+        assert holds_for(lambda: waiter.status is None, 0.3)
+        os.kill(step, signal.SIGTERM)
+    assert (waiter.wait(), waiter.out) == (0, "")
+
+
 def test_a_service_under_nohup_outlives_a_killed_script_without_the_lock(store):
     script = start(store, f"nohup {write_step(store, 'service')} >/dev/null 2>&1 & {write_step(store)}")
     service, waiter = pid_in(store, "service.pid"), store.next_holder_sees(pid_in(store, "step.pid"))
     assert holds_for(lambda: waiter.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
     script.send(signal.SIGTERM)
     assert (waiter.wait(), waiter.out) == (0, "") and alive(service)
+    wait_until(lambda: f"process {service} (sleep) goes on without the lock" in script.err, what="the service is named")
     os.kill(service, signal.SIGKILL)
 
 

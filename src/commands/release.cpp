@@ -8,6 +8,7 @@
 #include "holder/hold_label.hpp"
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
+#include "util/backoff.hpp"
 #include "util/exit_status.hpp"
 
 #include <poll.h>
@@ -18,12 +19,17 @@
 namespace klock {
 namespace {
 
-// Returns false if the keeper has not ended in the time that it may need to stop a step and to release.
-bool await_keeper(const ProcessHandle& keeper, const Settings& settings) {
+// Returns false if the keeper still has the hold after the time that it may need to stop a step and to
+// release.
+bool await_keeper(const ProcessHandle& keeper, const ScriptHold& held) {
+  const Settings& settings = held.context.settings;
   const Instant limit = store_deadline(settings) + settings.kill_after.value;
-  while (!keeper.has_ended() && BootClock::now() < limit)
-    wait_ready(keeper.fd(), POLLIN, std::min(limit, keeper.look()), {});
-  return keeper.has_ended();
+  for (Backoff pauses(Milliseconds(1), Milliseconds(20));
+       has_hold_label(keeper.pid(), held.token.token.id());) {
+    if (BootClock::now() >= limit) return false;
+    wait_ready(keeper.fd(), POLLIN, BootClock::now() + pauses.next(), {});
+  }
+  return true;
 }
 
 // Whether our parent is a non-interactive shell that may have left a step of the hold `id`: it has another
@@ -48,14 +54,14 @@ bool may_have_step(const std::string& id) {
 // interrupted still runs, during a forced release or after a signal to the shell, and only the keeper knows
 // that step. We suspect such a step if a forced release is under way, or if may_have_step(). Returns
 // false if we suspect no step, or find no keeper on this host. Otherwise asks the keeper to release, waits a
-// limited time for it to end, and returns true even if it has not ended.
+// limited time for that, and returns true even if the keeper has not released yet.
 bool release_through_keeper(const ScriptHold& held, const Renewal& renewal) {
   const auto* state = std::get_if<Renewed>(&renewal);
   if (state == nullptr || !(state->stop ? !state->stop->released : may_have_step(held.token.token.id())))
     return false;
   const std::vector<ProcessHandle> keepers = end_keepers(held.token.token.id());
   if (keepers.empty()) return false;
-  if (!await_keeper(keepers.front(), held.context.settings))
+  if (!await_keeper(keepers.front(), held))
     held.context.say.tell(
         held.message("a step of the script still runs", "the lock is released when that step has ended"));
   return true;
@@ -63,8 +69,7 @@ bool release_through_keeper(const ScriptHold& held, const Renewal& renewal) {
 
 Result<int> release_hold(const ScriptHold& held) {
   if (held.token.fallback == Fallback::unlocked)
-    for (const ProcessHandle& keeper : end_keepers(held.token.token.id()))
-      await_keeper(keeper, held.context.settings);
+    for (const ProcessHandle& keeper : end_keepers(held.token.token.id())) await_keeper(keeper, held);
   // The confirmation and the release share one deadline. An error of the confirmation is ignored, because the
   // release reports a lasting error too.
   const Instant deadline = store_deadline(held.context.settings);

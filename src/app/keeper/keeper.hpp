@@ -50,7 +50,8 @@ class KeptWork {
   virtual bool is_visible() const = 0;
   // Called when a stop finds no more processes. Returns true if the work is known to go on all the same.
   virtual bool goes_on_unseen() { return false; }
-  // Called after the release. Returns a process that goes on although it may be part of the work, or 0.
+  // Called after the release, and so may take a second or two. Returns a process that goes on although it may
+  // be part of the work, or 0.
   virtual pid_t survivor(bool /*was_stopped*/) const { return 0; }
 
   // The processes whose standard error may get the keeper's messages, the preferred one first. The keeper has

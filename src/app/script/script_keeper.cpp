@@ -97,7 +97,10 @@ class Script final : public KeptWork {
     return "this shell is sent SIG" + signal_name(shell_signal()) + ", and its steps are stopped";
   }
   bool is_visible() const override { return is_our_proc() && (facts_of(shell_.pid()) || shell_.has_ended()); }
-  pid_t survivor(bool was_stopped) const override { return first_to_live_on(steps_.survivors(was_stopped)); }
+  pid_t survivor(bool was_stopped) const override {
+    steps_.await_end_of_trap();
+    return first_to_live_on(steps_.survivors(was_stopped));
+  }
   std::vector<pid_t> listeners() const override {
     if (!shell_.has_ended()) return {shell_.pid()};
     std::vector<pid_t> pids;

@@ -5,6 +5,7 @@
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
 #include "supervise/signals.hpp"
+#include "util/interrupt.hpp"
 
 #include <unistd.h>
 
@@ -16,6 +17,7 @@ namespace klock {
 namespace {
 
 constexpr Duration k_longest_doubt = std::chrono::milliseconds(1500);
+constexpr Duration k_longest_trap = std::chrono::seconds(1);
 
 bool is_one_of(const std::vector<ProcessFacts>& processes, const ProcessFacts& process) {
   return std::ranges::any_of(processes,
@@ -231,6 +233,14 @@ std::vector<ProcessFacts> ScriptSteps::to_stop() const {
   if (is_shell_gone_ && !is_releasing_) std::ranges::move(orphaned_steps(), std::back_inserter(found));
   std::erase_if(found, [this](const ProcessFacts& child) { return is_earlier(child) || has_ended(child); });
   return found;
+}
+
+void ScriptSteps::await_end_of_trap() const {
+  const Instant limit = BootClock::now() + k_longest_trap;
+  std::vector<ProcessFacts> steps = outside_inner_runs(children());
+  std::erase_if(steps, [this](const ProcessFacts& child) { return is_earlier(child); });
+  while (!shell_.has_ended() && !std::ranges::all_of(steps, has_ended) && BootClock::now() < limit)
+    sleep_until(BootClock::now() + std::chrono::milliseconds(10), {});
 }
 
 // This search makes no guess at what a step is, so it also finds the steps that to_stop() has taken for

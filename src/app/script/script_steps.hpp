@@ -41,6 +41,9 @@ class ScriptSteps {
 
   // The living processes with which a stop begins.
   std::vector<ProcessFacts> to_stop() const;
+  // After a release beside living steps, waits up to a second for the shell to end. Only its status tells
+  // that the release came from a trap for a fatal signal.
+  void await_end_of_trap() const;
   // The processes of the hold that may be unfinished work, because the shell has not ended normally. Some of
   // them may have ended. Reads all of /proc, unless the shell lives or has ended normally.
   std::vector<ProcessFacts> survivors(bool was_stopped) const;

@@ -63,6 +63,12 @@ def test_the_step_of_a_script_whose_trap_hides_the_signal_is_named(on_local, she
     assert_named(on_local, job, step)
 
 
+def test_a_step_that_outlives_the_release_in_a_trap_is_named(store):
+    job, step = start(store, "acquire", f"trap 'klock release n' EXIT; while read x; do :; done < <(exec {STEP})")
+    job.send(signal.SIGTERM)
+    assert_named(store, job, step)
+
+
 @pytest.mark.parametrize("subcommand", ["run", "acquire"])
 @pytest.mark.parametrize("trap, through, status", [("-", "", 1), (":", "", 0), (":", "nohup", 1), (":", "setsid", 1)])
 def test_a_service_is_left_in_silence(on_local, subcommand, trap, through, status):

@@ -33,6 +33,7 @@ namespace {
 constexpr Duration k_longest_kill_margin = std::chrono::milliseconds(500);
 constexpr Duration k_longest_message_time = std::chrono::milliseconds(250);
 constexpr Duration k_release_time = std::chrono::seconds(10);
+constexpr char k_may_have_overlapped[] = "another holder may have run at the same time";
 
 class Keeper {
  public:
@@ -255,14 +256,16 @@ class Keeper {
                           (released->status == Released::gone || released->status == Released::not_mine);
     // Do not warn if the release has found a stop request: then somebody has ended the hold on purpose.
     if (was_gone && !released->stop && !stop_ && options_.context.store->capabilities().leases)
-      tell("the lock turned out to be lost before its release",
-           "another holder may have run at the same time");
+      tell("the lock turned out to be lost before its release", k_may_have_overlapped);
   }
 
   [[noreturn]] void release_and_exit(const std::string& why) {
     renewer_.stop();
     const Instant now = BootClock::now();
     const Instant limit = std::min(deadline_.load(), now + k_release_time);
+    // A keeper that was frozen may find the end of the work before it finds the end of its lease.
+    if (now >= limit && !lost_ && !expired_ && !is_dismissed())
+      tell("the lease ended before its release", k_may_have_overlapped);
     if (lost_ || expired_ || is_blind_)
       options_.hold.release_as_lost(why);
     else if (now >= limit)

@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: MIT
 """The keeper writes to the shell's standard error wherever the shell could, and only there."""
+import os
+import signal
 import socket
 
 import pytest
@@ -35,3 +37,13 @@ def test_a_file_that_is_open_for_reading_stays_as_it_is(force, tmp_path):
     file.write_text("precious\n")
     force(f"2<{file}")
     assert file.read_text() == "precious\n"
+
+
+def test_a_keeper_that_was_frozen_beyond_its_lease_and_its_script_reports_the_loss(on_redis):
+    script = shells.hold(on_redis, f"--ttl {SLOW} n")
+    keeper = shells.keeper(on_redis)
+    os.kill(keeper, signal.SIGSTOP)
+    wait_until(lambda: on_redis.is_free("n"), what="the lease has ended")
+    assert shells.finish(script) == 0
+    os.kill(keeper, signal.SIGCONT)
+    wait_until(lambda: "klock: n: the lease" in script.err, what="the loss is reported")

@@ -116,6 +116,8 @@ Result<int> find_and_act(const HoldingRequest& request, const Context& context, 
   Stores stores(context);
   if (holds_legacy_lock(context, stores, claim, tokens)) claim.lock = legacy_lock(claim.lock);
   KLOCK_TRY(known, choose(context, stores, claim, tokens));
+  if (announce && known.token.value != tokens.front().token.value)
+    announce(*context.store, claim.lock, known.token);
   claim.token = known.token;
   LockStore& store = stores.of(known.fallback);
   return act({request, context, store, known, claim.lock, store.attach(claim)});

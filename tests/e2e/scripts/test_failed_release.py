@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: MIT
 """A script that has called `klock release` is not stopped any more, whatever becomes of the release."""
+import os
+import signal
+
 import pytest
 from support import shells
 from support.proc import SLOW, wait_until
@@ -54,3 +57,15 @@ def test_the_release_of_something_else_does_not_count(on_redis, client, name):
     release(script)
     client.flushall()
     assert (script.wait(), script.out) == (143, "up\nrelease 1\n")
+
+
+def test_a_release_from_within_a_joined_run_does_not_stop_the_script(on_redis):
+    """The joined run ends the hold, so a slow keeper finds no trace of the release in the store."""
+    script = shells.start(on_redis, 'eval "$(klock acquire n)"; echo up; read x; klock run n klock release n; echo release; read x; :')
+    wait_until(lambda: "up" in script.out, what="it holds the lock")
+    keeper = shells.keeper(on_redis)
+    os.kill(keeper, signal.SIGSTOP)
+    release(script)
+    os.kill(keeper, signal.SIGCONT)
+    wait_until(lambda: not shells.keepers(on_redis), 10, "the keeper notices")
+    assert (shells.finish(script), script.err) == (0, "")

@@ -4,6 +4,7 @@
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
 #include "util/interrupt.hpp"
+#include "util/text/join.hpp"
 
 #include <sys/stat.h>
 #include <unistd.h>
@@ -76,11 +77,9 @@ std::optional<Warning> leftover_warning(Leftover leftover, const std::vector<std
                                         Instant since) {
   if (leftover == Leftover::none) return std::nullopt;
   if (leftover != Leftover::forked_by_setsid) return warn_of_unfinished(leftover, since);
-  const auto asks_for_fork = [](const std::string& word) {
-    return word == "-f" || word == "--fork" || word.find("setsid -f") != word.npos ||
-           word.find("setsid --fork") != word.npos;
-  };
-  if (std::ranges::any_of(argv, asks_for_fork)) return std::nullopt;
+  const std::string line = join(argv, " ");
+  for (const char* choice : {"setsid -f", "setsid --fork", "setsid -w", "setsid --wait"})
+    if (line.find(choice) != line.npos) return std::nullopt;
   return Warning{"setsid has put the job into the background, where it goes on without the lock",
                  "write setsid -w, or use klock run --tree"};
 }

@@ -13,7 +13,7 @@ namespace klock {
 // began.
 std::optional<Warning> await_survivors(int signal, Instant since, Instant limit);
 
-// Returns no warning for Leftover::none, or if the command `argv` has asked setsid to fork. Only
+// Returns no warning for Leftover::none, or if the command `argv` has asked setsid to fork or to wait. Only
 // descendants that have begun at `since` or later count. May wait 200 ms for them to end.
 std::optional<Warning> leftover_warning(Leftover leftover, const std::vector<std::string>& argv,
                                         Instant since);

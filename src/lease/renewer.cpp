@@ -151,10 +151,18 @@ void Renewer::run() {
   }
 }
 
+// A server that is there but slow would fail every try of the usual length, so it gets twice the time of the
+// last try. The second half of the lease is kept for the quick tries on which survivable_outage() counts.
+Instant Renewer::end_of_try(Instant now) const {
+  const Instant patient = std::min(now + 2 * answer_time_, lease_.deadline - ttl_ / 2);
+  return std::min(lease_.deadline, std::max(now + renewal_timeout(ttl_), patient));
+}
+
 // Renews once and reports the outcome. Returns false when renewing should end.
 bool Renewer::renew_once(Instant now) {
-  auto renewal =
-      hold_.renew(std::min(lease_.deadline, now + renewal_timeout(ttl_)), Interrupt{stop_requested_.get()});
+  auto renewal = hold_.renew(end_of_try(now), Interrupt{stop_requested_.get()});
+  const bool has_answered = renewal || renewal.error().kind == ErrorKind::not_ready;
+  answer_time_ = has_answered ? BootClock::now() - now : Duration();
   if (!renewal) {
     own_fault_ = renewal.error().kind == ErrorKind::system ? renewal.error().what : "";
     if (!std::exchange(in_trouble_, true)) report(Trouble{std::move(renewal).error(), lease_.deadline});

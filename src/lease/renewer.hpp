@@ -94,6 +94,7 @@ class Renewer {
   Instant due_from(Instant confirmed) const;
   void record_lateness(Instant now, Instant due);
   bool renew_once(Instant now);
+  Instant end_of_try(Instant now) const;
   void report(RenewalEvent event);
 
   Hold& hold_;
@@ -105,8 +106,9 @@ class Renewer {
   bool started_ = false;
   bool asked_ = false;
   bool in_trouble_ = false;
-  std::string own_fault_;  // why the last renewal failed, if this host was the cause
-  Duration overslept_{};   // how late we last woke up; 0 if at most 1 s, or while renewals fail
+  std::string own_fault_;   // why the last renewal failed, if this host was the cause
+  Duration overslept_{};    // how late we last woke up; 0 if at most 1 s, or while renewals fail
+  Duration answer_time_{};  // how long the last try took; 0 if it got no sign of life from the server
   Fd stop_requested_;
   Fd events_ready_;
   Mutex mutex_;

@@ -37,11 +37,11 @@ class RenewerTest : public testing::Test {
     return renewer;
   }
 
-  // All events up to the first of type T, which is the last; empty after 5 s.
+  // All events up to the first of type T, which is the last; empty after 30 s.
   template <class T>
   static std::vector<RenewalEvent> events_until(Renewer& renewer) {
     std::vector<RenewalEvent> all;
-    const Instant limit = BootClock::now() + 5s;
+    const Instant limit = BootClock::now() + 30s;
     while (BootClock::now() < limit) {
       pollfd ready{renewer.event_fd(), POLLIN, 0};
       poll(&ready, 1, 50);
@@ -77,6 +77,33 @@ TEST_F(RenewerTest, AfterASlowAnswerTheFirstRenewalIsDueAtOnce) {
   const Instant limit = now + 5s;
   while (extended < 1 && BootClock::now() < limit) poll(nullptr, 0, 5);
   EXPECT_EQ(extended, 1);
+}
+
+TEST_F(RenewerTest, OnlyAServerThatIsThereGetsMoreTimeAfterASlowTry) {
+  for (const ErrorKind kind : {ErrorKind::not_ready, ErrorKind::unreachable}) {
+    constexpr Duration k_long_ttl = 1h;
+    Instant failed_at;
+    Instant retried_at;
+    Instant limit;
+    session.renewals = {[&](Instant, Interrupt) -> Result<Renewal> {
+                          sleep_until(BootClock::now() + 3s, {});
+                          failed_at = BootClock::now();
+                          return failure(kind, "slow");
+                        },
+                        [&](Instant deadline, Interrupt) {
+                          retried_at = BootClock::now();
+                          limit = deadline;
+                          return Gone{};
+                        }};
+    const Instant now = BootClock::now();
+    Renewer renewer(session, Lease{now, now + k_long_ttl - 1min, 1}, k_long_ttl, [](Instant) {});
+    ASSERT_TRUE(renewer.start());
+    ASSERT_FALSE(events_until<Lost>(renewer).empty());
+    if (kind == ErrorKind::not_ready)
+      EXPECT_GE(limit, failed_at + 6s);
+    else
+      EXPECT_LE(limit, retried_at + renewal_timeout(k_long_ttl));
+  }
 }
 
 TEST_F(RenewerTest, TroubleThatPassesIsNotReportedToWhomOnlyTheEndMatters) {

@@ -149,6 +149,12 @@ void release_locks(Run& run, Work& work) {
   });
   if (any_lost) run.outcome.found_lost_at_release();
   if (all_free) run.outcome.found_free();
+  // Only the user knows whether a graceful end means that the work is done.
+  if (completed && run.request.once && !any_lost && job.asked_to_end != 0)
+    run.tell(run.request.name,
+             "the command has exited with 0 after SIG" + signal_name(job.asked_to_end) +
+                 ", so --once counts its work as completed",
+             "if the work is unfinished, remove the mark with 'klock once clear'");
 }
 
 }  // namespace klock

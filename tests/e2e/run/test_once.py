@@ -178,3 +178,11 @@ def test_a_lost_companion_leaves_no_mark(store):
     done = store.run("run", "--once", "k", "a", "--also", "b", "--", store.path, "force-release", "--now", "--yes", "-q", "b")
     assert done.status == 79
     assert store.run("once", "show", "a", "k").status == 1
+
+
+@pytest.mark.parametrize("status", [0, 3])
+def test_a_mark_after_a_graceful_end_is_reported(store, status):
+    holder = store.hold("n", "--once", "today", command=f"trap 'exit {status}' TERM; sleep 1000 & wait")
+    holder.send(signal.SIGTERM)
+    assert holder.wait() == status and ("klock once clear" in holder.err) == (status == 0)
+    assert run_once(store).out == ("" if status == 0 else "ran\n")

@@ -82,7 +82,9 @@ def test_standbys(postgres, on_postgres, make_standby, make_klock):
     standby = make_standby(postgres, synchronous=False)
     assert faults(on_postgres)["replication"] == "warning"
     assert "a standby" in examine(make_klock(standby.url))["role"]["what"]
-    postgres.set("synchronous_standby_names", "*")
+    postgres.set("synchronous_standby_names", "ANY 2 (*)")
+    assert faults(on_postgres)["replication"] == "danger"
+    postgres.set("synchronous_standby_names", "db2, *")
     assert "replication" not in faults(on_postgres)
     standby.stop()
     wait_until(lambda: postgres.psql("SELECT count(*) FROM pg_stat_replication") == "0", what="the primary misses its standby")

@@ -4,6 +4,7 @@
 #include "store/postgres/sql/schema.hpp"
 #include "store/postgres/sql/statement.hpp"
 #include "util/text/join.hpp"
+#include "util/text/number.hpp"
 #include "util/text/unicode.hpp"
 
 namespace klock::postgres {
@@ -50,6 +51,14 @@ constexpr char k_replication_sql[] =
     "bool_and(replay_lsn IS NULL) FILTER (WHERE sync_state IN ('sync', 'quorum')), "
     "bool_or(sync_state IS NULL) FROM pg_stat_replication";
 
+// `names` is a list, or has the form "[FIRST | ANY] NUMBER (LIST)". Only a quoted name can contain a
+// parenthesis.
+std::int64_t standbys_needed(std::string_view names) {
+  const std::size_t digit = names.find_first_of("0123456789");
+  const std::size_t list = names.find('(');
+  return digit < list && list < names.find('"') ? leading_number<std::int64_t>(names.substr(digit)) : 1;
+}
+
 Verdict judge_replication(const Row& row) {
   const std::string& names = row[0];
   if (row[1] == "t") return std::nullopt;
@@ -62,6 +71,10 @@ Verdict judge_replication(const Row& row) {
     return Finding{Severity::danger, "",
                    "commits wait for a synchronous standby (" + names + "), but none is connected",
                    "bring it back, or empty synchronous_standby_names"};
+  if (number_at(row, 3) < standbys_needed(names))
+    return Finding{Severity::danger, "",
+                   "commits wait for more standbys (" + names + ") than the " + row[3] + " connected",
+                   "bring the others back, or lower the number in synchronous_standby_names"};
   if (row[4] == "t")
     return Finding{Severity::warning, "",
                    "commits wait only for an archiver of the log (" + names + "): a failover can lose a lock",

@@ -114,3 +114,10 @@ def test_a_command_that_has_waited_inherits_its_descriptors(with_proc, on_local)
     assert holds_for(lambda: script.status is None, 0.3)
     holder.send(signal.SIGTERM)
     assert (script.wait(), script.out) == (0, "ran\n")
+
+
+def test_a_file_that_stays_locked_after_proc_has_gone_is_told(on_redis):
+    on_redis.through = after_mounts("true")
+    left = on_redis.run("flock", "f", "sh", "-c", f"mount {NONE} none /proc; until test -e go; do sleep 0.05; done &")
+    on_redis.let("go")
+    assert left.status == 0 and "other hosts can take the lock" in left.err

@@ -291,6 +291,9 @@ std::string why_user_file_is_skipped(const RawValues& values) {
   const std::string wanted = user_file();
   if (access(wanted.c_str(), F_OK) == 0) return {};
   const std::string own = account_of(geteuid()).home + "/.config/klock/klock.toml";
+  if (own == wanted && url == values.end() && is_in_others_home(own))
+    return "this user may not look for " + own +
+           ", so the store is this host; set KLOCK_URL, if only to local:";
   if (own == wanted || access(own.c_str(), F_OK) != 0) return {};
   if (RawValues skipped; url != values.end() &&
                          add_file(own, Origin::user_file, Need::optional, ErrorKind::config, "", skipped) &&

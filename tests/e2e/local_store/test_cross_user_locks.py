@@ -369,6 +369,13 @@ def test_marks_that_another_home_hides_are_named(host):
         assert (run.wait(), "real/.local/state/klock/once do not count" in run.err, bool(run.err)) == (0, is_told, is_told)
 
 
+def test_a_home_that_a_sandbox_has_closed_is_named(host):
+    shell(host.root, "echo 'nobody:x:65534:65534::/var/lib/work/home:/bin/sh' >passwd; mount --bind passwd /etc/passwd; mkdir -m 0 home")
+    for url, is_told in ("", True), ("local:", False):
+        run = host.nobody.start_program("env", "HOME=/var/lib/work/home", f"KLOCK_URL={url}", "klock", "run", "n", "true")
+        assert (run.wait(), "may not look for /var/lib/work/home/.config" in run.err, bool(run.err)) == (0, is_told, is_told)
+
+
 def test_a_file_that_is_skipped_for_want_of_home_is_named(host):
     shell(host.root, "echo 'nobody:x:65534:65534::/var/lib/work:/bin/sh' >passwd; mount --bind passwd /etc/passwd")
     without_home = ["env", "-u", "HOME", "klock", "run", "n", "true"]

@@ -85,8 +85,8 @@ endfunction()
 
 # These keep all processors busy, and need them.
 set(races *NeverOverlap:*.SurvivesKillsAtAnyMoment:*.ContendersTakeTurns)
-# These allow a process a tenth of a second to end, which it does not get beside other tests.
-set(deadlines Deadline.StopsWithTermFirstAndIsDeadBeforeIt:Deadline.AWillingCommandGoesAtTheFirstWord)
+# These allow a process or a thread a tenth of a second to react, which it does not get beside other tests.
+set(deadlines Deadline.StopsWithTermFirstAndIsDeadBeforeIt:Deadline.AWillingCommandGoesAtTheFirstWord:RenewerTest.*:WaitLoop.*)
 klock_cpp_tests(klock_unit_tests unit *-${races}:${deadlines})
 klock_test(unit.races ALONE COMMAND klock_unit_tests --gtest_brief=1 --gtest_filter=${races})
 klock_test(unit.deadlines ALONE COMMAND klock_unit_tests --gtest_brief=1 --gtest_filter=${deadlines})

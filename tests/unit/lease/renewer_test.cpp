@@ -79,7 +79,10 @@ TEST_F(RenewerTest, AfterASlowAnswerTheFirstRenewalIsDueAtOnce) {
   EXPECT_EQ(extended, 1);
 }
 
-TEST_F(RenewerTest, OnlyAServerThatIsThereGetsMoreTimeAfterASlowTry) {
+// Its own suite, as this test need not run alone.
+using SlowRenewal = RenewerTest;
+
+TEST_F(SlowRenewal, OnlyAServerThatIsThereGetsMoreTimeAfterASlowTry) {
   for (const ErrorKind kind : {ErrorKind::not_ready, ErrorKind::unreachable}) {
     constexpr Duration k_long_ttl = 1h;
     Instant failed_at;

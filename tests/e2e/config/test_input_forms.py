@@ -382,7 +382,7 @@ def test_a_key_in_place_of_its_path_is_not_printed(on_redis):
 
 
 def test_following_until_a_time_of_day_looks_ahead(on_local):
-    env = {"TZ": f"X{time.gmtime().tm_hour - 12:+d}"}  # it is about noon there
+    env = {"TZ": f"NOON{time.gmtime().tm_hour - 12:+d}"}  # the name of a zone needs at least three letters
     follower = on_local.start("log", "-f", "--until", "23:00", env=env)
     assert on_local.run("run", "n", "true").status == 0
     wait_until(lambda: "released" in follower.out, what="the event is shown")

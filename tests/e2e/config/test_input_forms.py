@@ -112,18 +112,23 @@ def test_a_name_of_nothing_but_accents_costs_no_time(on_local):
         assert done.wait() == status, done.err[-200:]
 
 
+def after_noon():
+    """An environment in which it is between 12:00 and 13:00. The name of a zone needs at least three letters."""
+    return {"TZ": f"NOON{time.gmtime().tm_hour - 12:+d}"}
+
+
 def test_times_of_the_log(on_local):
     assert on_local.run("run", "-w", "1h 30min", "hours", "true").status == 0
 
-    def events(*words):
-        done = on_local.run("log", "--json", *words)
+    def events(*words, env=None):
+        done = on_local.run("log", "--json", *words, env=env)
         assert (done.status, done.err) == (0, "")
         return [json.loads(line)["event"] for line in done.out.splitlines()]
 
     tomorrow = time.strftime("%Y%m%d", time.gmtime(time.time() + 86_400))
-    for words in (("--since", "-1h"), ("--since", "1 hour ago"), ("--since", "400d"), ("--until", tomorrow),
-                  ("--since", "3600", "--until", time.strftime("%H:%M:%S", time.gmtime(time.time() + 60)))):
+    for words in (("--since", "-1h"), ("--since", "1 hour ago"), ("--since", "400d"), ("--until", tomorrow)):
         assert events(*words) == ["acquired", "released"], words
+    assert events("--since", "3600", "--until", "13:01:00", env=after_noon()) == ["acquired", "released"]
     assert events("--since", tomorrow) == []
     for text, is_range in ("10:00-12:00", True), ("today 3:00 -03:30", True), ("22:00-06:00", True), ("2026-01-01T01:00-05:00", False):
         assert ("for a range" in on_local.run("log", "--since", text).err) == is_range, text
@@ -382,8 +387,7 @@ def test_a_key_in_place_of_its_path_is_not_printed(on_redis):
 
 
 def test_following_until_a_time_of_day_looks_ahead(on_local):
-    env = {"TZ": f"NOON{time.gmtime().tm_hour - 12:+d}"}  # the name of a zone needs at least three letters
-    follower = on_local.start("log", "-f", "--until", "23:00", env=env)
+    follower = on_local.start("log", "-f", "--until", "23:00", env=after_noon())
     assert on_local.run("run", "n", "true").status == 0
     wait_until(lambda: "released" in follower.out, what="the event is shown")
     assert follower.status is None and follower.err == ""

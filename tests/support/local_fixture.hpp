@@ -70,10 +70,10 @@ class Line {
   Line(Fd in, Fd out) : in_(std::move(in)), out_(std::move(out)) {}
   void say(char c) const { EXPECT_EQ(write(out_.get(), &c, 1), 1); }
   // '\0': nothing came in time, or the other side is gone.
-  char hear() const {
+  char hear(Instant deadline = soon()) const {
     pollfd ready{in_.get(), POLLIN, 0};
     char c = '\0';
-    if (poll(&ready, 1, poll_timeout(soon())) != 1 || read(in_.get(), &c, 1) != 1) return '\0';
+    if (poll(&ready, 1, poll_timeout(deadline)) != 1 || read(in_.get(), &c, 1) != 1) return '\0';
     return c;
   }
   bool heard_anything() const {
@@ -234,8 +234,10 @@ class LocalStoreTest : public testing::Test {
     unlink(inside.c_str());
   }
   void expect_all_done(std::vector<Child>& children) const {
+    // All rounds together take longer than a moment. Each wait for the lock has a deadline of its own.
+    const Instant deadline = BootClock::now() + stretched(seconds(60));
     for (Child& child : children) {
-      EXPECT_EQ(child.line().hear(), 'd');
+      EXPECT_EQ(child.line().hear(deadline), 'd');
       EXPECT_EQ(child.join(), 0);
     }
     EXPECT_TRUE(files().empty());

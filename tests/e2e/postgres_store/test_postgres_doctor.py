@@ -84,8 +84,9 @@ def test_standbys(postgres, on_postgres, make_standby, make_klock):
     assert "a standby" in examine(make_klock(standby.url))["role"]["what"]
     postgres.set("synchronous_standby_names", "ANY 2 (*)")
     assert faults(on_postgres)["replication"] == "danger"
-    postgres.set("synchronous_standby_names", "db2, *")
-    assert "replication" not in faults(on_postgres)
+    for names in "db2, *", "*":
+        postgres.set("synchronous_standby_names", names)
+        assert "replication" not in faults(on_postgres)
     standby.stop()
     wait_until(lambda: postgres.psql("SELECT count(*) FROM pg_stat_replication") == "0", what="the primary misses its standby")
     assert faults(on_postgres)["replication"] == "danger"

@@ -37,11 +37,11 @@ class RenewerTest : public testing::Test {
     return renewer;
   }
 
-  // All events up to the first of type T, which is the last; empty after 30 s.
+  // All events up to the first of type T, which is the last; empty after `time`.
   template <class T>
-  static std::vector<RenewalEvent> events_until(Renewer& renewer) {
+  static std::vector<RenewalEvent> events_until(Renewer& renewer, Duration time = 5s) {
     std::vector<RenewalEvent> all;
-    const Instant limit = BootClock::now() + 30s;
+    const Instant limit = BootClock::now() + time;
     while (BootClock::now() < limit) {
       pollfd ready{renewer.event_fd(), POLLIN, 0};
       poll(&ready, 1, 50);
@@ -101,7 +101,7 @@ TEST_F(SlowRenewal, OnlyAServerThatIsThereGetsMoreTimeAfterASlowTry) {
     const Instant now = BootClock::now();
     Renewer renewer(session, Lease{now, now + k_long_ttl - 1min, 1}, k_long_ttl, [](Instant) {});
     ASSERT_TRUE(renewer.start());
-    ASSERT_FALSE(events_until<Lost>(renewer).empty());
+    ASSERT_FALSE(events_until<Lost>(renewer, 30s).empty());
     if (kind == ErrorKind::not_ready)
       EXPECT_GE(limit, failed_at + 6s);
     else

@@ -15,6 +15,8 @@ constexpr Time k_poll_step = Milliseconds(100);
 // A waiter without a connection logs in for each look, which costs both sides far more.
 constexpr Time k_sleep_step = Milliseconds(200);
 constexpr Time k_longest_sleep = std::chrono::seconds(10);
+constexpr Time k_slow_look = Milliseconds(200);
+constexpr int k_slow_sleep_factor = 3;
 constexpr Time k_login_time = std::chrono::seconds(2);
 // Waiters look at an expired lease one after the other, so that the first finds the lock free.
 constexpr Time k_expiry_step = Milliseconds(5);
@@ -162,10 +164,18 @@ class AttemptRule {
         "every user of a lock must give the same --slots");
   }
 
+  // A late look costs only time, but a late renewal stops a job. So where holders have to log in too, a
+  // waiter that finds the server slow sleeps longer.
+  Time sleep_time(Time::rep ahead) const {
+    const Time usual = std::min(ahead * k_sleep_step, k_longest_sleep);
+    const bool is_slow = record_.received - record_.sent > k_slow_look;
+    return is_slow && draft_.holds().size() > caller_.kept_connections ? k_slow_sleep_factor * usual : usual;
+  }
+
   Busy stand_in_queue(const Turn& turn) {
     const auto ahead = static_cast<Time::rep>(turn.ahead);
     const bool sleeps = turn.ahead >= k_awake_waiters;
-    const Time pause = sleeps            ? std::min(ahead * k_sleep_step, k_longest_sleep)
+    const Time pause = sleeps            ? sleep_time(ahead)
                        : caller_.listens ? k_look
                                          : std::min((ahead + 1) * k_poll_step, k_look);
     const Time overdue = draft_.now() + (sleeps ? pause + k_login_time : 2 * k_look);

@@ -31,6 +31,7 @@ struct Caller {
   std::string id;        // of the claim's entry
   bool started = false;  // see Hold::set_command_started()
   bool listens = true;   // false: Change::wake does not reach this process, so it has to look more often
+  std::size_t kept_connections = SIZE_MAX;  // holders beyond this number have to log in for each renewal
   // The place in the queue that a newcomer would have had if it had not yielded to another client's priority.
   std::optional<Time> ticket;
   Memory memory;

@@ -104,6 +104,16 @@ def test_dead_waiters_cost_one_turn_together(on_postgres):
     assert waiter.wait(3) == 0 and on_postgres.run("run", "-n", "n", "true").status == 0
 
 
+def test_holders_without_a_connection_spread_their_renewals(make_postgres, make_klock):
+    server = make_postgres({"max_connections": 12})
+    klock = make_klock(server.url)
+    for _ in range(20):
+        klock.hold("n", "-s", "--ttl", "1m")
+    # The first renewal is due after 10 s, and gives a lease that ends 70 s after the start.
+    early = "SELECT count(*) > 0 FROM klock.entries WHERE expires_us - (data::json->>'since_us')::bigint BETWEEN 60000001 AND 69000000"
+    wait_until(lambda: server.psql(early) == "t", timeout=10, what="a holder has renewed early")
+
+
 @pytest.mark.heavy
 def test_a_hundred_waiters_keep_few_connections(on_postgres, postgres, sections):
     holder = on_postgres.hold("n", "--ttl", "1m")
@@ -120,16 +130,24 @@ def test_a_hundred_waiters_keep_few_connections(on_postgres, postgres, sections)
 @pytest.mark.heavy
 def test_no_renewal_loses_among_a_hundred_readers_and_a_hundred_waiters(make_postgres, make_klock, sections):
     klock = make_klock(make_postgres({"max_connections": 100}).url)
-    patient = ["run", "--store-timeout", "60", "--ttl", f"{6 * SLOW}s"]
-    readers = [klock.start(*patient, "-s", "n", "-c", "echo up; exec sleep 1000") for _ in range(100)]
-    wait_until(lambda: all("up" in run.out or run.status is not None for run in readers), timeout=60, what="all read")
+    patient = ["run", "--store-timeout", "60"]
+    readers = []
+    # The later readers log in for each renewal, and have the default lease. With the short one, the logins alone would take
+    # most of a small machine.
+    for count, ttl in (33, 6), (67, 15):
+        readers += [klock.start(*patient, "--ttl", f"{ttl * SLOW}s", "-s", "n", "-c", "echo up; exec sleep 1000") for _ in range(count)]
+        wait_until(lambda: all("up" in run.out or run.status is not None for run in readers), timeout=60, what="all read")
     waiters = [klock.start(*patient, "n", "--", *sections.command(str(number))) for number in range(100)]
     wait_until(lambda: klock.waiters("n") == 100, timeout=60, what="all wait", pause=0.2)
 
     def changes_the_record():
-        return klock.run("run", "-w", "0.05", "n", "true").status == 75 and all(run.status is None for run in readers)
+        # Without a fallback, the short wait would also cut the time for the login down to a second.
+        newcomer = klock.run(*patient, "--if-unavailable", "run", "-w", "0.05", "n", "true", timeout=60)
+        assert [run.err for run in readers if run.status is not None] == []
+        assert newcomer.status == 75, newcomer.err
+        return True
 
-    assert holds_for(changes_the_record, 7 * SLOW)
+    assert holds_for(changes_the_record, 11 * SLOW)
     assert klock.run("force-release", "--yes", "-w", "60", "n", timeout=60).status == 0
     assert [(run.wait(), "lost" in run.err) for run in readers] == [(79, False)] * 100
     assert [run.wait(60) for run in waiters] == [0] * 100 and len(sections.check()) == 100

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: MIT
 #include "store/rules/driver/session.hpp"
 
+#include "lease/lease_times.hpp"
 #include "util/backoff.hpp"
+#include "util/random.hpp"
 
 #include <algorithm>
 
@@ -33,6 +35,7 @@ Result<Reply> Session::apply(const Query& query, Limits limits, Rule rule) {
   std::optional<Decision<Reply>> decision;
   const auto decide = [&](const Record& record) {
     caller_.listens = backend_->can_listen();
+    caller_.kept_connections = backend_->kept_connections();
     decision = rule(record);
     // A waiter listens from the change on that puts it into the queue, so it misses no wake-up.
     if (const auto& own = decision->memory.own; own && own->state == State::waiting && !own->asleep)
@@ -138,14 +141,25 @@ Result<Renewal> Session::try_renewal(Extend extend, Limits limits) {
 
 Result<Wake> Session::wait_for_change(Instant until, Interrupt interrupt) {
   if (is_waiting() || !caller_.memory.own) return backend_->wait(until, interrupt);
-  if (caller_.memory.other_holders >= backend_->kept_connections()) {
-    // This holder hears of a stop request at its next renewal.
-    backend_->disconnect();
-    return backend_->wait(until, interrupt);
-  }
+  if (caller_.memory.other_holders >= backend_->kept_connections()) return sleep_as_holder(until, interrupt);
   auto wake = wait_as_holder(until, interrupt);
   if (!wake && is_raised(interrupt)) return Wake::interrupted;
   return wake;
+}
+
+// This holder hears of a stop request at its next renewal. Holders that have started together would all log
+// in at the same moment, and each would time out behind the others. So the first renewal comes early by a
+// random time, and the later ones keep that offset.
+Result<Wake> Session::sleep_as_holder(Instant until, Interrupt interrupt) {
+  backend_->disconnect();
+  if (!early_renewal_) {
+    const auto interval = static_cast<std::uint64_t>(renewal_interval(caller_.claim.ttl).count());
+    early_renewal_ = BootClock::now() + Duration(random_below(interval + 1));
+  }
+  KLOCK_TRY(wake, backend_->wait(std::min(until, *early_renewal_), interrupt));
+  if (wake != Wake::timeout || until <= *early_renewal_) return wake;
+  early_renewal_ = k_never;
+  return Wake::changed;
 }
 
 Result<Wake> Session::wait_as_holder(Instant until, Interrupt interrupt) {

@@ -34,6 +34,7 @@ class Session final : public Hold {
   bool is_waiting() const;
   Result<Renewal> try_renewal(Extend extend, Limits limits);
   Result<bool> has_news(Limits limits);
+  Result<Wake> sleep_as_holder(Instant until, Interrupt interrupt);
   Result<Wake> wait_as_holder(Instant until, Interrupt interrupt);
   Result<Release> try_release(const HoldEnd& end, Limits limits);
   Result<ReleaseResult> await_release(Limits limits);
@@ -41,7 +42,8 @@ class Session final : public Hold {
   const std::unique_ptr<Backend> backend_;
   Caller caller_;
   Tries tries_;
-  std::optional<Instant> next_poll_;  // when a holder that is not listening looks for a stop request
+  std::optional<Instant> next_poll_;      // when a holder that is not listening looks for a stop request
+  std::optional<Instant> early_renewal_;  // see sleep_as_holder()
 };
 
 }  // namespace klock::rules

@@ -62,6 +62,22 @@ TEST_F(RulesOfALock, ARenewalChangesTheExpiryAlsoAfterTheClockHasSteppedBack) {
   EXPECT_GT(change.extended->expires, record.entries.at(0).expires);
 }
 
+TEST_F(RulesOfALock, ASleepingWaiterSparesASlowServerForHoldersThatHaveToLogIn) {
+  for (std::size_t i = 0; i < 2 + k_awake_waiters; ++i) {
+    Caller other = caller_with(std::to_string(i).c_str(), i < 2 ? Mode::shared : Mode::exclusive);
+    ASSERT_EQ(takes(other), i < 2);
+  }
+  const auto pause_with = [this](std::size_t kept_connections, Duration look) {
+    Caller waiter = caller_with("waiter");
+    waiter.kept_connections = kept_connections;
+    record.received = record.sent + look;
+    return std::get<Busy>(*attempt(record, waiter, true).reply).retry_at - record.sent;
+  };
+  EXPECT_EQ(pause_with(1, 10ms), 1600ms);
+  EXPECT_EQ(pause_with(2, 1s), 1600ms);
+  EXPECT_EQ(pause_with(1, 1s), 4800ms);
+}
+
 TEST_F(RulesOfALock, AReleaseLeavesNoCooldownAfterTheClockHasSteppedBack) {
   Caller holder = caller_with("holder");
   ASSERT_TRUE(takes(holder));

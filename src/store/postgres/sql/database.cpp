@@ -17,7 +17,6 @@ constexpr std::string_view k_no_such_schema = "3F000";
 constexpr std::string_view k_no_such_plan = "26000";
 constexpr std::string_view k_outdated_plan = "0A000";
 constexpr std::string_view k_forbidden = "42501";
-constexpr std::string_view k_read_only_state = "25006";
 // The server gives up a little after the client, whose message is the better one.
 constexpr Milliseconds k_timeout_margin(500);
 constexpr Milliseconds k_longest_timeout(3'600'000);
@@ -180,7 +179,7 @@ Status Database::check_server(const Row& facts) {
   if (facts.at(is_read_only) != "t") return {};
   // After a failover the host's name may lead to another server.
   connection_.close();
-  const Error stale = meaning_of({std::string(k_read_only_state), {}});
+  const Error stale = meaning_of({k_read_only_state, {}});
   if (!on_stale_read_) return Unexpected(stale);
   on_stale_read_(stale);
   return {};

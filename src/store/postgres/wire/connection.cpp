@@ -99,7 +99,7 @@ Result<std::optional<std::vector<Rows>>> Connection::run(std::span<const Stateme
   if (!results && results.error().cause == Cause::interrupted && PQflush(handle_.get()) == 0)
     return std::nullopt;
   // A connection is idle unless it is broken, still owes an answer, or is within a transaction.
-  if (PQtransactionStatus(handle_.get()) != PQTRANS_IDLE || sqlstate_ == "25006") close();
+  if (PQtransactionStatus(handle_.get()) != PQTRANS_IDLE || sqlstate_ == k_read_only_state) close();
   if (results) return *std::move(results);
   Fault& why = results.error();
   if (why.cause == Cause::interrupted) return std::nullopt;
@@ -128,7 +128,7 @@ Io<Handle> Connection::check_primary(Handle handle, Instant deadline, Interrupt 
   if (!answer && answer.error().cause == Cause::timeout) answer.error().error = silence_after_login();
   KLOCK_TRY(results, std::move(answer));
   if (results == std::vector<Rows>{Rows{Row{"f"}}}) return checked;
-  Error error = meaning_of({"25006", {}});
+  Error error = meaning_of({k_read_only_state, {}});
   error.hint = "no host of the URL accepts writes now";
   return Unexpected(Fault{Cause::final, std::move(error)});
 }

@@ -11,6 +11,9 @@
 
 namespace klock::postgres {
 
+// The SQLSTATE with which a standby, or a session that may not write, refuses a write.
+inline constexpr char k_read_only_state[] = "25006";
+
 struct ServerError {
   std::string sqlstate;
   std::string message;  // untrusted text

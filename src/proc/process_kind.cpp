@@ -104,6 +104,9 @@ std::vector<ProcessFacts> outside_inner_runs(std::vector<ProcessFacts> processes
   for (const ProcessFacts& one : processes) {
     if (!is_klock(one) && one.name != k_guard_name && one.name != k_keeper_name) continue;
     inner.insert(one.pid);
+    // The real flock(1) has no guard between itself and its command.
+    if (is_klock(one) && std::ranges::count(all_children(one.pid), k_guard_name, &ProcessFacts::name) == 0)
+      continue;
     for (const ProcessFacts& descendant : all_descendants(one.pid)) inner.insert(descendant.pid);
   }
   std::erase_if(processes, [&](const ProcessFacts& one) { return inner.contains(one.pid); });

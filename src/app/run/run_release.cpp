@@ -73,6 +73,13 @@ std::optional<Release::End> Release::release(HeldLock& lock, const HoldEnd& how,
       context_.say.tell(
           about(lock.name, "the command succeeded, but the mark of --once is missing: " + marked.error().what,
                 context_.store->describe(), "the next run will do the work again"));
+    // Only the user knows whether a graceful end means that the work is done.
+    if (complete && released->marker && released->status == Released::done && job.asked_to_end != 0)
+      context_.say.tell(about(lock.name,
+                              "the command has exited with 0 after SIG" + signal_name(job.asked_to_end) +
+                                  ", so --once counts its work as completed",
+                              context_.store->describe(),
+                              "if the work is unfinished, remove the mark with 'klock once clear'"));
     if (released->stop) job.record_stop_request(lock.name, *released->stop);
     // An earlier round may have ended the hold without our seeing the reply, so a missing hold is no loss.
     if (!trouble.empty() && released->status != Released::interrupted) released->status = Released::done;
@@ -149,12 +156,6 @@ void release_locks(Run& run, Work& work) {
   });
   if (any_lost) run.outcome.found_lost_at_release();
   if (all_free) run.outcome.found_free();
-  // Only the user knows whether a graceful end means that the work is done.
-  if (completed && run.request.once && !any_lost && job.asked_to_end != 0)
-    run.tell(run.request.name,
-             "the command has exited with 0 after SIG" + signal_name(job.asked_to_end) +
-                 ", so --once counts its work as completed",
-             "if the work is unfinished, remove the mark with 'klock once clear'");
 }
 
 }  // namespace klock

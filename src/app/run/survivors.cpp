@@ -5,6 +5,7 @@
 #include "proc/procfs.hpp"
 #include "util/interrupt.hpp"
 #include "util/text/join.hpp"
+#include "util/text/split.hpp"
 
 #include <sys/stat.h>
 #include <unistd.h>
@@ -58,6 +59,18 @@ std::optional<Warning> warn_of_unfinished(Leftover leftover, Instant since) {
   return warn_of_survivor(survivor);
 }
 
+// The words may be within the text of `sh -c`.
+bool asks_setsid_to_fork_or_wait(const std::vector<std::string>& argv) {
+  bool follows_setsid = false;
+  for (const std::string& word : split_at(join(argv, " "), ' ')) {
+    if (!word.starts_with('-'))
+      follows_setsid = word.ends_with("setsid");
+    else if (follows_setsid && word.find_first_of("fw") != word.npos)
+      return true;
+  }
+  return false;
+}
+
 }  // namespace
 
 std::optional<Warning> await_survivors(int signal, Instant since, Instant limit) {
@@ -77,9 +90,7 @@ std::optional<Warning> leftover_warning(Leftover leftover, const std::vector<std
                                         Instant since) {
   if (leftover == Leftover::none) return std::nullopt;
   if (leftover != Leftover::forked_by_setsid) return warn_of_unfinished(leftover, since);
-  const std::string line = join(argv, " ");
-  for (const char* choice : {"setsid -f", "setsid --fork", "setsid -w", "setsid --wait"})
-    if (line.find(choice) != line.npos) return std::nullopt;
+  if (asks_setsid_to_fork_or_wait(argv)) return std::nullopt;
   return Warning{"setsid has put the job into the background, where it goes on without the lock",
                  "write setsid -w, or use klock run --tree"};
 }

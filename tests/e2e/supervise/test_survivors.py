@@ -42,6 +42,12 @@ def test_a_process_in_another_session_is_named_after_a_stop(store, subcommand, e
     assert_named(store, job, step)
 
 
+def test_it_is_named_below_plain_flock(on_local):
+    job, step = start(on_local, "run", f"setsid -f flock f {STEP} >/dev/null 2>&1; sleep 1000")
+    job.send(signal.SIGTERM)
+    assert_named(on_local, job, step)
+
+
 def test_it_is_named_after_the_death_of_the_guard(on_local):
     job, step = start(on_local, "run", DETACHED)
     os.kill(guard_of(job.pid), signal.SIGKILL)
@@ -92,3 +98,9 @@ def test_the_setsid_of_busybox_keeps_the_lock(on_local):
     step = int(wait_until(lambda: job.out, what="the job runs"))
     assert on_local.run("force-release", "--yes", "n").status == 0
     assert job.wait() == 79 and not alive(step)
+
+
+@pytest.mark.parametrize("options, warns", [([], True), (["-f"], False), (["-c", "-f"], False), (["--fork"], False)])
+def test_only_a_fork_that_setsid_was_not_asked_for_gets_a_warning(on_local, options, warns):
+    job = on_local.run("run", "n", "env", "setsid", *options, "sleep", "0.5", start_new_session=True)
+    assert ("setsid has put the job" in job.err) == warns

@@ -5,7 +5,7 @@ import shlex
 import signal
 
 from faults import send
-from support.proc import memory_of, processes, wait_until
+from support.proc import guard_of, memory_of, processes, wait_until
 from support.shells import FISH, POSIX
 
 JOB = "klock_fault_job"
@@ -45,7 +45,8 @@ class Prey:
         self._acquire = next((p.pid for p in session if p.comm == "klock"), None)
         mark = f"{MARK}={run.mark}\0".encode()
         self._keeper = next((p.pid for p in snapshot.named("klock-keeper") if mark in memory_of(p.pid, "environ")), None)
-        self.waits, self.holds = bool(self._acquire), bool(self._jobs and self._keeper)
+        self._guard = guard_of(self._keeper) if self._keeper else None
+        self.waits, self.holds = bool(self._acquire), bool(self._jobs and self._guard)
 
     def suits(self, kind):
         run = self.run
@@ -84,7 +85,7 @@ class Prey:
         return self._freeze(*self._jobs)
 
     def _freeze_host(self):
-        return self._freeze(self._keeper, *self._session())
+        return self._freeze(self._guard, self._keeper, *self._session())
 
     def _kill_host(self):
         """The keeper last, as the local store frees the lock with it."""
@@ -93,6 +94,6 @@ class Prey:
             send(signal.SIGKILL, *left)
             return not left
 
-        send(signal.SIGSTOP, self._keeper)
+        send(signal.SIGSTOP, self._guard, self._keeper)
         wait_until(kill_all, timeout=20, what="the script is dead")
-        send(signal.SIGKILL, self._keeper)
+        send(signal.SIGKILL, self._guard, self._keeper)

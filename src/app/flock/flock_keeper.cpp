@@ -71,9 +71,23 @@ StopPlan LockedFile::stop_plan() {
   return plan;
 }
 
-std::vector<pid_t> LockedFile::listeners() const {
+std::vector<pid_t> LockedFile::visible_users() const {
   std::vector<pid_t> processes;
   for (const FileLockUser& user : users_of(watch_.lock(), Descriptors::low)) processes.push_back(user.pid);
+  return processes;
+}
+
+// Without a lease there are no other hosts, and the file's own lock needs no keeper.
+std::optional<GuardedWork> LockedFile::for_guard(bool has_lease) {
+  if (!has_lease) return std::nullopt;
+  return GuardedWork{.fds = {},
+                     .needs_lock = [this] { return !visible_users().empty(); },
+                     .stop_plan = [this] { return stop_plan_for_file(watch_.lock(), signal_, grace_); },
+                     .listeners = [this] { return visible_users(); }};
+}
+
+std::vector<pid_t> LockedFile::listeners() const {
+  std::vector<pid_t> processes = visible_users();
   if (taker_ && !taker_->has_ended()) processes.push_back(taker_->pid());
   return processes;
 }

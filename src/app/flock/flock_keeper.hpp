@@ -47,10 +47,12 @@ class LockedFile final : public KeptWork {
   bool goes_on_unseen() override { return watch_.check() != LockWatch::Seen::ended; }
   std::vector<pid_t> listeners() const override;
   pid_t main_process() const override { return watch_.user(); }
+  std::optional<GuardedWork> for_guard(bool has_lease) override;
   void close() override;
 
  private:
   bool is_abandoned() const;
+  std::vector<pid_t> visible_users() const;
 
   LockWatch& watch_;
   KeeperSocket& socket_;

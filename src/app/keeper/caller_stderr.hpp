@@ -32,6 +32,7 @@ class CallerStderr {
 
   // Closes our copy of the inherited standard error unless `process` has it too.
   void forget_unless_used_by(pid_t process);
+  int inherited_fd() const { return inherited_ ? inherited_->get() : -1; }
 
  private:
   using Shared = std::shared_ptr<const Fd>;

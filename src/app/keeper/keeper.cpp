@@ -44,7 +44,11 @@ class Keeper {
         deadline_(options.lease.deadline),
         renewer_(
             options.hold, options.lease, settings_.ttl.value,
-            [this](Instant deadline) { deadline_.store(deadline); }, Renewer::WhenAsked::go_on) {}
+            [this](Instant deadline) {
+              deadline_.store(deadline);
+              guard_.extend(deadline);
+            },
+            Renewer::WhenAsked::go_on) {}
 
   Status prepare() {
     KLOCK_CHECK(check_calls_for_waiting());
@@ -63,9 +67,12 @@ class Keeper {
     // error temporarily.
     const pid_t first_process = work_.main_process();
     if (first_process != 0) stderr_.forget_unless_used_by(first_process);
-    become_keeper(timer_.get());
+    become_keeper(timer_.get(), [this] { start_guard(); });
     // EPIPE is no failure: if the caller has died, the loop below notices that as the end of the work.
-    if (send(ready.get(), "\n", 1, MSG_NOSIGNAL) != 1 && errno != EPIPE) _exit(k_exit_system);
+    if (send(ready.get(), "\n", 1, MSG_NOSIGNAL) != 1 && errno != EPIPE) {
+      guard_.dismiss();
+      _exit(k_exit_system);
+    }
     if (options_.begin) options_.begin();
     // Ask now, because the manager's TERM may have ended the shell by the time that ours arrives.
     is_in_service_ = first_process != 0 && may_share_cgroup(first_process);
@@ -91,6 +98,26 @@ class Keeper {
   // The messages of a stop that are printed only once.
   enum class Notice { kill, opaque, refusal, survivor };
 
+  // A joined hold is kept by its holder, and a hold with neither a lease nor descriptors locks nothing.
+  void start_guard() {
+    const bool has_lease = options_.lease.deadline != k_never;
+    std::vector<int> lock_fds = options_.hold.descriptors();
+    auto work = work_.for_guard(has_lease);
+    if (!work || options_.lease.joined || (!has_lease && lock_fds.empty())) return;
+    const auto say = [this](const std::string& what, const std::string& hint) {
+      options_.context.say.tell(about(options_.name, what, options_.context.store->describe(), hint));
+    };
+    guard_.start({.work = *std::move(work),
+                  .lock_fds = std::move(lock_fds),
+                  .inherited_stderr = stderr_.inherited_fd(),
+                  .say = say,
+                  .deadline = options_.lease.deadline,
+                  .ttl = ttl_,
+                  .stops = stops_when_lost(),
+                  .stop_margin = stop_margin(),
+                  .kill_margin = kill_margin()});
+  }
+
   // Blocks until there is something to do. Returns true if SIGTERM has arrived.
   bool sleep() {
     const bool goes_on = ended_ == nullptr;
@@ -105,17 +132,18 @@ class Keeper {
 
   bool stops_when_lost() const { return settings_.on_lost.value == OnLost::stop; }
 
+  Duration kill_margin() const { return std::min(ttl_ / 20, k_longest_kill_margin); }
+  Duration stop_margin() const {
+    return std::max(std::min(kill_after_within_lease(settings_), ttl_ / 3), kill_margin());
+  }
   Instant before_deadline(Duration time) const {
     const Instant deadline = deadline_.load();
-    const Duration margin = std::min(ttl_ / 20, k_longest_kill_margin);
-    return stops_when_lost() && deadline != k_never ? deadline - std::max(time, margin) : k_never;
+    return stops_when_lost() && deadline != k_never ? deadline - time : k_never;
   }
   // If no further renewal succeeds, the stop must begin at stop_time(), and the work must be killed at
   // kill_limit().
-  Instant stop_time() const {
-    return stop_ ? k_never : before_deadline(std::min(kill_after_within_lease(settings_), ttl_ / 3));
-  }
-  Instant kill_limit() const { return before_deadline({}); }
+  Instant stop_time() const { return stop_ ? k_never : before_deadline(stop_margin()); }
+  Instant kill_limit() const { return before_deadline(kill_margin()); }
 
   void on_terminate() {
     signalfd_siginfo signal{};
@@ -168,8 +196,9 @@ class Keeper {
   void on(const Lost& lost) {
     lost_ = true;
     if (lost.removed && lost.removed->released && work_.may_release()) {
-      if (!stop_) _exit(0);  // the release is logged, and nothing of ours is left
-      return on_release("klock release");
+      if (stop_) return on_release("klock release");
+      guard_.dismiss();
+      _exit(0);  // the release is logged, and nothing of ours is left
     }
     const std::string why =
         lost.removed ? describe_release(*lost.removed) : "the lease was lost: " + lost.why;
@@ -260,6 +289,7 @@ class Keeper {
   }
 
   [[noreturn]] void release_and_exit(const std::string& why) {
+    guard_.dismiss();
     renewer_.stop();
     const Instant now = BootClock::now();
     const Instant limit = std::min(deadline_.load(), now + k_release_time);
@@ -293,6 +323,7 @@ class Keeper {
   Fd hold_label_;  // shows `force-release --stale` that the hold is alive
   Fd timer_;       // counts time in suspend, which poll(2) does not
   std::atomic<Instant> deadline_;
+  KeeperGuard guard_;
   Renewer renewer_;
   Instant start_at_{};           // when to try to start the renewal thread
   const char* ended_ = nullptr;  // why the work has ended

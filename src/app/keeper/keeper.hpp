@@ -4,6 +4,7 @@
 #pragma once
 
 #include "app/context.hpp"
+#include "app/keeper/keeper_guard.hpp"
 #include "app/keeper/process_stop.hpp"
 #include "util/fd.hpp"
 
@@ -59,6 +60,9 @@ class KeptWork {
   virtual std::vector<pid_t> listeners() const = 0;
   // The process that may still use the standard error that the keeper has inherited; 0: none is known.
   virtual pid_t main_process() const = 0;
+  // What the keeper's guard needs, or nullopt if the work stays protected without its keeper. The result
+  // refers to this object.
+  virtual std::optional<GuardedWork> for_guard(bool has_lease) = 0;
   // Called after the release, as the last thing that the keeper does.
   virtual void close() {}
 };

@@ -15,9 +15,8 @@ Fd open_terminate() {
   return Fd(signalfd(-1, &terminate, SFD_CLOEXEC | SFD_NONBLOCK));
 }
 
-void become_keeper(int harmless) {
+void become_keeper(int harmless, const std::function<void()>& start_guard) {
   setsid();
-  prctl(PR_SET_NAME, k_keeper_name);
   detach_stdio(harmless);
   close_descriptors_of_caller();
   // Leave the working directory, so that its file system can be unmounted.
@@ -25,6 +24,8 @@ void become_keeper(int harmless) {
   const sigset_t all = all_signals();
   sigprocmask(SIG_SETMASK, &all, nullptr);
   signal(SIGTERM, SIG_DFL);  // we may have inherited an ignored SIGTERM from the shell
+  if (start_guard) start_guard();
+  prctl(PR_SET_NAME, k_keeper_name);  // only now, so that the guard never has this name
 }
 
 }  // namespace klock

@@ -19,6 +19,7 @@ class ReleaseNotices {
   ReleaseNotices(const LockStore& store, const LockName& lock, const Token& token);
 
   bool has_arrived();
+  int fd() const { return socket_.get(); }
 
  private:
   Fd socket_;

@@ -108,8 +108,25 @@ class Script final : public KeptWork {
     return pids;
   }
   pid_t main_process() const override { return shell_.pid(); }
+  std::optional<GuardedWork> for_guard(bool /*has_lease*/) override {
+    return GuardedWork{.fds = {shell_.fd(), notices_.fd()},
+                       .needs_lock = [this] { return needs_lock(); },
+                       .stop_plan = [this] { return stop_plan(); },
+                       .listeners = [this] { return listeners(); },
+                       .keeps_stderr = true};
+  }
 
  private:
+  bool needs_lock() {
+    if (notices_.has_arrived()) return false;
+    if (!shell_.has_ended()) {
+      steps_.record();
+      return true;
+    }
+    if (!steps_.is_shell_gone()) steps_.on_shell_end();
+    return !steps_.to_stop().empty();
+  }
+
   // Nothing tells us when the shell starts a step. Mostly it does so when the step before has ended, so from
   // then on we look often again.
   void follow_steps() {

@@ -6,7 +6,7 @@ import socket
 
 import pytest
 from support import shells
-from support.proc import SLOW, wait_until
+from support.proc import SLOW, guard_of, wait_until
 
 
 @pytest.fixture(params=['eval "$(klock acquire n)"', "exec 9>n; klock flock 9"], ids=["acquire", "flock"])
@@ -42,6 +42,7 @@ def test_a_file_that_is_open_for_reading_stays_as_it_is(force, tmp_path):
 def test_a_keeper_that_was_frozen_beyond_its_lease_and_its_script_reports_the_loss(on_redis):
     script = shells.hold(on_redis, f"--ttl {SLOW} n")
     keeper = shells.keeper(on_redis)
+    os.kill(wait_until(lambda: guard_of(keeper), what="the guard"), signal.SIGSTOP)
     os.kill(keeper, signal.SIGSTOP)
     wait_until(lambda: on_redis.is_free("n"), what="the lease has ended")
     assert shells.finish(script) == 0

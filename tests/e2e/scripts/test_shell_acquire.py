@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """eval "$(klock acquire NAME)" in real shells."""
+import contextlib
 import os
 import re
 import signal
@@ -7,7 +8,7 @@ import subprocess
 
 import pytest
 from support import shells
-from support.proc import SLOW, holds_for, wait_until
+from support.proc import SLOW, guard_of, holds_for, wait_until
 
 NAMES = ["plain", "it's", "a\"b", "$HOME", "$(touch-nothing)", "`x`", "a;b|c&d", "*", "\\n", "~", "ü", "-x", "a=b", "!!", "#x"]
 VARIABLES = "KLOCK_NAME KLOCK_TOKEN KLOCK_FENCE KLOCK_MODE KLOCK_HELD"
@@ -138,12 +139,16 @@ def test_the_keeper_has_only_descriptors_of_its_own(store, tmp_path):
     script = shells.start(store, f'exec 5<{tmp_path}/file 6>&1 17<>{tmp_path}/file; {shells.HOLD.format(words="n")}')
     wait_until(lambda: "up" in script.out, what="held")
     pid = shells.keeper(store)
-    targets = {}
-    for number in os.listdir(f"/proc/{pid}/fd"):
-        targets[int(number)] = os.readlink(f"/proc/{pid}/fd/{number}")
-    assert [targets[number] for number in (0, 1, 2)] == ["/dev/null"] * 3
+    assert [os.readlink(f"/proc/{pid}/fd/{number}") for number in (0, 1, 2)] == ["/dev/null"] * 3
     ours = re.compile(r"anon_inode:.*|/memfd:klock-hold-.*|socket:.*|.*/locks/klock:n\.lock|/dev/null")
-    assert all(ours.fullmatch(target) for target in targets.values()), targets
+
+    def has_only_ours(owner):
+        # The keeper also opens files of /proc, each for a moment.
+        with contextlib.suppress(FileNotFoundError):
+            return all(ours.fullmatch(os.readlink(f"/proc/{owner}/fd/{number}")) for number in os.listdir(f"/proc/{owner}/fd"))
+
+    guard = wait_until(lambda: guard_of(pid), what="the guard")
+    wait_until(lambda: has_only_ours(pid) and has_only_ours(guard), what="keeper and guard have nothing of the script's")
     assert os.readlink(f"/proc/{pid}/cwd") == "/" and os.getsid(pid) == pid
     assert shells.finish(script) == 0
 

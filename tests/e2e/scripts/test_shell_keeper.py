@@ -7,7 +7,7 @@ import time
 
 import pytest
 from support import shells
-from support.proc import SLOW, alive, children, holds_for, memory_of, process, wait_until
+from support.proc import SLOW, alive, children, guard_of, holds_for, memory_of, process, wait_until
 
 SHORT_TTL = 0.6 * SLOW
 
@@ -177,6 +177,7 @@ def test_a_short_outage_is_no_loss(on_redis, redis):
 def test_frozen_keeper_is_a_loss(on_redis):
     script = telling(on_redis, f"--ttl {SHORT_TTL} n")
     pid = shells.keeper(on_redis)
+    os.kill(wait_until(lambda: guard_of(pid), what="the guard"), signal.SIGSTOP)
     os.kill(pid, signal.SIGSTOP)
     wait_until(lambda: on_redis.is_free("n"), what="the lease has ended")
     assert script.status is None

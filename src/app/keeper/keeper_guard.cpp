@@ -1,0 +1,118 @@
+// SPDX-License-Identifier: MIT
+#include "app/keeper/keeper_guard.hpp"
+
+#include "app/keeper/caller_stderr.hpp"
+#include "proc/procfs.hpp"
+#include "util/command_line.hpp"
+#include "util/files/descriptors.hpp"
+#include "util/interrupt.hpp"
+
+#include <poll.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/socket.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <cstdlib>
+#include <cstring>
+
+namespace klock {
+namespace {
+
+// A keeper counts as frozen when it has not renewed for half of the lease, and at least for this long.
+constexpr Duration k_least_silence = std::chrono::milliseconds(2500);
+constexpr Duration k_guard_poll = std::chrono::milliseconds(100);
+
+void become_guard(const KeeperGuard::Options& options, int socket) {
+  // The name and the command line keep `pkill -9 klock` from killing both processes.
+  prctl(PR_SET_NAME, k_guard_name);
+  set_command_line(k_guard_name);
+  // `force-release --stale` must not take us for work under an earlier hold of the script.
+  for (const char* name : {"KLOCK_TOKEN", "KLOCK_HELD"})
+    if (char* const value = std::getenv(name)) std::memset(value, 0, std::strlen(value));
+  if (options.work.keeps_stderr && options.inherited_stderr >= 0)
+    dup2(options.inherited_stderr, STDERR_FILENO);
+  std::vector<int> kept = options.work.fds;
+  kept.insert(kept.end(), options.lock_fds.begin(), options.lock_fds.end());
+  kept.push_back(socket);
+  close_all_but(kept);
+}
+
+// SIGCONT does nothing to a keeper that is merely cut off from the store.
+void await_death(pid_t keeper, int socket, const KeeperGuard::Shared& shared, Duration ttl) {
+  const auto overdue_at = [&] {
+    const Instant deadline = shared.deadline;
+    return deadline == k_never ? k_never : deadline - ttl + std::max(ttl / 2, k_least_silence);
+  };
+  while (wait_ready(socket, POLLIN, std::max(overdue_at(), BootClock::now() + k_guard_poll), {}) ==
+         Ready::timeout)
+    if (BootClock::now() >= overdue_at()) kill(keeper, SIGCONT);
+}
+
+void report_death(const KeeperGuard::Options& options, Instant stop_at, int harmless) {
+  std::string hint = "the work is stopped";
+  if (!options.stops)
+    hint = "the work goes on, but its lock does not (--on-lost warn)";
+  else if (stop_at > BootClock::now())
+    hint = "nobody renews the lease, so the work is stopped before the lease ends";
+  CallerStderr().write(
+      options.work.listeners(), [say = options.say, hint] { say("the keeper has died", hint); }, false,
+      harmless, BootClock::now() + std::min(k_guard_poll, options.ttl / 10));
+}
+
+// The lease is good until its end, so the work gets the chance to finish.
+void end_work_by(Instant deadline, const KeeperGuard::Options& options, int harmless) {
+  const GuardedWork& work = options.work;
+  if (!work.needs_lock()) return;
+  const bool has_lease = deadline != k_never;
+  const Instant stop_at = has_lease ? deadline - options.stop_margin : BootClock::now();
+  report_death(options, stop_at, harmless);
+  if (!options.stops) return;
+  while (BootClock::now() < stop_at) {
+    sleep_until(std::min(stop_at, BootClock::now() + k_guard_poll), {});
+    if (!work.needs_lock()) return;
+  }
+  for (ProcessStop stop(work.stop_plan());;) {
+    const Instant next = stop.tend(has_lease ? deadline - options.kill_margin : k_never);
+    // Without a lease, our descriptors keep the lock for a process that we may not kill.
+    if (!stop.any_alive() || (has_lease && stop.is_stuck())) return;
+    sleep_until(next, {});
+  }
+}
+
+}  // namespace
+
+void KeeperGuard::start(const Options& options) {
+  std::array<int, 2> ends{};
+  void* const memory =
+      mmap(nullptr, sizeof(Shared), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+  if (memory == MAP_FAILED || socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends.data()) != 0) return;
+  shared_ = new (memory) Shared{options.deadline};
+  const Fd guards_end(ends[0]);
+  socket_.reset(ends[1]);
+  const pid_t keeper = getpid();
+  signal(SIGCHLD, SIG_DFL);  // the pid of a dead guard must not pass to another process
+  pid_ = fork();
+  if (pid_ != 0) return;
+  become_guard(options, guards_end.get());
+  await_death(keeper, guards_end.get(), *shared_, options.ttl);
+  if (!shared_->is_dismissed) end_work_by(shared_->deadline, options, guards_end.get());
+  _exit(0);
+}
+
+void KeeperGuard::extend(Instant deadline) {
+  if (shared_ != nullptr) shared_->deadline = deadline;
+}
+
+void KeeperGuard::dismiss() {
+  if (pid_ <= 0) return;
+  shared_->is_dismissed = true;  // a sandbox may deny kill(2)
+  if (kill(pid_, SIGKILL) == 0) TEMP_FAILURE_RETRY(waitpid(pid_, nullptr, 0));
+  pid_ = 0;
+}
+
+}  // namespace klock

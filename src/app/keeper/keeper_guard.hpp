@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: MIT
+// The guard of a keeper: a child that keeps the work from outliving its lock if the keeper is killed or
+// frozen. It never talks to the store.
+#pragma once
+
+#include "app/keeper/process_stop.hpp"
+#include "util/fd.hpp"
+
+#include <sys/types.h>
+
+#include <atomic>
+#include <functional>
+#include <string>
+#include <vector>
+
+namespace klock {
+
+// What the guard knows of the work. The functions are called only after the keeper's death, on the state that
+// the keeper had at its start, and may use no descriptors but `fds`.
+struct GuardedWork {
+  std::vector<int> fds;
+  std::function<bool()> needs_lock;  // polled until it returns false
+  std::function<StopPlan()> stop_plan;
+  std::function<std::vector<pid_t>()> listeners;  // see KeptWork::listeners()
+  bool keeps_stderr = false;  // the work has the inherited standard error to its end, so the guard may too
+};
+
+class KeeperGuard {
+ public:
+  struct Options {
+    GuardedWork work;
+    std::vector<int> lock_fds;                                                  // see Hold::descriptors()
+    int inherited_stderr;                                                       // or -1
+    std::function<void(const std::string& what, const std::string& hint)> say;  // writes to descriptor 2
+    Instant deadline;                                                           // of the lease, or k_never
+    Duration ttl;
+    bool stops;  // false: the keeper's death is only reported
+    // How long before the deadline the work gets its first signal, and SIGKILL.
+    Duration stop_margin;
+    Duration kill_margin;
+  };
+
+  // Forks the guard. After the keeper's death the guard stops the work: before the lease ends, or at once if
+  // there is no lease. Best effort, as a hold must not fail for want of a second process. Preconditions: all
+  // signals are blocked, and no other thread is at work.
+  void start(const Options& options);
+
+  // Tells the guard of a renewal. Any thread may call it.
+  void extend(Instant deadline);
+
+  // Ends the guard, and waits until it has closed the lock's descriptors.
+  void dismiss();
+
+  struct Shared {
+    std::atomic<Instant> deadline;
+    std::atomic<bool> is_dismissed = false;
+  };
+
+ private:
+  Shared* shared_ = nullptr;  // mapped until the process ends
+  Fd socket_;                 // its end of file tells the guard of our death
+  pid_t pid_ = 0;
+};
+
+}  // namespace klock

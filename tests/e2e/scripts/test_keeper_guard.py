@@ -1,0 +1,88 @@
+# SPDX-License-Identifier: MIT
+"""A script does not outlive its lock when its keeper is killed or frozen."""
+import json
+import os
+import signal
+import socket
+
+import pytest
+from support import shells
+from support.proc import SLOW, alive, guard_of, holds_for, memory_of, process, wait_until
+
+TAKES = {"acquire": 'lock=$(klock acquire {} n) && eval "$lock"', "flock": "exec 9>f; klock flock {} 9"}
+DEAF_STEP = "sh -c 'trap \"\" TERM; echo $$; exec sleep 1000'; echo next"
+
+
+def is_held(klock):
+    """Asks only the store, whereas `status` would also see the file's own lock."""
+    return bool(json.loads(klock.run("list", "--json").out))
+
+
+def start(klock, how, options, text="echo up; read x; echo over", **more):
+    """Returns the script, its keeper and the keeper's guard."""
+    script = shells.start(klock, f"{TAKES[how].format(options)} || exit; {text}", **more)
+    wait_until(lambda: script.out, 10, "the script holds")
+    keeper = shells.keeper(klock)
+    return script, keeper, wait_until(lambda: guard_of(keeper), what="the guard")
+
+
+@pytest.mark.parametrize("where, how", [("local", "acquire"), ("redis", "acquire"), ("redis", "flock"), ("postgres", "acquire")])
+def test_the_step_is_dead_before_the_lock_of_a_killed_keeper_passes_on(request, where, how):
+    klock = request.getfixturevalue(f"on_{where}")
+    script, keeper, guard = start(klock, how, f"--ttl {3 * SLOW}", DEAF_STEP)
+    assert is_held(klock)
+    os.kill(keeper, signal.SIGKILL)
+    wait_until(lambda: not is_held(klock), 20, "the store has freed the lock")
+    assert not alive(int(script.out)) and script.wait() == 143
+    assert "the keeper has died" in script.err and "next" not in script.out
+    wait_until(lambda: not alive(guard), what="the guard has ended")
+
+
+@pytest.mark.parametrize("how, release", [("acquire", "klock release n"), ("flock", "exec 9>&-")])
+def test_a_script_that_releases_within_its_last_lease_goes_on(on_redis, how, release):
+    script, keeper, guard = start(on_redis, how, "--ttl 1m", f"echo up; until [ -e go ]; do sleep 0.02; done; {release}; read x; :")
+    os.kill(keeper, signal.SIGKILL)
+    wait_until(lambda: "the keeper has died" in script.err, what="the death is reported")
+    on_redis.let("go")
+    wait_until(lambda: not alive(guard), what="the guard has ended")
+    assert shells.finish(script) == 0
+
+
+def test_on_lost_warn_only_reports_the_death(store):
+    script, keeper, guard = start(store, "acquire", "--on-lost warn")
+    os.kill(keeper, signal.SIGKILL)
+    wait_until(lambda: not alive(guard), what="the guard has ended")
+    assert shells.finish(script) == 0 and "--on-lost warn" in script.err
+
+
+def test_the_report_reaches_a_socket_such_as_the_journal(on_local):
+    ours, theirs = socket.socketpair()
+    with ours, theirs:
+        _, keeper, _ = start(on_local, "acquire", "", stderr=theirs)
+        os.kill(keeper, signal.SIGKILL)
+        ours.settimeout(5 * SLOW)
+        assert b"the keeper has died" in ours.recv(1000)
+
+
+@pytest.mark.parametrize("how", TAKES)
+def test_a_frozen_keeper_runs_again_in_time(on_redis, how):
+    script, keeper, _ = start(on_redis, how, f"--ttl {6 * SLOW}")
+    os.kill(keeper, signal.SIGSTOP)
+    wait_until(lambda: process(keeper).state == "T", what="it is frozen")
+    wait_until(lambda: process(keeper).state != "T", what="it runs again")
+    assert is_held(on_redis) and (shells.finish(script), script.err) == (0, "")
+
+
+def test_the_guard_escapes_pkill_and_ends_with_the_hold(store):
+    script, _, guard = start(store, "acquire", "")
+    wait_until(lambda: b"klock" not in memory_of(guard, "cmdline"), what="it has its own command line")
+    assert shells.finish(script) == 0
+    wait_until(lambda: store.is_free("n"), what="released")
+    assert not os.path.exists(f"/proc/{guard}") and script.err == ""
+
+
+def test_a_hold_survives_its_guard(store):
+    script, _, guard = start(store, "acquire", "")
+    os.kill(guard, signal.SIGKILL)
+    assert holds_for(lambda: not store.is_free("n"), 0.3) and (shells.finish(script), script.err) == (0, "")
+    wait_until(lambda: store.is_free("n"), what="released")

@@ -75,7 +75,9 @@ MissingHold sweep_as_holder(Draft& draft, const Caller& caller, bool reclaims) {
   bool is_unlogged = is_holder && memory.own->expires > draft.latest_now();
   bool has_expired = false;
   if (const Entry* own = draft.find(caller.id)) {
-    has_expired = is_holder && own->state == State::held && own->expires <= draft.now();
+    // A hold with another fence is one whose grant never reached us. The sweep logs its end.
+    has_expired = is_holder && own->state == State::held && own->expires <= draft.now() &&
+                  own->fence == memory.own->fence;
     is_unlogged = has_expired;
     if (has_expired) {
       draft.note_end_of_hold(own->expires);

@@ -18,6 +18,8 @@ constexpr std::size_t k_eviction_batch = 32;
 constexpr Duration k_patience = Milliseconds(250);
 // From the claim to the arrival of the write takes as long as one try.
 constexpr int k_tries_in_priority = 2;
+// A client may die with its priority, and must then delay a hand-over by no more than about a second.
+constexpr Duration k_longest_urgent_yield = std::chrono::seconds(1);
 
 // The pause is measured in tries like the last one, and never takes more than a part of the time that is
 // left.
@@ -28,16 +30,18 @@ void pause_after_conflict(Duration tries, Limits limits) {
   sleep_until(now + Duration(pause), limits.interrupt);
 }
 
-// Returns the version that marks the priority as ours, or 0. `last_try` is how long a read and a write took.
-std::uint64_t claim_priority(Backend& backend, const std::string& key, Duration last_try, Limits limits) {
-  const Time time = std::min(std::chrono::ceil<Time>(k_tries_in_priority * last_try), k_longest_priority);
+// Returns the version that marks the priority as ours, or 0. `one_try` is how long a read and a write took.
+std::uint64_t claim_priority(Backend& backend, const std::string& key, Duration one_try, Limits limits) {
+  const Time time = std::min(std::chrono::ceil<Time>(k_tries_in_priority * one_try), k_longest_priority);
   return backend.claim_priority(key, time, limits).value_or(0);
 }
 
 Status try_until_written(Backend& backend, const Query& query,
                          const std::function<Change(const Record&)>& decide, Limits limits, Tries& tries) {
   const int most = query.is_urgent ? k_most_urgent_tries_to_pause : k_most_tries_to_pause;
-  const Instant impatient_from = BootClock::now() + k_patience;
+  const Instant begun = BootClock::now();
+  const Instant yields_until = begun + std::min(k_longest_urgent_yield, (limits.deadline - begun) / 2);
+  Duration fastest_try = Duration::max();
   std::uint64_t our_priority = 0;
   std::uint64_t first_priority = 0;  // the first that we have yielded to
   for (int spread = 1;; spread = std::min(2 * spread, most)) {
@@ -45,7 +49,8 @@ Status try_until_written(Backend& backend, const Query& query,
     const Change change = decide(record);
     if (change.is_empty()) return {};
     // In a crowd one priority follows the other, and the change that all wait for must not be among them.
-    const bool is_patient = !query.is_urgent || first_priority == 0 || first_priority == record.version;
+    const bool is_first = first_priority == 0 || first_priority == record.version;
+    const bool is_patient = !query.is_urgent || (is_first && record.received < yields_until);
     const bool yields = change.header && has_priority(record) && record.version != our_priority && is_patient;
     if (yields) first_priority = record.version;
     const Result<Written> written =
@@ -57,8 +62,10 @@ Status try_until_written(Backend& backend, const Query& query,
       tries.in_doubt = true;
     KLOCK_CHECK(written);
     const Instant now = BootClock::now();
-    if (written == Written::conflict && change.header && !yields && spread > 1 && now >= impatient_from) {
-      our_priority = claim_priority(backend, query.key, now - record.sent, limits);
+    // One late message must not make a near client keep the others waiting as a distant one does.
+    if (written == Written::conflict && !yields) fastest_try = std::min(fastest_try, now - record.sent);
+    if (written == Written::conflict && change.header && !yields && spread > 1 && now >= begun + k_patience) {
+      our_priority = claim_priority(backend, query.key, fastest_try, limits);
       if (our_priority != 0) continue;
     }
     // Somebody else's priority lasts for a while, so looking sooner would only load the store.

@@ -11,7 +11,8 @@ class CrowdedBackend final : public Backend {
  public:
   Result<Record> read(const Query& /*query*/, Limits /*limits*/) override {
     Record record;
-    record.version = ++reads;
+    ++reads;
+    record.version = is_stuck ? 1 : reads;
     record.priority_until = Milliseconds(1);
     record.sent = record.received = BootClock::now();
     return record;
@@ -34,6 +35,7 @@ class CrowdedBackend final : public Backend {
   void finish(Limits /*limits*/) override {}
 
   std::uint64_t reads = 0;
+  bool is_stuck = false;  // the first priority never ends
 };
 
 TEST(Transaction, AnUrgentChangeYieldsToOnePriorityOnly) {
@@ -49,6 +51,20 @@ TEST(Transaction, AnUrgentChangeYieldsToOnePriorityOnly) {
     EXPECT_TRUE(transact(backend, {.key = "k", .is_urgent = is_urgent}, decide, {k_never}, tries));
     EXPECT_EQ(backend.reads, is_urgent ? 2 : k_most_reads);
   }
+}
+
+TEST(Transaction, AnUrgentChangeDoesNotWaitOutAnUnusedPriority) {
+  CrowdedBackend backend;
+  backend.is_stuck = true;
+  const Instant limit = BootClock::now() + std::chrono::seconds(10);
+  const auto decide = [&](const Record& record) {
+    Change change;
+    if (record.received < limit) change.header = record.header;
+    return change;
+  };
+  Tries tries;
+  EXPECT_TRUE(transact(backend, {.key = "k", .is_urgent = true}, decide, {k_never}, tries));
+  EXPECT_LT(BootClock::now(), limit);
 }
 
 }  // namespace

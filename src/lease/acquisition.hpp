@@ -19,6 +19,7 @@ struct Busy {
   Instant retry_at = k_never;         // attempt again by then even if nothing has woken us
   bool full = false;                  // we were not queued, because Claim::max_waiters others are waiting
   std::string why_polling = {};       // why we must poll instead of being woken
+  Instant reclaim_end{};  // the store has lost data, and until then holders may take their locks back
 };
 // The work is done already (Claim::once): nothing is held.
 struct Completed {

@@ -104,7 +104,7 @@ class Pool::Waiter final : public Acquisition {
     end = take_free_item(enqueue);
     if (!end || *end) return end;
     if (enqueue) {
-      choose_places();
+      if (!leaves_time_to_reclaim()) choose_places();
       return ask_places(true);
     }
     // The log and the statistics know of a refusal only if an item was asked for.
@@ -124,6 +124,8 @@ class Pool::Waiter final : public Acquisition {
     return {item, store_.acquire(std::move(claim))};
   }
 
+  bool leaves_time_to_reclaim() const { return BootClock::now() < reclaim_end_; }
+
   bool has_place(std::size_t item) const {
     return std::ranges::any_of(places_, [&](const Place& place) { return place.item == item; });
   }
@@ -140,6 +142,7 @@ class Pool::Waiter final : public Acquisition {
     has_asked_ = true;
     KLOCK_TRY(outcome, place.acquisition->attempt(enqueue, BootClock::now() + request_time_, interrupt_));
     if (auto* busy = std::get_if<Busy>(&outcome)) {
+      reclaim_end_ = std::max(reclaim_end_, busy->reclaim_end);
       place.busy = std::move(*busy);
       return std::nullopt;
     }
@@ -179,6 +182,10 @@ class Pool::Waiter final : public Acquisition {
     for (int polls = 0;;) {
       KLOCK_CHECK(poll());
       if (const auto item = next_to_try(tries)) {
+        // Only a place in a queue can show that the item is free because the store has lost data.
+        if (claim_.reclaim && !places_.empty() && !leaves_time_to_reclaim())
+          if (End end = ask(places_.front(), true); !end || *end) return end;
+        if (leaves_time_to_reclaim()) return std::nullopt;
         ++tries[*item];
         trial_ = place_at(*item);
         if (End end = ask_trial(enqueue); !end || *end) return end;
@@ -300,6 +307,7 @@ class Pool::Waiter final : public Acquisition {
   Duration patience_ = k_first_patience;
   Duration poll_time_{};  // how long the last poll took
   Instant polled_all_at_{};
+  Instant reclaim_end_{};        // the latest Busy::reclaim_end
   bool has_polled_all_ = false;  // the last poll has also read the items of `places_`
   std::size_t turns_ = 0;
   bool has_asked_ = false;

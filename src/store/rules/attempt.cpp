@@ -32,7 +32,8 @@ class AttemptRule {
     if (!reply) return {std::move(reply), {}, caller_.memory};
     const bool holds = std::holds_alternative<Lease>(*reply);
     Memory memory = draft_.memory_of(caller_);
-    memory.reclaim_end = reclaim_end_;
+    memory.first_expiry = first_expiry().value_or(Time());
+    if (!is_reclaimed_) memory.reclaim_end = reclaim_end_;
     if (holds) memory.other_holders = draft_.holds().size() - 1;
     return {std::move(reply), draft_.finish(holds), std::move(memory)};
   }
@@ -85,17 +86,35 @@ class AttemptRule {
     if (!claim_.max_waiters) waiter_.ticket = caller_.ticket.value_or(waiter_.ticket);
   }
 
-  // If our place in the queue has vanished, as when a backup is restored, the hold that we waited for may
-  // have vanished too. Its holder learns that at its next renewal, and needs the lock to be still free then.
-  bool leaves_time_to_reclaim() {
+  // The earliest end of a lease in the record, even if it has passed.
+  std::optional<Time> first_expiry() const {
+    std::optional<Time> first;
+    for (const Entry& entry : record_.entries)
+      if (entry.state == State::held) first = std::min(first.value_or(entry.expires), entry.expires);
+    return first;
+  }
+
+  // Whether the store has forgotten our last look, as when a backup is restored.
+  bool has_lost_data() const {
     const std::optional<Entry>& remembered = caller_.memory.own;
-    // One reader or slot holder that is back does not show that all are.
-    const auto is_alone = [](const Entry* hold) { return hold->mode == Mode::exclusive; };
-    if (!claim_.reclaim || !remembered || std::ranges::any_of(draft_.holds(), is_alone)) return false;
-    const bool has_vanished = queued_ == nullptr && remembered->state == State::waiting &&
-                              remembered->expires + k_silent_waiter_life > draft_.latest_now();
+    if (!remembered || remembered->state != State::waiting) return false;
+    // A mere crash may undo a look too, but never a renewal.
+    if (queued_ != nullptr)
+      return queued_->expires < remembered->expires &&
+             first_expiry().value_or(Time::max()) < caller_.memory.first_expiry;
+    return remembered->expires + k_silent_waiter_life > draft_.latest_now();
+  }
+
+  // After a loss of data, the hold that we waited for may be missing, or have an old lease. Its holder learns
+  // that at its next renewal, and needs the lock to be still free then.
+  bool leaves_time_to_reclaim() {
+    if (!claim_.reclaim) return false;
     const Duration time = renewal_interval(claim_.ttl) + time_to_reconnect(claim_.ttl);
-    reclaim_end_ = has_vanished ? record_.received + time : caller_.memory.reclaim_end;
+    reclaim_end_ = has_lost_data() ? record_.received + time : caller_.memory.reclaim_end;
+    // One reader or slot holder that is back does not show that all are.
+    is_reclaimed_ = std::ranges::any_of(draft_.holds(), [this](const Entry* hold) {
+      return hold->mode == Mode::exclusive && draft_.deadline_for(draft_.end_of(*hold)) > reclaim_end_;
+    });
     return record_.sent < reclaim_end_;
   }
 
@@ -196,6 +215,7 @@ class AttemptRule {
   Busy busy(const Turn& turn, Time pause) const {
     Busy reply;
     reply.ahead = turn.ahead;
+    reply.reclaim_end = reclaim_end_;
     reply.retry_at = record_.sent + pause;
     if (turn.changes_at < draft_.now() + pause) {
       const Time stagger = static_cast<Time::rep>(turn.ahead) * k_expiry_step;
@@ -216,6 +236,7 @@ class AttemptRule {
   Draft draft_;
   Entry waiter_;  // the caller as a waiter, whether or not it is in the queue
   Instant reclaim_end_{};
+  bool is_reclaimed_ = false;
   const Entry* queued_ = nullptr;  // the caller's entry in the queue
 };
 

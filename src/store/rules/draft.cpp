@@ -40,6 +40,8 @@ RunResult result_without_holder(const Entry& hold) {
 }
 
 Draft::Draft(const Record& record) : record_(record), header_(record.header) {
+  // After the clock was set back, a dead waiter's turn would last until the clock has caught up.
+  if (header_.freed > latest_now()) header_.freed = {};
   for (const Entry& entry : record.entries) {
     entries_.emplace(entry.id, entry).first->second.expires =
         std::clamp(entry.expires, Time(), now() + k_longest_lease);

@@ -22,6 +22,7 @@ struct Memory {
   std::optional<Entry> parent;    // the hold that `own` has joined
   std::size_t other_holders = 0;  // when the hold began
   Instant reclaim_end{};  // until then a waiter leaves a free lock to a holder that may restore its hold
+  Time first_expiry{};    // the earliest end of a lease at a waiter's last look
 };
 
 struct Caller {

@@ -165,6 +165,16 @@ def test_a_waiter_leaves_the_lock_to_a_holder_whose_hold_a_restore_has_erased(on
     assert holder.wait() == 143 and waiter.wait(20) == 0
 
 
+def test_a_waiter_for_a_pool_leaves_time_for_the_items_that_it_only_polls(on_postgres, postgres):
+    options = "--on-gone", "reclaim", "--ttl", "2m"
+    holders = [on_postgres.hold(f"n:{item}", *options) for item in range(5)]
+    waiter = on_postgres.start("run", *options, "--one-of", "0-4", "n", "true")
+    wait_until(lambda: on_postgres.waiters("n:3") == 1, what="it stands in four queues")
+    holders[4].send(signal.SIGSTOP)
+    postgres.psql("DELETE FROM klock.entries")
+    assert holds_for(lambda: waiter.status is None, 2)
+
+
 def test_a_waiter_leaves_time_to_every_slot_holder_after_a_restore(on_postgres, postgres):
     assert on_postgres.run("run", "n", "true").status == 0
     backup = dump(postgres)

@@ -86,6 +86,17 @@ TEST_F(RulesOfALock, AReleaseLeavesNoCooldownAfterTheClockHasSteppedBack) {
   EXPECT_TRUE(record.entries.empty());
 }
 
+TEST_F(RulesOfALock, ADeadWaitersTurnEndsAlsoAfterTheClockHasSteppedBack) {
+  Caller holder = caller_with("holder");
+  Caller dead = caller_with("dead");
+  Caller newcomer = caller_with("newcomer");
+  record.header.freed = record.now + 1h;
+  ASSERT_TRUE(takes(holder) && !takes(dead));
+  releases(holder);
+  record.now += 2s;
+  EXPECT_TRUE(takes(newcomer));
+}
+
 TEST_F(RulesOfALock, ANewcomerThatHasYieldedKeepsThePlaceOfItsFirstLook) {
   Caller holder = caller_with("holder");
   Caller earlier = caller_with("earlier");
@@ -103,6 +114,25 @@ TEST_F(RulesOfALock, ANewcomerThatHasYieldedKeepsThePlaceOfItsFirstLook) {
   releases(holder);
   EXPECT_FALSE(takes(later));
   EXPECT_TRUE(takes(earlier));
+}
+
+TEST_F(RulesOfALock, AWaiterLeavesTimeToAHolderWhoseLeaseABackupHasShortened) {
+  for (const Time age : {9s, 15s}) {
+    record.entries.clear();
+    Caller holder = caller_with("holder");
+    Caller waiter = caller_with("waiter");
+    ASSERT_TRUE(takes(holder) && !takes(waiter));
+    // The record stays as the backup has it, and only the processes remember their later requests.
+    record.now += age;
+    holder.memory.own->expires += age;
+    waiter.memory.own->expires += age;
+    waiter.memory.first_expiry += age;
+    EXPECT_FALSE(takes(waiter));
+    record.now += 2s;
+    record.received = record.sent += 2s;
+    EXPECT_FALSE(takes(waiter));
+    EXPECT_TRUE(renews(holder));
+  }
 }
 
 TEST_F(RulesOfALock, TwoDeletedHoldsDoNotReclaimOneSlot) {

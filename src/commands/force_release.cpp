@@ -107,6 +107,9 @@ class ForcedRelease {
     if (request_.now) return false;
     if (holder.cooldown) {
       no(of(holder) + "nobody runs; --min-hold keeps it taken", "--now frees it at once");
+    } else if (request_.stale && holder.may_run_elsewhere) {
+      no(of(holder) + "not proven dead: a run that has joined the hold may be on another host",
+         without_stale(holder));
     } else if (request_.stale) {
       if (provably_dead(holder.who, lock_.name, holder.id)) return false;
       no(of(holder) + "not proven dead: " +

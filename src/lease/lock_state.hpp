@@ -39,6 +39,7 @@ struct Holder {
   bool file_only = false;                  // has flock(2) on LockName::file, and nothing in the store
   std::optional<Milliseconds> ttl;         // the length of the renewed lease; nullopt: none, or unknown
   std::optional<StopRequest> stop;  // a pending stop request; set only by LockStore::inspect() and list()
+  bool may_run_elsewhere = false;   // a run that has joined the hold may be on another host than `who`
 
   // Whether this is only a grant that its waiter has not taken up, or a vote in a Redlock.
   bool is_unconfirmed() const { return fence == 0 && !foreign && !cooldown; }

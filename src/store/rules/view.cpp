@@ -2,15 +2,24 @@
 // What a record shows to those who only look at it.
 #include "store/rules/draft.hpp"
 
+#include <set>
+
 namespace klock::rules {
 
 LockState state_of(const Record& record, const LockName& lock) {
   Draft draft(record);
   draft.sweep();
+  std::set<std::string> joined_elsewhere;
+  for (const Entry& run : record.entries)
+    if (const Entry* hold = draft.find(run.parent);
+        hold != nullptr && draft.find(run.id) != nullptr && run.who.origin != hold->who.origin)
+      joined_elsewhere.insert(hold->id);
   LockState state;
   state.lock = lock;
   for (const Entry* hold : draft.holds()) {
-    state.holders.emplace_back(draft.holder_of(*hold)).stop = hold->stop;
+    Holder& holder = state.holders.emplace_back(draft.holder_of(*hold));
+    holder.stop = hold->stop;
+    holder.may_run_elsewhere = joined_elsewhere.contains(hold->id);
     if (state.occupancy != Occupancy::held)
       state.occupancy = hold->state == State::cooldown ? Occupancy::cooldown : Occupancy::held;
     if (state.mode != Mode::slots) {

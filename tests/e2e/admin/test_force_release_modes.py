@@ -9,6 +9,7 @@ import socket
 import pexpect
 import pytest
 from support import shells
+from support.mounts import need_mount_namespace
 from support.proc import SLOW, wait_until, wipe_out
 
 SEVERAL = pytest.mark.parametrize("mode", [("-s",), ("--slots", "3")])
@@ -251,3 +252,20 @@ def test_stale_removes_the_dead_of_several(on_redis):
     assert f"id {shown[dead.pid]}: removed" in done.err and f"id {shown[alive.pid]}: not proven dead" in done.err
     assert set(ids(on_redis, name)) == {alive.pid} and alive.status is None
     assert force(on_redis, "--stale", "--id", shown[dead.pid], name=name).status == 1
+
+
+@pytest.mark.parametrize("where", ["redis", "postgres"])
+def test_a_hold_that_a_run_on_another_host_keeps_is_not_stale(request, where):
+    need_mount_namespace()
+    klock = request.getfixturevalue(f"on_{where}")
+    outer = klock.start("run", "n", "-c", "echo $KLOCK_HELD; until [ -e go ]; do sleep 0.02; done")
+    held = wait_until(lambda: outer.out, what="held").strip()
+    joined = klock.start_program("unshare", "--pid", "--kill-child", "--mount-proc", klock.path, "run", "n", "-c",
+                                 "echo up; until [ -e end ]; do sleep 0.02; done", env={"KLOCK_HELD": held})
+    wait_until(lambda: joined.out, what="it has joined")
+    klock.let("go")
+    assert outer.wait() == 0
+    refused = force(klock, "--stale")
+    assert refused.status == 1 and "may be on another host" in refused.err
+    klock.let("end")
+    assert joined.wait() == 0

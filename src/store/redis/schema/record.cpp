@@ -61,6 +61,7 @@ std::optional<Occupant> hold_occupant(std::string_view text, std::int64_t now_ms
   result.holder.shares = result.mode != Mode::exclusive;
   result.holder.in_slot = result.mode == Mode::slots;
   result.holder.cooldown = entry->state == k_cooldown;
+  result.holder.may_run_elsewhere = entry->state == k_left;  // the hosts of joined runs are not stored
   Details details = parse_details(entry->details);
   if (details.ttl > Milliseconds(0) && (entry->state == k_run || entry->state == k_script))
     result.holder.ttl = details.ttl;

@@ -78,6 +78,11 @@ std::optional<FileLock> lock_of_descriptor(pid_t pid, int fd) {
   return std::move(locks.front());
 }
 
+bool is_seen_unlocked(int fd) {
+  const std::string text = descriptor_info(0, fd);
+  return !text.empty() && parse_file_locks(text).empty();
+}
+
 bool is_unlocked_with_byte(const FileLockUser& user, off_t byte) {
   const std::string text = user.pid != 0 ? descriptor_info(user.pid, user.fd) : "";
   return text.find(" " + std::to_string(byte) + " ") != std::string::npos && parse_file_locks(text).empty();

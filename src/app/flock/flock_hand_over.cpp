@@ -115,7 +115,7 @@ bool FlockInvocation::hand_over(const Context& context, HeldLock& lock, const To
                            "other hosts can take the lock while the file is still locked here"));
     return false;
   };
-  if (!lock_ || (!has_lock && pid_in_proc() == 0)) {
+  if (!lock_ || (!has_lock && !is_seen_unlocked(fd()))) {
     file_.close();
     const bool is_locked = context.store->capabilities().leases && LockProbe(path_).is_locked(true) != false;
     return is_locked && warn("the command has left a process behind, and a keeper needs /proc");

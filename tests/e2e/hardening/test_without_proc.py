@@ -116,8 +116,9 @@ def test_a_command_that_has_waited_inherits_its_descriptors(with_proc, on_local)
     assert (script.wait(), script.out) == (0, "ran\n")
 
 
-def test_a_file_that_stays_locked_after_proc_has_gone_is_told(on_redis):
+@pytest.mark.parametrize("part", ["/proc", "/proc/$(cut -d' ' -f4 /proc/$PPID/stat)/fdinfo"], ids=["all", "descriptors"])
+def test_a_file_that_stays_locked_after_proc_has_gone_is_told(on_redis, part):
     on_redis.through = after_mounts("true")
-    left = on_redis.run("flock", "f", "sh", "-c", f"mount {NONE} none /proc; until test -e go; do sleep 0.05; done &")
+    left = on_redis.run("flock", "f", "sh", "-c", f"mount {NONE} none {part}; until test -e go; do sleep 0.05; done &")
     on_redis.let("go")
     assert left.status == 0 and "other hosts can take the lock" in left.err

@@ -118,3 +118,16 @@ def test_a_server_with_another_name_and_clock(make_postgres, make_klock, wrong_c
                                                        "advisory locks": "unknown"}
     assert found["server"]["what"].startswith("CockroachDB CCL v23.1.0: not PostgreSQL")
     assert found["clock"]["what"].startswith("100s ahead")
+
+
+def test_two_primaries_in_one_url(postgres, make_standby, make_klock):
+    standby = make_standby(postgres, synchronous=False)
+    # One server is named twice, as it would be with two poolers.
+    hosts = ",".join(f"127.0.0.1:{server.port}" for server in (postgres, postgres, standby))
+    klock = make_klock(postgres.url.replace(f"127.0.0.1:{postgres.port}", hosts))
+    options = *PATIENT, "--store-timeout", "30"
+    found = examine(klock, *options)["hosts"]
+    assert found["severity"] == "ok" and "3 of 3" in found["what"]
+    standby.promote()
+    found = examine(klock, *options)["hosts"]
+    assert found["severity"] == "danger" and f"port {standby.port}" in found["what"]

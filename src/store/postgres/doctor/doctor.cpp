@@ -4,6 +4,7 @@
 #include "config/values/duration.hpp"
 #include "store/postgres/doctor/checks.hpp"
 #include "store/postgres/doctor/contenders.hpp"
+#include "store/postgres/doctor/primaries.hpp"
 #include "store/postgres/sql/schema.hpp"
 #include "store/postgres/sql/statement.hpp"
 
@@ -34,6 +35,8 @@ class Examination {
     const LoginFacts login = connection_.login_facts();
     findings_.push_back(judge_product(version[0]));
     findings_.push_back(judge_encryption(target_->url, login));
+    if (const Instant now = BootClock::now(); target_->url.hosts.size() > 1)
+      findings_.push_back(count_primaries(*target_, now + (deadline_ - now) / 2, interrupt_));
     KLOCK_CHECK(check("pooler", "SELECT pg_backend_pid()", 1,
                       [&](const Row& row) { return judge_pooler(number_at(row, 0) != login.backend_pid); }));
     for (const CatalogueCheck& one : catalogue_checks())

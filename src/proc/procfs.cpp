@@ -37,7 +37,9 @@ pid_t pid_in_proc() {
 }
 
 bool is_our_proc() {
-  return pid_in_proc() == getpid();
+  // A sandbox may show /proc and deny all its files. Every process would then stay unknown for ever.
+  static const bool is_denied = !Fd(open("/proc/self/stat", O_RDONLY | O_CLOEXEC)) && errno == EACCES;
+  return !is_denied && pid_in_proc() == getpid();
 }
 
 bool shares_namespace(pid_t pid, const char* kind) {

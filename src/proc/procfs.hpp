@@ -25,7 +25,7 @@ std::string in_proc(pid_t pid, std::string_view file);
 const std::string& boot_id();
 
 // Whether /proc belongs to our pid namespace. If it does not, /proc/PID is not the process that we know by
-// that pid.
+// that pid. Also false if a sandbox denies the files of /proc.
 bool is_our_proc();
 
 // The pid under which /proc shows this process, or 0 if /proc does not show it. It differs from getpid()

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """A chroot without /proc, and a service that sees only a part of it. Needs root."""
 import signal
+import sys
 
 import pytest
 from support import shells
@@ -122,3 +123,24 @@ def test_a_file_that_stays_locked_after_proc_has_gone_is_told(on_redis, part):
     left = on_redis.run("flock", "f", "sh", "-c", f"mount {NONE} none {part}; until test -e go; do sleep 0.05; done &")
     on_redis.let("go")
     assert left.status == 0 and "other hosts can take the lock" in left.err
+
+
+# Landlock, with the right to read files everywhere but in /proc. Its three calls have the same numbers on all machines.
+DENY_PROC = """
+import ctypes, os, struct, sys
+call, read_file = ctypes.CDLL(None).syscall, 4
+rules = call(444, struct.pack("=Q", read_file), ctypes.c_size_t(8), 0)
+for name in set(os.listdir("/")) - {"proc"}:
+    call(445, rules, 1, struct.pack("=Qi", read_file, os.open("/" + name, os.O_PATH | os.O_NOFOLLOW)), 0)
+if call(446, rules, 0) != 0:
+    sys.exit("no Landlock")
+os.execv(sys.argv[1], sys.argv[1:])
+"""
+
+
+def test_a_stop_ends_although_the_files_of_proc_are_denied(on_redis):
+    run = on_redis.start_program(sys.executable, "-c", DENY_PROC, on_redis.path, "run", "--max-hold", "0.3", "n", "-c", "sleep 1000; :")
+    status = run.wait()
+    if "no Landlock" in run.err:
+        pytest.skip("needs Landlock, as root")
+    assert status == 124 and on_redis.is_free("n")

@@ -45,6 +45,14 @@ Expected<std::string, int> read_to_end(const Fd& file, Extent extent = Extent::w
   }
 }
 
+// Opening /dev/stdin gives a file a second offset, so the command would read the first line again. Some
+// shells make such a file of a here-document.
+void skip_line_of_stdin(const std::string& path, const std::string& text) {
+  if (path != "/dev/stdin" && path != "/dev/fd/0" && path != "/proc/self/fd/0") return;
+  if (text.empty() || ::lseek(STDIN_FILENO, 0, SEEK_CUR) != 0) return;
+  ::lseek(STDIN_FILENO, static_cast<off_t>(std::min(text.find('\n'), text.size() - 1) + 1), SEEK_SET);
+}
+
 // The text of each pipe that has been read, by its path and inode.
 using PipeTexts = std::map<std::pair<std::string, ino_t>, std::string>;
 
@@ -60,7 +68,11 @@ Expected<std::string, int> read_config_text(const std::string& path, Extent exte
   const Fd file(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY));
   if (!file) return Unexpected<int>(errno);
   struct stat status {};
-  if (::fstat(file.get(), &status) != 0 || !S_ISFIFO(status.st_mode)) return read_to_end(file);
+  if (::fstat(file.get(), &status) != 0 || !S_ISFIFO(status.st_mode)) {
+    auto text = read_to_end(file);
+    if (text && extent == Extent::first_line) skip_line_of_stdin(path, *text);
+    return text;
+  }
   PipeTexts& of_pipes = pipe_texts();
   const std::pair key(path, status.st_ino);
   // A named pipe reads as empty until its writer has opened it, so wait before the first read.

@@ -9,7 +9,7 @@
 namespace klock {
 
 // How much of a pipe to read. With first_line the rest of the pipe stays unread, as it may be the input of
-// the command. Other files are always read whole.
+// the command. Other files are always read whole, but /dev/stdin is then moved past its first line.
 enum class Extent { whole, first_line };
 
 // Reads a file of at most 1 MiB. If `path` is a pipe, such as a shell's <(command), waits up to 5 s for its

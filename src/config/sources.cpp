@@ -290,6 +290,9 @@ std::string why_user_file_is_skipped(const RawValues& values) {
     return {};
   const std::string wanted = user_file();
   if (access(wanted.c_str(), F_OK) == 0) return {};
+  if (url == values.end() && is_dangling(wanted.substr(0, wanted.rfind("/klock/")) + '/'))
+    return "a symbolic link on the way to " + wanted +
+           " leads nowhere, so the store is this host; restore its target, or remove the link";
   const std::string own = account_of(geteuid()).home + "/.config/klock/klock.toml";
   if (own == wanted && url == values.end() && is_in_others_home(own))
     return "this user may not look for " + own +

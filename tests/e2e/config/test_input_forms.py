@@ -260,9 +260,10 @@ def test_a_blank_check_is_refused(on_local):
     assert on_local.run("run", "--unless", " ", "n", "--", "true").status == 64
 
 
-def test_a_password_on_standard_input_leaves_the_rest_to_the_command(make_redis, make_klock):
+@pytest.mark.parametrize("through", ["|", ">input; <input"], ids=["pipe", "file"])
+def test_a_password_on_standard_input_leaves_the_rest_to_the_command(make_redis, make_klock, through):
     klock = make_klock(make_redis("--requirepass", "s3cret").url)
-    done = klock.start_program("sh", "-c", 'printf "s3cret\\ndata\\n" | "$0" run n cat', klock.path,
+    done = klock.start_program("sh", "-c", f'printf "s3cret\\ndata\\n" {through} "$0" run n cat', klock.path,
                                env={"KLOCK_PASSWORD_FILE": "/dev/stdin"})
     assert (done.wait(), done.out, done.err) == (0, "data\n", "")
 

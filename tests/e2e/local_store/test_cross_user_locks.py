@@ -369,6 +369,12 @@ def test_marks_that_another_home_hides_are_named(host):
         assert (run.wait(), "real/.local/state/klock/once do not count" in run.err, bool(run.err)) == (0, is_told, is_told)
 
 
+def test_a_dangling_link_for_all_configuration_is_named(host):
+    shell(host.root, "mkdir home; ln -s nowhere home/.config")
+    run = host.root.start_program("env", "-u", "XDG_CONFIG_HOME", "HOME=/var/lib/work/home", "KLOCK_URL=", "klock", "run", "n", "true")
+    assert run.wait() == 0 and "leads nowhere, so the store is this host" in run.err
+
+
 def test_a_home_that_a_sandbox_has_closed_is_named(host):
     shell(host.root, "echo 'nobody:x:65534:65534::/var/lib/work/home:/bin/sh' >passwd; mount --bind passwd /etc/passwd; mkdir -m 0 home")
     for url, is_told in ("", True), ("local:", False):

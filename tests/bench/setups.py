@@ -63,7 +63,7 @@ def tls_floor(bench: Bench) -> str:
 
 def postgres_floor(bench: Bench, name: str) -> str:
     """It takes libpq's archives from where the release takes them (src/cmake/Libpq.cmake)."""
-    places = [*(HERE / "../../build/libpq").glob("*"), *pathlib.Path("/usr/lib/postgresql").glob("*/lib")]
+    places = [HERE / "../../build/libpq", *pathlib.Path("/usr/lib/postgresql").glob("*/lib")]
     # Debian has no static Kerberos, and this login calls neither that nor LDAP.
     return build_floor(bench, name, *bench.output("pkg-config", "--cflags", "libpq").split(), *(f"-L{place}" for place in places),
                        "-lpq", "-lpgcommon_shlib", "-lpgport_shlib", "-Wl,--unresolved-symbols=ignore-all")

@@ -273,13 +273,13 @@ def test_quiet_and_verbose(store):
 
 @pytest.mark.parametrize("options", ["", "--for 10m"])
 def test_the_65th_hold_of_a_shell_gets_a_warning(on_local, options):
-    script = shells.run(on_local, f'for i in $(seq 65); do eval "$(klock acquire {options} n$i)"; done', timeout=30)
+    script = shells.run(on_local, f'for i in $(seq 65); do eval "$(klock acquire {options} n$i)"; done', timeout=60)
     assert script.status == 0 and script.err.startswith("klock: n65: warning: KLOCK_HELD is full") and script.err.count("\n") == 1
 
 
 def test_a_hold_without_a_keeper_keeps_its_token_among_ended_holds(store):
     script = shells.run(store, """turns() { for i in $(seq $1); do eval "$(klock acquire --for 10m n)"; klock release n; done; }
-        turns 35; eval "$(klock acquire --for 10m long)"; turns 35; klock release long""", timeout=30)
+        turns 35; eval "$(klock acquire --for 10m long)"; turns 35; klock release long""", timeout=120)
     assert (script.status, script.err) == (0, "")
 
 

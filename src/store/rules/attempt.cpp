@@ -32,6 +32,7 @@ class AttemptRule {
     if (!reply) return {std::move(reply), {}, caller_.memory};
     const bool holds = std::holds_alternative<Lease>(*reply);
     Memory memory = draft_.memory_of(caller_);
+    memory.fence = draft_.header().fence;
     memory.first_expiry = first_expiry().value_or(Time());
     if (!is_reclaimed_) memory.reclaim_end = reclaim_end_;
     if (holds) memory.other_holders = draft_.holds().size() - 1;
@@ -98,7 +99,8 @@ class AttemptRule {
   bool has_lost_data() const {
     const std::optional<Entry>& remembered = caller_.memory.own;
     if (!remembered || remembered->state != State::waiting) return false;
-    // A mere crash may undo a look too, but never a renewal.
+    // A mere crash may undo a look too, but never a grant or a renewal.
+    if (queued_ != nullptr && draft_.header().fence < caller_.memory.fence) return true;
     if (queued_ != nullptr)
       return queued_->expires < remembered->expires &&
              first_expiry().value_or(Time::max()) < caller_.memory.first_expiry;

@@ -21,8 +21,9 @@ struct Memory {
   std::optional<Entry> own;
   std::optional<Entry> parent;    // the hold that `own` has joined
   std::size_t other_holders = 0;  // when the hold began
-  Instant reclaim_end{};  // until then a waiter leaves a free lock to a holder that may restore its hold
-  Time first_expiry{};    // the earliest end of a lease at a waiter's last look
+  Instant reclaim_end{};    // until then a waiter leaves a free lock to a holder that may restore its hold
+  Time first_expiry{};      // the earliest end of a lease at a waiter's last look
+  std::uint64_t fence = 0;  // the record's last fence at that look
 };
 
 struct Caller {

@@ -135,6 +135,20 @@ TEST_F(RulesOfALock, AWaiterLeavesTimeToAHolderWhoseLeaseABackupHasShortened) {
   }
 }
 
+TEST_F(RulesOfALock, AWaiterLeavesTimeToAHolderThatWasStillWaitingInTheBackup) {
+  Caller first = caller_with("first");
+  Caller holder = caller_with("holder");
+  Caller waiter = caller_with("waiter");
+  ASSERT_TRUE(takes(first) && !takes(holder) && !takes(waiter));
+  releases(first);
+  const Record backup = record;
+  ASSERT_TRUE(takes(holder) && !takes(waiter));
+  record = backup;
+  record.now += 3s;
+  EXPECT_FALSE(takes(waiter));
+  EXPECT_TRUE(renews(holder));
+}
+
 TEST_F(RulesOfALock, TwoDeletedHoldsDoNotReclaimOneSlot) {
   Caller older = caller_with("older", Mode::slots);
   Caller newer = caller_with("newer", Mode::slots);

@@ -7,9 +7,9 @@
 #include "supervise/terminal.hpp"
 #include "util/fd.hpp"
 #include "util/system_calls.hpp"
+#include "util/threads/shared_memory.hpp"
 
 #include <poll.h>
-#include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -68,19 +68,8 @@ std::optional<int> reap(pid_t pid) {
 }  // namespace
 
 struct Job::Impl {
-  struct Unmap {
-    void operator()(GuardState* mapped) const { munmap(mapped, sizeof *mapped); }
-  };
-  using SharedState = std::unique_ptr<GuardState, Unmap>;
-
-  static Result<SharedState> map_shared_state() {
-    void* memory =
-        mmap(nullptr, sizeof(GuardState), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-    if (memory == MAP_FAILED) return system_failure("cannot get memory for the guard", errno);
-    return SharedState(new (memory) GuardState);
-  }
-
-  Impl(JobOptions with, SharedState mapping) : options(std::move(with)), shared(std::move(mapping)) {}
+  Impl(JobOptions with, SharedMemory<GuardState> mapping)
+      : options(std::move(with)), shared(std::move(mapping)) {}
 
   void resume_guard() const;
   Status write_message(GuardMessage message, const std::vector<int>& fds) const;
@@ -97,7 +86,7 @@ struct Job::Impl {
   void take_terminal_back();
 
   const JobOptions options;
-  const SharedState shared;
+  const SharedMemory<GuardState> shared;
   Fd socket;
   pid_t guard = 0;
   std::vector<int> early_signals;  // signals that came before start()
@@ -120,7 +109,7 @@ Result<std::unique_ptr<Job>> Job::prepare(JobOptions options) {
     return system_failure("cannot create a socket to the guard", errno);
   Fd socket(ends[0]);
   Fd guards_end(ends[1]);
-  KLOCK_TRY(shared, Impl::map_shared_state());
+  KLOCK_TRY(shared, map_shared<GuardState>());
   auto impl = std::make_unique<Impl>(std::move(options), std::move(shared));
   impl->guard = fork();
   if (impl->guard == 0) be_the_guard(std::move(guards_end), *impl->shared, impl->options);

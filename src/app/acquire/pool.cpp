@@ -3,8 +3,6 @@
 
 #include "app/waiting.hpp"
 
-#include <sys/mman.h>
-
 #include <algorithm>
 #include <cerrno>
 #include <new>
@@ -329,11 +327,8 @@ Result<std::unique_ptr<Pool>> Pool::make(const LockRequest& request, const Setti
                      "for several holders of each item, add --slots");
     pool->items_.push_back(*std::move(lock));
   }
-  using Index = std::atomic<std::size_t>;
-  void* const memory =
-      mmap(nullptr, sizeof(Index), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-  if (memory == MAP_FAILED) return system_failure("cannot map memory", errno);
-  pool->asked_.reset(new (memory) Index(0), [](Index* index) { munmap(index, sizeof(Index)); });
+  KLOCK_TRY(asked, map_shared<std::atomic<std::size_t>>());
+  pool->asked_ = std::move(asked);
   return pool;
 }
 

@@ -4,6 +4,7 @@
 
 #include "app/acquire/overdue.hpp"
 #include "app/nesting/self_deadlock.hpp"
+#include "util/threads/shared_memory.hpp"
 
 #include <atomic>
 #include <memory>
@@ -43,10 +44,10 @@ class Pool {
   class Waiter;
 
   std::vector<LockName> items_;
-  std::vector<LockState> states_;                    // of each item at the last poll
-  std::shared_ptr<std::atomic<std::size_t>> asked_;  // an index into `items_`, in shared memory
-  bool needs_ages_ = false;                          // for --overdue, every poll reads all items
-  bool is_not_own_ = false;                          // is_own() has said no, which stays true
+  std::vector<LockState> states_;                 // of each item at the last poll
+  SharedMemory<std::atomic<std::size_t>> asked_;  // an index into `items_`
+  bool needs_ages_ = false;                       // for --overdue, every poll reads all items
+  bool is_not_own_ = false;                       // is_own() has said no, which stays true
 };
 
 }  // namespace klock

@@ -88,7 +88,7 @@ struct KeeperOptions {
 // process group.
 Error keep_hold(const KeeperOptions& options, KeptWork& work, const Fd& ready);
 
-// A forked child that is to call keep_hold(), and the socket over which the child reports that it is ready.
+// A forked child that is to become a keeper or a keeper's guard, and a socket between parent and child.
 struct KeeperFork {
   pid_t pid;  // in the parent, the child's pid; in the child, 0
   Fd socket;

@@ -2,20 +2,18 @@
 #include "app/keeper/keeper_guard.hpp"
 
 #include "app/keeper/caller_stderr.hpp"
+#include "app/keeper/keeper.hpp"
 #include "proc/procfs.hpp"
 #include "util/command_line.hpp"
 #include "util/files/descriptors.hpp"
 #include "util/interrupt.hpp"
 
 #include <poll.h>
-#include <sys/mman.h>
 #include <sys/prctl.h>
-#include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include <algorithm>
-#include <array>
 #include <cerrno>
 #include <cstdlib>
 #include <cstring>
@@ -87,20 +85,20 @@ void end_work_by(Instant deadline, const KeeperGuard::Options& options, int harm
 }  // namespace
 
 void KeeperGuard::start(const Options& options) {
-  std::array<int, 2> ends{};
-  void* const memory =
-      mmap(nullptr, sizeof(Shared), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-  if (memory == MAP_FAILED || socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends.data()) != 0) return;
-  shared_ = new (memory) Shared{options.deadline};
-  const Fd guards_end(ends[0]);
-  socket_.reset(ends[1]);
+  auto shared = map_shared<Shared>();
+  if (!shared) return;
+  shared_ = *std::move(shared);
+  shared_->deadline = options.deadline;
   const pid_t keeper = getpid();
   signal(SIGCHLD, SIG_DFL);  // the pid of a dead guard must not pass to another process
-  pid_ = fork();
+  auto child = KeeperFork::make();
+  if (!child) return;
+  pid_ = child->pid;
+  socket_ = std::move(child->socket);
   if (pid_ != 0) return;
-  become_guard(options, guards_end.get());
-  await_death(keeper, guards_end.get(), *shared_, options.ttl);
-  if (!shared_->is_dismissed) end_work_by(shared_->deadline, options, guards_end.get());
+  become_guard(options, socket_.get());
+  await_death(keeper, socket_.get(), *shared_, options.ttl);
+  if (!shared_->is_dismissed) end_work_by(shared_->deadline, options, socket_.get());
   _exit(0);
 }
 

@@ -5,6 +5,7 @@
 
 #include "app/keeper/process_stop.hpp"
 #include "util/fd.hpp"
+#include "util/threads/shared_memory.hpp"
 
 #include <sys/types.h>
 
@@ -57,8 +58,8 @@ class KeeperGuard {
   };
 
  private:
-  Shared* shared_ = nullptr;  // mapped until the process ends
-  Fd socket_;                 // its end of file tells the guard of our death
+  SharedMemory<Shared> shared_;
+  Fd socket_;  // its end of file tells the guard of our death
   pid_t pid_ = 0;
 };
 

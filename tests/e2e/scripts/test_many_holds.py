@@ -1,0 +1,26 @@
+# SPDX-License-Identifier: MIT
+"""A shell that takes dozens of holds."""
+import pytest
+from support import shells
+from support.proc import wait_until
+
+
+@pytest.mark.parametrize("options", ["", "--for 10m"])
+def test_the_65th_hold_of_a_shell_gets_a_warning(on_local, options):
+    script = shells.run(on_local, f'for i in $(seq 65); do eval "$(klock acquire {options} n$i)"; done', timeout=60)
+    assert script.status == 0 and script.err.startswith("klock: n65: warning: KLOCK_HELD is full") and script.err.count("\n") == 1
+
+
+def test_a_hold_without_a_keeper_keeps_its_token_among_ended_holds(store):
+    script = shells.run(store, """turns() { for i in $(seq $1); do eval "$(klock acquire --for 10m n)"; klock release n; done; }
+        turns 35; eval "$(klock acquire --for 10m long)"; turns 35; klock release long""", timeout=120)
+    assert (script.status, script.err) == (0, "")
+
+
+def test_the_tokens_of_other_locks_cost_no_connection(on_redis, client):
+    script = shells.start(on_redis, """for name in outer $(seq 20); do eval "$(klock acquire --for 10m $name)"; done
+        echo up; read line; klock check outer""")
+    wait_until(lambda: "up" in script.out, timeout=20, what="it has its locks")
+    before = client.info("stats")["total_connections_received"]
+    assert shells.finish(script) == 0
+    assert client.info("stats")["total_connections_received"] - before <= 2

@@ -403,6 +403,7 @@ def test_a_killed_klock_s_guard_keeps_the_hold_for_a_hidden_daemon(service, on_r
     job = f"{OTHER_USER} setsid -f sh -c \\\"echo up; exec cat\\\" <&7; sleep 1000"
     script = script_up(service, f"""exec 7<&0; {line} sh -c "{job}" & until [ -e kill ]; do sleep 0.02; done
         kill -9 $!; wait; exec 9>&-; sleep 1000""")
+    wait_until(lambda: all(p.comm != "setsid" for p in service.leftovers()), what="the daemon has left its parent")
     on_redis.let("kill")
     wait_until(lambda: shells.keepers(service), what="a keeper takes over")
     assert holds_for(lambda: in_store(on_redis), 0.5) and not file_is_free(on_redis)

@@ -99,12 +99,11 @@ class AttemptRule {
   bool has_lost_data() const {
     const std::optional<Entry>& remembered = caller_.memory.own;
     if (!remembered || remembered->state != State::waiting) return false;
+    if (queued_ == nullptr) return remembered->expires + k_silent_waiter_life > draft_.latest_now();
     // A mere crash may undo a look too, but never a grant or a renewal.
-    if (queued_ != nullptr && draft_.header().fence < caller_.memory.fence) return true;
-    if (queued_ != nullptr)
-      return queued_->expires < remembered->expires &&
-             first_expiry().value_or(Time::max()) < caller_.memory.first_expiry;
-    return remembered->expires + k_silent_waiter_life > draft_.latest_now();
+    return draft_.header().fence < caller_.memory.fence ||
+           (queued_->expires < remembered->expires &&
+            first_expiry().value_or(Time::max()) < caller_.memory.first_expiry);
   }
 
   // After a loss of data, the hold that we waited for may be missing, or have an old lease. Its holder learns

@@ -10,6 +10,17 @@ namespace {
 // Once a holder has learnt who ended its hold, the entry stays only for a reply that gets lost.
 constexpr Time k_told_entry_life = std::chrono::seconds(2);
 
+// Each renewal whose reply is lost may add a microsecond to the stored lease; see Draft::extend().
+constexpr Time k_least_extension = Milliseconds(1);
+
+// If the store's clock is set back, the stored lease looks longer, but only until the clock is corrected. So
+// a holder counts on more than its ttl only if somebody has really extended the lease.
+Instant latest_deadline(const Draft& draft, const Caller& caller, const Entry& own) {
+  const Memory& memory = caller.memory;
+  if (!memory.own || own.expires >= memory.own->expires + k_least_extension) return k_never;
+  return std::max(memory.deadline, draft.deadline_for(draft.now() + as_time(caller.claim.ttl)));
+}
+
 void extend_lease(Draft& draft, const Caller& caller, const Entry& own) {
   const Time ttl = as_time(caller.claim.ttl);
   const Time since_last = ttl - (own.expires - draft.now());
@@ -68,6 +79,7 @@ Decision<Renewal> renew(const Record& record, const Caller& caller, Hold::Extend
     decision.change = draft.finish(false);
     return decision;
   }
+  const Instant latest = latest_deadline(draft, caller, *own);
   if (extends) {
     extend_lease(draft, caller, *own);
     if (record.version == 0) draft.edit_header();  // puts back a header that somebody has deleted
@@ -80,6 +92,7 @@ Decision<Renewal> renew(const Record& record, const Caller& caller, Hold::Extend
     decision.change.durable = true;
   }
   Renewed reply = renewed(draft, caller, *own);
+  decision.memory.deadline = reply.deadline = std::min(reply.deadline, latest);
   reply.reclaimed = missing.restored;
   decision.reply = std::move(reply);
   return decision;

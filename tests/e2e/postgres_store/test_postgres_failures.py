@@ -181,6 +181,13 @@ def test_a_release_that_waits_for_the_standby_blocks_no_notification(postgres, o
     assert holder.wait() == 0
 
 
+def test_a_reservation_whose_commit_is_in_doubt_says_so(postgres, on_postgres):
+    assert on_postgres.run("run", "n", "true").status == 0
+    postgres.set("synchronous_standby_names", "away")
+    done = on_postgres.run("acquire", "--store-timeout", f"{SLOW}s", "--for", "2h", "n")
+    assert done.status == 69 and "the hold may exist" in done.err
+
+
 def test_a_server_that_waits_for_its_standby_is_not_unreachable(postgres, on_postgres):
     assert on_postgres.run("run", "n", "true").status == 0
     postgres.set("synchronous_standby_names", "away")

@@ -79,6 +79,12 @@ Result<Attempt> Session::attempt(bool enqueue, Instant deadline, Interrupt inter
     if (answer) caller_.ticket.reset();
     if (!answer && is_raised(interrupt)) return Interrupted{};
     if (!answer && tries_.lost_race && enqueue) return Busy{.retry_at = BootClock::now()};
+    if (!answer && tries_.in_doubt && caller_.claim.detached) {
+      Error error = std::move(answer).error();
+      error.hint += std::string(error.hint.empty() ? "" : "; ") +
+                    "the hold may exist all the same, so look with 'klock status'";
+      return Unexpected(std::move(error));
+    }
     KLOCK_TRY(reply, std::move(answer));
     Lease* const lease = reply ? std::get_if<Lease>(&*reply) : nullptr;
     if (lease == nullptr) {

@@ -62,6 +62,20 @@ TEST_F(RulesOfALock, ARenewalChangesTheExpiryAlsoAfterTheClockHasSteppedBack) {
   EXPECT_GT(change.extended->expires, record.entries.at(0).expires);
 }
 
+TEST_F(RulesOfALock, OnlyARealExtensionGivesAHolderMoreThanItsTtl) {
+  Caller holder = caller_with("holder");
+  ASSERT_TRUE(takes(holder));
+  const auto renewed_for = [&] {
+    return std::get<Renewed>(write(holder, renew(record, holder, Hold::Extend::yes)).reply).deadline -
+           record.sent;
+  };
+  record.now -= 1min;
+  EXPECT_LE(renewed_for(), 10s);
+  record.entries.at(0).expires = record.now + 1h;
+  EXPECT_GT(renewed_for(), 59min);
+  EXPECT_GT(renewed_for(), 59min);
+}
+
 TEST_F(RulesOfALock, ASleepingWaiterSparesASlowServerForHoldersThatHaveToLogIn) {
   for (std::size_t i = 0; i < 2 + k_awake_waiters; ++i) {
     Caller other = caller_with(std::to_string(i).c_str(), i < 2 ? Mode::shared : Mode::exclusive);

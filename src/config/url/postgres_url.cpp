@@ -289,12 +289,15 @@ bool is_postgres_scheme(std::string_view scheme) {
 std::string with_postgres_scheme(std::string text) {
   const bool is_jdbc = usual_spelling(before_first(text, ':')) == "jdbc";
   text.replace(0, text.find("://"), "postgres");
-  if (!is_jdbc || text.find("sslmode=") != text.npos) return text;
-  // JDBC's ssl=true checks the server's certificate, unlike that of other clients.
+  if (!is_jdbc) return text;
   UrlParts parts(text);
-  const auto ssl = std::ranges::find(parts.parameters, "ssl=true");
-  if (ssl == parts.parameters.end()) return text;
-  *ssl = "sslmode=verify-full";
+  for (std::string& parameter : parts.parameters) {
+    // JDBC's ssl=true checks the server's certificate, unlike that of other clients.
+    if (parameter == "ssl=true" && text.find("sslmode=") == text.npos) parameter = "sslmode=verify-full";
+    // JDBC reads a '+' as a space.
+    for (std::size_t at = 0; parameter.starts_with("options=") && (at = parameter.find('+')) != text.npos;)
+      parameter.replace(at, 1, "%20");
+  }
   return parts.text();
 }
 

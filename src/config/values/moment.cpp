@@ -194,17 +194,24 @@ std::optional<Moment> printed_time(std::string text, time_t now, std::int64_t af
       break;
     }
   for (const std::string_view format :
-       {"%b %d %T", "%b %d %R", "%b %d", "%a %Y-%m-%d %T", "%a, %d %b %Y %T", "%a %b %d %T %Y",
-        "%a %b %d %r %Y", "%a %d %b %T %Y", "%a %d %b %Y %T", "%a %d %b %Y %r", "%a, %d %b %Y %T %z"}) {
+       {"%b %d %T", "%b %d %R", "%b %d", "%b %d %Y", "%b %d, %Y", "%b %d %Y %T", "%b %d %Y %R", "%d %b %Y",
+        "%d %b %Y %T", "%d %b %Y %R", "%a %Y-%m-%d %T", "%a, %d %b %Y %T", "%a %b %d %T %Y", "%a %b %d %r %Y",
+        "%a %d %b %T %Y", "%a %d %b %Y %T", "%a %d %b %Y %r", "%a, %d %b %Y %T %z"}) {
     tm day{};
     day.tm_year = today.tm_year;
     const char* const end = ::strptime(text.c_str(), format.data(), &day);
     if (end == nullptr || *end != '\0') continue;
+    // strptime(3) accepts February 30, and takes the end of "Dec 23 22" or "Dec 23 2200" for a year.
+    const bool has_year = format.find("%Y") != format.npos;
+    const std::chrono::year year(has_year ? day.tm_year + 1900 : 2000);
+    if (day.tm_year < 70 || (format == "%b %d %Y" && day.tm_year >= 200) ||
+        !(year / (day.tm_mon + 1) / day.tm_mday).ok())
+      continue;
     time.is_local = time.is_local && !format.ends_with("%z");
     time.minutes_east = static_cast<int>(day.tm_gmtoff / 60);
     std::tie(time.hour, time.minute, time.second) = std::tuple(day.tm_hour, day.tm_min, day.tm_sec);
     const Moment moment = moment_at(day, time);
-    if (!format.starts_with("%b") || moment.first_ms / 1000 <= now + k_day_seconds) return moment;
+    if (has_year || moment.first_ms / 1000 <= now + k_day_seconds) return moment;
     // Without a year, a time after tomorrow is one of last year.
     --day.tm_year;
     const Moment earlier = moment_at(day, time);

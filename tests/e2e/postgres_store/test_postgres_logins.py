@@ -67,6 +67,9 @@ def test_the_sources_of_the_password_in_their_order(klock, server, tmp_path):
     assert says(klock, server.url) == FINE
     assert "did not accept the user or the password" in refusal(klock, server.url, PGPASSWORD="wrong")
     line = passfile.read_text()
+    passfile.write_text(line + "#" * 2**20)
+    assert "larger than 1 MiB" in refusal(klock, server.url)
+    passfile.write_text(line)
     for encoding in "utf-8-sig", "utf-16":
         passfile.write_text(line, encoding=encoding)
         assert "without a byte order mark" in refusal(klock, server.url)

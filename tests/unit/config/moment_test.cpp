@@ -67,6 +67,11 @@ TEST_F(MomentTest, ReadsTheFormsOfOtherPrograms) {
   EXPECT_EQ(first("Jan 5 22:00"), "2026-01-05 22:00:00");
   EXPECT_GT(parse_moment("Jan 5", now_, now_).value_or(Moment{}).first_ms, now_);
   EXPECT_EQ(first("Dec 23"), "2026-12-23 00:00:00");
+  for (const char* text :
+       {"Dec 23 2027", "December 23, 2027", "23 Dec 2027", "Dec 23 2027 00:00", "23 Dec 2027 00:00:00"})
+    EXPECT_EQ(first(text), "2027-12-23 00:00:00") << text;
+  for (const char* text : {"Dec 23 22", "Feb 30 2026", "Dec 2025", "Dec 23 2200", "Feb 30"})
+    EXPECT_FALSE(parse_moment(text, now_)) << text;
   EXPECT_EQ(first("noon"), "2026-12-31 12:00:00");
   EXPECT_EQ(first("midnight"), "2027-01-01 00:00:00");
   const auto instant = [&](const char* text) { return parse_moment(text, now_).value_or(Moment{}).first_ms; };

@@ -38,6 +38,7 @@ TEST(PostgresUrl, NoParameterWeakensTls) {
   EXPECT_EQ(mode_of(""), std::nullopt);
   EXPECT_EQ(mode_of("ssl=true"), SslMode::require);
   EXPECT_EQ(postgres_url("jdbc:postgresql://db/app?user=a&ssl=true").ssl_mode, SslMode::verify_full);
+  EXPECT_EQ(postgres_url("jdbc:postgresql://db/app?options=-c+a=b%2Bc").for_libpq.at("options"), "-c a=b+c");
   EXPECT_EQ(postgres_url("jdbc:postgresql://db/app?ssl=true&sslmode=require").ssl_mode, SslMode::require);
   EXPECT_EQ(mode_of("ssl=True"), SslMode::require);
   EXPECT_EQ(mode_of("sslmode=disable&ssl=true"), SslMode::require);

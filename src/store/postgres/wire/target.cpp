@@ -16,6 +16,8 @@
 namespace klock::postgres {
 namespace {
 
+constexpr off_t k_largest_passfile = 1 << 20;
+
 // Returns the path of a file in the home directory, or "" if there is no such file.
 std::string existing_in_home(const char* name) {
   std::string home = variable_text("HOME");
@@ -38,6 +40,10 @@ void choose_passfile(PostgresUrl& url) {
   if (!url.password.empty() || stat(url.passfile.c_str(), &status) != 0) return url.passfile.clear();
   if (!S_ISREG(status.st_mode) || (status.st_mode & (S_IRWXG | S_IRWXO)) != 0) {
     url.login_advice = url.passfile + " is ignored, because it is not a plain file with mode 0600";
+    return url.passfile.clear();
+  }
+  if (status.st_size > k_largest_passfile) {
+    url.login_advice = url.passfile + " is ignored, because it is larger than 1 MiB";
     return url.passfile.clear();
   }
   const std::string start = read_small_file(url.passfile, 4);

@@ -80,8 +80,8 @@ std::vector<pid_t> LockedFile::visible_users() const {
 // Without a lease there are no other hosts, and the file's own lock needs no keeper.
 std::optional<GuardedWork> LockedFile::for_guard(bool has_lease) {
   if (!has_lease) return std::nullopt;
-  return GuardedWork{.fds = {},
-                     .needs_lock = [this] { return !visible_users().empty(); },
+  return GuardedWork{.fds = {taker_ ? taker_->fd() : -1, watch_.file().fd()},
+                     .needs_lock = [this] { return !is_abandoned() && !visible_users().empty(); },
                      .stop_plan = [this] { return stop_plan_for_file(watch_.lock(), signal_, grace_); },
                      .listeners = [this] { return visible_users(); }};
 }

@@ -32,14 +32,16 @@ ReleaseNotices::ReleaseNotices(const LockStore& store, const LockName& lock, con
   expected_ = notice_text(token);
 }
 
+// The notice stays in the socket, where the keeper's guard finds it too.
 bool ReleaseNotices::has_arrived() {
   std::array<char, 128> text{};
-  for (int count = 0; socket_ && !has_arrived_ && count < k_most_datagrams; ++count) {
-    const ssize_t size = recv(socket_.get(), text.data(), text.size(), 0);
+  for (int count = 0; socket_ && count < k_most_datagrams; ++count) {
+    const ssize_t size = recv(socket_.get(), text.data(), text.size(), MSG_PEEK);
     if (size < 0) break;
-    has_arrived_ = std::string_view(text.data(), static_cast<std::size_t>(size)) == expected_;
+    if (std::string_view(text.data(), static_cast<std::size_t>(size)) == expected_) return true;
+    recv(socket_.get(), text.data(), text.size(), 0);
   }
-  return has_arrived_;
+  return false;
 }
 
 void send_release_notice(const LockStore& store, const LockName& lock, const Token& token) {

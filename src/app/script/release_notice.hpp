@@ -24,7 +24,6 @@ class ReleaseNotices {
  private:
   Fd socket_;
   std::string expected_;
-  bool has_arrived_ = false;
 };
 
 void send_release_notice(const LockStore& store, const LockName& lock, const Token& token);

@@ -86,3 +86,27 @@ def test_a_hold_survives_its_guard(store):
     os.kill(guard, signal.SIGKILL)
     assert holds_for(lambda: not store.is_free("n"), 0.3) and (shells.finish(script), script.err) == (0, "")
     wait_until(lambda: store.is_free("n"), what="released")
+
+
+def test_the_guard_knows_of_a_failed_release_that_the_keeper_has_noticed(on_redis, client):
+    text = "echo up; until [ -e go ]; do sleep 0.02; done; klock release n; echo $?; read x; :"
+    script, keeper, guard = start(on_redis, "acquire", f"--ttl {6 * SLOW}", text)
+    client.config_set("requirepass", "secret")
+    on_redis.let("go")
+    wait_until(lambda: "77" in script.out, what="the release has failed")
+    before = client.info("stats")["total_error_replies"]
+    for kind in ("normal", "pubsub"):
+        client.client_kill_filter(_type=kind)
+    wait_until(lambda: client.info("stats")["total_error_replies"] > before + 4, what="renewals fail")
+    os.kill(keeper, signal.SIGKILL)
+    wait_until(lambda: not alive(guard), 10, "the guard has ended")
+    assert shells.finish(script) == 0 and "the keeper has died" not in script.err
+
+
+def test_the_guard_spares_a_service_whose_lock_file_is_removed(on_redis):
+    script, keeper, guard = start(on_redis, "flock", "--ttl 1m", "sleep 1000 & echo $!; read x; rm f")
+    os.kill(keeper, signal.SIGKILL)
+    assert shells.finish(script) == 0
+    wait_until(lambda: not alive(guard), what="the guard has ended")
+    assert alive(int(script.out))
+    os.kill(int(script.out), signal.SIGKILL)

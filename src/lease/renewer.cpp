@@ -125,7 +125,7 @@ void Renewer::record_lateness(Instant now, Instant due) {
 std::string Renewer::why_expired() const {
   if (!own_fault_.empty()) return "it could not be renewed: " + own_fault_;
   if (overslept_ == Duration::zero()) return "it could not be renewed in time";
-  return "klock was suspended for " + seconds_text(overslept_) + ", longer than the lease";
+  return "klock was suspended for " + seconds_text(overslept_) + ", beyond the end of the lease";
 }
 
 void Renewer::run() {

@@ -73,6 +73,8 @@ std::optional<Release::End> Release::release(HeldLock& lock, const HoldEnd& how,
       context_.say.tell(
           about(lock.name, "the command succeeded, but the mark of --once is missing: " + marked.error().what,
                 context_.store->describe(), "the next run will do the work again"));
+    // An earlier round may have ended the hold without our seeing the reply, so a missing hold is no loss.
+    if (!trouble.empty() && released->status != Released::interrupted) released->status = Released::done;
     // Only the user knows whether a graceful end means that the work is done.
     if (complete && released->marker && released->status == Released::done && job.asked_to_end != 0)
       context_.say.tell(about(lock.name,
@@ -81,8 +83,6 @@ std::optional<Release::End> Release::release(HeldLock& lock, const HoldEnd& how,
                               context_.store->describe(),
                               "if the work is unfinished, remove the mark with 'klock once clear'"));
     if (released->stop) job.record_stop_request(lock.name, *released->stop);
-    // An earlier round may have ended the hold without our seeing the reply, so a missing hold is no loss.
-    if (!trouble.empty() && released->status != Released::interrupted) released->status = Released::done;
     if (released->status == Released::done && lock.lease.joined) return ends(End::kept, "left to its holder");
     if (released->status == Released::done) return ends(End::free, "released");
     if (released->status != Released::interrupted) return ends(End::not_ours, "not released");

@@ -43,7 +43,8 @@ std::optional<ProcessFacts> facts_of(pid_t pid) {
   facts.state = rest[0][0];
   facts.parent = static_cast<pid_t>(field(4));
   facts.threads = field(20);
-  facts.only_forked = (field(9) & 0x40) != 0;  // PF_FORKNOEXEC
+  facts.only_forked = (field(9) & 0x40) != 0;                      // PF_FORKNOEXEC
+  facts.is_exiting = (field(9) & 0x4) != 0 && facts.threads <= 1;  // PF_EXITING
   facts.started = from_kernel(std::chrono::milliseconds(field(22) * 1000 / sysconf(_SC_CLK_TCK)));
   facts.ignored = static_cast<std::uint64_t>(field(33));
   facts.caught = static_cast<std::uint64_t>(field(34));

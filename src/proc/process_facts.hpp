@@ -22,7 +22,8 @@ struct ProcessFacts {
   std::string name;  // the name of its program or script; at most 15 bytes
   char state = 0;    // as in ps(1), such as 'S' for sleeping; 0 if /proc hides the process
   std::int64_t threads = 0;
-  bool only_forked = false;   // it has not called exec since its fork, like a subshell
+  bool only_forked = false;  // it has not called exec since its fork, like a subshell
+  bool is_exiting = false;
   Instant started{};          // when the process started, rounded down to a clock tick (10 ms)
   std::uint64_t ignored = 0;  // the ignored signals: bit N - 1 stands for signal N, up to signal 31
   std::uint64_t caught = 0;   // likewise, the signals that have a handler

@@ -75,7 +75,7 @@ bool ProcessHandle::has_ended() const {
 }
 
 // A process turns from a zombie into a reaped one, so the questions come in that order.
-int ProcessHandle::wait_status() const {
+std::optional<int> ProcessHandle::wait_status() const {
   const auto zombie = is_our_proc() ? facts_of(pid_) : std::nullopt;
   PidfdInfo info;
   const auto ask = [&] {
@@ -91,7 +91,7 @@ int ProcessHandle::wait_status() const {
     is_answered = ask();
   }
   if (is_answered && has_status()) return info.exit_code;
-  return zombie ? zombie->wait_status : 0;
+  return zombie && zombie->state == 'Z' ? std::optional(zombie->wait_status) : std::nullopt;
 }
 
 std::string ProcessHandle::program() const {

@@ -29,9 +29,9 @@ class ProcessHandle {
   // With a pidfd it does nothing and returns k_never.
   Instant look() const;
   bool has_ended() const;
-  // How the process has ended, as wait(2) tells its parent; 0 if that is unknown. Before Linux 6.15 the
+  // How the process has ended, as wait(2) tells its parent; nullopt if that is unknown. Before Linux 6.15 the
   // kernel forgets the status as soon as the parent has it. May wait 50 ms if /proc hides the zombie.
-  int wait_status() const;
+  std::optional<int> wait_status() const;
   std::string program() const;  // the process's name, without arguments; "" if unknown
   bool send(int signal) const;  // false: the process is gone, or we may not signal it
 

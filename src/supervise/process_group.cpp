@@ -162,7 +162,11 @@ Member examine(Processes& processes, Scope scope, pid_t pid, Process& process) {
   if (seen == Presence::gone) return Member::no;
   if (seen == Presence::unknown) return Member::unknown;
   if (!process.alive) return Member::no;
-  return scope == Scope::own_group ? Member::yes : descends(processes, process, self);
+  if (scope == Scope::own_group) return Member::yes;
+  // If a sandbox keeps us from adopting orphans, ancestry tells nothing. A group that is not shared with
+  // klock, and is in our session, then has to do as proof.
+  if (scope == Scope::subgroup && !is_subreaper() && getsid(pid) == getsid(0)) return Member::yes;
+  return descends(processes, process, self);
 }
 
 // Whether `pid` is a living guard that has become our child, because its own (inner) klock has died. Such a
@@ -249,10 +253,8 @@ void ProcessGroup::find_subgroups(std::size_t most) const {
     }
 }
 
-// A subgroup's id may be reused by unrelated processes. So its members get Scope::shared_group, under which
-// their ancestry is checked too.
 Scope ProcessGroup::scope_of(pid_t pid) const {
-  return subgroups_.contains(getpgid(pid)) ? Scope::shared_group : scope_;
+  return subgroups_.contains(getpgid(pid)) ? Scope::subgroup : scope_;
 }
 
 std::optional<Unstoppable> ProcessGroup::unstoppable(pid_t root, std::size_t most) const {

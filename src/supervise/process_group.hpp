@@ -19,6 +19,9 @@ enum class Scope : std::uint8_t {
   // which the command shares with klock, or a group that the command has made for itself, as an interactive
   // shell does.
   shared_group,
+  // Only for ProcessGroup's own use: the descendants in a subgroup; see signal(). Their ancestry is checked,
+  // as unrelated processes may reuse the group's id.
+  subgroup,
   // Every descendant of the calling process.
   tree
 };

@@ -60,6 +60,12 @@ std::int64_t wall_us() {
   return std::int64_t{ts.tv_sec} * 1'000'000 + ts.tv_nsec / 1000;
 }
 
+Duration thread_processor_time() {
+  timespec used{};
+  clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used);
+  return std::chrono::seconds(used.tv_sec) + Duration(used.tv_nsec);
+}
+
 int poll_timeout(Instant when) {
   if (when == k_never) return -1;
   const auto left = std::chrono::ceil<std::chrono::milliseconds>(when - BootClock::now()).count();

@@ -42,6 +42,9 @@ inline constexpr Duration k_short_wait = std::chrono::milliseconds(30);
 std::int64_t wall_ms();
 std::int64_t wall_us();  // the same in microseconds
 
+// The processor time that the calling thread has used.
+Duration thread_processor_time();
+
 // The time left until `when`, as a timeout for poll(2): rounded up to whole milliseconds, 0 if `when` has
 // passed, and -1 for k_never.
 int poll_timeout(Instant when);

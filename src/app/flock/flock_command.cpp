@@ -65,7 +65,8 @@ Status flock_steps(Run& run, FlockInvocation& invocation) {
   KLOCK_TRY(can_start, plan_run(run));
   if (!can_start) return {};
   run.plan.job.kept_fds = {invocation.fd(), invocation.open_probe()};
-  run.plan.children_keep_lock = invocation.passes_file();
+  if (invocation.passes_file())
+    run.plan.keeps_lock = [&](const ProcessFacts& one) { return invocation.may_keep_lock(one); };
   // Unlike `klock run`, flock(1) does not wait for the daemons of `setsid PROGRAM`.
   run.plan.job.tree = run.settings.tree.value;
   // flock(1) kills nothing. Survivors that have the file keep the lock through a keeper.

@@ -65,6 +65,11 @@ bool FlockInvocation::follow_lock() {
   return now.has_value();
 }
 
+bool FlockInvocation::may_keep_lock(const ProcessFacts& process) const {
+  return !lock_ || file_.is_inherited() || !hidden_among({process}).empty() ||
+         !users_of(lock_->file, living_thread_of(process.pid)).empty();
+}
+
 bool FlockInvocation::is_left_to_others() {
   if (file_.is_inherited()) return lock_.has_value();
   if (request_.close) return false;

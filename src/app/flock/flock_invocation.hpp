@@ -42,7 +42,9 @@ class FlockInvocation {
   bool is_host_only() const { return context_.store->capabilities().host_only; }
   bool is_inherited() const { return file_.is_inherited(); }
   bool passes_file() const { return !request_.close; }  // the command inherits the descriptor
-  void close_file();                                    // see FlockFile::close(); closes the probe too
+  // Whether the file may stay locked while `process` outlives the command. True if /proc does not tell.
+  bool may_keep_lock(const ProcessFacts& process) const;
+  void close_file();  // see FlockFile::close(); closes the probe too
 
   // Opens the file a second time for a later keeper, because the command may change the file's owner or mode.
   // Returns that descriptor, or -1.

@@ -36,8 +36,9 @@ class KeptWork {
   virtual bool was_cut_short() const { return false; }
 
   // Called when SIGTERM or a release by token ends the hold. Returns true if some processes have to be
-  // stopped before the release; stop_plan() then finds only those.
-  virtual bool prepare_release() { return false; }
+  // stopped before the release; stop_plan() then finds only those. May take a second after calling `answer`,
+  // which lets `klock release` return ahead of the release.
+  virtual bool prepare_release(const std::function<void()>& /*answer*/) { return false; }
 
   // Whether the work may go on without the lock when SIGTERM or a release by token ends the hold.
   virtual bool may_release() const = 0;

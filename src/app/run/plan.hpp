@@ -7,8 +7,10 @@
 #include "app/requests.hpp"
 #include "config/settings.hpp"
 #include "lease/claim.hpp"
+#include "proc/process_facts.hpp"
 #include "supervise/job.hpp"
 
+#include <functional>
 #include <optional>
 #include <string>
 #include <vector>
@@ -22,11 +24,12 @@ struct Plan {
     int error;  // errno
   };
 
-  std::vector<Claim> claims;        // the claim for NAME, then those of --also
-  std::unique_ptr<Pool> pool;       // with --one-of. Once an item is held, the first claim is for that item
-  JobOptions job;                   // plan_run() adds the signal state and the guard's callbacks
-  std::optional<Missing> missing;   // if set, no lock is acquired
-  bool children_keep_lock = false;  // they inherit the file of `klock flock`
+  std::vector<Claim> claims;       // the claim for NAME, then those of --also
+  std::unique_ptr<Pool> pool;      // with --one-of. Once an item is held, the first claim is for that item
+  JobOptions job;                  // plan_run() adds the signal state and the guard's callbacks
+  std::optional<Missing> missing;  // if set, no lock is acquired
+  // Set if the command inherits the file of `klock flock`: whether the lock may stay held for this process.
+  std::function<bool(const ProcessFacts&)> keeps_lock;
 };
 
 // Errors: usage and config; system (no random numbers).

@@ -82,10 +82,7 @@ Result<bool> plan_run(Run& run) {
   job.ignore_chld = run.signals.chld_was_ignored();
   job.on_klock_gone = [&run](bool started, Instant) { release_in_guard(run, started); };
   job.on_outlived = [&run](auto& denied, Instant deadline) { renew_in_guard(run, denied, deadline); };
-  job.on_missed = [&run] {
-    // Processes that keep the lock are stopped later, but only /proc tells which those are.
-    if (!run.plan.children_keep_lock || !is_our_proc()) run.warn(leftover_warning(Leftover::missed, {}, {}));
-  };
+  job.on_missed = [&run] { run.warn(leftover_warning(Leftover::missed, run.plan, {})); };
   return true;
 }
 

@@ -4,6 +4,7 @@
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
 #include "util/interrupt.hpp"
+#include "util/system_calls.hpp"
 #include "util/text/join.hpp"
 #include "util/text/split.hpp"
 
@@ -41,16 +42,19 @@ std::vector<ProcessFacts> survivors_since(Instant since) {
 
 Warning warn_of_survivor(pid_t pid) {
   return {"the command's " + name_process(pid) + " goes on without the lock",
-          "end it; with --tree, the lock lasts until all processes have ended"};
+          "end it; with klock run --tree, the lock lasts until all processes have ended"};
 }
 
 // A step that has left the session looks like a daemon, so after a stop the user has to judge. A mere failure
 // is too common for that: then only those processes count that are not meant to outlive the command.
-std::optional<Warning> warn_of_unfinished(Leftover leftover, Instant since) {
-  if (!is_our_proc())
+std::optional<Warning> warn_of_unfinished(Leftover leftover, const Plan& plan, Instant since) {
+  if (!is_our_proc() ||
+      (leftover == Leftover::missed && all_children(getpid()).empty() && has_living_child()))
     return Warning{"the stop has missed a process of the command, which goes on without the lock",
-                   "mount /proc, so that klock can find such processes"};
+                   is_our_proc() ? "klock could not read /proc; is the host out of files or memory?"
+                                 : "mount /proc, so that klock can find such processes"};
   std::vector<ProcessFacts> left = outside_inner_runs(survivors_since(since));
+  if (plan.keeps_lock && std::ranges::any_of(left, plan.keeps_lock)) return std::nullopt;
   const ProcessFacts self = facts_of(getpid()).value_or(ProcessFacts{});
   if (leftover == Leftover::after_trap)
     std::erase_if(left, [&](const ProcessFacts& one) { return is_daemon(one) || is_under_nohup(one, self); });
@@ -86,11 +90,10 @@ std::optional<Warning> await_survivors(int signal, Instant since, Instant limit)
   }
 }
 
-std::optional<Warning> leftover_warning(Leftover leftover, const std::vector<std::string>& argv,
-                                        Instant since) {
-  if (leftover == Leftover::none) return std::nullopt;
-  if (leftover != Leftover::forked_by_setsid) return warn_of_unfinished(leftover, since);
-  if (asks_setsid_to_fork_or_wait(argv)) return std::nullopt;
+std::optional<Warning> leftover_warning(Leftover leftover, const Plan& plan, Instant since) {
+  if (leftover == Leftover::none || (plan.keeps_lock && leftover != Leftover::missed)) return std::nullopt;
+  if (leftover != Leftover::forked_by_setsid) return warn_of_unfinished(leftover, plan, since);
+  if (asks_setsid_to_fork_or_wait(plan.job.argv)) return std::nullopt;
   return Warning{"setsid has put the job into the background, where it goes on without the lock",
                  "write setsid -w, or use klock run --tree"};
 }

@@ -3,6 +3,7 @@
 // sends a signal.
 #pragma once
 
+#include "app/run/plan.hpp"
 #include "app/unstoppable.hpp"
 #include "supervise/job.hpp"
 
@@ -13,9 +14,9 @@ namespace klock {
 // began.
 std::optional<Warning> await_survivors(int signal, Instant since, Instant limit);
 
-// Returns no warning for Leftover::none, or if the command `argv` has asked setsid to fork or to wait. Only
-// descendants that have begun at `since` or later count. May wait 200 ms for them to end.
-std::optional<Warning> leftover_warning(Leftover leftover, const std::vector<std::string>& argv,
-                                        Instant since);
+// Returns no warning for Leftover::none, if a process keeps the lock, or if the command has asked setsid to
+// fork or to wait. Only descendants that have begun at `since` or later count. May wait 200 ms for them to
+// end.
+std::optional<Warning> leftover_warning(Leftover leftover, const Plan& plan, Instant since);
 
 }  // namespace klock

@@ -28,6 +28,10 @@ namespace {
 constexpr Duration k_least_shell_grace = std::chrono::seconds(15);
 constexpr Duration k_least_trap_time = std::chrono::seconds(10);
 constexpr Duration k_poll_of_steps = std::chrono::milliseconds(100);
+constexpr Duration k_longest_step_pause = std::chrono::seconds(1);
+// A check costs more with each child of the shell. A pause of this many times that cost keeps the keeper
+// below 5 percent of a processor.
+constexpr int k_rest_factor = 20;
 // The byte that is sent over the socket. From the keeper, this byte alone means "ready"; after a failure it
 // separates the error from the hint. To the keeper, it means that the shell has received its hold.
 constexpr char k_handshake = '\n';
@@ -68,7 +72,9 @@ class Script final : public KeptWork {
   }
 
   bool was_cut_short() const override { return steps_.were_cut_short(); }
-  bool prepare_release() override { return steps_.prepare_release(); }
+  bool prepare_release(const std::function<void()>& answer) override {
+    return steps_.prepare_release(answer);
+  }
   bool may_release() const override { return true; }
   bool has_asked_for_release() override { return notices_.has_arrived(); }
 
@@ -134,11 +140,13 @@ class Script final : public KeptWork {
     if (step_ && step_->has_ended()) {
       step_.reset();
       pauses_.restart();
-      next_check_ = std::min(next_check_, now + pauses_.next());
+      next_check_ = std::min(next_check_, std::max(now + pauses_.next(), rested_at_));
     }
     if (now < next_check_) return;
-    next_check_ = now + pauses_.next();
+    const Duration used = thread_processor_time();
     steps_.record();
+    rested_at_ = now + std::min((thread_processor_time() - used) * k_rest_factor, k_longest_step_pause);
+    next_check_ = std::max(now + pauses_.next(), rested_at_);
     if (!steps_socket_ && steps_.has_su_session())
       steps_socket_ = above_stdio(bind_abstract(steps_address(options_.id), SOCK_DGRAM));
     const pid_t youngest = steps_.youngest();
@@ -157,7 +165,8 @@ class Script final : public KeptWork {
   ReleaseNotices notices_;
   Fd steps_socket_;                    // its address is what has_steps_in_other_sessions() finds
   std::optional<ProcessHandle> step_;  // the youngest step at the last check
-  Backoff pauses_{std::chrono::milliseconds(10), std::chrono::seconds(1)};
+  Backoff pauses_{std::chrono::milliseconds(10), k_longest_step_pause};
+  Instant rested_at_{};
   Instant next_check_ = BootClock::now() + pauses_.next();
 };
 

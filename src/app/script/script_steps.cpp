@@ -7,6 +7,7 @@
 #include "supervise/signals.hpp"
 #include "util/interrupt.hpp"
 
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -22,6 +23,11 @@ constexpr Duration k_longest_trap = std::chrono::seconds(1);
 bool is_one_of(const std::vector<ProcessFacts>& processes, const ProcessFacts& process) {
   return std::ranges::any_of(processes,
                              [&](const ProcessFacts& one) { return is_same_process(one, process); });
+}
+
+ino_t working_directory_of(const ProcessFacts& process) {
+  struct stat info {};
+  return stat(process.path("cwd").c_str(), &info) == 0 ? info.st_ino : 0;
 }
 
 // Groups children of one shell, which are in the order of their birth, into pipelines.
@@ -63,6 +69,7 @@ ScriptSteps::ScriptSteps(const ProcessHandle& shell, std::string hold_id)
   last_shell_ = facts.value_or(ProcessFacts{.pid = shell_.pid(), .name = {}});
   if (!facts) return;
   orphans_.add_parent(*facts);
+  directory_ = working_directory_of(*facts);
   is_interactive_ = is_interactive_shell(*facts);
 }
 
@@ -80,11 +87,19 @@ bool ScriptSteps::keep_the_lock() {
 bool ScriptSteps::were_cut_short() const {
   if (!is_shell_gone_) return false;
   // Without /proc no step is known, but a killed script has probably left one.
-  return is_our_proc() ? !to_stop().empty() : fatal_signal(shell_.wait_status()) != 0;
+  return is_our_proc() ? !to_stop().empty() : fatal_signal(status_.value_or(0)) != 0;
 }
 
-bool ScriptSteps::prepare_release() {
+bool ScriptSteps::prepare_release(const std::function<void()>& answer) {
   find_interrupted(children());
+  // A release beside a step that the shell is reading may come from the loop or from a trap. Only the way in
+  // which the script goes on tells them apart, so the lock stays until then.
+  if (last_shell_.catches(SIGTERM) && !std::ranges::all_of(read_steps_, has_ended)) {
+    answer();
+    await_end_of_trap();
+    if (shell_.has_ended() && shell_.wait_status() != 0)
+      interrupted_.insert(interrupted_.end(), read_steps_.begin(), read_steps_.end());
+  }
   std::erase_if(interrupted_, has_ended);
   return is_releasing_ = !interrupted_.empty();
 }
@@ -148,7 +163,11 @@ OrphanSearch::Test ScriptSteps::owns_orphan() const {
 void ScriptSteps::on_shell_end() {
   is_shell_gone_ = true;
   if (has_a_job_ended()) awaited_.clear();
-  if (!is_interactive_ && fatal_signal(shell_.wait_status()) != 0) {
+  status_ = is_interactive_ ? 0 : shell_.wait_status();  // a person who closes a terminal interrupts no work
+  note_doubtful_steps();
+  if (may_have_trapped(last_shell_, status_.value_or(0)))
+    awaited_.insert(awaited_.end(), read_steps_.begin(), read_steps_.end());
+  if (fatal_signal(status_.value_or(0)) != 0) {
     awaited_ = orphans_.find(checked_at_, owns_orphan());
     awaited_.insert(awaited_.end(), all_at_last_check_.begin(), all_at_last_check_.end());
   } else {
@@ -160,6 +179,21 @@ void ScriptSteps::on_shell_end() {
                        [this](const ProcessFacts& step) { return !is_background_job(step, last_shell_); });
   std::erase_if(awaited_, [](auto& child) { return child.name == k_keeper_name || has_ended(child); });
   set_immune_steps_apart();
+}
+
+void ScriptSteps::note_doubtful_steps() {
+  if (!status_) {
+    doubtful_ = read_steps_;
+    if (!awaited_jobs_.empty() && !is_background_job(awaited_jobs_.back().front(), last_shell_))
+      doubtful_.push_back(awaited_jobs_.back().front());
+    std::erase_if(doubtful_, [this](const ProcessFacts& step) { return may_outlive_hold(step); });
+  } else if (fatal_signal(*status_) != 0 && last_shell_.parent != getppid()) {
+    // Such an orphan may also come from the shell's caller; see owns_orphan(). If that caller adopts the
+    // orphans, even its next command would look the same.
+    doubtful_ = orphans_.find(checked_at_, [this](const ProcessFacts& one) {
+      return getpgid(one.pid) == group_ && working_directory_of(one) == directory_;
+    });
+  }
 }
 
 // Takes the processes that may outlive the hold out of `awaited_`. A step in the foreground that ignores
@@ -247,11 +281,12 @@ void ScriptSteps::await_end_of_trap() const {
 // daemons.
 std::vector<ProcessFacts> ScriptSteps::survivors(bool was_stopped) const {
   if (!shell_.has_ended() || !is_our_proc()) return {};
-  // A person who closes a terminal interrupts no work.
-  const int status = is_interactive_ ? 0 : shell_.wait_status();
+  const int status = (is_shell_gone_ || is_interactive_ ? status_ : shell_.wait_status()).value_or(0);
   const bool was_interrupted = was_stopped || fatal_signal(status) != 0;
-  if (!was_interrupted && !may_have_trapped(facts_of(shell_.pid()).value_or(last_shell_), status)) return {};
+  if (!was_interrupted && !may_have_trapped(facts_of(shell_.pid()).value_or(last_shell_), status))
+    return outside_inner_runs(doubtful_);
   std::vector<ProcessFacts> found = all_at_last_check_;
+  found.insert(found.end(), doubtful_.begin(), doubtful_.end());
   found.insert(found.end(), below_at_last_check_.begin(), below_at_last_check_.end());
   for (const pid_t pid : all_processes()) {
     const auto one = was_interrupted || getsid(pid) == session_ ? facts_of(pid) : std::nullopt;
@@ -266,6 +301,14 @@ std::vector<ProcessFacts> ScriptSteps::survivors(bool was_stopped) const {
   return found;
 }
 
+std::vector<ProcessFacts> ScriptSteps::steps_that_feed_the_shell(std::vector<ProcessFacts> steps) const {
+  const ino_t input = steps.empty() || is_interactive_ ? 0 : pipe_at(last_shell_.path("fd/0"));
+  std::erase_if(steps, [&](const ProcessFacts& step) {
+    return input == 0 || pipe_at(step.path("fd/1")) != input || may_outlive_hold(step);
+  });
+  return steps;
+}
+
 // Records the children that the shell is waiting for. They cannot be found any more once the shell has been
 // killed.
 void ScriptSteps::record() {
@@ -274,8 +317,10 @@ void ScriptSteps::record() {
   std::vector<ProcessFacts> before = children();
   find_interrupted(before);
   // A shell that a signal has just woken has not shown yet whether it goes on or ends.
-  if (activity.empty() && !awaited_.empty() && !has_a_job_ended() && now < checked_at_ + k_longest_doubt)
-    return;
+  const auto may_be_ending = [&] {
+    return !awaited_.empty() && !has_a_job_ended() && now < checked_at_ + k_longest_doubt;
+  };
+  if (activity.empty() && may_be_ending()) return;
   const auto shell = before.empty() ? std::nullopt : facts_of(shell_.pid());
   if (shell && shell->state != 'Z') last_shell_ = *shell;  // the script may have set a trap meanwhile
   std::vector<ProcessFacts> awaited = before;
@@ -300,7 +345,13 @@ void ScriptSteps::record() {
       add_steps_left_by_su(job);
       add_awaited_descendants(job);
     }
-  if (shell_.has_ended()) return;
+  std::vector<ProcessFacts> read = steps_that_feed_the_shell(before);
+  const ino_t directory = working_directory_of(last_shell_);
+  if (activity_of(last_shell_) != activity && may_be_ending()) return;
+  // A dying shell loses its descriptors and children before it counts as ended.
+  if (facts_of(shell_.pid()).value_or(last_shell_).is_exiting || shell_.has_ended()) return;
+  read_steps_ = std::move(read);
+  directory_ = directory;
   below_at_last_check_ = std::move(below);
   awaited_jobs_ = std::move(jobs);
   awaited_.clear();

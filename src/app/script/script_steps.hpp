@@ -35,8 +35,9 @@ class ScriptSteps {
   bool were_cut_short() const;
 
   // Call it when the script asks for the release. Returns true if a trap has interrupted steps, which have to
-  // be stopped first. to_stop() then returns only those.
-  bool prepare_release();
+  // be stopped first. to_stop() then returns only those. If the shell is reading a step's output, calls
+  // `answer` and then await_end_of_trap().
+  bool prepare_release(const std::function<void()>& answer);
   bool is_releasing() const { return is_releasing_; }
 
   // The living processes with which a stop begins.
@@ -56,6 +57,8 @@ class ScriptSteps {
   bool may_outlive_hold(const ProcessFacts& child) const;
   bool has_a_job_ended() const;
   void find_interrupted(const std::vector<ProcessFacts>& now);
+  std::vector<ProcessFacts> steps_that_feed_the_shell(std::vector<ProcessFacts> steps) const;
+  void note_doubtful_steps();
   void set_immune_steps_apart();
   std::vector<ProcessFacts> orphaned_steps() const;
   void record_su_sessions();
@@ -77,6 +80,10 @@ class ScriptSteps {
       su_sessions_;                   // the sessions that su and the like have made, and their makers
   std::vector<ProcessFacts> immune_;  // steps that ignore SIGHUP, and keep the lock after the shell's end
   std::vector<ProcessFacts> interrupted_;  // steps that the shell has stopped waiting for
+  std::vector<ProcessFacts> read_steps_;   // those that wrote to the shell's stdin at the last check
+  std::vector<ProcessFacts> doubtful_;     // may be unfinished steps: too uncertain to stop, but named
+  std::optional<int> status_;              // the shell's wait status, if on_shell_end() has learnt it
+  ino_t directory_ = 0;                    // the shell's working directory at the last check
   Instant checked_at_ = BootClock::now();  // when the last check began
   OrphanSearch orphans_;
   bool is_shell_gone_ = false;

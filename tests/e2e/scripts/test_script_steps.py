@@ -126,7 +126,10 @@ def test_the_step_of_a_shell_that_is_killed_is_stopped_before_the_release(store,
 @pytest.mark.parametrize("shell, text", [
     ("bash", "out=$({})"), ("dash", "out=$({})"), ("bash", "trap 'klock release n' EXIT; {}"),
     ("bash", "trap 'sleep 1.5' EXIT; {}"), ("bash", "trap 'klock release n' EXIT; {} & wait"),
-    ("dash", "trap 'sleep 1.5; klock release n; exit 1' TERM; {} & wait $!")])
+    ("dash", "trap 'sleep 1.5; klock release n; exit 1' TERM; {} & wait $!"),
+    ("bash", "trap 'exit 1' TERM; while read x; do :; done < <({})"),
+    ("bash", "trap 'klock release n' EXIT; while read x; do :; done < <({})"),
+    ("bash", "trap 'klock release n' EXIT; trap 'exit 1' TERM; while read x; do :; done < <({})")])
 def test_a_captured_or_interrupted_step_is_stopped_before_the_release(store, shell, text):
     script = start(store, text.format(write_step(store)), shell=shell)
     waiter = store.next_holder_sees(pid_in(store, "step.pid"))
@@ -271,6 +274,24 @@ def kill_unseen_by_the_keeper(klock, command, number, **options):
 def test_a_step_that_the_keeper_has_never_seen_is_stopped(on_local, through, is_leader):
     _, waiter = kill_unseen_by_the_keeper(on_local, f"{through} {write_step(on_local)}", signal.SIGKILL, start_new_session=is_leader)
     assert (waiter.wait(), waiter.out) == (0, "")
+
+
+def test_an_unseen_step_that_may_belong_to_the_scripts_caller_is_named(on_local):
+    step, waiter = kill_unseen_by_the_keeper(on_local, f"env -i {write_step(on_local)}", signal.SIGKILL, before="exec 2>err")
+    err = pathlib.Path(on_local.directory, "err")
+    wait_until(lambda: f"process {step} " in err.read_text(), what="the warning")
+    assert waiter.wait() == 0 and alive(step)
+    os.kill(step, signal.SIGKILL)
+
+
+def test_a_release_from_a_loop_spares_the_step_that_feeds_the_loop(store):
+    step = write_step(store, first="sleep 0.5; echo ready")
+    script = start(store, f"trap : EXIT; while read x; do klock release n; echo $?; done < <({step})")
+    service = pid_in(store, "step.pid")
+    wait_until(lambda: not shells.keepers(store), what="released")
+    assert alive(service) and store.is_free("n")
+    os.kill(service, signal.SIGKILL)
+    assert (script.wait(), script.out) == (0, "0\nnext\n") and "klock:" not in script.err
 
 
 @pytest.mark.parametrize("shell", ["bash", "dash", "busybox sh"])

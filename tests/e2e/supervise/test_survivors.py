@@ -2,10 +2,12 @@
 """klock names a process that outlives the lock of an interrupted job, whatever has kept the stop from reaching it."""
 import os
 import signal
+import subprocess
+import sys
 
 import pytest
 from support import shells
-from support.proc import alive, guard_of, wait_until
+from support.proc import SLOW, alive, guard_of, holds_for, wait_until
 
 ACQUIRE = 'lock=$(klock acquire n) && eval "$lock" || exit; '
 STEP = "sh -c 'echo $$ >&3; exec sleep 1000'"
@@ -16,7 +18,7 @@ DETACHED = f"setsid -f {STEP} >/dev/null 2>&1; sleep 1000"
 def start(klock, subcommand, text, shell="bash"):
     """Returns the job, and the pid of its STEP once that has become sleep."""
     text = f"exec 3>&1; {text}; :"
-    job = klock.start("run", "n", shell, "-c", text) if subcommand == "run" else shells.start(klock, ACQUIRE + text, shell)
+    job = shells.start(klock, ACQUIRE + text, shell) if subcommand == "acquire" else klock.start(subcommand, "n", shell, "-c", text)
     step = int(wait_until(lambda: job.out, 10, "the step runs"))
     wait_until(lambda: any(p.pid == step and p.comm == "sleep" for p in klock.leftovers()), what="the step sleeps")
     job.await_rest()
@@ -62,7 +64,7 @@ def test_the_step_of_a_command_whose_trap_hides_the_signal_is_named(on_local, sh
     assert job.wait() == 1
 
 
-@pytest.mark.parametrize("shell, text", [("dash", POLLED), ("bash", f"while read x; do :; done < <(exec {STEP})")])
+@pytest.mark.parametrize("shell, text", [("dash", POLLED), ("bash", f"{STEP} & read x")])
 def test_the_step_of_a_script_whose_trap_hides_the_signal_is_named(on_local, shell, text):
     job, step = start(on_local, "acquire", f"trap 'exit 1' TERM; {text}", shell)
     job.send(signal.SIGTERM)
@@ -70,7 +72,7 @@ def test_the_step_of_a_script_whose_trap_hides_the_signal_is_named(on_local, she
 
 
 def test_a_step_that_outlives_the_release_in_a_trap_is_named(store):
-    job, step = start(store, "acquire", f"trap 'klock release n' EXIT; while read x; do :; done < <(exec {STEP})")
+    job, step = start(store, "acquire", f"trap 'klock release n' EXIT; {STEP} & read x")
     job.send(signal.SIGTERM)
     assert_named(store, job, step)
 
@@ -104,3 +106,38 @@ def test_the_setsid_of_busybox_keeps_the_lock(on_local):
 def test_only_a_fork_that_setsid_was_not_asked_for_gets_a_warning(on_local, options, warns):
     job = on_local.run("run", "n", "env", "setsid", *options, "sleep", "0.5", start_new_session=True)
     assert ("setsid has put the job" in job.err) == warns
+
+
+@pytest.mark.parametrize("end", ["forced", "TERM", "KILL"])
+def test_klock_flock_names_a_process_that_lacks_the_file(on_redis, end):
+    detach = "import subprocess, sys; print(subprocess.Popen(sys.argv[1:], start_new_session=True).pid)"
+    job, step = start(on_redis, "flock", f"{sys.executable} -c '{detach}' sleep 1000; sleep 1000")
+    if end == "forced":
+        assert on_redis.run("force-release", "--yes", "./n").status == 0
+    else:
+        job.send(getattr(signal, f"SIG{end}"))
+    assert_named(on_redis, job, step)
+
+
+def test_a_step_below_timeout_is_stopped_although_klock_may_not_adopt_orphans(on_local, deny):
+    text = "timeout 1000 sh -c 'trap \"\" TERM; echo $$; exec sleep 1000'; :"
+    job = on_local.start_program(deny("prctl"), on_local.path, "run", "-k", "0.2", "n", "-c", text)
+    step = int(wait_until(lambda: job.out, 10, "the step runs"))
+    assert on_local.run("force-release", "--yes", "n").status == 0
+    assert job.wait() == 79 and not alive(step)
+
+
+@pytest.mark.parametrize("text", [f"while read x; do :; done < <(exec {STEP})", f"trap '' INT QUIT; read x <&0 & {STEP}"])
+def test_a_step_is_named_if_the_kernel_has_forgotten_how_the_script_ended(on_local, deny, text):
+    """Without the ioctl of Linux 6.15, the status is lost once the script is reaped."""
+    job = on_local.start_program(deny("ioctl"), "bash", "-c", f"{ACQUIRE} exec 3>&1; {text}; :",
+                                 env=shells.environment(on_local), stdin=subprocess.PIPE)
+    step, keeper = int(wait_until(lambda: job.out, 10, "the step runs")), shells.keeper(on_local)
+    assert holds_for(lambda: alive(step), 1 + 0.2 * SLOW), "the keeper looks once a second"
+    os.kill(keeper, signal.SIGSTOP)
+    job.popen.stdin.close()
+    job.send(signal.SIGKILL)
+    job.wait()
+    wait_until(lambda: all(p.comm != "bash" for p in on_local.leftovers()), what="the background job has ended")
+    os.kill(keeper, signal.SIGCONT)
+    assert_named(on_local, job, step)

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "config/misplaced_settings.hpp"
 
+#include "config/read_file.hpp"
 #include "config/setting_table.hpp"
 #include "config/values/nearest.hpp"
 #include "config/values/stray_character.hpp"
@@ -9,6 +10,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cctype>
 #include <cerrno>
 #include <cstdlib>
 #include <span>
@@ -69,9 +71,17 @@ void add_variables(const RawValues& values, std::string_view subcommand, std::ve
   }
 }
 
+// Whether a line `url = "..."` was appended to a last comment that had no line end. Such a file is valid.
+bool has_url_glued_to_comment(const std::string& path) {
+  const std::string text = read_config_text(path).value_or("");
+  const std::size_t at = text.rfind("url = \"");
+  return at != text.npos && at > 0 &&
+         (std::isalnum(static_cast<unsigned char>(text[at - 1])) != 0 || text[at - 1] == '.');
+}
+
 // `others` are the paths outside of `directory`, each without `base` in front.
 void add_files(const std::string& directory, const std::string& base, std::span<const char* const> others,
-               std::vector<std::string>& warnings) {
+               bool has_url, std::vector<std::string>& warnings) {
   const auto warn = [&](const std::string& path) {
     warnings.push_back("warning: klock does not read " + path + "; move it to " + directory + "/klock.toml");
   };
@@ -80,8 +90,13 @@ void add_files(const std::string& directory, const std::string& base, std::span<
   const Directory entries = open_directory(directory);
   // A file that was copied to a missing directory takes that directory's name.
   if (!entries && errno == ENOTDIR && access(directory.c_str(), F_OK) == 0) warn(directory);
-  while (const dirent* entry = entries ? readdir(entries.get()) : nullptr)
-    if (is_near_miss(entry->d_name)) warn(directory + "/" + entry->d_name);
+  while (const dirent* entry = entries ? readdir(entries.get()) : nullptr) {
+    const std::string path = directory + "/" + entry->d_name;
+    if (is_near_miss(entry->d_name)) warn(path);
+    if (!has_url && path.ends_with("/klock.toml") && has_url_glued_to_comment(path))
+      warnings.push_back("warning: the url in " + path +
+                         " is part of a comment, so the store is this host; put it on a line of its own");
+  }
 }
 
 }  // namespace
@@ -94,9 +109,10 @@ std::vector<std::string> misplaced_settings(const RawValues& values, std::string
   // Beside a URL, an unread file may still have the prefix.
   if (values.contains("config") || (values.contains("url") && (!takes_locks || values.contains("prefix"))))
     return warnings;
-  add_files("/etc/klock", "", k_other_system_files, warnings);
+  add_files("/etc/klock", "", k_other_system_files, values.contains("url"), warnings);
   if (const char* const home = std::getenv("HOME"))
-    add_files(home + std::string("/.config/klock"), home, k_other_user_files, warnings);
+    add_files(home + std::string("/.config/klock"), home, k_other_user_files, values.contains("url"),
+              warnings);
   return warnings;
 }
 

@@ -405,3 +405,12 @@ def test_the_doctor_warns_of_an_accident_even_if_klock_is_told_to_be_quiet(on_lo
     env = {"KLOCK_PREFIX": '"app:"', "KLOCK_CONFIG": str(tmp_path / "klock.toml")}
     assert on_local.run("run", "n", "true", env=env).err == ""
     assert "a quote" in on_local.run("doctor", env=env).err
+
+
+@pytest.mark.parametrize("before, warns", [("# managed by ansible", True), ("# store\\n", True), ("# ", False), ("#", False)])
+def test_a_url_that_was_appended_to_a_comment_gets_a_warning(make_klock, tmp_path, before, warns):
+    path = tmp_path / ".config/klock/klock.toml"
+    path.parent.mkdir(parents=True)
+    path.write_text(before + 'url = "redis://127.0.0.1:1"\n')
+    done = make_klock().run("status", tmp_path.name, env={"HOME": str(tmp_path), "XDG_CONFIG_HOME": "", "KLOCK_CONFIG": ""})
+    assert "free" in done.out and ("part of a comment" in done.err) == warns

@@ -9,7 +9,8 @@
 namespace klock {
 
 inline constexpr char k_reclaimed_text[] =
-    "its record was missing from the store and has been restored; klock has found no trace of another holder";
+    "its record was missing from the store and has been restored; klock has found no trace of an exclusive "
+    "hold meanwhile";
 
 // Returns a hint such as "trying again; if that fails, WHAT in 4.9s". `when` is the time at which `what` will
 // happen.

@@ -22,7 +22,10 @@ std::string busy_text(const Busy& busy) {
   if (busy.full && busy.ahead > 0)
     return "busy: " + std::to_string(busy.ahead) + (busy.ahead == 1 ? " is" : " are") + " waiting already";
   if (busy.cooldown) return "busy: nobody runs, but --min-hold keeps the name taken" + time_left(busy);
-  return busy.holder ? "busy, held by " + describe_holder(*busy.holder) : "busy";
+  if (busy.holder) return "busy, held by " + describe_holder(*busy.holder);
+  if (busy.reclaim_end > BootClock::now())
+    return "busy: the store has lost data, so its holder gets time to reclaim it";
+  return busy.ahead > 0 ? "busy: earlier waiters come first" : "busy";
 }
 
 }  // namespace

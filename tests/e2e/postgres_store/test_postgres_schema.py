@@ -165,6 +165,13 @@ def test_a_waiter_leaves_the_lock_to_a_holder_whose_hold_a_restore_has_erased(on
     assert holder.wait() == 143 and waiter.wait(20) == 0
 
 
+def test_a_wait_that_ends_during_the_time_to_reclaim_says_why(on_postgres, postgres):
+    assert on_postgres.run("acquire", "--for", "1h", "n").status == 0
+    (waiter,) = on_postgres.queue("n", 1, options=("--on-gone", "reclaim", "--ttl", "2m", "-w", f"{3 * SLOW}"))
+    postgres.psql("DELETE FROM klock.entries")
+    assert waiter.wait() == 75 and "time to reclaim" in waiter.err
+
+
 def test_a_waiter_for_a_pool_leaves_time_for_the_items_that_it_only_polls(on_postgres, postgres):
     options = "--on-gone", "reclaim", "--ttl", "2m"
     holders = [on_postgres.hold(f"n:{item}", *options) for item in range(5)]

@@ -179,7 +179,8 @@ Status Database::check_server(const Row& facts) {
   if (facts.at(is_read_only) != "t") return {};
   // After a failover the host's name may lead to another server.
   connection_.close();
-  const Error stale = meaning_of({k_read_only_state, {}});
+  Error stale = meaning_of({k_read_only_state, {}});
+  if (is_pooled_) stale.hint += "; or has another client of the pool left its session read-only?";
   if (!on_stale_read_) return Unexpected(stale);
   on_stale_read_(stale);
   return {};

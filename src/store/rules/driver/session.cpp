@@ -82,7 +82,7 @@ Result<Attempt> Session::attempt(bool enqueue, Instant deadline, Interrupt inter
     if (!answer && tries_.in_doubt && caller_.claim.detached) {
       Error error = std::move(answer).error();
       error.hint += std::string(error.hint.empty() ? "" : "; ") +
-                    "the hold may exist all the same, so look with 'klock status'";
+                    "the hold may exist once the server works again, so look with 'klock status' then";
       return Unexpected(std::move(error));
     }
     KLOCK_TRY(reply, std::move(answer));

@@ -24,6 +24,7 @@
 #include <cstring>
 #include <list>
 #include <map>
+#include <mutex>
 #include <optional>
 #include <set>
 #include <string_view>
@@ -224,11 +225,45 @@ SlowNames& slow_names() {
   return *names;
 }
 
+// The result of each name's last lookup, for all threads. Nobody waits for the mutex, because a fork may have
+// copied it while it was locked.
+class LastAddresses {
+ public:
+  void put(const std::string& host, const std::vector<std::string>& addresses) {
+    if (const std::unique_lock lock(mutex_, std::try_to_lock); lock) entries_[host] = {addresses};
+  }
+
+  // Only every second call after a put() returns the addresses. The lookups between those calls get all their
+  // time, so that a slow resolver can still tell of a change.
+  std::vector<std::string> offer(const std::string& host) {
+    const std::unique_lock lock(mutex_, std::try_to_lock);
+    if (!lock) return {};
+    Entry& entry = entries_[host];
+    entry.was_offered = !entry.was_offered;
+    return entry.was_offered ? entry.addresses : std::vector<std::string>();
+  }
+
+ private:
+  struct Entry {
+    std::vector<std::string> addresses;
+    bool was_offered = false;
+  };
+
+  std::mutex mutex_;
+  std::map<std::string, Entry> entries_;
+};
+
 }  // namespace
 
 Io<std::vector<std::string>> look_up(const std::string& host, Instant deadline, Interrupt interrupt) {
   if (auto known = slow_names().find(host)) return std::move(known->addresses);
-  return Lookup(host).await(deadline, interrupt);
+  static auto* const last_addresses = new LastAddresses;  // never destroyed, like slow_names()
+  std::vector<std::string> last = last_addresses->offer(host);
+  const Instant now = BootClock::now();
+  auto found = Lookup(host).await(last.empty() ? deadline : now + (deadline - now) / 2, interrupt);
+  if (found) last_addresses->put(host, *found);
+  if (!found && found.error().cause == Cause::timeout && !last.empty()) return last;
+  return found;
 }
 
 bool look_up_slow_names(const std::vector<std::string>& hosts, Instant deadline, Interrupt interrupt) {

@@ -14,7 +14,8 @@ namespace klock {
 
 // Returns the numeric addresses of `host`, best first. Asks getent(1), which uses this machine's name service
 // with all its modules; a static klock cannot load those itself. Without a usable getent, asks /etc/hosts and
-// DNS. Faults: interrupted, timeout, no_contact (no such name), final.
+// DNS. If the resolver is silent for half of the time, the result may be that of this process's last lookup.
+// Faults: interrupted, timeout, no_contact (no such name), final.
 Io<std::vector<std::string>> look_up(const std::string& host, Instant deadline, Interrupt interrupt);
 
 // Looks up all `hosts` in parallel, until the deadline at most. Once one name is found, the others get at

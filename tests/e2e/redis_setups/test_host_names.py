@@ -3,7 +3,7 @@
 import pytest
 from support.clusters import Cluster
 from support.mounts import after_mounts
-from support.proc import SLOW
+from support.proc import SLOW, wait_until
 from support.sentinels import Sentinels
 
 # Alpine's takes no options, and ends at the first word that it does not find.
@@ -58,6 +58,16 @@ def test_without_getent_an_unknown_host_is_unreachable(with_getent):
     klock.through.insert(1, "--net")  # so that no name server is reached
     done = klock.run("run", "n", "/bin/true")
     assert done.status == 69 and "unknown.klock.test" in done.err
+
+
+def test_a_holder_connects_again_while_the_resolver_is_silent(with_getent, client):
+    klock = with_getent('[ -e asked ] && exec /bin/sleep 1000; : >asked; echo "127.0.0.1 STREAM"', "redis.klock.test")
+    holder = klock.start("run", "--ttl", f"{6 * SLOW}", "n", "/bin/sh", "-c", "echo up; exec /bin/sleep 1000")
+    wait_until(lambda: holder.out, what="it holds")
+    for kind in ("normal", "pubsub"):
+        client.client_kill_filter(_type=kind)
+    end = client.execute_command("PEXPIRETIME", "klock:n")
+    wait_until(lambda: client.execute_command("PEXPIRETIME", "klock:n") > end, what="the lease is renewed")
 
 
 def test_where_clone3_is_denied(with_getent, deny):

@@ -164,7 +164,8 @@ class Flock {
     lock.lease = std::get<Lease>(acquisition);
     auto kept = keep(invocation, lock, claim.token);
     if (!kept) static_cast<void>(lock.hold->release({}, store_deadline(context_.settings), {}));
-    return kept;
+    // On this host alone the file's lock does the excluding, so the line can do without a keeper.
+    return invocation.is_host_only() ? ExitResult{k_exit_ok} : kept;
   }
 
   // Returns only if there is no hold to keep, or on failure.

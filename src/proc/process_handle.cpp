@@ -76,7 +76,9 @@ bool ProcessHandle::has_ended() const {
 
 // A process turns from a zombie into a reaped one, so the questions come in that order.
 std::optional<int> ProcessHandle::wait_status() const {
-  const auto zombie = is_our_proc() ? facts_of(pid_) : std::nullopt;
+  auto zombie = is_our_proc() ? facts_of(pid_) : std::nullopt;
+  // /proc shows the status 0 for a zombie that we may not inspect.
+  if (zombie && zombie->wait_status == 0 && zombie->is_hidden()) zombie.reset();
   PidfdInfo info;
   const auto ask = [&] {
     info = {};

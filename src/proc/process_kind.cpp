@@ -113,8 +113,8 @@ std::vector<ProcessFacts> outside_inner_runs(std::vector<ProcessFacts> processes
   return processes;
 }
 
-bool may_have_trapped(const ProcessFacts& process, int wait_status) {
-  return wait_status != 0 && process.catches(SIGTERM);
+bool may_have_been_interrupted(const ProcessFacts& process, int wait_status) {
+  return wait_status == k_status_of_timeout || (wait_status != 0 && process.catches(SIGTERM));
 }
 
 bool waits_for_a_child(const ProcessFacts& process) {

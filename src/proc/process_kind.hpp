@@ -32,9 +32,13 @@ bool is_klock(const ProcessFacts& process);
 // Leaves out each klock, guard and keeper, and their descendants, as those have a hold of their own.
 std::vector<ProcessFacts> outside_inner_runs(std::vector<ProcessFacts> processes);
 
+// The wait status of timeout(1) after it has signalled its command.
+inline constexpr int k_status_of_timeout = 124 << 8;
+
 // Whether a process that has ended with `wait_status` may have been interrupted, although that status names
-// no signal: it has failed, and had a handler for TERM, as after `trap 'exit 1' TERM`.
-bool may_have_trapped(const ProcessFacts& process, int wait_status);
+// no signal: it has failed, and had a handler for TERM, as after `trap 'exit 1' TERM`; or it has passed on
+// k_status_of_timeout.
+bool may_have_been_interrupted(const ProcessFacts& process, int wait_status);
 
 // Whether the process has only one thread, and that thread sleeps in wait(2) or the like. For a shell,
 // sigsuspend(2) counts too, as some shells wait for their children with it. False if /proc does not tell.

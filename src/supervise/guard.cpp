@@ -37,7 +37,7 @@ Leftover leftover_of(pid_t zombie, int status, bool leads_group) {
   const auto command = is_our_proc() ? facts_of(zombie) : std::nullopt;
   if (!command) return Leftover::none;
   if (leads_group && command->name == "setsid") return Leftover::forked_by_setsid;
-  return may_have_trapped(*command, status) ? Leftover::after_trap : Leftover::none;
+  return may_have_been_interrupted(*command, status) ? Leftover::after_trap : Leftover::none;
 }
 
 using std::chrono::milliseconds;
@@ -395,6 +395,9 @@ void Guard::on_child(const siginfo_t& info) {
 // A script that somebody has killed leaves its current step behind, which must not outlive the lock. The
 // terminal's keys are no stop. With --tree, and with flock's file, it keeps the lock.
 void Guard::end_interrupted_steps() {
+  // timeout(1) has signalled the whole group, but waits only for its own child.
+  if (status_ == k_status_of_timeout && !options_.tree && !options_.spare_survivors && is_our_proc())
+    asked_to_end_ |= facts_of(command_).value_or(ProcessFacts{}).name == "timeout";
   const int signal = fatal_signal(status_);
   const bool is_key = !own_group_ && (signal == SIGINT || signal == SIGQUIT);
   if (signal == 0 || is_key || options_.tree || options_.spare_survivors) return;

@@ -4,6 +4,7 @@
 #include "app/flock/flock_keeper.hpp"
 #include "holder/hold_environment.hpp"
 #include "holder/hold_label.hpp"
+#include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
 #include "util/exit_status.hpp"
 #include "util/system_calls.hpp"
@@ -18,12 +19,19 @@ namespace klock {
 namespace {
 
 // Returns the outermost process, from `shell` up through its parents, that has the same locked descriptor
-// `fd`. A subshell or wrapper may have called us for a script that has opened the descriptor.
+// `fd`. A subshell or wrapper may have called us for a script that has opened the descriptor. A script whose
+// descriptors are hidden from us may be that script, and so counts.
 pid_t outermost_user(pid_t shell, int fd) {
   const auto lock = shell != 0 ? lock_of_descriptor(shell, fd) : std::nullopt;
-  for (pid_t parent = lock ? parent_of(shell) : 0; parent != 0 && lock_of_descriptor(parent, fd) == lock;
-       parent = parent_of(shell))
-    shell = parent;
+  for (auto parent = facts_of(lock ? parent_of(shell) : 0); parent; parent = facts_of(parent->parent)) {
+    const bool is_hidden = parent->is_hidden();
+    if (is_hidden && is_wrapper(*parent)) continue;
+    if (is_hidden ? !is_shell(*parent) || is_interactive_shell(*parent)
+                  : lock_of_descriptor(parent->pid, fd) != lock)
+      break;
+    shell = parent->pid;
+    if (is_hidden) break;
+  }
   return shell;
 }
 
@@ -52,7 +60,7 @@ Error FlockInvocation::become_keeper_of(const Context& context, HeldLock& lock, 
       {"KLOCK_HELD=" + held_tokens({token}), k_taker_variable + ("=" + std::to_string(shell))});
   file_.close();
   if (file_.is_inherited()) fcntl(fd(), F_SETFD, 0);  // the keeper closes only what is not close-on-exec
-  give_back_ = true;                                  // unlocks the file if keep_hold() fails
+  give_back_ = !is_host_only();                       // unlocks the file if keep_hold() fails
   return keep_hold({context, lock.name, *lock.hold, lock.lease, token.id(), {}, lock.succeeded}, work, ready);
 }
 

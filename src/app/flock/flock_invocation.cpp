@@ -221,6 +221,8 @@ std::unique_ptr<Acquisition> FlockInvocation::acquire(LockStore& store, const Cl
 Result<std::optional<int>> FlockInvocation::lock_file() {
   KLOCK_TRY(is_deferred, defer_downgrade());
   if (is_deferred) return std::nullopt;
+  // The holder may rename the file while we wait, and other hosts go by the name that the script has opened.
+  auto opened_as = file_.is_inherited() ? file_.path() : std::string();
   KLOCK_TRY(busy, await_descriptor());
   if (busy) return busy;
   if (request_.close) file_.hide_from_command();
@@ -229,7 +231,7 @@ Result<std::optional<int>> FlockInvocation::lock_file() {
     return failure(ErrorKind::system, "/proc does not show the file's lock, so its end would go unnoticed",
                    "use klock flock FILE COMMAND");
   }
-  KLOCK_TRY(path, file_.path());
+  KLOCK_TRY(path, file_.is_inherited() ? std::move(opened_as) : file_.path());
   if (path.empty()) return std::nullopt;
   std::string name = flock_name(path);
   const Keepers keepers(name);

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "app/flock/flock_keeper.hpp"
 
+#include "proc/process_kind.hpp"
+
 namespace klock {
 
 StopPlan stop_plan_for_file(const FileLock& lock, int signal, Duration grace, pid_t spared) {
@@ -69,6 +71,10 @@ StopPlan LockedFile::stop_plan() {
     return hidden.empty() || watch_.check() == LockWatch::Seen::ended ? found : hidden;
   };
   return plan;
+}
+
+pid_t LockedFile::survivor(const std::optional<ProcessStop>& stop) const {
+  return stop ? first_to_live_on(outside_inner_runs(stop->spared())) : 0;
 }
 
 std::vector<pid_t> LockedFile::visible_users() const {

@@ -45,6 +45,7 @@ class LockedFile final : public KeptWork {
   std::string describe_stop() const override { return "stopping the processes that hold the file"; }
   bool is_visible() const override { return is_our_proc(); }
   bool goes_on_unseen() override { return watch_.check() != LockWatch::Seen::ended; }
+  pid_t survivor(const std::optional<ProcessStop>& stop) const override;
   std::vector<pid_t> listeners() const override;
   pid_t main_process() const override { return watch_.user(); }
   std::optional<GuardedWork> for_guard(bool has_lease) override;

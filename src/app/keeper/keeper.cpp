@@ -303,7 +303,7 @@ class Keeper {
     else
       release(why, limit);
     hold_label_.reset();  // `klock release` waits for this
-    if (const pid_t survivor = options_.lease.joined ? 0 : work_.survivor(stop_.has_value()); survivor != 0)
+    if (const pid_t survivor = options_.lease.joined ? 0 : work_.survivor(stop_); survivor != 0)
       tell("the script's " + name_process(survivor) + " goes on without the lock",
            "end it, unless it is a service; with klock run --tree, the lock lasts until all processes have "
            "ended");

@@ -54,7 +54,7 @@ class KeptWork {
   virtual bool goes_on_unseen() { return false; }
   // Called after the release, and so may take a second or two. Returns a process that goes on although it may
   // be part of the work, or 0.
-  virtual pid_t survivor(bool /*was_stopped*/) const { return 0; }
+  virtual pid_t survivor(const std::optional<ProcessStop>& stop) const = 0;
 
   // The processes whose standard error may get the keeper's messages, the preferred one first. The keeper has
   // no standard error of its own, because a pipe that it kept open would keep the pipe's reader waiting.

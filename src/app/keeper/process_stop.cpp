@@ -67,6 +67,8 @@ void ProcessStop::add_descendants() {
       if (!plan_.spares_daemons || getsid(child.pid) == getsid(parent.facts.pid) ||
           stays_work_of(parent.facts, child))
         add({std::move(child), parent.of_trap, of_inner_run});
+      else if (!has_signalled_)
+        spared_.push_back(std::move(child));
     }
   }
 }

@@ -59,6 +59,8 @@ class ProcessStop {
   pid_t refused() const { return refused_; }
   // A process of the stop that /proc hides altogether, or 0. Its children may have been missed.
   pid_t opaque() const { return opaque_; }
+  // The processes that the first search has taken for daemons; see StopPlan::spares_daemons.
+  const std::vector<ProcessFacts>& spared() const { return spared_; }
   // Whether the shell is still alive although its SIGKILL is due, so that the next tend() kills it.
   bool is_shell_overdue(Instant limit) const;
 
@@ -89,6 +91,7 @@ class ProcessStop {
   bool has_seen_shell_ = false;
   // The processes to stop, parents first. They are remembered because an orphan is hard to find again.
   std::vector<Member> members_;
+  std::vector<ProcessFacts> spared_;
   OrphanSearch orphans_;  // of all members so far
   Backoff pauses_{std::chrono::milliseconds(1), std::chrono::milliseconds(50)};
   bool stuck_ = false;

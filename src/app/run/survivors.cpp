@@ -91,9 +91,14 @@ std::optional<Warning> await_survivors(int signal, Instant since, Instant limit)
 }
 
 std::optional<Warning> leftover_warning(Leftover leftover, const Plan& plan, Instant since) {
-  if (leftover == Leftover::none || (plan.keeps_lock && leftover != Leftover::missed)) return std::nullopt;
+  if (leftover == Leftover::none || (plan.keeps_lock && leftover == Leftover::after_trap))
+    return std::nullopt;
   if (leftover != Leftover::forked_by_setsid) return warn_of_unfinished(leftover, plan, since);
   if (asks_setsid_to_fork_or_wait(plan.job.argv)) return std::nullopt;
+  if (plan.keeps_lock)
+    return Warning{
+        "setsid has put the job into the background, where it has the lock only while it keeps the file open",
+        "write setsid -w, which also passes on the job's status"};
   return Warning{"setsid has put the job into the background, where it goes on without the lock",
                  "write setsid -w, or use klock run --tree"};
 }

@@ -103,9 +103,9 @@ class Script final : public KeptWork {
     return "this shell is sent SIG" + signal_name(shell_signal()) + ", and its steps are stopped";
   }
   bool is_visible() const override { return is_our_proc() && (facts_of(shell_.pid()) || shell_.has_ended()); }
-  pid_t survivor(bool was_stopped) const override {
+  pid_t survivor(const std::optional<ProcessStop>& stop) const override {
     steps_.await_end_of_trap();
-    return first_to_live_on(steps_.survivors(was_stopped));
+    return first_to_live_on(steps_.survivors(stop.has_value()));
   }
   std::vector<pid_t> listeners() const override {
     if (!shell_.has_ended()) return {shell_.pid()};

@@ -147,12 +147,19 @@ void ScriptSteps::find_interrupted(const std::vector<ProcessFacts>& now) {
   awaited_.clear();
 }
 
+// If the shell's caller adopts the orphans, as process 1 of a container does, its next command looks like an
+// orphan.
+bool ScriptSteps::is_caller_the_reaper() const {
+  return last_shell_.parent == getppid();
+}
+
 // A step may have cleared its environment, or run as another user. The shell's process group then has to
 // tell. If the shell does not lead that group, the group has the processes of the shell's caller too.
 OrphanSearch::Test ScriptSteps::owns_orphan() const {
   return [this](const ProcessFacts& orphan) {
     return runs_under_hold(orphan.pid, hold_id_) ||
-           (!is_init_ && getpgid(orphan.pid) == group_ && (group_ == shell_.pid() || orphan.is_hidden()));
+           (!is_init_ && getpgid(orphan.pid) == group_ &&
+            (group_ == shell_.pid() || (orphan.is_hidden() && !is_caller_the_reaper())));
   };
 }
 
@@ -165,7 +172,7 @@ void ScriptSteps::on_shell_end() {
   if (has_a_job_ended()) awaited_.clear();
   status_ = is_interactive_ ? 0 : shell_.wait_status();  // a person who closes a terminal interrupts no work
   note_doubtful_steps();
-  if (may_have_trapped(last_shell_, status_.value_or(0)))
+  if (may_have_been_interrupted(last_shell_, status_.value_or(0)))
     awaited_.insert(awaited_.end(), read_steps_.begin(), read_steps_.end());
   if (fatal_signal(status_.value_or(0)) != 0) {
     awaited_ = orphans_.find(checked_at_, owns_orphan());
@@ -187,9 +194,8 @@ void ScriptSteps::note_doubtful_steps() {
     if (!awaited_jobs_.empty() && !is_background_job(awaited_jobs_.back().front(), last_shell_))
       doubtful_.push_back(awaited_jobs_.back().front());
     std::erase_if(doubtful_, [this](const ProcessFacts& step) { return may_outlive_hold(step); });
-  } else if (fatal_signal(*status_) != 0 && last_shell_.parent != getppid()) {
-    // Such an orphan may also come from the shell's caller; see owns_orphan(). If that caller adopts the
-    // orphans, even its next command would look the same.
+  } else if (fatal_signal(*status_) != 0 && !is_caller_the_reaper()) {
+    // Such an orphan may also come from the shell's caller; see owns_orphan().
     doubtful_ = orphans_.find(checked_at_, [this](const ProcessFacts& one) {
       return getpgid(one.pid) == group_ && working_directory_of(one) == directory_;
     });
@@ -283,7 +289,7 @@ std::vector<ProcessFacts> ScriptSteps::survivors(bool was_stopped) const {
   if (!shell_.has_ended() || !is_our_proc()) return {};
   const int status = (is_shell_gone_ || is_interactive_ ? status_ : shell_.wait_status()).value_or(0);
   const bool was_interrupted = was_stopped || fatal_signal(status) != 0;
-  if (!was_interrupted && !may_have_trapped(facts_of(shell_.pid()).value_or(last_shell_), status))
+  if (!was_interrupted && !may_have_been_interrupted(facts_of(shell_.pid()).value_or(last_shell_), status))
     return outside_inner_runs(doubtful_);
   std::vector<ProcessFacts> found = all_at_last_check_;
   found.insert(found.end(), doubtful_.begin(), doubtful_.end());

@@ -56,6 +56,7 @@ class ScriptSteps {
   bool is_earlier(const ProcessFacts& child) const;
   bool may_outlive_hold(const ProcessFacts& child) const;
   bool has_a_job_ended() const;
+  bool is_caller_the_reaper() const;
   void find_interrupted(const std::vector<ProcessFacts>& now);
   std::vector<ProcessFacts> steps_that_feed_the_shell(std::vector<ProcessFacts> steps) const;
   void note_doubtful_steps();

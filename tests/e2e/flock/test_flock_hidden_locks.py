@@ -475,3 +475,18 @@ if KERNEL >= (6, 15):  # an older kernel forgets the status of a shell that has 
                                "wait; pkill -CONT -x klock-keeper; while pgrep -r RS -x cat >/dev/null; do sleep 0.02; done; echo stopped")
         wait_until(lambda: "stopped" in script.out and "its steps are stopped" in script.err, what="the step is stopped")
         shells.finish(script)
+
+
+@pytest.mark.usefixtures("hidden_cat")
+def test_a_replaced_file_stays_held_for_a_script_that_has_locked_it_as_another_user(on_redis, tmp_path):
+    line = f"{OTHER_USER} sh -c '{tmp_path}/klock-binary flock 9; :'"
+    script = script_up(on_redis, f"exec 9>f; {line}; touch g; mv g f; echo up; read x; :")
+    assert holds_for(lambda: in_store(on_redis), 1.5) and shells.finish(script) == 0
+    await_free(on_redis)
+
+
+def test_a_wait_for_a_file_out_of_reach_warns(on_redis, as_nobody, tmp_path):
+    (tmp_path / "private").mkdir(0)
+    done = as_nobody(on_redis, "wait", f"{tmp_path}/private/f")
+    assert done.wait() == 0 and "may be locked all the same" in done.err
+    (tmp_path / "private").rmdir()

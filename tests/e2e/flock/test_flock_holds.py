@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: MIT
 """Whom `klock flock` excludes, and for how long."""
 import os
+import pathlib
+import re
 import resource
 import signal
 import socket
@@ -299,3 +301,12 @@ def test_a_script_locks_the_new_file_after_a_rotation(store):
 def test_an_odd_limit_for_the_stack(store, line, kilobytes):
     done = shells.run(store, f"exec 9>g; (ulimit -s {kilobytes}; klock {line} && klock list && klock log); echo $? >&2")
     assert done.err == "0\n"
+
+
+def test_a_descriptor_keeps_its_name_if_the_file_is_renamed_during_the_wait(on_redis):
+    first = script_up(on_redis, "exec 9>f; flock 9; echo up; read x; mv f rotated")
+    second = shells.start(on_redis, "exec 9>f; klock flock 9; klock list --names")
+    inode = os.stat(f"{on_redis.directory}/f").st_ino
+    wait_until(lambda: re.search(rf"-> FLOCK .*:{inode} ", pathlib.Path("/proc/locks").read_text()), what="it waits")
+    shells.finish(first)
+    assert (second.wait(), second.out) == (0, name_of(on_redis) + "\n")

@@ -131,6 +131,12 @@ def test_a_keeper_says_that_it_needs_memfd_create(store, deny):
     assert store.run("run", "-n", "n", "echo", "ran").out == "ran\n"
 
 
+def test_a_local_flock_line_does_without_its_keeper(on_local, deny):
+    on_local.through = [deny("memfd_create", "ENOSYS")]
+    script = shells.run(on_local, "exec 9>f; klock flock 9 || exit; flock -n f true; echo $?")
+    assert (script.status, script.out, script.err) == (0, "1\n", "")
+
+
 def test_a_stop_finds_a_subgroup_without_listing_directories(on_local, deny):
     on_local.through = [deny("getdents64")]
     run = on_local.start("run", "--max-hold", f"{SLOW:g}", "n", "sh", "-c", "timeout 1000 sh -c 'echo $$; exec sleep 1000'; :")

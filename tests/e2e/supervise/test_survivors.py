@@ -141,3 +141,33 @@ def test_a_step_is_named_if_the_kernel_has_forgotten_how_the_script_ended(on_loc
     wait_until(lambda: all(p.comm != "bash" for p in on_local.leftovers()), what="the background job has ended")
     os.kill(keeper, signal.SIGCONT)
     assert_named(on_local, job, step)
+
+
+def test_a_step_that_tidies_up_after_timeout_keeps_the_lock(store):
+    step = "sh -c 'trap \"echo tidy\" TERM; echo $$; until [ -e go ]; do sleep 0.02; done'"
+    job = store.start("run", "n", "timeout", "1000", "sh", "-c", f"{step}; :")
+    waiter = store.next_holder_sees(int(wait_until(lambda: job.out, 10, "the step runs")))
+    os.kill(job.command, signal.SIGALRM)
+    wait_until(lambda: "tidy" in job.out, what="the time has run out")
+    assert holds_for(lambda: waiter.status is None, 0.3)
+    store.let("go")
+    assert (job.wait(), waiter.wait(), waiter.out) == (124, 0, "")
+
+
+@pytest.mark.parametrize("subcommand", ["run", "acquire"])
+def test_the_step_of_a_script_that_passes_a_timeout_on_is_named(on_local, subcommand):
+    job, step = start(on_local, subcommand, f"({STEP} &); until [ -e go ]; do sleep 0.02; done; exit 124")
+    on_local.let("go")
+    assert_named(on_local, job, step)
+
+
+def test_the_keeper_of_a_file_names_the_daemon_that_it_spares(on_redis):
+    job = shells.start(on_redis, f"exec 9>f 3>&1; klock flock 9; setsid {STEP} 9>&- & read x")
+    step = int(wait_until(lambda: job.out, 10, "the step runs"))
+    assert on_redis.run("force-release", "--yes", "./f").status == 0
+    assert_named(on_redis, job, step)
+
+
+def test_klock_flock_warns_of_a_fork_that_flock_would_not_cause(on_local):
+    job = on_local.run("flock", "f", "nice", "setsid", "sleep", "0.5", start_new_session=True)
+    assert "setsid has put the job" in job.err

@@ -209,7 +209,7 @@ def test_without_prctl_it_is_refused(on_local, deny):
 
 
 @pytest.mark.parametrize("line, warns", [
-    ("run n nohup setsid", True), ("flock -o f env setsid", True), ("run n setsid -f", False), ("flock f env setsid", False),
+    ("run n nohup setsid", True), ("flock -o f env setsid", True), ("run n setsid -f", False), ("flock f setsid -f", False),
     ("run n env setsid unshare -f", True)])
 def test_a_setsid_that_forks_unasked_gets_a_warning(on_local, line, warns):
     done = on_local.run(*line.split(), "sh", "-c", "until [ -e go ]; do sleep 0.01; done", start_new_session=True)

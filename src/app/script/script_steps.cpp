@@ -315,6 +315,18 @@ std::vector<ProcessFacts> ScriptSteps::steps_that_feed_the_shell(std::vector<Pro
   return steps;
 }
 
+// Groups children of the shell into jobs, each with the processes that it waits for.
+std::vector<std::vector<ProcessFacts>> ScriptSteps::whole_jobs_of(
+    const std::vector<ProcessFacts>& awaited) const {
+  auto jobs = jobs_of(awaited);
+  for (auto& job : jobs)
+    if (!may_outlive_hold(job.front())) {
+      add_steps_left_by_su(job);
+      add_awaited_descendants(job);
+    }
+  return jobs;
+}
+
 // Records the children that the shell is waiting for. They cannot be found any more once the shell has been
 // killed.
 void ScriptSteps::record() {
@@ -345,12 +357,7 @@ void ScriptSteps::record() {
   std::vector<ProcessFacts> below;
   for (const ProcessFacts& child : before)
     if (!may_outlive_hold(child)) std::ranges::move(all_descendants(child.pid), std::back_inserter(below));
-  auto jobs = jobs_of(awaited);
-  for (auto& job : jobs)
-    if (!may_outlive_hold(job.front())) {
-      add_steps_left_by_su(job);
-      add_awaited_descendants(job);
-    }
+  auto jobs = whole_jobs_of(awaited);
   std::vector<ProcessFacts> read = steps_that_feed_the_shell(before);
   const ino_t directory = working_directory_of(last_shell_);
   if (activity_of(last_shell_) != activity && may_be_ending()) return;

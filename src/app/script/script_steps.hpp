@@ -59,6 +59,7 @@ class ScriptSteps {
   bool is_caller_the_reaper() const;
   void find_interrupted(const std::vector<ProcessFacts>& now);
   std::vector<ProcessFacts> steps_that_feed_the_shell(std::vector<ProcessFacts> steps) const;
+  std::vector<std::vector<ProcessFacts>> whole_jobs_of(const std::vector<ProcessFacts>& awaited) const;
   void note_doubtful_steps();
   void set_immune_steps_apart();
   std::vector<ProcessFacts> orphaned_steps() const;

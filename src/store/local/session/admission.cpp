@@ -102,7 +102,7 @@ Status Admission::write_record(LockFile& file, const std::optional<HoldRecord>& 
 }
 
 // The checks that come after our record is written.
-Result<Step> Admission::recheck(const LockFile& file, bool skips_queue) {
+Result<Step> Admission::recheck(LockFile& file, bool skips_queue) {
   // Others may have priority: an administrator who is removing the last hold or, if we are a newcomer, a
   // waiter who queued while the last holder was still there. This check must follow the writing of our
   // record, because of this race: an administrator locks `edit`, finds the last holder's record, and finds
@@ -111,6 +111,9 @@ Result<Step> Admission::recheck(const LockFile& file, bool skips_queue) {
   // as it locks its `join` byte before it reads the record.
   KLOCK_TRY(contested, skips_queue ? file.is_edited() : file.is_contested());
   if (contested) return Step::again;
+  // The administrator may also have unlinked the file, and unlocked `edit`, since our first check.
+  KLOCK_TRY(condition, file.condition());
+  if (!condition.linked) return Step::again;
   KLOCK_TRY(joined, is_joined(file));
   return joined ? Step::joined : Step::held;
 }

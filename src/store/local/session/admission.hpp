@@ -48,7 +48,7 @@ class Admission {
   Result<Step> try_admit(LockFile& file, std::optional<Ticket> ticket, bool skips_queue);
   Result<Step> choose_index(LockFile& file);
   Status write_record(LockFile& file, const std::optional<HoldRecord>& last);
-  Result<Step> recheck(const LockFile& file, bool skips_queue);
+  Result<Step> recheck(LockFile& file, bool skips_queue);
   Result<bool> is_joined(const LockFile& file) const;
   Result<Step> exclude_other_users();
 

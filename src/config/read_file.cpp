@@ -22,19 +22,18 @@ namespace {
 constexpr Duration k_pipe_time = std::chrono::seconds(5);
 
 Expected<std::string, int> read_to_end(const Fd& file, Extent extent = Extent::whole) {
-  constexpr std::size_t k_most = 1 << 20;
   const Instant deadline = BootClock::now() + k_pipe_time;
   std::string text;
   // A bundle of certificates is so large that growing the text would double the cost of reading it.
   if (struct stat status{}; ::fstat(file.get(), &status) == 0)
-    text.reserve(std::min(static_cast<std::size_t>(status.st_size), k_most));
+    text.reserve(std::min(static_cast<std::size_t>(status.st_size), k_largest_config_file));
   std::array<char, 4096> part;
   for (;;) {
     const ssize_t count = ::read(file.get(), part.data(), extent == Extent::whole ? part.size() : 1);
     if (count == 0) return text;
     if (count > 0) {
       text.append(part.data(), static_cast<std::size_t>(count));
-      if (text.size() > k_most) return Unexpected<int>(EFBIG);
+      if (text.size() > k_largest_config_file) return Unexpected<int>(EFBIG);
       if (extent == Extent::first_line && text.back() == '\n') return text;
     } else if (errno == EAGAIN) {
       if (wait_ready(file.get(), POLLIN, deadline, {}) != Ready::descriptor)

@@ -8,6 +8,8 @@
 
 namespace klock {
 
+inline constexpr std::size_t k_largest_config_file = 1 << 20;  // in bytes
+
 // How much of a pipe to read. With first_line the rest of the pipe stays unread, as it may be the input of
 // the command. Other files are always read whole, but /dev/stdin is then moved past its first line.
 enum class Extent { whole, first_line };

@@ -120,6 +120,19 @@ void warn_of_months(const RawValues& values, Settings& settings) {
   }
 }
 
+// psql would complete the URL from the variable, and so reach another database than klock does.
+void warn_of_default_database(Settings& settings) {
+  const auto* const url = std::get_if<PostgresUrl>(&settings.url);
+  if (url == nullptr || !url->database.empty()) return;
+  // The variables may describe another server, which is the job's.
+  const std::string host = variable_text("PGHOST");
+  if (!host.empty() && std::ranges::count(url->hosts, host, &PostgresHost::name) == 0) return;
+  if (const std::string meant = variable_text("PGDATABASE"); !meant.empty() && meant != url->user)
+    settings.warnings.emplace_back(
+        "warning: klock does not read PGDATABASE, so the locks are in the database that is named after the "
+        "user; name the database in the URL");
+}
+
 Duration default_kill_after() {
   return parse_duration(find_setting("kill-after")->preset).value_or(Duration::zero());
 }
@@ -157,6 +170,7 @@ Result<Settings> load_settings(const RawValues& flags, std::string_view subcomma
   warn_of_accident(settings.url_text, "URL", settings);
   warn_of_accident(settings.prefix, "prefix", settings);
   warn_of_months(values, settings);
+  warn_of_default_database(settings);
   if (const auto config = flags.find("config"); config != flags.end() && was_empty_pipe(config->second.value))
     settings.warnings.emplace_back("warning: --config names an empty pipe; has its writer failed?");
   // A file that was skipped is not used all the same: it could move the locks of an existing service.

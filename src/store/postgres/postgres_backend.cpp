@@ -17,6 +17,8 @@ constexpr std::size_t k_events_to_count = 2000;
 constexpr Duration k_tidy_time = std::chrono::seconds(1);
 constexpr Duration k_idle_time = Milliseconds(5);
 constexpr Duration k_preparation_time = Milliseconds(150);
+// Shorter than one try of a renewal with the default lease.
+constexpr Duration k_pooled_turn = std::chrono::seconds(2);
 
 }  // namespace
 
@@ -43,6 +45,13 @@ Result<Wake> PostgresBackend::wait(Instant until, Interrupt interrupt) {
 // The application needs connections too.
 std::size_t PostgresBackend::kept_connections() const {
   return std::max<std::size_t>(database_.max_connections() / 3, 1);
+}
+
+// A pooler in session mode does not tell that others wait for our session. Among them may be the holder, or
+// its job.
+bool PostgresBackend::is_crowded(Limits limits) {
+  if (database_.is_pooled()) return BootClock::now() >= database_.connected_at() + k_pooled_turn;
+  return database_.count_sessions(limits) > kept_connections();
 }
 
 void PostgresBackend::finish(Limits limits) {

@@ -19,13 +19,13 @@ class PostgresBackend final : public rules::Backend {
   }
 
   void listen_for(const std::string& id) override { database_.listen_for(id); }
-  bool can_listen() const override { return database_.can_listen(); }
+  bool can_listen() const override { return !database_.is_pooled(); }
   bool is_listening() const override { return database_.is_listening(); }
   Result<Wake> wait(Instant until, Interrupt interrupt) override;
 
   void disconnect() override { database_.disconnect(); }
   std::size_t kept_connections() const override;
-  bool is_crowded(Limits limits) override { return database_.count_sessions(limits) > kept_connections(); }
+  bool is_crowded(Limits limits) override;
   void finish(Limits limits) override;
 
   Database& database() { return database_; }

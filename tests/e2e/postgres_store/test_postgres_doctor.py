@@ -115,7 +115,7 @@ def test_a_server_with_another_name_and_clock(make_postgres, make_klock, wrong_c
     klock.env.update(wrong_clock(-100))
     found = examine(klock, *PATIENT)
     assert severities(found, "unknown", "warning") == {"server": "warning", "persistence": "warning", "clock": "warning",
-                                                       "advisory locks": "unknown"}
+                                                       "advisory locks": "unknown", "table locks": "unknown"}
     assert found["server"]["what"].startswith("CockroachDB CCL v23.1.0: not PostgreSQL")
     assert found["clock"]["what"].startswith("100s ahead")
 
@@ -131,3 +131,12 @@ def test_two_primaries_in_one_url(postgres, make_standby, make_klock):
     standby.promote()
     found = examine(klock, *options)["hosts"]
     assert found["severity"] == "danger" and f"port {standby.port}" in found["what"]
+
+
+def test_a_session_that_blocks_the_tables_is_named(postgres, on_postgres):
+    assert on_postgres.run("run", "n", "true").status == 0
+    with subprocess.Popen(postgres.psql_command(), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as session:
+        print("BEGIN; LOCK klock.entries; SELECT pg_backend_pid();", file=session.stdin, flush=True)
+        pid = session.stdout.readline().strip()
+        found = examine(on_postgres, *PATIENT)["table locks"]
+    assert found["severity"] == "danger" and pid in found["what"]

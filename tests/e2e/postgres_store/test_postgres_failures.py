@@ -293,3 +293,23 @@ def test_check_trusts_no_lease_that_the_standby_may_lack(postgres, on_postgres):
     postgres.set("synchronous_standby_names", "absent")
     assert on_postgres.run("check", "--token", script.token, "--left", "30m", "--store-timeout", "1", "n").status == 69
     postgres.set("synchronous_standby_names", "")
+
+
+def test_waiters_leave_the_job_a_session_of_the_pool(postgres, on_postgres, make_pgbouncer, make_klock):
+    pooler = make_pgbouncer(postgres, {"pool_mode": "session", "default_pool_size": 3})
+    klock = make_klock(pooler.url)
+    holder = klock.hold("n", *LONG, command=f"until [ -e go ]; do sleep 0.02; done; {postgres.programs}/psql -Xc 'SELECT 1' {pooler.url}")
+    waiters = [klock.start("run", "n", "true") for _ in range(2)]
+    wait_until(lambda: on_postgres.waiters("n") == 2, what="the pool is full")
+    klock.let("go")
+    assert [(run.wait(), run.err) for run in (holder, *waiters)] == [(0, "")] * 3
+
+
+@pytest.mark.deep
+def test_a_holder_gets_through_a_slow_login(make_postgres, make_klock):
+    server = make_postgres()
+    holder = make_klock(server.url).hold("n", "--ttl", "2m")
+    server.psql("ALTER SYSTEM SET pre_auth_delay = 6", "SELECT pg_reload_conf()")
+    wait_until(lambda: server.psql("SHOW pre_auth_delay") == "6s", 20, "logins are slow")
+    assert server.terminate_sessions() == 1
+    wait_until(lambda: "renewed again" in holder.err, 40, "the holder is back")

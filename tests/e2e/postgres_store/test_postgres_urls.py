@@ -86,3 +86,18 @@ def test_a_full_server_is_not_unavailable(server, make_klock):
     server.psql("CREATE ROLE limited LOGIN CONNECTION LIMIT 0")
     done = make_klock(server.url_of("limited")).run("run", "--if-unavailable", "run", "--store-timeout", "1s", "n", "echo", "ran")
     assert (done.status, done.out) == (69, "") and "too many connections" in done.err
+
+
+@pytest.mark.parametrize("database, warns", [("", True), ("app", False)])
+def test_a_database_that_only_a_variable_names_gets_a_warning(server, make_klock, database, warns):
+    done = make_klock(server.url_of(database=database)).run("run", "n", "true", env={"PGDATABASE": "other"})
+    assert (done.status, "does not read PGDATABASE" in done.err, bool(done.err)) == (0, warns, warns)
+
+
+def test_a_pooler_that_keeps_the_login_waiting_is_not_unavailable(server, make_pgbouncer, make_klock):
+    server.psql("CREATE ROLE pooled LOGIN CONNECTION LIMIT 0")
+    pooler = make_pgbouncer(server, {"server_login_retry": 100}, {"pooled": "pw"})
+    klock = make_klock(pooler.url_of("pooled:pw"))
+    for _ in range(2):  # only the first client hears why the server has refused
+        done = klock.run("run", "--if-unavailable", "run", "--store-timeout", "1s", "n", "echo", "ran")
+        assert (done.status, done.out) == (69, "")

@@ -220,6 +220,22 @@ Verdict judge_advisory(const Row& row) {
               "; a migration may wait for them, but klock does not");
 }
 
+// A request for such a lock blocks writers already while it waits, as VACUUM FULL does behind a dump.
+constexpr char k_table_locks_sql[] =
+    "SELECT left(string_agg(DISTINCT pid::text, ', '), 100) FROM pg_locks JOIN pg_class c ON c.oid = "
+    "relation "
+    "WHERE relnamespace = to_regnamespace('klock') AND locktype = 'relation' "
+    "AND mode IN ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock') "
+    "AND database = (SELECT oid FROM pg_database WHERE datname = current_database())";
+
+Verdict judge_table_locks(const Row& row) {
+  if (row[0].empty()) return std::nullopt;
+  return Finding{
+      Severity::danger, "",
+      "the server processes " + row[0] + " block klock's tables, so no lock can be taken or renewed",
+      "look them up in pg_stat_activity, and end them with pg_terminate_backend() if they last"};
+}
+
 // Products that speak PostgreSQL's protocol on another engine, by a word in their version().
 constexpr std::pair<std::string_view, std::string_view> k_other_products[] = {
     {"-YB-", "YugabyteDB"},         {"Redshift", "Amazon Redshift"}, {"Greenplum", "Greenplum"},
@@ -235,6 +251,7 @@ std::vector<CatalogueCheck> catalogue_checks() {
           {"failover", k_failover_sql, 1, judge_failover},
           {"connections", k_connections_sql, 3, judge_connections},
           {"advisory locks", k_advisory_sql, 1, judge_advisory},
+          {"table locks", k_table_locks_sql, 1, judge_table_locks},
           {"permissions", permissions_sql(), 4, judge_permissions},
           {"publication", of_tables(std::string("bool_or(c.oid IS NULL) AND ") + k_publishes_new_tables), 1,
            judge_publication},

@@ -131,6 +131,7 @@ Result<std::vector<Rows>> Database::run_once(std::vector<Statement> statements, 
   if (starts_listening)
     statements.insert(statements.begin() + 1, {"LISTEN " + (k_channel_prefix + listens_for_)});
   sent_ = BootClock::now();
+  if (!connection_.is_open()) connected_at_ = sent_;
   KLOCK_TRY(results, connection_.run(statements, limits.deadline, limits.interrupt));
   if (!results) return failure(ErrorKind::unreachable, "interrupted");
   request_time_ = BootClock::now() - sent_;
@@ -222,7 +223,6 @@ Result<Snapshot> Database::read(const Statement& query, Limits limits, Answer si
 }
 
 std::size_t Database::count_sessions(Limits limits) {
-  if (is_pooled_) return 0;
   const Statement count{
       "SELECT count(*) FROM pg_stat_get_activity(NULL) WHERE application_name = 'klock' "
       "AND usesysid = (SELECT usesysid FROM pg_stat_get_activity(pg_backend_pid()))"};

@@ -55,13 +55,14 @@ class Database {
 
   // See rules::Backend. `id` consists of hexadecimal digits.
   void listen_for(const std::string& id) { listens_for_ = id; }
-  bool can_listen() const { return !is_pooled_; }
   bool is_listening() const { return is_listening_ && connection_.is_open(); }
   Result<Wake> wait(Instant until, Interrupt interrupt);
   void disconnect() { connection_.close(); }
+  bool is_pooled() const { return is_pooled_; }           // as the last read has found
+  Instant connected_at() const { return connected_at_; }  // when the last login began
   // The lowest of the limits of the server, the role and the database; 0 until a read has found the tables.
   std::size_t max_connections() const { return max_connections_.value_or(0); }
-  // How many sessions of klock our role has, including this one. 0 behind a pooler, and after an error.
+  // How many sessions of klock our role has, including this one. 0 after an error.
   std::size_t count_sessions(Limits limits);
 
  private:
@@ -84,6 +85,7 @@ class Database {
   bool is_pooled_ = false;
   bool lacks_schema_ = false;  // as the last read has found
   std::optional<std::size_t> max_connections_;
+  Instant connected_at_{};
   Instant sent_{};
   Duration request_time_{};  // of the last request
 };

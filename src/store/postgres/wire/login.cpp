@@ -76,7 +76,7 @@ class LoginAttempt {
         context_(context),
         host_(host),
         address_(std::move(address)),
-        may_be_stranger_(!target.has_worked) {}
+        is_known_(target.has_worked) {}
 
   // The socket must be connected by `contact_by`, and the login be done by `deadline`.
   Io<Handle> run(Instant contact_by, Instant deadline, Interrupt interrupt) {
@@ -145,7 +145,7 @@ class LoginAttempt {
     const auto wait = [&](Instant until) {
       return wait_ready(PQsocket(handle_.get()), reads ? POLLIN : POLLOUT, until, interrupt);
     };
-    if (reads && std::exchange(may_be_stranger_, false)) {
+    if (reads && !is_known_) {
       // Redis and some web servers wait for the end of a line, which libpq never sends. PostgreSQL would log
       // the probe as an error, so it is put off until the login is about to fail anyway.
       const Instant patience = deadline - std::min(k_longest_probe, (deadline - BootClock::now()) / 4);
@@ -153,8 +153,13 @@ class LoginAttempt {
         if (const auto other = other_protocol(deadline, interrupt)) return final_fault(not_postgres(*other));
     }
     const Ready ready = wait(deadline);
+    is_known_ |= reads && ready == Ready::descriptor;
     if (ready == Ready::descriptor) return {};
     if (ready == Ready::interrupted) return interrupted_fault();
+    // Other hosts may well get their locks from a server that is there, and only slow to admit us.
+    if (has_contact_ && is_known_)
+      return fault(Cause::timeout, ErrorKind::not_ready, "the server did not answer in time during the login",
+                   "is it overloaded, its pool full, or its lookup of names or passwords slow?");
     if (has_contact_) return timeout_fault();
     return fault(Cause::timeout, ErrorKind::unreachable, "cannot connect in time",
                  "is the server running there, or does a firewall block it?");
@@ -198,7 +203,7 @@ class LoginAttempt {
   const std::string address_;
   Handle handle_;
   bool has_contact_ = false;
-  bool may_be_stranger_;  // neither an earlier login nor an answer has shown that it is PostgreSQL
+  bool is_known_;  // the server has answered, now or in an earlier login
 };
 
 // Whether there is no point in trying another address or host. Like libpq, klock stops at a server that

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "store/postgres/wire/target.hpp"
 
+#include "config/read_file.hpp"
 #include "config/url/postgres_url.hpp"
 #include "config/values/stray_character.hpp"
 #include "util/account.hpp"
@@ -15,8 +16,6 @@
 
 namespace klock::postgres {
 namespace {
-
-constexpr off_t k_largest_passfile = 1 << 20;
 
 // Returns the path of a file in the home directory, or "" if there is no such file.
 std::string existing_in_home(const char* name) {
@@ -42,7 +41,7 @@ void choose_passfile(PostgresUrl& url) {
     url.login_advice = url.passfile + " is ignored, because it is not a plain file with mode 0600";
     return url.passfile.clear();
   }
-  if (status.st_size > k_largest_passfile) {
+  if (static_cast<std::size_t>(status.st_size) > k_largest_config_file) {
     url.login_advice = url.passfile + " is ignored, because it is larger than 1 MiB";
     return url.passfile.clear();
   }

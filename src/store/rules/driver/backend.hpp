@@ -66,8 +66,8 @@ class Backend {
   // How many holders of one lock, and how many of its waiters, may keep their connections between two
   // requests. Known after a read.
   virtual std::size_t kept_connections() const = 0;
-  // Whether the clients of all locks together have more connections than that. Asks the store; false if it
-  // does not answer.
+  // Whether the clients of all locks together may have more connections than that, so that a waiter should
+  // give up its own. Asks the store; false if it does not answer.
   virtual bool is_crowded(Limits limits) = 0;
 
   // Disconnects a client that is done with its lock. Now and then it removes old data first.

@@ -54,6 +54,14 @@ bool is_recurring(const std::string& key) {
   });
 }
 
+// Whether `key` is what jq, JavaScript, Python or Go print for a missing value, or lacks its last part. A key
+// with a digit has probably kept its date.
+bool lacks_its_value(const std::string& key) {
+  const std::string last = key.substr(key.find_last_of("-_:/") + 1);
+  return key.find_first_of("0123456789") == key.npos && !key.starts_with('-') &&
+         (last.empty() || has_item("null, undefined, None, <nil>, <no value>", last));
+}
+
 // The most days of the period that the end of `key` names, if that is a month or longer; otherwise 0.
 int days_named_by(const std::string& key) {
   constexpr std::pair<const char*, int> k_periods[] = {{"*[!0-9]20[2-9][0-9][-/_.][01][0-9]", 31},
@@ -99,6 +107,9 @@ void warn_of_slips_in_once(const std::string& key, const RunRequest& request, co
   const Setting<Duration>& ttl = context.settings.once_ttl;
   if (has_date_format(key))
     warn("the key of --once '" + key + "' is a format, and so never changes", "use $(date +FORMAT)");
+  if (lacks_its_value(key))
+    warn("the key of --once '" + key + "' seems to lack a value, and so never changes",
+         "is a variable empty?");
   if (const int days = days_named_by(key); is_mark_too_short(days, ttl))
     warn("the mark of --once may end before the period of '" + key + "' does",
          "give --once-ttl " + std::to_string(days) + "d");

@@ -27,7 +27,7 @@ Result<std::vector<LockState>> inspect_locks(const Context& context, const Statu
       const Instant deadline = store_deadline(context.settings);
       KLOCK_TRY(others, lists_once ? locks_listed_as(context, lock, deadline, listed)
                                    : locks_listed_as(context, lock, deadline, Interrupt{}));
-      if (others.empty()) warn_of_pattern(context, name);
+      if (others.empty()) warn_unless_surely_free(context, name);
       if (!others.empty()) found = std::move(others);
     } else if (!request.key) {
       KLOCK_TRY(file, held_file_of(context, lock, store_deadline(context.settings), {}));

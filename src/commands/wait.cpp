@@ -11,10 +11,7 @@
 #include "util/backoff.hpp"
 #include "util/exit_status.hpp"
 
-#include <unistd.h>
-
 #include <algorithm>
-#include <cerrno>
 
 namespace klock {
 namespace {
@@ -43,7 +40,7 @@ class FreedomWatch {
     for (Backoff pauses(k_first_wait_pause, k_longest_wait_pause);;) {
       KLOCK_TRY(state, poll_store());
       if (state && state->occupancy == Occupancy::free) {
-        if (!exact_) warn_of_pattern(context_, name_);
+        if (!exact_) warn_unless_surely_free(context_, name_);
         return ExitResult{k_exit_ok};
       }
       if (!state && !away_) return report_interruption(context_, name_, signals_);
@@ -141,11 +138,6 @@ int wait_until_free(const WaitRequest& request) {
   if (lock->name != request.name) warn_of_slips_in_path(request.name, *context);
   const auto end = FreedomWatch(request.name, *context, *lock, request.key.has_value(), *signals).run();
   if (!end) return fail(end.error());
-  if (end->status == k_exit_ok && !request.key && request.name.starts_with('/') &&
-      access(request.name.c_str(), F_OK) != 0 && errno == EACCES)
-    context->say.tell(about(request.name,
-                            "warning: this user may not look at the file, so it may be locked all the same",
-                            context->store->describe(), "wait as a user who may enter its directory"));
   context->settings_list.show();
   if (end->die_of != 0) die_of(end->die_of);
   return end->status;

@@ -3,10 +3,12 @@
 
 #include "config/read_file.hpp"
 #include "config/setting_table.hpp"
+#include "config/sources.hpp"
 #include "config/values/nearest.hpp"
 #include "config/values/stray_character.hpp"
 #include "util/files/directory.hpp"
 
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -23,8 +25,10 @@ constexpr std::string_view k_other_words_for_url =
     "postgres-url, backend, addr, address, endpoint, dir, lock-dir";
 constexpr std::string_view k_other_words_for_prefix = "namespace, key-prefix";
 constexpr std::string_view k_other_words_for_config = "conf, config-file, config-path";
-constexpr const char* k_other_system_files[] = {"/etc/klock.toml", "/etc/klock.conf"};
-constexpr const char* k_other_user_files[] = {"/.klock.toml", "/.klockrc", "/.config/klock.toml"};
+constexpr const char* k_other_system_files[] = {
+    "/etc/klock.toml", "/etc/klock.conf", "/etc/xdg/klock/klock.toml", "/usr/local/etc/klock/klock.toml"};
+constexpr const char* k_other_user_files[] = {"/.klock.toml", "/.klockrc", "/.klock/klock.toml",
+                                              "/.config/klock.toml"};
 constexpr std::string_view k_extensions = "toml, toml.txt, tml, conf, cfg, ini, json, yaml, yml";
 
 // The setting that a variable of this name is meant to give, or nullptr. A file of variables may have added a
@@ -79,6 +83,16 @@ bool has_url_glued_to_comment(const std::string& path) {
          (std::isalnum(static_cast<unsigned char>(text[at - 1])) != 0 || text[at - 1] == '.');
 }
 
+// A link, or XDG_CONFIG_HOME, may lead to a file in an unusual place.
+bool is_read(const std::string& path) {
+  return std::ranges::any_of(config_paths({}), [&](const std::string& read) {
+    struct stat ours {};
+    struct stat other {};
+    return stat(read.c_str(), &ours) == 0 && stat(path.c_str(), &other) == 0 && ours.st_dev == other.st_dev &&
+           ours.st_ino == other.st_ino;
+  });
+}
+
 // `others` are the paths outside of `directory`, each without `base` in front.
 void add_files(const std::string& directory, const std::string& base, std::span<const char* const> others,
                bool has_url, std::vector<std::string>& warnings) {
@@ -86,13 +100,13 @@ void add_files(const std::string& directory, const std::string& base, std::span<
     warnings.push_back("warning: klock does not read " + path + "; move it to " + directory + "/klock.toml");
   };
   for (const char* path : others)
-    if (access((base + path).c_str(), F_OK) == 0) warn(base + path);
+    if (access((base + path).c_str(), F_OK) == 0 && !is_read(base + path)) warn(base + path);
   const Directory entries = open_directory(directory);
   // A file that was copied to a missing directory takes that directory's name.
   if (!entries && errno == ENOTDIR && access(directory.c_str(), F_OK) == 0) warn(directory);
   while (const dirent* entry = entries ? readdir(entries.get()) : nullptr) {
     const std::string path = directory + "/" + entry->d_name;
-    if (is_near_miss(entry->d_name)) warn(path);
+    if (is_near_miss(entry->d_name) || (!has_url && path.ends_with("/klock.toml.rpmsave"))) warn(path);
     if (!has_url && path.ends_with("/klock.toml") && has_url_glued_to_comment(path))
       warnings.push_back("warning: the url in " + path +
                          " is part of a comment, so the store is this host; put it on a line of its own");

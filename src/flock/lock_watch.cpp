@@ -9,6 +9,8 @@
 
 #include <algorithm>
 #include <array>
+#include <cerrno>
+#include <csignal>
 #include <cstring>
 
 namespace klock {
@@ -112,14 +114,23 @@ LockWatch::Seen LockWatch::check() {
 LockWatch::Seen LockWatch::check_without_user() {
   const std::optional<bool> is_locked = probe_->is_locked(lock_.shared);
   if (is_locked == false) return Seen::ended;
+  // The lock may end during the slow search for its user, and an open probe would then make umount(8) fail.
+  if (trusts_list_ && may_find_user_) probe_.reset();
   const Seen seen = check_in_proc();
   if (seen != Seen::locked_unseen) return seen;
+  if (!probe_) probe_.emplace(file_.current_path());
   if (tags_show_end()) return Seen::ended;
   if (trusts_list_ && (lock_.shared || !is_locked)) return may_be_in_list(lock_) ? Seen::held : Seen::ended;
   if (is_locked) return seen;
   // If neither the probe nor the list can tell whether the file is locked, the lock counts as held only while
   // a hidden process lives that may have the descriptor.
   return has_hidden_heir() ? Seen::held : Seen::ended;
+}
+
+bool LockWatch::has_changed_mode_unkept() const {
+  const auto now = user_.pid != 0 ? lock_of_descriptor(user_.pid, user_.fd) : std::nullopt;
+  return now && now->is_on_file_of(lock_) && now->shared != lock_.shared &&
+         (now->locker == 0 || (kill(now->locker, 0) != 0 && errno == ESRCH));
 }
 
 bool LockWatch::tags_show_end() const {

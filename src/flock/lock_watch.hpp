@@ -51,6 +51,10 @@ class LockWatch {
   // executed a set-user-ID program.
   std::optional<ProcessFacts> hidden_user() const;
 
+  // Whether the descriptor of user() is now locked in the other mode, by a process that has ended, and so
+  // keeps no hold for that lock.
+  bool has_changed_mode_unkept() const;
+
   // Whether the end of the lock can only be guessed once its visible users have gone.
   bool has_to_guess() const { return !trusts_list_ && !(probe_ && probe_->is_possible()); }
 

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "proc/process_facts.hpp"
+#include "util/exit_status.hpp"
 
 #include <functional>
 
@@ -33,7 +34,7 @@ bool is_klock(const ProcessFacts& process);
 std::vector<ProcessFacts> outside_inner_runs(std::vector<ProcessFacts> processes);
 
 // The wait status of timeout(1) after it has signalled its command.
-inline constexpr int k_status_of_timeout = 124 << 8;
+inline constexpr int k_status_of_timeout = k_exit_max_hold << 8;
 
 // Whether a process that has ended with `wait_status` may have been interrupted, although that status names
 // no signal: it has failed, and had a handler for TERM, as after `trap 'exit 1' TERM`; or it has passed on

@@ -37,7 +37,7 @@ Leftover leftover_of(pid_t zombie, int status, bool leads_group) {
   const auto command = is_our_proc() ? facts_of(zombie) : std::nullopt;
   if (!command) return Leftover::none;
   if (leads_group && command->name == "setsid") return Leftover::forked_by_setsid;
-  return may_have_been_interrupted(*command, status) ? Leftover::after_trap : Leftover::none;
+  return status != 0 ? Leftover::after_failure : Leftover::none;
 }
 
 using std::chrono::milliseconds;

@@ -284,7 +284,10 @@ Status Job::Impl::write_message(GuardMessage message, const std::vector<int>& fd
   message.holds = static_cast<std::int32_t>(sent.size());
   for (;;) {
     if (sendmsg(socket.get(), &packet, MSG_DONTWAIT | MSG_NOSIGNAL) >= 0) return {};
-    if (errno != EINTR) return system_failure("the guard process is gone", errno);
+    if (errno == EPIPE)
+      return failure(ErrorKind::system, "the guard process is gone, so the command was not started",
+                     "find out what has killed lock-guard");
+    if (errno != EINTR) return system_failure("cannot reach the guard process", errno);
   }
 }
 

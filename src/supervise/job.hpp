@@ -78,7 +78,7 @@ enum class StopCause : std::uint8_t { none, lost, forced, max_hold, deadline, kl
 enum class Leftover : std::int32_t {
   none,
   forked_by_setsid,  // the command became setsid(1), which forks in the leader of a group
-  after_trap,        // the command has failed, perhaps in its handler for a signal that klock has not seen
+  after_failure,     // the command has failed, and so may have abandoned its workers
   missed             // a stop or an ending signal has not reached them; they may be daemons
 };
 

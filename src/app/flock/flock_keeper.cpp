@@ -32,7 +32,8 @@ LockedFile::LockedFile(const Options& options)
       socket_(options.socket),
       left_behind_(options.left_behind),
       signal_(options.signal),
-      grace_(options.grace) {
+      grace_(options.grace),
+      is_host_only_(options.is_host_only) {
   if (!options.taker) return;
   knows_taker_ = true;
   if (*options.taker == 0) return;
@@ -73,8 +74,13 @@ StopPlan LockedFile::stop_plan() {
   return plan;
 }
 
-pid_t LockedFile::survivor(const std::optional<ProcessStop>& stop) const {
-  return stop ? first_to_live_on(outside_inner_runs(stop->spared())) : 0;
+std::optional<Warning> LockedFile::last_warning(const std::optional<ProcessStop>& stop) const {
+  if (stop) return warn_of_surviving_step(first_to_live_on(outside_inner_runs(stop->spared())));
+  // A klock that changes the mode asks us for the release, and waits for our answer.
+  if (is_host_only_ || question_ || !watch_.has_changed_mode_unkept()) return std::nullopt;
+  return Warning{
+      "another program has changed the mode of the file's lock, so other hosts can take the lock now",
+      "use klock flock for each line of this descriptor"};
 }
 
 std::vector<pid_t> LockedFile::visible_users() const {

@@ -33,6 +33,7 @@ class LockedFile final : public KeptWork {
     std::vector<ProcessFacts> left_behind;  // by the command; /proc may come to hide their descriptors
     int signal;                             // the first signal of a stop
     Duration grace;
+    bool is_host_only;
   };
 
   explicit LockedFile(const Options& options);
@@ -45,7 +46,7 @@ class LockedFile final : public KeptWork {
   std::string describe_stop() const override { return "stopping the processes that hold the file"; }
   bool is_visible() const override { return is_our_proc(); }
   bool goes_on_unseen() override { return watch_.check() != LockWatch::Seen::ended; }
-  pid_t survivor(const std::optional<ProcessStop>& stop) const override;
+  std::optional<Warning> last_warning(const std::optional<ProcessStop>& stop) const override;
   std::vector<pid_t> listeners() const override;
   pid_t main_process() const override { return watch_.user(); }
   std::optional<GuardedWork> for_guard(bool has_lease) override;
@@ -62,6 +63,7 @@ class LockedFile final : public KeptWork {
   std::vector<ProcessFacts> left_behind_;
   const int signal_;
   const Duration grace_;
+  const bool is_host_only_;
   Fd question_;  // a klock's connection that asks about the file's lock; closing it means "released"
 };
 

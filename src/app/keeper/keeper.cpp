@@ -5,7 +5,6 @@
 #include "app/keeper/caller_stderr.hpp"
 #include "app/keeper/keeper_process.hpp"
 #include "app/lease_advice.hpp"
-#include "app/unstoppable.hpp"
 #include "holder/hold_label.hpp"
 #include "lease/renewer.hpp"
 #include "proc/process_kind.hpp"
@@ -228,14 +227,15 @@ class Keeper {
     if (is_blind_) hint += "; /proc does not show what it has started, so that may still run";
     // Print before signalling, so that the message appears before the output of the shell's trap.
     tell(why, advice.empty() ? hint : hint + "; " + advice);
+    plan.on_shell_overdue = [this] {
+      tell_once(Notice::kill, "this shell has not ended in time",
+                work_.main_process() == 1 ? "process 1 cannot be killed, so only its steps are"
+                                          : "it is sent SIGKILL");
+    };
     stop_.emplace(std::move(plan));
   }
 
   void tend_stop() {
-    if (stop_->is_shell_overdue(kill_limit()))
-      tell_once(Notice::kill, "this shell has not ended in time",
-                work_.main_process() == 1 ? "process 1 cannot be killed, so only its steps are"
-                                          : "it is sent SIGKILL");
     tend_at_ = stop_->tend(kill_limit());
     if (stop_->opaque() != 0 && !is_blind_)
       tell_once(Notice::opaque,
@@ -303,10 +303,8 @@ class Keeper {
     else
       release(why, limit);
     hold_label_.reset();  // `klock release` waits for this
-    if (const pid_t survivor = options_.lease.joined ? 0 : work_.survivor(stop_); survivor != 0)
-      tell("the script's " + name_process(survivor) + " goes on without the lock",
-           "end it, unless it is a service; with klock run --tree, the lock lasts until all processes have "
-           "ended");
+    if (const auto warning = options_.lease.joined ? std::nullopt : work_.last_warning(stop_))
+      tell(warning->what, warning->hint);
     work_.close();
     _exit(0);
   }
@@ -338,6 +336,13 @@ class Keeper {
 };
 
 }  // namespace
+
+std::optional<Warning> warn_of_surviving_step(pid_t pid) {
+  if (pid == 0) return std::nullopt;
+  return Warning{
+      "the script's " + name_process(pid) + " goes on without the lock",
+      "end it, unless it is a service; with klock run --tree, the lock lasts until all processes have ended"};
+}
 
 Error keep_hold(const KeeperOptions& options, KeptWork& work, const Fd& ready) {
   Keeper keeper(options, work);

@@ -6,6 +6,7 @@
 #include "app/context.hpp"
 #include "app/keeper/keeper_guard.hpp"
 #include "app/keeper/process_stop.hpp"
+#include "app/unstoppable.hpp"
 #include "util/fd.hpp"
 
 #include <sys/types.h>
@@ -52,9 +53,9 @@ class KeptWork {
   virtual bool is_visible() const = 0;
   // Called when a stop finds no more processes. Returns true if the work is known to go on all the same.
   virtual bool goes_on_unseen() { return false; }
-  // Called after the release, and so may take a second or two. Returns a process that goes on although it may
-  // be part of the work, or 0.
-  virtual pid_t survivor(const std::optional<ProcessStop>& stop) const = 0;
+  // Called after the release, and so may take a second or two. Returns a warning if a part of the work may go
+  // on.
+  virtual std::optional<Warning> last_warning(const std::optional<ProcessStop>& stop) const = 0;
 
   // The processes whose standard error may get the keeper's messages, the preferred one first. The keeper has
   // no standard error of its own, because a pipe that it kept open would keep the pipe's reader waiting.
@@ -67,6 +68,9 @@ class KeptWork {
   // Called after the release, as the last thing that the keeper does.
   virtual void close() {}
 };
+
+// The warning about a process that outlives the hold; nullopt if `pid` is 0.
+std::optional<Warning> warn_of_surviving_step(pid_t pid);
 
 struct KeeperOptions {
   const Context& context;

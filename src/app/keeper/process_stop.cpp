@@ -94,10 +94,6 @@ Instant ProcessStop::shell_kill_time(Instant limit) const {
   return std::min(begun_ + plan_.shell_grace, limit > begun_ ? limit : k_never);
 }
 
-bool ProcessStop::is_shell_overdue(Instant limit) const {
-  return is_shell_alive() && BootClock::now() >= shell_kill_time(limit);
-}
-
 void ProcessStop::send_kills(Instant limit) {
   const Instant now = BootClock::now();
   const Instant steps_due = kill_time(limit);
@@ -107,8 +103,10 @@ void ProcessStop::send_kills(Instant limit) {
   refused_ = 0;
   const auto record_kill = [&](pid_t pid, bool sent) {
     reached |= sent;
-    if (!sent && errno == EPERM) refused_ = pid;
+    // Parents come first. A child may have ended by the time that the user reads of it.
+    if (!sent && errno == EPERM && refused_ == 0) refused_ = pid;
   };
+  if (all_are_due && is_shell_alive()) plan_.on_shell_overdue();
   // Process 1 ignores even SIGKILL. A shell there works only through steps, so its stop is never stuck.
   if (all_are_due && is_shell_alive() &&
       (plan_.shell->pid() != 1 || is_shell(facts_of(1).value_or(ProcessFacts{}))))

@@ -30,6 +30,7 @@ struct StopPlan {
   const ProcessHandle* shell = nullptr;
   int shell_signal = SIGTERM;
   Duration shell_grace{};
+  std::function<void()> on_shell_overdue = [] {};  // called before each SIGKILL that is due to the shell
 };
 
 // Returns the signal to send to `process`: `signal`, but HUP in place of TERM for an interactive shell, which
@@ -61,8 +62,6 @@ class ProcessStop {
   pid_t opaque() const { return opaque_; }
   // The processes that the first search has taken for daemons; see StopPlan::spares_daemons.
   const std::vector<ProcessFacts>& spared() const { return spared_; }
-  // Whether the shell is still alive although its SIGKILL is due, so that the next tend() kills it.
-  bool is_shell_overdue(Instant limit) const;
 
  private:
   struct Member {

@@ -10,8 +10,10 @@
 #include "proc/procfs.hpp"
 
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
 
 namespace klock {
 namespace {
@@ -148,6 +150,15 @@ Result<LockState> inspect_file(LockStore& store, const LockName& lock, Instant d
   add_file_locks(state, lock.file);
   add_hidden_lock(state, lock.file);
   return state;
+}
+
+bool may_hide_a_lock(const std::string& name) {
+  const std::string path = flock_path(name).value_or(name);
+  const auto is_denied = [&](int right) { return access(path.c_str(), right) != 0 && errno == EACCES; };
+  // In a closed working directory every name would be denied.
+  if (!path.starts_with('/') && !path.starts_with('.') && access(".", X_OK) != 0) return false;
+  return looks_like_lock_file(path) &&
+         (is_denied(F_OK) || (is_denied(R_OK) && is_denied(W_OK) && !shows_all_locks()));
 }
 
 std::optional<Holder> holder_of_file(const std::string& path) {

@@ -25,6 +25,9 @@ Result<LockName> lock_to_inspect(const std::string& prefix, const std::string& n
 // file, or wait for it, and that the store does not know. Reads all of /proc.
 Result<LockState> inspect_file(LockStore& store, const LockName& lock, Instant deadline, Interrupt interrupt);
 
+// Whether `name` is a path, and this user lacks the rights to see a lock on that file.
+bool may_hide_a_lock(const std::string& name);
+
 // Returns one process of this host that has locked the file, or nullopt if none is known. Reads all of /proc.
 std::optional<Holder> holder_of_file(const std::string& path);
 

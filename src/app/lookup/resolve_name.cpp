@@ -71,7 +71,11 @@ Result<std::vector<LockState>> locks_listed_as(const Context& context, const Loc
   return states;
 }
 
-void warn_of_pattern(const Context& context, const std::string& name) {
+void warn_unless_surely_free(const Context& context, const std::string& name) {
+  if (may_hide_a_lock(name))
+    context.say.tell(about(name,
+                           "warning: this user may not look at the file, so it may be locked all the same",
+                           context.store->describe(), "ask as a user who may read it"));
   if (name.find_first_of("*?[") == std::string::npos) return;
   const auto matches_any = [&](const std::string& pattern) {
     const auto states = context.store->list(pattern, store_deadline(context.settings), {});

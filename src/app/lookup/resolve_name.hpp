@@ -27,9 +27,9 @@ Result<std::vector<LockState>> locks_listed_as(const Context& context, const Loc
 Result<std::optional<LockState>> held_file_of(const Context& context, const LockName& lock, Instant deadline,
                                               Interrupt interrupt);
 
-// Call this for a name that was found free. Warns if the user has probably meant it as a pattern. Blocks for
-// the store's timeout at most.
-void warn_of_pattern(const Context& context, const std::string& name);
+// Call this for a name that was found free. Warns if the user has probably meant it as a pattern, or if it is
+// the path of a file whose lock may be hidden. Blocks for the store's timeout at most.
+void warn_unless_surely_free(const Context& context, const std::string& name);
 
 // Returns the only lock in `namesakes`, which must not be empty. Errors: usage, if there are several.
 Result<LockName> only_one_of(const std::vector<LockState>& namesakes);

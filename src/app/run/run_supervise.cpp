@@ -5,7 +5,6 @@
 #include "app/run/supervisor.hpp"
 #include "app/run/survivors.hpp"
 #include "holder/hold_label.hpp"
-#include "proc/procfs.hpp"
 
 #include <algorithm>
 
@@ -75,9 +74,7 @@ Result<JobOutcome> run_command(Run& run, bool can_lose_lock) {
         std::min(run.context().settings.kill_after.value, (run.locks->deadline() - now) / 2);
     if (run.warn(await_survivors(signal, began, now + time))) return end;
   }
-  // Without /proc, `klock flock` asks the kernel whether the file is still locked, and gives its own warning.
-  if (!run.plan.keeps_lock || (end.leftover != Leftover::none && is_our_proc()))
-    run.warn(leftover_warning(end.leftover, run.plan, began));
+  run.warn(leftover_warning(end.leftover, run.plan, began));
   return end;
 }
 

@@ -56,7 +56,7 @@ std::optional<Warning> warn_of_unfinished(Leftover leftover, const Plan& plan, I
   std::vector<ProcessFacts> left = outside_inner_runs(survivors_since(since));
   if (plan.keeps_lock && std::ranges::any_of(left, plan.keeps_lock)) return std::nullopt;
   const ProcessFacts self = facts_of(getpid()).value_or(ProcessFacts{});
-  if (leftover == Leftover::after_trap)
+  if (leftover == Leftover::after_failure)
     std::erase_if(left, [&](const ProcessFacts& one) { return is_daemon(one) || is_under_nohup(one, self); });
   const pid_t survivor = first_to_live_on(std::move(left));
   if (survivor == 0) return std::nullopt;
@@ -91,8 +91,10 @@ std::optional<Warning> await_survivors(int signal, Instant since, Instant limit)
 }
 
 std::optional<Warning> leftover_warning(Leftover leftover, const Plan& plan, Instant since) {
-  if (leftover == Leftover::none || (plan.keeps_lock && leftover == Leftover::after_trap))
-    return std::nullopt;
+  if (leftover == Leftover::none) return std::nullopt;
+  // After a failure `klock flock` is as silent as flock(1). Without /proc, it asks the kernel whether the
+  // file is still locked, and gives its own warning.
+  if (plan.keeps_lock && (leftover == Leftover::after_failure || !is_our_proc())) return std::nullopt;
   if (leftover != Leftover::forked_by_setsid) return warn_of_unfinished(leftover, plan, since);
   if (asks_setsid_to_fork_or_wait(plan.job.argv)) return std::nullopt;
   if (plan.keeps_lock)

@@ -103,9 +103,9 @@ class Script final : public KeptWork {
     return "this shell is sent SIG" + signal_name(shell_signal()) + ", and its steps are stopped";
   }
   bool is_visible() const override { return is_our_proc() && (facts_of(shell_.pid()) || shell_.has_ended()); }
-  pid_t survivor(const std::optional<ProcessStop>& stop) const override {
+  std::optional<Warning> last_warning(const std::optional<ProcessStop>& stop) const override {
     steps_.await_end_of_trap();
-    return first_to_live_on(steps_.survivors(stop.has_value()));
+    return warn_of_surviving_step(first_to_live_on(steps_.survivors(stop.has_value())));
   }
   std::vector<pid_t> listeners() const override {
     if (!shell_.has_ended()) return {shell_.pid()};

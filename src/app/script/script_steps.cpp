@@ -289,8 +289,7 @@ std::vector<ProcessFacts> ScriptSteps::survivors(bool was_stopped) const {
   if (!shell_.has_ended() || !is_our_proc()) return {};
   const int status = (is_shell_gone_ || is_interactive_ ? status_ : shell_.wait_status()).value_or(0);
   const bool was_interrupted = was_stopped || fatal_signal(status) != 0;
-  if (!was_interrupted && !may_have_been_interrupted(facts_of(shell_.pid()).value_or(last_shell_), status))
-    return outside_inner_runs(doubtful_);
+  if (!was_interrupted && status == 0) return outside_inner_runs(doubtful_);
   std::vector<ProcessFacts> found = all_at_last_check_;
   found.insert(found.end(), doubtful_.begin(), doubtful_.end());
   found.insert(found.end(), below_at_last_check_.begin(), below_at_last_check_.end());

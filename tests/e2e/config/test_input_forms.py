@@ -172,7 +172,7 @@ def test_a_named_pipe_is_read_when_its_writer_comes(on_local):
     (["--once", "Mon"], "comes round again"), (["--once", "03:00"], "comes round again"), (["--once", "YYYY-MM-DD"], "is a format"),
     (["--once", "--"], "looks like an option"), (["--key", "--"], "looks like an option"), (["--prefix", "--"], "looks like an option"),
     (["--once", "2026-12", "--once-ttl", "3m"], "--once-ttl 31d"), (["--once", "q4-2026"], "--once-ttl 92d"),
-    (["--audit-file", "audit\r"], "carriage return"),
+    (["--audit-file", "audit\r"], "carriage return"), (["--once", "null"], "lack a value"), (["--once", "report-"], "lack a value"),
     (["--one-of", "4"], "not as a count"), (["--one-of", "-n"], "looks like an option"),
     (["--config", "other.toml", "--config", "/dev/null"], "only its last value"),
     (["--audit-file", "-"], "a file named '-'"), (["--once", "$today"], "not expanded"),
@@ -338,6 +338,7 @@ def test_no_variable_of_the_manual_gets_that_warning(on_local, words):
 @pytest.mark.parametrize("file, is_slip", [(".klock.toml", True), (".config/klock", True), (".config/klock/Klock.toml", True),
                                            (".config/klock/config.yaml", True), (".config/klock/conf.d", True), (".klockrc", True),
                                            (".config/klock/klock.toml.d", True), (".config/klock/klock.tml", True),
+                                           (".klock/klock.toml", True), (".config/klock/klock.toml.rpmsave", True),
                                            (".config/klock/staging.toml", False)])
 def test_a_file_that_is_not_read_gets_a_warning(make_klock, tmp_path, file, is_slip):
     klock = make_klock()
@@ -414,3 +415,10 @@ def test_a_url_that_was_appended_to_a_comment_gets_a_warning(make_klock, tmp_pat
     path.write_text(before + 'url = "redis://127.0.0.1:1"\n')
     done = make_klock().run("status", tmp_path.name, env={"HOME": str(tmp_path), "XDG_CONFIG_HOME": "", "KLOCK_CONFIG": ""})
     assert "free" in done.out and ("part of a comment" in done.err) == warns
+
+
+def test_an_unusual_file_that_a_link_leads_to_gets_no_warning(on_local):
+    on_local.let("home/.klock.toml")
+    os.mkdir(f"{on_local.directory}/config/klock")
+    os.symlink("../../home/.klock.toml", f"{on_local.directory}/config/klock/klock.toml")
+    assert on_local.run("run", "n", "true").err == ""

@@ -97,3 +97,11 @@ def test_a_downgrade_with_a_command_warns_of_a_writer_in_between(on_redis, optio
     on_redis.let("go")
     assert (writer.wait(), shells.finish(script)) == (0, 0)
     assert f"status {1 if option else 0}" in script.out and script.err.count("\n") == 1
+
+
+@pytest.mark.parametrize("ours, plain", [("-x", "-s"), ("-s", "-x")])
+def test_a_change_of_mode_by_plain_flock_is_reported(on_redis, ours, plain):
+    script = script_up(on_redis, f"exec 9>f; klock flock {ours} 9; echo up; read -r line; flock {plain} 9; read -r line; true")
+    go_on(script)
+    wait_until(lambda: "another program has changed the mode" in script.err, what="the warning")
+    assert shells.finish(script) == 0

@@ -485,8 +485,9 @@ def test_a_replaced_file_stays_held_for_a_script_that_has_locked_it_as_another_u
     await_free(on_redis)
 
 
-def test_a_wait_for_a_file_out_of_reach_warns(on_redis, as_nobody, tmp_path):
+@pytest.mark.parametrize("subcommand, status", [("wait", 0), ("status", 1)])
+def test_a_look_at_a_file_out_of_reach_warns(on_redis, as_nobody, tmp_path, subcommand, status):
     (tmp_path / "private").mkdir(0)
-    done = as_nobody(on_redis, "wait", f"{tmp_path}/private/f")
-    assert done.wait() == 0 and "may be locked all the same" in done.err
+    done = as_nobody(on_redis, subcommand, f"{tmp_path}/private/f")
+    assert done.wait() == status and "may be locked all the same" in done.err
     (tmp_path / "private").rmdir()

@@ -127,3 +127,10 @@ def test_a_script_that_catches_only_the_messages_owns_the_hold(on_local, shell):
     wait_until(lambda: script.out, what="acquired")
     assert [holder["pid"] for holder in on_local.state("n")["holders"]] == [script.pid]
     assert shells.finish(script) == 0
+
+
+@pytest.mark.parametrize("shell", shells.POSIX)
+def test_text_from_the_entry_script_of_a_container_warns(on_redis, shell):
+    container = "unshare --pid --fork --mount-proc sh -c 'klock acquire n; exit'"
+    script = shells.run(on_redis, f'l=$({container}) && eval "$l"', shell)
+    assert script.status == 0 and "ends with a process of another container" in script.err

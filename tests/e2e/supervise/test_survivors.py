@@ -78,7 +78,7 @@ def test_a_step_that_outlives_the_release_in_a_trap_is_named(store):
 
 
 @pytest.mark.parametrize("subcommand", ["run", "acquire"])
-@pytest.mark.parametrize("trap, through, status", [("-", "", 1), (":", "", 0), (":", "nohup", 1), (":", "setsid", 1)])
+@pytest.mark.parametrize("trap, through, status", [("-", "", 0), (":", "", 0), (":", "nohup", 1), (":", "setsid", 1)])
 def test_a_service_is_left_in_silence(on_local, subcommand, trap, through, status):
     text = f"trap {trap} TERM; {through} {STEP} & until [ -e go ]; do sleep 0.02; done; exit {status}"
     job, service = start(on_local, subcommand, text)
@@ -155,8 +155,9 @@ def test_a_step_that_tidies_up_after_timeout_keeps_the_lock(store):
 
 
 @pytest.mark.parametrize("subcommand", ["run", "acquire"])
-def test_the_step_of_a_script_that_passes_a_timeout_on_is_named(on_local, subcommand):
-    job, step = start(on_local, subcommand, f"({STEP} &); until [ -e go ]; do sleep 0.02; done; exit 124")
+@pytest.mark.parametrize("status", [1, 124])
+def test_the_worker_of_a_failed_job_is_named(on_local, subcommand, status):
+    job, step = start(on_local, subcommand, f"({STEP} &); until [ -e go ]; do sleep 0.02; done; exit {status}")
     on_local.let("go")
     assert_named(on_local, job, step)
 
@@ -171,3 +172,13 @@ def test_the_keeper_of_a_file_names_the_daemon_that_it_spares(on_redis):
 def test_klock_flock_warns_of_a_fork_that_flock_would_not_cause(on_local):
     job = on_local.run("flock", "f", "nice", "setsid", "sleep", "0.5", start_new_session=True)
     assert "setsid has put the job" in job.err
+
+
+def test_a_waiter_without_its_guard_says_that_the_command_has_not_run(on_local):
+    holder = on_local.hold("n")
+    waiter, = on_local.queue("n", 1, "echo", "ran")
+    guard = wait_until(lambda: guard_of(waiter.pid), what="the guard")
+    os.kill(guard, signal.SIGKILL)
+    wait_until(lambda: not alive(guard), what="the guard is dead")
+    holder.send(signal.SIGTERM)
+    assert (waiter.wait(), waiter.out) == (71, "") and "the command was not started" in waiter.err and on_local.is_free("n")

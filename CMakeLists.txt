@@ -51,6 +51,12 @@ if(KLOCK_SANITIZE)
   add_compile_options(-fsanitize=${KLOCK_SANITIZE} -fno-sanitize=vptr -fno-omit-frame-pointer -fno-sanitize-recover=all)
   add_link_options(-fsanitize=${KLOCK_SANITIZE})
 endif()
+# The data for UBSan's messages is some 40 MB, which the leak check scans at each exit. A trap needs none, and ASan
+# prints its stack.
+if(KLOCK_SANITIZE STREQUAL "address,undefined")
+  add_compile_options(-fsanitize-undefined-trap-on-error)
+  add_link_options(-fsanitize-undefined-trap-on-error)
+endif()
 
 # klock parses what a network sends, often as root (tests/house/hardening.py).
 if(NOT KLOCK_SANITIZE)
@@ -58,7 +64,7 @@ if(NOT KLOCK_SANITIZE)
   add_link_options(LINKER:-z,relro,-z,now,-z,noexecstack)
 endif()
 
-# Relocations are paid at each start too: those of the places in the source that UBSan tells are a million.
+# Relocations are paid at each start too.
 if(KLOCK_DEV AND NOT KLOCK_SANITIZE MATCHES thread)
   add_link_options(-no-pie)
 endif()

@@ -24,8 +24,7 @@ if(KLOCK_SANITIZE)
   set(cpp_test_timeout 360)
   list(APPEND test_environment
        "KLOCK_TEST_SLOW=3"
-       "ASAN_OPTIONS=detect_stack_use_after_return=1:exitcode=99"
-       "UBSAN_OPTIONS=print_stacktrace=1:halt_on_error=1:exitcode=99"
+       "ASAN_OPTIONS=detect_stack_use_after_return=1:handle_sigill=1:exitcode=99"
        "TSAN_OPTIONS=halt_on_error=1:die_after_fork=0:atexit_sleep_ms=50:exitcode=99")
 endif()
 

@@ -59,6 +59,10 @@ struct EvictionResult {
   Status woken = {};
 };
 
+// How much of a queue a store reads. `brief` tells whether anybody waits, and whether anybody waits for an
+// exclusive hold: only Waiter::mode is sure to be set, and the list may end at the first exclusive waiter.
+enum class QueueDetail { full, brief };
+
 // One thread at a time may use a store. Its acquisitions and holds are independent of each other, and may
 // outlive it.
 class LockStore {
@@ -88,8 +92,8 @@ class LockStore {
 
   virtual Result<LockState> inspect(const LockName& lock, Instant deadline, Interrupt interrupt) = 0;
 
-  // The state of each of `locks`, in their order. By default it calls inspect() for each. A store overrides
-  // it to save round trips, as a waiter of --one-of polls up to 256 locks.
+  // The state of each of `locks`, in their order, with QueueDetail::brief. By default it calls inspect() for
+  // each. A store overrides it to save work, as every waiter of --one-of polls up to 256 locks.
   virtual Result<std::vector<LockState>> inspect_each(const std::vector<LockName>& locks, Instant deadline,
                                                       Interrupt interrupt);
 

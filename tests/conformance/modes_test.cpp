@@ -92,6 +92,18 @@ TEST_P(ModeConformance, AQueuedWriterStopsNewReaders) {
   EXPECT_TRUE(take(*late));
 }
 
+TEST_P(ModeConformance, ABriefStateShowsTheQueueUpToItsFirstWriter) {
+  auto holder = held(claim_of("n"));
+  auto first = queued(reader());
+  auto writer = queued(claim_of("n"));
+  auto last = queued(reader());
+  const LockState state = store_->inspect_each({claim_of("n").lock}, soon(), {}).value().at(0);
+  EXPECT_EQ(state.holders.at(0).who.message, "message of n");
+  ASSERT_GE(state.waiters.size(), 2U);
+  EXPECT_EQ(state.waiters[0].mode, Mode::shared);
+  EXPECT_EQ(state.waiters[1].mode, Mode::exclusive);
+}
+
 TEST_P(ModeConformance, ReadersInARowAreServedTogether) {
   auto writer = held(claim_of("n"));
   auto first = queued(reader());

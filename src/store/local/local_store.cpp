@@ -59,7 +59,11 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
   std::unique_ptr<Hold> attach(Claim claim) override {
     return std::make_unique<TokenHold>(local_claim(std::move(claim)));
   }
-  Result<LockState> inspect(const LockName& lock, Instant, Interrupt) override;
+  Result<LockState> inspect(const LockName& lock, Instant, Interrupt) override {
+    return read_state(lock, QueueDetail::full);
+  }
+  Result<std::vector<LockState>> inspect_each(const std::vector<LockName>& locks, Instant,
+                                              Interrupt) override;
   Result<std::vector<LockState>> list(const std::string& pattern, Instant deadline,
                                       Interrupt interrupt) override;
   std::vector<Result<EvictionResult>> evict(const EvictionRequest& request,
@@ -110,6 +114,7 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
   std::shared_ptr<const LocalClaim> local_claim(Claim claim) const {
     return std::make_shared<const LocalClaim>(directory_, markers_, events_, prefix_, std::move(claim));
   }
+  Result<LockState> read_state(const LockName& lock, QueueDetail detail) const;
   std::vector<Event> find_expired(const std::function<bool(const Event&)>& is_wanted);
   std::vector<Event> log_expired(const std::set<std::string>& known);
 
@@ -120,14 +125,25 @@ class LocalStore final : public LockStore, MarkerStore, History, Diagnostics, Ne
   const std::string prefix_;
 };
 
-Result<LockState> LocalStore::inspect(const LockName& lock, Instant, Interrupt) {
+Result<std::vector<LockState>> LocalStore::inspect_each(const std::vector<LockName>& locks, Instant,
+                                                        Interrupt) {
+  std::vector<LockState> states;
+  for (const LockName& lock : locks) {
+    KLOCK_TRY(state, read_state(lock, QueueDetail::brief));
+    states.push_back(std::move(state));
+  }
+  return states;
+}
+
+Result<LockState> LocalStore::read_state(const LockName& lock, QueueDetail detail) const {
   const std::string file_name = lock_file_name(lock.key);
   CrossUserLock cross_user(directory_->cross_user(), file_name);
-  if (auto ours = inspect_lock(*directory_, lock); ours && has_every_hold(*ours, cross_user)) return ours;
+  if (auto ours = inspect_lock(*directory_, lock, detail); ours && has_every_hold(*ours, cross_user))
+    return ours;
   // Read the cross-user holds before our own file, so that a hold of ours that is just beginning is shown
   // with all its details.
   KLOCK_TRY(holds, holds_of(cross_user));
-  KLOCK_TRY(state, inspect_lock(*directory_, lock));
+  KLOCK_TRY(state, inspect_lock(*directory_, lock, detail));
   add_holds(state, holds);
   if (state.occupancy == Occupancy::free) {
     collect_garbage(*directory_, file_name);

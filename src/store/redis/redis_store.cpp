@@ -85,7 +85,8 @@ Result<LockState> Store::inspect(const LockName& lock, Instant deadline, Interru
 
 Result<std::vector<LockState>> Store::inspect_each(const std::vector<LockName>& locks, Instant deadline,
                                                    Interrupt interrupt) {
-  auto readings = LockReader(topology_, prefix_, role_check_).read(locks, deadline, interrupt);
+  auto readings =
+      LockReader(topology_, prefix_, role_check_).read(locks, deadline, interrupt, QueueDetail::brief);
   if (!readings) return Unexpected(plain_error(std::move(readings).error()));
   std::vector<LockState> states;
   for (auto& state : *readings) {

@@ -61,23 +61,26 @@ Status add_holders(LockState& state, const LockFile& file) {
   return {};
 }
 
-Result<LockState> inspect_file(const LockFile& file, LockName lock) {
+Result<LockState> inspect_file(const LockFile& file, LockName lock, QueueDetail detail) {
   LockState state;
   state.lock = std::move(lock);
   KLOCK_CHECK(add_holders(state, file));
-  KLOCK_TRY(tickets, file.tickets_before(LockFile::k_ticket_limit));
   KLOCK_TRY(holder, file.holder_ticket());
   const Duration now = BootClock::now().time_since_epoch();
-  for (const Ticket ticket : tickets) {
+  for (Ticket from = 0;;) {
+    KLOCK_TRY(ticket, file.first_ticket_from(from));
+    if (!ticket) break;
+    from = *ticket + 1;
     if (ticket == holder) continue;
     Waiter waiter;
-    if (const auto wait = read_wait(file, ticket)) {
+    if (const auto wait = read_wait(file, *ticket)) {
       waiter.who = wait->who;
       waiter.mode = wait->mode;
       if (now >= Duration(wait->since_ns))
         waiter.waiting = std::chrono::duration_cast<Milliseconds>(now - Duration(wait->since_ns));
     }
     state.waiters.push_back(std::move(waiter));
+    if (detail == QueueDetail::brief && state.waiters.back().mode == Mode::exclusive) break;
   }
   return state;
 }
@@ -120,7 +123,7 @@ Result<std::optional<LockState>> inspect_entry(const LockDirectory& directory, c
   const auto record = some_record(*file);
   auto lock = name_of(file_name, record, prefix);
   if (!lock || !matches(lock->name, pattern)) return std::nullopt;
-  KLOCK_TRY(state, inspect_file(*file, std::move(*lock)));
+  KLOCK_TRY(state, inspect_file(*file, std::move(*lock), QueueDetail::full));
   if (state.occupancy == Occupancy::free && state.waiters.empty()) return std::nullopt;
   return state;
 }
@@ -132,7 +135,7 @@ bool may_match(const std::string& file_name, const std::string& prefix, const st
   return !name || matches(*name, pattern);
 }
 
-Result<LockState> inspect_lock(const LockDirectory& directory, const LockName& lock) {
+Result<LockState> inspect_lock(const LockDirectory& directory, const LockName& lock, QueueDetail detail) {
   LockState free_state;
   free_state.lock = lock;
   KLOCK_TRY(exists, directory.check());
@@ -141,7 +144,7 @@ Result<LockState> inspect_lock(const LockDirectory& directory, const LockName& l
   if (!file) return free_state;
   KLOCK_TRY(condition, file->condition());
   if (!condition.linked) return free_state;
-  return inspect_file(*file, lock);
+  return inspect_file(*file, lock, detail);
 }
 
 Result<std::vector<LockState>> inspect_all(const LockDirectory& directory, const std::string& prefix,

@@ -2,7 +2,7 @@
 // Reads the state of locks from their files, and removes the files of locks that nobody uses any more.
 #pragma once
 
-#include "lease/lock_state.hpp"
+#include "lease/lock_store.hpp"
 #include "store/local/directory/lock_directory.hpp"
 #include "util/clock.hpp"
 #include "util/interrupt.hpp"
@@ -16,7 +16,8 @@ namespace klock {
 // The inspect functions only read: nothing is locked, created or written.
 
 // Errors: refused, system.
-Result<LockState> inspect_lock(const LockDirectory& directory, const LockName& lock);
+Result<LockState> inspect_lock(const LockDirectory& directory, const LockName& lock,
+                               QueueDetail detail = QueueDetail::full);
 
 // Like LockStore::list(), but the result is not sorted. Skips files that cannot be lock files. Errors:
 // refused, system; an interrupt or a missed deadline is a system error too.

@@ -282,6 +282,14 @@ Result<std::optional<Ticket>> LockFile::any_ticket(Ticket from, Ticket limit) co
   return ticket;
 }
 
+Result<std::optional<Ticket>> LockFile::first_ticket_from(Ticket from) const {
+  for (std::optional<Ticket> first;;) {
+    KLOCK_TRY(lower, any_ticket(from, first.value_or(k_ticket_limit)));
+    if (!lower) return first;
+    first = lower;
+  }
+}
+
 // Searches upwards with growing steps, as tickets lie close together: a few queries even for a long queue.
 Result<std::optional<Ticket>> LockFile::last_ticket_before(Ticket limit) const {
   std::optional<Ticket> last;

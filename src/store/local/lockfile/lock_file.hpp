@@ -131,6 +131,7 @@ class LockFile {
   Result<bool> is_edited() const;
   Result<bool> is_closing() const;
   Result<bool> is_contested() const;  // whether `edit` or a ticket is locked
+  Result<std::optional<Ticket>> first_ticket_from(Ticket from) const;
   Result<std::optional<Ticket>> last_ticket_before(Ticket limit) const;
   Result<std::vector<Ticket>> tickets_before(Ticket limit) const;  // ascending; the holder's ticket counts
   Result<std::optional<Ticket>> holder_ticket() const;

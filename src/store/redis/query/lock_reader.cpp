@@ -95,7 +95,10 @@ constexpr std::int64_t k_most_bytes = 262'144;
 // The reading of one lock. The first round of commands reads its keys. The second round asks for details:
 // which waiters are connected, and the type and size of a key that is not a string.
 struct LockReader::Reading {
-  Reading(LockName lock, std::string_view prefix) : keys(lock.key, prefix) { state.lock = std::move(lock); }
+  Reading(LockName lock, std::string_view prefix, QueueDetail wanted)
+      : keys(lock.key, prefix), detail(wanted) {
+    state.lock = std::move(lock);
+  }
 
   using Question = std::vector<std::string_view>;
   std::vector<Question> questions() const;
@@ -105,6 +108,7 @@ struct LockReader::Reading {
   Io<void> read_other_type(Client& client, Instant deadline, Interrupt interrupt);
 
   const LockKeys keys;
+  const QueueDetail detail;
   LockState state;
   std::optional<Fault> fault;
   bool settled = false;
@@ -187,8 +191,9 @@ void LockReader::Reading::parse_queue(const Reply& queue, const Entries& waiters
     auto entry = parse_wait_entry(find(waiters, token.text));
     if (!entry || entry->alive_until_ms <= now_ms) continue;
     if (!entry->polls) listeners.push_back({state.waiters.size(), keys.channel(Token{token.text}.id())});
-    if (state.lock.name.empty()) state.lock.name = std::move(entry->details.name);
-    state.waiters.push_back({std::move(entry->details.who), entry->mode,
+    Details details = detail == QueueDetail::full ? parse_details(entry->details) : Details{};
+    if (state.lock.name.empty()) state.lock.name = std::move(details.name);
+    state.waiters.push_back({std::move(details.who), entry->mode,
                              Milliseconds(std::max<std::int64_t>(now_ms - entry->since_ms, 0))});
   }
 }
@@ -367,10 +372,10 @@ Io<void> LockReader::read_until_settled(Client& client, std::vector<Reading*> re
 }
 
 Io<std::vector<Io<LockState>>> LockReader::read(const std::vector<LockName>& locks, Instant deadline,
-                                                Interrupt interrupt) {
+                                                Interrupt interrupt, QueueDetail detail) {
   std::vector<Reading> readings;
   readings.reserve(locks.size());
-  for (const LockName& lock : locks) readings.emplace_back(lock, prefix_);
+  for (const LockName& lock : locks) readings.emplace_back(lock, prefix_, detail);
   std::vector<Reading*> all;
   for (Reading& reading : readings) all.push_back(&reading);
   KLOCK_CHECK(read_all(all, deadline, interrupt));

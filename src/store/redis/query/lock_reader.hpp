@@ -2,7 +2,7 @@
 // Reads the state of locks, that is their holders and waiters, without changing anything.
 #pragma once
 
-#include "lease/lock_state.hpp"
+#include "lease/lock_store.hpp"
 #include "store/redis/client/client.hpp"
 
 #include <map>
@@ -26,7 +26,7 @@ class LockReader {
   // Returns one result for each of `locks`, in the same order. A fault in a result concerns that lock's keys
   // alone. A lock's name is empty if neither `locks` nor the store has it. Blocks until the deadline at most.
   Io<std::vector<Io<LockState>>> read(const std::vector<LockName>& locks, Instant deadline,
-                                      Interrupt interrupt);
+                                      Interrupt interrupt, QueueDetail detail = QueueDetail::full);
 
  private:
   struct Reading;

@@ -78,8 +78,9 @@ std::optional<Occupant> granted_occupant(std::string_view entry) {
   result.mode = wait->mode;
   result.slots = wait->slots;
   result.holder.shares = result.mode != Mode::exclusive;
-  result.name = std::move(wait->details.name);
-  result.holder.who = std::move(wait->details.who);
+  Details details = parse_details(wait->details);
+  result.name = std::move(details.name);
+  result.holder.who = std::move(details.who);
   return result;
 }
 
@@ -198,7 +199,7 @@ std::optional<WaitEntry> parse_wait_entry(std::string_view entry) {
   wait.polls = words.next() == "1";
   take_mode(words.next(), wait);
   if (!words.good()) return std::nullopt;
-  wait.details = parse_details(words.rest());
+  wait.details = words.rest();
   return wait;
 }
 

@@ -77,7 +77,7 @@ struct WaitEntry {
   bool polls = false;
   Mode mode = Mode::exclusive;
   std::size_t slots = 0;
-  Details details;
+  std::string_view details;  // a part of the entry, for parse_details()
 };
 // nullopt: the entry is damaged or empty.
 std::optional<WaitEntry> parse_wait_entry(std::string_view entry);

@@ -67,7 +67,8 @@ Offers offer_lock(LockFile& file, const std::vector<Ticket>& waiters, Instant no
   return offers;
 }
 
-Duration total_timeout(const LockFile& file, const std::vector<Ticket>& waiters, const std::string& origin) {
+Duration total_timeout(const LockFile& file, const std::vector<Ticket>& waiters, const std::string& origin,
+                       Duration enough) {
   Duration length{};
   int counted_waiters = 0;
   for (const Ticket ticket : waiters) {
@@ -78,6 +79,7 @@ Duration total_timeout(const LockFile& file, const std::vector<Ticket>& waiters,
     const bool slow = wait && !wait->quick && ticket != waiters.front();
     length = slow && !is_known_to_be_stopped(*wait, origin) ? k_legacy_waiter_timeout * counted_waiters
                                                             : length + k_waiter_timeout;
+    if (length > enough) break;
   }
   return length;
 }

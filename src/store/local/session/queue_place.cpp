@@ -128,7 +128,8 @@ Result<bool> QueuePlace::may_overtake(const LocalClaim& local, CrossUserLock& cr
     idle_since = std::max(last_check, offers.since);
   }
   if (idle.empty()) return false;
-  const Duration timeouts = total_timeout(*file, idle, local.claim.who.origin);
+  // Whatever lies beyond our next check is counted then.
+  const Duration timeouts = total_timeout(*file, idle, local.claim.who.origin, next_check() - idle_since);
   overtake_at = std::max(idle_since + timeouts, offers.answers_due);
   overtake = now >= overtake_at;
   return overtake;
@@ -141,7 +142,8 @@ Result<bool> is_queue_frozen(const LocalClaim& local, CrossUserLock& cross_user,
   const Instant now = BootClock::now();
   const Offers offers = offer_lock(file, waiters, now, local.claim.who.origin);
   if (waiters.empty() || !offers.all_written || now < offers.answers_due) return false;
-  if (now < offers.since + total_timeout(file, waiters, local.claim.who.origin)) return false;
+  const Duration elapsed = now - offers.since;
+  if (elapsed < total_timeout(file, waiters, local.claim.who.origin, elapsed)) return false;
   record_overtaken(file, waiters);
   return true;
 }
@@ -166,14 +168,17 @@ Result<Wake> QueuePlace::wait_for_change(const LocalClaim& local, CrossUserLock&
 
 Result<Wake> QueuePlace::sleep(const LocalClaim& local, CrossUserLock& cross_user, Instant until,
                                Interrupt interrupt) {
-  // The first check comes after the watches are set, or a change just before them would be missed.
-  for (bool must_check = file != nullptr;;) {
+  // The first check comes after the watches are set, or a change just before them would be missed. A waiter
+  // far back has no inotify watch, and keeps its pace even through the many short waits of --one-of.
+  for (bool must_check = file && (ahead <= k_near || BootClock::now() >= check_at);;) {
     if (std::exchange(must_check, false)) {
       KLOCK_TRY(moving, must_move());
       KLOCK_TRY(may_go, moving ? Result<bool>(true) : may_overtake(local, cross_user));
       if (may_go) return Wake::changed;
+      check_at = k_never;
     }
-    const Instant slice = std::min(until, file ? next_check() : k_never);
+    check_at = file ? std::min(check_at, next_check()) : k_never;
+    const Instant slice = std::min(until, check_at);
     std::array<pollfd, 4> fds{
         pollfd{interrupt.fd, POLLIN, 0}, pollfd{watch ? watch->event_fd() : -1, POLLIN, 0},
         pollfd{events.fd(), POLLIN, 0}, pollfd{front_watch ? front_watch->event_fd() : -1, POLLIN, 0}};

@@ -30,6 +30,7 @@ struct QueuePlace {
   Instant overtake_at = k_never;                   // when we stop waiting for the `idle` waiters
   bool overtake = false;                           // `overtake_at` has passed; the next attempt overtakes
   Instant checked_at = BootClock::now();           // when we last checked whether we could take the lock
+  Instant check_at{};                              // when the next such check is due
   Instant watch_from = checked_at + k_short_wait;  // until then, a wait on `watch` does without inotify
   // Set once the lock file is found removed. Until this time at the latest, we stay in the removed file so
   // that its holder can take the lock in the new file first (Claim::reclaim).

@@ -127,7 +127,30 @@ TEST_F(LocalStoreTest, AnOlderKlockGetsTheTimeThatItNeedsUnlessItIsStopped) {
   EXPECT_EQ(turns_with(getpid(), "here"), std::chrono::seconds(4));
   EXPECT_EQ(turns_with(stopped_pid, "here"), 2 * k_waiter_timeout);
   EXPECT_EQ(turns_with(stopped_pid, "elsewhere"), std::chrono::seconds(4));
+  EXPECT_EQ(total_timeout(*file, {0, 1}, "here", k_waiter_timeout / 2), k_waiter_timeout);
+  EXPECT_EQ(total_timeout(*file, {0, 1}, "here", k_waiter_timeout), std::chrono::seconds(4));
   stopped.kill();
+  release_and_join(first);
+}
+
+TEST_F(LocalStoreTest, AWaiterFarBackAnswersAnOfferThoughAllItsWaitsAreShort) {
+  Child first = running_holder("x");
+  std::vector<Child> ahead;
+  while (ahead.size() <= k_near) ahead.push_back(queued("x", "ahead" + std::to_string(ahead.size())));
+  auto locks = store();
+  auto last = contend(*locks, claim_of("x", "last"));
+  ASSERT_TRUE(last->attempt(true, soon(), {}));
+  ASSERT_TRUE(last->wait_for_change(BootClock::now(), {}));
+  const auto file = LockFile::open(directory_ + "/" + files().at(0), LockFile::Open::existing).value();
+  WaitRecord offered = read_wait(*file, std::ssize(ahead)).value();
+  offered.offered_ns = 1;
+  ASSERT_TRUE(write_wait(*file, offered));
+  EXPECT_TRUE(eventually([&] {
+    return last->wait_for_change(BootClock::now(), {}) &&
+           read_wait(*file, offered.ticket).value().offered_ns == 0;
+  }));
+  last->cancel(soon());
+  for (Child& child : ahead) child.kill();
   release_and_join(first);
 }
 

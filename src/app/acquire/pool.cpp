@@ -124,6 +124,9 @@ class Pool::Waiter final : public Acquisition {
 
   bool leaves_time_to_reclaim() const { return BootClock::now() < reclaim_end_; }
 
+  bool has_queues() const { return store_.capabilities().no_queue == nullptr; }
+  bool joins_every_queue() const { return has_queues() && pool_.items_.size() <= k_most_places; }
+
   bool has_place(std::size_t item) const {
     return std::ranges::any_of(places_, [&](const Place& place) { return place.item == item; });
   }
@@ -179,7 +182,7 @@ class Pool::Waiter final : public Acquisition {
     std::vector<int> tries(pool_.items_.size());
     for (int polls = 0;;) {
       KLOCK_CHECK(poll());
-      if (const auto item = next_to_try(tries)) {
+      if (const auto item = next_to_try(tries, enqueue)) {
         // Only a place in a queue can show that the item is free because the store has lost data.
         if (claim_.reclaim && !places_.empty() && !leaves_time_to_reclaim())
           if (End end = ask(places_.front(), true); !end || *end) return end;
@@ -195,7 +198,7 @@ class Pool::Waiter final : public Acquisition {
     }
   }
 
-  std::optional<std::size_t> next_to_try(const std::vector<int>& tries) const {
+  std::optional<std::size_t> next_to_try(const std::vector<int>& tries, bool enqueue) const {
     const std::vector<LockState>& states = pool_.states_;
     // Of several items that our callers hold, we join the one that they took last.
     for (auto token = claim_.ancestors.rbegin(); token != claim_.ancestors.rend() && !has_asked_; ++token)
@@ -203,7 +206,8 @@ class Pool::Waiter final : public Acquisition {
         if (is_among(states[item].holders, {*token})) return item;
     for (std::size_t item = 0; item < states.size(); ++item) {
       const LockState& state = states[item];
-      // A free item with waiters is worth one try, as they may be frozen.
+      // A free item with waiters is worth one try, as they may be frozen, unless we join them anyway.
+      if (enqueue && joins_every_queue() && !state.waiters.empty()) continue;
       const int most = state.waiters.empty() && !is_blind_ ? k_tries_per_item : 1;
       if ((state.occupancy == Occupancy::free || has_room(state, claim_)) && tries[item] < most &&
           !has_place(item))
@@ -213,11 +217,13 @@ class Pool::Waiter final : public Acquisition {
   }
 
   // An item in whose queue we wait wakes us by itself, and its state is as long as its queue. So the further
-  // back we are, the more rarely we read it; else the cost would grow with the square of the waiters.
+  // back we are, the more rarely we read it; else the cost would grow with the square of the waiters. We read
+  // it to find a place worth moving, so not at all if we are in every queue.
   std::vector<std::size_t> items_to_poll() {
     const Instant now = BootClock::now();
     has_polled_all_ = places_.empty() || pool_.needs_ages_ ||
-                      now >= polled_all_at_ + k_pool_poll * static_cast<Duration::rep>(front().busy.ahead);
+                      (!joins_every_queue() &&
+                       now >= polled_all_at_ + k_pool_poll * static_cast<Duration::rep>(front().busy.ahead));
     if (has_polled_all_) polled_all_at_ = now;
     std::vector<std::size_t> items;
     for (std::size_t item = 0; item < pool_.items_.size(); ++item)
@@ -263,14 +269,13 @@ class Pool::Waiter final : public Acquisition {
   // Chooses the queues to join, or moves one place. Items that have waiters come first, because polling would
   // never find them free. Without queues one place is enough, to show the wait in the log.
   void choose_places() {
-    const bool has_queues = store_.capabilities().no_queue == nullptr;
-    const std::size_t most = has_queues ? k_most_places : 1;
+    const std::size_t most = has_queues() ? k_most_places : 1;
     for (const bool with_waiters : {true, false})
       for (std::size_t item = 0; item < pool_.items_.size() && places_.size() < most; ++item)
         if (pool_.states_[item].waiters.empty() != with_waiters && !has_place(item))
           places_.push_back(place_at(item));
     Place& stalled = *std::ranges::min_element(places_, {}, &Place::moved_at);
-    if (!has_queues || !missed_ || !has_polled_all_ || BootClock::now() < stalled.moved_at + patience_)
+    if (!has_queues() || !missed_ || !has_polled_all_ || BootClock::now() < stalled.moved_at + patience_)
       return;
     stalled.acquisition->cancel(
         {EventKind::gave_up, "it waits for " + pool_.items_[*missed_].name + " instead"},

@@ -192,6 +192,32 @@ def test_a_keeper_has_no_descriptor_that_could_keep_another_item_locked(on_local
     assert "klock:gpu:0.lock" in files and "klock:gpu:1.lock" not in files
 
 
+def test_a_newcomer_does_not_read_the_record_of_every_waiter(on_local):
+    def reads_after(more_waiters):
+        for _ in range(more_waiters):
+            queued(on_local, "0-1", "1")
+        traced = on_local.start_program("strace", "-e", "trace=pread64", on_local.path, "run", "-n", "--one-of", "0-1",
+                                        "gpu", "true", env={"ASAN_OPTIONS": "detect_leaks=0"})
+        assert traced.wait() == 75
+        return traced.err.count("pread64(")
+
+    for item in range(2):
+        on_local.hold(f"gpu:{item}")
+    among_few = reads_after(1)
+    assert reads_after(10) < among_few + 10
+
+
+@on("local")
+def test_a_newcomer_joins_the_queue_of_a_free_item_only_once(anywhere):
+    holders = [anywhere.hold(f"gpu:{item}") for item in range(2)]
+    frozen = queued(anywhere, "0-1", "1")
+    frozen.send(signal.SIGSTOP)
+    wait_until(lambda: status_field(frozen.pid, "State").startswith("T"), what="it is stopped")
+    let_go(holders[1])
+    assert item_of(start(anywhere, "0-1")) == "1"
+    assert "gave_up" not in [event["event"] for event in events(anywhere, "gpu:1")]
+
+
 def test_the_outcome_names_the_item(on_local, tmp_path):
     assert on_local.run("run", "--one-of", "a,b", "--outcome-file", str(tmp_path / "o"), "gpu", "true").status == 0
     assert json.loads((tmp_path / "o").read_text())["name"] == "gpu:a"

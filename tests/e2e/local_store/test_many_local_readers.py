@@ -58,6 +58,12 @@ def test_one_more_slot_holder_glances_once_at_each_reservation(local):
     assert cost() < among_many + 1.5 * MANY
 
 
+def test_a_free_slot_among_many_reserved_ones_is_found_at_the_first_try(host):
+    take(host.nobody, MANY, "--slots 110")
+    for _ in range(4):
+        assert calls(host.nobody, "acquire", "--slots", "110", "--for", "10m", "n", of="readlinkat") < 2 * MANY
+
+
 def test_users_fill_all_slots_with_reservations_and_no_more(host):
     take(host.nobody, 20, "--slots 40")
     take(host.daemon, 19, "--slots 40")

@@ -131,21 +131,19 @@ bool CrossUserLock::is_excluded(const PublicHold& me, const std::vector<PublicHo
          (file_ && has_conflicting_tag(file_.get(), me));
 }
 
-// Whether there is room for `me`. With Mode::slots, also sets `me.slot` to a free slot, and with `lock_slot`
-// takes flock(2) on that slot's file. With `may_guess` only a few of many reservations are read, so the slot
-// may turn out to be reserved.
+// Whether there is room for `me`. With Mode::slots, also changes `me.slot` to a free slot if it is taken, and
+// with `lock_slot` takes flock(2) on that slot's file. With `may_guess` only a few of many reservations are
+// read, so the slot may turn out to be reserved.
 Result<bool> CrossUserLock::find_room(PublicHold& me, bool lock_slot, bool may_guess) {
   if (me.mode != Mode::slots) return !has_rival(me);
   std::vector<PublicHold> others = links().read(may_guess ? k_few_links : SIZE_MAX);
-  // A guess starts at a random slot, as the first slots are the most likely to be taken.
-  const std::size_t start = may_guess && others.size() == k_few_links ? random_below(me.slots) : 0;
   if (auto one = any_holder_tag(file_.get(), Mode::slots)) others.push_back(*std::move(one));
   for (const PublicHold& other : others)
     if (other.mode == Mode::slots && other.slots != me.slots) return other_slots(other.slots, me.slots);
   SlotOrder order(me.slots);
-  for (std::size_t count = 0; count < me.slots; ++count) {
-    me.slot = order.at((start + count) % me.slots);
-    if (is_excluded(me, others)) continue;
+  for (std::size_t count = 0; count <= me.slots; ++count) {
+    if (count > 0) me.slot = order.at(count - 1);
+    if (me.slot >= me.slots || is_excluded(me, others)) continue;
     if (!lock_slot) return true;
     // If the slot's file cannot be opened, the holder tag alone keeps others out of the slot.
     slot_ = open_cross_user_file(directory_.get(), slot_name(me.slot), Want::make);

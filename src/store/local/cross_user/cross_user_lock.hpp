@@ -53,8 +53,8 @@ class CrossUserLock {
   // Whether take() is likely to succeed.
   Result<bool> has_room(PublicHold me);
 
-  // Takes a new hold, in any free slot. Returns false if others are in the way. Errors: also config, if the
-  // lock is held with a different number of slots.
+  // Takes a new hold, in `me.slot` or else in any free slot. Returns false if others are in the way. Errors:
+  // also config, if the lock is held with a different number of slots.
   Result<bool> take(PublicHold me);
   // Joins the hold that has the fence of `me`, or takes the lock anew if the cross-user file no longer has
   // that hold. Returns false if a conflicting hold is in the way.

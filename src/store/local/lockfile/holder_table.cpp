@@ -68,6 +68,10 @@ HolderIndex reader_number(HolderIndex count) {
 
 }  // namespace
 
+std::size_t slot_at(HolderIndex index) {
+  return static_cast<std::size_t>(index / 2);
+}
+
 std::size_t SlotOrder::at(std::size_t count) {
   constexpr std::size_t k_in_order = 16;
   if (count < k_in_order) return count;

@@ -39,6 +39,9 @@ Result<std::optional<HolderIndex>> take_index(LockFile& file, Mode mode, std::si
 Unexpected<Error> other_slots(std::size_t theirs, std::size_t ours);
 Result<bool> has_free_slot(const LockFile& file, std::size_t slots);
 
+// The slot that a slot holder with this holder index has.
+std::size_t slot_at(HolderIndex index);
+
 // The order in which a claim tries the slots: the first 16 in order, and then the rest from a random one on,
 // so that each new holder does not have to pass all the holders before it.
 class SlotOrder {

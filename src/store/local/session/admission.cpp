@@ -129,7 +129,10 @@ Result<bool> Admission::is_joined(const LockFile& file) const {
 
 // The last step of admission: takes the cross-user lock.
 Result<Step> Admission::exclude_other_users() {
-  KLOCK_TRY(taken, state_.cross_user->take(local_->as_public_hold(state_.record)));
+  PublicHold hold = local_->as_public_hold(state_.record);
+  // The slot that is free in our own file is usually free for all users, which saves the search for one.
+  if (hold.mode == Mode::slots) hold.slot = slot_at(state_.index);
+  KLOCK_TRY(taken, state_.cross_user->take(std::move(hold)));
   if (!taken) return Step::no_room;
   if (const int code = state_.cross_user->denial(); code != 0)
     state_.lease->gap = Error{ErrorKind::refused,

@@ -30,7 +30,8 @@ from tools import Bench  # noqa: E402
 MEASURES = {"server": server_time.server, "wrap": costs.wrap, "modes": costs.modes, "shell": costs.shell,
             "latency": latency.latency,
             "handover": turns.handover, "contend": turns.contend, "idle": standing.idle, "recovery": recovery.recovery,
-            "growth": growth.growth, "readers": readers.readers, "list": stores.list_, "history": stores.history}
+            "growth": growth.growth, "crowd": growth.crowd, "readers": readers.readers,
+            "list": stores.list_, "history": stores.history}
 
 
 def parse():

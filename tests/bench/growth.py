@@ -4,7 +4,7 @@ import shutil
 import statistics
 
 from costs import Walls
-from processes import family
+from processes import cpu_to_success, family
 from queues import Gate, Queue, quantile
 from standing import LEASE, SAMPLE, Window, standing
 from support.proc import wait_until
@@ -20,6 +20,23 @@ def growth(bench, report):
     counts = (1, 100) if bench.quick else (1, 10, 100, 1000)
     locks(bench, report, counts)
     waiters(bench, report, counts)
+
+
+def crowd(bench, report):
+    """Short jobs that all start at once, and run four at a time."""
+    def cost(store, options, count):
+        jobs = [bench.start(*bench.run_klock(store, "crowd", *options.split()), "sleep", "0.02") for _ in range(count)]
+        return sum(map(cpu_to_success, jobs))
+
+    few, rounds = (3, 1) if bench.quick else (15, 3)
+    rows = []
+    for store in bench.urls:
+        for options in "--slots 4", "--one-of 0-3":
+            samples = [[cost(store, options, count) for count in (few, 10 * few)] for _ in range(rounds)]
+            less, more = map(statistics.median, zip(*samples))
+            rows.append([f"{store}, {options}", less, more, more / less])
+    report.add("crowd", "so many jobs of 20 ms start at once; CPU of all together, without the server's",
+               ["what", f"{few} jobs, ms", f"{10 * few} jobs, ms", "times"], rows)
 
 
 class Held:

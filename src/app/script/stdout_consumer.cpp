@@ -50,13 +50,14 @@ const ProcessFacts* reading_ancestor(const Ancestors& ancestors, const OpenFile&
   return found == ancestors.rend() ? nullptr : &*found;
 }
 
-// Returns the next command of the pipeline: a child of an ancestor shell that reads `pipe`.
+// Returns the next command of the pipeline: a child of an ancestor shell that reads `pipe`. A shell that is
+// process 1 may have adopted many keepers, which read no pipe.
 std::optional<ProcessFacts> reading_neighbour(const Ancestors& ancestors, const OpenFile& pipe) {
   pid_t ours = getpid();
   for (const ProcessFacts& ancestor : ancestors) {
     if (is_shell(ancestor))
       for (const ProcessFacts& child : child_processes(ancestor))
-        if (child.pid != ours && reads(child, pipe)) return child;
+        if (child.pid != ours && child.name != k_keeper_name && reads(child, pipe)) return child;
     ours = ancestor.pid;
   }
   return std::nullopt;

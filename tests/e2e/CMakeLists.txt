@@ -35,12 +35,14 @@ else()
   set(subjects ${all_subjects})
   list(REMOVE_ITEM subjects long_outage valgrind)  # all their tests are deep
   set(marks "not heavy and not deep")
-  klock_e2e_test(deep DEEP COST 200 PYTEST -m deep -p xdist.plugin --numprocesses 4)
+  klock_e2e_test(deep DEEP COST 200 PYTEST -m deep -p xdist.plugin --numprocesses 6)
   klock_e2e_test(upgrade DEEP COST 200 PYTEST all_stores/upgrade.py)
   klock_e2e_test(on_postgres DEEP COST 100 ENVIRONMENT KLOCK_TEST_STORES=postgres
                  PYTEST -m ${marks} -k postgres -p xdist.plugin --numprocesses 2 ${path_of_check_renew_release}
                  ${path_of_force_release_modes} ${path_of_once} ${path_of_stats_results} ${path_of_frozen_writers})
-  klock_e2e_test(heavy DEEP ALONE PYTEST -m heavy)
+  # These start klock some 40,000 times, which the release does in half the time.
+  klock_e2e_test(heavy DEEP ALONE ENVIRONMENT KLOCK=${PROJECT_SOURCE_DIR}/build/release/klock PYTEST -m heavy)
+  set_tests_properties(e2e.heavy PROPERTIES FIXTURES_REQUIRED release)
 endif()
 
 # These take longest. If one of them started late, it would finish alone.

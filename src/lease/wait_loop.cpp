@@ -119,9 +119,10 @@ class Wait {
       return give_up(*busy_);
     }
     // During an outage keep the earlier error, which says more than that of a try that the deadline cut
-    // short.
+    // short. But a sign of life must not get lost, as it rules out the fallback of --if-unavailable.
     const bool silent = BootClock::now() >= deadline;
-    if (!silent || !away_since_) error_ = std::move(error);
+    const bool is_sign_of_life = error.kind == ErrorKind::not_ready && error_.kind == ErrorKind::unreachable;
+    if (!silent || !away_since_ || is_sign_of_life) error_ = std::move(error);
     has_failed_ = true;
     return after_error(silent ? k_cancel_time : request_time_);
   }

@@ -221,6 +221,18 @@ TEST(WaitLoop, ARefusalIsFinalEvenInTheQueue) {
   EXPECT_EQ(session.count("cancel"), 1u);
 }
 
+TEST(WaitLoop, ALateSignOfLifeCountsMoreThanTheSilenceBeforeIt) {
+  FakeSession session;
+  session.attempts = {k_busy, k_away, [](Instant deadline, Interrupt) -> Result<Attempt> {
+                        sleep_until(deadline, {});
+                        return failure(ErrorKind::not_ready, "the pool is full");
+                      }};
+  session.wakes = {[](Instant, Interrupt) -> Result<Wake> { return Wake::changed; }};
+  const auto got = acquire(session, {.first_contact = 50ms, .reconnect = 200ms}, {}, {});
+  ASSERT_FALSE(got);
+  EXPECT_EQ(got.error().kind, ErrorKind::not_ready);
+}
+
 TEST(WaitLoop, TellsTheObserverWhenItAsksForIt) {
   FakeSession session;
   session.attempts = {k_busy};

@@ -21,6 +21,10 @@ bool is_same_lock(const FileLock& ours, const std::optional<FileLock>& seen) {
   return seen->locker == ours.locker || (seen->locker == 0 && ours.locker != pid_in_proc());
 }
 
+bool has_lock(const FileLockUser& user, const FileLock& lock, const std::optional<ByteRange>& tag) {
+  return is_same_lock(lock, user.lock) && (user.lock.locker != 0 || !tag || has_byte_lock(user, tag->start));
+}
+
 bool still_uses(const FileLockUser& user, const FileLock& lock) {
   return user.pid != 0 && is_same_lock(lock, lock_of_descriptor(user.pid, user.fd));
 }
@@ -171,8 +175,8 @@ LockWatch::Seen LockWatch::check_in_proc() {
     return Seen::ended;
   // A forking daemon may escape one search, so the second one reads the low descriptors again.
   for (const Descriptors which : {Descriptors::low, Descriptors::all})
-    for (FileLockUser& user : users_of(lock_.file, which)) {
-      if (is_same_lock(lock_, user.lock)) {
+    for (FileLockUser& user : users_of(lock_.file, which, user_.fd)) {
+      if (has_lock(user, lock_, own_tag_)) {
         user_ = std::move(user);
         user_seen_at_ = BootClock::now();
         return Seen::held;
@@ -192,10 +196,15 @@ bool LockWatch::is_ended_by(const FileLock& other) const {
   return other.is_on_file_of(lock_) && !is_same_lock(lock_, other) && !(other.shared && lock_.shared);
 }
 
-std::vector<FileLockUser> users_of(const FileLock& lock, Descriptors which) {
+std::vector<FileLockUser> LockWatch::users(Descriptors which) const {
+  return users_of(lock_, which, user_.fd, own_tag_);
+}
+
+std::vector<FileLockUser> users_of(const FileLock& lock, Descriptors which, int likely_fd,
+                                   const std::optional<ByteRange>& tag) {
   std::vector<FileLockUser> users;
-  for (FileLockUser& user : users_of(lock.file, which))
-    if (is_same_lock(lock, user.lock) && (users.empty() || users.back().pid != user.pid))
+  for (FileLockUser& user : users_of(lock.file, which, likely_fd))
+    if (has_lock(user, lock, tag) && (users.empty() || users.back().pid != user.pid))
       users.push_back(std::move(user));
   return users;
 }

@@ -58,6 +58,9 @@ class LockWatch {
   // Whether the end of the lock can only be guessed once its visible users have gone.
   bool has_to_guess() const { return !trusts_list_ && !(probe_ && probe_->is_possible()); }
 
+  // See users_of().
+  std::vector<FileLockUser> users(Descriptors which) const;
+
   const FileReference& file() const { return file_; }
   const FileLock& lock() const { return lock_; }
   pid_t user() const { return user_.pid; }  // the process that was last seen to have the lock; 0: none
@@ -89,7 +92,9 @@ class LockWatch {
 };
 
 // The processes besides this one that have a descriptor with `lock`, as far as we may see them. Each process
-// is listed once. Reads all of /proc.
-std::vector<FileLockUser> users_of(const FileLock& lock, Descriptors which);
+// is listed once. Reads all of /proc; see proc/file_locks.hpp. In a container the shared locks of ended
+// lockers all look alike, unless `lock` has the `tag`.
+std::vector<FileLockUser> users_of(const FileLock& lock, Descriptors which, int likely_fd = -1,
+                                   const std::optional<ByteRange>& tag = std::nullopt);
 
 }  // namespace klock

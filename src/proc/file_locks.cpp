@@ -3,6 +3,7 @@
 
 #include "proc/mounts.hpp"
 #include "proc/procfs.hpp"
+#include "util/clock.hpp"
 #include "util/fd.hpp"
 #include "util/small_file.hpp"
 #include "util/text/number.hpp"
@@ -22,6 +23,7 @@ namespace {
 
 constexpr std::size_t k_largest_listing = std::size_t{64} << 20;
 constexpr int k_low_descriptors = 1024;
+constexpr Duration k_quick_search_time = std::chrono::milliseconds(100);
 
 // A `pid` of 0 is this process.
 std::string descriptor_path(pid_t pid, const char* directory, int fd) {
@@ -31,6 +33,10 @@ std::string descriptor_path(pid_t pid, const char* directory, int fd) {
 
 std::string descriptor_info(pid_t pid, int fd) {
   return read_small_file(descriptor_path(pid, "fdinfo", fd), k_largest_listing);
+}
+
+bool shows_byte(const std::string& info, off_t byte) {
+  return info.find(" " + std::to_string(byte) + " ") != std::string::npos;
 }
 
 }  // namespace
@@ -85,7 +91,11 @@ bool is_seen_unlocked(int fd) {
 
 bool is_unlocked_with_byte(const FileLockUser& user, off_t byte) {
   const std::string text = user.pid != 0 ? descriptor_info(user.pid, user.fd) : "";
-  return text.find(" " + std::to_string(byte) + " ") != std::string::npos && parse_file_locks(text).empty();
+  return shows_byte(text, byte) && parse_file_locks(text).empty();
+}
+
+bool has_byte_lock(const FileLockUser& user, off_t byte) {
+  return shows_byte(descriptor_info(user.pid, user.fd), byte);
 }
 
 std::vector<FileLock> locks_of_process(pid_t pid) {
@@ -115,13 +125,18 @@ std::vector<FileLockUser> users_of(const std::string& file, pid_t pid, Descripto
   return users;
 }
 
-std::vector<FileLockUser> users_of(const std::string& file, Descriptors which) {
+std::vector<FileLockUser> users_of(const std::string& file, Descriptors which, int likely_fd) {
   std::vector<FileLockUser> users;
   if (file.empty() || !is_our_proc()) return users;
-  for (const pid_t pid : all_processes())
-    if (pid != getpid())
-      for (FileLockUser& user : users_of(file, living_thread_of(pid), which))
-        users.push_back(std::move(user));
+  const Instant hurry_at = which == Descriptors::low ? BootClock::now() + k_quick_search_time : k_never;
+  for (const pid_t pid : all_processes()) {
+    if (pid == getpid()) continue;
+    const pid_t thread = living_thread_of(pid);
+    if (BootClock::now() < hurry_at)
+      for (FileLockUser& user : users_of(file, thread, which)) users.push_back(std::move(user));
+    else if (auto lock = lock_of_descriptor(thread, likely_fd); lock && lock->file == file)
+      users.push_back({thread, likely_fd, *std::move(lock)});
+  }
   return users;
 }
 

@@ -66,6 +66,9 @@ bool is_seen_unlocked(int fd);
 // Whether the descriptor of `user` is seen to have a byte lock that starts at `byte`, but no flock(2) lock.
 bool is_unlocked_with_byte(const FileLockUser& user, off_t byte);
 
+// Whether the descriptor of `user` is seen to have a byte lock that starts at `byte`.
+bool has_byte_lock(const FileLockUser& user, off_t byte);
+
 // All locks that the descriptors of one process hold; empty if we may not inspect the process.
 std::vector<FileLock> locks_of_process(pid_t pid);
 
@@ -76,7 +79,9 @@ enum class Descriptors { low, all };
 // The descriptors of one process that hold a lock on `file`; empty if we may not inspect the process.
 std::vector<FileLockUser> users_of(const std::string& file, pid_t pid, Descriptors which = Descriptors::all);
 // The descriptors that hold a lock on `file`, in all processes that we may inspect except this one. Reads all
-// of /proc. Empty if /proc belongs to another pid namespace.
-std::vector<FileLockUser> users_of(const std::string& file, Descriptors which = Descriptors::all);
+// of /proc. Empty if /proc belongs to another pid namespace. A search of the `low` descriptors must be quick:
+// after 100 ms it reads only `likely_fd` of the remaining processes.
+std::vector<FileLockUser> users_of(const std::string& file, Descriptors which = Descriptors::all,
+                                   int likely_fd = -1);
 
 }  // namespace klock

@@ -126,7 +126,7 @@ bool waits_for_a_child(const ProcessFacts& process) {
 bool stays_work_of(const ProcessFacts& parent, const ProcessFacts& child) {
   if (changes_user(parent)) return true;
   if (child.parent != parent.pid) return false;
-  if (is_wrapper(parent)) return true;
+  if (is_wrapper(parent) || parent.name == "script") return true;
   if (is_background_job(child, parent)) return false;
   const ino_t output = pipe_at(child.path("fd/1"));
   if (output != 0 && has_other_pipe(parent, output)) return true;

@@ -46,8 +46,8 @@ bool may_have_been_interrupted(const ProcessFacts& process, int wait_status);
 bool waits_for_a_child(const ProcessFacts& process);
 
 // Whether `child` is work of `parent` and no daemon, although it has a session of its own: `parent` is a
-// wrapper, reads the child's output from a pipe, or is seen to wait for this child alone. The child of sudo
-// and the like counts even after its parent has died.
+// wrapper or script(1), reads the child's output from a pipe, or is seen to wait for this child alone. The
+// child of sudo and the like counts even after its parent has died.
 bool stays_work_of(const ProcessFacts& parent, const ProcessFacts& child);
 
 bool is_only_child(const ProcessFacts& parent, pid_t child);

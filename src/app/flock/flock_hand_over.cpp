@@ -158,7 +158,16 @@ void FlockInvocation::stop_left_behind(Instant deadline) const {
   // An inherited descriptor belongs to the caller, which we do not stop: the exit status tells the caller
   // what has happened.
   if (!lock_ || file_.is_inherited()) return;
-  ProcessStop stop(stop_plan_for_file(*lock_, stop_signal_, context_.settings.kill_after.value, klock_));
+  const auto users = [this, &lock = *lock_](Descriptors which) {
+    std::vector<FileLockUser> found = users_of(lock, which, fd());
+    // While the locker lives, a lock without one is another reader's.
+    const bool has_locker = lock.locker == klock_ && getppid() == klock_;
+    std::erase_if(found, [&](const FileLockUser& user) {
+      return user.pid == klock_ || (has_locker && user.lock.locker == 0);
+    });
+    return found;
+  };
+  ProcessStop stop(stop_plan_for_file(users, stop_signal_, context_.settings.kill_after.value));
   for (Instant next = stop.tend(deadline); stop.any_alive() && !stop.is_stuck(); next = stop.tend(deadline))
     sleep_until(next, {});
 }

@@ -5,15 +5,14 @@
 
 namespace klock {
 
-StopPlan stop_plan_for_file(const FileLock& lock, int signal, Duration grace, pid_t spared) {
-  const auto find = [lock, spared](bool thorough) {
+StopPlan stop_plan_for_file(const UserSearch& users, int signal, Duration grace) {
+  const auto find = [users](bool thorough) {
     std::vector<ProcessFacts> found;
     if (!thorough) return found;
     // The slow search must not delay the first signal. It follows when the processes found so far are dead.
     for (const Descriptors which : {Descriptors::low, Descriptors::all}) {
-      for (const FileLockUser& user : users_of(lock, which))
-        if (auto process = user.pid == spared ? std::nullopt : facts_of(user.pid))
-          found.push_back(*std::move(process));
+      for (const FileLockUser& user : users(which))
+        if (auto process = facts_of(user.pid)) found.push_back(*std::move(process));
       if (!found.empty()) break;
     }
     return found;
@@ -61,8 +60,12 @@ const char* LockedFile::end(bool is_stopping) {
   return nullptr;
 }
 
+StopPlan LockedFile::stop_plan_for_visible() const {
+  return stop_plan_for_file([this](Descriptors which) { return watch_.users(which); }, signal_, grace_);
+}
+
 StopPlan LockedFile::stop_plan() {
-  StopPlan plan = stop_plan_for_file(watch_.lock(), signal_, grace_);
+  StopPlan plan = stop_plan_for_visible();
   plan.find = [this, visible = std::move(plan.find)](bool thorough) {
     std::vector<ProcessFacts> found = visible(thorough);
     if (auto hidden = watch_.hidden_user()) found.push_back(*std::move(hidden));
@@ -85,7 +88,7 @@ std::optional<Warning> LockedFile::last_warning(const std::optional<ProcessStop>
 
 std::vector<pid_t> LockedFile::visible_users() const {
   std::vector<pid_t> processes;
-  for (const FileLockUser& user : users_of(watch_.lock(), Descriptors::low)) processes.push_back(user.pid);
+  for (const FileLockUser& user : watch_.users(Descriptors::low)) processes.push_back(user.pid);
   return processes;
 }
 
@@ -93,8 +96,12 @@ std::vector<pid_t> LockedFile::visible_users() const {
 std::optional<GuardedWork> LockedFile::for_guard(bool has_lease) {
   if (!has_lease) return std::nullopt;
   return GuardedWork{.fds = {taker_ ? taker_->fd() : -1, watch_.file().fd()},
-                     .needs_lock = [this] { return !is_abandoned() && !visible_users().empty(); },
-                     .stop_plan = [this] { return stop_plan_for_file(watch_.lock(), signal_, grace_); },
+                     .needs_lock =
+                         [this] {
+                           return !is_abandoned() &&
+                                  (!visible_users().empty() || !watch_.users(Descriptors::all).empty());
+                         },
+                     .stop_plan = [this] { return stop_plan_for_visible(); },
                      .listeners = [this] { return visible_users(); }};
 }
 

@@ -13,10 +13,10 @@ namespace klock {
 // was locked.
 inline constexpr char k_taker_variable[] = "KLOCK_TAKER";
 
-// Returns the plan for stopping the processes that work under `lock`: those that have its descriptor, and
-// their descendants in the same session, since ksh and Python do not pass descriptors on. The process
-// `spared` is left out.
-StopPlan stop_plan_for_file(const FileLock& lock, int signal, Duration grace, pid_t spared = 0);
+// Returns the plan for stopping the processes that work under a file's lock: the `users` of its descriptor,
+// and their descendants in the same session, since ksh and Python do not pass descriptors on.
+using UserSearch = std::function<std::vector<FileLockUser>(Descriptors)>;
+StopPlan stop_plan_for_file(const UserSearch& users, int signal, Duration grace);
 
 // Returns those of `processes` that are alive, and whose descriptors /proc hides now.
 std::vector<ProcessFacts> hidden_among(std::vector<ProcessFacts> processes);
@@ -54,6 +54,7 @@ class LockedFile final : public KeptWork {
 
  private:
   bool is_abandoned() const;
+  StopPlan stop_plan_for_visible() const;
   std::vector<pid_t> visible_users() const;
 
   LockWatch& watch_;

@@ -2,10 +2,12 @@
 """`klock flock` where /proc does not show a file's lock, or shows another file's. Needs root."""
 import contextlib
 import fcntl
+import json
 import os
 import pathlib
 import shutil
 import signal
+import subprocess
 import sys
 
 import pytest
@@ -491,3 +493,16 @@ def test_a_look_at_a_file_out_of_reach_warns(on_redis, as_nobody, tmp_path, subc
     done = as_nobody(on_redis, subcommand, f"{tmp_path}/private/f")
     assert done.wait() == status and "may be locked all the same" in done.err
     (tmp_path / "private").rmdir()
+
+
+@pytest.mark.parametrize("ours", ["sleep 1000 &", "exec sleep 1000"])
+def test_a_stop_in_a_container_spares_the_other_readers(on_redis, ours):
+    text = (f"flock -s f -c 'cat <&7 &' 7<&0; klock flock -s f -c 'echo up; {ours}' & "
+            "until [ -e go ]; do sleep 0.02; done; flock -n f true; echo status $?")
+    script = on_redis.start_program(*CONTAINER, "bash", "-c", text, env=shells.environment(on_redis), stdin=subprocess.PIPE)
+    wait_until(lambda: script.out and ("exec" in ours or all(p.comm != "klock" for p in on_redis.leftovers())), 10, "the reader is up")
+    hold, = (holder["id"] for holder in json.loads(on_redis.run("list", "--json").out)[0]["holders"])
+    on_redis.run("force-release", "--yes", "--id", hold, "./f")
+    wait_until(lambda: not in_store(on_redis), what="the hold has ended")
+    on_redis.let("go")
+    assert script.wait() == 0 and "status 1" in script.out

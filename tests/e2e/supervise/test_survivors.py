@@ -182,3 +182,17 @@ def test_a_waiter_without_its_guard_says_that_the_command_has_not_run(on_local):
     wait_until(lambda: not alive(guard), what="the guard is dead")
     holder.send(signal.SIGTERM)
     assert (waiter.wait(), waiter.out) == (71, "") and "the command was not started" in waiter.err and on_local.is_free("n")
+
+
+def test_klock_flock_names_the_step_of_a_killed_program_that_lacks_the_file(on_redis):
+    program = "import subprocess; step = subprocess.Popen([\"sleep\", \"1000\"]); print(step.pid, flush=True); step.wait()"
+    job, step = start(on_redis, "flock", f"exec {sys.executable} -c '{program}'")
+    os.kill(job.command, signal.SIGKILL)
+    assert_named(on_redis, job, step)
+
+
+def test_a_stop_reaches_the_command_of_script(on_local):
+    job = on_local.start("run", "-k", "0.2", "n", "script", "-qc", "trap '' HUP TERM; echo $$; exec sleep 1000", "/dev/null")
+    step = int(wait_until(lambda: job.out, 10, "the step runs"))
+    assert on_local.run("force-release", "--yes", "n").status == 0
+    assert job.wait() == 79 and not alive(step)

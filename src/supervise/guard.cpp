@@ -82,8 +82,8 @@ struct CommandState {
 
 class Guard : private CommandState {
  public:
-  Guard(Fd socket, GuardState& shared, const JobOptions& options)
-      : socket_(std::move(socket)), shared_(shared), options_(options) {}
+  Guard(Fd socket, GuardState& shared, const JobOptions& options, const DeadMansSwitch& last_resort)
+      : socket_(std::move(socket)), shared_(shared), options_(options), last_resort_(last_resort) {}
   [[noreturn]] void run();
 
  private:
@@ -131,6 +131,7 @@ class Guard : private CommandState {
   std::vector<Fd> holds_;  // descriptors that keep kernel locks held while they are open
   GuardState& shared_;
   const JobOptions& options_;
+  const DeadMansSwitch& last_resort_;
   std::optional<Instant> armed_for_ = k_never;  // the time `timer_` is set to; nullopt once it has fired
   Instant max_hold_at_ = k_never;
   std::array<Forwarded, NSIG> forwarded_{};  // by signal number
@@ -183,6 +184,7 @@ void Guard::set_up() {
 std::vector<int> Guard::own_descriptors() const {
   std::vector<int> kept{socket_.get(), signals_.get(), timer_.get(), stderr_.get()};
   kept.insert(kept.end(), options_.kept_fds.begin(), options_.kept_fds.end());
+  for (const int end : last_resort_.fds()) kept.push_back(end);
   for (const Fd& hold : holds_) kept.push_back(hold.get());
   return kept;
 }
@@ -255,6 +257,7 @@ void Guard::start(const GuardMessage& message) {
   if (error != 0) not_started(error);
   command_ = shared_.command.load();
   own_group_ = message.value == 0;
+  if (own_group_) last_resort_.arm(command_);
   keep_leader_ = own_group_ && !options_.tree;
   const pid_t group = own_group_ ? command_ : message.value;
   group_ = ProcessGroup(own_group_ ? Scope::own_group : Scope::shared_group, command_, group);
@@ -469,6 +472,7 @@ bool Guard::has_missed_a_process() const {
 }
 
 void Guard::finish() {
+  last_resort_.disarm();
   if (keep_leader_) reap(command_);
   if (!socket_) {
     holds_.clear();  // a write to stderr may block
@@ -491,8 +495,9 @@ void Guard::report(ReportKind kind, int value, SignalDenied refusal) const {
 
 }  // namespace
 
-void be_the_guard(Fd socket, GuardState& shared, const JobOptions& options) {
-  Guard(std::move(socket), shared, options).run();
+void be_the_guard(Fd socket, GuardState& shared, const JobOptions& options,
+                  const DeadMansSwitch& last_resort) {
+  Guard(std::move(socket), shared, options, last_resort).run();
 }
 
 }  // namespace klock

@@ -87,6 +87,7 @@ struct Job::Impl {
 
   const JobOptions options;
   const SharedMemory<GuardState> shared;
+  const DeadMansSwitch last_resort;
   Fd socket;
   pid_t guard = 0;
   std::vector<int> early_signals;  // signals that came before start()
@@ -112,7 +113,7 @@ Result<std::unique_ptr<Job>> Job::prepare(JobOptions options) {
   KLOCK_TRY(shared, map_shared<GuardState>());
   auto impl = std::make_unique<Impl>(std::move(options), std::move(shared));
   impl->guard = fork();
-  if (impl->guard == 0) be_the_guard(std::move(guards_end), *impl->shared, impl->options);
+  if (impl->guard == 0) be_the_guard(std::move(guards_end), *impl->shared, impl->options, impl->last_resort);
   if (impl->guard < 0) return system_failure("cannot start the guard", errno);
   impl->socket = std::move(socket);
   // If the guard dies, its orphans become our children, so that we can stop them.

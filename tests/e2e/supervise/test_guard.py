@@ -254,3 +254,14 @@ def test_the_guard_survives_a_kill_by_the_name_of_the_job(on_local, step):
         with contextlib.suppress(ProcessLookupError):
             os.kill(pid, signal.SIGKILL)
     assert (waiter.wait(), waiter.out) == (0, "")
+
+
+@pytest.mark.parametrize("first", ["klock", "guard"])
+def test_the_kernel_ends_the_steps_when_both_are_killed(store, first):
+    holder = store.start("run", "--ttl", "1h", "-k", "10m", "n", "-c", "sh -c 'trap \"\" TERM; echo $$; exec sleep 1000'; :")
+    step = int(wait_until(lambda: holder.out, what="the step runs"))
+    pids = {"klock": holder.pid, "guard": guard_of(holder.pid)}
+    os.kill(pids.pop(first), signal.SIGKILL)
+    assert holds_for(lambda: alive(step), 0.2), "the survivor leaves the step its time"
+    os.kill(*pids.values(), signal.SIGKILL)
+    wait_until(lambda: not alive(step), what="the step is dead")

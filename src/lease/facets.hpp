@@ -67,7 +67,7 @@ class Diagnostics {
 
   // Checks whether locks with this lease are safe here: the store's settings, our rights and its response
   // time. Changes and creates nothing. A check that may not read its facts gives Severity::unknown. Errors:
-  // unreachable, refused (the login).
+  // unreachable, refused (the login). A distant store that has answered by `deadline` may get more time.
   virtual Result<std::vector<Finding>> examine(Duration ttl, Instant deadline, Interrupt interrupt) = 0;
 };
 

@@ -10,7 +10,7 @@ import threading
 import pytest
 from support import shells
 from support.proc import SLOW, alive, guard_of, holds_for, wait_until
-from support.servers import FalseServer
+from support.servers import FalseServer, Proxy
 
 LONG = ("--ttl", "1h")
 SHORT = ("--ttl", f"{SLOW}s")
@@ -313,3 +313,18 @@ def test_a_holder_gets_through_a_slow_login(make_postgres, make_klock):
     wait_until(lambda: server.psql("SHOW pre_auth_delay") == "6s", 20, "logins are slow")
     assert server.terminate_sessions() == 1
     wait_until(lambda: "renewed again" in holder.err, 40, "the holder is back")
+
+
+@pytest.mark.deep
+def test_a_holder_leaves_a_former_primary_as_a_new_run_would(make_postgres, make_standby, make_klock):
+    primary = make_postgres()
+    standby = make_standby(primary)
+    holder = make_klock(f"postgres://app@127.0.0.1:{standby.port},127.0.0.1:{primary.port}/app").hold("n", "--ttl", "1m")
+    standby.promote()
+    wait_until(lambda: "renewed again" in holder.err, 20, "the holder has moved")
+
+
+def test_doctor_has_time_for_a_distant_server(postgres, make_klock):
+    with Proxy(postgres, latency=0.1 * SLOW) as proxy:
+        done = make_klock(f"postgres://app@127.0.0.1:{proxy.port}/app").run("doctor", "--store-timeout", str(SLOW))
+    assert done.err == "" and "round trip" in done.out

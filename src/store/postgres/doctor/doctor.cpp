@@ -16,6 +16,8 @@ namespace {
 using Findings = std::vector<Finding>;
 
 constexpr std::size_t k_round_trips = 20;
+// The checks take about as many round trips as this many logins, and a distant server gets that time on top.
+constexpr int k_logins_per_examination = 20;
 
 // A time with two or three digits, for people.
 std::string rounded_time(Duration time) {
@@ -31,7 +33,9 @@ class Examination {
       : target_(std::move(target)), connection_(target_), deadline_(deadline), interrupt_(interrupt) {}
 
   Result<Findings> run(Duration ttl) {
+    const Instant begun = BootClock::now();
     KLOCK_TRY(version, first_row("SELECT version()", 1));
+    deadline_ += (BootClock::now() - begun) * k_logins_per_examination;
     const LoginFacts login = connection_.login_facts();
     findings_.push_back(judge_product(version[0]));
     findings_.push_back(judge_encryption(target_->url, login));
@@ -151,7 +155,7 @@ class Examination {
 
   const std::shared_ptr<const Target> target_;
   Connection connection_;
-  const Instant deadline_;
+  Instant deadline_;
   const Interrupt interrupt_;
   Findings findings_;
 };

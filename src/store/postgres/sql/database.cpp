@@ -261,6 +261,8 @@ Status Database::create_schema(Limits limits) {
 Result<Rows> Database::write(const Statement& statement, Commit commit, Limits limits) {
   auto rows = write_or_create(statement, commit, limits);
   if (rows || rows.error().kind != ErrorKind::unreachable || BootClock::now() < limits.deadline) return rows;
+  // A former primary may wait for the standby that has replaced it. So we choose the host as a new run would.
+  (*target_)->first_host = 0;
   return failure(
       ErrorKind::not_ready, "the server has answered, but has not confirmed a write in time",
       "is the network down, its synchronous standby away, or its disk slow? klock doctor may tell");

@@ -14,7 +14,8 @@ namespace {
 constexpr Duration k_quiet_start = Milliseconds(200);
 // A holder that cannot listen looks for a stop request this often.
 constexpr Duration k_holder_poll = std::chrono::seconds(1);
-// A poll that times out costs the connection, so none is made this shortly before a renewal.
+// A poll that times out costs the connection, so none is made this shortly before a renewal, nor within the
+// time of two reads.
 constexpr Duration k_least_poll_time = Milliseconds(250);
 // A write whose reply is lost may have taken the lock for a whole lease, which is worth a new connection.
 constexpr Duration k_doubtful_cancel_time = std::chrono::seconds(1);
@@ -34,6 +35,7 @@ template <class Reply, class Rule>
 Result<Reply> Session::apply(const Query& query, Limits limits, Rule rule) {
   std::optional<Decision<Reply>> decision;
   const auto decide = [&](const Record& record) {
+    read_time_ = record.received - record.sent;
     caller_.listens = backend_->can_listen();
     caller_.kept_connections = backend_->kept_connections();
     decision = rule(record);
@@ -173,7 +175,8 @@ Result<Wake> Session::wait_as_holder(Instant until, Interrupt interrupt) {
   backend_->listen_for(caller_.id);
   for (;;) {
     const bool polls =
-        !backend_->is_listening() && std::max(*next_poll_, BootClock::now()) + k_least_poll_time < until;
+        !backend_->is_listening() &&
+        std::max(*next_poll_, BootClock::now()) + std::max(k_least_poll_time, 2 * read_time_) < until;
     KLOCK_TRY(wake, backend_->wait(polls ? *next_poll_ : until, interrupt));
     if (wake != Wake::timeout || !polls) return wake;
     next_poll_ = BootClock::now() + k_holder_poll;

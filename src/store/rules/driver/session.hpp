@@ -41,6 +41,7 @@ class Session final : public Hold {
 
   const std::unique_ptr<Backend> backend_;
   Caller caller_;
+  Duration read_time_{};  // of the last read for a rule
   Tries tries_;
   std::optional<Instant> next_poll_;      // when a holder that is not listening looks for a stop request
   std::optional<Instant> early_renewal_;  // see sleep_as_holder()

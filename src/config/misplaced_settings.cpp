@@ -75,12 +75,18 @@ void add_variables(const RawValues& values, std::string_view subcommand, std::ve
   }
 }
 
-// Whether a line `url = "..."` was appended to a last comment that had no line end. Such a file is valid.
-bool has_url_glued_to_comment(const std::string& path) {
+// Warns if a line such as `url = "..."` was appended to a last comment that had no line end. Such a file is
+// valid.
+void add_glued_keys(const std::string& path, const RawValues& values, std::vector<std::string>& warnings) {
   const std::string text = read_config_text(path).value_or("");
-  const std::size_t at = text.rfind("url = \"");
-  return at != text.npos && at > 0 &&
-         (std::isalnum(static_cast<unsigned char>(text[at - 1])) != 0 || text[at - 1] == '.');
+  for (const auto& [key, effect] :
+       {std::pair("url", "the store is this host"), std::pair("prefix", "the default applies")}) {
+    const std::size_t at = values.contains(key) ? text.npos : text.rfind(key + std::string(" = \""));
+    if (at != text.npos && at > 0 &&
+        (std::isalnum(static_cast<unsigned char>(text[at - 1])) != 0 || text[at - 1] == '.'))
+      warnings.push_back(std::string("warning: the ") + key + " in " + path + " is part of a comment, so " +
+                         effect + "; put it on a line of its own");
+  }
 }
 
 // A link, or XDG_CONFIG_HOME, may lead to a file in an unusual place.
@@ -95,7 +101,7 @@ bool is_read(const std::string& path) {
 
 // `others` are the paths outside of `directory`, each without `base` in front.
 void add_files(const std::string& directory, const std::string& base, std::span<const char* const> others,
-               bool has_url, std::vector<std::string>& warnings) {
+               const RawValues& values, std::vector<std::string>& warnings) {
   const auto warn = [&](const std::string& path) {
     warnings.push_back("warning: klock does not read " + path + "; move it to " + directory + "/klock.toml");
   };
@@ -106,10 +112,9 @@ void add_files(const std::string& directory, const std::string& base, std::span<
   if (!entries && errno == ENOTDIR && access(directory.c_str(), F_OK) == 0) warn(directory);
   while (const dirent* entry = entries ? readdir(entries.get()) : nullptr) {
     const std::string path = directory + "/" + entry->d_name;
-    if (is_near_miss(entry->d_name) || (!has_url && path.ends_with("/klock.toml.rpmsave"))) warn(path);
-    if (!has_url && path.ends_with("/klock.toml") && has_url_glued_to_comment(path))
-      warnings.push_back("warning: the url in " + path +
-                         " is part of a comment, so the store is this host; put it on a line of its own");
+    if (is_near_miss(entry->d_name) || (!values.contains("url") && path.ends_with("/klock.toml.rpmsave")))
+      warn(path);
+    if (path.ends_with("/klock.toml")) add_glued_keys(path, values, warnings);
   }
 }
 
@@ -123,10 +128,9 @@ std::vector<std::string> misplaced_settings(const RawValues& values, std::string
   // Beside a URL, an unread file may still have the prefix.
   if (values.contains("config") || (values.contains("url") && (!takes_locks || values.contains("prefix"))))
     return warnings;
-  add_files("/etc/klock", "", k_other_system_files, values.contains("url"), warnings);
+  add_files("/etc/klock", "", k_other_system_files, values, warnings);
   if (const char* const home = std::getenv("HOME"))
-    add_files(home + std::string("/.config/klock"), home, k_other_user_files, values.contains("url"),
-              warnings);
+    add_files(home + std::string("/.config/klock"), home, k_other_user_files, values, warnings);
   return warnings;
 }
 

@@ -6,6 +6,7 @@
 #include "config/setting_table.hpp"
 #include "config/values/stray_character.hpp"
 #include "util/account.hpp"
+#include "util/environment.hpp"
 
 #include <sys/stat.h>
 #include <unistd.h>
@@ -21,6 +22,7 @@ namespace klock {
 namespace {
 
 constexpr const char* k_system_file = "/etc/klock/klock.toml";
+constexpr const char* k_file_in_home = "/.config/klock/klock.toml";
 
 // An empty variable counts as unset, because that is how scripts switch a variable off.
 const char* environment(const char* name) {
@@ -63,7 +65,7 @@ std::string user_file() {
   // The XDG specification says to ignore relative paths.
   if (const char* const xdg = environment("XDG_CONFIG_HOME"); xdg && *xdg == '/')
     return std::string(xdg) + "/klock/klock.toml";
-  if (const char* const home = environment("HOME")) return std::string(home) + "/.config/klock/klock.toml";
+  if (const char* const home = environment("HOME")) return std::string(home) + k_file_in_home;
   return {};
 }
 
@@ -293,7 +295,8 @@ std::string why_user_file_is_skipped(const RawValues& values) {
   if (url == values.end() && is_dangling(wanted.substr(0, wanted.rfind("/klock/")) + '/'))
     return "a symbolic link on the way to " + wanted +
            " leads nowhere, so the store is this host; restore its target, or remove the link";
-  const std::string own = account_of(geteuid()).home + "/.config/klock/klock.toml";
+  std::string own = variable_text("HOME") + k_file_in_home;
+  if (own == wanted || access(own.c_str(), F_OK) != 0) own = account_of(geteuid()).home + k_file_in_home;
   if (own == wanted && url == values.end() && is_in_others_home(own))
     return "this user may not look for " + own +
            ", so the store is this host; set KLOCK_URL, if only to local:";

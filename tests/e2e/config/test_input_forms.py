@@ -422,3 +422,13 @@ def test_an_unusual_file_that_a_link_leads_to_gets_no_warning(on_local):
     os.mkdir(f"{on_local.directory}/config/klock")
     os.symlink("../../home/.klock.toml", f"{on_local.directory}/config/klock/klock.toml")
     assert on_local.run("run", "n", "true").err == ""
+
+
+@pytest.mark.parametrize("xdg, warning", [("", "the prefix in"), ("/nowhere", "is not read, as HOME or XDG_CONFIG_HOME")])
+def test_a_setting_that_gets_lost_in_the_home_directory(make_klock, local_directory, tmp_path, xdg, warning):
+    klock = make_klock()
+    file = pathlib.Path(klock.directory, "home/.config/klock/klock.toml")
+    file.parent.mkdir(parents=True)
+    file.write_text(f'url = "local:{local_directory}" # oursprefix = "a:"\n')
+    done = klock.run("run", tmp_path.name, "true", env={"XDG_CONFIG_HOME": xdg})
+    assert done.status == 0 and warning in done.err

@@ -20,7 +20,10 @@ std::string describe_countdown(const std::string& what, Instant when) {
   return "trying again; if that fails, " + what + " in " + format_duration(std::max(left, Duration::zero()));
 }
 
-std::string advise_longer_lease(const Settings& settings) {
+std::string advise_longer_lease(const Settings& settings, bool has_joined) {
+  if (has_joined)
+    return "extend the outer hold in time with 'klock renew', or after an outage give both holds a longer "
+           "--ttl";
   const Duration ttl = settings.ttl.value;
   // The default kill-after shrinks to fit a short lease, so calculate with the value that it would have under
   // the longer lease.

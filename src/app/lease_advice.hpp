@@ -18,6 +18,7 @@ std::string describe_countdown(const std::string& what, Instant when);
 
 // Returns advice for a user whose work was stopped by an outage: a longer --ttl, and the outage that a job
 // survives with it.
-std::string advise_longer_lease(const Settings& settings);
+// A hold that `has_joined` another may also have ended because nobody renews that one.
+std::string advise_longer_lease(const Settings& settings, bool has_joined);
 
 }  // namespace klock

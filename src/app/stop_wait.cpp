@@ -17,6 +17,9 @@ constexpr Duration k_longest_stop_pause = Milliseconds(250);
 // After this time the user is told what we are waiting for.
 constexpr Duration k_silent_stop_wait = std::chrono::seconds(2);
 constexpr char k_remove_hint[] = "remove its lock with --now: the command may then overlap with the next one";
+// With these words begins the reason of an event from log_incomplete_stop(), which other hosts read.
+constexpr std::string_view k_incomplete_stop = "incomplete stop: ";
+constexpr Duration k_incomplete_stop_time = std::chrono::seconds(1);
 
 class StopWait {
  public:
@@ -120,14 +123,18 @@ class StopWait {
   }
 
   // Returns, for each hold id, the last event since the stop request that ended the hold. The result is empty
-  // if the log cannot be read.
-  std::map<std::string, Event> logged_ends() const {
+  // if the log cannot be read. Also fills `warnings_`.
+  std::map<std::string, Event> logged_ends() {
     std::map<std::string, Event> ends;
     if (asked_wall_ms_ == INT64_MAX) return ends;
     auto page = store_.history().events({asked_wall_ms_}, store_deadline(settings_), {});
     if (!page) return ends;
-    for (const Event& event : page->events)
-      if (ends_hold(event.kind) && event.lock.key == stop_.lock.key) ends[event.id] = event;
+    for (const Event& event : page->events) {
+      if (event.lock.key != stop_.lock.key) continue;
+      if (ends_hold(event.kind)) ends[event.id] = event;
+      if (event.kind == EventKind::stop_requested && event.reason.starts_with(k_incomplete_stop))
+        warnings_[event.id] = event.reason.substr(k_incomplete_stop.size());
+    }
     return ends;
   }
 
@@ -136,6 +143,9 @@ class StopWait {
   // as released.
   void tell_end(AskedHold& hold, const Event* end) {
     const Holder& holder = hold.holder;
+    if (const auto warning = warnings_.find(holder.id); warning != warnings_.end())
+      return stop_.tell(holder, "the hold has ended, but " + escape_text(warning->second),
+                        "check that process on " + escape_text(holder.who.host));
     const bool is_released = end != nullptr
                                  ? end->kind == EventKind::released || end->kind == EventKind::forced
                                  : !hold.may_have_expired;
@@ -179,12 +189,21 @@ class StopWait {
   const Instant begun_ = BootClock::now();
   std::int64_t asked_wall_ms_ = INT64_MAX;  // when the holders were read, by the store's clock
   std::vector<AskedHold> holds_;
+  std::map<std::string, std::string> warnings_;  // from log_incomplete_stop(), by hold id
 };
 
 }  // namespace
 
 Result<bool> await_stop(const StopContext& stop, std::vector<Holder> asked, Instant seen_at) {
   return StopWait(stop, std::move(asked), seen_at).run();
+}
+
+void log_incomplete_stop(LockStore& store, const Claim& claim, const StopRequest& request,
+                         const std::string& warning) {
+  Event event = event_of(EventKind::stop_requested, claim);
+  event.by = request.by;
+  event.reason = std::string(k_incomplete_stop) + warning;
+  static_cast<void>(store.history().record(event, BootClock::now() + k_incomplete_stop_time, {}));
 }
 
 }  // namespace klock

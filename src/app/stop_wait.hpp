@@ -23,4 +23,9 @@ struct StopContext {
 // the work. If a holder does not answer, the stop request is logged. Errors: the store's.
 Result<bool> await_stop(const StopContext& stop, std::vector<Holder> asked, Instant seen_at);
 
+// For a holder that has obeyed `request`, before its release: logs a `warning` about work that goes on, so
+// that await_stop() repeats it. Best effort; blocks for a second at most.
+void log_incomplete_stop(LockStore& store, const Claim& claim, const StopRequest& request,
+                         const std::string& warning);
+
 }  // namespace klock

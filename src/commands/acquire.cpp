@@ -177,8 +177,7 @@ class ShellAcquisition {
   Result<ExitResult> hand_over(const Lease& lease) {
     std::unique_ptr<RecoveryProbe> probe;  // set only in the keeper process
     auto keeper = ScriptKeeper::start(
-        {context(), name(), *hold_, lease, claim_.token.id(), [&] { probe = probe_for_recovery(); }}, claim_,
-        shell_, signal_);
+        {context(), name(), *hold_, lease, claim_, [&] { probe = probe_for_recovery(); }}, shell_, signal_);
     if (!keeper) {
       release(lease);
       return Unexpected(std::move(keeper).error());

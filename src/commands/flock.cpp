@@ -162,14 +162,14 @@ class Flock {
     if (!std::holds_alternative<Lease>(acquisition)) return interruption(SIGTERM);
     lock.hold = attempts->take_hold();
     lock.lease = std::get<Lease>(acquisition);
-    auto kept = keep(invocation, lock, claim.token);
+    auto kept = keep(invocation, lock, claim);
     if (!kept) static_cast<void>(lock.hold->release({}, store_deadline(context_.settings), {}));
     // On this host alone the file's lock does the excluding, so the line can do without a keeper.
     return invocation.is_host_only() ? ExitResult{k_exit_ok} : kept;
   }
 
   // Returns only if there is no hold to keep, or on failure.
-  Result<ExitResult> keep(FlockInvocation& invocation, HeldLock& lock, const Token& token) {
+  Result<ExitResult> keep(FlockInvocation& invocation, HeldLock& lock, const Claim& claim) {
     if (!invocation.is_host_only() && !lock_of_descriptor(0, file_.fd()))
       return failure(ErrorKind::system, "the descriptor was unlocked while klock waited for the store",
                      "give each process a descriptor of its own");
@@ -177,7 +177,7 @@ class Flock {
     fallback_->log_fallback();
     invocation.on_acquired();
     if (!fallback_->is_locked()) return ExitResult{k_exit_ok};
-    return Unexpected(invocation.become_keeper_of(fallback_->context(), lock, token, shell_.pid, ready_));
+    return Unexpected(invocation.become_keeper_of(fallback_->context(), lock, claim, shell_.pid, ready_));
   }
 
   const FlockRequest& request_;

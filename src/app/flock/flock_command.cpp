@@ -31,7 +31,7 @@ bool hand_over(Run& run, FlockInvocation& invocation, const Work& work) {
   run.job.reset();
   HeldLock& lock = run.locks->first();
   lock.succeeded = result_of(work.end) == RunResult::succeeded;
-  return invocation.hand_over(run.context(), lock, run.plan.claims.front().token, work.end);
+  return invocation.hand_over(run.context(), lock, run.plan.claims.front(), work.end);
 }
 
 // Forks a process that tries to release `lock` until its lease ends, or until it gets SIGTERM.

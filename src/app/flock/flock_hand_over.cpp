@@ -37,8 +37,9 @@ pid_t outermost_user(pid_t shell, int fd) {
 
 }  // namespace
 
-Error FlockInvocation::become_keeper_of(const Context& context, HeldLock& lock, const Token& token,
+Error FlockInvocation::become_keeper_of(const Context& context, HeldLock& lock, const Claim& claim,
                                         pid_t shell, const Fd& ready) {
+  const Token& token = claim.token;
   LockWatch watch(file_.proc_path(), path_, {shell, fd(), lock_.value_or(FileLock{})}, {place(), token.id()},
                   std::exchange(probe_, std::nullopt));
   KeeperSocket socket(name_, watch.lock(), place(), token.id());
@@ -61,7 +62,7 @@ Error FlockInvocation::become_keeper_of(const Context& context, HeldLock& lock, 
   file_.close();
   if (file_.is_inherited()) fcntl(fd(), F_SETFD, 0);  // the keeper closes only what is not close-on-exec
   give_back_ = !is_host_only();                       // unlocks the file if keep_hold() fails
-  return keep_hold({context, lock.name, *lock.hold, lock.lease, token.id(), {}, lock.succeeded}, work, ready);
+  return keep_hold({context, lock.name, *lock.hold, lock.lease, claim, {}, lock.succeeded}, work, ready);
 }
 
 // Returns whether our descriptor still has a lock, for which the hold stands from now on. That lock may
@@ -89,12 +90,12 @@ bool FlockInvocation::is_left_to_others() {
   return !is_host_only() && file_.reopen_and_check_for_copies();
 }
 
-bool FlockInvocation::start_keeper(const Context& context, HeldLock& lock, const Token& token) {
+bool FlockInvocation::start_keeper(const Context& context, HeldLock& lock, const Claim& claim) {
   lock.thread->join();
   lock.hold->prepare_fork();
   auto keeper = KeeperFork::make();
   if (keeper && keeper->pid == 0) {
-    become_keeper_of(context, lock, token, caller_, keeper->socket);
+    become_keeper_of(context, lock, claim, caller_, keeper->socket);
     _exit(k_exit_system);
   }
   return keeper && !keeper->await();
@@ -114,12 +115,12 @@ bool FlockInvocation::hand_over_in_guard(const Context& context, const Claim& cl
   // Without a renewal the keeper is needed all the more: it stops the work in time, and says why.
   lock.lease = {.acquired_at = now, .deadline = renewed != nullptr ? renewed->deadline : deadline};
   static_cast<void>(lock.hold->set_command_started(true));
-  if (start_keeper(context, lock, claim.token)) return true;
+  if (start_keeper(context, lock, claim)) return true;
   file_.unlock();
   return false;
 }
 
-bool FlockInvocation::hand_over(const Context& context, HeldLock& lock, const Token& token,
+bool FlockInvocation::hand_over(const Context& context, HeldLock& lock, const Claim& claim,
                                 const JobOutcome& end) {
   const bool has_lock = follow_lock();
   if (!is_left_to_others()) return false;
@@ -146,7 +147,7 @@ bool FlockInvocation::hand_over(const Context& context, HeldLock& lock, const To
   }
   if (lock.lost || !has_lock) return false;
   left_behind_ = all_descendants(getpid());
-  if (!start_keeper(context, lock, token)) return warn("cannot start the keeper");
+  if (!start_keeper(context, lock, claim)) return warn("cannot start the keeper");
   // If no other process has the file after all, wait for the keeper's release, so that the store is free
   // before we exit.
   close_file();

@@ -87,7 +87,8 @@ Result<std::optional<int>> FlockInvocation::await_busy_file() {
     if (const auto path = is_host_only() ? std::string() : file_.path().value_or(""); !path.empty())
       Keepers(flock_name(path)).await_probes(BootClock::now() + k_least_keeper_time);
   }
-  for (Backoff pauses(std::chrono::milliseconds(5), std::chrono::seconds(1));;) {
+  // Each check of `own` reads all of /proc, so the pauses grow long.
+  for (Backoff pauses(std::chrono::milliseconds(5), std::chrono::seconds(30));;) {
     const bool is_over = BootClock::now() >= limit_;
     KLOCK_TRY(is_free, file_.lock(is_shared(), {}));
     if (is_free) return std::nullopt;

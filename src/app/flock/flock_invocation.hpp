@@ -63,7 +63,7 @@ class FlockInvocation {
 
   // Turns this process into the keeper of `lock`, and returns only on failure; see keep_hold(). `shell` is
   // the process that shares the locked descriptor, or 0 if there is none or it cannot be seen.
-  Error become_keeper_of(const Context& context, HeldLock& lock, const Token& token, pid_t shell,
+  Error become_keeper_of(const Context& context, HeldLock& lock, const Claim& claim, pid_t shell,
                          const Fd& ready);
 
   // Call this after the command has ended and the guard is reaped. If other processes may still have the
@@ -71,7 +71,7 @@ class FlockInvocation {
   // over. If klock has stopped the command or got a stop request, stops those processes instead, which can
   // block for kill-after; a keeper then starts only if /proc hides a surviving child. The users of an
   // inherited descriptor are not stopped here.
-  bool hand_over(const Context& context, HeldLock& lock, const Token& token, const JobOutcome& end);
+  bool hand_over(const Context& context, HeldLock& lock, const Claim& claim, const JobOutcome& end);
 
   // Runs in the guard once the klock process and the command are dead. If the caller or a hidden process
   // still has the file's lock and the store has leases, hands the hold to a keeper; if that fails, unlocks
@@ -96,7 +96,7 @@ class FlockInvocation {
   bool has_overdue_holder();
   bool follow_lock();
   bool is_left_to_others();
-  bool start_keeper(const Context& context, HeldLock& lock, const Token& token);
+  bool start_keeper(const Context& context, HeldLock& lock, const Claim& claim);
   int report_busy_file();
   Result<bool> defer_downgrade();
   Status downgrade_file();

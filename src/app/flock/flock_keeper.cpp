@@ -2,6 +2,13 @@
 #include "app/flock/flock_keeper.hpp"
 
 #include "proc/process_kind.hpp"
+#include "supervise/signals.hpp"
+#include "util/interrupt.hpp"
+
+#include <poll.h>
+
+#include <algorithm>
+#include <iterator>
 
 namespace klock {
 
@@ -32,7 +39,8 @@ LockedFile::LockedFile(const Options& options)
       left_behind_(options.left_behind),
       signal_(options.signal),
       grace_(options.grace),
-      is_host_only_(options.is_host_only) {
+      is_host_only_(options.is_host_only),
+      likely_orphans_(options.taker.value_or(0)) {
   if (!options.taker) return;
   knows_taker_ = true;
   if (*options.taker == 0) return;
@@ -51,6 +59,7 @@ bool LockedFile::is_abandoned() const {
 
 const char* LockedFile::end(bool is_stopping) {
   std::erase_if(left_behind_, has_ended);  // their pids may be reused
+  likely_orphans_.follow_shell();
   question_ = socket_.take_question();
   const LockWatch::Seen seen = question_ ? watch_.check() : watch_.check_if_due();
   if (seen == LockWatch::Seen::ended) return "the file was closed or unlocked";
@@ -77,8 +86,20 @@ StopPlan LockedFile::stop_plan() {
   return plan;
 }
 
+bool LockedFile::was_taker_killed() const {
+  if (!taker_) return false;
+  // A process closes its files shortly before it has a status.
+  if (facts_of(taker_->pid()).value_or(ProcessFacts{}).is_exiting)
+    wait_ready(taker_->fd(), POLLIN, BootClock::now() + std::chrono::milliseconds(20), {});
+  return taker_->has_ended() && fatal_signal(taker_->wait_status().value_or(0)) != 0;
+}
+
 std::optional<Warning> LockedFile::last_warning(const std::optional<ProcessStop>& stop) const {
-  if (stop) return warn_of_surviving_step(first_to_live_on(outside_inner_runs(stop->spared())));
+  if (stop || (!is_host_only_ && was_taker_killed())) {
+    std::vector<ProcessFacts> left = likely_orphans_.find();
+    if (stop) std::ranges::copy(stop->spared(), std::back_inserter(left));
+    return warn_of_surviving_step(first_to_live_on(outside_inner_runs(std::move(left))));
+  }
   // A klock that changes the mode asks us for the release, and waits for our answer.
   if (is_host_only_ || question_ || !watch_.has_changed_mode_unkept()) return std::nullopt;
   return Warning{

@@ -54,6 +54,7 @@ class LockedFile final : public KeptWork {
 
  private:
   bool is_abandoned() const;
+  bool was_taker_killed() const;
   StopPlan stop_plan_for_visible() const;
   std::vector<pid_t> visible_users() const;
 
@@ -65,6 +66,7 @@ class LockedFile final : public KeptWork {
   const int signal_;
   const Duration grace_;
   const bool is_host_only_;
+  LikelyOrphans likely_orphans_;  // of the taker
   Fd question_;  // a klock's connection that asks about the file's lock; closing it means "released"
 };
 

@@ -5,6 +5,7 @@
 #include "app/keeper/caller_stderr.hpp"
 #include "app/keeper/keeper_process.hpp"
 #include "app/lease_advice.hpp"
+#include "app/stop_wait.hpp"
 #include "holder/hold_label.hpp"
 #include "lease/renewer.hpp"
 #include "proc/process_kind.hpp"
@@ -55,7 +56,7 @@ class Keeper {
     if (timer_) terminate_ = above_stdio(open_terminate());
     if (!timer_ || !terminate_) return system_failure("the keeper could not start", errno);
     arm_timer(timer_.get(), k_never);  // if a sandbox denies the call, we exit before anybody relies on us
-    hold_label_ = above_stdio(label_hold(options_.id));
+    hold_label_ = above_stdio(label_hold(options_.claim.token.id()));
     if (!hold_label_) return system_failure("the keeper could not start: memfd_create", errno);
     return renewer_.reserve();
   }
@@ -149,10 +150,11 @@ class Keeper {
     const bool is_read = read(terminate_.get(), &signal, sizeof signal) == sizeof signal;
     const auto sender_pid = static_cast<pid_t>(signal.ssi_pid);
     const auto sender = is_read ? facts_of(sender_pid) : std::nullopt;
-    // A service manager sends TERM to all processes of a service. The script may still have to tidy up, and
-    // to release. If /proc hides the sender, we know the manager as the process that adopts orphans.
-    const bool is_manager =
-        sender ? is_init(*sender) : sender_pid != 0 && (sender_pid == 1 || sender_pid == getppid());
+    // A service manager sends TERM to all processes of a service, and so does `klock run --tree`. The script
+    // may still have to tidy up, and to release. If /proc hides the sender, we know the manager as the
+    // process that adopts orphans.
+    const bool is_manager = sender ? is_init(*sender) || sender->name == k_guard_name
+                                   : sender_pid != 0 && (sender_pid == 1 || sender_pid == getppid());
     if (is_in_service_ && is_manager) return;
     terminate_.reset();
     if (!work_.may_release()) return stop("the keeper was sent TERM");
@@ -171,6 +173,7 @@ class Keeper {
     else
       stop_->spare_shell();
     ended_ = "the hold was released";
+    request_.reset();  // the trap waits for the release
   }
 
   // Whether the work does without the lock already, and so need not be stopped or warned.
@@ -190,6 +193,7 @@ class Keeper {
   }
   void on(const StopAsked& asked) {
     if ((asked.request.released && work_.may_release()) || is_dismissed()) return on_release("klock release");
+    request_ = asked.request;
     stop(describe_release(asked.request));
   }
   void on(const Lost& lost) {
@@ -203,7 +207,8 @@ class Keeper {
         lost.removed ? describe_release(*lost.removed) : "the lease was lost: " + lost.why;
     if (is_dismissed()) return on_release(why);
     if (lost.removed) return stop(why);
-    if (stops_when_lost() || stop_) return stop(why, lost.expired ? advise_longer_lease(settings_) : "");
+    if (stops_when_lost() || stop_)
+      return stop(why, lost.expired ? advise_longer_lease(settings_, options_.lease.joined) : "");
     tell(why, "other hosts can take the lock now (--on-lost warn)");
     release_and_exit(why);
   }
@@ -212,7 +217,7 @@ class Keeper {
     expired_ = true;
     const std::string why = "the lease could not be renewed in time";
     if (is_dismissed()) return on_release(why);
-    stop(why, advise_longer_lease(settings_));
+    stop(why, advise_longer_lease(settings_, options_.lease.joined));
   }
 
   void stop(const std::string& why, const std::string& advice = {}) {
@@ -288,7 +293,16 @@ class Keeper {
       tell("the lock turned out to be lost before its release", k_may_have_overlapped);
   }
 
+  void warn_of_survivors() {
+    const auto warning = options_.lease.joined ? std::nullopt : work_.last_warning(stop_);
+    if (!warning) return;
+    tell(warning->what, warning->hint);
+    if (request_ && !lost_)
+      log_incomplete_stop(*options_.context.store, options_.claim, *request_, warning->what);
+  }
+
   [[noreturn]] void release_and_exit(const std::string& why) {
+    if (request_) warn_of_survivors();
     guard_.dismiss();
     renewer_.stop();
     const Instant now = BootClock::now();
@@ -303,8 +317,7 @@ class Keeper {
     else
       release(why, limit);
     hold_label_.reset();  // `klock release` waits for this
-    if (const auto warning = options_.lease.joined ? std::nullopt : work_.last_warning(stop_))
-      tell(warning->what, warning->hint);
+    if (!request_) warn_of_survivors();
     work_.close();
     _exit(0);
   }
@@ -326,6 +339,7 @@ class Keeper {
   Instant start_at_{};           // when to try to start the renewal thread
   const char* ended_ = nullptr;  // why the work has ended
   std::optional<ProcessStop> stop_;
+  std::optional<StopRequest> request_;  // its sender is to hear of survivors, before the release
   Instant tend_at_ = k_never;
   std::string why_;             // the reason for the stop
   bool lost_ = false;           // the renewer has reported the hold as lost (by the store or the deadline)

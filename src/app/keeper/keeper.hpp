@@ -53,8 +53,8 @@ class KeptWork {
   virtual bool is_visible() const = 0;
   // Called when a stop finds no more processes. Returns true if the work is known to go on all the same.
   virtual bool goes_on_unseen() { return false; }
-  // Called after the release, and so may take a second or two. Returns a warning if a part of the work may go
-  // on.
+  // Called at the end of the hold, and may take a second or two. Returns a warning if a part of the work may
+  // go on.
   virtual std::optional<Warning> last_warning(const std::optional<ProcessStop>& stop) const = 0;
 
   // The processes whose standard error may get the keeper's messages, the preferred one first. The keeper has
@@ -77,7 +77,7 @@ struct KeeperOptions {
   std::string name;  // the lock's name, for messages
   Hold& hold;        // only the keeper uses it from now on
   Lease lease;
-  std::string id;                    // the hold's id
+  const Claim& claim;                // that of the hold
   std::function<void()> begin = {};  // called in the keeper, once it is detached from its caller
   bool succeeded = false;            // the command that left the work behind has succeeded
 };

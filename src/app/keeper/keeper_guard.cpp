@@ -49,6 +49,10 @@ void await_death(pid_t keeper, int socket, const KeeperGuard::Shared& shared, Du
   while (wait_ready(socket, POLLIN, std::max(overdue_at(), BootClock::now() + k_guard_poll), {}) ==
          Ready::timeout)
     if (BootClock::now() >= overdue_at()) kill(keeper, SIGCONT);
+  // The socket closes before we are adopted, and the search for orphans goes by our new parent.
+  for (const Instant limit = BootClock::now() + k_guard_poll;
+       getppid() == keeper && BootClock::now() < limit;)
+    sleep_until(BootClock::now() + std::chrono::milliseconds(1), {});
 }
 
 void report_death(const KeeperGuard::Options& options, Instant stop_at, int harmless) {

@@ -4,6 +4,7 @@
 #include "proc/procfs.hpp"
 #include "util/interrupt.hpp"
 
+#include <sys/stat.h>
 #include <unistd.h>
 
 namespace klock {
@@ -23,6 +24,11 @@ std::vector<std::string> words_after_exec(const ProcessFacts& process, Instant l
     if (!is_blank || has_ended(process) || BootClock::now() >= limit) return words;
     sleep_until(BootClock::now() + std::chrono::milliseconds(1), {});
   }
+}
+
+ino_t working_directory_of(const ProcessFacts& process) {
+  struct stat info {};
+  return stat(process.path("cwd").c_str(), &info) == 0 ? info.st_ino : 0;
 }
 
 }  // namespace
@@ -46,6 +52,27 @@ std::vector<ProcessFacts> OrphanSearch::find(Instant since, const Test& is_ours)
                          command_lines_.contains(words) && words != reaper.words();
     if (is_fork || (is_ours && is_ours(orphan))) found.push_back(std::move(orphan));
   }
+  return found;
+}
+
+LikelyOrphans::LikelyOrphans(pid_t shell)
+    : shell_(facts_of(shell).value_or(ProcessFacts{})), group_(getpgid(shell)) {
+  follow_shell();
+}
+
+void LikelyOrphans::follow_shell() {
+  if (const ino_t directory = working_directory_of(shell_); directory != 0) directory_ = directory;
+}
+
+std::vector<ProcessFacts> LikelyOrphans::find() const {
+  const bool leads_group = group_ == shell_.pid;
+  // If the shell's caller adopts the orphans, its next command looks like an orphan.
+  if (shell_.pid == 0 || (!leads_group && shell_.parent == getppid())) return {};
+  std::vector<ProcessFacts> found = all_children(getppid());
+  std::erase_if(found, [&](const ProcessFacts& one) {
+    return one.pid == shell_.pid || one.started + k_start_tolerance < since_ || getpgid(one.pid) != group_ ||
+           (!leads_group && working_directory_of(one) != directory_);
+  });
   return found;
 }
 

@@ -30,4 +30,22 @@ class OrphanSearch {
   std::set<pid_t> sessions_;
 };
 
+// Guesses which orphans a script has left, by their process group, age and working directory. Such an orphan
+// may also come from the script's caller, so the guess is good for a warning, but not for a signal.
+class LikelyOrphans {
+ public:
+  // Only processes that begin after this call count.
+  explicit LikelyOrphans(pid_t shell);
+
+  // Notes the shell's current working directory. Does nothing once the shell is ending.
+  void follow_shell();
+  std::vector<ProcessFacts> find() const;
+
+ private:
+  const ProcessFacts shell_;
+  const pid_t group_;
+  const Instant since_ = BootClock::now();
+  ino_t directory_ = 0;
+};
+
 }  // namespace klock

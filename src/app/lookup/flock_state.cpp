@@ -75,7 +75,9 @@ void add_file_holder(LockState& state, const FileLockUser& user) {
     if (stands_for(waiter.who, user.lock)) return;
   const ProcessInfo process = describe_process(user.pid);
   for (Holder& holder : state.holders) {
-    if (holder.file_only || !stands_for(holder.who, user.lock)) continue;
+    // A sandbox may have hidden from the holder which boot and namespace it is in.
+    const bool is_same = holder.who.host == process.host && holder.who.pid == user.pid;
+    if (holder.file_only || !(is_same || stands_for(holder.who, user.lock))) continue;
     // The process on record may have left the lock to a child.
     if (user.fd >= 0 && users_of(user.lock.file, holder.who.pid).empty()) holder.who = process;
     return;

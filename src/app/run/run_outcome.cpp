@@ -118,7 +118,7 @@ bool RunOutcome::decide_loss(const JobOutcome& end, bool forced, const Settings&
                      describe_release(*end.stop_request) + stop_text, {});
   if (!end.lost.empty()) {
     std::string hint = ran ? "somebody else may have run since; check what " + who + " did" : "";
-    if (end.expired) hint += (ran ? "; " : "") + advise_longer_lease(settings);
+    if (end.expired) hint += (ran ? "; " : "") + advise_longer_lease(settings, end.has_joined);
     return settle_as("lost", k_exit_lost, end.lost, "the lease was lost: " + end.lost + stop_text, hint);
   }
   if (lost_at_release_)

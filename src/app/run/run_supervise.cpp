@@ -4,6 +4,7 @@
 #include "app/run/run.hpp"
 #include "app/run/supervisor.hpp"
 #include "app/run/survivors.hpp"
+#include "app/stop_wait.hpp"
 #include "holder/hold_label.hpp"
 
 #include <algorithm>
@@ -74,7 +75,11 @@ Result<JobOutcome> run_command(Run& run, bool can_lose_lock) {
         std::min(run.context().settings.kill_after.value, (run.locks->deadline() - now) / 2);
     if (run.warn(await_survivors(signal, began, now + time))) return end;
   }
-  run.warn(leftover_warning(end.leftover, run.plan, began));
+  const auto warning = leftover_warning(end.leftover, run.plan, began);
+  run.warn(warning);
+  if (warning && end.stop_request && end.lost.empty())
+    for (const Claim& claim : run.plan.claims)
+      log_incomplete_stop(*run.context().store, claim, *end.stop_request, warning->what);
   return end;
 }
 

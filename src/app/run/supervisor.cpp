@@ -216,6 +216,7 @@ void Supervisor::on(HeldLock& lock, const Lost& lost) {
     end_.lock = lock.name;
     end_.stop_request = lost.removed;
     end_.expired = lost.expired;
+    end_.has_joined = lock.lease.joined;
   }
   if (is_stopping || settings_.on_lost.value == OnLost::stop) return job_.stop(StopCause::lost);
   tell_(lock.name, "the lease is lost: " + why + "; the command keeps running (--on-lost warn)", {});
@@ -280,6 +281,7 @@ JobOutcome Supervisor::finish() {
   if (end_.lost.empty() && (end_.stopped == StopCause::deadline || unwatched)) {
     end_.lost = renewers_[first]->why_expired();
     end_.expired = true;
+    end_.has_joined = locks_[first].lease.joined;
     end_.lock = locks_[first].name;
     locks_[first].lost = true;
   }

@@ -32,6 +32,7 @@ struct JobOutcome {
   StopCause stopped = StopCause::none;      // why klock stopped the command
   std::string lost;                         // why the lease was lost; "" if it was not
   bool expired = false;                     // the lease was lost because no renewal came in time
+  bool has_joined = false;                  // the lost lease was that of an outer hold
   std::optional<StopRequest> stop_request;  // who ended the hold, or wanted to
   std::string lock;                         // the lock that `lost` or `stop_request` is about
   int asked_to_end = 0;                     // the first INT, TERM, HUP or QUIT that klock got

@@ -42,13 +42,13 @@ std::string steps_address(std::string_view id) {
 
 class Script final : public KeptWork {
  public:
-  Script(const KeeperOptions& options, const Claim& claim, const ProcessHandle& shell, int signal, Fd& socket)
+  Script(const KeeperOptions& options, const ProcessHandle& shell, int signal, Fd& socket)
       : options_(options),
         shell_(shell),
         signal_(signal),
         socket_(socket),
-        steps_(shell, options.id),
-        notices_(*options.context.store, claim.lock, claim.token) {}
+        steps_(shell, options.claim.token.id()),
+        notices_(*options.context.store, options.claim.lock, options.claim.token) {}
 
   std::array<int, 2> fds() const override {
     if (steps_.is_shell_gone()) return {-1, -1};
@@ -148,7 +148,7 @@ class Script final : public KeptWork {
     rested_at_ = now + std::min((thread_processor_time() - used) * k_rest_factor, k_longest_step_pause);
     next_check_ = std::max(now + pauses_.next(), rested_at_);
     if (!steps_socket_ && steps_.has_su_session())
-      steps_socket_ = above_stdio(bind_abstract(steps_address(options_.id), SOCK_DGRAM));
+      steps_socket_ = above_stdio(bind_abstract(steps_address(options_.claim.token.id()), SOCK_DGRAM));
     const pid_t youngest = steps_.youngest();
     if (youngest == 0 || (step_ && step_->pid() == youngest)) return;
     step_.reset();
@@ -172,12 +172,12 @@ class Script final : public KeptWork {
 
 }  // namespace
 
-Result<ScriptKeeper> ScriptKeeper::start(const KeeperOptions& options, const Claim& claim,
-                                         const ProcessHandle& shell, int signal) {
+Result<ScriptKeeper> ScriptKeeper::start(const KeeperOptions& options, const ProcessHandle& shell,
+                                         int signal) {
   options.hold.prepare_fork();
   KLOCK_TRY(child, KeeperFork::make());
   if (child.pid == 0) {
-    Script script(options, claim, shell, signal, child.socket);
+    Script script(options, shell, signal, child.socket);
     const Error error = keep_hold(options, script, child.socket);
     const std::string said = error.what + k_handshake + error.hint;
     send(child.socket.get(), said.data(), said.size(), MSG_NOSIGNAL);

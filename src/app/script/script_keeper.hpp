@@ -18,8 +18,7 @@ class ScriptKeeper {
   // Forks the keeper, and blocks until the keeper has closed all of the shell's descriptors. In a stop the
   // shell gets `signal`, and its steps (the commands that it runs) get SIGTERM. Preconditions: one thread,
   // signals blocked. Errors: system; in that case the caller still has the hold.
-  static Result<ScriptKeeper> start(const KeeperOptions& options, const Claim& claim,
-                                    const ProcessHandle& shell, int signal);
+  static Result<ScriptKeeper> start(const KeeperOptions& options, const ProcessHandle& shell, int signal);
 
   // If confirm() was not called, the keeper releases the lock, and the destructor waits for the keeper's end.
   ~ScriptKeeper();

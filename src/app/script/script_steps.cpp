@@ -7,7 +7,6 @@
 #include "supervise/signals.hpp"
 #include "util/interrupt.hpp"
 
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -23,11 +22,6 @@ constexpr Duration k_longest_trap = std::chrono::seconds(1);
 bool is_one_of(const std::vector<ProcessFacts>& processes, const ProcessFacts& process) {
   return std::ranges::any_of(processes,
                              [&](const ProcessFacts& one) { return is_same_process(one, process); });
-}
-
-ino_t working_directory_of(const ProcessFacts& process) {
-  struct stat info {};
-  return stat(process.path("cwd").c_str(), &info) == 0 ? info.st_ino : 0;
 }
 
 // Groups children of one shell, which are in the order of their birth, into pipelines.
@@ -69,7 +63,6 @@ ScriptSteps::ScriptSteps(const ProcessHandle& shell, std::string hold_id)
   last_shell_ = facts.value_or(ProcessFacts{.pid = shell_.pid(), .name = {}});
   if (!facts) return;
   orphans_.add_parent(*facts);
-  directory_ = working_directory_of(*facts);
   is_interactive_ = is_interactive_shell(*facts);
 }
 
@@ -171,7 +164,7 @@ void ScriptSteps::on_shell_end() {
   is_shell_gone_ = true;
   if (has_a_job_ended()) awaited_.clear();
   status_ = is_interactive_ ? 0 : shell_.wait_status();  // a person who closes a terminal interrupts no work
-  note_doubtful_steps();
+  if (!status_) note_doubtful_steps();
   if (may_have_been_interrupted(last_shell_, status_.value_or(0)))
     awaited_.insert(awaited_.end(), read_steps_.begin(), read_steps_.end());
   if (fatal_signal(status_.value_or(0)) != 0) {
@@ -189,17 +182,10 @@ void ScriptSteps::on_shell_end() {
 }
 
 void ScriptSteps::note_doubtful_steps() {
-  if (!status_) {
-    doubtful_ = read_steps_;
-    if (!awaited_jobs_.empty() && !is_background_job(awaited_jobs_.back().front(), last_shell_))
-      doubtful_.push_back(awaited_jobs_.back().front());
-    std::erase_if(doubtful_, [this](const ProcessFacts& step) { return may_outlive_hold(step); });
-  } else if (fatal_signal(*status_) != 0 && !is_caller_the_reaper()) {
-    // Such an orphan may also come from the shell's caller; see owns_orphan().
-    doubtful_ = orphans_.find(checked_at_, [this](const ProcessFacts& one) {
-      return getpgid(one.pid) == group_ && working_directory_of(one) == directory_;
-    });
-  }
+  doubtful_ = read_steps_;
+  if (!awaited_jobs_.empty() && !is_background_job(awaited_jobs_.back().front(), last_shell_))
+    doubtful_.push_back(awaited_jobs_.back().front());
+  std::erase_if(doubtful_, [this](const ProcessFacts& step) { return may_outlive_hold(step); });
 }
 
 // Takes the processes that may outlive the hold out of `awaited_`. A step in the foreground that ignores
@@ -292,6 +278,7 @@ std::vector<ProcessFacts> ScriptSteps::survivors(bool was_stopped) const {
   if (!was_interrupted && status == 0) return outside_inner_runs(doubtful_);
   std::vector<ProcessFacts> found = all_at_last_check_;
   found.insert(found.end(), doubtful_.begin(), doubtful_.end());
+  std::ranges::move(likely_orphans_.find(), std::back_inserter(found));
   found.insert(found.end(), below_at_last_check_.begin(), below_at_last_check_.end());
   for (const pid_t pid : all_processes()) {
     const auto one = was_interrupted || getsid(pid) == session_ ? facts_of(pid) : std::nullopt;
@@ -358,12 +345,11 @@ void ScriptSteps::record() {
     if (!may_outlive_hold(child)) std::ranges::move(all_descendants(child.pid), std::back_inserter(below));
   auto jobs = whole_jobs_of(awaited);
   std::vector<ProcessFacts> read = steps_that_feed_the_shell(before);
-  const ino_t directory = working_directory_of(last_shell_);
   if (activity_of(last_shell_) != activity && may_be_ending()) return;
   // A dying shell loses its descriptors and children before it counts as ended.
   if (facts_of(shell_.pid()).value_or(last_shell_).is_exiting || shell_.has_ended()) return;
   read_steps_ = std::move(read);
-  directory_ = directory;
+  likely_orphans_.follow_shell();
   below_at_last_check_ = std::move(below);
   awaited_jobs_ = std::move(jobs);
   awaited_.clear();

@@ -85,9 +85,9 @@ class ScriptSteps {
   std::vector<ProcessFacts> read_steps_;   // those that wrote to the shell's stdin at the last check
   std::vector<ProcessFacts> doubtful_;     // may be unfinished steps: too uncertain to stop, but named
   std::optional<int> status_;              // the shell's wait status, if on_shell_end() has learnt it
-  ino_t directory_ = 0;                    // the shell's working directory at the last check
   Instant checked_at_ = BootClock::now();  // when the last check began
   OrphanSearch orphans_;
+  LikelyOrphans likely_orphans_{shell_.pid()};
   bool is_shell_gone_ = false;
   bool is_interactive_ = false;
   bool is_releasing_ = false;

@@ -506,3 +506,9 @@ def test_a_stop_in_a_container_spares_the_other_readers(on_redis, ours):
     wait_until(lambda: not in_store(on_redis), what="the hold has ended")
     on_redis.let("go")
     assert script.wait() == 0 and "status 1" in script.out
+
+
+def test_a_hardened_script_is_shown_once(make_klock, redis, on_redis):
+    service = hardened(make_klock, redis, "subset")
+    script = script_up(service, "exec 9>f; klock flock 9; echo up; read x; :")
+    assert len(on_redis.state(f"{service.directory}/f")["holders"]) == 1 and shells.finish(script) == 0

@@ -110,3 +110,11 @@ def test_the_guard_spares_a_service_whose_lock_file_is_removed(on_redis):
     wait_until(lambda: not alive(guard), what="the guard has ended")
     assert alive(int(script.out))
     os.kill(int(script.out), signal.SIGKILL)
+
+
+def test_the_guard_finds_the_step_of_a_script_that_has_died_before_its_keeper(on_local):
+    script, keeper, _ = start(on_local, "acquire", "", "nohup sh -c 'echo $$; exec sleep 1000'; :")
+    script.send(signal.SIGKILL)
+    assert holds_for(lambda: is_held(on_local), 0.2)
+    os.kill(keeper, signal.SIGKILL)
+    wait_until(lambda: not alive(int(script.out)), what="the step is stopped")

@@ -48,3 +48,8 @@ def test_a_keeper_that_was_frozen_beyond_its_lease_and_its_script_reports_the_lo
     assert shells.finish(script) == 0
     os.kill(keeper, signal.SIGCONT)
     wait_until(lambda: "klock: n: the lease" in script.err, what="the loss is reported")
+
+
+def test_a_run_inside_a_hold_that_runs_out_is_told_to_renew_that_hold(on_redis):
+    script = shells.run(on_redis, 'eval "$(klock acquire --for 3s n)"; klock run n sleep 1000')
+    assert script.status == 79 and "extend the outer hold" in script.err

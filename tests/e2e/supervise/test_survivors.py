@@ -38,7 +38,8 @@ def assert_named(klock, job, step):
 def test_a_process_in_another_session_is_named_after_a_stop(store, subcommand, end):
     job, step = start(store, subcommand, DETACHED)
     if end == "forced":
-        assert store.run("force-release", "--yes", "n").status == 0
+        forced = store.run("force-release", "--yes", "n")
+        assert forced.status == 0 and f"process {step} (sleep) goes on" in forced.err
     else:
         job.send(getattr(signal, f"SIG{end}"))
     assert_named(store, job, step)
@@ -196,3 +197,34 @@ def test_a_stop_reaches_the_command_of_script(on_local):
     step = int(wait_until(lambda: job.out, 10, "the step runs"))
     assert on_local.run("force-release", "--yes", "n").status == 0
     assert job.wait() == 79 and not alive(step)
+
+
+def test_an_orphan_without_the_variables_of_a_failed_script_is_named(on_local):
+    job, step = start(on_local, "acquire", f"(env -u KLOCK_TOKEN -u KLOCK_HELD {STEP} &); until [ -e go ]; do sleep 0.02; done; exit 1")
+    on_local.let("go")
+    assert_named(on_local, job, step)
+
+
+@pytest.mark.parametrize("end, text", [("forced", f"({STEP} 9>&- &); read x"), ("killed", f"{STEP} 9>&-"),
+                                       ("killed", f"trap 'rm f' EXIT; {STEP}")])
+def test_the_keeper_of_a_file_names_an_orphaned_step(on_redis, end, text):
+    job = shells.start(on_redis, f"exec 9>f 3>&1; klock flock 9; {text}; :", "bash")
+    step = int(wait_until(lambda: job.out, 10, "the step runs"))
+    job.await_rest()
+    if end == "forced":
+        assert f"process {step} " in on_redis.run("force-release", "--yes", "./f").err
+    else:
+        job.send(signal.SIGTERM)
+    assert_named(on_redis, job, step)
+
+
+def test_a_script_that_an_outer_run_stops_tidies_up_under_its_lock(on_local):
+    text = f"{ACQUIRE} trap 'echo tidy; until [ -e go ]; do sleep 0.02; done; exit 3' TERM; echo up; sleep 1000"
+    job = on_local.start("run", "--tree", "outer", "bash", "-c", text, env=shells.environment(on_local))
+    wait_until(lambda: job.out, 10, "the script runs")
+    job.await_rest()
+    job.send(signal.SIGTERM)
+    wait_until(lambda: "tidy" in job.out, what="the trap runs")
+    assert holds_for(lambda: not on_local.is_free("n"), 0.3)
+    on_local.let("go")
+    assert job.wait() == 3 and on_local.is_free("n")

@@ -61,8 +61,9 @@ TEST(PostgresConnection, KeepsDeadlinesAndInterruptsAndTellsWhenItIsLost) {
   Connection connection(server.target());
   EXPECT_EQ(answer_to(connection, {{"SHOW application_name"}}), "klock");
   server.freeze();
-  for (int i = 0; i < 2; ++i) {  // first on the open connection, then at the login
-    EXPECT_EQ(answer_to(connection, {{"SELECT 1"}}, in_a_moment()), "the server did not answer in time");
+  for (const char* when : {"", " during the login"}) {
+    EXPECT_EQ(answer_to(connection, {{"SELECT 1"}}, in_a_moment()),
+              std::string("the server did not answer in time") + when);
     EXPECT_FALSE(connection.is_open() || connection.was_lost());
   }
   const Fd raised(eventfd(1, EFD_CLOEXEC));

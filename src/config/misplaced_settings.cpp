@@ -12,7 +12,6 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <cctype>
 #include <cerrno>
 #include <cstdlib>
 #include <span>
@@ -30,6 +29,8 @@ constexpr const char* k_other_system_files[] = {
 constexpr const char* k_other_user_files[] = {"/.klock.toml", "/.klockrc", "/.klock/klock.toml",
                                               "/.config/klock.toml"};
 constexpr std::string_view k_extensions = "toml, toml.txt, tml, conf, cfg, ini, json, yaml, yml";
+// After one of these characters, a key in a comment is an example, or the end of another word.
+constexpr std::string_view k_before_a_mention = " \t#`(_-";
 
 // The setting that a variable of this name is meant to give, or nullptr. A file of variables may have added a
 // byte order mark or a shell's `export` in front of the name, or spaces behind it.
@@ -82,8 +83,7 @@ void add_glued_keys(const std::string& path, const RawValues& values, std::vecto
   for (const auto& [key, effect] :
        {std::pair("url", "the store is this host"), std::pair("prefix", "the default applies")}) {
     const std::size_t at = values.contains(key) ? text.npos : text.rfind(key + std::string(" = \""));
-    if (at != text.npos && at > 0 &&
-        (std::isalnum(static_cast<unsigned char>(text[at - 1])) != 0 || text[at - 1] == '.'))
+    if (at != text.npos && at > 0 && k_before_a_mention.find(text[at - 1]) == text.npos)
       warnings.push_back(std::string("warning: the ") + key + " in " + path + " is part of a comment, so " +
                          effect + "; put it on a line of its own");
   }

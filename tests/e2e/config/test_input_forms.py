@@ -408,7 +408,8 @@ def test_the_doctor_warns_of_an_accident_even_if_klock_is_told_to_be_quiet(on_lo
     assert "a quote" in on_local.run("doctor", env=env).err
 
 
-@pytest.mark.parametrize("before, warns", [("# managed by ansible", True), ("# store\\n", True), ("# ", False), ("#", False)])
+@pytest.mark.parametrize("before, warns", [("# managed by ansible", True), ("# store\\n", True), ('# ttl = "2m"', True),
+                                           ("# ", False), ("#", False)])
 def test_a_url_that_was_appended_to_a_comment_gets_a_warning(make_klock, tmp_path, before, warns):
     path = tmp_path / ".config/klock/klock.toml"
     path.parent.mkdir(parents=True)

@@ -32,21 +32,27 @@ bool await_keeper(const ProcessHandle& keeper, const ScriptHold& held) {
   return true;
 }
 
-// Whether our parent is a non-interactive shell that may have left a step of the hold `id`: it has another
-// live child, it has run su, or its session has another process of that hold. An orphan is not always found
-// below our ancestors: under `docker exec`, process 1 adopts it, and is not one of them.
+// Whether we were called by a non-interactive shell that may have left a step of the hold `id`: it has
+// another live child, it has run su, or its session has another process of that hold. An orphan is not always
+// found below our ancestors: under `docker exec`, process 1 adopts it, and is not one of them.
 bool may_have_step(const std::string& id) {
   const std::vector<ProcessFacts> callers = ancestor_processes();
-  if (callers.empty() || !is_shell(callers.front()) || is_interactive_shell(callers.front())) return false;
-  if (std::ranges::any_of(child_processes(callers.front()), [](const ProcessFacts& child) {
-        return child.pid != getpid() && child.state != 'Z';
+  const auto is_caller = [&](pid_t pid) {
+    return pid == getpid() || std::ranges::count(callers, pid, &ProcessFacts::pid) > 0;
+  };
+  // A trap may call us through timeout(1), or any other program.
+  const auto shell = std::ranges::find_if(callers, [&](const ProcessFacts& one) {
+    return is_shell(one) || !(is_wrapper(one) || runs_under_hold(one.pid, id));
+  });
+  if (shell == callers.end() || !is_shell(*shell) || is_interactive_shell(*shell)) return false;
+  if (std::ranges::any_of(child_processes(*shell), [&](const ProcessFacts& child) {
+        return !is_caller(child.pid) && child.state != 'Z';
       }))
     return true;
   if (has_steps_in_other_sessions(id)) return true;
   const pid_t session = getsid(0);
   return std::ranges::any_of(all_processes(), [&](pid_t pid) {
-    return getsid(pid) == session && pid != getpid() &&
-           std::ranges::count(callers, pid, &ProcessFacts::pid) == 0 && runs_under_hold(pid, id);
+    return getsid(pid) == session && !is_caller(pid) && runs_under_hold(pid, id);
   });
 }
 

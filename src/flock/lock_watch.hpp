@@ -50,6 +50,7 @@ class LockWatch {
   // Returns the process user() if it still lives but /proc now hides its descriptors, as after it has
   // executed a set-user-ID program.
   std::optional<ProcessFacts> hidden_user() const;
+  int hidden_user_fd() const { return first_user_ ? first_user_->fd() : -1; }  // hidden_user() needs it
 
   // Whether the descriptor of user() is now locked in the other mode, by a process that has ended, and so
   // keeps no hold for that lock.

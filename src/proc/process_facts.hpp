@@ -55,7 +55,7 @@ std::vector<ProcessFacts> all_descendants(pid_t ancestor);
 bool is_same_process(const ProcessFacts& one, const ProcessFacts& other);
 
 // Whether the process of this snapshot has ended by now; a zombie has ended. A process that /proc hides
-// counts as alive while its pid exists.
+// counts as alive while its pid exists, unless it is our own zombie.
 bool has_ended(const ProcessFacts& process);
 
 // Waits up to 200 ms for `processes` to end, as does a filter such as tee(1) that has just lost its input.

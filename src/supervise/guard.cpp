@@ -399,8 +399,11 @@ void Guard::on_child(const siginfo_t& info) {
 // terminal's keys are no stop. With --tree, and with flock's file, it keeps the lock.
 void Guard::end_interrupted_steps() {
   // timeout(1) has signalled the whole group, but waits only for its own child.
-  if (status_ == k_status_of_timeout && !options_.tree && !options_.spare_survivors && is_our_proc())
-    asked_to_end_ |= facts_of(command_).value_or(ProcessFacts{}).name == "timeout";
+  if (status_ == k_status_of_timeout && !options_.tree && !options_.spare_survivors && is_our_proc() &&
+      facts_of(command_).value_or(ProcessFacts{}).name == "timeout") {
+    asked_to_end_ = true;
+    all_.adopt_orphans();
+  }
   const int signal = fatal_signal(status_);
   const bool is_key = !own_group_ && (signal == SIGINT || signal == SIGQUIT);
   if (signal == 0 || is_key || options_.tree || options_.spare_survivors) return;

@@ -156,15 +156,20 @@ bool FlockInvocation::hand_over(const Context& context, HeldLock& lock, const Cl
 }
 
 void FlockInvocation::stop_left_behind(Instant deadline) const {
-  // An inherited descriptor belongs to the caller, which we do not stop: the exit status tells the caller
-  // what has happened.
-  if (!lock_ || file_.is_inherited()) return;
+  if (!lock_) return;
   const auto users = [this, &lock = *lock_](Descriptors which) {
     std::vector<FileLockUser> found = users_of(lock, which, fd());
     // While the locker lives, a lock without one is another reader's.
     const bool has_locker = lock.locker == klock_ && getppid() == klock_;
     std::erase_if(found, [&](const FileLockUser& user) {
       return user.pid == klock_ || (has_locker && user.lock.locker == 0);
+    });
+    if (!file_.is_inherited()) return found;
+    // An inherited descriptor belongs to the caller, which we do not stop: the exit status tells the caller
+    // what has happened.
+    const std::vector<ProcessFacts> ours = all_descendants(getpid());
+    std::erase_if(found, [&](const FileLockUser& user) {
+      return std::ranges::count(ours, user.pid, &ProcessFacts::pid) == 0;
     });
     return found;
   };

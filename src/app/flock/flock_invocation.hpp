@@ -80,7 +80,8 @@ class FlockInvocation {
   bool hand_over_in_guard(const Context& context, const Claim& claim, Instant deadline);
 
   // Stops the processes that the command has left behind and that still have the file's lock. They are killed
-  // by `deadline`. Does nothing if the descriptor is the caller's. The guard may call this too.
+  // by `deadline`. If the descriptor is the caller's, only our descendants count. The guard may call this
+  // too.
   void stop_left_behind(Instant deadline) const;
 
  private:

@@ -69,15 +69,21 @@ const char* LockedFile::end(bool is_stopping) {
   return nullptr;
 }
 
-StopPlan LockedFile::stop_plan_for_visible() const {
-  return stop_plan_for_file([this](Descriptors which) { return watch_.users(which); }, signal_, grace_);
-}
-
-StopPlan LockedFile::stop_plan() {
-  StopPlan plan = stop_plan_for_visible();
+StopPlan LockedFile::stop_plan_for_users() const {
+  StopPlan plan =
+      stop_plan_for_file([this](Descriptors which) { return watch_.users(which); }, signal_, grace_);
   plan.find = [this, visible = std::move(plan.find)](bool thorough) {
     std::vector<ProcessFacts> found = visible(thorough);
     if (auto hidden = watch_.hidden_user()) found.push_back(*std::move(hidden));
+    return found;
+  };
+  return plan;
+}
+
+StopPlan LockedFile::stop_plan() {
+  StopPlan plan = stop_plan_for_users();
+  plan.find = [this, users = std::move(plan.find)](bool thorough) {
+    std::vector<ProcessFacts> found = users(thorough);
     // If the file stays locked although no process is seen to have it, a hidden process has it.
     if (!thorough || !found.empty()) return found;
     std::vector<ProcessFacts> hidden = hidden_among(left_behind_);
@@ -113,16 +119,17 @@ std::vector<pid_t> LockedFile::visible_users() const {
   return processes;
 }
 
+bool LockedFile::has_user() const {
+  if (watch_.hidden_user()) return LockProbe(watch_.file().current_path()).is_locked(true) != false;
+  return !watch_.users(Descriptors::low).empty() || !watch_.users(Descriptors::all).empty();
+}
+
 // Without a lease there are no other hosts, and the file's own lock needs no keeper.
 std::optional<GuardedWork> LockedFile::for_guard(bool has_lease) {
   if (!has_lease) return std::nullopt;
-  return GuardedWork{.fds = {taker_ ? taker_->fd() : -1, watch_.file().fd()},
-                     .needs_lock =
-                         [this] {
-                           return !is_abandoned() &&
-                                  (!visible_users().empty() || !watch_.users(Descriptors::all).empty());
-                         },
-                     .stop_plan = [this] { return stop_plan_for_visible(); },
+  return GuardedWork{.fds = {taker_ ? taker_->fd() : -1, watch_.file().fd(), watch_.hidden_user_fd()},
+                     .needs_lock = [this] { return !is_abandoned() && has_user(); },
+                     .stop_plan = [this] { return stop_plan_for_users(); },
                      .listeners = [this] { return visible_users(); }};
 }
 

@@ -55,7 +55,8 @@ class LockedFile final : public KeptWork {
  private:
   bool is_abandoned() const;
   bool was_taker_killed() const;
-  StopPlan stop_plan_for_visible() const;
+  StopPlan stop_plan_for_users() const;
+  bool has_user() const;
   std::vector<pid_t> visible_users() const;
 
   LockWatch& watch_;

@@ -32,7 +32,9 @@ class CallerStderr {
 
   // Closes our copy of the inherited standard error unless `process` has it too.
   void forget_unless_used_by(pid_t process);
-  int inherited_fd() const { return inherited_ ? inherited_->get() : -1; }
+  void forget_inherited() { inherited_.reset(); }
+  // The descriptor that leads to the inherited standard error, or -1.
+  int fd() const { return inherited_ ? inherited_->get() : original_ ? original_->fd() : -1; }
 
  private:
   using Shared = std::shared_ptr<const Fd>;

@@ -109,7 +109,7 @@ class Keeper {
     };
     guard_.start({.work = *std::move(work),
                   .lock_fds = std::move(lock_fds),
-                  .inherited_stderr = stderr_.inherited_fd(),
+                  .output = stderr_,
                   .say = say,
                   .deadline = options_.lease.deadline,
                   .ttl = ttl_,

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "app/keeper/keeper_guard.hpp"
 
-#include "app/keeper/caller_stderr.hpp"
 #include "app/keeper/keeper.hpp"
 #include "proc/procfs.hpp"
 #include "util/command_line.hpp"
@@ -32,11 +31,10 @@ void become_guard(const KeeperGuard::Options& options, int socket) {
   // `force-release --stale` must not take us for work under an earlier hold of the script.
   for (const char* name : {"KLOCK_TOKEN", "KLOCK_HELD"})
     if (char* const value = std::getenv(name)) std::memset(value, 0, std::strlen(value));
-  if (options.work.keeps_stderr && options.inherited_stderr >= 0)
-    dup2(options.inherited_stderr, STDERR_FILENO);
+  if (!options.work.keeps_stderr) options.output.forget_inherited();
   std::vector<int> kept = options.work.fds;
   kept.insert(kept.end(), options.lock_fds.begin(), options.lock_fds.end());
-  kept.push_back(socket);
+  kept.insert(kept.end(), {socket, options.output.fd()});
   close_all_but(kept);
 }
 
@@ -55,15 +53,19 @@ void await_death(pid_t keeper, int socket, const KeeperGuard::Shared& shared, Du
     sleep_until(BootClock::now() + std::chrono::milliseconds(1), {});
 }
 
+void tell_work(const KeeperGuard::Options& options, const Warning& warning, int harmless) {
+  options.output.write(
+      options.work.listeners(), [say = options.say, warning] { say(warning.what, warning.hint); }, false,
+      harmless, BootClock::now() + std::min(k_guard_poll, options.ttl / 10));
+}
+
 void report_death(const KeeperGuard::Options& options, Instant stop_at, int harmless) {
   std::string hint = "the work is stopped";
   if (!options.stops)
     hint = "the work goes on, but its lock does not (--on-lost warn)";
   else if (stop_at > BootClock::now())
     hint = "nobody renews the lease, so the work is stopped before the lease ends";
-  CallerStderr().write(
-      options.work.listeners(), [say = options.say, hint] { say("the keeper has died", hint); }, false,
-      harmless, BootClock::now() + std::min(k_guard_poll, options.ttl / 10));
+  tell_work(options, {"the keeper has died", hint}, harmless);
 }
 
 // The lease is good until its end, so the work gets the chance to finish.
@@ -80,8 +82,12 @@ void end_work_by(Instant deadline, const KeeperGuard::Options& options, int harm
   }
   for (ProcessStop stop(work.stop_plan());;) {
     const Instant next = stop.tend(has_lease ? deadline - options.kill_margin : k_never);
+    if (!stop.any_alive()) return;
     // Without a lease, our descriptors keep the lock for a process that we may not kill.
-    if (!stop.any_alive() || (has_lease && stop.is_stuck())) return;
+    if (has_lease && stop.is_stuck())
+      return tell_work(options,
+                       {"klock may not stop the work, which goes on without the lock", "end it yourself"},
+                       harmless);
     sleep_until(next, {});
   }
 }

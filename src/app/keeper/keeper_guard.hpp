@@ -3,6 +3,7 @@
 // frozen. It never talks to the store.
 #pragma once
 
+#include "app/keeper/caller_stderr.hpp"
 #include "app/keeper/process_stop.hpp"
 #include "util/fd.hpp"
 #include "util/threads/shared_memory.hpp"
@@ -30,8 +31,8 @@ class KeeperGuard {
  public:
   struct Options {
     GuardedWork work;
-    std::vector<int> lock_fds;                                                  // see Hold::descriptors()
-    int inherited_stderr;                                                       // or -1
+    std::vector<int> lock_fds;  // see Hold::descriptors()
+    CallerStderr& output;
     std::function<void(const std::string& what, const std::string& hint)> say;  // writes to descriptor 2
     Instant deadline;                                                           // of the lease, or k_never
     Duration ttl;

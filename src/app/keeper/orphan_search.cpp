@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: MIT
 #include "app/keeper/orphan_search.hpp"
 
+#include "holder/hold_label.hpp"
 #include "proc/procfs.hpp"
 #include "util/interrupt.hpp"
 
+#include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -26,9 +28,12 @@ std::vector<std::string> words_after_exec(const ProcessFacts& process, Instant l
   }
 }
 
+// Uses only cached attributes, as a dead file server must not keep the keeper from a stop.
 ino_t working_directory_of(const ProcessFacts& process) {
-  struct stat info {};
-  return stat(process.path("cwd").c_str(), &info) == 0 ? info.st_ino : 0;
+  struct statx info {};
+  return statx(AT_FDCWD, process.path("cwd").c_str(), AT_STATX_DONT_SYNC, STATX_INO, &info) == 0
+             ? info.stx_ino
+             : 0;
 }
 
 }  // namespace
@@ -71,7 +76,7 @@ std::vector<ProcessFacts> LikelyOrphans::find() const {
   std::vector<ProcessFacts> found = all_children(getppid());
   std::erase_if(found, [&](const ProcessFacts& one) {
     return one.pid == shell_.pid || one.started + k_start_tolerance < since_ || getpgid(one.pid) != group_ ||
-           (!leads_group && working_directory_of(one) != directory_);
+           (!leads_group && (working_directory_of(one) != directory_ || runs_under_other_holds(one.pid)));
   });
   return found;
 }

@@ -6,6 +6,7 @@
 #include "app/run/survivors.hpp"
 #include "app/stop_wait.hpp"
 #include "holder/hold_label.hpp"
+#include "proc/procfs.hpp"
 
 #include <algorithm>
 
@@ -75,6 +76,8 @@ Result<JobOutcome> run_command(Run& run, bool can_lose_lock) {
         std::min(run.context().settings.kill_after.value, (run.locks->deadline() - now) / 2);
     if (run.warn(await_survivors(signal, began, now + time))) return end;
   }
+  // Without /proc, `klock flock` asks the kernel whether the file is still locked, and gives its own warning.
+  if (end.leftover == Leftover::none || (run.plan.keeps_lock && !is_our_proc())) return end;
   const auto warning = leftover_warning(end.leftover, run.plan, began);
   run.warn(warning);
   if (warning && end.stop_request && end.lost.empty())

@@ -91,8 +91,7 @@ std::optional<Warning> await_survivors(int signal, Instant since, Instant limit)
 }
 
 std::optional<Warning> leftover_warning(Leftover leftover, const Plan& plan, Instant since) {
-  // Without /proc, `klock flock` asks the kernel whether the file is still locked, and gives its own warning.
-  if (leftover == Leftover::none || (plan.keeps_lock && !is_our_proc())) return std::nullopt;
+  if (leftover == Leftover::none) return std::nullopt;
   if (leftover != Leftover::forked_by_setsid) return warn_of_unfinished(leftover, plan, since);
   if (asks_setsid_to_fork_or_wait(plan.job.argv)) return std::nullopt;
   if (plan.keeps_lock)

@@ -512,3 +512,25 @@ def test_a_hardened_script_is_shown_once(make_klock, redis, on_redis):
     service = hardened(make_klock, redis, "subset")
     script = script_up(service, "exec 9>f; klock flock 9; echo up; read x; :")
     assert len(on_redis.state(f"{service.directory}/f")["holders"]) == 1 and shells.finish(script) == 0
+
+
+@pytest.mark.parametrize("take", ["exec 9>f; klock flock --ttl {} 9", 'eval "$(klock acquire --ttl {} n)"'])
+@pytest.mark.parametrize("may_kill", [True, False])
+def test_the_guard_of_a_killed_keeper_deals_with_a_script_that_has_become_another_user(on_redis, take, may_kill):
+    on_redis.through = ["setpriv", "--bounding-set=-sys_ptrace" + ("" if may_kill else ",-kill")]
+    script = script_up(on_redis, f"{take.format(1.5 * SLOW)}; exec {OTHER_USER} sh -c 'echo up; exec cat'")
+    os.kill(shells.keeper(on_redis), signal.SIGKILL)
+    if may_kill:
+        assert script.wait() == 143 and "the keeper has died" in script.err
+    else:
+        wait_until(lambda: "may not stop the work" in script.err, what="the warning")
+        assert shells.finish(script) == 0
+
+
+def test_a_killed_klock_without_proc_warns_of_what_it_has_missed(on_redis):
+    on_redis.through = after_mounts("mount -t tmpfs none /proc")
+    job = on_redis.start("flock", "f", "-c", "timeout 1000 sh -c 'echo $$; exec sleep 1000'; :")
+    step = int(wait_until(lambda: job.out, what="the step runs"))
+    job.send(signal.SIGKILL)
+    wait_until(lambda: "has missed a process" in job.err, what="the warning")
+    os.kill(step, signal.SIGKILL)

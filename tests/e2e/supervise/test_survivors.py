@@ -228,3 +228,34 @@ def test_a_script_that_an_outer_run_stops_tidies_up_under_its_lock(on_local):
     assert holds_for(lambda: not on_local.is_free("n"), 0.3)
     on_local.let("go")
     assert job.wait() == 3 and on_local.is_free("n")
+
+
+def test_a_stop_reaches_the_daemon_of_a_command_with_the_caller_s_descriptor(on_redis):
+    job = shells.start(on_redis, 'exec 9>f 3>&1; klock flock --fd 9 sh -c "$JOB"; echo $?', env={"JOB": DETACHED})
+    step = int(wait_until(lambda: job.out, 10, "the step runs"))
+    assert on_redis.run("force-release", "--yes", "./f").status == 0 and not alive(step)
+    assert job.wait() == 0 and job.out.split()[1:] == ["79"]
+
+
+def test_a_timeout_inside_a_timeout_ends_before_the_release(on_local):
+    job = on_local.start("run", "-k", "0.2", "n", "timeout", "1000", "sh", "-c", f"exec 3>&1; timeout 1000 {STEP}; :")
+    step = int(wait_until(lambda: job.out, 10, "the step runs"))
+    os.kill(job.command, signal.SIGALRM)
+    assert job.wait() == 124 and not alive(step)
+
+
+def test_the_orphan_of_another_hold_is_not_named(on_local):
+    job, _ = start(on_local, "acquire", STEP)
+    other = shells.run(on_local, 'eval "$(klock acquire other)"; sleep 1000 & echo $!')
+    assert "goes on" not in on_local.run("force-release", "--yes", "n").err + job.err
+    os.kill(int(other.out), signal.SIGKILL)
+
+
+@pytest.mark.parametrize("through", ["timeout 100", "sh -c '\"$@\"; :' -", "perl -e 'system @ARGV'"])
+def test_a_trap_may_release_through_another_program(on_redis, through):
+    job, step = start(on_redis, "acquire", f"tidy() {{ {through} klock release n; read x; }}; trap tidy EXIT; {STEP}")
+    waiter = on_redis.next_holder_sees(step)
+    assert holds_for(lambda: alive(step), 1 + 0.2 * SLOW), "the keeper looks once a second"
+    job.send(signal.SIGTERM)
+    assert (waiter.wait(), waiter.out) == (0, "")
+    shells.finish(job)

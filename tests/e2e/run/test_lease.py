@@ -103,14 +103,14 @@ def test_max_hold_does_not_count_the_waiting(store):
 
 
 def test_min_hold_keeps_the_name_taken_and_returns_at_once(every_store):  # C43, R57
-    first = every_store.run("run", "--min-hold", "1500ms", "n", "--", "true")
+    first = every_store.run("run", "--min-hold", str(1.5 * SLOW), "n", "--", "true")
     assert first.status == 0 and first.seconds < 0.7 * SLOW
     busy = every_store.run("run", "-n", "n", "--", "echo", "again")
     assert (busy.status, busy.out) == (75, "")
     assert every_store.state("n")["state"] == "cooldown"
-    waiter = every_store.run("run", "-w", "5", "n", "--", "true")
-    assert waiter.status == 0 and waiter.ended - first.started > 1.4
-    assert waiter.ended - first.started < 1.7 + SLOW
+    waiter = every_store.run("run", "-w", str(5 * SLOW), "n", "--", "true")
+    assert waiter.status == 0 and waiter.ended - first.started > 1.5 * SLOW - 0.1
+    assert waiter.ended - first.started < 1.5 * SLOW + 0.2 + SLOW
 
 
 def test_min_hold_longer_than_the_ttl(every_store):

@@ -33,11 +33,10 @@ class StopWait {
 
   Result<bool> run() {
     const Status waited = wait();
-    const std::map<std::string, Event> ends = waited ? logged_ends() : std::map<std::string, Event>();
+    if (waited) read_log();
     for (AskedHold& hold : holds_) {
       if (hold.is_over) {
-        const auto end = ends.find(hold.holder.id);
-        tell_end(hold, end == ends.end() ? nullptr : &end->second);
+        tell_end(hold);
       } else if (waited) {
         tell_timeout(hold);
       } else {
@@ -56,6 +55,8 @@ class StopWait {
     bool may_have_expired = false;
     bool told_wait = false;
     bool is_logged = false;
+    std::optional<Event> end = {};  // the last event since the stop request that has ended the hold
+    std::string warning = {};       // from log_incomplete_stop()
   };
 
   bool are_all_over() const {
@@ -122,35 +123,35 @@ class StopWait {
       stop_.tell(holder, "asked to stop; waiting for its holder", {});
   }
 
-  // Returns, for each hold id, the last event since the stop request that ended the hold. The result is empty
-  // if the log cannot be read. Also fills `warnings_`.
-  std::map<std::string, Event> logged_ends() {
-    std::map<std::string, Event> ends;
-    if (asked_wall_ms_ == INT64_MAX) return ends;
-    auto page = store_.history().events({asked_wall_ms_}, store_deadline(settings_), {});
-    if (!page) return ends;
+  // Sets `end` and `warning` of the holds, if the log can be read.
+  void read_log() {
+    if (asked_wall_ms_ == INT64_MAX) return;
+    const auto page = store_.history().events({asked_wall_ms_}, store_deadline(settings_), {});
+    if (!page) return;
+    std::map<std::string, AskedHold*> by_id;
+    for (AskedHold& hold : holds_) by_id.emplace(hold.holder.id, &hold);
     for (const Event& event : page->events) {
-      if (event.lock.key != stop_.lock.key) continue;
-      if (ends_hold(event.kind)) ends[event.id] = event;
+      if (event.lock.key != stop_.lock.key || !by_id.contains(event.id)) continue;
+      AskedHold& hold = *by_id.at(event.id);
+      if (ends_hold(event.kind)) hold.end = event;
       if (event.kind == EventKind::stop_requested && event.reason.starts_with(k_incomplete_stop))
-        warnings_[event.id] = event.reason.substr(k_incomplete_stop.size());
+        hold.warning = event.reason.substr(k_incomplete_stop.size());
     }
-    return ends;
   }
 
   // Reports how a hold has ended. A holder stops its work before it releases, so after any other end the work
   // may still run. If the log does not show the end, a hold that was gone before the end of its lease counts
   // as released.
-  void tell_end(AskedHold& hold, const Event* end) {
+  void tell_end(AskedHold& hold) {
     const Holder& holder = hold.holder;
-    if (const auto warning = warnings_.find(holder.id); warning != warnings_.end())
-      return stop_.tell(holder, "the hold has ended, but " + escape_text(warning->second),
+    const std::optional<Event>& end = hold.end;
+    if (!hold.warning.empty())
+      return stop_.tell(holder, "the hold has ended, but " + escape_text(hold.warning),
                         "check that process on " + escape_text(holder.who.host));
-    const bool is_released = end != nullptr
-                                 ? end->kind == EventKind::released || end->kind == EventKind::forced
-                                 : !hold.may_have_expired;
+    const bool is_released =
+        end ? end->kind == EventKind::released || end->kind == EventKind::forced : !hold.may_have_expired;
     // The death of a script's shell proves nothing if its keeper has reported that it may have missed steps.
-    const bool is_lost = end != nullptr && end->kind == EventKind::lost;
+    const bool is_lost = end && end->kind == EventKind::lost;
     if (is_released || (!is_lost && provably_dead(holder.who, stop_.lock.name, holder.id)))
       return stop_.tell(holder, "the hold has ended", {});
     stop_.tell(holder,
@@ -189,7 +190,6 @@ class StopWait {
   const Instant begun_ = BootClock::now();
   std::int64_t asked_wall_ms_ = INT64_MAX;  // when the holders were read, by the store's clock
   std::vector<AskedHold> holds_;
-  std::map<std::string, std::string> warnings_;  // from log_incomplete_stop(), by hold id
 };
 
 }  // namespace

@@ -7,8 +7,8 @@
 #include "config/values/nearest.hpp"
 #include "config/values/stray_character.hpp"
 #include "util/files/directory.hpp"
+#include "util/files/same_inode.hpp"
 
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -91,12 +91,8 @@ void add_glued_keys(const std::string& path, const RawValues& values, std::vecto
 
 // A link, or XDG_CONFIG_HOME, may lead to a file in an unusual place.
 bool is_read(const std::string& path) {
-  return std::ranges::any_of(config_paths({}), [&](const std::string& read) {
-    struct stat ours {};
-    struct stat other {};
-    return stat(read.c_str(), &ours) == 0 && stat(path.c_str(), &other) == 0 && ours.st_dev == other.st_dev &&
-           ours.st_ino == other.st_ino;
-  });
+  return std::ranges::any_of(config_paths({}),
+                             [&](const std::string& read) { return is_same_inode(read, path); });
 }
 
 // `others` are the paths outside of `directory`, each without `base` in front.

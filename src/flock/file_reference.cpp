@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: MIT
 #include "flock/file_reference.hpp"
 
+#include "util/files/same_inode.hpp"
+
 #include <fcntl.h>
 #include <linux/magic.h>
 #include <sys/vfs.h>
@@ -9,10 +11,6 @@
 
 namespace klock {
 namespace {
-
-bool is_same_inode(const struct stat& a, const struct stat& b) {
-  return a.st_dev == b.st_dev && a.st_ino == b.st_ino;
-}
 
 // The device of the nearest directory above `path` that exists.
 dev_t device_above(std::string path) {

@@ -4,11 +4,11 @@
 #include "proc/procfs.hpp"
 #include "util/interrupt.hpp"
 #include "util/small_file.hpp"
+#include "util/system_calls.hpp"
 #include "util/text/number.hpp"
 #include "util/text/split.hpp"
 
 #include <signal.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -94,13 +94,8 @@ bool is_same_process(const ProcessFacts& one, const ProcessFacts& other) {
 
 bool has_ended(const ProcessFacts& process) {
   const auto now = facts_of(process.pid);
-  if (!now) {
-    if (kill(process.pid, 0) != 0 && errno == ESRCH) return true;
-    // hidepid may hide even our own zombies.
-    siginfo_t child{};
-    return waitid(P_PID, static_cast<id_t>(process.pid), &child, WEXITED | WNOHANG | WNOWAIT) == 0 &&
-           child.si_pid != 0;
-  }
+  // hidepid may hide even our own zombies.
+  if (!now) return (kill(process.pid, 0) != 0 && errno == ESRCH) || is_our_zombie(process.pid);
   // A process whose main thread has ended looks like a zombie, but is alive while its other threads run.
   return !is_same_process(process, *now) || ((now->state == 'Z' || now->state == 'X') && now->threads <= 1);
 }

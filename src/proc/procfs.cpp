@@ -3,6 +3,7 @@
 
 #include "util/fd.hpp"
 #include "util/files/directory.hpp"
+#include "util/files/same_inode.hpp"
 #include "util/small_file.hpp"
 #include "util/text/number.hpp"
 #include "util/text/split.hpp"
@@ -43,11 +44,8 @@ bool is_our_proc() {
 }
 
 bool shares_namespace(pid_t pid, const char* kind) {
-  struct stat ours {};
-  struct stat its {};
   const std::string file = std::string("ns/") + kind;
-  return stat(("/proc/self/" + file).c_str(), &ours) == 0 && stat(in_proc(pid, file).c_str(), &its) == 0 &&
-         ours.st_ino == its.st_ino;
+  return is_same_inode("/proc/self/" + file, in_proc(pid, file));
 }
 
 bool is_initial_pid_namespace() {

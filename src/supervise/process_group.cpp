@@ -221,10 +221,7 @@ Children children() {
 // saves reading every process of the host. The death must be checked first: by the time a process is dead,
 // its children have become ours, and none leaves our list of children until we reap it.
 bool is_only_child_and_dead(pid_t pid) {
-  siginfo_t info{};
-  if (pid <= 0 || waitid(P_PID, static_cast<id_t>(pid), &info, WEXITED | WNOHANG | WNOWAIT) != 0)
-    return false;
-  return info.si_pid == pid && is_our_proc() && ProcessTree().children_of(getpid()) == std::vector{pid};
+  return is_our_zombie(pid) && is_our_proc() && ProcessTree().children_of(getpid()) == std::vector{pid};
 }
 
 }  // namespace

@@ -67,6 +67,12 @@ bool has_living_child() {
   return waitid(P_ALL, 0, &info, WSTOPPED | WNOHANG | WNOWAIT) == 0;
 }
 
+bool is_our_zombie(pid_t pid) {
+  siginfo_t info{};
+  return pid > 0 && waitid(P_PID, static_cast<id_t>(pid), &info, WEXITED | WNOHANG | WNOWAIT) == 0 &&
+         info.si_pid == pid;
+}
+
 bool is_subreaper() {
   int flag = 0;
   return prctl(PR_GET_CHILD_SUBREAPER, &flag) == 0 && flag != 0;

@@ -6,6 +6,7 @@
 #include "util/result.hpp"
 
 #include <poll.h>
+#include <sys/types.h>
 
 #include <span>
 
@@ -27,6 +28,8 @@ Status check_calls_for_waiting();
 
 // Whether we have a child that is no zombie. Needs neither /proc nor a descriptor.
 bool has_living_child();
+// Whether `pid` is our child, has ended, and is not reaped yet.
+bool is_our_zombie(pid_t pid);
 
 // Whether the orphans among our descendants become our children. False if a sandbox denies prctl(2).
 bool is_subreaper();

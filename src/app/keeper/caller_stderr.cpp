@@ -4,6 +4,7 @@
 #include "flock/file_name.hpp"
 #include "proc/procfs.hpp"
 #include "util/files/descriptors.hpp"
+#include "util/files/same_inode.hpp"
 #include "util/interrupt.hpp"
 #include "util/small_file.hpp"
 #include "util/threads/thread.hpp"
@@ -35,12 +36,9 @@ std::string file_of(const std::string& info) {
 }
 
 bool is_stderr_of(pid_t pid, const Fd& file) {
-  struct stat its {};
   struct stat ours {};
   if (fstat(file.get(), &ours) != 0) return false;
-  if (is_our_proc())
-    return stat(in_proc(pid, "fd/2").c_str(), &its) == 0 && its.st_ino == ours.st_ino &&
-           its.st_dev == ours.st_dev;
+  if (is_our_proc()) return is_same_inode(ours, in_proc(pid, "fd/2"));
   const long order = syscall(SYS_kcmp, getpid(), pid, KCMP_FILE, file.get(), STDERR_FILENO);
   // If the kernel does not tell, we keep only a file whose end nobody waits for.
   return order < 0 ? !S_ISFIFO(ours.st_mode) && !S_ISSOCK(ours.st_mode) : order == 0;

@@ -3,12 +3,12 @@
 
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
+#include "util/files/same_inode.hpp"
 #include "util/interrupt.hpp"
 #include "util/system_calls.hpp"
 #include "util/text/join.hpp"
 #include "util/text/split.hpp"
 
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -22,11 +22,8 @@ constexpr Duration k_start_rounding = Milliseconds(10);
 // A step below su(1) has another session too, but unlike a daemon it keeps our terminal as its standard
 // error.
 bool is_daemon(const ProcessFacts& process) {
-  struct stat ours {};
-  struct stat its {};
   return getsid(process.pid) != getsid(0) &&
-         (fstat(STDERR_FILENO, &ours) != 0 || stat(process.path("fd/2").c_str(), &its) != 0 ||
-          ours.st_dev != its.st_dev || ours.st_ino != its.st_ino || isatty(STDERR_FILENO) == 0);
+         (isatty(STDERR_FILENO) == 0 || !is_same_inode("/proc/self/fd/2", process.path("fd/2")));
 }
 
 std::vector<ProcessFacts> survivors_since(Instant since) {

@@ -4,6 +4,7 @@
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
 #include "util/backoff.hpp"
+#include "util/files/same_inode.hpp"
 #include "util/interrupt.hpp"
 
 #include <poll.h>
@@ -29,8 +30,7 @@ OpenFile file_behind(const std::string& link) {
 }
 
 bool leads_to(const std::string& link, const OpenFile& file) {
-  const OpenFile other = file_behind(link);
-  return other.st_dev == file.st_dev && other.st_ino == file.st_ino;
+  return is_same_inode(file, file_behind(link));
 }
 
 bool reads(const ProcessFacts& process, const OpenFile& file) {

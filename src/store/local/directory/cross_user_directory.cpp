@@ -4,6 +4,7 @@
 #include "store/local/directory/file_system.hpp"
 #include "util/files/directory.hpp"
 #include "util/files/may_access.hpp"
+#include "util/files/same_inode.hpp"
 #include "util/files/umask.hpp"
 #include "util/random.hpp"
 
@@ -22,10 +23,6 @@ constexpr mode_t k_cross_user_directory_mode = 01777;
 constexpr mode_t k_cross_user_file_mode = 0444;
 constexpr int k_read_only = O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NOCTTY | O_NONBLOCK;
 constexpr int k_open_tries = 100;  // others may create and remove the same name meanwhile
-
-bool is_same_file(const struct stat& a, const struct stat& b) {
-  return a.st_ino == b.st_ino && a.st_dev == b.st_dev;
-}
 
 // Gives the file to root, with `mode`. Best effort, as root in a container may lack the right.
 void take_over(const Fd& fd, const struct stat& info, mode_t mode) {
@@ -60,7 +57,7 @@ Fd open_and_take_over(int parent, const std::string& name) {
     if (!file && errno != EWOULDBLOCK) return {};
     if (file) {
       struct stat info {};
-      if (fstat(file.get(), &info) != 0 || !is_same_file(info, there)) return not_opened(ENOENT);
+      if (fstat(file.get(), &info) != 0 || !is_same_inode(info, there)) return not_opened(ENOENT);
       take_over(file, info, k_cross_user_file_mode);
       return file;
     }
@@ -119,7 +116,7 @@ bool leads_to(int parent, const std::string& name, const Fd& file) {
   struct stat there {};
   struct stat ours {};
   return fstatat(parent, name.c_str(), &there, AT_SYMLINK_NOFOLLOW) == 0 && fstat(file.get(), &ours) == 0 &&
-         is_same_file(there, ours);
+         is_same_inode(there, ours);
 }
 
 std::vector<std::string> names_in(const Fd& directory) {

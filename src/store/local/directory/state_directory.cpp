@@ -3,6 +3,7 @@
 
 #include "store/local/directory/access.hpp"
 #include "util/account.hpp"
+#include "util/files/same_inode.hpp"
 
 #include <sys/stat.h>
 #include <unistd.h>
@@ -30,11 +31,8 @@ std::string unread_state(const std::string& part) {
   if (geteuid() == 0) return {};
   const std::string usual = account_of(geteuid()).home + k_below_home + part;
   struct stat theirs {};
-  struct stat ours {};
   if (stat(usual.c_str(), &theirs) != 0) return {};
-  const bool is_same = stat((state_directory() + part).c_str(), &ours) == 0 && ours.st_dev == theirs.st_dev &&
-                       ours.st_ino == theirs.st_ino;
-  return is_same ? "" : usual;
+  return is_same_inode(theirs, state_directory() + part) ? "" : usual;
 }
 
 bool make_private_directories(const std::string& path) {

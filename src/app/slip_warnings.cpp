@@ -39,7 +39,7 @@ bool has_date_format(const std::string& key) {
 
 // The limit on the length keeps a commit id such as "0000012d" out.
 bool is_period(const std::string& key) {
-  return has_item("hourly, daily, nightly, weekly, monthly, yearly",
+  return has_item("hourly, daily, nightly, weekly, monthly, quarterly, yearly",
                   key.substr(key.starts_with('@') ? 1 : 0)) ||
          (key.size() <= 6 && parse_duration(key) &&
           std::isalpha(static_cast<unsigned char>(key.back())) != 0);
@@ -71,6 +71,7 @@ int days_named_by(const std::string& key) {
                                                        {"*20[2-9][0-9]*Q[1-4]", 92},
                                                        {"*[!a-z]Q[1-4][-/_]20[2-9][0-9]", 92},
                                                        {"*20[2-9][0-9]-H[12]", 184},
+                                                       {"*FY20[23][0-9]", 365},
                                                        {"  20[23][0-9]", 365}};
   if (fnmatch("*20[2-9][0-9][01][0-9][0-3][0-9]*", key.c_str(), 0) == 0)
     return 0;  // a day, perhaps with a time

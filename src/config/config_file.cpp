@@ -118,6 +118,18 @@ void expand_home(Origin origin, RawValues& values) {
       given->second.value.replace(0, 1, home);
 }
 
+// Whether a line such as `url = "..."` has become part of a comment, which leaves the file valid. Either the
+// line was appended to a comment without a line end, or the whole file was folded into one line, as by `echo
+// $text`.
+bool has_slipped_into_comment(std::string_view text, const std::string& key) {
+  const std::size_t at = text.rfind(key + " = \"");
+  if (at == text.npos || at == 0) return false;
+  const bool is_one_comment = text.starts_with('#') && text.find('\n') >= text.size() - 1;
+  if (is_one_comment && text[at - 1] == ' ') return text[text.find_last_not_of(' ', at - 1)] != '#';
+  // After one of these characters, the key is an example, or the end of another word.
+  return std::string_view(" \t\n#`(_-").find(text[at - 1]) == text.npos;
+}
+
 }  // namespace
 
 Status add_config_file(std::string_view text, const std::string& path, Origin origin, RawValues& values) {
@@ -145,6 +157,8 @@ Status add_config_file(std::string_view text, const std::string& path, Origin or
     else
       KLOCK_CHECK(put_switch(values, *key, *value == "1", origin, where));
   }
+  for (const std::string key : {"url", "prefix"})
+    if (!values.contains(key) && has_slipped_into_comment(text, key)) values[k_in_comment + key].value = path;
   expand_home(origin, values);
   bind_password_file(path, origin, values);
   return {};

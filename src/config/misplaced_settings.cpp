@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "config/misplaced_settings.hpp"
 
-#include "config/read_file.hpp"
 #include "config/setting_table.hpp"
 #include "config/sources.hpp"
 #include "config/values/nearest.hpp"
@@ -29,8 +28,6 @@ constexpr const char* k_other_system_files[] = {
 constexpr const char* k_other_user_files[] = {"/.klock.toml", "/.klockrc", "/.klock/klock.toml",
                                               "/.config/klock.toml"};
 constexpr std::string_view k_extensions = "toml, toml.txt, tml, conf, cfg, ini, json, yaml, yml";
-// After one of these characters, a key in a comment is an example, or the end of another word.
-constexpr std::string_view k_before_a_mention = " \t#`(_-";
 
 // The setting that a variable of this name is meant to give, or nullptr. A file of variables may have added a
 // byte order mark or a shell's `export` in front of the name, or spaces behind it.
@@ -76,17 +73,13 @@ void add_variables(const RawValues& values, std::string_view subcommand, std::ve
   }
 }
 
-// Warns if a line such as `url = "..."` was appended to a last comment that had no line end. Such a file is
-// valid.
-void add_glued_keys(const std::string& path, const RawValues& values, std::vector<std::string>& warnings) {
-  const std::string text = read_config_text(path).value_or("");
+void add_keys_in_comments(const RawValues& values, std::vector<std::string>& warnings) {
   for (const auto& [key, effect] :
-       {std::pair("url", "the store is this host"), std::pair("prefix", "the default applies")}) {
-    const std::size_t at = values.contains(key) ? text.npos : text.rfind(key + std::string(" = \""));
-    if (at != text.npos && at > 0 && k_before_a_mention.find(text[at - 1]) == text.npos)
-      warnings.push_back(std::string("warning: the ") + key + " in " + path + " is part of a comment, so " +
-                         effect + "; put it on a line of its own");
-  }
+       {std::pair("url", "the store is this host"), std::pair("prefix", "the default applies")})
+    if (const auto path = values.find(k_in_comment + std::string(key));
+        path != values.end() && !values.contains(key))
+      warnings.push_back(std::string("warning: the ") + key + " in " + path->second.value +
+                         " is part of a comment, so " + effect + "; put it on a line of its own");
 }
 
 // A link, or XDG_CONFIG_HOME, may lead to a file in an unusual place.
@@ -110,7 +103,6 @@ void add_files(const std::string& directory, const std::string& base, std::span<
     const std::string path = directory + "/" + entry->d_name;
     if (is_near_miss(entry->d_name) || (!values.contains("url") && path.ends_with("/klock.toml.rpmsave")))
       warn(path);
-    if (path.ends_with("/klock.toml")) add_glued_keys(path, values, warnings);
   }
 }
 
@@ -121,6 +113,7 @@ std::vector<std::string> misplaced_settings(const RawValues& values, std::string
   const bool takes_locks = has_item("run, acquire, flock, doctor", subcommand);
   // The other subcommands name their store in their answer, or go by a token.
   if (takes_locks || subcommand == "wait") add_variables(values, subcommand, warnings);
+  add_keys_in_comments(values, warnings);
   // Beside a URL, an unread file may still have the prefix.
   if (values.contains("config") || (values.contains("url") && (!takes_locks || values.contains("prefix"))))
     return warnings;

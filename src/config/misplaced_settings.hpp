@@ -13,7 +13,7 @@ namespace klock {
 
 // Returns a warning for each such place, unless `values`, from collect_values(), has the setting anyway.
 // Variables count only for the subcommands that take a lock, and for doctor. Reads the environment, and tests
-// whether a few files exist. Without a URL or a prefix, reads klock.toml again.
+// whether a few files exist.
 std::vector<std::string> misplaced_settings(const RawValues& values, std::string_view subcommand);
 
 }  // namespace klock

@@ -45,6 +45,8 @@ inline constexpr char k_no_password[] = "no password";
 // The RawValues entry of this name holds the URL that password-file is meant for. If the URL is empty, the
 // password may go to any server.
 inline constexpr char k_password_url[] = "password url";
+// This text and a key name the entry with the path of a file in which that key has slipped into a comment.
+inline constexpr char k_in_comment[] = "in a comment: ";
 
 #define KLOCK_CHOICES(Enum, ...) enum class Enum { __VA_ARGS__ };
 #include "config/settings.def"

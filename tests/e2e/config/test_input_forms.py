@@ -409,7 +409,7 @@ def test_the_doctor_warns_of_an_accident_even_if_klock_is_told_to_be_quiet(on_lo
 
 
 @pytest.mark.parametrize("before, warns", [("# managed by ansible", True), ("# store\\n", True), ('# ttl = "2m"', True),
-                                           ("# ", False), ("#", False)])
+                                           ("# folded by echo ", True), ("# ", False), ("#", False), ("#\n# as in ", False)])
 def test_a_url_that_was_appended_to_a_comment_gets_a_warning(make_klock, tmp_path, before, warns):
     path = tmp_path / ".config/klock/klock.toml"
     path.parent.mkdir(parents=True)
@@ -433,3 +433,15 @@ def test_a_setting_that_gets_lost_in_the_home_directory(make_klock, local_direct
     file.write_text(f'url = "local:{local_directory}" # oursprefix = "a:"\n')
     done = klock.run("run", tmp_path.name, "true", env={"XDG_CONFIG_HOME": xdg})
     assert done.status == 0 and warning in done.err
+
+
+def test_a_file_that_is_not_read_is_not_searched_for_comments(on_local):
+    os.makedirs(f"{on_local.directory}/home/.config/klock")
+    with open(f"{on_local.directory}/home/.config/klock/klock.toml", "w") as file:
+        file.write('ttl = "2m"\nprefix = "app:"\n')
+    assert "part of a comment" not in on_local.run("run", "n", "true", env={"KLOCK_CONFIG": ""}).err
+
+
+@pytest.mark.parametrize("key, warning", [("quarterly", "never changes"), ("FY2026", "--once-ttl 365d")])
+def test_a_word_for_a_quarter_or_a_year_gets_a_warning(on_local, key, warning):
+    assert warning in on_local.run("run", "--once", key, "n", "true").err

@@ -20,6 +20,10 @@ constexpr Capabilities k_capabilities{
     .no_replicas = "PostgreSQL does not need it: name a synchronous standby in synchronous_standby_names"};
 constexpr std::size_t k_all_events = INT32_MAX;
 
+bool has_expired_hold(const rules::Record& record) {
+  return std::ranges::count(rules::sweep(record).events, EventKind::expired, &Event::kind) > 0;
+}
+
 class Store final : public LockStore, MarkerStore, NewestStore, History {
  public:
   Store(const PostgresUrl& url, const std::string& prefix)
@@ -97,7 +101,14 @@ Result<std::vector<LockState>> Store::inspect_each(const std::vector<LockName>& 
                                                    Interrupt interrupt) {
   std::vector<std::string> keys;
   for (const LockName& lock : locks) keys.push_back(lock.key);
-  KLOCK_TRY(records, done(read_records(database(), keys, {deadline, interrupt})));
+  const Instant begun = BootClock::now();
+  auto read = done(read_records(database(), keys, {deadline, interrupt}));
+  // On a former primary every lease runs out, while its holder renews it on the new one.
+  if (read && database().connected_at() < begun && std::ranges::any_of(*read, has_expired_hold)) {
+    database().forget_host();
+    read = done(read_records(database(), keys, {deadline, interrupt}));
+  }
+  KLOCK_TRY(records, std::move(read));
   std::vector<LockState> states;
   for (std::size_t i = 0; i < locks.size(); ++i) states.push_back(rules::state_of(records.at(i), locks[i]));
   return states;

@@ -2,6 +2,7 @@
 """Connections that break, servers that crash or fail over, and rows that go missing."""
 import json
 import os
+import re
 import signal
 import socket
 import subprocess
@@ -328,3 +329,18 @@ def test_doctor_has_time_for_a_distant_server(postgres, make_klock):
     with Proxy(postgres, latency=0.1 * SLOW) as proxy:
         done = make_klock(f"postgres://app@127.0.0.1:{proxy.port}/app").run("doctor", "--store-timeout", str(SLOW))
     assert done.err == "" and "round trip" in done.out
+
+
+def test_wait_does_not_believe_a_former_primary_that_a_lease_has_ended(make_postgres, make_standby, make_klock):
+    primary = make_postgres()
+    standby = make_standby(primary)
+    klock = make_klock(f"postgres://app@127.0.0.1:{standby.port},127.0.0.1:{primary.port}/app")
+    token = re.search(r"KLOCK_TOKEN='?(\w+)", klock.run("acquire", "--for", str(3 * SLOW), "n").out)[1]
+    waiter = klock.start("wait", "-v", "n")
+    wait_until(lambda: "waiting" in waiter.err, what="it has seen the hold")
+    standby.promote()
+    assert klock.run("renew", "--ttl", "10m", "n", env={"KLOCK_TOKEN": token}).status == 0
+    former = make_klock(f"postgres://app@127.0.0.1:{primary.port}/app")
+    wait_until(lambda: former.is_free("n"), 10, "the old lease has ended")
+    assert holds_for(lambda: waiter.status is None, 0.6)
+    assert klock.run("release", "n", env={"KLOCK_TOKEN": token}).status == 0 and waiter.wait() == 0

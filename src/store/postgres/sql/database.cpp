@@ -261,8 +261,8 @@ Status Database::create_schema(Limits limits) {
 Result<Rows> Database::write(const Statement& statement, Commit commit, Limits limits) {
   auto rows = write_or_create(statement, commit, limits);
   if (rows || rows.error().kind != ErrorKind::unreachable || BootClock::now() < limits.deadline) return rows;
-  // A former primary may wait for the standby that has replaced it. So we choose the host as a new run would.
-  (*target_)->first_host = 0;
+  // A former primary may wait for the standby that has replaced it.
+  forget_host();
   return failure(
       ErrorKind::not_ready, "the server has answered, but has not confirmed a write in time",
       "is the network down, its synchronous standby away, or its disk slow? klock doctor may tell");
@@ -282,6 +282,11 @@ Result<Rows> Database::write_or_create(const Statement& statement, Commit commit
   KLOCK_CHECK(create_schema(limits));
   KLOCK_TRY(again, run(statements, false, limits));
   return std::move(again.back());
+}
+
+void Database::forget_host() {
+  disconnect();
+  if (target_) (*target_)->first_host = 0;
 }
 
 Result<Wake> Database::wait(Instant until, Interrupt interrupt) {

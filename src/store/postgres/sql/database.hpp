@@ -58,6 +58,8 @@ class Database {
   bool is_listening() const { return is_listening_ && connection_.is_open(); }
   Result<Wake> wait(Instant until, Interrupt interrupt);
   void disconnect() { connection_.close(); }
+  // Disconnects. The next login chooses the host as a new run would.
+  void forget_host();
   bool is_pooled() const { return is_pooled_; }           // as the last read has found
   Instant connected_at() const { return connected_at_; }  // when the last login began
   // The lowest of the limits of the server, the role and the database; 0 until a read has found the tables.

@@ -22,6 +22,7 @@
 #include "holder/identity.hpp"
 #include "output/human_time.hpp"
 #include "output/stdout.hpp"
+#include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
 #include "supervise/signals.hpp"
 #include "util/exit_status.hpp"
@@ -300,6 +301,20 @@ bool is_pipe(int fd) {
   return fstat(fd, &info) == 0 && (S_ISFIFO(info.st_mode) || S_ISSOCK(info.st_mode));
 }
 
+// A shell that evaluates our output tests whether the owner lives. Without such a shell we have to warn.
+void warn_of_short_lived_owner(const AcquireRequest& request, const ProcessHandle& owner,
+                               const Context& context) {
+  if (!is_kept(request) || request.pid || is_pipe(STDOUT_FILENO)) return;
+  if (!is_our_proc())
+    context.say.tell(about(
+        request.name, "warning: without /proc, the hold ends with klock's parent, even if that is a wrapper",
+        {}, "name the shell with --pid $$"));
+  else if (const auto shell = facts_of(owner.pid()); shell && is_shell(*shell) && only_acquires(*shell))
+    context.say.tell(about(request.name,
+                           "warning: the hold ends at once, with the 'sh -c' that has called klock", {},
+                           "name its owner with --pid, or use klock run"));
+}
+
 ExitResult acquire_for_shell(const AcquireRequest& request) {
   const auto fail = [&](const Error& error) {
     return ExitResult{report_failure(request.flags, request.name, error)};
@@ -313,11 +328,7 @@ ExitResult acquire_for_shell(const AcquireRequest& request) {
   if (!context) return fail(context.error());
   warn_of_lock_file(request, request.maintenance.has_value(), *context);
   if (request.maintenance) warn_of_several_names(request.name, *context);
-  // Only the shell that evaluates our output can find out that our parent was a wrapper.
-  if (is_kept(request) && !request.pid && !is_our_proc() && !is_pipe(STDOUT_FILENO))
-    context->say.tell(about(
-        request.name, "warning: without /proc, the hold ends with klock's parent, even if that is a wrapper",
-        {}, "name the shell with --pid $$"));
+  warn_of_short_lived_owner(request, *shell, *context);
   ShellAcquisition acquisition(request, *context, *signals, *shell);
   const auto end = acquisition.run();
   if (end) return *end;

@@ -3,6 +3,7 @@
 
 #include "proc/procfs.hpp"
 #include "util/files/base_name.hpp"
+#include "util/files/same_inode.hpp"
 #include "util/small_file.hpp"
 
 #include <sys/stat.h>
@@ -61,6 +62,13 @@ bool has_other_pipe(const ProcessFacts& process, std::optional<ino_t> wanted) {
   });
 }
 
+// A daemon is given other streams than its starter has, if only /dev/null.
+bool shares_output_with(const ProcessFacts& parent, const ProcessFacts& child) {
+  return is_same_inode(child.path("fd/1"), parent.path("fd/1")) &&
+         is_same_inode(child.path("fd/2"), parent.path("fd/2")) &&
+         !is_same_inode(child.path("fd/2"), "/dev/null");
+}
+
 }  // namespace
 
 bool is_shell(const ProcessFacts& process) {
@@ -117,6 +125,14 @@ bool may_have_been_interrupted(const ProcessFacts& process, int wait_status) {
   return wait_status == k_status_of_timeout || (wait_status != 0 && process.catches(SIGTERM));
 }
 
+bool has_trap_for_term(const ProcessFacts& process) {
+  return process.catches(SIGTERM) && !process.catches(SIGALRM);
+}
+
+bool only_sleeps(const ProcessFacts& process) {
+  return process.name == "sleep";
+}
+
 bool waits_for_a_child(const ProcessFacts& process) {
   const std::string place = read_small_file(process.path("wchan"), 64);
   return process.threads == 1 &&
@@ -130,6 +146,8 @@ bool stays_work_of(const ProcessFacts& parent, const ProcessFacts& child) {
   if (is_background_job(child, parent)) return false;
   const ino_t output = pipe_at(child.path("fd/1"));
   if (output != 0 && has_other_pipe(parent, output)) return true;
+  // A program that waits with a time limit polls, so its wait does not show.
+  if (!is_shell(parent) && shares_output_with(parent, child)) return true;
   return holds_while_asleep(parent,
                             [&] { return waits_for_a_child(parent) && is_only_child(parent, child.pid); });
 }

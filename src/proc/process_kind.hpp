@@ -41,13 +41,21 @@ inline constexpr int k_status_of_timeout = k_exit_max_hold << 8;
 // k_status_of_timeout.
 bool may_have_been_interrupted(const ProcessFacts& process, int wait_status);
 
+// Whether the process, which may be a zombie, has chosen to catch TERM, so that even its success may be the
+// end of a trap. Wrappers, and bash with a trap for EXIT, catch most signals, and do not count.
+bool has_trap_for_term(const ProcessFacts& process);
+
+// Whether the process is sleep(1), which a script leaves behind when it ends its own watchdog.
+bool only_sleeps(const ProcessFacts& process);
+
 // Whether the process has only one thread, and that thread sleeps in wait(2) or the like. For a shell,
 // sigsuspend(2) counts too, as some shells wait for their children with it. False if /proc does not tell.
 bool waits_for_a_child(const ProcessFacts& process);
 
 // Whether `child` is work of `parent` and no daemon, although it has a session of its own: `parent` is a
-// wrapper or script(1), reads the child's output from a pipe, or is seen to wait for this child alone. The
-// child of sudo and the like counts even after its parent has died.
+// wrapper or script(1), reads the child's output from a pipe, or is seen to wait for this child alone. A
+// child that writes where its parent writes counts too, unless the parent is a shell. The child of sudo and
+// the like counts even after its parent has died.
 bool stays_work_of(const ProcessFacts& parent, const ProcessFacts& child);
 
 bool is_only_child(const ProcessFacts& parent, pid_t child);

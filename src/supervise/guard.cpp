@@ -37,7 +37,8 @@ Leftover leftover_of(pid_t zombie, int status, bool leads_group) {
   const auto command = is_our_proc() ? facts_of(zombie) : std::nullopt;
   if (!command) return Leftover::none;
   if (leads_group && command->name == "setsid") return Leftover::forked_by_setsid;
-  return status != 0 ? Leftover::after_failure : Leftover::none;
+  if (status != 0) return Leftover::after_failure;
+  return has_trap_for_term(*command) ? Leftover::after_trap : Leftover::none;
 }
 
 using std::chrono::milliseconds;
@@ -398,11 +399,15 @@ void Guard::on_child(const siginfo_t& info) {
 // A script that somebody has killed leaves its current step behind, which must not outlive the lock. The
 // terminal's keys are no stop. With --tree, and with flock's file, it keeps the lock.
 void Guard::end_interrupted_steps() {
-  // timeout(1) has signalled the whole group, but waits only for its own child.
+  // timeout(1) waits only for its own child. Unless it has --foreground, it has signalled the whole group.
   if (status_ == k_status_of_timeout && !options_.tree && !options_.spare_survivors && is_our_proc() &&
       facts_of(command_).value_or(ProcessFacts{}).name == "timeout") {
     asked_to_end_ = true;
     all_.adopt_orphans();
+    if (std::ranges::count(options_.argv, "--foreground") > 0)
+      forward(SIGTERM);
+    else
+      all_.signal_subgroups(SIGTERM);
   }
   const int signal = fatal_signal(status_);
   const bool is_key = !own_group_ && (signal == SIGINT || signal == SIGQUIT);
@@ -485,6 +490,8 @@ void Guard::finish() {
   if (const Instant deadline = shared_.deadline(); cause_ != StopCause::none && options_.on_stopped)
     options_.on_stopped(deadline == k_never ? k_never : deadline - margin());
   if (has_missed_a_process()) leftover_ = Leftover::missed;
+  // Processes that keep the lock need a keeper from now on, which a frozen klock would not start.
+  if (options_.on_stopped && has_living_child()) kill(getppid(), SIGCONT);
   if (!at_check_) holds_.clear();
   report(ReportKind::ended, status_);
   if (!std::exchange(at_check_, false)) _exit(0);

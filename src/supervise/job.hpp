@@ -79,6 +79,7 @@ enum class Leftover : std::int32_t {
   none,
   forked_by_setsid,  // the command became setsid(1), which forks in the leader of a group
   after_failure,     // the command has failed, and so may have abandoned its workers
+  after_trap,        // the command has succeeded, but perhaps in its trap for TERM
   missed             // a stop or an ending signal has not reached them; they may be daemons
 };
 

@@ -302,6 +302,10 @@ void ProcessGroup::signal_other_groups(int signal) const {
       kill(pid, signal);
 }
 
+void ProcessGroup::signal_subgroups(int signal) const {
+  for (const pid_t group : subgroups_) kill(-group, signal);
+}
+
 pid_t ProcessGroup::send(int signal, bool to_subgroups) const {
   // Search before sending: the signal may end the parent that shows that an unstoppable process belongs to
   // the command.

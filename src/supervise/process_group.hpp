@@ -53,6 +53,9 @@ class ProcessGroup {
   // other scopes it does nothing.
   void signal_other_groups(int signal) const;
 
+  // Signals only the subgroups. Call it right after adopt_orphans(), before their ids can be reused.
+  void signal_subgroups(int signal) const;
+
   // Like signal(), but for a stop: the subgroups get the signal too, whichever signal it is.
   pid_t end_with(int signal);
 

@@ -87,19 +87,22 @@ Result<std::optional<int>> FlockInvocation::await_busy_file() {
     if (const auto path = is_host_only() ? std::string() : file_.path().value_or(""); !path.empty())
       Keepers(flock_name(path)).await_probes(BootClock::now() + k_least_keeper_time);
   }
-  // Each check of `own` reads all of /proc, so the pauses grow long.
   for (Backoff pauses(std::chrono::milliseconds(5), std::chrono::seconds(30));;) {
     const bool is_over = BootClock::now() >= limit_;
     KLOCK_TRY(is_free, file_.lock(is_shared(), {}));
     if (is_free) return std::nullopt;
     if (has_overdue_holder()) return overdue_.report(context_, request_);
     if (is_over) return report_busy_file();
+    const Duration used = thread_processor_time();
     if (std::any_of(own.begin(), own.end(), outlasts_us)) {
       context_.say.tell(about(request_.name, "busy: this shell or its caller holds it already", {},
                               "lock the file only once"));
       return request_.busy_status != k_exit_ok ? request_.busy_status : k_exit_no;
     }
-    const Instant next_check = own.empty() ? k_never : BootClock::now() + pauses.next();
+    // A check may have to read all of /proc, and is then repeated more rarely.
+    const Duration longest =
+        std::max<Duration>(std::chrono::seconds(1), 1000 * (thread_processor_time() - used));
+    const Instant next_check = own.empty() ? k_never : BootClock::now() + std::min(pauses.next(), longest);
     KLOCK_TRY(locked, file_.lock(is_shared(), std::min({limit_, overdue_.next_check(), next_check})));
     if (locked) return std::nullopt;
   }

@@ -124,10 +124,19 @@ class Keeper {
     arm_timer(timer_.get(),
               std::min({start_at_, stop_time(), tend_at_, goes_on ? work_.next_check() : k_never}));
     const std::array<int, 2> work = goes_on ? work_.fds() : std::array{-1, -1};
-    std::array<pollfd, 5> fds{pollfd{terminate_.get(), POLLIN, 0}, pollfd{renewer_.event_fd(), POLLIN, 0},
-                              pollfd{timer_.get(), POLLIN, 0}, pollfd{work[0], POLLIN, 0},
-                              pollfd{work[1], POLLIN, 0}};
-    return poll_or_exit(fds, -1) > 0 && fds[0].revents != 0;
+    std::array<pollfd, 6> fds{pollfd{terminate_.get(), POLLIN, 0}, pollfd{renewer_.event_fd(), POLLIN, 0},
+                              pollfd{timer_.get(), POLLIN, 0},     pollfd{work[0], POLLIN, 0},
+                              pollfd{work[1], POLLIN, 0},          pollfd{guard_.fd(), POLLIN, 0}};
+    poll_or_exit(fds, -1);
+    if (fds.back().revents != 0) on_guard_gone();
+    return fds[0].revents != 0;
+  }
+
+  // A new guard cannot be forked safely beside the renewing thread.
+  void on_guard_gone() {
+    guard_.dismiss();
+    tell("the keeper's guard has died, so nothing stops the work if the keeper dies too",
+         "find out what has killed lock-guard");
   }
 
   bool stops_when_lost() const { return settings_.on_lost.value == OnLost::stop; }

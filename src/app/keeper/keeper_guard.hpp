@@ -50,6 +50,9 @@ class KeeperGuard {
   // Tells the guard of a renewal. Any thread may call it.
   void extend(Instant deadline);
 
+  // Readable once the guard has died; -1 if there is no guard.
+  int fd() const { return pid_ > 0 ? socket_.get() : -1; }
+
   // Ends the guard, and waits until it has closed the lock's descriptors.
   void dismiss();
 

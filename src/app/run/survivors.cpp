@@ -53,7 +53,8 @@ std::optional<Warning> warn_of_unfinished(Leftover leftover, const Plan& plan, I
   std::vector<ProcessFacts> left = outside_inner_runs(survivors_since(since));
   if (plan.keeps_lock && std::ranges::any_of(left, plan.keeps_lock)) return std::nullopt;
   const ProcessFacts self = facts_of(getpid()).value_or(ProcessFacts{});
-  if (leftover == Leftover::after_failure)
+  if (leftover == Leftover::after_trap) std::erase_if(left, only_sleeps);
+  if (leftover != Leftover::missed)
     std::erase_if(left, [&](const ProcessFacts& one) { return is_daemon(one) || is_under_nohup(one, self); });
   const pid_t survivor = first_to_live_on(std::move(left));
   if (survivor == 0) return std::nullopt;

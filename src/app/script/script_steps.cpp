@@ -135,7 +135,7 @@ void ScriptSteps::find_interrupted(const std::vector<ProcessFacts>& now) {
   // The last job is the one in the foreground, if there is one. Even under nohup(1) it is part of the work.
   for (const ProcessFacts& step : awaited_)
     if (!may_outlive_hold(step) ||
-        (is_one_of(awaited_jobs_.back(), step) && !is_earlier(step) && !looks_like_background(step)))
+        (is_one_of(awaited_jobs_.back(), step) && !is_earlier(step) && !is_background_job(step, *shell)))
       interrupted_.push_back(step);
   awaited_.clear();
 }
@@ -275,7 +275,9 @@ std::vector<ProcessFacts> ScriptSteps::survivors(bool was_stopped) const {
   if (!shell_.has_ended() || !is_our_proc()) return {};
   const int status = (is_shell_gone_ || is_interactive_ ? status_ : shell_.wait_status()).value_or(0);
   const bool was_interrupted = was_stopped || fatal_signal(status) != 0;
-  if (!was_interrupted && status == 0) return outside_inner_runs(doubtful_);
+  const bool has_succeeded = !was_interrupted && status == 0;
+  if (has_succeeded && (is_interactive_ || !has_trap_for_term(last_shell_)))
+    return outside_inner_runs(doubtful_);
   std::vector<ProcessFacts> found = all_at_last_check_;
   found.insert(found.end(), doubtful_.begin(), doubtful_.end());
   std::ranges::move(likely_orphans_.find(), std::back_inserter(found));
@@ -287,7 +289,9 @@ std::vector<ProcessFacts> ScriptSteps::survivors(bool was_stopped) const {
   found = outside_inner_runs(std::move(found));
   std::erase_if(found, [&](const ProcessFacts& one) {
     // The process may have executed nohup(1) since the last check.
-    const bool is_service = may_outlive_hold(facts_of(one.pid).value_or(one)) || getsid(one.pid) != session_;
+    const ProcessFacts now = facts_of(one.pid).value_or(one);
+    if (has_succeeded && only_sleeps(now) && !is_one_of(doubtful_, one)) return true;
+    const bool is_service = may_outlive_hold(now) || getsid(one.pid) != session_;
     return is_earlier(one) || (is_service && !was_interrupted);
   });
   return found;

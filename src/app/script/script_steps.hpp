@@ -46,7 +46,8 @@ class ScriptSteps {
   // that the release came from a trap for a fatal signal.
   void await_end_of_trap() const;
   // The processes of the hold that may be unfinished work, because the shell has not ended normally. Some of
-  // them may have ended. Reads all of /proc, unless the shell lives or has ended normally.
+  // them may have ended. Reads all of /proc, unless the shell lives or has ended normally and without a trap
+  // for TERM.
   std::vector<ProcessFacts> survivors(bool was_stopped) const;
   // Recognises a young orphan as a step. The result refers to this object.
   OrphanSearch::Test owns_orphan() const;

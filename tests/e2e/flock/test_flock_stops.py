@@ -211,3 +211,11 @@ def test_a_line_does_not_wait_out_its_lease_for_the_release(on_redis, redis):
     assert wait_until(lambda: shells.keepers(on_redis), what="a process tries on")
     redis.thaw()
     await_free(on_redis)
+
+
+def test_the_worker_that_the_command_of_a_frozen_klock_leaves_gets_a_keeper(on_redis):
+    line = script_up(on_redis, "exec klock flock f sh -c 'sleep 1000 & echo up $!; read x; :'")
+    line.send(signal.SIGSTOP)
+    assert shells.finish(line) == 0 and shells.keeper(on_redis)
+    os.kill(int(line.out.split()[1]), signal.SIGKILL)
+    await_free(on_redis)

@@ -84,7 +84,9 @@ def test_the_guard_escapes_pkill_and_ends_with_the_hold(store):
 def test_a_hold_survives_its_guard(store):
     script, _, guard = start(store, "acquire", "")
     os.kill(guard, signal.SIGKILL)
-    assert holds_for(lambda: not store.is_free("n"), 0.3) and (shells.finish(script), script.err) == (0, "")
+    wait_until(lambda: script.err, what="the death is reported")
+    assert holds_for(lambda: not store.is_free("n"), 0.3) and shells.finish(script) == 0
+    assert "guard has died" in script.err and script.err.count("\n") == 1
     wait_until(lambda: store.is_free("n"), what="released")
 
 

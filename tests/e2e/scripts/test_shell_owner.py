@@ -134,3 +134,8 @@ def test_text_from_the_entry_script_of_a_container_warns(on_redis, shell):
     container = "unshare --pid --fork --mount-proc sh -c 'klock acquire n; exit'"
     script = shells.run(on_redis, f'l=$({container}) && eval "$l"', shell)
     assert script.status == 0 and "ends with a process of another container" in script.err
+
+
+def test_a_shell_that_only_acquires_gets_a_warning(on_local):
+    done = shells.run(on_local, """perl -e 'system "klock acquire n >/dev/null"'; :""")
+    assert "the hold ends at once" in done.err

@@ -259,3 +259,39 @@ def test_a_trap_may_release_through_another_program(on_redis, through):
     job.send(signal.SIGTERM)
     assert (waiter.wait(), waiter.out) == (0, "")
     shells.finish(job)
+
+
+@pytest.mark.parametrize("subcommand", ["run", "acquire"])
+@pytest.mark.parametrize("shell", ["bash", "dash"])
+def test_the_worker_of_a_trap_that_exits_with_0_is_named(on_local, subcommand, shell):
+    job, sleeper = start(on_local, subcommand, f"trap 'exit 0' TERM; ({STEP}; :) & while sleep 0.05; do :; done", shell)
+    os.kill(job.command if subcommand == "run" else job.pid, signal.SIGTERM)
+    wait_until(lambda: f"({shell}) goes on without the lock" in job.err, 10, "the worker is named")
+    assert job.wait() == 0
+    os.kill(sleeper, signal.SIGKILL)
+
+
+@pytest.mark.parametrize("streams, is_step", [("", True), ("stderr=subprocess.DEVNULL", False)])
+def test_a_program_s_child_in_another_session_is_a_step_if_it_shares_the_output(on_local, streams, is_step):
+    program = f"import subprocess, sys; subprocess.run(sys.argv[1:], start_new_session=True, timeout=999, close_fds=False, {streams})"
+    job, step = start(on_local, "run", f"{sys.executable} -c '{program}' {STEP}")
+    assert on_local.run("force-release", "--yes", "n").status == 0 and alive(step) != is_step
+    if not is_step:
+        assert_named(on_local, job, step)
+
+
+@pytest.mark.parametrize("options, inner", [(["--foreground"], ""), ([], "timeout 1000")])
+def test_a_step_that_timeout_has_not_signalled_gets_term_first(on_local, options, inner):
+    step = "sh -c 'trap \"echo tidy; exit\" TERM; echo up; while :; do sleep 0.02; done'"
+    job = on_local.start("run", "n", "timeout", *options, "1000", "sh", "-c", f"{inner} {step}; :")
+    wait_until(lambda: job.out, 10, "the step runs")
+    os.kill(job.command, signal.SIGALRM)
+    assert job.wait() == 124 and "tidy" in job.out
+
+
+def test_a_trap_of_a_script_in_the_background_stops_its_step_under_nohup(on_redis):
+    job, step = start(on_redis, "acquire", f"trap '' INT QUIT; trap 'klock release n' EXIT; nohup {STEP}")
+    waiter = on_redis.next_holder_sees(step)
+    assert holds_for(lambda: alive(step), 1 + 0.2 * SLOW), "the keeper looks once a second"
+    job.send(signal.SIGTERM)
+    assert (waiter.wait(), waiter.out) == (0, "")

@@ -237,17 +237,28 @@ bool ProcessGroup::may_belong(pid_t pid) const {
 void ProcessGroup::find_subgroups(std::size_t most) const {
   if (scope_ == Scope::tree || !is_our_proc()) return;
   ProcessTree tree;
-  std::vector<pid_t> members = tree.children_of(getpid());
-  const auto leads_on = [this](pid_t pid) {
-    return may_belong(pid) || (with_inner_runs_ && is_a_guard(pid));
+  std::vector<std::pair<pid_t, bool>> members;  // true for the guard of an inner run, and its descendants
+  const auto visit = [&](pid_t pid, bool is_inner) {
+    if (may_belong(pid) || (is_inner && inner_groups_.contains(getpgid(pid))))
+      members.emplace_back(pid, is_inner);
+    else if (is_a_guard(pid))
+      members.emplace_back(pid, true);
   };
-  std::erase_if(members, [&](pid_t pid) { return !leads_on(pid); });
-  for (std::size_t i = 0; i < std::min(members.size(), most); ++i)
-    for (const pid_t child : tree.children_of(members[i])) {
+  for (const pid_t child : tree.children_of(getpid())) visit(child, false);
+  for (std::size_t i = 0; i < std::min(members.size(), most); ++i) {
+    const auto [parent, is_inner] = members[i];
+    for (const pid_t child : tree.children_of(parent)) {
       const pid_t group = getpgid(child);
-      if (group > 0 && !may_belong(child) && is_subgroup(members[i], child)) subgroups_.insert(group);
-      if (leads_on(child)) members.push_back(child);
+      if (group > 0 && !may_belong(child) && is_subgroup(parent, child))
+        (is_inner && !with_inner_runs_ ? inner_groups_ : subgroups_).insert(group);
+      visit(child, is_inner);
     }
+  }
+}
+
+void ProcessGroup::include_inner_runs() {
+  with_inner_runs_ = true;
+  subgroups_.merge(inner_groups_);
 }
 
 Scope ProcessGroup::scope_of(pid_t pid) const {

@@ -62,7 +62,7 @@ class ProcessGroup {
   // From now on end_with() also reaches the commands of inner klocks, that is, of klocks that our command has
   // started. Until then their own guards stop them, in their own time. With Scope::tree, end_with() always
   // reaches them.
-  void include_inner_runs() { with_inner_runs_ = true; }
+  void include_inner_runs();
 
   // Returns a living process of the command that we may not signal, searching at most `most` descendants of
   // `root`, which need not be the calling process. From then on alive() counts the process, whatever its
@@ -97,6 +97,9 @@ class ProcessGroup {
   pid_t group_ = 0;
   pid_t led_ = 0;  // the id that a group made by the command would have: the command's pid
   mutable std::set<pid_t> subgroups_;
+  // The groups of inner runs are noted at the first signal too, while the parents that reveal them still
+  // live.
+  mutable std::set<pid_t> inner_groups_;
   bool with_inner_runs_ = false;
   mutable UnstoppableSearch search_;  // remembers the unstoppable processes found so far
 };

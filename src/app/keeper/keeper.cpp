@@ -362,9 +362,9 @@ class Keeper {
 
 std::optional<Warning> warn_of_surviving_step(pid_t pid) {
   if (pid == 0) return std::nullopt;
-  return Warning{
-      "the script's " + name_process(pid) + " goes on without the lock",
-      "end it, unless it is a service; with klock run --tree, the lock lasts until all processes have ended"};
+  return Warning{"the script's " + name_process(pid) + " goes on without the lock",
+                 "end it, unless it is a service or another job's; with klock run --tree, the lock lasts "
+                 "until all processes have ended"};
 }
 
 Error keep_hold(const KeeperOptions& options, KeptWork& work, const Fd& ready) {

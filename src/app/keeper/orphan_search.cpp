@@ -9,6 +9,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
 namespace klock {
 namespace {
 
@@ -49,19 +53,30 @@ std::vector<ProcessFacts> OrphanSearch::find(Instant since, const Test& is_ours)
   // Even if /proc hides the reaper, its children name it as their parent.
   const ProcessFacts reaper = facts_of(getppid()).value_or(ProcessFacts{.pid = getppid(), .name = {}});
   const Instant limit = BootClock::now() + k_longest_exec;
-  for (ProcessFacts& orphan : child_processes(reaper)) {
-    if (orphan.started + k_start_tolerance < since || !sessions_.contains(getsid(orphan.pid))) continue;
+  const auto is_wanted = [&](const ProcessFacts& orphan) {
     const std::vector<std::string> words = words_after_exec(orphan, limit);
     // All guards have the same command line.
     const bool is_fork = orphan.only_forked && orphan.name != k_guard_name &&
                          command_lines_.contains(words) && words != reaper.words();
-    if (is_fork || (is_ours && is_ours(orphan))) found.push_back(std::move(orphan));
-  }
+    return is_fork || (is_ours && is_ours(orphan));
+  };
+  // An orphan that dies during the search leaves new orphans, so the list is read until it has no news.
+  std::set<pid_t> seen;
+  for (bool has_news = true; std::exchange(has_news, false) && (seen.empty() || BootClock::now() < limit);)
+    for (const pid_t pid : ProcessTree().children_of(reaper.pid)) {
+      const pid_t session = getsid(pid);
+      if ((session >= 0 && !sessions_.contains(session)) || !seen.insert(pid).second) continue;
+      has_news = true;
+      auto orphan = facts_of(pid);
+      if (orphan && session >= 0 && orphan->parent == reaper.pid &&
+          orphan->started + k_start_tolerance >= since && is_wanted(*orphan) && !has_ended(*orphan))
+        found.push_back(*std::move(orphan));
+    }
   return found;
 }
 
 LikelyOrphans::LikelyOrphans(pid_t shell)
-    : shell_(facts_of(shell).value_or(ProcessFacts{})), group_(getpgid(shell)) {
+    : shell_(facts_of(shell).value_or(ProcessFacts{})), group_(getpgid(shell)), session_(getsid(shell)) {
   follow_shell();
 }
 
@@ -75,9 +90,15 @@ std::vector<ProcessFacts> LikelyOrphans::find() const {
   if (shell_.pid == 0 || (!leads_group && shell_.parent == getppid())) return {};
   std::vector<ProcessFacts> found = all_children(getppid());
   std::erase_if(found, [&](const ProcessFacts& one) {
-    return one.pid == shell_.pid || one.started + k_start_tolerance < since_ || getpgid(one.pid) != group_ ||
-           (!leads_group && (working_directory_of(one) != directory_ || runs_under_other_holds(one.pid)));
+    if (one.pid == shell_.pid || one.started + k_start_tolerance < since_) return true;
+    const pid_t group = getpgid(one.pid);
+    if (leads_group && group == group_) return false;
+    // timeout(1), for example, makes a process group of its own.
+    const bool is_near = group == group_ || (group == one.pid && getsid(one.pid) == session_);
+    return !is_near || working_directory_of(one) != directory_ || runs_under_other_holds(one.pid);
   });
+  for (const ProcessFacts& orphan : std::vector(found))
+    std::ranges::move(all_descendants(orphan.pid), std::back_inserter(found));
   return found;
 }
 

@@ -21,8 +21,9 @@ class OrphanSearch {
   // Call this for each possible parent, while it lives.
   void add_parent(const ProcessFacts& parent);
 
-  // The orphans that have started at `since` or later in the process session of a parent, and that are either
-  // a parent's fork or accepted by `is_ours`, which may be empty. May wait 100 ms for them to finish an exec.
+  // The living orphans that have started at `since` or later in the process session of a parent, and that are
+  // either a parent's fork or accepted by `is_ours`, which may be empty. May wait 100 ms for them to finish
+  // an exec.
   std::vector<ProcessFacts> find(Instant since, const Test& is_ours) const;
 
  private:
@@ -39,11 +40,12 @@ class LikelyOrphans {
 
   // Notes the shell's current working directory. Does nothing once the shell is ending.
   void follow_shell();
-  std::vector<ProcessFacts> find() const;
+  std::vector<ProcessFacts> find() const;  // with their descendants
 
  private:
   const ProcessFacts shell_;
   const pid_t group_;
+  const pid_t session_;
   const Instant since_ = BootClock::now();
   ino_t directory_ = 0;
 };

@@ -57,7 +57,9 @@ class Script final : public KeptWork {
   Instant next_check() const override { return std::min(shell_.look(), next_check_); }
 
   const char* end(bool is_stopping) override {
-    if (shell_.has_ended()) {
+    const bool has_shell = !shell_.has_ended();
+    note_end_of_step();
+    if (!has_shell) {
       if (!steps_.is_shell_gone()) steps_.on_shell_end();
       next_check_ = BootClock::now() + k_poll_of_steps;
       if (steps_.keep_the_lock() && !is_stopping) return nullptr;
@@ -73,6 +75,7 @@ class Script final : public KeptWork {
 
   bool was_cut_short() const override { return steps_.were_cut_short(); }
   bool prepare_release(const std::function<void()>& answer) override {
+    note_end_of_step();
     return steps_.prepare_release(answer);
   }
   bool may_release() const override { return true; }
@@ -135,13 +138,16 @@ class Script final : public KeptWork {
 
   // Nothing tells us when the shell starts a step. Mostly it does so when the step before has ended, so from
   // then on we look often again.
+  void note_end_of_step() {
+    if (!step_ || !step_->has_ended()) return;
+    steps_.on_step_end(*step_);
+    step_.reset();
+    pauses_.restart();
+    next_check_ = std::min(next_check_, std::max(BootClock::now() + pauses_.next(), rested_at_));
+  }
+
   void follow_steps() {
     const Instant now = BootClock::now();
-    if (step_ && step_->has_ended()) {
-      step_.reset();
-      pauses_.restart();
-      next_check_ = std::min(next_check_, std::max(now + pauses_.next(), rested_at_));
-    }
     if (now < next_check_) return;
     const Duration used = thread_processor_time();
     steps_.record();

@@ -94,7 +94,7 @@ bool ScriptSteps::prepare_release(const std::function<void()>& answer) {
       interrupted_.insert(interrupted_.end(), read_steps_.begin(), read_steps_.end());
   }
   std::erase_if(interrupted_, has_ended);
-  return is_releasing_ = !interrupted_.empty();
+  return is_releasing_ = !interrupted_.empty() || !young_orphans().empty();
 }
 
 std::vector<ProcessFacts> ScriptSteps::children() const {
@@ -138,6 +138,26 @@ void ScriptSteps::find_interrupted(const std::vector<ProcessFacts>& now) {
         (is_one_of(awaited_jobs_.back(), step) && !is_earlier(step) && !is_background_job(step, *shell)))
       interrupted_.push_back(step);
   awaited_.clear();
+  if (!interrupted_.empty()) unseen_ = {checked_at_, BootClock::now()};
+}
+
+void ScriptSteps::on_step_end(const ProcessHandle& step) {
+  const auto awaited = std::ranges::find(awaited_, step.pid(), &ProcessFacts::pid);
+  if (awaited != awaited_.end() && !is_interactive_ && !may_outlive_hold(*awaited) &&
+      fatal_signal(step.wait_status().value_or(0)) != 0)
+    unseen_ = {checked_at_, BootClock::now()};
+}
+
+// The steps that an interrupted job has started after the last check, and that have lost their parent.
+std::vector<ProcessFacts> ScriptSteps::young_orphans() const {
+  // If the shell adopts the orphans, the commands of its trap look like orphans.
+  if (!unseen_ || getppid() == shell_.pid()) return {};
+  std::vector<ProcessFacts> found = orphans_.find(unseen_->from, owns_orphan());
+  std::erase_if(found, [this](const ProcessFacts& one) {
+    return one.started > unseen_->until || one.pid == shell_.pid() || one.name == k_keeper_name ||
+           may_outlive_hold(one) || is_background_job(one, last_shell_);
+  });
+  return found;
 }
 
 // If the shell's caller adopts the orphans, as process 1 of a container does, its next command looks like an
@@ -168,9 +188,11 @@ void ScriptSteps::on_shell_end() {
   if (may_have_been_interrupted(last_shell_, status_.value_or(0)))
     awaited_.insert(awaited_.end(), read_steps_.begin(), read_steps_.end());
   if (fatal_signal(status_.value_or(0)) != 0) {
+    unseen_ = {unseen_ ? unseen_->from : checked_at_, BootClock::now()};
     awaited_ = orphans_.find(checked_at_, owns_orphan());
     awaited_.insert(awaited_.end(), all_at_last_check_.begin(), all_at_last_check_.end());
   } else {
+    if (status_ == 0 && !last_shell_.catches(SIGTERM)) unseen_.reset();
     below_at_last_check_.clear();
     su_sessions_.clear();
   }
@@ -219,11 +241,12 @@ std::vector<ProcessFacts> ScriptSteps::orphaned_steps() const {
   std::vector<ProcessFacts> found = below_at_last_check_;
   std::erase_if(found, [this](const ProcessFacts& one) {
     return parent_of(one.pid) == one.parent || getsid(one.pid) != session_ || one.name == k_keeper_name ||
-           may_outlive_hold(one);
+           may_outlive_hold(one) || has_ended(one);
   });
   for (const pid_t pid : su_sessions_.empty() ? std::vector<pid_t>() : all_processes()) {
     const auto one = su_sessions_.contains(getsid(pid)) ? facts_of(pid) : std::nullopt;
-    if (one && one->name != k_keeper_name && !may_outlive_hold(*one)) found.push_back(*one);
+    if (one && one->name != k_keeper_name && !may_outlive_hold(*one) && !has_ended(*one))
+      found.push_back(*one);
   }
   return found;
 }
@@ -256,15 +279,21 @@ std::vector<ProcessFacts> ScriptSteps::to_stop() const {
   if (!is_releasing_) found = has_shell ? children() : awaited_;
   if (is_releasing_ || has_shell) found.insert(found.end(), interrupted_.begin(), interrupted_.end());
   found.insert(found.end(), immune_.begin(), immune_.end());
-  if (is_shell_gone_ && !is_releasing_) std::ranges::move(orphaned_steps(), std::back_inserter(found));
   std::erase_if(found, [this](const ProcessFacts& child) { return is_earlier(child) || has_ended(child); });
+  // The orphans come last, so that a parent that is dying is found either itself or by its children.
+  if (is_shell_gone_ && !is_releasing_) std::ranges::move(orphaned_steps(), std::back_inserter(found));
+  std::ranges::move(young_orphans(), std::back_inserter(found));
   return found;
 }
 
 void ScriptSteps::await_end_of_trap() const {
   const Instant limit = BootClock::now() + k_longest_trap;
-  std::vector<ProcessFacts> steps = outside_inner_runs(children());
-  std::erase_if(steps, [this](const ProcessFacts& child) { return is_earlier(child); });
+  if (shell_.has_ended()) return;
+  std::vector<ProcessFacts> steps = children();
+  std::ranges::move(orphans_.find(begun_, owns_orphan()), std::back_inserter(steps));
+  steps = outside_inner_runs(std::move(steps));
+  std::erase_if(steps,
+                [this](const ProcessFacts& one) { return is_earlier(one) || one.pid == shell_.pid(); });
   while (!shell_.has_ended() && !std::ranges::all_of(steps, has_ended) && BootClock::now() < limit)
     sleep_until(BootClock::now() + std::chrono::milliseconds(10), {});
 }
@@ -343,7 +372,10 @@ void ScriptSteps::record() {
   const auto is_new = [this](auto& child) {
     return !is_one_of(interrupted_, child) && !may_outlive_hold(child);
   };
-  if (waits && !awaited.empty() && std::ranges::none_of(awaited, is_new)) interrupted_.clear();
+  if (waits && !awaited.empty() && std::ranges::none_of(awaited, is_new)) {
+    interrupted_.clear();
+    unseen_.reset();
+  }
   std::vector<ProcessFacts> below;
   for (const ProcessFacts& child : before)
     if (!may_outlive_hold(child)) std::ranges::move(all_descendants(child.pid), std::back_inserter(below));

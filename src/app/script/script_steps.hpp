@@ -13,7 +13,7 @@
 
 namespace klock {
 
-// A step is a child that the shell has started since it acquired. All functions read /proc; on_shell_end()
+// A step is a child that the shell has started since it acquired. All functions read /proc, and
 // may wait 100 ms for orphans to finish their exec. Only one thread may use the object.
 class ScriptSteps {
  public:
@@ -24,6 +24,8 @@ class ScriptSteps {
   void record();
   void on_shell_end();
   pid_t youngest() const;  // of the living children at the last record(); 0 if there is none
+  // Call it when that child has ended, before any other function.
+  void on_step_end(const ProcessHandle& step);
   bool is_shell_gone() const { return is_shell_gone_; }
   // Whether a step ran in a session of su(1) or the like at the last record().
   bool has_su_session() const { return !su_sessions_.empty(); }
@@ -53,6 +55,11 @@ class ScriptSteps {
   OrphanSearch::Test owns_orphan() const;
 
  private:
+  struct Span {
+    Instant from;
+    Instant until;
+  };
+
   std::vector<ProcessFacts> children() const;
   bool is_earlier(const ProcessFacts& child) const;
   bool may_outlive_hold(const ProcessFacts& child) const;
@@ -64,6 +71,7 @@ class ScriptSteps {
   void note_doubtful_steps();
   void set_immune_steps_apart();
   std::vector<ProcessFacts> orphaned_steps() const;
+  std::vector<ProcessFacts> young_orphans() const;
   void record_su_sessions();
   bool is_left_by_su(const ProcessFacts& step) const;
   void add_steps_left_by_su(std::vector<ProcessFacts>& job) const;
@@ -86,7 +94,9 @@ class ScriptSteps {
   std::vector<ProcessFacts> read_steps_;   // those that wrote to the shell's stdin at the last check
   std::vector<ProcessFacts> doubtful_;     // may be unfinished steps: too uncertain to stop, but named
   std::optional<int> status_;              // the shell's wait status, if on_shell_end() has learnt it
-  Instant checked_at_ = BootClock::now();  // when the last check began
+  std::optional<Span> unseen_;             // from a check until the interruption that has followed it
+  const Instant begun_ = BootClock::now();
+  Instant checked_at_ = begun_;  // when the last check began
   OrphanSearch orphans_;
   LikelyOrphans likely_orphans_{shell_.pid()};
   bool is_shell_gone_ = false;

@@ -7,7 +7,7 @@ import sys
 
 import pytest
 from support import shells
-from support.proc import SLOW, alive, guard_of, holds_for, wait_until
+from support.proc import KERNEL, SLOW, alive, guard_of, holds_for, wait_until
 
 ACQUIRE = 'lock=$(klock acquire n) && eval "$lock" || exit; '
 STEP = "sh -c 'echo $$ >&3; exec sleep 1000'"
@@ -295,3 +295,39 @@ def test_a_trap_of_a_script_in_the_background_stops_its_step_under_nohup(on_redi
     assert holds_for(lambda: alive(step), 1 + 0.2 * SLOW), "the keeper looks once a second"
     job.send(signal.SIGTERM)
     assert (waiter.wait(), waiter.out) == (0, "")
+
+
+def test_the_step_of_an_inner_run_in_another_session_dies_before_the_outer_lease_ends(on_redis, redis):
+    inner = ["klock", "run", "--url", f"local:{on_redis.directory}/inner", "-k", "1000", "m"]
+    step = "setsid -w sh -c 'trap \"\" TERM; echo $$; exec sleep 1000'; :"
+    job = on_redis.start("run", "--ttl", f"{SLOW}s", "n", "--", *inner, "sh", "-c", step, env=shells.environment(on_redis))
+    pid = int(wait_until(lambda: job.out, 10, "the step runs"))
+    redis.freeze()
+    wait_until(lambda: not alive(pid), 3, "the step is killed")
+    redis.thaw()
+    assert job.wait() == 79
+
+
+@pytest.mark.parametrize("trap", [":", "trap 'klock release n' EXIT", "trap 'exit 79' TERM"])
+def test_a_step_that_the_keeper_has_not_seen_yet_is_stopped_with_its_script(on_redis, trap):
+    step = "( read -r x; ( timeout 1000 sh -c 'echo $$; kill -TERM -$0; exec sleep 1000' $$; : ); : )"
+    job = on_redis.start_program("setsid", "-w", "bash", "-c", f"{ACQUIRE}{trap}; echo up; {step}; :",
+                                 env=shells.environment(on_redis), stdin=subprocess.PIPE)
+    wait_until(lambda: job.out, 10, "the script is up")
+    assert holds_for(lambda: job.status is None, 0.4 * SLOW), "the keeper sees the subshell, and then looks rarely"
+    job.popen.stdin.close()
+    pid = int(wait_until(lambda: job.out.split()[1:], 10, "the step runs")[0])
+    assert on_redis.run("run", "-w", "30", "n", "true").status == 0
+    if KERNEL >= (6, 15):
+        assert not alive(pid)
+    elif alive(pid):  # the keeper has not learnt how the subshell has ended
+        os.kill(pid, signal.SIGKILL)
+
+
+@pytest.mark.parametrize("through", ["timeout 1000", "flock g"])
+def test_the_step_of_a_killed_script_with_a_descriptor_is_named(on_redis, through):
+    job = shells.start(on_redis, f"exec 3>&1 9>f; klock flock 9; {through} {STEP} 9>&-; :")
+    step = int(wait_until(lambda: job.out, 10, "the step runs"))
+    job.send(signal.SIGTERM)
+    wait_until(lambda: "goes on without the lock" in job.err, 10, "the step is named")
+    os.kill(step, signal.SIGKILL)

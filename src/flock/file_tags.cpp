@@ -30,6 +30,10 @@ std::optional<ByteRange> tag_description(int fd, const std::string& purpose) {
   return put_tag(fd, tag) ? std::optional(tag) : std::nullopt;
 }
 
+void untag_description(int fd) {
+  unlock_bytes(fd, {k_description_tags, k_successor_tags - k_description_tags});
+}
+
 ByteRange successor_tag(const std::string& id) {
   return {k_successor_tags + digest_number(id, 15), 1};
 }

@@ -17,6 +17,7 @@ namespace klock {
 // Tags the open file description of `fd`, and removes its earlier tag with the same `purpose`. Returns
 // nullopt if the file takes no tag.
 std::optional<ByteRange> tag_description(int fd, const std::string& purpose);
+void untag_description(int fd);  // for all purposes
 
 // The tag that says "the file's lock of the hold `id` has ended, because I have a conflicting lock".
 ByteRange successor_tag(const std::string& id);

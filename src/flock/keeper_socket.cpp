@@ -10,6 +10,7 @@
 #include <poll.h>
 #include <sys/socket.h>
 
+#include <algorithm>
 #include <cstddef>
 
 namespace klock {
@@ -78,6 +79,12 @@ Keepers::Keepers(const std::string& name) {
   const std::string start = name.empty() ? std::string(k_address_prefix) : name_part(name);
   for (auto at = listing.find(start); at != listing.npos; at = listing.find(start, at + 1))
     addresses_.insert(listing.substr(at, listing.find('\n', at) - at));
+}
+
+bool Keepers::has_other_place(const FileLock& lock, const std::string& place) const {
+  return std::ranges::any_of(addresses_, [&](const std::string& address) {
+    return contains(address, lock_part(lock, {})) && !contains(address, lock_part(lock, place));
+  });
 }
 
 bool Keepers::settle(bool shared, const std::string& file, Instant limit) const {

@@ -110,6 +110,8 @@ Result<std::optional<int>> FlockInvocation::await_busy_file() {
 
 Result<std::optional<int>> FlockInvocation::await_file() {
   const auto before = file_.is_inherited() ? lock_of_descriptor(0, fd()) : std::nullopt;
+  // A plain `flock -u` leaves the tag of a reader, whose keeper would then take our lock for its own.
+  if (file_.is_inherited() && !before && is_our_proc()) untag_description(fd());
   const auto locked = file_.lock(is_shared(), begun_);
   // A change of mode ends the descriptor's previous lock, even if the new lock is not granted.
   if (before && before->shared != is_shared()) await_keeper_of(*before);
@@ -222,7 +224,16 @@ std::unique_ptr<Acquisition> FlockInvocation::acquire(LockStore& store, const Cl
   return acquire_as_downgrade(store, claim, exclusive_, [this] { return downgrade_file(); });
 }
 
+void FlockInvocation::warn_of_dropped_hold() const {
+  const auto lock = file_.is_inherited() ? lock_of_descriptor(0, fd()) : std::nullopt;
+  if (!lock || lock->shared == is_shared() || !Keepers().has_other_place(*lock, place())) return;
+  context_.say.tell(about(
+      request_.name, "warning: the change of mode ends this descriptor's hold in another store or prefix",
+      context_.store->describe(), "give each line the same --url and --prefix"));
+}
+
 Result<std::optional<int>> FlockInvocation::lock_file() {
+  warn_of_dropped_hold();
   KLOCK_TRY(is_deferred, defer_downgrade());
   if (is_deferred) return std::nullopt;
   // The holder may rename the file while we wait, and other hosts go by the name that the script has opened.

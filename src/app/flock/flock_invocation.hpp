@@ -101,6 +101,7 @@ class FlockInvocation {
   int report_busy_file();
   Result<bool> defer_downgrade();
   Status downgrade_file();
+  void warn_of_dropped_hold() const;
   void warn_of_lost_downgrade(const Busy& busy);
 
   const FlockRequest& request_;

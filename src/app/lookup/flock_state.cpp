@@ -76,7 +76,8 @@ void add_file_holder(LockState& state, const FileLockUser& user) {
   const ProcessInfo process = describe_process(user.pid);
   for (Holder& holder : state.holders) {
     // A sandbox may have hidden from the holder which boot and namespace it is in.
-    const bool is_same = holder.who.host == process.host && holder.who.pid == user.pid;
+    const bool has_left = holder.who.origin.empty() && holder.who.pid > 0 && !facts_of(holder.who.pid);
+    const bool is_same = holder.who.host == process.host && (holder.who.pid == user.pid || has_left);
     if (holder.file_only || !(is_same || stands_for(holder.who, user.lock))) continue;
     // The process on record may have left the lock to a child.
     if (user.fd >= 0 && users_of(user.lock.file, holder.who.pid).empty()) holder.who = process;

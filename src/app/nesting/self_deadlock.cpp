@@ -3,6 +3,7 @@
 
 #include "app/compat/legacy_keys.hpp"
 #include "app/nesting/tokens.hpp"
+#include "flock/keeper_socket.hpp"
 #include "holder/hold_label.hpp"
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
@@ -53,6 +54,13 @@ bool was_released(const Context& context, const LockName& lock, const Holder& ho
   if (!token) return false;
   const auto held = is_held_with(*context.store, lock, *token, store_deadline(context.settings), interrupt);
   return held && !*held;
+}
+
+// The keeper of a reader may not have noticed yet that the script has unlocked the file.
+bool was_unlocked(const LockName& lock, const Holder& holder, pid_t keeper) {
+  if (keeper == 0) return false;
+  Keepers(lock.name).settle(false);
+  return !has_hold_label(keeper, holder.id);
 }
 
 // Whether `claim` can never be granted as long as our callers keep their holds. `own` is the number of
@@ -120,7 +128,8 @@ std::size_t SelfDeadlockCheck::count_own(const Context& context, const LockState
     if (holder.id == last_unrelated_id_ && !last_unrelated_id_.empty()) continue;
     const auto ancestor = holding_ancestor(holder, ancestors());
     if (!ancestor || is_contender(context, ancestor->process, ancestor->is_shell) ||
-        was_released(context, state.lock, holder, interrupt_)) {
+        was_released(context, state.lock, holder, interrupt_) ||
+        was_unlocked(state.lock, holder, ancestor->keeper)) {
       last_unrelated_id_ = holder.id;
       continue;
     }

@@ -105,3 +105,9 @@ def test_a_change_of_mode_by_plain_flock_is_reported(on_redis, ours, plain):
     go_on(script)
     wait_until(lambda: "another program has changed the mode" in script.err, what="the warning")
     assert shells.finish(script) == 0
+
+
+@pytest.mark.parametrize("first, second", [("-x", "-s"), ("-s", "-x")])
+def test_a_change_of_mode_that_leaves_the_store_gets_a_warning(on_redis, first, second):
+    done = shells.run(on_redis, f"exec 9>f; klock flock --prefix a: {first} 9; klock flock {second} 9; :")
+    assert "hold in another store or prefix" in done.err

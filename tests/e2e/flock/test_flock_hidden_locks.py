@@ -534,3 +534,17 @@ def test_a_killed_klock_without_proc_warns_of_what_it_has_missed(on_redis):
     job.send(signal.SIGKILL)
     wait_until(lambda: "has missed a process" in job.err, what="the warning")
     os.kill(step, signal.SIGKILL)
+
+
+def test_the_worker_of_a_hardened_line_is_shown_once(make_klock, redis, on_redis):
+    service = hardened(make_klock, redis, "subset")
+    script = script_up(service, "klock flock f -c 'cat <&7 &' 7<&0; echo up; read x; :")
+    assert len(on_redis.state(f"{service.directory}/f")["holders"]) == 1 and shells.finish(script) == 0
+
+
+def test_a_reader_that_locks_again_after_a_plain_unlock_lets_a_writer_pass(service, on_redis):
+    script = script_up(service, "exec 9>f; klock flock -s 9; echo up; read x; flock -u 9; klock flock -s 9 && klock flock -u 9; exit")
+    writer = on_redis.start("run", name_of(on_redis), "true")
+    wait_until(lambda: in_queue(on_redis) == 1, what="the writer waits")
+    assert holds_for(lambda: writer.status is None, 0.7), "by now the keeper looks rarely"
+    assert (shells.finish(script), script.err, writer.wait()) == (0, "", 0)

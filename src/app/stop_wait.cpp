@@ -153,7 +153,8 @@ class StopWait {
     // The death of a script's shell proves nothing if its keeper has reported that it may have missed steps.
     const bool is_lost = end && end->kind == EventKind::lost;
     if (is_released || (!is_lost && provably_dead(holder.who, stop_.lock.name, holder.id)))
-      return stop_.tell(holder, "the hold has ended", {});
+      return stop_.tell(holder, "the hold has ended",
+                        holder.who.pid > 0 ? "" : "it named no process, so no work was stopped");
     stop_.tell(holder,
                (is_lost ? "its holder has lost the lock (" + escape_text(end->reason) + ")"
                         : "its lease ran out without an answer from its holder") +

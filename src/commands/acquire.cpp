@@ -212,15 +212,16 @@ class ShellAcquisition {
       tell("warning: KLOCK_HELD is full, so this shell loses the token of an earlier hold",
            "release some locks first");
     std::string text;
+    const pid_t owner = claim_.detached || request_.pid ? 0 : shell_.pid();
     for (const auto& [variable, value] :
-         variables_with_place(request_, settings_, {claim_}, fallback_policy_.fallback(), lease.fence))
+         variables_with_place(request_, settings_, {claim_}, fallback_policy_.fallback(), lease.fence, owner))
       text += shell_export(variable, value, request_.shell);
     // Only a detached hold has a fixed end. Otherwise unset KLOCK_UNTIL, which an earlier hold may have set.
     const bool ends = claim_.detached && fallback_policy_.is_locked();
     text += ends ? shell_export("KLOCK_UNTIL", std::to_string(end_of(lease)), request_.shell)
                  : shell_unset("KLOCK_UNTIL", request_.shell);
     if (!claim_.detached) text += init_trap(shell_.pid(), signal_, request_.shell);
-    if (!claim_.detached && !request_.pid) text += owner_check(shell_.pid(), request_.name, request_.shell);
+    if (owner != 0) text += owner_check(owner, request_.name, request_.shell);
     auto told = write_stdout(text);
     if (told)
       fallback_policy_.log_fallback();
@@ -304,14 +305,17 @@ bool is_pipe(int fd) {
 // A shell that evaluates our output tests whether the owner lives. Without such a shell we have to warn.
 void warn_of_short_lived_owner(const AcquireRequest& request, const ProcessHandle& owner,
                                const Context& context) {
-  if (!is_kept(request) || request.pid || is_pipe(STDOUT_FILENO)) return;
-  if (!is_our_proc())
+  if (!is_kept(request) || request.pid) return;
+  const bool is_piped = is_pipe(STDOUT_FILENO);
+  if (!is_our_proc() && !is_piped)
     context.say.tell(about(
         request.name, "warning: without /proc, the hold ends with klock's parent, even if that is a wrapper",
         {}, "name the shell with --pid $$"));
-  else if (const auto shell = facts_of(owner.pid()); shell && is_shell(*shell) && only_acquires(*shell))
+  const auto shell = is_our_proc() ? facts_of(owner.pid()) : std::nullopt;
+  if (!shell || !is_shell(*shell)) return;
+  if (shares_our_output(*shell) ? ends_with_acquire(*shell) : !is_piped && only_acquires(*shell))
     context.say.tell(about(request.name,
-                           "warning: the hold ends at once, with the 'sh -c' that has called klock", {},
+                           "warning: the hold ends at once, with the shell that has called klock", {},
                            "name its owner with --pid, or use klock run"));
 }
 

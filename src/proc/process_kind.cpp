@@ -62,6 +62,22 @@ bool has_other_pipe(const ProcessFacts& process, std::optional<ino_t> wanted) {
   });
 }
 
+bool is_one_command(std::string_view text) {
+  return std::ranges::none_of(std::array{";", "&&", "& ", "\n"},
+                              [&](const char* separator) { return text.find(separator) != text.npos; });
+}
+
+// The text of -c, or else of the script if that is a short regular file.
+std::string commands_of(const ProcessFacts& shell) {
+  constexpr off_t k_longest_wrapper = 8192;
+  const ShellCall call = call_of(shell);
+  if (call.has('c')) return call.operand;
+  const std::string path = call.operand.starts_with('/') ? call.operand : shell.path("cwd/") + call.operand;
+  struct stat info {};
+  if (stat(path.c_str(), &info) != 0 || !S_ISREG(info.st_mode) || info.st_size > k_longest_wrapper) return {};
+  return read_small_file(path, k_longest_wrapper);
+}
+
 // A daemon is given other streams than its starter has, if only /dev/null.
 bool shares_output_with(const ProcessFacts& parent, const ProcessFacts& child) {
   return is_same_inode(child.path("fd/1"), parent.path("fd/1")) &&
@@ -186,8 +202,14 @@ bool is_wrapper(const ProcessFacts& process) {
 
 bool only_acquires(const ProcessFacts& process) {
   const ShellCall call = call_of(process);
-  const auto has = [&](const char* part) { return call.operand.find(part) != std::string::npos; };
-  return call.has('c') && has(" acquire ") && !has(";") && !has("&&") && !has("& ") && !has("\n");
+  return call.has('c') && call.operand.find(" acquire ") != std::string::npos && is_one_command(call.operand);
+}
+
+bool ends_with_acquire(const ProcessFacts& shell) {
+  std::string text = commands_of(shell);
+  text.erase(text.find_last_not_of(" ;\n") + 1);
+  const std::size_t call = text.find(" acquire ");
+  return call != text.npos && is_one_command(std::string_view(text).substr(call));
 }
 
 bool is_init(const ProcessFacts& process) {

@@ -83,6 +83,8 @@ bool is_wrapper(const ProcessFacts& process);
 // Guesses from the arguments whether this is `sh -c 'klock acquire NAME'`: the -c text has " acquire " and no
 // `;`, `&&`, `& ` or newline. Does not check that the process is a shell.
 bool only_acquires(const ProcessFacts& process);
+// Likewise, but other commands may come first, and the text may be that of a short script file.
+bool ends_with_acquire(const ProcessFacts& shell);
 
 // Whether the process has the name of a well-known init program, of a host or of a container.
 bool is_init(const ProcessFacts& process);

@@ -4,6 +4,7 @@
 #include "config/setting_table.hpp"
 #include "holder/hold_label.hpp"
 #include "util/text/join.hpp"
+#include "util/text/number.hpp"
 #include "util/text/percent.hpp"
 #include "util/text/split.hpp"
 
@@ -36,6 +37,7 @@ std::string place_text(const HoldPlace& place) {
   std::string text = place.id;
   for (const std::string& name : place.names) text += field_text("name", name);
   if (place.key) text += field_text("key", *place.key);
+  if (place.owner != 0) text += field_text("owner", std::to_string(place.owner));
   for (const auto& [name, value] : place.store) text += field_text(name, value);
   return text;
 }
@@ -53,6 +55,8 @@ std::optional<HoldPlace> parse_place(const std::string& word) {
       place.names.push_back(*value);
     else if (name == "key")
       place.key = value;
+    else if (name == "owner")
+      place.owner = to_number<pid_t>(*value).value_or(0);
     else
       place.store[name] = *value;
   }
@@ -105,12 +109,26 @@ std::vector<HoldPlace> known_places() {
                       held_variable());
 }
 
+void drop_tokens_of_callers(const std::string& name, std::vector<KnownToken>& tokens) {
+  if (tokens.size() <= 1) return;
+  std::vector<HoldPlace> places = known_places();
+  std::erase_if(places, [word = normal_word(name)](const HoldPlace& place) {
+    return std::ranges::count(place.names, word) == 0;
+  });
+  if (places.empty() || places.back().owner == 0) return;
+  const HoldPlace& own = places.back();
+  const std::string first = tokens.front().token.id();
+  for (const HoldPlace& place : places)
+    if (place.owner != own.owner && place.store == own.store && place.key == own.key && place.id != first)
+      std::erase_if(tokens, [&](const KnownToken& known) { return known.token.id() == place.id; });
+}
+
 std::vector<std::pair<std::string, std::string>> variables_with_place(const LockRequest& request,
                                                                       const Settings& settings,
                                                                       const std::vector<Claim>& claims,
-                                                                      Fallback fallback,
-                                                                      std::uint64_t fence) {
-  HoldPlace own{claims.front().token.id(), {}, request.key, place_of(settings)};
+                                                                      Fallback fallback, std::uint64_t fence,
+                                                                      pid_t owner) {
+  HoldPlace own{claims.front().token.id(), {}, request.key, place_of(settings), owner};
   for (const Claim& claim : claims) own.names.push_back(normal_word(claim.lock.name));
   if (fallback != Fallback::none) own.store.erase("url");  // the token already names the fallback store
   std::vector<HoldPlace> all = known_places();

@@ -24,6 +24,7 @@ struct HoldPlace {
   std::vector<std::string> names;  // in their normal spelling: NAME, then those of --also
   std::optional<std::string> key;  // the --key of NAME
   StorePlace store;
+  pid_t owner = 0;  // the shell that has called `acquire` for itself, or 0
 };
 
 // Returns the places in KLOCK_PLACES and KLOCK_HELD, but only those of holds whose token we have. If
@@ -31,11 +32,16 @@ struct HoldPlace {
 // variables, so malformed words are skipped.
 std::vector<HoldPlace> known_places();
 
+// If a shell has acquired `name` for itself, removes the tokens with which its callers hold the same lock.
+// The first token always stays.
+void drop_tokens_of_callers(const std::string& name, std::vector<KnownToken>& tokens);
+
 // Returns hold_variables() with the place of this hold added, and with --one-of KLOCK_ITEM. `claims` begins
 // with the claim for NAME.
 std::vector<std::pair<std::string, std::string>> variables_with_place(const LockRequest& request,
                                                                       const Settings& settings,
                                                                       const std::vector<Claim>& claims,
-                                                                      Fallback fallback, std::uint64_t fence);
+                                                                      Fallback fallback, std::uint64_t fence,
+                                                                      pid_t owner = 0);
 
 }  // namespace klock

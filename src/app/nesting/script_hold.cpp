@@ -107,6 +107,8 @@ Result<int> find_and_act(const HoldingRequest& request, const Context& context, 
   Claim claim;
   KLOCK_TRY(lock, make_lock_name(context.settings.prefix.value, request.name, request.key));
   KLOCK_TRY(tokens, tokens_or_advice(request, context, lock));
+  // A second release, as from a trap, must not end the hold under which the caller works.
+  if (announce) drop_tokens_of_callers(request.name, tokens);
   prefer_tokens_of(request.name, tokens);
   if (announce) announce(*context.store, lock, tokens.front().token);
   claim.lock = std::move(lock);

@@ -30,7 +30,8 @@ struct ScriptHold {
 };
 
 using ScriptAction = std::function<Result<int>(const ScriptHold&)>;
-// Called before the store is asked, with the token that is tried first; and again if another token is chosen.
+// Marks the action as a release. Called before the store is asked, with the token that is tried first; and
+// again if another token is chosen.
 using Announcement = std::function<void(const LockStore&, const LockName&, const Token&)>;
 
 // Loads the settings of `subcommand`, finds the hold, and returns the exit status of `act`. Reports all

@@ -103,6 +103,9 @@ std::string accident_in(std::string_view text) {
   if (std::string stray = stray_character(text); !stray.empty()) return stray;
   if (looks_like_an_option(text)) return "looks like an option (is a variable empty?)";
   if (text.find(" #") != text.npos || text.find(" ;") != text.npos) return "contains a comment";
+  if (text.ends_with(';') || text.ends_with(',')) return std::string("ends with '") + text.back() + "'";
+  if (text.ends_with("\\n")) return "ends with an escaped line break";
+  if (text.starts_with('=')) return "begins with '='";
   if (text.find(" KLOCK_") != text.npos) return "contains another variable";
   return has_unexpanded_variable(text) ? "contains a variable that was not expanded" : "";
 }

@@ -445,3 +445,9 @@ def test_a_file_that_is_not_read_is_not_searched_for_comments(on_local):
 @pytest.mark.parametrize("key, warning", [("quarterly", "never changes"), ("FY2026", "--once-ttl 365d")])
 def test_a_word_for_a_quarter_or_a_year_gets_a_warning(on_local, key, warning):
     assert warning in on_local.run("run", "--once", key, "n", "true").err
+
+
+@pytest.mark.parametrize("prefix, cause", [("app:;", "';'"), ("app:,", "','"), ("app:\\n", "line break"), ("=app:", "'='")])
+def test_punctuation_around_a_prefix_gets_a_warning(on_local, prefix, cause):
+    done = on_local.run("run", "n", "true", env={"KLOCK_PREFIX": prefix})
+    assert done.status == 0 and cause in done.err

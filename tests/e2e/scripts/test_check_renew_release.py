@@ -267,3 +267,16 @@ def test_max_waiters(store):
     store.queue("n", 1)
     full = store.run("acquire", "--max-waiters", "1", "n")
     assert full.status == 75 and full.out == "(exit 75);\n" and "1 is waiting already" in full.err
+
+
+@pytest.mark.parametrize("mode", ["-s", "--slots 3"])
+def test_a_release_too_many_spares_the_hold_of_the_caller(store, mode):
+    take, give = f'eval "$(klock acquire {mode} n)"', "klock release n; echo $?"
+    done = shells.run(store, f"{take}; ({take}; {take}; {give}; {give}; {give}); ({give})")
+    assert done.out.split() == ["0", "0", "1", "0"]
+
+
+def test_a_forced_release_says_that_it_cannot_stop_the_work_of_a_lease(store):
+    assert store.run("acquire", "--no-keeper", "n").status == 0
+    forced = store.run("force-release", "--yes", "n")
+    assert forced.status == 0 and "no work was stopped" in forced.err

@@ -139,3 +139,11 @@ def test_text_from_the_entry_script_of_a_container_warns(on_redis, shell):
 def test_a_shell_that_only_acquires_gets_a_warning(on_local):
     done = shells.run(on_local, """perl -e 'system "klock acquire n >/dev/null"'; :""")
     assert "the hold ends at once" in done.err
+
+
+@pytest.mark.parametrize("text, warns", [("cd . && klock acquire n", True), ("set -e\nklock acquire n\n", True), ("klock acquire n\n:", False)])
+def test_a_wrapper_that_a_program_reads_gets_a_warning(on_local, text, warns):
+    with open(f"{on_local.directory}/take", "w") as file:
+        file.write(text)
+    done = shells.run(on_local, "perl -e 'print `dash take`'; :")
+    assert "KLOCK_TOKEN" in done.out and ("the hold ends at once" in done.err) == warns

@@ -2,6 +2,7 @@
 """Fixtures of the end-to-end tests. KLOCK names the binary; KLOCK_TEST_SLOW stretches every limit."""
 import contextlib
 import functools
+import gc
 import os
 import pathlib
 import shutil
@@ -21,6 +22,10 @@ from support.sections import Sections
 from support.servers import RedisServer
 
 HERE = pathlib.Path(__file__).parent
+
+
+def pytest_collection_finish():
+    gc.freeze()  # else the collector goes through pytest's own objects again and again, and once more at the exit
 
 
 @pytest.hookimpl(hookwrapper=True)

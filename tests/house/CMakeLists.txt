@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: MIT
 # The rules of the house.
 foreach(rule include_direction docs_compare doc_links man_pages script_keys bench_table file_calls readme_commands)
-  klock_test(house.${rule} COMMAND ${KLOCK_PYTHON} ${rule}.py)
-  klock_test(house.${rule}_finds_faults COMMAND ${KLOCK_PYTHON} ${rule}.py --self-test)
+  klock_test(house.${rule} COST 5 COMMAND ${KLOCK_PYTHON} ${rule}.py)
+  klock_test(house.${rule}_finds_faults COST 5 COMMAND ${KLOCK_PYTHON} ${rule}.py --self-test)
 endforeach()
 klock_test(house.readme_picture COMMAND ${KLOCK_PYTHON} readme_picture.py)
 klock_test(house.completions COST 20 COMMAND ${KLOCK_PYTHON} completions.py)

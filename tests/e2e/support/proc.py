@@ -57,7 +57,9 @@ def _living(pids):
 
 
 def _all_pids():
-    return filter(str.isdigit, os.listdir("/proc"))
+    """Without the kernel's threads, which are most of the processes of a small machine."""
+    of_kernel = memory_of(2, "task/2/children").decode().split() if memory_of(2, "comm") == b"kthreadd\n" else ()
+    return sorted(filter(str.isdigit, set(os.listdir("/proc")).difference(of_kernel)), key=int)
 
 
 def processes():

@@ -5,6 +5,7 @@
 #pragma once
 
 #include "proc/file_locks.hpp"
+#include "util/clock.hpp"
 #include "util/fd.hpp"
 
 #include <optional>

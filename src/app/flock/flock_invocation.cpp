@@ -110,8 +110,6 @@ Result<std::optional<int>> FlockInvocation::await_busy_file() {
 
 Result<std::optional<int>> FlockInvocation::await_file() {
   const auto before = file_.is_inherited() ? lock_of_descriptor(0, fd()) : std::nullopt;
-  // A plain `flock -u` leaves the tag of a reader, whose keeper would then take our lock for its own.
-  if (file_.is_inherited() && !before && is_our_proc()) untag_description(fd());
   const auto locked = file_.lock(is_shared(), begun_);
   // A change of mode ends the descriptor's previous lock, even if the new lock is not granted.
   if (before && before->shared != is_shared()) await_keeper_of(*before);
@@ -131,6 +129,8 @@ Result<std::optional<int>> FlockInvocation::await_descriptor() {
     KLOCK_TRY(busy, await_file());
     if (busy) return busy;
     give_back_ = !lock_ || lock_->locker == pid_in_proc();
+    // A plain `flock -u` leaves the tag of a reader, whose keeper would then take our lock for its own.
+    if (give_back_ && lock_ && file_.is_inherited()) untag_description(fd());
     if (give_back_) break;
     // Read the lock a second time: a klock that has just failed has unlocked the descriptor.
     if (!is_being_taken(*lock_) && lock_ == lock_of_descriptor(0, fd())) break;

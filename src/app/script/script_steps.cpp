@@ -188,7 +188,8 @@ void ScriptSteps::on_shell_end() {
   if (may_have_been_interrupted(last_shell_, status_.value_or(0)))
     awaited_.insert(awaited_.end(), read_steps_.begin(), read_steps_.end());
   if (fatal_signal(status_.value_or(0)) != 0) {
-    unseen_ = {unseen_ ? unseen_->from : checked_at_, BootClock::now()};
+    const bool is_same_interruption = unseen_ && checked_at_ < unseen_->until + k_longest_trap;
+    unseen_ = {is_same_interruption ? unseen_->from : checked_at_, BootClock::now()};
     awaited_ = orphans_.find(checked_at_, owns_orphan());
     awaited_.insert(awaited_.end(), all_at_last_check_.begin(), all_at_last_check_.end());
   } else {

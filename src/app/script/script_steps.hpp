@@ -13,8 +13,8 @@
 
 namespace klock {
 
-// A step is a child that the shell has started since it acquired. All functions read /proc, and
-// may wait 100 ms for orphans to finish their exec. Only one thread may use the object.
+// A step is a child that the shell has started since it acquired. All functions read /proc, and may wait
+// 100 ms for orphans to finish their exec. Only one thread may use the object.
 class ScriptSteps {
  public:
   // `shell` must outlive this object.

@@ -46,7 +46,10 @@ bool is_period(const std::string& key) {
 }
 
 // Whether `key` is a time of day or a day of the week, which comes round again within the life of a mark.
-bool is_recurring(const std::string& key) {
+bool is_recurring(std::string key) {
+  // A name may stand in front, but a digit there is probably the date.
+  if (const std::size_t at = key.find_last_of("-_/"); at < key.find_first_of("0123456789"))
+    key.erase(0, at + 1);
   return std::ranges::any_of(std::array{"%a", "%H:%M", "%H:%M:%S"}, [&](const char* format) {
     tm time{};
     const char* const end = strptime(key.c_str(), format, &time);
@@ -54,12 +57,12 @@ bool is_recurring(const std::string& key) {
   });
 }
 
-// Whether `key` is what jq, JavaScript, Python or Go print for a missing value, or lacks its last part. A key
+// Whether `key` ends in a word for a missing value, or lacks its last part. A key
 // with a digit has probably kept its date.
 bool lacks_its_value(const std::string& key) {
   const std::string last = key.substr(key.find_last_of("-_:/") + 1);
   return key.find_first_of("0123456789") == key.npos && !key.starts_with('-') &&
-         (last.empty() || has_item("null, undefined, None, <nil>, <no value>", last));
+         (last.empty() || is_word_for_nothing(last));
 }
 
 // The most days of the period that the end of `key` names, if that is a month or longer; otherwise 0.

@@ -106,8 +106,16 @@ std::string accident_in(std::string_view text) {
   if (text.ends_with(';') || text.ends_with(',')) return std::string("ends with '") + text.back() + "'";
   if (text.ends_with("\\n")) return "ends with an escaped line break";
   if (text.starts_with('=')) return "begins with '='";
-  if (text.find(" KLOCK_") != text.npos) return "contains another variable";
+  // A line may also have been appended to a file of variables that lacks its last line end.
+  if (text.find(" KLOCK_") != text.npos || text.find('=', text.find("KLOCK_")) != text.npos)
+    return "contains another variable";
+  if (is_word_for_nothing(text.substr(0, text.find_last_not_of(":/-_") + 1)))
+    return "is a program's word for a missing value";
   return has_unexpanded_variable(text) ? "contains a variable that was not expanded" : "";
+}
+
+bool is_word_for_nothing(std::string_view text) {
+  return text == "null" || text == "undefined" || text == "None" || text == "<nil>" || text == "<no value>";
 }
 
 bool has_unexpanded_variable(std::string_view text) {

@@ -25,6 +25,9 @@ std::string accident_in(std::string_view text);
 // ${name}, $(name), `command` or {{name}}.
 bool has_unexpanded_variable(std::string_view text);
 
+// Whether `text` is what jq, JavaScript, Python or Go print for a missing value.
+bool is_word_for_nothing(std::string_view text);
+
 // Whether `text` begins and ends with a quote, straight or typographic.
 bool is_in_quotes(std::string_view text);
 

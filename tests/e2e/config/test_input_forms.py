@@ -14,7 +14,8 @@ from support.proc import wait_until
 
 @pytest.mark.parametrize("prefix, cause", [
     ('"app:"', "begins with a quote"), ("app:'", "ends with a quote"), ("\u201capp:\u201d", "typographic quote (U+201C)"),
-    ("app:\u00a0", "no-break space"), ("app\u200b:", "invisible character (U+200B)"), ("${APP}:", "variable")])
+    ("app:\u00a0", "no-break space"), ("app\u200b:", "invisible character (U+200B)"), ("${APP}:", "variable"),
+    ("app:KLOCK_TTL=2m", "another variable"), ("null", "missing value"), ("None:", "missing value")])
 def test_a_prefix_by_accident_gets_a_warning_and_stays(on_redis, client, prefix, cause):
     holder = on_redis.hold("n", env={"KLOCK_PREFIX": prefix})
     assert "KLOCK_PREFIX" in holder.err and cause in holder.err and holder.err.count("\n") == 1
@@ -170,6 +171,7 @@ def test_a_named_pipe_is_read_when_its_writer_comes(on_local):
     (["--once", "December"], "--once-ttl 31d"), (["--once", "Dec-2026"], "--once-ttl 31d"),
     (["--once", "daily"], "not as a period"), (["--once", "24h"], "not as a period"), (["--key", "k" * 2000], "may not list"),
     (["--once", "Mon"], "comes round again"), (["--once", "03:00"], "comes round again"), (["--once", "YYYY-MM-DD"], "is a format"),
+    (["--once", "report-Mon"], "comes round again"),
     (["--once", "--"], "looks like an option"), (["--key", "--"], "looks like an option"), (["--prefix", "--"], "looks like an option"),
     (["--once", "2026-12", "--once-ttl", "3m"], "--once-ttl 31d"), (["--once", "q4-2026"], "--once-ttl 92d"),
     (["--audit-file", "audit\r"], "carriage return"), (["--once", "null"], "lack a value"), (["--once", "report-"], "lack a value"),
@@ -410,10 +412,11 @@ def test_the_doctor_warns_of_an_accident_even_if_klock_is_told_to_be_quiet(on_lo
 
 @pytest.mark.parametrize("before, warns", [("# managed by ansible", True), ("# store\\n", True), ('# ttl = "2m"', True),
                                            ("# folded by echo ", True), ("# ", False), ("#", False), ("#\n# as in ", False)])
-def test_a_url_that_was_appended_to_a_comment_gets_a_warning(make_klock, tmp_path, before, warns):
+@pytest.mark.parametrize("line", ['url = "{}"', "url='{}'"])
+def test_a_url_that_was_appended_to_a_comment_gets_a_warning(make_klock, tmp_path, before, warns, line):
     path = tmp_path / ".config/klock/klock.toml"
     path.parent.mkdir(parents=True)
-    path.write_text(before + 'url = "redis://127.0.0.1:1"\n')
+    path.write_text(before + line.format("redis://127.0.0.1:1") + "\n")
     done = make_klock().run("status", tmp_path.name, env={"HOME": str(tmp_path), "XDG_CONFIG_HOME": "", "KLOCK_CONFIG": ""})
     assert "free" in done.out and ("part of a comment" in done.err) == warns
 

@@ -90,13 +90,24 @@ bool LockWatch::was_closed() {
   return false;
 }
 
+// Each close wakes the keepers of all readers, so their cost would grow with the square of their number.
+bool LockWatch::is_among_busy_readers() {
+  constexpr int k_most_closes = 2;
+  return ++other_closes_ > k_most_closes && lock_.shared && first_user_ && first_user_->fd() >= 0 &&
+         !first_user_->has_ended();
+}
+
 LockWatch::Seen LockWatch::check_if_due() {
+  const bool has_close = was_closed();
+  const bool is_of_other = has_close && has_known_user();
+  ignores_closes_ = is_of_other && is_among_busy_readers();
   // The kernel reports a close just before the lock ends, so after a close the pauses start short again. An
   // unlock causes no event, which is why we also poll.
-  if (was_closed())
+  if (has_close && !is_of_other)
     pauses_.restart();
   else if (BootClock::now() < next_check_)
     return Seen::held;
+  if (!has_close) other_closes_ = 0;
   const Seen seen = check();
   next_check_ = BootClock::now() + pauses_.next();
   return seen;
@@ -129,6 +140,19 @@ LockWatch::Seen LockWatch::check_without_user() {
   // If neither the probe nor the list can tell whether the file is locked, the lock counts as held only while
   // a hidden process lives that may have the descriptor.
   return has_hidden_heir() ? Seen::held : Seen::ended;
+}
+
+bool LockWatch::has_known_user() const {
+  return still_uses(user_, lock_);
+}
+
+std::vector<ProcessFacts> LockWatch::known_users() const {
+  std::vector<ProcessFacts> found;
+  for (auto one = has_known_user() ? facts_of(user_.pid) : std::nullopt; one; one = facts_of(one->parent))
+    if (const auto seen = lock_of_descriptor(one->pid, user_.fd);
+        seen && has_lock({one->pid, user_.fd, *seen}, lock_, own_tag_))
+      found.insert(found.begin(), *one);
+  return found;
 }
 
 bool LockWatch::has_changed_mode_unkept() const {

@@ -38,7 +38,7 @@ class LockWatch {
             const TiedHold& hold, std::optional<LockProbe> early_probe);
 
   // Call check_if_due() when fd() is readable, or when the time next_check() has come.
-  int fd() const { return closes_.get(); }
+  int fd() const { return ignores_closes_ ? hidden_user_fd() : closes_.get(); }
   Instant next_check() const { return next_check_; }
 
   // Calls check() if a descriptor of the file was closed or next_check() has come; otherwise returns `held`.
@@ -59,6 +59,11 @@ class LockWatch {
   // Whether the end of the lock can only be guessed once its visible users have gone.
   bool has_to_guess() const { return !trusts_list_ && !(probe_ && probe_->is_possible()); }
 
+  // Whether /proc shows that user() still has the lock. Takes microseconds.
+  bool has_known_user() const;
+  // That process and those of its ancestors that have the lock at the same descriptor, parents first.
+  std::vector<ProcessFacts> known_users() const;
+
   // See users_of().
   std::vector<FileLockUser> users(Descriptors which) const;
 
@@ -68,6 +73,7 @@ class LockWatch {
 
  private:
   bool was_closed();
+  bool is_among_busy_readers();
   Seen check_without_user();
   Seen check_in_proc();
   bool has_hidden_heir() const;
@@ -90,6 +96,8 @@ class LockWatch {
   Fd closes_;                                // inotify: reports when a descriptor of the file is closed
   Backoff pauses_{std::chrono::milliseconds(4), std::chrono::milliseconds(500)};
   Instant next_check_{};
+  int other_closes_ = 0;         // since the last check that has found none
+  bool ignores_closes_ = false;  // until the next check, or the end of `first_user_`
 };
 
 // The processes besides this one that have a descriptor with `lock`, as far as we may see them. Each process

@@ -2,6 +2,7 @@
 #include "net/dial.hpp"
 
 #include "net/lookup.hpp"
+#include "util/backoff.hpp"
 
 #include <arpa/inet.h>
 #include <netinet/in.h>
@@ -103,13 +104,13 @@ Io<Fd> connect_to(const Address& address, Instant deadline, Interrupt interrupt)
   if (!socket) return fault(Cause::final, ErrorKind::system, std::string("socket: ") + std::strerror(errno));
   const int on = 1;
   if (address.any.sa_family != AF_UNIX) setsockopt(socket.get(), IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
-  for (;;) {
+  for (Backoff pauses(std::chrono::milliseconds(5), std::chrono::milliseconds(200));;) {
     if (connect(socket.get(), &address.any, address.size) == 0) return socket;
     if (errno == EINPROGRESS || errno == EINTR) return finish_connect(std::move(socket), deadline, interrupt);
     if (errno != EAGAIN || address.any.sa_family != AF_UNIX) return connect_fault(errno);
     // The Unix socket's backlog is full. poll(2) cannot wait for room in it, so pause and try again.
     if (BootClock::now() >= deadline) return timeout_fault();
-    const auto pause = std::min(deadline, BootClock::now() + std::chrono::milliseconds(5));
+    const auto pause = std::min(deadline, BootClock::now() + pauses.next());
     if (!sleep_until(pause, interrupt)) return interrupted_fault();
   }
 }

@@ -16,6 +16,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cerrno>
 #include <cstdio>
 
 namespace klock {
@@ -37,6 +38,13 @@ std::string descriptor_info(pid_t pid, int fd) {
 
 bool shows_byte(const std::string& info, off_t byte) {
   return info.find(" " + std::to_string(byte) + " ") != std::string::npos;
+}
+
+// Uses only cached attributes: the descriptor may be for a file on a network server that is down.
+bool may_lead_to(const std::string& link, ino_t inode) {
+  struct statx info {};
+  if (statx(AT_FDCWD, link.c_str(), AT_STATX_DONT_SYNC, STATX_INO, &info) != 0) return errno != ENOENT;
+  return info.stx_ino == inode;
 }
 
 }  // namespace
@@ -114,10 +122,7 @@ std::vector<FileLockUser> users_of(const std::string& file, pid_t pid, Descripto
   any_descriptor(pid, [&](const std::string& link) {
     const int fd = number_after<int>(link, "/");
     if (which == Descriptors::low && fd >= k_low_descriptors) return true;  // /proc lists them in order
-    // Use only cached attributes: the descriptor may be for a file on a network server that is down.
-    struct statx info {};
-    if (statx(AT_FDCWD, link.c_str(), AT_STATX_DONT_SYNC, STATX_INO, &info) == 0 && info.stx_ino != inode)
-      return false;
+    if (!may_lead_to(link, inode)) return false;
     if (auto lock = lock_of_descriptor(pid, fd); lock && lock->file == file)
       users.push_back({pid, fd, *std::move(lock)});
     return false;
@@ -131,11 +136,12 @@ std::vector<FileLockUser> users_of(const std::string& file, Descriptors which, i
   const Instant hurry_at = which == Descriptors::low ? BootClock::now() + k_quick_search_time : k_never;
   for (const pid_t pid : all_processes()) {
     if (pid == getpid()) continue;
-    const pid_t thread = living_thread_of(pid);
     if (BootClock::now() < hurry_at)
-      for (FileLockUser& user : users_of(file, thread, which)) users.push_back(std::move(user));
-    else if (auto lock = lock_of_descriptor(thread, likely_fd); lock && lock->file == file)
-      users.push_back({thread, likely_fd, *std::move(lock)});
+      for (FileLockUser& user : users_of(file, living_thread_of(pid), which))
+        users.push_back(std::move(user));
+    else if (may_lead_to(descriptor_path(pid, "fd", likely_fd), number_after<ino_t>(file, ":")))
+      if (auto lock = lock_of_descriptor(pid, likely_fd); lock && lock->file == file)
+        users.push_back({pid, likely_fd, *std::move(lock)});
   }
   return users;
 }

@@ -36,7 +36,10 @@ std::optional<ProcessFacts> facts_of(pid_t pid) {
   const std::size_t name_at = text.find('(') + 1;
   const std::size_t name_end = text.rfind(')');
   if (name_end == std::string::npos) return std::nullopt;
-  const std::vector<std::string> rest = split_at(std::string_view(text).substr(name_end + 1), ' ');
+  std::vector<std::string_view> rest;
+  rest.reserve(50);
+  for (std::size_t at = text.find(' ', name_end); at != text.npos; at = text.find(' ', at + 1))
+    rest.push_back(std::string_view(text).substr(at + 1));
   if (rest.size() < 32) return std::nullopt;
   // The fields are numbered as in proc(5).
   const auto field = [&](std::size_t number) { return leading_number<std::int64_t>(rest[number - 3]); };

@@ -487,11 +487,13 @@ void Guard::finish() {
     if (has_missed_a_process() && options_.on_missed && borrow_stderr()) options_.on_missed();
     leave();
   }
-  if (const Instant deadline = shared_.deadline(); cause_ != StopCause::none && options_.on_stopped)
+  if (const Instant deadline = shared_.deadline();
+      cause_ != StopCause::none && options_.on_stopped && may_have_descendants())
     options_.on_stopped(deadline == k_never ? k_never : deadline - margin());
   if (has_missed_a_process()) leftover_ = Leftover::missed;
-  // Processes that keep the lock need a keeper from now on, which a frozen klock would not start.
-  if (options_.on_stopped && has_living_child()) kill(getppid(), SIGCONT);
+  // Processes that keep the lock need a keeper from now on, or a stop, and a frozen klock would see to
+  // neither.
+  if (options_.on_stopped && (cause_ != StopCause::none || has_living_child())) kill(getppid(), SIGCONT);
   if (!at_check_) holds_.clear();
   report(ReportKind::ended, status_);
   if (!std::exchange(at_check_, false)) _exit(0);

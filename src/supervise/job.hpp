@@ -56,8 +56,9 @@ struct JobOptions {
   // If the klock process has died, the guard calls this just before it exits, when no command runs any more.
   // `started` is true if the command itself was started, and not only its check. `deadline` is the lease's.
   std::function<void(bool started, Instant deadline)> on_klock_gone;
-  // The guard calls this when a stop has ended the command while the klock process lives, which may be frozen
-  // or blocked. The function stops further processes, and kills them by `limit`.
+  // The guard calls this when a stop has ended the command but not all its descendants, while the klock
+  // process lives, which may be frozen or blocked. The function stops further processes, and kills them by
+  // `limit`.
   std::function<void(Instant limit)> on_stopped;
   // The guard calls this once, before on_klock_gone, if the klock process is gone and the command cannot be
   // stopped. The callback may write to stderr, and start threads.

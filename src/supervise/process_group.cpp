@@ -48,22 +48,42 @@ std::optional<pid_t> parse_pid(std::string_view text) {
   return pid;
 }
 
-// A view of the system's processes. The pids are read at once, and the details of each on first use. Details
-// from different moments are enough to tell ancestry, because a descendant of a subreaper always remains its
-// descendant. Opens only one descriptor at a time, as the descriptor limit may leave no more.
+// Our descendants, parents first. A process whose parent dies during the walk becomes our child, so our own
+// children are read a second time.
+std::vector<pid_t> own_descendants() {
+  ProcessTree tree;
+  std::vector<pid_t> found;
+  std::set<pid_t> seen;
+  const auto add_children_of = [&](pid_t parent) {
+    for (const pid_t child : tree.children_of(parent))
+      if (seen.insert(child).second) found.push_back(child);
+  };
+  for (std::size_t round = 0, next = 0; round < 2; ++round)
+    for (add_children_of(getpid()); next < found.size(); ++next) add_children_of(found[next]);
+  return found;
+}
+
+// A view of the processes that may belong to the command. The pids are read at once, and the details of each
+// on first use. Details from different moments are enough to tell ancestry, because a descendant of a
+// subreaper always remains its descendant. Works with only one free descriptor too, as the descriptor limit
+// may leave no more.
 class Processes {
  public:
   Processes() {
     if (!is_our_proc()) return;
+    // In an outage all jobs of the host are stopped at once, and none has the time to read every process.
+    hides_ = access("/proc/1/stat", R_OK) != 0;
+    if (is_subreaper() && !hides_) pids_ = own_descendants();
+    if (!pids_.empty()) return;
     const Directory directory = open_directory("/proc");
     while (const dirent* entry = directory ? readdir(directory.get()) : nullptr)
       if (const auto pid = parse_pid(entry->d_name)) pids_.push_back(*pid);
     // A sandbox may deny the listing. Each process still names its children.
-    if (directory && pids_.empty())
-      for (const ProcessFacts& descendant : all_descendants(getpid())) pids_.push_back(descendant.pid);
+    if (directory && pids_.empty()) pids_ = own_descendants();
   }
 
   bool usable() const { return !pids_.empty(); }
+  bool hides() const { return hides_; }  // whether /proc has the option hidepid
   const std::vector<pid_t>& pids() const { return pids_; }
 
   Presence presence(pid_t pid, Process& process) {
@@ -116,6 +136,7 @@ class Processes {
     return true;
   }
 
+  bool hides_ = false;
   std::vector<pid_t> pids_;
   std::unordered_map<pid_t, Seen> seen_;
 };
@@ -234,6 +255,14 @@ bool ProcessGroup::may_belong(pid_t pid) const {
   return group == group_ || (scope_ == Scope::shared_group && group == led_) || subgroups_.contains(group);
 }
 
+// Whether `child`, which we have adopted, is in a subgroup that is not known yet.
+bool ProcessGroup::is_orphaned_step(pid_t child) const {
+  const pid_t group = getpgid(child);
+  if (group <= 0 || group == getpgrp() || may_belong(child) || getsid(child) != getsid(0)) return false;
+  // Unlike the guard, the klock process may have inherited children from the program that executed it.
+  return !is_a_guard(child) && is_a_guard(getpid());
+}
+
 void ProcessGroup::find_subgroups(std::size_t most) const {
   if (scope_ == Scope::tree || !is_our_proc()) return;
   ProcessTree tree;
@@ -244,7 +273,10 @@ void ProcessGroup::find_subgroups(std::size_t most) const {
     else if (is_a_guard(pid))
       members.emplace_back(pid, true);
   };
-  for (const pid_t child : tree.children_of(getpid())) visit(child, false);
+  for (const pid_t child : tree.children_of(getpid())) {
+    if (is_stopping_ && is_orphaned_step(child)) subgroups_.insert(getpgid(child));
+    visit(child, false);
+  }
   for (std::size_t i = 0; i < std::min(members.size(), most); ++i) {
     const auto [parent, is_inner] = members[i];
     for (const pid_t child : tree.children_of(parent)) {
@@ -289,12 +321,14 @@ void ProcessGroup::adopt_orphans() {
 }
 
 pid_t ProcessGroup::end_with(int signal) {
+  is_stopping_ = true;
   // Find the subgroups before sending: the signal may end the parents through which we find them.
   find_subgroups(signal == SIGKILL ? k_checks_before_kill : k_checks_before_stop);
   return send(signal, true);
 }
 
 pid_t ProcessGroup::signal(int signal) const {
+  is_stopping_ |= signal == SIGTERM;
   if (asks_to_end(signal)) find_subgroups(k_checks_before_stop);
   // With Scope::tree, `to_subgroups` decides whether the commands of inner runs get the signal. They get a
   // termination signal from their own klock, and not from us.
@@ -318,6 +352,7 @@ void ProcessGroup::signal_subgroups(int signal) const {
 }
 
 pid_t ProcessGroup::send(int signal, bool to_subgroups) const {
+  if (is_subreaper() && children() == Children::none) return 0;
   // Search before sending: the signal may end the parent that shows that an unstoppable process belongs to
   // the command.
   const auto other = unstoppable(getpid(), signal == SIGKILL ? k_checks_before_kill : SIZE_MAX);
@@ -346,7 +381,9 @@ void ProcessGroup::deliver(int signal, bool to_subgroups) const {
   for (const pid_t pid : processes.pids()) {
     Process process;
     if (!may_belong(pid) || scope_of(pid) == Scope::own_group) continue;  // an own_group was signalled above
-    if (examine(processes, scope_of(pid), pid, process) != Member::yes) continue;
+    const Member member = examine(processes, scope_of(pid), pid, process);
+    if (signal == SIGKILL && (member == Member::yes || process.parent == getpid())) kill_group_of(pid);
+    if (member != Member::yes) continue;
     if (scope_ == Scope::tree && !to_subgroups && is_of_inner_run(processes, process)) continue;
     // Skip a member of a subgroup if the signal is not for subgroups, or if it is a termination signal that
     // the member's parent, such as sudo or su, forwards itself.
@@ -355,8 +392,14 @@ void ProcessGroup::deliver(int signal, bool to_subgroups) const {
       continue;
     if (signal != SIGCONT || process.stopped) kill(pid, signal);
   }
-  if (std::find(processes.pids().begin(), processes.pids().end(), 1) == processes.pids().end())
-    deliver_to_hidden(signal, to_subgroups);
+  if (processes.hides()) deliver_to_hidden(signal, to_subgroups);
+}
+
+// Only a signal to the group is sure to reach a worker that keeps forking its own successor. Even a zombie
+// proves that the group's id has not been reused.
+void ProcessGroup::kill_group_of(pid_t member) const {
+  const pid_t group = getpgid(member);
+  if (group > 1 && group != getpgrp() && (group != group_ || group == led_)) kill(-group, SIGKILL);
 }
 
 // Signals the members that /proc does not list. With hidepid, /proc leaves out even our own user's processes
@@ -376,16 +419,26 @@ void ProcessGroup::deliver_to_hidden(int signal, bool to_subgroups) const {
 }
 
 bool ProcessGroup::alive() const {
-  // Read /proc twice, as one reading is no proof: a member may be forked with a pid that we have passed
-  // already, and its parent may die before we reach it.
-  return any_alive() || any_alive() || unstoppable(getpid());
+  if (is_subreaper() && children() == Children::none) return false;
+  // One reading of /proc is no proof: a member may fork and die before we reach it. Its child then becomes
+  // ours, and stays in our list until we reap it.
+  const auto our_children = [] {
+    return is_our_proc() ? ProcessTree().children_of(getpid()) : std::vector<pid_t>();
+  };
+  std::vector<pid_t> before = our_children();
+  if (is_stopping_) find_subgroups(k_checks_before_stop);
+  if (any_alive() || any_alive() || unstoppable(getpid())) return true;
+  std::ranges::sort(before);
+  return std::ranges::any_of(our_children(), [&](pid_t child) {
+    return !std::ranges::binary_search(before, child) &&
+           (may_belong(child) || (is_stopping_ && is_orphaned_step(child)));
+  });
 }
 
 bool ProcessGroup::any_alive() const {
   const Children ours = children();
   // Our children stand for all descendants only if orphans come to us, which a sandbox may deny.
   const bool has_all = is_subreaper();
-  if (has_all && ours == Children::none) return false;
   // With Scope::tree every descendant counts, so one living child is proof enough.
   if (ours == Children::living && scope_ == Scope::tree) return true;
   if (has_all && ours == Children::some_dead && is_only_child_and_dead(command_)) return false;

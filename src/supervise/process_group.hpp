@@ -45,6 +45,7 @@ class ProcessGroup {
   //
   // After the first termination signal (HUP, INT, QUIT or TERM), subgroups count as members too. These are
   // the process groups that timeout(1), su(1) or a shell with job control have made below a living member.
+  // After TERM or end_with(), a guard also counts the groups of orphans that have stayed in its session.
   // This function sends them only TERM and CONT. With Scope::tree every descendant gets every signal, except
   // that the commands of inner klocks get termination signals from their own klock.
   pid_t signal(int signal) const;
@@ -87,6 +88,8 @@ class ProcessGroup {
   pid_t send(int signal, bool to_subgroups) const;
   void deliver(int signal, bool to_subgroups) const;
   void deliver_to_hidden(int signal, bool to_subgroups) const;
+  void kill_group_of(pid_t member) const;
+  bool is_orphaned_step(pid_t child) const;
   void find_subgroups(std::size_t most) const;
   Scope scope_of(pid_t pid) const;
   bool any_alive() const;
@@ -100,6 +103,7 @@ class ProcessGroup {
   // The groups of inner runs are noted at the first signal too, while the parents that reveal them still
   // live.
   mutable std::set<pid_t> inner_groups_;
+  mutable bool is_stopping_ = false;  // TERM or the signal of a stop has been sent
   bool with_inner_runs_ = false;
   mutable UnstoppableSearch search_;  // remembers the unstoppable processes found so far
 };

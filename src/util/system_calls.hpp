@@ -34,4 +34,9 @@ bool is_our_zombie(pid_t pid);
 // Whether the orphans among our descendants become our children. False if a sandbox denies prctl(2).
 bool is_subreaper();
 
+// False only if this process is a subreaper without a living child.
+inline bool may_have_descendants() {
+  return !is_subreaper() || has_living_child();
+}
+
 }  // namespace klock

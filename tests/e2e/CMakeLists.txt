@@ -33,7 +33,7 @@ elseif(KLOCK_SANITIZE)
   set(marks "not heavy")
 else()
   set(subjects ${all_subjects})
-  list(REMOVE_ITEM subjects long_outage valgrind)  # all their tests are deep
+  list(REMOVE_ITEM subjects long_outage many_stops valgrind)  # all their tests are deep or heavy
   set(marks "not heavy and not deep")
   klock_e2e_test(deep DEEP COST 200 PYTEST -m deep -p xdist.plugin --numprocesses 6)
   klock_e2e_test(upgrade DEEP COST 200 PYTEST all_stores/upgrade.py)

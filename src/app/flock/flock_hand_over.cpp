@@ -10,7 +10,6 @@
 #include "util/system_calls.hpp"
 
 #include <fcntl.h>
-#include <sys/wait.h>
 
 #include <algorithm>
 #include <cerrno>
@@ -79,15 +78,14 @@ bool FlockInvocation::may_keep_lock(const ProcessFacts& process) const {
          !users_of(lock_->file, living_thread_of(process.pid)).empty();
 }
 
-bool FlockInvocation::is_left_to_others() {
+bool FlockInvocation::is_left_to_others(bool was_stopped) {
   if (file_.is_inherited()) return lock_.has_value();
   if (request_.close) return false;
   // Orphans of the command become our children. If we could not become a subreaper, we cannot rule orphans
   // out, and a keeper has to search for them.
-  siginfo_t child{};
-  if (!is_subreaper() || waitid(P_ALL, 0, &child, WEXITED | WNOHANG | WNOWAIT) == 0) return true;
+  if (may_have_descendants()) return true;
   // The command may also have sent the descriptor over a socket, as ssh and tmux do with theirs.
-  return !is_host_only() && file_.reopen_and_check_for_copies();
+  return (was_stopped || !is_host_only()) && file_.reopen_and_check_for_copies();
 }
 
 bool FlockInvocation::start_keeper(const Context& context, HeldLock& lock, const Claim& claim) {
@@ -123,7 +121,8 @@ bool FlockInvocation::hand_over_in_guard(const Context& context, const Claim& cl
 bool FlockInvocation::hand_over(const Context& context, HeldLock& lock, const Claim& claim,
                                 const JobOutcome& end) {
   const bool has_lock = follow_lock();
-  if (!is_left_to_others()) return false;
+  const bool was_stopped = end.stopped != StopCause::none || end.stop_request;
+  if (!is_left_to_others(was_stopped)) return false;
   const auto warn = [&](const char* why) {
     context.say.tell(about(request_.name, why, context.store->describe(),
                            "other hosts can take the lock while the file is still locked here"));
@@ -134,7 +133,7 @@ bool FlockInvocation::hand_over(const Context& context, HeldLock& lock, const Cl
     const bool is_locked = context.store->capabilities().leases && LockProbe(path_).is_locked(true) != false;
     return is_locked && warn("the command has left a process behind, and a keeper needs /proc");
   }
-  if (end.stopped != StopCause::none || end.stop_request) {
+  if (was_stopped) {
     stop_left_behind(lock.lease.deadline);
     give_back_ = file_.is_inherited();
     if (give_back_) return false;
@@ -157,6 +156,7 @@ bool FlockInvocation::hand_over(const Context& context, HeldLock& lock, const Cl
 
 void FlockInvocation::stop_left_behind(Instant deadline) const {
   if (!lock_) return;
+  if (file_.is_inherited() && !may_have_descendants()) return;
   const auto users = [this, &lock = *lock_](Descriptors which) {
     std::vector<FileLockUser> found = users_of(lock, which, fd());
     // While the locker lives, a lock without one is another reader's.
@@ -173,7 +173,11 @@ void FlockInvocation::stop_left_behind(Instant deadline) const {
     });
     return found;
   };
-  ProcessStop stop(stop_plan_for_file(users, stop_signal_, context_.settings.kill_after.value));
+  StopPlan plan = stop_plan_for_file(users, stop_signal_, context_.settings.kill_after.value);
+  plan.known = all_descendants(getpid());
+  std::erase_if(plan.known,
+                [this](const ProcessFacts& one) { return lock_of_descriptor(one.pid, fd()) != lock_; });
+  ProcessStop stop(std::move(plan));
   for (Instant next = stop.tend(deadline); stop.any_alive() && !stop.is_stuck(); next = stop.tend(deadline))
     sleep_until(next, {});
 }

@@ -96,7 +96,7 @@ class FlockInvocation {
   void remove_successor_tag();
   bool has_overdue_holder();
   bool follow_lock();
-  bool is_left_to_others();
+  bool is_left_to_others(bool was_stopped);
   bool start_keeper(const Context& context, HeldLock& lock, const Claim& claim);
   int report_busy_file();
   Result<bool> defer_downgrade();

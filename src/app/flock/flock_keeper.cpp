@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "app/flock/flock_keeper.hpp"
 
+#include "app/keeper/search_turn.hpp"
 #include "proc/process_kind.hpp"
 #include "supervise/signals.hpp"
 #include "util/interrupt.hpp"
@@ -57,12 +58,22 @@ bool LockedFile::is_abandoned() const {
   return knows_taker_ && (!taker_ || taker_->has_ended()) && watch_.file().has_lost_name();
 }
 
+Instant LockedFile::next_check() const {
+  if (has_ended_) return BootClock::now();
+  return is_stopping_ ? k_never : watch_.next_check();
+}
+
 const char* LockedFile::end(bool is_stopping) {
   std::erase_if(left_behind_, has_ended);  // their pids may be reused
   likely_orphans_.follow_shell();
   question_ = socket_.take_question();
-  const LockWatch::Seen seen = question_ ? watch_.check() : watch_.check_if_due();
-  if (seen == LockWatch::Seen::ended) return "the file was closed or unlocked";
+  auto seen = LockWatch::Seen::held;
+  if (question_)
+    seen = watch_.check();
+  else if (!is_stopping)
+    seen = watch_.check_if_due();
+  has_ended_ |= seen == LockWatch::Seen::ended;
+  if (has_ended_) return "the file was closed or unlocked";
   if (is_abandoned()) return "the file was removed, and the process that locked it has ended";
   if (question_ && !is_stopping) KeeperSocket::answer_held(question_, seen == LockWatch::Seen::held);
   question_.reset();
@@ -72,6 +83,7 @@ const char* LockedFile::end(bool is_stopping) {
 StopPlan LockedFile::stop_plan_for_users() const {
   StopPlan plan =
       stop_plan_for_file([this](Descriptors which) { return watch_.users(which); }, signal_, grace_);
+  plan.known = watch_.known_users();
   plan.find = [this, visible = std::move(plan.find)](bool thorough) {
     std::vector<ProcessFacts> found = visible(thorough);
     if (auto hidden = watch_.hidden_user()) found.push_back(*std::move(hidden));
@@ -81,8 +93,11 @@ StopPlan LockedFile::stop_plan_for_users() const {
 }
 
 StopPlan LockedFile::stop_plan() {
+  is_stopping_ = true;
   StopPlan plan = stop_plan_for_users();
   plan.find = [this, users = std::move(plan.find)](bool thorough) {
+    if (thorough && !has_ended_) has_ended_ = watch_.check() == LockWatch::Seen::ended;
+    thorough &= !has_ended_;
     std::vector<ProcessFacts> found = users(thorough);
     // If the file stays locked although no process is seen to have it, a hidden process has it.
     if (!thorough || !found.empty()) return found;
@@ -102,6 +117,7 @@ bool LockedFile::was_taker_killed() const {
 
 std::optional<Warning> LockedFile::last_warning(const std::optional<ProcessStop>& stop) const {
   if (stop || (!is_host_only_ && was_taker_killed())) {
+    const SearchTurn turn(BootClock::now() + k_longest_wait_for_turn);
     std::vector<ProcessFacts> left = likely_orphans_.find();
     if (stop) std::ranges::copy(stop->spared(), std::back_inserter(left));
     return warn_of_surviving_step(first_to_live_on(outside_inner_runs(std::move(left))));
@@ -114,14 +130,17 @@ std::optional<Warning> LockedFile::last_warning(const std::optional<ProcessStop>
 }
 
 std::vector<pid_t> LockedFile::visible_users() const {
+  if (watch_.has_known_user()) return {watch_.user()};
   std::vector<pid_t> processes;
+  if (has_ended_) return processes;
   for (const FileLockUser& user : watch_.users(Descriptors::low)) processes.push_back(user.pid);
   return processes;
 }
 
 bool LockedFile::has_user() const {
   if (watch_.hidden_user()) return LockProbe(watch_.file().current_path()).is_locked(true) != false;
-  return !watch_.users(Descriptors::low).empty() || !watch_.users(Descriptors::all).empty();
+  return watch_.has_known_user() || !watch_.users(Descriptors::low).empty() ||
+         !watch_.users(Descriptors::all).empty();
 }
 
 // Without a lease there are no other hosts, and the file's own lock needs no keeper.

@@ -38,8 +38,8 @@ class LockedFile final : public KeptWork {
 
   explicit LockedFile(const Options& options);
 
-  std::array<int, 2> fds() const override { return {socket_.fd(), watch_.fd()}; }
-  Instant next_check() const override { return watch_.next_check(); }
+  std::array<int, 2> fds() const override { return {socket_.fd(), is_stopping_ ? -1 : watch_.fd()}; }
+  Instant next_check() const override;
   const char* end(bool is_stopping) override;
   bool may_release() const override { return false; }
   StopPlan stop_plan() override;
@@ -63,6 +63,10 @@ class LockedFile final : public KeptWork {
   KeeperSocket& socket_;
   std::optional<ProcessHandle> taker_;
   bool knows_taker_ = false;  // if true, an empty `taker_` means that the process has ended
+  // A stop checks the lock with its thorough searches. While its processes are dying, each check would search
+  // for a new user.
+  bool is_stopping_ = false;
+  bool has_ended_ = false;  // the file's lock has ended, so a search of the host would find no user
   std::vector<ProcessFacts> left_behind_;
   const int signal_;
   const Duration grace_;

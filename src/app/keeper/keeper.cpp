@@ -82,7 +82,7 @@ class Keeper {
       if (const Instant now = BootClock::now(); now >= start_at_)
         start_at_ = renewer_.start_or_poll() ? k_never : now + k_start_again;
       if (ended_ == nullptr) ended_ = work_.end(stop_.has_value());
-      if (ended_ != nullptr && work_.was_cut_short()) stop(ended_);
+      if (ended_ != nullptr && !stop_ && work_.was_cut_short()) stop(ended_);
       if (ended_ != nullptr && !stop_) release_and_exit(ended_);
       if (const pid_t process = work_.main_process(); !stop_ && (process == 0 || process != first_process))
         stderr_.forget_unless_used_by(process);

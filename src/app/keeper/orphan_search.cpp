@@ -62,14 +62,15 @@ std::vector<ProcessFacts> OrphanSearch::find(Instant since, const Test& is_ours)
   };
   // An orphan that dies during the search leaves new orphans, so the list is read until it has no news.
   std::set<pid_t> seen;
-  for (bool has_news = true; std::exchange(has_news, false) && (seen.empty() || BootClock::now() < limit);)
+  bool has_news = false;
+  for (int round = 0; round < 2 || (std::exchange(has_news, false) && BootClock::now() < limit); ++round)
     for (const pid_t pid : ProcessTree().children_of(reaper.pid)) {
       const pid_t session = getsid(pid);
       if ((session >= 0 && !sessions_.contains(session)) || !seen.insert(pid).second) continue;
-      has_news = true;
       auto orphan = facts_of(pid);
-      if (orphan && session >= 0 && orphan->parent == reaper.pid &&
-          orphan->started + k_start_tolerance >= since && is_wanted(*orphan) && !has_ended(*orphan))
+      if (orphan && orphan->started + k_start_tolerance < since) continue;
+      has_news = true;
+      if (orphan && session >= 0 && orphan->parent == reaper.pid && is_wanted(*orphan) && !has_ended(*orphan))
         found.push_back(*std::move(orphan));
     }
   return found;
@@ -88,15 +89,17 @@ std::vector<ProcessFacts> LikelyOrphans::find() const {
   const bool leads_group = group_ == shell_.pid;
   // If the shell's caller adopts the orphans, its next command looks like an orphan.
   if (shell_.pid == 0 || (!leads_group && shell_.parent == getppid())) return {};
-  std::vector<ProcessFacts> found = all_children(getppid());
-  std::erase_if(found, [&](const ProcessFacts& one) {
-    if (one.pid == shell_.pid || one.started + k_start_tolerance < since_) return true;
-    const pid_t group = getpgid(one.pid);
-    if (leads_group && group == group_) return false;
+  std::vector<ProcessFacts> found;
+  for (const pid_t pid : is_our_proc() ? ProcessTree().children_of(getppid()) : std::vector<pid_t>()) {
+    const pid_t group = getpgid(pid);
     // timeout(1), for example, makes a process group of its own.
-    const bool is_near = group == group_ || (group == one.pid && getsid(one.pid) == session_);
-    return !is_near || working_directory_of(one) != directory_ || runs_under_other_holds(one.pid);
-  });
+    const bool is_near = group == group_ || (group == pid && getsid(pid) == session_);
+    auto one = is_near && pid != shell_.pid ? facts_of(pid) : std::nullopt;
+    if (!one || one->started + k_start_tolerance < since_) continue;
+    if ((leads_group && group == group_) ||
+        (working_directory_of(*one) == directory_ && !runs_under_other_holds(pid)))
+      found.push_back(*std::move(one));
+  }
   for (const ProcessFacts& orphan : std::vector(found))
     std::ranges::move(all_descendants(orphan.pid), std::back_inserter(found));
   return found;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "app/keeper/process_stop.hpp"
 
+#include "app/keeper/search_turn.hpp"
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
 
@@ -15,6 +16,12 @@ namespace {
 // The pause between checks of processes that cannot be stopped. It is long, as they may run for hours.
 constexpr Duration k_stuck_pause = std::chrono::milliseconds(500);
 constexpr Duration k_inner_release_time = std::chrono::seconds(1);
+// Most processes end within this time after their signal, which saves the search of the whole host.
+constexpr Duration k_time_to_die = std::chrono::milliseconds(50);
+// A thorough search may take this long, and must not delay SIGKILL at the end of a lease.
+constexpr Duration k_search_time = std::chrono::milliseconds(250);
+constexpr int k_pause_factor = 50;
+constexpr Duration k_clock_tick = std::chrono::milliseconds(10);  // see ProcessFacts::started
 
 }  // namespace
 
@@ -27,7 +34,9 @@ ProcessStop::ProcessStop(StopPlan plan) : plan_(std::move(plan)) {
     orphans_.add_parent(facts_of(shell).value_or(ProcessFacts{.pid = shell, .name = {}}));
   // The search comes first, as a process that dies leaves its children to another parent. Then the parents
   // are signalled first: a shell whose child died before that would go on to its next command.
-  search(true);
+  for (const ProcessFacts& process : plan_.known) add({process});
+  if (!members_.empty()) search_at_ = begun_ + k_time_to_die;
+  search(members_.empty());
   if (plan_.shell != nullptr && plan_.shell->send(plan_.shell_signal)) plan_.shell->send(SIGCONT);
   for (Member& member : members_) send_first_signal(member);
   has_signalled_ = true;
@@ -50,6 +59,7 @@ void ProcessStop::add(Member member) {
 
 void ProcessStop::search(bool thorough) {
   std::erase_if(members_, [](const Member& member) { return has_ended(member.facts); });
+  if (thorough) searched_at_ = BootClock::now();
   const bool of_trap = has_signalled_ && plan_.shell != nullptr;
   for (ProcessFacts& found : plan_.find(thorough)) add({std::move(found), of_trap});
   // A member may have forked between our last search and its death.
@@ -123,29 +133,52 @@ void ProcessStop::send_kills(Instant limit) {
     else
       record_kill(member.facts.pid, kill(member.facts.pid, SIGKILL) == 0);
   }
-  stuck_ = all_are_due && !reached && (refused_ != 0 || members_.empty());
+  stuck_ = all_are_due && (plan_.shell != nullptr || searched_at_ >= all_due) && !reached &&
+           (refused_ != 0 || members_.empty());
+}
+
+// The search beside living members is made once after the first signal, and again for as long as they survive
+// SIGKILL.
+void ProcessStop::search_if_due(Instant limit) {
+  const Instant now = BootClock::now();
+  const bool is_killing = now >= kill_time(limit);
+  if (is_killing) search_at_ = std::min(search_at_, now + k_time_to_die);
+  if (now < search_at_ || (!is_killing && now + k_search_time > limit)) return;
+  // On a host with very many descriptors the search takes longer than the rest of the lease.
+  send_kills(limit);
+  const SearchTurn turn;
+  if (!turn.is_ours() && now < kill_time(limit) + k_longest_wait_for_turn) return;
+  search_at_ = k_never;
+  search(true);
 }
 
 Instant ProcessStop::tend(Instant limit) {
-  const bool had_shell = is_shell_alive();
+  const Instant woken = std::min(BootClock::now(), next_tend_);
+  const bool had_shell = has_seen_shell_ || is_shell_alive();
   search(false);
-  if (members_.empty() ? !had_shell : BootClock::now() >= kill_time(limit)) {
-    // On a host with very many descriptors the search takes longer than the rest of the lease.
-    if (plan_.shell == nullptr) send_kills(limit);
-    search(true);
-  }
   // A shell that has ended during the search may have left a process that we have not seen.
   has_seen_shell_ = is_shell_alive();
-  if (had_shell && !has_seen_shell_) search(true);
+  if (had_shell && !has_seen_shell_) search_at_ = woken;
+  if (!members_.empty()) search_if_due(limit);
+  if (members_.empty() && !has_seen_shell_) {
+    const SearchTurn turn(BootClock::now() + k_longest_wait_for_turn);
+    search(true);
+  }
+  // A member that is found late gets the first signal too, unless it may be a command of its parent's trap.
   if (!is_shell_alive())
     for (Member& member : members_)
-      if (!is_member(member.facts.parent)) send_first_signal(member);
+      if (!is_member(member.facts.parent) || member.facts.started + k_clock_tick < begun_)
+        send_first_signal(member);
   send_kills(limit);
   const Instant now = BootClock::now();
-  Instant next = now + (stuck_ ? k_stuck_pause : pauses_.next());
-  for (const Instant due : {kill_time(limit), shell_kill_time(limit), limit})
+  // A late or slow check shows that the processors are busy, as when hundreds of keepers poll in an outage.
+  const Duration rest = members_.empty() || now >= kill_time(limit)
+                            ? Duration()
+                            : std::min({k_pause_factor * (now - woken), now - begun_, k_stuck_pause});
+  Instant next = now + (stuck_ ? k_stuck_pause : std::max(pauses_.next(), rest));
+  for (const Instant due : {kill_time(limit), shell_kill_time(limit), limit, stuck_ ? k_never : search_at_})
     if (due > now) next = std::min(next, due);
-  return next;
+  return next_tend_ = next;
 }
 
 void ProcessStop::spare_shell() {

@@ -18,6 +18,9 @@ struct StopPlan {
   // Returns the processes to stop; their descendants are stopped too. The function is called repeatedly, and
   // may skip a costly search unless `thorough` is true.
   std::function<std::vector<ProcessFacts>(bool thorough)> find;
+  // Optional: processes to stop that are known without a search. The first thorough search then comes only
+  // after their signal, as the keepers of all scripts of the host may be stopping their work at this moment.
+  std::vector<ProcessFacts> known = {};
   // Optional. Called for a process that began and lost its parent during the stop. Returns true if that
   // process belongs to the work, and has to be stopped too.
   OrphanSearch::Test owns_orphan = {};
@@ -80,11 +83,15 @@ class ProcessStop {
   void send_first_signal(Member& member) const;
   Instant kill_time(Instant limit) const;
   Instant shell_kill_time(Instant limit) const;
+  void search_if_due(Instant limit);
   void send_kills(Instant limit);
 
   StopPlan plan_;
   const Instant begun_ = BootClock::now();
   bool has_signalled_ = false;
+  Instant searched_at_{};  // when the last thorough search began
+  Instant next_tend_ = k_never;
+  Instant search_at_ = k_never;  // when a thorough search is due although members are alive
   // Whether the shell was still alive after the last search. If so, it may have started processes that we
   // have not found yet.
   bool has_seen_shell_ = false;

@@ -63,7 +63,7 @@ class Script final : public KeptWork {
       if (!steps_.is_shell_gone()) steps_.on_shell_end();
       next_check_ = BootClock::now() + k_poll_of_steps;
       if (steps_.keep_the_lock() && !is_stopping) return nullptr;
-      return was_cut_short() ? "the shell has ended during a step" : "the shell has ended";
+      return !is_stopping && was_cut_short() ? "the shell has ended during a step" : "the shell has ended";
     }
     follow_steps();
     if (!socket_ || wait_ready(socket_.get(), POLLIN, {}, {}) != Ready::descriptor) return nullptr;
@@ -84,7 +84,8 @@ class Script final : public KeptWork {
   StopPlan stop_plan() override {
     const Settings& settings = options_.context.settings;
     const Duration grace = kill_after_within_lease(settings);
-    if (steps_.is_releasing()) return {.find = [this](bool) { return steps_.to_stop(); }, .grace = grace};
+    const auto find = [this](bool thorough) { return steps_.to_stop(thorough); };
+    if (steps_.is_releasing()) return {.find = find, .grace = grace};
     // Our signal may kill the shell. A daemon that has left since the last check would then count as a step.
     if (!shell_.has_ended()) steps_.record();
     // Only a shell that may have a trap needs more time than its steps.
@@ -92,7 +93,7 @@ class Script final : public KeptWork {
     const bool may_trap = shell && !shell->ignores(shell_signal()) && !is_interactive_shell(*shell);
     const Duration with_trap =
         std::max({k_least_shell_grace, settings.kill_after.value, grace + k_least_trap_time});
-    return {.find = [this](bool) { return steps_.to_stop(); },
+    return {.find = find,
             .owns_orphan = steps_.owns_orphan(),
             .grace = grace,
             .shell = &shell_,

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "app/script/script_steps.hpp"
 
+#include "app/keeper/search_turn.hpp"
 #include "holder/hold_label.hpp"
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
@@ -274,7 +275,7 @@ void ScriptSteps::add_steps_left_by_su(std::vector<ProcessFacts>& job) const {
                            [this](const ProcessFacts& step) { return is_left_by_su(step); });
 }
 
-std::vector<ProcessFacts> ScriptSteps::to_stop() const {
+std::vector<ProcessFacts> ScriptSteps::to_stop(bool thorough) const {
   const bool has_shell = !shell_.has_ended();
   std::vector<ProcessFacts> found;
   if (!is_releasing_) found = has_shell ? children() : awaited_;
@@ -283,7 +284,7 @@ std::vector<ProcessFacts> ScriptSteps::to_stop() const {
   std::erase_if(found, [this](const ProcessFacts& child) { return is_earlier(child) || has_ended(child); });
   // The orphans come last, so that a parent that is dying is found either itself or by its children.
   if (is_shell_gone_ && !is_releasing_) std::ranges::move(orphaned_steps(), std::back_inserter(found));
-  std::ranges::move(young_orphans(), std::back_inserter(found));
+  if (thorough) std::ranges::move(young_orphans(), std::back_inserter(found));
   return found;
 }
 
@@ -308,6 +309,7 @@ std::vector<ProcessFacts> ScriptSteps::survivors(bool was_stopped) const {
   const bool has_succeeded = !was_interrupted && status == 0;
   if (has_succeeded && (is_interactive_ || !has_trap_for_term(last_shell_)))
     return outside_inner_runs(doubtful_);
+  const SearchTurn turn(was_stopped ? BootClock::now() + k_longest_wait_for_turn : Instant());
   std::vector<ProcessFacts> found = all_at_last_check_;
   found.insert(found.end(), doubtful_.begin(), doubtful_.end());
   std::ranges::move(likely_orphans_.find(), std::back_inserter(found));

@@ -43,7 +43,8 @@ class ScriptSteps {
   bool is_releasing() const { return is_releasing_; }
 
   // The living processes with which a stop begins.
-  std::vector<ProcessFacts> to_stop() const;
+  // Only a `thorough` search reads the orphans of the whole host.
+  std::vector<ProcessFacts> to_stop(bool thorough = true) const;
   // After a release beside living steps, waits up to a second for the shell to end. Only its status tells
   // that the release came from a trap for a fatal signal.
   void await_end_of_trap() const;

@@ -219,3 +219,15 @@ def test_the_worker_that_the_command_of_a_frozen_klock_leaves_gets_a_keeper(on_r
     assert shells.finish(line) == 0 and shells.keeper(on_redis)
     os.kill(int(line.out.split()[1]), signal.SIGKILL)
     await_free(on_redis)
+
+
+def test_an_orphan_with_the_file_gets_its_signal_while_the_script_tidies_up(on_redis):
+    orphan = """setsid -f sh -c 'trap "touch told; exit" TERM; echo up; while :; do sleep 0.05; done'"""
+    script = script_up(on_redis, f"exec 9>f; klock flock 9; trap : TERM; {orphan}; until [ -e told ]; do sleep 0.05; done; :")
+    assert on_redis.run("force-release", "--yes", "./f").status == 0 and script.wait() == 0
+
+
+@pytest.mark.parametrize("end", ["exit", "exec 9>&-; sleep 1000"])
+def test_the_end_of_a_reader_is_noticed_after_many_closes_by_others(on_redis, end):
+    script_up(on_redis, f"exec 9>f; klock flock -s 9; for i in $(seq 20); do flock -s f true; done; echo up; {end}")
+    wait_until(lambda: not in_store(on_redis), what="released")

@@ -7,6 +7,7 @@ import sys
 
 import pytest
 from support import shells
+from support.flock import file_is_free
 from support.proc import KERNEL, SLOW, alive, guard_of, holds_for, wait_until
 
 ACQUIRE = 'lock=$(klock acquire n) && eval "$lock" || exit; '
@@ -331,3 +332,33 @@ def test_the_step_of_a_killed_script_with_a_descriptor_is_named(on_redis, throug
     job.send(signal.SIGTERM)
     wait_until(lambda: "goes on without the lock" in job.err, 10, "the step is named")
     os.kill(step, signal.SIGKILL)
+
+
+# Each generation forks the next one and ends at once, so that no reading of /proc finds a living one.
+RELAY = """
+import os, signal, time
+signal.signal(signal.SIGTERM, signal.SIG_IGN)
+end = time.time() + 60
+while os.fork() == 0 and time.time() < end:
+    pass
+os._exit(0)
+"""
+
+
+@pytest.mark.parametrize("options, through", [([], ""), ([], "timeout 1000"), (["--tree"], "setsid")])
+def test_a_worker_that_keeps_forking_its_successor_is_killed(on_local, options, through):
+    text = f'exec 9>f; flock 9; {through} "$0" -S -c "$1"; echo up; exec sleep 1000'
+    job = on_local.start("run", "-k", "200ms", *options, "n", "sh", "-c", text, sys.executable, RELAY)
+    wait_until(lambda: "up" in job.out, 10, "the worker runs")
+    assert on_local.run("force-release", "--yes", "n").status == 0 and job.wait() == 79
+    assert file_is_free(on_local)
+
+
+@pytest.mark.parametrize("text", ["(timeout 1000 sleep 1000 &); echo up; sleep 1000",
+                                  "trap 'set -m; sleep 1000 & exit' TERM; echo up; while sleep 0.05; do :; done"],
+                         ids=["before the stop", "during the stop"])
+def test_an_orphan_in_a_process_group_of_its_own_is_stopped(on_local, text):
+    job = on_local.start("run", "-k", f"{0.5 * SLOW}s", "n", "bash", "-c", "exec 9>f; flock 9; " + text)
+    wait_until(lambda: job.out, 10, "the job runs")
+    assert on_local.run("force-release", "--yes", "n").status == 0 and job.wait() == 79
+    assert file_is_free(on_local) and "goes on" not in job.err

@@ -1,0 +1,49 @@
+# SPDX-License-Identifier: MIT
+"""An outage stops all jobs of a host at once, and each of them has to be dead before its lease ends."""
+import os
+import select
+import time
+
+import pytest
+from support import shells
+from support.proc import wait_until
+
+pytestmark = pytest.mark.heavy
+
+WORK = """sh -c 'trap "" TERM; echo $JOB $$; sleep 1000; :'"""
+FORMS = {
+    "tree": f"klock run --ttl 6 --tree $JOB timeout 1000 {WORK}",
+    "command": f"klock flock --ttl 6 $JOB {WORK}",
+    "descriptor": f"exec 9>$JOB; klock flock --ttl 6 9; {WORK}; :",
+    "acquire": f'eval "$(klock acquire --ttl 6 $JOB)"; {WORK}; :',
+}
+
+
+def times_of_death(processes):
+    """Waits for the pidfds that are the keys of `processes`, and returns a time for each of its values."""
+    times = {}
+    while processes:
+        ready = select.select(list(processes), [], [], 60)[0]
+        assert ready
+        for fd in ready:
+            times[processes.pop(fd)] = time.time()
+            os.close(fd)
+    return times
+
+
+@pytest.mark.parametrize("form", FORMS)
+def test_no_job_outlives_its_lease(on_redis, redis, client, form):
+    count = 150 if form in ("tree", "command") else 100  # a keeper costs more than a guard
+    text = f'for i in $(seq {count}); do JOB=n$i sh -c "$FORM" & sleep 0.01; done; wait'
+    jobs = on_redis.start_program("sh", "-c", text, env={**shells.environment(on_redis), "FORM": FORMS[form], "KLOCK_PREFIX": "p:"})
+    wait_until(lambda: jobs.out.count("\n") == count, 60, "all jobs run")
+    before = f"p:flock:{os.path.realpath(on_redis.directory)}/" if "flock" in FORMS[form] else "p:"
+    keys = {os.pidfd_open(int(pid)): before + name for name, pid in map(str.split, jobs.out.splitlines())}
+    last_request = client.pipeline()
+    for key in keys.values():
+        last_request.execute_command("PEXPIRETIME", key)
+    ends_ms = dict(zip(keys.values(), last_request.client_pause(600_000).execute()))
+    late = {key: death - ends_ms[key] / 1000 for key, death in times_of_death(keys).items()}
+    redis.kill()
+    assert max(late.values()) < 0
+    wait_until(lambda: not on_redis.leftovers(), 30, "all keepers have ended")

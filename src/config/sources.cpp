@@ -78,6 +78,12 @@ bool is_in_others_home(const std::string& path) {
          errno == EACCES && stat(home, &info) == 0 && info.st_uid != geteuid();
 }
 
+// ProtectHome=yes covers a home with an empty directory without any rights, in which root finds no file.
+bool is_home_covered() {
+  struct stat info {};
+  return stat(variable_text("HOME").c_str(), &info) == 0 && (info.st_mode & ACCESSPERMS) == 0;
+}
+
 Status add_named_file(const Setting<std::string>& path, RawValues& values) {
   if (path.value.empty()) return failure(ErrorKind::usage, path.where + ": the file name is empty");
   if (path.origin == Origin::flag)
@@ -297,7 +303,7 @@ std::string why_user_file_is_skipped(const RawValues& values) {
            " leads nowhere, so the store is this host; restore its target, or remove the link";
   std::string own = variable_text("HOME") + k_file_in_home;
   if (own == wanted || access(own.c_str(), F_OK) != 0) own = account_of(geteuid()).home + k_file_in_home;
-  if (own == wanted && url == values.end() && is_in_others_home(own))
+  if (own == wanted && url == values.end() && (is_in_others_home(own) || is_home_covered()))
     return "this user may not look for " + own +
            ", so the store is this host; set KLOCK_URL, if only to local:";
   if (own == wanted || access(own.c_str(), F_OK) != 0) return {};

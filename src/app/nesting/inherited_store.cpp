@@ -15,6 +15,7 @@ struct InheritedHold {
   KnownToken known;
   RawValues flags;
   std::optional<std::string> key;
+  pid_t owner = 0;  // see HoldPlace
 };
 
 // Whether the hold at `place` has every lock in `names`. Some of them would not be enough, because a command
@@ -45,7 +46,7 @@ std::vector<InheritedHold> holds_named(const std::vector<std::string>& names,
       const Origin choice =
           heed_variables && has_other_variables(place.store) ? Origin::environment : Origin::flag;
       if (auto there = flags_for(place.store, flags, choice))
-        holds.push_back({known, *std::move(there), its_key});
+        holds.push_back({known, *std::move(there), its_key, place.owner});
     }
   // If all holds are where the request points anyway, return none, so that no store has to be asked.
   const auto is_elsewhere = [&](const InheritedHold& hold) {
@@ -133,9 +134,11 @@ void inherit_store(HoldingRequest& request) {
   if (known_tokens().empty()) return;
   const auto tokens = find_tokens(request.token, request.token_file);
   if (!tokens) return;
-  const std::vector<InheritedHold> holds =
-      holds_named({request.name}, *tokens, request.flags, request.key, false);
+  std::vector<InheritedHold> holds = holds_named({request.name}, *tokens, request.flags, request.key, false);
   if (holds.empty()) return;
+  // A caller's hold in another store must not answer for a hold that the script has lost.
+  if (const pid_t script = holds.front().owner; script != 0)
+    std::erase_if(holds, [&](const InheritedHold& hold) { return hold.owner != script; });
   const InheritedHold* hold = tokens->size() > 1 ? first_still_held(holds, request.name) : nullptr;
   // If no hold was found to exist, use the hold of the first (newest) token. That hold may have ended, but
   // only its store can tell the user why.

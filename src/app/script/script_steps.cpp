@@ -275,6 +275,26 @@ void ScriptSteps::add_steps_left_by_su(std::vector<ProcessFacts>& job) const {
                            [this](const ProcessFacts& step) { return is_left_by_su(step); });
 }
 
+// An orphan is no daemon if one of `steps` or the shell waits for its output, as in `start-workers | tee
+// log`.
+std::vector<ProcessFacts> ScriptSteps::awaited_orphans(const std::vector<ProcessFacts>& steps) const {
+  std::set<ino_t> inputs;
+  for (const ProcessFacts& step : steps) inputs.insert(pipe_at(step.path("fd/0")));
+  for (const ProcessFacts& step : steps) inputs.erase(pipe_at(step.path("fd/1")));
+  inputs.erase(0);
+  const bool has_shell = !shell_.has_ended();
+  if (has_shell)
+    for (const char* own : {"fd/0", "fd/1"}) inputs.erase(pipe_at(last_shell_.path(own)));
+  if (inputs.empty() && !(has_shell && steps.empty())) return {};
+  std::vector<ProcessFacts> found = orphans_.find(begun_, owns_orphan());
+  std::erase_if(found, [&](const ProcessFacts& one) {
+    return one.pid == shell_.pid() || may_outlive_hold(one) ||
+           !(inputs.contains(pipe_at(one.path("fd/1"))) ||
+             (has_shell && captures_output_of(last_shell_, one)));
+  });
+  return found;
+}
+
 std::vector<ProcessFacts> ScriptSteps::to_stop(bool thorough) const {
   const bool has_shell = !shell_.has_ended();
   std::vector<ProcessFacts> found;
@@ -284,6 +304,7 @@ std::vector<ProcessFacts> ScriptSteps::to_stop(bool thorough) const {
   std::erase_if(found, [this](const ProcessFacts& child) { return is_earlier(child) || has_ended(child); });
   // The orphans come last, so that a parent that is dying is found either itself or by its children.
   if (is_shell_gone_ && !is_releasing_) std::ranges::move(orphaned_steps(), std::back_inserter(found));
+  if (thorough) std::ranges::move(awaited_orphans(found), std::back_inserter(found));
   if (thorough) std::ranges::move(young_orphans(), std::back_inserter(found));
   return found;
 }

@@ -73,6 +73,7 @@ class ScriptSteps {
   void set_immune_steps_apart();
   std::vector<ProcessFacts> orphaned_steps() const;
   std::vector<ProcessFacts> young_orphans() const;
+  std::vector<ProcessFacts> awaited_orphans(const std::vector<ProcessFacts>& steps) const;
   void record_su_sessions();
   bool is_left_by_su(const ProcessFacts& step) const;
   void add_steps_left_by_su(std::vector<ProcessFacts>& job) const;

@@ -91,7 +91,7 @@ def test_a_killed_klock_adds_no_end_to_a_forced_one(on_local):
 def test_waiting_and_what_came_of_it(store):
     holder = store.hold("n", command="while ! test -e go; do sleep 0.02; done")
     waiter = store.queue("n", 1)[0]
-    only(store, "waiting")
+    wait_until(lambda: "waiting" in kinds(store), what="the wait is logged")
     store.let("go")
     assert holder.wait() == 0 and waiter.wait() == 0
     first, waits, released, second, _ = events_of(store)

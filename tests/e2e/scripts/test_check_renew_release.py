@@ -280,3 +280,9 @@ def test_a_forced_release_says_that_it_cannot_stop_the_work_of_a_lease(store):
     assert store.run("acquire", "--no-keeper", "n").status == 0
     forced = store.run("force-release", "--yes", "n")
     assert forced.status == 0 and "no work was stopped" in forced.err
+
+
+def test_a_callers_hold_in_another_store_does_not_answer_for_an_ended_hold(on_redis, local_directory):
+    text = 'eval "$(klock acquire n)"; klock check n; echo $?; klock release n; klock check n; echo $?'
+    done = on_redis.run("run", "--url", f"local:{local_directory}", "n", "sh", "-c", text, env=shells.environment(on_redis))
+    assert done.out == "0\n1\n"

@@ -362,3 +362,11 @@ def test_an_orphan_in_a_process_group_of_its_own_is_stopped(on_local, text):
     wait_until(lambda: job.out, 10, "the job runs")
     assert on_local.run("force-release", "--yes", "n").status == 0 and job.wait() == 79
     assert file_is_free(on_local) and "goes on" not in job.err
+
+
+@pytest.mark.parametrize("text", [f"({STEP} &) | cat", f"out=$({STEP} &)"])
+def test_an_orphan_whose_output_the_script_waits_for_is_a_step(on_local, text):
+    job, step = start(on_local, "acquire", text)
+    assert holds_for(lambda: alive(step), 0.2), "any orphan that is as young as the stop counts"
+    assert on_local.run("force-release", "--yes", "n").status == 0
+    assert not alive(step) and job.wait() != 0

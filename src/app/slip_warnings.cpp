@@ -166,7 +166,12 @@ void warn_of_slips_in_path(const std::string& path, const Context& context) {
   if (has_braced_variable(path))
     context.say.tell(about(path, "warning: the path contains a variable that was not expanded", {},
                            "it is taken as it stands"));
-  if (accident.empty() || context.store->capabilities().host_only) return;
+  if (context.store->capabilities().host_only) return;
+  // Kubernetes keeps the files of a ConfigMap or a Secret in a directory that is named after its creation.
+  if (fnmatch("*/..2???_??_??_*", path.c_str(), 0) == 0)
+    context.say.tell(about(path, "warning: this real path differs in each pod, and so does the lock", {},
+                           "lock a file outside of the volume, or use klock run"));
+  if (accident.empty()) return;
   context.say.tell(
       about(path, "warning: the path " + accident + ", so its lock differs from that of the plain path", {},
             "remove it on all hosts at once"));

@@ -20,6 +20,11 @@ Fd label_hold(std::string_view id);
 // Whether `pid` has the hold label for `id`. False if the process cannot be inspected.
 bool has_hold_label(pid_t pid, std::string_view id);
 
+// A guard has a label of its own kind, as it keeps no hold, but may still be stopping the work of one.
+inline std::string id_for_guard(std::string_view id) {
+  return "guard-" + std::string(id);
+}
+
 // The keepers that /proc shows. Reads all of /proc.
 std::vector<pid_t> all_keepers();
 // Whether one of `keepers` has the hold label for `id`.

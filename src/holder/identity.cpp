@@ -40,14 +40,15 @@ std::string arguments_of(pid_t pid) {
   return '\0' + read_small_file(in_proc(pid, "cmdline"), std::size_t{1} << 20);
 }
 
-// Whether `pid` is a guard that has the lock `name` among its arguments, and whose klock process is gone.
-// Such a guard is still stopping a command, and will release the lock by itself.
-bool is_orphaned_guard(pid_t pid, const std::string& name) {
+// Whether `pid` is the guard of the hold, which is still stopping the work and will release by itself.
+bool is_guard_of(pid_t pid, const std::string& name, std::string_view token_id) {
   if (read_small_file(in_proc(pid, "comm"), 64) != std::string(k_guard_name) + "\n") return false;
+  if (has_hold_label(pid, id_for_guard(token_id))) return true;
+  // The guard of klock before 0.2.0 has no label, but the lock's name among its arguments.
   const std::string words = arguments_of(pid);
   if (normal_spelling(words).find('\0' + normal_spelling(name) + '\0') == std::string::npos) return false;
-  // A guard has the same arguments as its klock process. So a parent with different arguments has adopted the
-  // guard.
+  // That guard has the same arguments as its klock process. So a parent with different arguments has adopted
+  // the guard.
   const pid_t parent = parent_of(pid);
   return parent != 0 && arguments_of(parent) != words;  // 0: the guard has just ended
 }
@@ -79,7 +80,7 @@ bool provably_dead(const ProcessInfo& who, const std::string& name, std::string_
   if (std::find(processes.begin(), processes.end(), 1) == processes.end()) return false;
   for (const pid_t pid : processes) {
     if (pid == 1) continue;  // init is never a job, and often cannot be inspected
-    if (is_orphaned_guard(pid, name) || has_hold_label(pid, token_id)) return false;
+    if (is_guard_of(pid, name, token_id) || has_hold_label(pid, token_id)) return false;
     const Fd environment(open(in_proc(pid, "environ").c_str(), O_RDONLY | O_CLOEXEC));
     if (!environment && errno != ENOENT && errno != ESRCH) return false;
     if (is_under_hold(read_all(environment.get(), std::size_t{4} << 20), token_id)) return false;

@@ -128,6 +128,7 @@ class Guard : private CommandState {
   Fd signals_;
   Fd timer_;
   Fd stderr_;  // a copy of the caller's stderr, to which on_outlived and on_missed write
+  Fd label_;   // shows `force-release --stale` that the command is still being stopped
   bool outlived_ = false;
   std::vector<Fd> holds_;  // descriptors that keep kernel locks held while they are open
   GuardState& shared_;
@@ -316,6 +317,7 @@ void Guard::forward(int signal) {
 void Guard::on_klock_gone() {
   socket_.reset();
   if (command_ == 0) leave();
+  if (options_.make_label) label_ = above_stdio(options_.make_label());
 }
 
 // Calls on_klock_gone and ends the guard. Called when the klock process is gone and no process of the command
@@ -324,6 +326,7 @@ void Guard::leave() {
   if (!closed_) close_klock_descriptors();
   detach_stdio(signals_.get());
   stderr_.reset();
+  label_.reset();
   holds_.clear();
   if (options_.on_klock_gone) options_.on_klock_gone(command_ != 0 && !at_check_, shared_.deadline());
   _exit(0);

@@ -4,6 +4,7 @@
 #pragma once
 
 #include "util/clock.hpp"
+#include "util/fd.hpp"
 #include "util/result.hpp"
 
 #include <signal.h>
@@ -53,6 +54,9 @@ struct JobOptions {
   bool ignore_chld = false;      // the command starts with SIGCHLD ignored, because klock did
   bool report_start = true;      // false: no CommandStarted event, which spares klock a wake-up
   std::vector<int> kept_fds;     // descriptors that the guard keeps open for on_klock_gone
+  // The guard calls this as soon as the klock process has died, and keeps the result while it stops the
+  // command.
+  std::function<Fd()> make_label;
   // If the klock process has died, the guard calls this just before it exits, when no command runs any more.
   // `started` is true if the command itself was started, and not only its check. `deadline` is the lease's.
   std::function<void(bool started, Instant deadline)> on_klock_gone;

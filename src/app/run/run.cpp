@@ -4,6 +4,7 @@
 #include "app/acquire/release_rounds.hpp"
 #include "app/run/start_hint.hpp"
 #include "app/run/survivors.hpp"
+#include "holder/hold_label.hpp"
 #include "proc/procfs.hpp"
 #include "util/text/join.hpp"
 
@@ -80,6 +81,7 @@ Result<bool> plan_run(Run& run) {
   JobOptions& job = run.plan.job;
   job.original_mask = run.signals.original_mask();
   job.ignore_chld = run.signals.chld_was_ignored();
+  job.make_label = [&run] { return label_hold(id_for_guard(run.plan.claims.front().token.id())); };
   job.on_klock_gone = [&run](bool started, Instant) { release_in_guard(run, started); };
   job.on_outlived = [&run](auto& denied, Instant deadline) { renew_in_guard(run, denied, deadline); };
   job.on_missed = [&run] { run.warn(leftover_warning(Leftover::missed, run.plan, {})); };

@@ -454,3 +454,10 @@ def test_a_word_for_a_quarter_or_a_year_gets_a_warning(on_local, key, warning):
 def test_punctuation_around_a_prefix_gets_a_warning(on_local, prefix, cause):
     done = on_local.run("run", "n", "true", env={"KLOCK_PREFIX": prefix})
     assert done.status == 0 and cause in done.err
+
+
+def test_a_lock_file_in_a_volume_of_kubernetes_gets_a_warning(on_redis):
+    os.mkdir(f"{on_redis.directory}/..2026_12_29_00_10_27.4711")
+    os.symlink("..2026_12_29_00_10_27.4711/job.sh", f"{on_redis.directory}/job.sh")
+    done = on_redis.run("flock", "job.sh", "true")
+    assert done.status == 0 and "differs in each pod" in done.err

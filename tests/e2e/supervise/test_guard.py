@@ -265,3 +265,16 @@ def test_the_kernel_ends_the_steps_when_both_are_killed(store, first):
     assert holds_for(lambda: alive(step), 0.2), "the survivor leaves the step its time"
     os.kill(*pids.values(), signal.SIGKILL)
     wait_until(lambda: not alive(step), what="the step is dead")
+
+
+def test_a_hold_is_not_stale_while_its_guard_stops_a_job_without_the_environment(on_redis):
+    job = on_redis.start("run", "--ttl", "5m", "-k", "1m", "n", "env", "-i", "sh", "-c",
+                         "trap 'echo told' TERM; echo up; until [ -e go ]; do sleep 0.05; done")
+    wait_until(lambda: job.out, what="the job runs")
+    job.popen.kill()
+    job.popen.wait()
+    wait_until(lambda: "told" in job.out, what="the guard stops the job")
+    done = on_redis.run("force-release", "--stale", "--yes", "n")
+    assert done.status == 1 and "not proven dead" in done.err
+    on_redis.let("go")
+    wait_until(lambda: on_redis.is_free("n"), what="the guard has released")

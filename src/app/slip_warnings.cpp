@@ -156,9 +156,10 @@ void warn_of_lock_file(const LockRequest& request, bool is_maintenance, const Co
 }
 
 void warn_of_several_names(const std::string& name, const Context& context) {
-  if (!name.ends_with('*') && fnmatch("*:[0-9]-[0-9]*", name.c_str(), 0) != 0) return;
-  context.say.tell(about(name, "warning: this is taken as one name, and not as a pattern or a range", {},
-                         "acquire each lock on its own"));
+  if (!name.ends_with('*') && name.find(',') == name.npos && fnmatch("*:[0-9]-[0-9]*", name.c_str(), 0) != 0)
+    return;
+  context.say.tell(about(name, "warning: this is taken as one name, and not as a pattern, a list or a range",
+                         {}, "acquire each lock on its own"));
 }
 
 void warn_of_slips_in_path(const std::string& path, const Context& context) {

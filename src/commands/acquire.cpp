@@ -313,7 +313,8 @@ void warn_of_short_lived_owner(const AcquireRequest& request, const ProcessHandl
         {}, "name the shell with --pid $$"));
   const auto shell = is_our_proc() ? facts_of(owner.pid()) : std::nullopt;
   if (!shell || !is_shell(*shell)) return;
-  if (shares_our_output(*shell) ? ends_with_acquire(*shell) : !is_piped && only_acquires(*shell))
+  if (ends_with_evaluated_acquire(*shell) ||
+      (shares_our_output(*shell) ? ends_with_acquire(*shell) : !is_piped && only_acquires(*shell)))
     context.say.tell(about(request.name,
                            "warning: the hold ends at once, with the shell that has called klock", {},
                            "name its owner with --pid, or use klock run"));
@@ -332,9 +333,9 @@ ExitResult acquire_for_shell(const AcquireRequest& request) {
   if (!context) return fail(context.error());
   warn_of_lock_file(request, request.maintenance.has_value(), *context);
   if (request.maintenance) warn_of_several_names(request.name, *context);
-  warn_of_short_lived_owner(request, *shell, *context);
   ShellAcquisition acquisition(request, *context, *signals, *shell);
   const auto end = acquisition.run();
+  if (end && end->status == k_exit_ok) warn_of_short_lived_owner(request, *shell, *context);
   if (end) return *end;
   return {report_failure(context->say, request.name, acquisition.context().store->describe(), end.error())};
 }

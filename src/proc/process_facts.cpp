@@ -103,8 +103,8 @@ bool has_ended(const ProcessFacts& process) {
   return !is_same_process(process, *now) || ((now->state == 'Z' || now->state == 'X') && now->threads <= 1);
 }
 
-pid_t first_to_live_on(std::vector<ProcessFacts> processes) {
-  const Instant limit = BootClock::now() + std::chrono::milliseconds(200);
+pid_t first_to_live_on(std::vector<ProcessFacts> processes, Duration time) {
+  const Instant limit = BootClock::now() + time;
   for (;; sleep_until(BootClock::now() + std::chrono::milliseconds(2), {})) {
     std::erase_if(processes, has_ended);
     if (processes.empty()) return 0;

@@ -58,8 +58,8 @@ bool is_same_process(const ProcessFacts& one, const ProcessFacts& other);
 // counts as alive while its pid exists, unless it is our own zombie.
 bool has_ended(const ProcessFacts& process);
 
-// Waits up to 200 ms for `processes` to end, as does a filter such as tee(1) that has just lost its input.
+// Waits up to `time` for `processes` to end, as does a filter such as tee(1) that has just lost its input.
 // Returns the first process that lives on, or 0.
-pid_t first_to_live_on(std::vector<ProcessFacts> processes);
+pid_t first_to_live_on(std::vector<ProcessFacts> processes, Duration time = std::chrono::milliseconds(200));
 
 }  // namespace klock

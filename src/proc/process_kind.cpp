@@ -162,8 +162,11 @@ bool stays_work_of(const ProcessFacts& parent, const ProcessFacts& child) {
   if (is_background_job(child, parent)) return false;
   const ino_t output = pipe_at(child.path("fd/1"));
   if (output != 0 && has_other_pipe(parent, output)) return true;
-  // A program that waits with a time limit polls, so its wait does not show.
-  if (!is_shell(parent) && shares_output_with(parent, child)) return true;
+  // A program that waits with a time limit polls, so its wait does not show. Nor does any wait of a hidden
+  // program.
+  if (!is_shell(parent) && (parent.is_hidden() || shares_output_with(parent, child))) return true;
+  // After Ctrl-Z, /proc no longer shows what the parent was waiting for.
+  if (parent.state == 'T') return is_only_child(parent, child.pid);
   return holds_while_asleep(parent,
                             [&] { return waits_for_a_child(parent) && is_only_child(parent, child.pid); });
 }
@@ -210,6 +213,15 @@ bool ends_with_acquire(const ProcessFacts& shell) {
   text.erase(text.find_last_not_of(" ;\n") + 1);
   const std::size_t call = text.find(" acquire ");
   return call != text.npos && is_one_command(std::string_view(text).substr(call));
+}
+
+bool ends_with_evaluated_acquire(const ProcessFacts& shell) {
+  std::string text = commands_of(shell);
+  text.erase(text.find_last_not_of(" ;\n0123456789") + 1);
+  const std::size_t call = text.find(" acquire ");
+  const std::size_t eval = text.find(") && eval ", call);
+  return eval != text.npos && text.ends_with("|| exit") && is_one_command(text.substr(call, eval - call)) &&
+         is_one_command(text.substr(text.find("eval", eval)));
 }
 
 bool is_init(const ProcessFacts& process) {

@@ -54,8 +54,8 @@ bool waits_for_a_child(const ProcessFacts& process);
 
 // Whether `child` is work of `parent` and no daemon, although it has a session of its own: `parent` is a
 // wrapper or script(1), reads the child's output from a pipe, or is seen to wait for this child alone. A
-// child that writes where its parent writes counts too, unless the parent is a shell. The child of sudo and
-// the like counts even after its parent has died.
+// child that writes where its parent writes, or whose parent we may not inspect, counts too, unless the
+// parent is a shell. The child of sudo and the like counts even after its parent has died.
 bool stays_work_of(const ProcessFacts& parent, const ProcessFacts& child);
 
 bool is_only_child(const ProcessFacts& parent, pid_t child);
@@ -85,6 +85,8 @@ bool is_wrapper(const ProcessFacts& process);
 bool only_acquires(const ProcessFacts& process);
 // Likewise, but other commands may come first, and the text may be that of a short script file.
 bool ends_with_acquire(const ProcessFacts& shell);
+// Likewise for the manual's `lock=$(klock acquire NAME) && eval "$lock" || exit`, as in a line of a Makefile.
+bool ends_with_evaluated_acquire(const ProcessFacts& shell);
 
 // Whether the process has the name of a well-known init program, of a host or of a container.
 bool is_init(const ProcessFacts& process);

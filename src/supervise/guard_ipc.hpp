@@ -68,9 +68,11 @@ inline constexpr Duration k_unstoppable_poll = std::chrono::milliseconds(200);
 // shortens the command's `kill_after`; the stop begins earlier only if `kill_after` is shorter than the
 // margin.
 inline constexpr Duration k_least_margin = std::chrono::milliseconds(20);
-inline constexpr Duration k_most_margin = std::chrono::milliseconds(100);
+inline constexpr Duration k_usual_margin = std::chrono::milliseconds(100);
+inline constexpr Duration k_most_margin = std::chrono::milliseconds(500);
 inline Duration kill_margin(Duration kill_after) {
-  return std::clamp(kill_after / 5, k_least_margin, k_most_margin);
+  const Duration share = std::max(std::min(kill_after / 5, k_usual_margin), kill_after / 10);
+  return std::clamp(share, k_least_margin, k_most_margin);
 }
 
 // When a stop has to begin, so that the command is dead by the deadline. Returns k_never if there is no

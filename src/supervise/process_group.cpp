@@ -31,6 +31,7 @@ namespace {
 // SIGKILL, which must not be late, and then also applies to the search for unstoppable processes.
 constexpr std::size_t k_checks_before_kill = 64;
 constexpr std::size_t k_checks_before_stop = 1000;
+constexpr std::size_t k_most_of_small_job = 16;
 
 struct Process {
   pid_t pid = 0;
@@ -286,6 +287,7 @@ void ProcessGroup::find_subgroups(std::size_t most) const {
       visit(child, is_inner);
     }
   }
+  is_large_ = members.size() > k_most_of_small_job;
 }
 
 void ProcessGroup::include_inner_runs() {
@@ -322,6 +324,7 @@ void ProcessGroup::adopt_orphans() {
 
 pid_t ProcessGroup::end_with(int signal) {
   is_stopping_ = true;
+  if (signal == SIGKILL && (is_large_ || scope_ == Scope::tree)) kill_known_groups();
   // Find the subgroups before sending: the signal may end the parents through which we find them.
   find_subgroups(signal == SIGKILL ? k_checks_before_kill : k_checks_before_stop);
   return send(signal, true);
@@ -367,12 +370,6 @@ void ProcessGroup::deliver(int signal, bool to_subgroups) const {
     if (elsewhere) kill(command_, signal);
     if (!to_subgroups || subgroups_.empty()) return;
   }
-  // With Scope::tree, kill the command first, and its group if it leads one. Most processes are in that
-  // group, and a kill with a deadline should not wait until we have read /proc.
-  if (scope_ == Scope::tree && signal == SIGKILL && command_ > 0) {
-    kill(command_, signal);
-    if (group_ == command_) kill(-group_, signal);
-  }
   Processes processes;
   if (!processes.usable()) {
     if (command_ > 0) kill(command_, signal);
@@ -393,6 +390,20 @@ void ProcessGroup::deliver(int signal, bool to_subgroups) const {
     if (signal != SIGCONT || process.stopped) kill(pid, signal);
   }
   if (processes.hides()) deliver_to_hidden(signal, to_subgroups);
+}
+
+// A large job leaves us little of the processors, even while it dies, so its SIGKILL cannot wait for a
+// search. The command's own group comes first, or its shell might start the next step.
+void ProcessGroup::kill_known_groups() const {
+  std::vector<pid_t> leaders;
+  for (const pid_t group : subgroups_) {
+    pid_t above = group;
+    while (above > 1 && above != getpid()) above = parent_of(above);
+    if (above == getpid()) leaders.push_back(group);
+  }
+  if (scope_ == Scope::own_group || group_ == command_) kill(-group_, SIGKILL);
+  if (command_ > 0) kill(command_, SIGKILL);
+  for (const pid_t leader : leaders) kill_group_of(leader);
 }
 
 // Only a signal to the group is sure to reach a worker that keeps forking its own successor. Even a zombie

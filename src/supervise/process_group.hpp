@@ -88,6 +88,7 @@ class ProcessGroup {
   pid_t send(int signal, bool to_subgroups) const;
   void deliver(int signal, bool to_subgroups) const;
   void deliver_to_hidden(int signal, bool to_subgroups) const;
+  void kill_known_groups() const;
   void kill_group_of(pid_t member) const;
   bool is_orphaned_step(pid_t child) const;
   void find_subgroups(std::size_t most) const;
@@ -104,6 +105,7 @@ class ProcessGroup {
   // live.
   mutable std::set<pid_t> inner_groups_;
   mutable bool is_stopping_ = false;  // TERM or the signal of a stop has been sent
+  mutable bool is_large_ = false;     // the last search has found many members
   bool with_inner_runs_ = false;
   mutable UnstoppableSearch search_;  // remembers the unstoppable processes found so far
 };

@@ -12,6 +12,15 @@
 #include <iterator>
 
 namespace klock {
+namespace {
+
+// A taker whose descriptors are hidden may merely have started the script, as another user.
+pid_t visible_script(const LockedFile::Options& options) {
+  const pid_t taker = options.taker.value_or(0);
+  return facts_of(taker).value_or(ProcessFacts{}).is_hidden() ? options.watch.user() : taker;
+}
+
+}  // namespace
 
 StopPlan stop_plan_for_file(const UserSearch& users, int signal, Duration grace) {
   const auto find = [users](bool thorough) {
@@ -41,10 +50,12 @@ LockedFile::LockedFile(const Options& options)
       signal_(options.signal),
       grace_(options.grace),
       is_host_only_(options.is_host_only),
-      likely_orphans_(options.taker.value_or(0)) {
+      likely_orphans_(visible_script(options)) {
   if (!options.taker) return;
   knows_taker_ = true;
   if (*options.taker == 0) return;
+  if (const pid_t pid = visible_script(options); pid != *options.taker)
+    if (auto script = ProcessHandle::open(pid)) script_.emplace(*std::move(script));
   if (auto taker = ProcessHandle::open(*options.taker))
     taker_.emplace(*std::move(taker));
   else
@@ -107,16 +118,17 @@ StopPlan LockedFile::stop_plan() {
   return plan;
 }
 
-bool LockedFile::was_taker_killed() const {
-  if (!taker_) return false;
+bool LockedFile::was_script_killed() const {
+  const std::optional<ProcessHandle>& script = script_ ? script_ : taker_;
+  if (!script) return false;
   // A process closes its files shortly before it has a status.
-  if (facts_of(taker_->pid()).value_or(ProcessFacts{}).is_exiting)
-    wait_ready(taker_->fd(), POLLIN, BootClock::now() + std::chrono::milliseconds(20), {});
-  return taker_->has_ended() && fatal_signal(taker_->wait_status().value_or(0)) != 0;
+  if (facts_of(script->pid()).value_or(ProcessFacts{}).is_exiting)
+    wait_ready(script->fd(), POLLIN, BootClock::now() + std::chrono::milliseconds(20), {});
+  return script->has_ended() && fatal_signal(script->wait_status().value_or(0)) != 0;
 }
 
 std::optional<Warning> LockedFile::last_warning(const std::optional<ProcessStop>& stop) const {
-  if (stop || (!is_host_only_ && was_taker_killed())) {
+  if (stop || (!is_host_only_ && was_script_killed())) {
     const SearchTurn turn(BootClock::now() + k_longest_wait_for_turn);
     std::vector<ProcessFacts> left = likely_orphans_.find();
     if (stop) std::ranges::copy(stop->spared(), std::back_inserter(left));

@@ -54,7 +54,7 @@ class LockedFile final : public KeptWork {
 
  private:
   bool is_abandoned() const;
-  bool was_taker_killed() const;
+  bool was_script_killed() const;
   StopPlan stop_plan_for_users() const;
   bool has_user() const;
   std::vector<pid_t> visible_users() const;
@@ -62,7 +62,8 @@ class LockedFile final : public KeptWork {
   LockWatch& watch_;
   KeeperSocket& socket_;
   std::optional<ProcessHandle> taker_;
-  bool knows_taker_ = false;  // if true, an empty `taker_` means that the process has ended
+  std::optional<ProcessHandle> script_;  // set only if that is not the taker
+  bool knows_taker_ = false;             // if true, an empty `taker_` means that the process has ended
   // A stop checks the lock with its thorough searches. While its processes are dying, each check would search
   // for a new user.
   bool is_stopping_ = false;
@@ -71,7 +72,7 @@ class LockedFile final : public KeptWork {
   const int signal_;
   const Duration grace_;
   const bool is_host_only_;
-  LikelyOrphans likely_orphans_;  // of the taker
+  LikelyOrphans likely_orphans_;  // of the script
   Fd question_;  // a klock's connection that asks about the file's lock; closing it means "released"
 };
 

@@ -23,6 +23,7 @@ namespace {
 // A keeper counts as frozen when it has not renewed for half of the lease, and at least for this long.
 constexpr Duration k_least_silence = std::chrono::milliseconds(2500);
 constexpr Duration k_guard_poll = std::chrono::milliseconds(100);
+constexpr Duration k_last_message_time = std::chrono::seconds(5);
 
 void become_guard(const KeeperGuard::Options& options, int socket) {
   // The name and the command line keep `pkill -9 klock` from killing both processes.
@@ -53,10 +54,10 @@ void await_death(pid_t keeper, int socket, const KeeperGuard::Shared& shared, Du
     sleep_until(BootClock::now() + std::chrono::milliseconds(1), {});
 }
 
-void tell_work(const KeeperGuard::Options& options, const Warning& warning, int harmless) {
+void tell_work(const KeeperGuard::Options& options, const Warning& warning, int harmless, Duration time) {
   options.output.write(
       options.work.listeners(), [say = options.say, warning] { say(warning.what, warning.hint); }, false,
-      harmless, BootClock::now() + std::min(k_guard_poll, options.ttl / 10));
+      harmless, BootClock::now() + time);
 }
 
 void report_death(const KeeperGuard::Options& options, Instant stop_at, int harmless) {
@@ -65,7 +66,7 @@ void report_death(const KeeperGuard::Options& options, Instant stop_at, int harm
     hint = "the work goes on, but its lock does not (--on-lost warn)";
   else if (stop_at > BootClock::now())
     hint = "nobody renews the lease, so the work is stopped before the lease ends";
-  tell_work(options, {"the keeper has died", hint}, harmless);
+  tell_work(options, {"the keeper has died", hint}, harmless, std::min(k_guard_poll, options.ttl / 10));
 }
 
 // The lease is good until its end, so the work gets the chance to finish.
@@ -87,7 +88,7 @@ void end_work_by(Instant deadline, const KeeperGuard::Options& options, int harm
     if (has_lease && stop.is_stuck())
       return tell_work(options,
                        {"klock may not stop the work, which goes on without the lock", "end it yourself"},
-                       harmless);
+                       harmless, k_last_message_time);
     sleep_until(next, {});
   }
 }

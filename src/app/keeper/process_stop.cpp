@@ -182,6 +182,7 @@ Instant ProcessStop::tend(Instant limit) {
 }
 
 void ProcessStop::spare_shell() {
+  has_spared_shell_ |= is_shell_alive();
   plan_.shell = nullptr;
   has_seen_shell_ = false;
   plan_.find = [](bool) { return std::vector<ProcessFacts>(); };

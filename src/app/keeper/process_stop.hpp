@@ -53,6 +53,7 @@ class ProcessStop {
 
   // From now on the shell and the processes of its trap are left alone, and StopPlan::find is not called.
   void spare_shell();
+  bool has_spared_shell() const { return has_spared_shell_; }
 
   // The next four functions report what the last tend() has found.
   bool any_alive() const { return !members_.empty() || has_seen_shell_ || is_shell_alive(); }
@@ -100,6 +101,7 @@ class ProcessStop {
   std::vector<ProcessFacts> spared_;
   OrphanSearch orphans_;  // of all members so far
   Backoff pauses_{std::chrono::milliseconds(1), std::chrono::milliseconds(50)};
+  bool has_spared_shell_ = false;
   bool stuck_ = false;
   pid_t refused_ = 0;
   pid_t opaque_ = 0;

@@ -4,6 +4,7 @@
 #include "app/context.hpp"
 #include "app/nesting/tokens.hpp"
 #include "store/open.hpp"
+#include "util/environment.hpp"
 
 #include <algorithm>
 
@@ -16,6 +17,8 @@ struct InheritedHold {
   RawValues flags;
   std::optional<std::string> key;
   pid_t owner = 0;  // see HoldPlace
+  bool has_other_variables = false;
+  bool is_elsewhere = false;  // the request alone would not lead to the hold
 };
 
 // Whether the hold at `place` has every lock in `names`. Some of them would not be enough, because a command
@@ -43,16 +46,14 @@ std::vector<InheritedHold> holds_named(const std::vector<std::string>& names,
       if (place.id != known.token.id() || !has_names(place, names)) continue;
       const auto its_key = normal_word(names.front()) == place.names.front() ? place.key : std::nullopt;
       if (key && key != its_key) continue;
-      const Origin choice =
-          heed_variables && has_other_variables(place.store) ? Origin::environment : Origin::flag;
+      const bool has_others = has_other_variables(place.store);
+      const Origin choice = heed_variables && has_others ? Origin::environment : Origin::flag;
       if (auto there = flags_for(place.store, flags, choice))
-        holds.push_back({known, *std::move(there), its_key, place.owner});
+        holds.push_back({known, *there, its_key, place.owner, has_others,
+                         there->size() != flags.size() || its_key != key});
     }
   // If all holds are where the request points anyway, return none, so that no store has to be asked.
-  const auto is_elsewhere = [&](const InheritedHold& hold) {
-    return hold.flags.size() != flags.size() || hold.key != key;
-  };
-  if (std::none_of(holds.begin(), holds.end(), is_elsewhere)) holds.clear();
+  if (std::ranges::none_of(holds, &InheritedHold::is_elsewhere)) holds.clear();
   return holds;
 }
 
@@ -74,7 +75,8 @@ const InheritedHold* first_still_held(const std::vector<InheritedHold>& holds, c
   return nullptr;
 }
 
-void inherit_for_names(const std::vector<std::string>& names, RawValues& flags,
+// Returns whether the variables that select the store have changed since the inherited hold began.
+bool inherit_for_names(const std::vector<std::string>& names, RawValues& flags,
                        std::optional<std::string>& key) {
   std::vector<KnownToken> tokens = known_tokens();
   std::erase_if(tokens, [](const KnownToken& known) { return known.fallback != Fallback::none; });
@@ -83,7 +85,9 @@ void inherit_for_names(const std::vector<std::string>& names, RawValues& flags,
   if (const InheritedHold* const hold = holds.empty() ? nullptr : first_still_held(holds, names.front())) {
     flags = hold->flags;
     key = hold->key;
+    return hold->has_other_variables;
   }
+  return false;
 }
 
 // Whether `flags` select a store of this host only. Returns nullopt if the settings are not valid.
@@ -95,17 +99,19 @@ std::optional<bool> is_host_only(const RawValues& flags) {
 
 // Points `request` at a caller's hold of `names`, but more cautiously than inherit_for_names(): `run` and
 // `acquire` may mean another lock of the same name, and must not run beside that lock's holder. So nothing is
-// inherited if --url is given and our hold has another prefix or key, or if our hold is in the local store
-// and the configured store is not local.
+// inherited if --url or a configuration file is given and our hold has another prefix or key, or if our hold
+// is in the local store and the configured store is not local.
 void inherit_for_acquisition(const std::vector<std::string>& names, LockRequest& request) {
   if (known_tokens().empty()) return;
   RawValues flags = request.flags;
   std::optional<std::string> key = request.key;
-  inherit_for_names(names, flags, key);
+  const bool has_other_variables = inherit_for_names(names, flags, key);
+  const bool names_store = request.flags.contains("url") || request.flags.contains("config") ||
+                           (has_other_variables && !variable_text("KLOCK_CONFIG").empty());
   const auto is_inherited = [&](const char* option) {
     return flags.contains(option) && !request.flags.contains(option);
   };
-  if (request.flags.contains("url") && (is_inherited("prefix") || key != request.key)) return;
+  if (names_store && (is_inherited("prefix") || key != request.key)) return;
   if (is_inherited("url") && is_host_only(flags).value_or(false) &&
       !is_host_only(request.flags).value_or(true))
     return;
@@ -139,11 +145,19 @@ void inherit_store(HoldingRequest& request) {
   // A caller's hold in another store must not answer for a hold that the script has lost.
   if (const pid_t script = holds.front().owner; script != 0)
     std::erase_if(holds, [&](const InheritedHold& hold) { return hold.owner != script; });
+  const InheritedHold newest = holds.front();
+  // Of several holds of one name, the script means the one that it has acquired with these very settings,
+  // unless it has put another token into KLOCK_TOKEN.
+  if (tokens->front().token.value == known_tokens().back().token.value) {
+    const bool names_store = request.flags.contains("url") || request.flags.contains("config");
+    std::stable_partition(holds.begin(), holds.end(), [&](const InheritedHold& hold) {
+      return names_store ? !hold.is_elsewhere : !hold.has_other_variables;
+    });
+  }
   const InheritedHold* hold = tokens->size() > 1 ? first_still_held(holds, request.name) : nullptr;
   // If no hold was found to exist, use the hold of the first (newest) token. That hold may have ended, but
   // only its store can tell the user why.
-  if (hold == nullptr && holds.front().known.token.value == tokens->front().token.value)
-    hold = &holds.front();
+  if (hold == nullptr && newest.known.token.value == tokens->front().token.value) hold = &newest;
   if (hold == nullptr) return;
   request.flags = hold->flags;
   request.key = hold->key;

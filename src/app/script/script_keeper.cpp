@@ -27,6 +27,7 @@ namespace {
 // step's SIGKILL.
 constexpr Duration k_least_shell_grace = std::chrono::seconds(15);
 constexpr Duration k_least_trap_time = std::chrono::seconds(10);
+constexpr Duration k_rest_of_trap = std::chrono::seconds(2);  // after its release
 constexpr Duration k_poll_of_steps = std::chrono::milliseconds(100);
 constexpr Duration k_longest_step_pause = std::chrono::seconds(1);
 // A check costs more with each child of the shell. A pause of this many times that cost keeps the keeper
@@ -108,6 +109,10 @@ class Script final : public KeptWork {
   }
   bool is_visible() const override { return is_our_proc() && (facts_of(shell_.pid()) || shell_.has_ended()); }
   std::optional<Warning> last_warning(const std::optional<ProcessStop>& stop) const override {
+    if (stop && stop->has_spared_shell() &&
+        first_to_live_on({{.pid = shell_.pid(), .name = {}}}, k_rest_of_trap) != 0)
+      return Warning{"the script has survived the stop, and goes on without the lock",
+                     "end its trap with exit"};
     steps_.await_end_of_trap();
     return warn_of_surviving_step(first_to_live_on(steps_.survivors(stop.has_value())));
   }

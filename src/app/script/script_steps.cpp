@@ -25,6 +25,14 @@ bool is_one_of(const std::vector<ProcessFacts>& processes, const ProcessFacts& p
                              [&](const ProcessFacts& one) { return is_same_process(one, process); });
 }
 
+// A script or subshell that acquires on behalf of the shell above it, as in `main | tee log`, does the work.
+std::vector<ProcessFacts> without_our_callers(std::vector<ProcessFacts> children) {
+  for (const ProcessFacts& caller : ancestor_processes())
+    std::erase_if(children,
+                  [&](const ProcessFacts& child) { return child.pid == caller.pid && !is_klock(child); });
+  return children;
+}
+
 // Groups children of one shell, which are in the order of their birth, into pipelines.
 std::vector<std::vector<ProcessFacts>> jobs_of(const std::vector<ProcessFacts>& children) {
   std::vector<std::vector<ProcessFacts>> jobs;
@@ -59,7 +67,7 @@ ScriptSteps::ScriptSteps(const ProcessHandle& shell, std::string hold_id)
       session_(getsid(shell.pid())),
       group_(getpgid(shell.pid())),
       is_init_(shell.pid() == 1 && is_init(facts_of(1).value_or(ProcessFacts{}))),
-      earlier_(children()) {
+      earlier_(without_our_callers(children())) {
   const auto facts = facts_of(shell_.pid());
   last_shell_ = facts.value_or(ProcessFacts{.pid = shell_.pid(), .name = {}});
   if (!facts) return;
@@ -286,7 +294,9 @@ std::vector<ProcessFacts> ScriptSteps::awaited_orphans(const std::vector<Process
   if (has_shell)
     for (const char* own : {"fd/0", "fd/1"}) inputs.erase(pipe_at(last_shell_.path(own)));
   if (inputs.empty() && !(has_shell && steps.empty())) return {};
-  std::vector<ProcessFacts> found = orphans_.find(begun_, owns_orphan());
+  // A pipe that the script has made is proof enough, even if the orphan has dropped its environment.
+  const OrphanSearch::Test any = [](const ProcessFacts&) { return true; };
+  std::vector<ProcessFacts> found = orphans_.find(begun_, has_shell ? any : owns_orphan());
   std::erase_if(found, [&](const ProcessFacts& one) {
     return one.pid == shell_.pid() || may_outlive_hold(one) ||
            !(inputs.contains(pipe_at(one.path("fd/1"))) ||
@@ -344,7 +354,8 @@ std::vector<ProcessFacts> ScriptSteps::survivors(bool was_stopped) const {
     // The process may have executed nohup(1) since the last check.
     const ProcessFacts now = facts_of(one.pid).value_or(one);
     if (has_succeeded && only_sleeps(now) && !is_one_of(doubtful_, one)) return true;
-    const bool is_service = may_outlive_hold(now) || getsid(one.pid) != session_;
+    const bool is_in_foreground = !has_succeeded && one.parent == shell_.pid() && !looks_like_background(now);
+    const bool is_service = (may_outlive_hold(now) && !is_in_foreground) || getsid(one.pid) != session_;
     return is_earlier(one) || (is_service && !was_interrupted);
   });
   return found;

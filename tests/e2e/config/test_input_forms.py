@@ -209,6 +209,7 @@ def test_a_slip_in_the_name_gets_a_warning(on_local, words, warning):
 
 @pytest.mark.parametrize("words, warning", [
     ("list --older-than 6 hours", "'6 hours'"), ("wait -w 5 min", "'5 min'"), ("acquire --for 1 hour", "'1 hour'"),
+    ("acquire --for 1 import,export", "as one name"),
     ("acquire --for 1 ${JOB}", "not expanded"), ('wait "n"', "quotes"), ("wait gpu:*", "as a pattern"), ("status gpu:?", "as a pattern"),
     ("list --older-than 1h 30m", "'1h 30m'"), ("wait cpu:*", ""), ("acquire --for P5M n", "as months"), ("list --older-than PT5M", ""),
     ("acquire --for 1h gpu:*", "as one name"), ("acquire --for 1h gpu:0-3", "as one name"), ("acquire --for 1h bill:2026-12", ""),

@@ -548,3 +548,11 @@ def test_a_reader_that_locks_again_after_a_plain_unlock_lets_a_writer_pass(servi
     wait_until(lambda: in_queue(on_redis) == 1, what="the writer waits")
     assert holds_for(lambda: writer.status is None, 0.7), "by now the keeper looks rarely"
     assert (shells.finish(script), script.err, writer.wait()) == (0, "", 0)
+
+
+def test_a_stop_reaches_the_step_that_a_hidden_program_has_put_into_another_session(on_redis):
+    on_redis.through = NO_PTRACE
+    program = "import subprocess; subprocess.run('echo $$; exec sleep 1000', shell=True, start_new_session=True)"
+    job = on_redis.start("flock", "f", *OTHER_USER.split(), sys.executable, "-c", program)
+    step = int(wait_until(lambda: job.out, 10, "the step runs"))
+    assert on_redis.run("force-release", "--yes", "./f").status == 0 and not alive(step)

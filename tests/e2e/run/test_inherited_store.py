@@ -86,3 +86,18 @@ def test_junk_is_left_out(on_local):
 def test_a_run_that_means_another_lock_of_the_name_does_not_join(on_redis, outer, inner):
     on_redis.hold("n")
     assert says(on_redis, f"klock run {outer} n -- klock run -qn {inner} n true || echo $?") == "75\n"
+
+
+TWO_FILES = """echo 'prefix = "staging:"' >staging; : >production; """
+
+
+@pytest.mark.parametrize("run", ["klock run --config {}", "env KLOCK_CONFIG={} klock run"])
+def test_the_default_prefix_of_a_named_file_is_another_lock(on_local, run):
+    on_local.hold("n")
+    assert says(on_local, TWO_FILES + f"{run.format('staging')} n -- {run.format('production')} -qn n true || echo $?") == "75\n"
+
+
+@pytest.mark.parametrize("call", ["klock {} --config $e n", "KLOCK_CONFIG=$e klock {} n", "KLOCK_PREFIX=$e: klock {} n"])
+def test_a_release_ends_the_hold_that_was_acquired_with_its_settings(on_local, call):
+    text = f"""for e in production staging; do eval "$({call.format('acquire')})"; done; e=production; {call.format('release')}"""
+    says(on_local, TWO_FILES + text + "; klock check --prefix staging: n")

@@ -364,9 +364,42 @@ def test_an_orphan_in_a_process_group_of_its_own_is_stopped(on_local, text):
     assert file_is_free(on_local) and "goes on" not in job.err
 
 
-@pytest.mark.parametrize("text", [f"({STEP} &) | cat", f"out=$({STEP} &)"])
+@pytest.mark.parametrize("text", [f"({STEP} &) | cat", f"out=$({STEP} &)", f"(env -u KLOCK_TOKEN -u KLOCK_HELD {STEP} &) | cat"])
 def test_an_orphan_whose_output_the_script_waits_for_is_a_step(on_local, text):
     job, step = start(on_local, "acquire", text)
     assert holds_for(lambda: alive(step), 0.2), "any orphan that is as young as the stop counts"
     assert on_local.run("force-release", "--yes", "n").status == 0
     assert not alive(step) and job.wait() != 0
+
+
+def test_a_subshell_that_has_acquired_for_the_script_is_stopped(on_local):
+    job = shells.start(on_local, "{ sleep 0.1; klock acquire --pid $$ n >/dev/null; sleep 0.1; echo $BASHPID; read -r x; } | cat; :", "bash")
+    subshell = int(wait_until(lambda: job.out, 10, "the subshell has the lock"))
+    assert on_local.run("force-release", "--yes", "n").status == 0 and not alive(subshell)
+
+
+def test_the_manuals_line_as_a_whole_script_gets_a_warning(on_local):
+    for rest, warns in ("", True), (": work || exit", False):
+        job = shells.start(on_local, ACQUIRE + rest)
+        assert (job.wait(), "the hold ends at once" in job.err) == (0, warns)
+
+
+def test_a_script_whose_trap_releases_but_does_not_exit_is_named(store):
+    job, _ = start(store, "acquire", f"trap 'klock release n' TERM; {STEP}; read -r x")
+    assert store.run("force-release", "--yes", "n").status == 0
+    wait_until(lambda: "the script has survived the stop" in job.err, 10, "the script is named")
+    assert shells.finish(job) == 0
+
+
+def test_a_step_under_nohup_that_an_interrupted_script_was_reading_is_named(on_local):
+    job, step = start(on_local, "acquire", f"trap 'exit 1' TERM; while read -r x; do :; done < <(exec nohup {STEP})")
+    assert holds_for(lambda: alive(step), 0.3 * SLOW), "the keeper sees the step"
+    job.send(signal.SIGTERM)
+    assert_named(on_local, job, step)
+
+
+def test_the_step_that_a_suspended_script_has_in_another_session_is_stopped(on_local):
+    job, step = start(on_local, "run", f"setsid -w {STEP}")
+    os.kill(job.command, signal.SIGSTOP)
+    wait_until(lambda: any(p.pid == job.command and p.state == "T" for p in on_local.leftovers()), what="the script is suspended")
+    assert on_local.run("force-release", "--yes", "n").status == 0 and not alive(step)

@@ -6,6 +6,7 @@
 #include "holder/hold_label.hpp"
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
+#include "supervise/guard_ipc.hpp"
 #include "util/exit_status.hpp"
 #include "util/system_calls.hpp"
 
@@ -134,7 +135,8 @@ bool FlockInvocation::hand_over(const Context& context, HeldLock& lock, const Cl
     return is_locked && warn("the command has left a process behind, and a keeper needs /proc");
   }
   if (was_stopped) {
-    stop_left_behind(lock.lease.deadline);
+    const Instant deadline = lock.lease.deadline;
+    stop_left_behind(deadline == k_never ? k_never : deadline - k_usual_margin);
     give_back_ = file_.is_inherited();
     if (give_back_) return false;
     // The stop has missed a process whose descriptors /proc does not show. A keeper can stop a hidden child.

@@ -35,8 +35,10 @@ ProcessStop::ProcessStop(StopPlan plan) : plan_(std::move(plan)) {
   // The search comes first, as a process that dies leaves its children to another parent. Then the parents
   // are signalled first: a shell whose child died before that would go on to its next command.
   for (const ProcessFacts& process : plan_.known) add({process});
-  if (!members_.empty()) search_at_ = begun_ + k_time_to_die;
-  search(members_.empty());
+  const SearchTurn turn;
+  const bool thorough = members_.empty() || turn.is_ours();
+  if (!thorough) search_at_ = begun_ + k_time_to_die;
+  search(thorough);
   if (plan_.shell != nullptr && plan_.shell->send(plan_.shell_signal)) plan_.shell->send(SIGCONT);
   for (Member& member : members_) send_first_signal(member);
   has_signalled_ = true;
@@ -137,8 +139,8 @@ void ProcessStop::send_kills(Instant limit) {
            (refused_ != 0 || members_.empty());
 }
 
-// The search beside living members is made once after the first signal, and again for as long as they survive
-// SIGKILL.
+// The search beside living members is made if an earlier one was put off, and again for as long as they
+// survive SIGKILL.
 void ProcessStop::search_if_due(Instant limit) {
   const Instant now = BootClock::now();
   const bool is_killing = now >= kill_time(limit);

@@ -18,8 +18,8 @@ struct StopPlan {
   // Returns the processes to stop; their descendants are stopped too. The function is called repeatedly, and
   // may skip a costly search unless `thorough` is true.
   std::function<std::vector<ProcessFacts>(bool thorough)> find;
-  // Optional: processes to stop that are known without a search. The first thorough search then comes only
-  // after their signal, as the keepers of all scripts of the host may be stopping their work at this moment.
+  // Optional: processes to stop that are known without a search. If the first thorough search has to wait for
+  // its turn (search_turn.hpp), they get their signal before that search.
   std::vector<ProcessFacts> known = {};
   // Optional. Called for a process that began and lost its parent during the stop. Returns true if that
   // process belongs to the work, and has to be stopped too.
@@ -41,7 +41,8 @@ struct StopPlan {
 int signal_for(const ProcessFacts& process, int signal);
 
 // Carries out one StopPlan. No call waits for a process to end, but tend() may wait 100 ms for orphans to
-// finish their exec. Without /proc only the shell is stopped. Only one thread may use this object.
+// finish their exec, and for its turn to search once all known processes are dead. Without /proc only the
+// shell is stopped. Only one thread may use this object.
 class ProcessStop {
  public:
   // Sends the first signals, each with a SIGCONT.

@@ -231,3 +231,10 @@ def test_an_orphan_with_the_file_gets_its_signal_while_the_script_tidies_up(on_r
 def test_the_end_of_a_reader_is_noticed_after_many_closes_by_others(on_redis, end):
     script_up(on_redis, f"exec 9>f; klock flock -s 9; for i in $(seq 20); do flock -s f true; done; echo up; {end}")
     wait_until(lambda: not in_store(on_redis), what="released")
+
+
+@pytest.mark.heavy  # on a busy host the search for the orphan may be put off
+def test_an_orphan_with_the_file_is_stopped_although_the_trap_unlocks_at_once(on_redis):
+    script = script_up(on_redis, "exec 9>f; klock flock 9; trap 'flock -u 9; exit' TERM; setsid -f sh -c 'echo up $$; exec sleep 1000'; sleep 1000")
+    orphan = int(script.out.split()[1])
+    assert on_redis.run("force-release", "--yes", "./f").status == 0 and not alive(orphan)

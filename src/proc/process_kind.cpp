@@ -216,6 +216,8 @@ bool ends_with_acquire(const ProcessFacts& shell) {
 }
 
 bool ends_with_evaluated_acquire(const ProcessFacts& shell) {
+  if (call_of(shell).has('c') && !facts_of(shell.parent).value_or(ProcessFacts{}).name.ends_with("make"))
+    return false;
   std::string text = commands_of(shell);
   text.erase(text.find_last_not_of(" ;\n0123456789") + 1);
   const std::size_t call = text.find(" acquire ");

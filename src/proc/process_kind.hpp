@@ -85,7 +85,8 @@ bool is_wrapper(const ProcessFacts& process);
 bool only_acquires(const ProcessFacts& process);
 // Likewise, but other commands may come first, and the text may be that of a short script file.
 bool ends_with_acquire(const ProcessFacts& shell);
-// Likewise for the manual's `lock=$(klock acquire NAME) && eval "$lock" || exit`, as in a line of a Makefile.
+// Likewise for the manual's `lock=$(klock acquire NAME) && eval "$lock" || exit` in a script file or a
+// Makefile. With any other `sh -c`, somebody is only trying the line.
 bool ends_with_evaluated_acquire(const ProcessFacts& shell);
 
 // Whether the process has the name of a well-known init program, of a host or of a container.

@@ -380,7 +380,7 @@ def test_a_subshell_that_has_acquired_for_the_script_is_stopped(on_local):
 
 def test_the_manuals_line_as_a_whole_script_gets_a_warning(on_local):
     for rest, warns in ("", True), (": work || exit", False):
-        job = shells.start(on_local, ACQUIRE + rest)
+        job = shells.start(on_local, f"echo '{ACQUIRE}{rest}' >lock.sh; sh lock.sh")
         assert (job.wait(), "the hold ends at once" in job.err) == (0, warns)
 
 

@@ -26,6 +26,12 @@ def start(klock, subcommand, text, shell="bash"):
     return job, step
 
 
+def expire_timeout(klock, job):
+    """timeout(1) exits with 143 if its alarm comes before it has returned from its fork."""
+    wait_until(lambda: any(p.pid == job.command and p.state == "S" for p in klock.leftovers()), what="timeout waits")
+    os.kill(job.command, signal.SIGALRM)
+
+
 def assert_named(klock, job, step):
     # The job is not reaped yet, as before Linux 6.15 only a zombie tells its status to the keeper.
     wait_until(lambda: f"process {step} (sleep) goes on without the lock" in job.err, 10, "the step is named")
@@ -149,7 +155,7 @@ def test_a_step_that_tidies_up_after_timeout_keeps_the_lock(store):
     step = "sh -c 'trap \"echo tidy\" TERM; echo $$; until [ -e go ]; do sleep 0.02; done'"
     job = store.start("run", "n", "timeout", "1000", "sh", "-c", f"{step}; :")
     waiter = store.next_holder_sees(int(wait_until(lambda: job.out, 10, "the step runs")))
-    os.kill(job.command, signal.SIGALRM)
+    expire_timeout(store, job)
     wait_until(lambda: "tidy" in job.out, what="the time has run out")
     assert holds_for(lambda: waiter.status is None, 0.3)
     store.let("go")
@@ -241,7 +247,7 @@ def test_a_stop_reaches_the_daemon_of_a_command_with_the_caller_s_descriptor(on_
 def test_a_timeout_inside_a_timeout_ends_before_the_release(on_local):
     job = on_local.start("run", "-k", "0.2", "n", "timeout", "1000", "sh", "-c", f"exec 3>&1; timeout 1000 {STEP}; :")
     step = int(wait_until(lambda: job.out, 10, "the step runs"))
-    os.kill(job.command, signal.SIGALRM)
+    expire_timeout(on_local, job)
     assert job.wait() == 124 and not alive(step)
 
 
@@ -286,7 +292,7 @@ def test_a_step_that_timeout_has_not_signalled_gets_term_first(on_local, options
     step = "sh -c 'trap \"echo tidy; exit\" TERM; echo up; while :; do sleep 0.02; done'"
     job = on_local.start("run", "n", "timeout", *options, "1000", "sh", "-c", f"{inner} {step}; :")
     wait_until(lambda: job.out, 10, "the step runs")
-    os.kill(job.command, signal.SIGALRM)
+    expire_timeout(on_local, job)
     assert job.wait() == 124 and "tidy" in job.out
 
 

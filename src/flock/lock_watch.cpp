@@ -25,10 +25,6 @@ bool has_lock(const FileLockUser& user, const FileLock& lock, const std::optiona
   return is_same_lock(lock, user.lock) && (user.lock.locker != 0 || !tag || has_byte_lock(user, tag->start));
 }
 
-bool still_uses(const FileLockUser& user, const FileLock& lock) {
-  return user.pid != 0 && is_same_lock(lock, lock_of_descriptor(user.pid, user.fd));
-}
-
 // The kernel hands out /proc/locks page by page, and skips a line if another lock ends between two pages. So
 // one reading without our lock proves nothing, and we read up to `readings` times. Returns nullopt if the
 // list cannot be read, as when the host has run out of descriptors.
@@ -75,7 +71,7 @@ LockWatch::LockWatch(const std::string& link, const std::string& path, const Fil
   // Other readers may keep the file locked for ever, so the probe is not enough to see the end of a reader.
   if (lock_.shared && !trusts_list_ && is_same_lock(lock_, lock_of_descriptor(0, user_.fd)))
     own_tag_ = tag_description(user_.fd, hold.place);
-  if (still_uses(user_, lock_))
+  if (has_known_user())
     if (auto process = ProcessHandle::open(user_.pid)) first_user_.emplace(*std::move(process));
 }
 
@@ -114,7 +110,7 @@ LockWatch::Seen LockWatch::check_if_due() {
 }
 
 LockWatch::Seen LockWatch::check() {
-  if (const Instant now = BootClock::now(); still_uses(user_, lock_)) {
+  if (const Instant now = BootClock::now(); has_known_user()) {
     user_seen_at_ = now;
     if (trusts_list_) probe_.reset();
     return Seen::held;
@@ -143,7 +139,7 @@ LockWatch::Seen LockWatch::check_without_user() {
 }
 
 bool LockWatch::has_known_user() const {
-  return still_uses(user_, lock_);
+  return user_.pid != 0 && is_same_lock(lock_, lock_of_descriptor(user_.pid, user_.fd));
 }
 
 std::vector<ProcessFacts> LockWatch::known_users() const {

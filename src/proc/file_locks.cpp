@@ -133,13 +133,14 @@ std::vector<FileLockUser> users_of(const std::string& file, pid_t pid, Descripto
 std::vector<FileLockUser> users_of(const std::string& file, Descriptors which, int likely_fd) {
   std::vector<FileLockUser> users;
   if (file.empty() || !is_our_proc()) return users;
+  const auto inode = number_after<ino_t>(file, ":");
   const Instant hurry_at = which == Descriptors::low ? BootClock::now() + k_quick_search_time : k_never;
   for (const pid_t pid : all_processes()) {
     if (pid == getpid()) continue;
     if (BootClock::now() < hurry_at)
       for (FileLockUser& user : users_of(file, living_thread_of(pid), which))
         users.push_back(std::move(user));
-    else if (may_lead_to(descriptor_path(pid, "fd", likely_fd), number_after<ino_t>(file, ":")))
+    else if (may_lead_to(descriptor_path(pid, "fd", likely_fd), inode))
       if (auto lock = lock_of_descriptor(pid, likely_fd); lock && lock->file == file)
         users.push_back({pid, likely_fd, *std::move(lock)});
   }

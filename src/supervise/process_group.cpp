@@ -455,7 +455,7 @@ bool ProcessGroup::any_alive() const {
   if (has_all && ours == Children::some_dead && is_only_child_and_dead(command_)) return false;
   Processes processes;
   if (!processes.usable()) {
-    if (scope_ != Scope::own_group) return !has_all || has_living_child();
+    if (scope_ != Scope::own_group) return may_have_descendants();
     siginfo_t info{};
     while (waitid(P_PGID, static_cast<id_t>(group_), &info, WEXITED | WNOHANG) == 0 && info.si_pid != 0)
       info = {};

@@ -90,6 +90,10 @@ bool inherit_for_names(const std::vector<std::string>& names, RawValues& flags,
   return false;
 }
 
+bool has_store_option(const RawValues& flags) {
+  return flags.contains("url") || flags.contains("config");
+}
+
 // Whether `flags` select a store of this host only. Returns nullopt if the settings are not valid.
 std::optional<bool> is_host_only(const RawValues& flags) {
   const auto settings = load_settings(flags);
@@ -106,8 +110,8 @@ void inherit_for_acquisition(const std::vector<std::string>& names, LockRequest&
   RawValues flags = request.flags;
   std::optional<std::string> key = request.key;
   const bool has_other_variables = inherit_for_names(names, flags, key);
-  const bool names_store = request.flags.contains("url") || request.flags.contains("config") ||
-                           (has_other_variables && !variable_text("KLOCK_CONFIG").empty());
+  const bool names_store =
+      has_store_option(request.flags) || (has_other_variables && !variable_text("KLOCK_CONFIG").empty());
   const auto is_inherited = [&](const char* option) {
     return flags.contains(option) && !request.flags.contains(option);
   };
@@ -149,7 +153,7 @@ void inherit_store(HoldingRequest& request) {
   // Of several holds of one name, the script means the one that it has acquired with these very settings,
   // unless it has put another token into KLOCK_TOKEN.
   if (tokens->front().token.value == known_tokens().back().token.value) {
-    const bool names_store = request.flags.contains("url") || request.flags.contains("config");
+    const bool names_store = has_store_option(request.flags);
     std::stable_partition(holds.begin(), holds.end(), [&](const InheritedHold& hold) {
       return names_store ? !hold.is_elsewhere : !hold.has_other_variables;
     });

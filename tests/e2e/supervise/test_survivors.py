@@ -8,7 +8,7 @@ import sys
 import pytest
 from support import shells
 from support.flock import file_is_free
-from support.proc import KERNEL, SLOW, alive, guard_of, holds_for, wait_until
+from support.proc import KERNEL, SLOW, alive, guard_of, holds_for, is_frozen, wait_until
 
 ACQUIRE = 'lock=$(klock acquire n) && eval "$lock" || exit; '
 STEP = "sh -c 'echo $$ >&3; exec sleep 1000'"
@@ -407,5 +407,5 @@ def test_a_step_under_nohup_that_an_interrupted_script_was_reading_is_named(on_l
 def test_the_step_that_a_suspended_script_has_in_another_session_is_stopped(on_local):
     job, step = start(on_local, "run", f"setsid -w {STEP}")
     os.kill(job.command, signal.SIGSTOP)
-    wait_until(lambda: any(p.pid == job.command and p.state == "T" for p in on_local.leftovers()), what="the script is suspended")
+    wait_until(lambda: is_frozen(job.command), what="the script is suspended")
     assert on_local.run("force-release", "--yes", "n").status == 0 and not alive(step)

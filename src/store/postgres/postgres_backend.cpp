@@ -26,8 +26,8 @@ Result<rules::Record> PostgresBackend::read(const rules::Query& query, Limits li
   return read_record(database_, query, limits);
 }
 
-Result<rules::Written> PostgresBackend::write(const std::string& key, const rules::Record& read,
-                                              const rules::Change& change, Limits limits) {
+Result<rules::WriteReply> PostgresBackend::write(const std::string& key, const rules::Record& read,
+                                                 const rules::Change& change, Limits limits) {
   has_written_ = true;
   return write_change(database_, prefix_, key, read, change, limits);
 }

@@ -12,8 +12,8 @@ class PostgresBackend final : public rules::Backend {
       : database_(target), prefix_(std::move(prefix)) {}
 
   Result<rules::Record> read(const rules::Query& query, Limits limits) override;
-  Result<rules::Written> write(const std::string& key, const rules::Record& read, const rules::Change& change,
-                               Limits limits) override;
+  Result<rules::WriteReply> write(const std::string& key, const rules::Record& read,
+                                  const rules::Change& change, Limits limits) override;
   Result<std::uint64_t> claim_priority(const std::string& key, Time time, Limits limits) override {
     return write_priority(database_, key, time, limits);
   }

@@ -36,7 +36,9 @@ class AttemptRule {
     memory.first_expiry = first_expiry().value_or(Time());
     if (!is_reclaimed_) memory.reclaim_end = reclaim_end_;
     if (holds) memory.other_holders = draft_.holds().size() - 1;
-    return {std::move(reply), draft_.finish(holds), std::move(memory)};
+    Change change = draft_.finish(holds);
+    change.new_fence = new_fence_;
+    return {std::move(reply), std::move(change), std::move(memory)};
   }
 
  private:
@@ -145,7 +147,7 @@ class AttemptRule {
     header.fence = std::max(header.fence + 1, static_cast<std::uint64_t>(draft_.now().count()));
     if (claim_.mode == Mode::exclusive) header.restorable = header.fence;
     Entry& hold = draft_.put(entry_for(caller_, State::held, draft_.now()));
-    hold.fence = header.fence;
+    hold.fence = new_fence_ = header.fence;
     Event& event = draft_.log(EventKind::acquired, hold);
     event.waited = waited();
     event.ttl = in_ms(hold.ttl);
@@ -237,6 +239,7 @@ class AttemptRule {
   Draft draft_;
   Entry waiter_;  // the caller as a waiter, whether or not it is in the queue
   Instant reclaim_end_{};
+  std::uint64_t new_fence_ = 0;
   bool is_reclaimed_ = false;
   const Entry* queued_ = nullptr;  // the caller's entry in the queue
 };

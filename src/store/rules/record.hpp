@@ -104,6 +104,10 @@ struct Change {
   std::vector<Entry> put;
   std::vector<std::string> erased;
   std::optional<StoredMarker> marker;
+  // The fence of the hold that this change begins, or 0. Wherever the change has that fence, the store writes
+  // its own time instead, if that is greater. Otherwise: (1) A reads; (2) B gets the lock; (3) the store
+  // forgets B's hold; (4) A's write arrives, and the later holder has the lower fence.
+  std::uint64_t new_fence = 0;
 
   // Without a header, the change may extend one entry. It needs only that entry's `version` to be unchanged.
   // The entry gets the later of its stored expiry and this one.

@@ -1,12 +1,9 @@
 # SPDX-License-Identifier: MIT
 """--latest and --replace on every kind of store with a queue, and their races."""
-import contextlib
 import fcntl
 import json
 import os
 import signal
-import socket
-import threading
 import time
 
 import pytest
@@ -14,7 +11,7 @@ from support import every_kind
 from support.counted import results
 from support.every_kind import on
 from support.proc import SLOW, alive, holds_for, process, wait_until
-from support.servers import Proxy
+from support.servers import PausingProxy
 
 sites, anywhere = every_kind.sites, every_kind.anywhere
 WITH_A_QUEUE = ("local", "redis", "sentinel", "cluster", "postgres")
@@ -240,30 +237,12 @@ def test_the_newest_survives_a_store_that_goes_back_to_an_older_record(on_redis,
     assert end_of(newest) == RAN
 
 
-class LateToTheQueue(Proxy):
-    """Holds back the first script, with which a run joins the queue, or an earlier request."""
-
-    def __init__(self, server, words=b"EVAL"):
-        self._words = words
-        self.holds, self.go_on = threading.Event(), threading.Event()
-        super().__init__(server)
-
-    def _pump(self, source, target):
-        with contextlib.suppress(OSError):
-            while data := source.recv(65536):
-                if self._words in data:
-                    self.holds.set()
-                    self.go_on.wait()
-                target.sendall(data)
-            target.shutdown(socket.SHUT_WR)
-
-
 @pytest.mark.parametrize("rival", ["waits", "holds"])
 def test_the_queue_decides_between_runs_that_start_at_the_same_moment(on_redis, redis, client, rival):
     """The slow run records itself first, but joins the queue last. A record from the future makes their numbers close."""
     client.zadd("{klock:n}:newest", {f"{time.time_ns() // 1000 + 10**9:018} somebody": 0})
     holder = on_redis.hold("n", command=UNTIL_GO) if rival == "waits" else None
-    with LateToTheQueue(redis) as proxy:
+    with PausingProxy(redis) as proxy:
         slow = on_redis.start("run", "--url", proxy.url, "--store-timeout", "1m", "--latest", "n", "echo", "ran")
         wait_until(proxy.holds.is_set, what="it is about to join")
         quick = queued(on_redis, "--latest") if holder else on_redis.hold("n", "--latest", command=UNTIL_GO)
@@ -277,7 +256,7 @@ def test_the_queue_decides_between_runs_that_start_at_the_same_moment(on_redis, 
 
 @pytest.mark.parametrize("request_", [b"EVAL", b"newest"])
 def test_a_run_that_is_delayed_on_its_way_to_the_queue_stays_the_older(on_redis, redis, request_):
-    with LateToTheQueue(redis, request_) as proxy:
+    with PausingProxy(redis, request_) as proxy:
         slow = on_redis.start("run", "--url", proxy.url, "--store-timeout", "1m", "--replace", "n", "echo", "ran")
         wait_until(proxy.holds.is_set, what="it is about to join")
         assert holds_for(lambda: slow.status is None, 0.2)

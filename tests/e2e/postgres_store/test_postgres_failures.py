@@ -11,7 +11,7 @@ import threading
 import pytest
 from support import shells
 from support.proc import SLOW, alive, guard_of, holds_for, wait_until
-from support.servers import FalseServer, Proxy
+from support.servers import FalseServer, PausingProxy, Proxy
 
 LONG = ("--ttl", "1h")
 SHORT = ("--ttl", f"{SLOW}s")
@@ -344,3 +344,20 @@ def test_wait_does_not_believe_a_former_primary_that_a_lease_has_ended(make_post
     wait_until(lambda: former.is_free("n"), 10, "the old lease has ended")
     assert holds_for(lambda: waiter.status is None, 0.6)
     assert klock.run("release", "n", env={"KLOCK_TOKEN": token}).status == 0 and waiter.wait() == 0
+
+
+def test_a_write_that_arrives_after_a_wipe_gets_the_greater_fence(postgres, on_postgres, make_klock):
+    tell_fence = "echo $KLOCK_FENCE"
+    with PausingProxy(postgres, b'"event":"acquired"') as proxy:
+        late = make_klock(f"postgres://app@127.0.0.1:{proxy.port}/app?sslmode=disable").start(
+            "run", *LONG, "--store-timeout", "1m", "n", "-c", f"{tell_fence}; exec sleep 1000")
+        wait_until(proxy.holds.is_set, what="the write is under way")
+        forgotten = int(on_postgres.run("run", "n", "-c", tell_fence).out)
+        postgres.psql("TRUNCATE klock.locks, klock.entries, klock.events")
+        proxy.go_on.set()
+        fence = int(wait_until(lambda: late.out, what="the late hold"))
+        assert fence > forgotten
+        for table, member in ("locks", "fence"), ("locks", "restorable"), ("entries", "fence"), ("events", "fence"):
+            assert int(postgres.psql(f"SELECT data::json->>'{member}' FROM klock.{table}")) == fence
+        late.send(signal.SIGTERM)
+        assert late.wait() == 143

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Real Redis servers, false ones, and a proxy that loses replies."""
+import contextlib
 import os
 import signal
 import socket
@@ -229,3 +230,21 @@ class Proxy(FalseServer):
             target.shutdown(socket.SHUT_WR)
         except OSError:
             pass
+
+
+class PausingProxy(Proxy):
+    """Holds back each request that contains `words` until `go_on` is set. By default that is a script for Redis."""
+
+    def __init__(self, server, words=b"EVAL"):
+        self._words = words
+        self.holds, self.go_on = threading.Event(), threading.Event()
+        super().__init__(server)
+
+    def _pump(self, source, target):
+        with contextlib.suppress(OSError):
+            while data := source.recv(65536):
+                if self._words in data:
+                    self.holds.set()
+                    self.go_on.wait()
+                target.sendall(data)
+            target.shutdown(socket.SHUT_WR)

@@ -17,20 +17,20 @@ Result<int> race(Database& first, Database& second, const std::string& key, Limi
   change.header.emplace();
   KLOCK_TRY(ours, read_record(first, {key}, limits));
   KLOCK_TRY(theirs, read_record(second, {key}, limits));
-  Result<rules::Written> rival = rules::Written::unknown;
+  Result<rules::WriteReply> rival = rules::WriteReply{rules::Written::unknown};
   const auto write_theirs = [&] { rival = write_change(second, {}, key, theirs, change, limits); };
   ParkedThread thread;
   if (thread.reserve() == 0)
     thread.run(write_theirs);
   else
     write_theirs();
-  const Result<rules::Written> own = write_change(first, {}, key, ours, change, limits);
+  const Result<rules::WriteReply> own = write_change(first, {}, key, ours, change, limits);
   thread.join();
   KLOCK_CHECK(own);
   KLOCK_CHECK(rival);
-  if (own == rules::Written::unknown || rival == rules::Written::unknown)
+  if (own->outcome == rules::Written::unknown || rival->outcome == rules::Written::unknown)
     return failure(ErrorKind::unreachable, "the connection broke");
-  return int{own == rules::Written::done} + int{rival == rules::Written::done};
+  return int{own->outcome == rules::Written::done} + int{rival->outcome == rules::Written::done};
 }
 
 }  // namespace

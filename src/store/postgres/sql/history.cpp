@@ -31,7 +31,8 @@ std::string position_after(const std::vector<std::string>& before, const Rows& r
 }  // namespace
 
 // An event that only carries a result has no time, which keeps it out of the log.
-std::string insert_events(Values& values, const std::string& prefix, std::span<const Event> events) {
+std::string insert_events(Values& values, const std::string& prefix, std::span<const Event> events,
+                          const std::string& text) {
   std::vector<std::string> times;
   std::vector<std::string> texts;
   std::vector<std::string> countings;
@@ -41,7 +42,7 @@ std::string insert_events(Values& values, const std::string& prefix, std::span<c
     countings.push_back(rules::counting_text(event));
   }
   return "INSERT INTO klock.events (prefix, at_us, data, uncounted) SELECT " + values(stored_key(prefix)) +
-         ", nullif(at_us, '-')::bigint, data, uncounted FROM unnest(" + values.array(times) + ", " +
+         ", nullif(at_us, '-')::bigint, " + text + ", uncounted FROM unnest(" + values.array(times) + ", " +
          values.array(texts) + ", " + values.array(countings) + ") AS new (at_us, data, uncounted)";
 }
 

@@ -11,8 +11,10 @@ namespace klock::postgres {
 
 inline constexpr std::size_t k_events_kept = 10'000;
 
-// An INSERT ... SELECT, to which the caller may add a WHERE.
-std::string insert_events(Values& values, const std::string& prefix, std::span<const Event> events);
+// An INSERT ... SELECT, to whose FROM the caller may add. `text` is the expression to store for the JSON in
+// `data`.
+std::string insert_events(Values& values, const std::string& prefix, std::span<const Event> events,
+                          const std::string& text = "data");
 
 // Logs the event at the server's time.
 Status record_event(Database& database, const std::string& prefix, Event event, Limits limits);

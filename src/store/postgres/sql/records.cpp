@@ -91,18 +91,22 @@ class ChangeStatement {
   // Otherwise the parts that have nothing to do are left out, as planning them takes time.
   Statement build(bool has_all_parts) {
     has_all_parts_ = has_all_parts && change_.header;
-    std::string sql = "WITH won AS (" + condition() + ")";
+    if (has_all_parts_ || change_.new_fence != 0)
+      fence_ = "greatest(" + values_(change_.new_fence) + ", " + k_now_us + ")";
+    std::string sql = "WITH won (fence) AS (" + condition() + ")";
     if (has_all_parts_ || !change_.erased.empty())
       sql += ", erased AS (DELETE FROM klock.entries WHERE lock = " + lock_ + " AND id = ANY (" +
              values_.array(change_.erased) + ") AND EXISTS (SELECT FROM won))";
     if (has_all_parts_ || !change_.put.empty()) sql += ", put AS (" + put_entries() + ")";
     if (change_.marker) sql += ", marked AS (" + put_marker(*change_.marker) + ")";
     if (has_all_parts_ || !change_.events.empty())
-      sql += ", logged AS (" + insert_events(values_, prefix_, change_.events) +
-             " WHERE EXISTS (SELECT FROM won))";
+      sql += ", logged AS (" +
+             insert_events(values_, prefix_, change_.events, with_fence("data", "fence", "won.fence")) +
+             ", won)";
     // A loser keeps the row locked until it has committed. If it waited for the disk or a standby too, each
     // change would cost one such wait for every rival.
-    sql += " SELECT set_config('synchronous_commit', " + values_(change_.durable ? "on" : "off") + ", true)";
+    sql += " SELECT fence, set_config('synchronous_commit', " + values_(change_.durable ? "on" : "off") +
+           ", true)";
     const std::vector<std::string> woken =
         wakes_afterwards(change_) ? std::vector<std::string>() : change_.wake;
     if (!has_all_parts_ && woken.empty()) return values_.in(sql + " FROM won");
@@ -110,9 +114,18 @@ class ChangeStatement {
   }
 
  private:
+  // An expression for `json`, in which `fence` replaces Change::new_fence as the value of `member`. Users'
+  // text cannot match, as its quotes are escaped.
+  std::string with_fence(const std::string& json, const std::string& member, const std::string& fence) {
+    if (fence_.empty()) return json;
+    const std::string name = '"' + member + "\":";
+    const std::string planned = change_.new_fence == 0 ? "" : name + std::to_string(change_.new_fence);
+    return "replace(" + json + ", " + values_(planned) + ", '" + name + "' || " + fence + "::text)";
+  }
+
   std::string condition() {
     if (change_.header) return put_header(*change_.header);
-    if (!change_.extended) return "SELECT";
+    if (!change_.extended) return "SELECT 1";
     const Change::Seen& entry = *change_.extended;
     return "UPDATE klock.entries SET expires_us = greatest(expires_us, " + values_(entry.expires) +
            ") WHERE lock = " + lock_ + " AND id = " + values_(entry.id) +
@@ -137,16 +150,18 @@ class ChangeStatement {
   // The version is random, so that none comes again after a row was deleted or a backup was restored.
   std::string put_header(const rules::Header& header) {
     version_ = values_(1 + (read_.version + random_below(k_versions)) % k_versions);
-    const std::string columns =
-        version_ + ", " + values_(read_.now) + ", " + values_(rules::header_text(header));
+    std::string text = values_(rules::header_text(header));
+    for (const char* member : {"fence", "restorable"}) text = with_fence(text, member, fence_);
+    const std::string columns = version_ + ", " + values_(read_.now) + ", " + text;
+    const std::string returning = " RETURNING " + (fence_.empty() ? "1" : fence_);
     if (read_.version != 0)
       return "UPDATE klock.locks SET (version, changed_us, data) = (" + columns + ") WHERE lock = " + lock_ +
-             " AND version = " + values_(read_.version) + " AND " + entries_are_unchanged() + " RETURNING 1";
+             " AND version = " + values_(read_.version) + " AND " + entries_are_unchanged() + returning;
     // After a long delay, the row may have been created and removed again since our read. Naming the column
     // makes the statement fail while a restored table lacks its key.
     return "INSERT INTO klock.locks SELECT " + lock_ + ", " + columns + " WHERE " + k_now_us + " < " +
            values_(read_.now + k_longest_delay) + " AND " + entries_are_unchanged() +
-           " ON CONFLICT (lock) DO NOTHING RETURNING 1";
+           " ON CONFLICT (lock) DO NOTHING" + returning;
   }
 
   std::string put_entries() {
@@ -159,8 +174,9 @@ class ChangeStatement {
       texts.push_back(rules::entry_text(entry));
     }
     return "INSERT INTO klock.entries SELECT " + lock_ + ", id, " + values_(stored_key(prefix_)) + ", " +
-           version_ + ", expires_us::bigint, data FROM won, unnest(" + values_.array(ids) + ", " +
-           values_.array(expiries) + ", " + values_.array(texts) +
+           version_ + ", expires_us::bigint, " + with_fence("data", "fence", "won.fence") +
+           " FROM won, unnest(" + values_.array(ids) + ", " + values_.array(expiries) + ", " +
+           values_.array(texts) +
            ") AS new (id, expires_us, data) ON CONFLICT (lock, id) DO UPDATE SET (version, expires_us, data) "
            "= "
            "(excluded.version, excluded.expires_us, excluded.data)";
@@ -179,6 +195,7 @@ class ChangeStatement {
   Values values_;
   const std::string lock_;
   std::string version_;
+  std::string fence_;  // the expression for the fence to write; empty: the statement needs none
   bool has_all_parts_ = false;
 };
 
@@ -255,17 +272,18 @@ Result<std::uint64_t> write_priority(Database& database, const std::string& key,
   return rows.empty() ? 0 : version;
 }
 
-Result<rules::Written> write_change(Database& database, const std::string& prefix, const std::string& key,
-                                    const Record& read, const Change& change, Limits limits) {
+Result<rules::WriteReply> write_change(Database& database, const std::string& prefix, const std::string& key,
+                                       const Record& read, const Change& change, Limits limits) {
   const auto won = database.write(ChangeStatement(prefix, key, read, change).build(database.has_prepared()),
                                   Commit::lazy, limits);
-  if (!won && database.was_lost()) return rules::Written::unknown;
+  if (!won && database.was_lost()) return rules::WriteReply{rules::Written::unknown};
   KLOCK_CHECK(won);
-  if (won->empty()) return rules::Written::conflict;
+  if (won->empty()) return rules::WriteReply{rules::Written::conflict};
   // If this fails, the others find the change at their next look.
   if (Values values; wakes_afterwards(change))
     static_cast<void>(database.write(values.in(notify(values, change.wake)), Commit::lazy, limits));
-  return rules::Written::done;
+  const auto fence = static_cast<std::uint64_t>(number_at(won->front(), 0));
+  return rules::WriteReply{rules::Written::done, change.new_fence != 0 ? fence : 0};
 }
 
 }  // namespace klock::postgres

@@ -31,7 +31,7 @@ Result<std::vector<rules::Record>> read_records(Database& database, const std::s
 // See rules::Backend::claim_priority().
 Result<std::uint64_t> write_priority(Database& database, const std::string& key, Time time, Limits limits);
 
-Result<rules::Written> write_change(Database& database, const std::string& prefix, const std::string& key,
-                                    const rules::Record& read, const rules::Change& change, Limits limits);
+Result<rules::WriteReply> write_change(Database& database, const std::string& prefix, const std::string& key,
+                                       const rules::Record& read, const rules::Change& change, Limits limits);
 
 }  // namespace klock::postgres

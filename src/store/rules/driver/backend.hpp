@@ -39,6 +39,11 @@ enum class Written {
   unknown    // the connection broke; the change may have been written, or may be written yet
 };
 
+struct WriteReply {
+  Written outcome;
+  std::uint64_t fence = 0;  // what the store has written for Change::new_fence
+};
+
 // One connection, for one thread at a time. It connects when it is needed.
 class Backend {
  public:
@@ -47,8 +52,8 @@ class Backend {
   // Errors: not_ready if the server could give an outdated answer.
   virtual Result<Record> read(const Query& query, Limits limits) = 0;
   // `read` is the record from which the change was made. After an error the outcome is unknown.
-  virtual Result<Written> write(const std::string& key, const Record& read, const Change& change,
-                                Limits limits) = 0;
+  virtual Result<WriteReply> write(const std::string& key, const Record& read, const Change& change,
+                                   Limits limits) = 0;
 
   // For a client that keeps losing against faster ones. Gives the record a new version, and sets
   // Record::priority_until to `time` from now; the next change with a header ends the priority. Returns the

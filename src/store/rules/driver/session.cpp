@@ -99,6 +99,7 @@ Result<Attempt> Session::attempt(bool enqueue, Instant deadline, Interrupt inter
         backend_->disconnect();
       return reply;
     }
+    if (tries_.fence != 0) lease->fence = caller_.memory.own->fence = tries_.fence;
     // A slow answer may have left too little of the lease to start a command. The next try renews the lease.
     lease->acquired_at = BootClock::now();
     if (lease->deadline <= lease->acquired_at + (lease->joined ? Duration() : caller_.claim.ttl / 2))

@@ -53,14 +53,18 @@ Status try_until_written(Backend& backend, const Query& query,
     const bool is_patient = !query.is_urgent || (is_first && record.received < yields_until);
     const bool yields = change.header && has_priority(record) && record.version != our_priority && is_patient;
     if (yields) first_priority = record.version;
-    const Result<Written> written =
-        yields ? Written::conflict : backend.write(query.key, record, change, limits);
-    if (written == Written::done) return {};
+    const Result<WriteReply> reply =
+        yields ? WriteReply{Written::conflict} : backend.write(query.key, record, change, limits);
+    const Written written = reply ? reply->outcome : Written::unknown;
+    if (written == Written::done) {
+      tries.fence = reply->fence;
+      return {};
+    }
     if (written == Written::conflict)
       tries.lost_race = true;
     else if (change.header)
       tries.in_doubt = true;
-    KLOCK_CHECK(written);
+    KLOCK_CHECK(reply);
     const Instant now = BootClock::now();
     // One late message must not make a near client keep the others waiting as a distant one does.
     if (written == Written::conflict && !yields) fastest_try = std::min(fastest_try, now - record.sent);
@@ -79,6 +83,7 @@ Status try_until_written(Backend& backend, const Query& query,
 Status transact(Backend& backend, const Query& query, const std::function<Change(const Record&)>& decide,
                 Limits limits, Tries& tries) {
   tries.lost_race = false;
+  tries.fence = 0;
   Status done = try_until_written(backend, query, decide, limits, tries);
   tries.lost_race = tries.lost_race && !done && BootClock::now() >= limits.deadline;
   if (!tries.lost_race) return done;

@@ -11,8 +11,9 @@ namespace klock::rules {
 
 // What a caller needs to know about the tries of a transaction, also if it has failed.
 struct Tries {
-  bool lost_race = false;  // the time has run out because other clients were faster
-  bool in_doubt = false;   // a change with a header may have been written, or may be written yet
+  bool lost_race = false;   // the time has run out because other clients were faster
+  bool in_doubt = false;    // a change with a header may have been written, or may be written yet
+  std::uint64_t fence = 0;  // see WriteReply::fence
 };
 
 // Calls `decide` for each try, and returns once its change is written. After a conflict it pauses for a

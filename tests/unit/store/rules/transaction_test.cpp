@@ -17,9 +17,9 @@ class CrowdedBackend final : public Backend {
     record.sent = record.received = BootClock::now();
     return record;
   }
-  Result<Written> write(const std::string& /*key*/, const Record& /*read*/, const Change& /*change*/,
-                        Limits /*limits*/) override {
-    return Written::done;
+  Result<WriteReply> write(const std::string& /*key*/, const Record& /*read*/, const Change& /*change*/,
+                           Limits /*limits*/) override {
+    return WriteReply{Written::done};
   }
   Result<std::uint64_t> claim_priority(const std::string& /*key*/, Time /*time*/,
                                        Limits /*limits*/) override {

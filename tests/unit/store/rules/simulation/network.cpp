@@ -15,7 +15,22 @@ struct Request {
   Instant broken = k_never;    // when the sender finds its connection broken
   rules::Record record = {};
   bool has_won = false;
+  std::uint64_t fence = 0;
 };
+
+// See Change::new_fence.
+void raise_fence(rules::Change& change, rules::Time now) {
+  const std::uint64_t planned = change.new_fence;
+  if (planned == 0) return;
+  change.new_fence = std::max(planned, static_cast<std::uint64_t>(now.count()));
+  const auto raise = [&](std::uint64_t& fence) {
+    if (fence == planned) fence = change.new_fence;
+  };
+  raise(change.header->fence);
+  raise(change.header->restorable);
+  for (rules::Entry& entry : change.put) raise(entry.fence);
+  for (Event& event : change.events) raise(event.fence);
+}
 
 // Sends a message of `request`, and returns when it arrives.
 Instant transmit(Network& network, Request& request) {
@@ -71,19 +86,22 @@ class Connection final : public rules::Backend {
     return std::move(record);
   }
 
-  Result<rules::Written> write(const std::string& /*key*/, const rules::Record& read,
-                               const rules::Change& change, rules::Limits limits) override {
+  Result<rules::WriteReply> write(const std::string& /*key*/, const rules::Record& read,
+                                  const rules::Change& change, rules::Limits limits) override {
     auto serve = [&network = network_, version = read.version, sent = process_.last_read,
-                  change](Request& own) {
+                  change = change](Request& own) mutable {
+      raise_fence(change, network.store.now());
+      own.fence = change.new_fence;
       own.has_won = network.store.write(version, change);
       if (!own.has_won) return;
       network.referee.on_written(change, sent);
       for (const std::string& id : change.wake) notify(network, id);
     };
     KLOCK_TRY(request, send(std::move(serve), limits));
-    if (!has_answer(*request)) return rules::Written::unknown;
+    if (!has_answer(*request)) return rules::WriteReply{rules::Written::unknown};
     if (!request->has_won) process_.has_lost_race = true;
-    return request->has_won ? rules::Written::done : rules::Written::conflict;
+    return rules::WriteReply{request->has_won ? rules::Written::done : rules::Written::conflict,
+                             request->fence};
   }
 
   Result<std::uint64_t> claim_priority(const std::string& /*key*/, rules::Time time,

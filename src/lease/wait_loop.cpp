@@ -18,6 +18,9 @@ constexpr int k_latency_factor = 3;
 // The time for leaving the queue of a store that does not answer: just enough to send the request.
 constexpr Duration k_cancel_time = milliseconds(20);
 
+// A store that answers, but is not ready for this much longer than a request usually gets, has an outage.
+constexpr Duration k_least_stall = std::chrono::seconds(1);
+
 constexpr char k_own_hold_reason[] = "its own caller holds the lock";
 
 class Wait {
@@ -33,6 +36,8 @@ class Wait {
           busy_ || away_since_ ? policy_.request_deadline(request_time_) : policy_.contact_deadline();
       auto attempt = acquisition_.attempt(policy_.wait, deadline, interrupt_);
       if (!attempt) {
+        has_failed_ |= attempt.error().kind == ErrorKind::not_ready &&
+                       BootClock::now() >= sent + request_time_ + k_least_stall;
         if (auto end = after_failure(std::move(attempt).error(), deadline)) return std::move(*end);
         continue;
       }

@@ -361,3 +361,12 @@ def test_a_write_that_arrives_after_a_wipe_gets_the_greater_fence(postgres, on_p
             assert int(postgres.psql(f"SELECT data::json->>'{member}' FROM klock.{table}")) == fence
         late.send(signal.SIGTERM)
         assert late.wait() == 143
+
+
+def test_a_wait_that_ends_while_the_standby_is_away_is_not_skipped_as_busy(postgres, on_postgres):
+    assert on_postgres.run("acquire", "--for", "1h", "n").status == 0
+    postgres.set("synchronous_standby_names", "away")
+    waiter = on_postgres.start("run", "--store-timeout", "1m", "-w", f"{4 * SLOW}s", "-E", "0", "n", "echo", "ran")
+    wait_until(lambda: "waiting" in events(on_postgres), what="the wait")
+    postgres.psql("SET synchronous_commit = off; UPDATE klock.entries SET expires_us = 0 WHERE data::json->>'state' = 'held'")
+    assert (waiter.wait(), waiter.out) == (69, "") and "synchronous standby" in waiter.err

@@ -199,7 +199,12 @@ void ScriptSteps::on_shell_end() {
   if (fatal_signal(status_.value_or(0)) != 0) {
     const bool is_same_interruption = unseen_ && checked_at_ < unseen_->until + k_longest_trap;
     unseen_ = {is_same_interruption ? unseen_->from : checked_at_, BootClock::now()};
-    awaited_ = orphans_.find(checked_at_, owns_orphan());
+    // A hang-up also kills the script between the shell and a step that ignores SIGHUP.
+    std::erase_if(awaited_, [this](const ProcessFacts& step) {
+      return fatal_signal(status_.value_or(0)) != SIGHUP || step.parent == shell_.pid() ||
+             !may_outlive_hold(step);
+    });
+    std::ranges::move(orphans_.find(checked_at_, owns_orphan()), std::back_inserter(awaited_));
     awaited_.insert(awaited_.end(), all_at_last_check_.begin(), all_at_last_check_.end());
   } else {
     if (status_ == 0 && !last_shell_.catches(SIGTERM)) unseen_.reset();

@@ -528,3 +528,14 @@ def test_a_hold_for_an_init_ends_without_killing_its_services(on_redis):
     done = on_redis.start_program("unshare", "--pid", "--fork", "--mount-proc", "--kill-child", sys.executable, "-c", init,
                                   on_redis.path, str(2 * SLOW))
     assert (done.wait(30), done.out) == (0, "None\n")
+
+
+def test_a_step_under_nohup_keeps_the_lock_if_the_hang_up_has_killed_its_parent_too(on_local):
+    script = start(on_local, f"bash -c 'nohup {write_step(on_local)}; echo next'", start_new_session=True)
+    step = pid_in(on_local, "step.pid")
+    waiter = on_local.next_holder_sees(step)
+    assert holds_for(lambda: waiter.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
+    os.killpg(script.pid, signal.SIGHUP)
+    assert holds_for(lambda: alive(step) and waiter.status is None, 0.5 * SLOW)
+    os.kill(step, signal.SIGTERM)
+    assert (waiter.wait(), waiter.out) == (0, "")

@@ -151,9 +151,9 @@ std::vector<ProcessFacts> LockWatch::known_users() const {
   return found;
 }
 
-bool LockWatch::has_changed_mode_unkept() const {
+bool LockWatch::has_unkept_lock() const {
   const auto now = user_.pid != 0 ? lock_of_descriptor(user_.pid, user_.fd) : std::nullopt;
-  return now && now->is_on_file_of(lock_) && now->shared != lock_.shared &&
+  return now && now->is_on_file_of(lock_) && !is_same_lock(lock_, now) &&
          (now->locker == 0 || (kill(now->locker, 0) != 0 && errno == ESRCH));
 }
 

@@ -52,9 +52,9 @@ class LockWatch {
   std::optional<ProcessFacts> hidden_user() const;
   int hidden_user_fd() const { return first_user_ ? first_user_->fd() : -1; }  // hidden_user() needs it
 
-  // Whether the descriptor of user() is now locked in the other mode, by a process that has ended, and so
+  // Whether the descriptor of user() was converted or locked anew, by a process that has ended, and so
   // keeps no hold for that lock.
-  bool has_changed_mode_unkept() const;
+  bool has_unkept_lock() const;
 
   // Whether the end of the lock can only be guessed once its visible users have gone.
   bool has_to_guess() const { return !trusts_list_ && !(probe_ && probe_->is_possible()); }

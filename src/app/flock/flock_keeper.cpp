@@ -135,9 +135,10 @@ std::optional<Warning> LockedFile::last_warning(const std::optional<ProcessStop>
     return warn_of_surviving_step(first_to_live_on(outside_inner_runs(std::move(left))));
   }
   // A klock that changes the mode asks us for the release, and waits for our answer.
-  if (is_host_only_ || question_ || !watch_.has_changed_mode_unkept()) return std::nullopt;
+  if (is_host_only_ || question_ || !watch_.has_unkept_lock()) return std::nullopt;
   return Warning{
-      "another program has changed the mode of the file's lock, so other hosts can take the lock now",
+      "another program has changed the mode of the file's lock or taken it anew, so other hosts can take the "
+      "lock now",
       "use klock flock for each line of this descriptor"};
 }
 
@@ -161,7 +162,8 @@ std::optional<GuardedWork> LockedFile::for_guard(bool has_lease) {
   return GuardedWork{.fds = {taker_ ? taker_->fd() : -1, watch_.file().fd(), watch_.hidden_user_fd()},
                      .needs_lock = [this] { return !is_abandoned() && has_user(); },
                      .stop_plan = [this] { return stop_plan_for_users(); },
-                     .listeners = [this] { return visible_users(); }};
+                     .listeners = [this] { return visible_users(); },
+                     .last_warning = [this](const auto& stop) { return last_warning(stop); }};
 }
 
 std::vector<pid_t> LockedFile::listeners() const {
@@ -173,6 +175,7 @@ std::vector<pid_t> LockedFile::listeners() const {
 // Closes the sockets before the exit: a process that has used inotify takes milliseconds to exit, and nobody
 // should wait for that.
 void LockedFile::close() {
+  likely_orphans_.untag_shell();
   question_.reset();
   socket_.close();
 }

@@ -182,7 +182,8 @@ class Keeper {
     else
       stop_->spare_shell();
     ended_ = "the hold was released";
-    request_.reset();  // the trap waits for the release
+    is_release_awaited_ = true;
+    request_.reset();
   }
 
   // Whether the work does without the lock already, and so need not be stopped or warned.
@@ -210,6 +211,7 @@ class Keeper {
     if (lost.removed && lost.removed->released && work_.may_release()) {
       if (stop_) return on_release("klock release");
       guard_.dismiss();
+      work_.close();
       _exit(0);  // the release is logged, and nothing of ours is left
     }
     const std::string why =
@@ -302,16 +304,21 @@ class Keeper {
       tell("the lock turned out to be lost before its release", k_may_have_overlapped);
   }
 
-  void warn_of_survivors() {
+  // Returns the text to add to the reason in the log.
+  std::string warn_of_survivors() {
     const auto warning = options_.lease.joined ? std::nullopt : work_.last_warning(stop_);
-    if (!warning) return;
+    if (!warning) return {};
     tell(warning->what, warning->hint);
     if (request_ && !lost_)
       log_incomplete_stop(*options_.context.store, options_.claim, *request_, warning->what);
+    return "; " + warning->what;
   }
 
-  [[noreturn]] void release_and_exit(const std::string& why) {
-    if (request_) warn_of_survivors();
+  [[noreturn]] void release_and_exit(std::string why) {
+    // An incomplete stop must not be logged as a clean end. But a trap that waits for the release cannot end
+    // before the release.
+    const bool warns_first = request_ || (stop_ && !is_release_awaited_ && !lost_ && !expired_);
+    if (warns_first) why += warn_of_survivors();
     guard_.dismiss();
     renewer_.stop();
     const Instant now = BootClock::now();
@@ -326,7 +333,7 @@ class Keeper {
     else
       release(why, limit);
     hold_label_.reset();  // `klock release` waits for this
-    if (!request_) warn_of_survivors();
+    if (!warns_first) warn_of_survivors();
     work_.close();
     _exit(0);
   }
@@ -355,6 +362,7 @@ class Keeper {
   bool expired_ = false;        // no renewal came before stop_time(), so we have begun the stop
   bool is_blind_ = false;       // the stop may have missed processes, so the hold does not end cleanly
   bool is_in_service_ = false;  // a service manager that stops us stops the script too
+  bool is_release_awaited_ = false;  // the work has asked for the release during a stop
   std::set<Notice> told_;
 };
 

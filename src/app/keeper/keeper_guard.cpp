@@ -26,6 +26,7 @@ constexpr Duration k_guard_poll = std::chrono::milliseconds(100);
 constexpr Duration k_last_message_time = std::chrono::seconds(5);
 
 void become_guard(const KeeperGuard::Options& options, int socket) {
+  prctl(PR_SET_PDEATHSIG, SIGCONT);  // we may be frozen when the keeper dies
   // The name and the command line keep `pkill -9 klock` from killing both processes.
   prctl(PR_SET_NAME, k_guard_name);
   set_command_line(k_guard_name);
@@ -56,7 +57,7 @@ void await_death(pid_t keeper, int socket, const KeeperGuard::Shared& shared, Du
 
 void tell_work(const KeeperGuard::Options& options, const Warning& warning, int harmless, Duration time) {
   options.output.write(
-      options.work.listeners(), [say = options.say, warning] { say(warning.what, warning.hint); }, false,
+      options.work.listeners(), [say = options.say, warning] { say(warning.what, warning.hint); }, true,
       harmless, BootClock::now() + time);
 }
 
@@ -81,16 +82,19 @@ void end_work_by(Instant deadline, const KeeperGuard::Options& options, int harm
     sleep_until(std::min(stop_at, BootClock::now() + k_guard_poll), {});
     if (!work.needs_lock()) return;
   }
-  for (ProcessStop stop(work.stop_plan());;) {
-    const Instant next = stop.tend(has_lease ? deadline - options.kill_margin : k_never);
-    if (!stop.any_alive()) return;
+  std::optional<ProcessStop> stop(work.stop_plan());
+  for (;;) {
+    const Instant next = stop->tend(has_lease ? deadline - options.kill_margin : k_never);
+    if (!stop->any_alive()) break;
     // Without a lease, our descriptors keep the lock for a process that we may not kill.
-    if (has_lease && stop.is_stuck())
+    if (has_lease && stop->is_stuck())
       return tell_work(options,
                        {"klock may not stop the work, which goes on without the lock", "end it yourself"},
                        harmless, k_last_message_time);
     sleep_until(next, {});
   }
+  if (const auto warning = work.last_warning(stop))
+    tell_work(options, *warning, harmless, k_last_message_time);
 }
 
 }  // namespace

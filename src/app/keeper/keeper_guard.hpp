@@ -5,6 +5,7 @@
 
 #include "app/keeper/caller_stderr.hpp"
 #include "app/keeper/process_stop.hpp"
+#include "app/unstoppable.hpp"
 #include "util/fd.hpp"
 #include "util/threads/shared_memory.hpp"
 
@@ -24,6 +25,7 @@ struct GuardedWork {
   std::function<bool()> needs_lock;  // polled until it returns false
   std::function<StopPlan()> stop_plan;
   std::function<std::vector<pid_t>()> listeners;  // see KeptWork::listeners()
+  std::function<std::optional<Warning>(const std::optional<ProcessStop>&)> last_warning;  // likewise
   bool keeps_stderr = false;  // the work has the inherited standard error to its end, so the guard may too
 };
 

@@ -2,6 +2,7 @@
 #include "app/keeper/orphan_search.hpp"
 
 #include "holder/hold_label.hpp"
+#include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
 #include "util/interrupt.hpp"
 
@@ -77,7 +78,10 @@ std::vector<ProcessFacts> OrphanSearch::find(Instant since, const Test& is_ours)
 }
 
 LikelyOrphans::LikelyOrphans(pid_t shell)
-    : shell_(facts_of(shell).value_or(ProcessFacts{})), group_(getpgid(shell)), session_(getsid(shell)) {
+    : shell_(facts_of(shell).value_or(ProcessFacts{})),
+      group_(getpgid(shell)),
+      session_(getsid(shell)),
+      tag_(is_init(shell_) ? 0 : shell_.pid) {
   follow_shell();
 }
 
@@ -88,15 +92,17 @@ void LikelyOrphans::follow_shell() {
 std::vector<ProcessFacts> LikelyOrphans::find() const {
   const bool leads_group = group_ == shell_.pid;
   // If the shell's caller adopts the orphans, its next command looks like an orphan.
-  if (shell_.pid == 0 || (!leads_group && shell_.parent == getppid())) return {};
+  const bool may_guess = leads_group || shell_.parent != getppid();
+  if (shell_.pid == 0 || !is_our_proc()) return {};
   std::vector<ProcessFacts> found;
-  for (const pid_t pid : is_our_proc() ? ProcessTree().children_of(getppid()) : std::vector<pid_t>()) {
+  for (const pid_t pid : ProcessTree().children_of(getppid())) {
     const pid_t group = getpgid(pid);
     // timeout(1), for example, makes a process group of its own.
-    const bool is_near = group == group_ || (group == pid && getsid(pid) == session_);
-    auto one = is_near && pid != shell_.pid ? facts_of(pid) : std::nullopt;
+    const bool is_near = may_guess && (group == group_ || (group == pid && getsid(pid) == session_));
+    const bool is_tagged = tag_.is_on(pid);
+    auto one = (is_tagged || is_near) && pid != shell_.pid ? facts_of(pid) : std::nullopt;
     if (!one || one->started + k_start_tolerance < since_) continue;
-    if ((leads_group && group == group_) ||
+    if (is_tagged || (leads_group && group == group_) ||
         (working_directory_of(*one) == directory_ && !runs_under_other_holds(pid)))
       found.push_back(*std::move(one));
   }

@@ -4,6 +4,7 @@
 #pragma once
 
 #include "proc/process_facts.hpp"
+#include "proc/process_tag.hpp"
 
 #include <functional>
 #include <set>
@@ -31,21 +32,24 @@ class OrphanSearch {
   std::set<pid_t> sessions_;
 };
 
-// Guesses which orphans a script has left, by their process group, age and working directory. Such an orphan
-// may also come from the script's caller, so the guess is good for a warning, but not for a signal.
+// Guesses which orphans a script has left, by their tag, or else by their process group, age and working
+// directory. Such an orphan may also come from the script's caller, so the guess is good for a warning, but
+// not for a signal.
 class LikelyOrphans {
  public:
-  // Only processes that begin after this call count.
+  // Tags the shell. Only processes that begin after this call count.
   explicit LikelyOrphans(pid_t shell);
 
   // Notes the shell's current working directory. Does nothing once the shell is ending.
   void follow_shell();
   std::vector<ProcessFacts> find() const;  // with their descendants
+  void untag_shell() const { tag_.remove(); }
 
  private:
   const ProcessFacts shell_;
   const pid_t group_;
   const pid_t session_;
+  const ProcessTag tag_;
   const Instant since_ = BootClock::now();
   ino_t directory_ = 0;
 };

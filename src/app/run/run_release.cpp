@@ -133,7 +133,7 @@ void release_locks(Run& run, Work& work) {
       !work.answer && job.wait_status == 0 && job.stopped == StopCause::none && job.lost.empty();
   const std::string reason = work.answer == Answer::work_is_done
                                  ? "the check of --unless says that the work is done"
-                                 : describe_end(job);
+                                 : describe_end(job) + (job.survivor.empty() ? "" : "; " + job.survivor);
   // NAME is released last, because its marker of --once must not be written if another lock turns out to be
   // lost.
   std::vector<HeldLock*> order{&locks.first()};

@@ -38,6 +38,7 @@ struct JobOutcome {
   int asked_to_end = 0;                     // the first INT, TERM, HUP or QUIT that klock got
   bool stop_refused = false;                // a process ran as another user, and had to be waited for
   Leftover leftover = Leftover::none;
+  std::string survivor;  // the warning about a process that a stop has missed, for the log
 };
 
 // From the command's start to its end, the supervisor forwards signals and keeps the leases alive. It has the

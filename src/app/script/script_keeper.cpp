@@ -128,8 +128,10 @@ class Script final : public KeptWork {
                        .needs_lock = [this] { return needs_lock(); },
                        .stop_plan = [this] { return stop_plan(); },
                        .listeners = [this] { return listeners(); },
+                       .last_warning = [this](const auto& stop) { return last_warning(stop); },
                        .keeps_stderr = true};
   }
+  void close() override { steps_.untag_shell(); }
 
  private:
   bool needs_lock() {

@@ -54,6 +54,7 @@ class ScriptSteps {
   std::vector<ProcessFacts> survivors(bool was_stopped) const;
   // Recognises a young orphan as a step. The result refers to this object.
   OrphanSearch::Test owns_orphan() const;
+  void untag_shell() const { likely_orphans_.untag_shell(); }  // call it at the end of the hold
 
  private:
   struct Span {

@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: MIT
 """No writer of another host comes between an exclusive lock and the shared lock that follows it."""
+import os
+import signal
+
 import pytest
 from support import shells
 from support.flock import await_free, name_of, script_up
@@ -111,3 +114,14 @@ def test_a_change_of_mode_by_plain_flock_is_reported(on_redis, ours, plain):
 def test_a_change_of_mode_that_leaves_the_store_gets_a_warning(on_redis, first, second):
     done = shells.run(on_redis, f"exec 9>f; klock flock --prefix a: {first} 9; klock flock {second} 9; :")
     assert "hold in another store or prefix" in done.err
+
+
+def test_a_lock_that_plain_flock_has_taken_anew_is_reported(on_redis):
+    script = script_up(on_redis, "exec 9>f; klock flock --ttl 1h 9; echo up; read -r line; flock -u 9; flock 9; echo anew; read -r line; true")
+    keeper = shells.keeper(on_redis)
+    os.kill(keeper, signal.SIGSTOP)  # the keeper must not look between the two lines
+    go_on(script)
+    wait_until(lambda: "anew" in script.out, what="the new lock")
+    os.kill(keeper, signal.SIGCONT)
+    wait_until(lambda: "taken it anew" in script.err, what="the warning")
+    assert shells.finish(script) == 0

@@ -120,3 +120,11 @@ def test_the_guard_finds_the_step_of_a_script_that_has_died_before_its_keeper(on
     assert holds_for(lambda: is_held(on_local), 0.2)
     os.kill(keeper, signal.SIGKILL)
     wait_until(lambda: not alive(int(script.out)), what="the step is stopped")
+
+
+def test_a_frozen_guard_wakes_when_its_keeper_dies(on_redis):
+    script, keeper, guard = start(on_redis, "acquire", f"--ttl {2 * SLOW}")
+    os.kill(guard, signal.SIGSTOP)
+    wait_until(lambda: process(guard).state == "T", what="the guard is frozen")
+    os.kill(keeper, signal.SIGKILL)
+    assert script.wait() == 143

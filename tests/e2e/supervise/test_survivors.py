@@ -409,3 +409,11 @@ def test_the_step_that_a_suspended_script_has_in_another_session_is_stopped(on_l
     os.kill(job.command, signal.SIGSTOP)
     wait_until(lambda: is_frozen(job.command), what="the script is suspended")
     assert on_local.run("force-release", "--yes", "n").status == 0 and not alive(step)
+
+
+@pytest.mark.parametrize("subcommand", ["run", "acquire"])
+def test_the_log_names_the_survivor_of_an_interrupted_job(store, subcommand):
+    job, step = start(store, subcommand, DETACHED)
+    job.send(signal.SIGTERM)
+    assert_named(store, job, step)
+    wait_until(lambda: f"process {step} (sleep) goes on" in store.run("log").out, what="the log names the step")

@@ -1,0 +1,30 @@
+// SPDX-License-Identifier: MIT
+// Tags a process, so that its later descendants can be recognised after they have lost their parent, left the
+// session and cleared their environment.
+#pragma once
+
+#include <sys/types.h>
+
+#include <cstdint>
+
+namespace klock {
+
+// The tag is a random number within the soft RLIMIT_LOCKS. Children inherit that limit, everybody may read
+// it, and Linux has not enforced it since 2.4.25. One in some 300,000 other tagged processes matches by
+// chance, so a tag is good for a warning, but not for a signal. Nothing here blocks or fails.
+class ProcessTag {
+ public:
+  // Does nothing for the pid 0, a process of another user, or one that has a real limit or three tags
+  // already.
+  explicit ProcessTag(pid_t pid);
+
+  // Takes the tag off that process. The descendants that it has by now keep the tag.
+  void remove() const;
+  bool is_on(pid_t pid) const;
+
+ private:
+  pid_t pid_;
+  std::uint64_t number_ = 0;  // 0: the process could not be tagged
+};
+
+}  // namespace klock

@@ -54,7 +54,7 @@ LockedFile::LockedFile(const Options& options)
   if (!options.taker) return;
   knows_taker_ = true;
   if (*options.taker == 0) return;
-  if (const pid_t pid = visible_script(options); pid != *options.taker)
+  if (const pid_t pid = likely_orphans_.shell(); pid != 0 && pid != *options.taker)
     if (auto script = ProcessHandle::open(pid)) script_.emplace(*std::move(script));
   if (auto taker = ProcessHandle::open(*options.taker))
     taker_.emplace(*std::move(taker));

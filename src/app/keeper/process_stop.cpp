@@ -163,6 +163,7 @@ Instant ProcessStop::tend(Instant limit) {
   if (had_shell && !has_seen_shell_) search_at_ = woken;
   if (!members_.empty()) search_if_due(limit);
   if (members_.empty() && !has_seen_shell_) {
+    // The wait may pass `limit`. If all keepers searched then, the known steps of other jobs would die late.
     const SearchTurn turn(BootClock::now() + k_longest_wait_for_turn);
     search(true);
   }

@@ -9,6 +9,7 @@
 #include "util/backoff.hpp"
 #include "util/command_line.hpp"
 #include "util/files/descriptors.hpp"
+#include "util/interrupt.hpp"
 #include "util/signal_set.hpp"
 #include "util/system_calls.hpp"
 
@@ -121,10 +122,12 @@ class Guard : private CommandState {
   void finish_when_all_dead(Instant now);
   bool has_missed_a_process() const;
   void finish();
+  void await_hand_over();
   void report(ReportKind kind, int value, SignalDenied refusal = {}) const;
 
-  bool closed_ = false;  // the descriptors of the klock process have been closed
-  Fd socket_;            // to the klock process; closed once that process is gone
+  const pid_t klock_ = getppid();  // 0 if that process is in another pid namespace
+  bool closed_ = false;            // the descriptors of the klock process have been closed
+  Fd socket_;                      // to the klock process; closed once that process is gone
   Fd signals_;
   Fd timer_;
   Fd stderr_;  // a copy of the caller's stderr, to which on_outlived and on_missed write
@@ -498,9 +501,18 @@ void Guard::finish() {
   // neither.
   if (options_.on_stopped && (cause_ != StopCause::none || has_living_child())) kill(getppid(), SIGCONT);
   if (!at_check_) holds_.clear();
+  shared_.stays.store(options_.on_stopped && cause_ == StopCause::none && klock_ != 0 && has_living_child());
   report(ReportKind::ended, status_);
+  await_hand_over();
   if (!std::exchange(at_check_, false)) _exit(0);
   static_cast<CommandState&>(*this) = CommandState{};
+}
+
+// pkill(1) may kill the command and, a moment later, klock, which then starts no keeper for the command's
+// steps. The socket cannot tell of that death, as a keeper inherits klock's end.
+void Guard::await_hand_over() {
+  for (; shared_.stays.load(); sleep_until(BootClock::now() + milliseconds(10), {}))
+    if (getppid() != klock_) leave();
 }
 
 void Guard::report(ReportKind kind, int value, SignalDenied refusal) const {

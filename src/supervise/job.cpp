@@ -123,6 +123,7 @@ Result<std::unique_ptr<Job>> Job::prepare(JobOptions options) {
 
 Job::~Job() {
   if (impl_->guard == 0) return;
+  impl_->shared->stays.store(false);
   // An idle or finished guard can simply be killed, which works even if it is frozen.
   if (!impl_->start_called || impl_->over) kill(impl_->guard, SIGKILL);
   impl_->socket.reset();
@@ -230,6 +231,10 @@ pid_t Job::find_unstoppable() const {
 
 void Job::resume_guard() const {
   impl_->resume_guard();
+}
+
+bool Job::is_guard_staying() const {
+  return impl_->shared->stays.load();
 }
 
 int Job::event_fd() const {

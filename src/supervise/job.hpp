@@ -163,6 +163,10 @@ class Job {
   // report the command's end.
   void resume_guard() const;
 
+  // After the last event: whether the guard stays until this object is destroyed, so as to call on_klock_gone
+  // if we die. It does so if on_stopped is set, and a command that was not stopped has left processes behind.
+  bool is_guard_staying() const;
+
   int event_fd() const;  // readable when next_event() has something to do
   // Returns the next event, or nullopt if there is none yet. If it finds the guard dead, it blocks: this
   // process then stops the command's processes and waits for them, for little more than `kill_after`, and

@@ -28,10 +28,9 @@ void end_in_guard(Run& run, FlockInvocation& invocation, bool started, Instant d
 // taken the hold over, so that the caller must not release it.
 bool hand_over(Run& run, FlockInvocation& invocation, const Work& work) {
   if (!run.fallback.is_locked()) return false;
-  run.job.reset();
   HeldLock& lock = run.locks->first();
   lock.succeeded = result_of(work.end) == RunResult::succeeded;
-  return invocation.hand_over(run.context(), lock, run.plan.claims.front(), work.end);
+  return invocation.hand_over(run.context(), lock, run.plan.claims.front(), work.end, run.job);
 }
 
 // Forks a process that tries to release `lock` until its lease ends, or until it gets SIGTERM.

@@ -120,9 +120,10 @@ bool FlockInvocation::hand_over_in_guard(const Context& context, const Claim& cl
 }
 
 bool FlockInvocation::hand_over(const Context& context, HeldLock& lock, const Claim& claim,
-                                const JobOutcome& end) {
+                                const JobOutcome& end, std::unique_ptr<Job>& job) {
   const bool has_lock = follow_lock();
   const bool was_stopped = end.stopped != StopCause::none || end.stop_request;
+  if (!job->is_guard_staying() || was_stopped || !has_lock || lock.lost || !passes_file()) job.reset();
   if (!is_left_to_others(was_stopped)) return false;
   const auto warn = [&](const char* why) {
     context.say.tell(about(request_.name, why, context.store->describe(),
@@ -148,7 +149,9 @@ bool FlockInvocation::hand_over(const Context& context, HeldLock& lock, const Cl
   }
   if (lock.lost || !has_lock) return false;
   left_behind_ = all_descendants(getpid());
-  if (!start_keeper(context, lock, claim)) return warn("cannot start the keeper");
+  const bool is_kept = start_keeper(context, lock, claim);
+  job.reset();
+  if (!is_kept) return warn("cannot start the keeper");
   // If no other process has the file after all, wait for the keeper's release, so that the store is free
   // before we exit.
   close_file();

@@ -70,8 +70,10 @@ class FlockInvocation {
   // file's lock, hands `lock` to a keeper (unless it is lost), and returns true if the keeper has taken it
   // over. If klock has stopped the command or got a stop request, stops those processes instead, which can
   // block for kill-after; a keeper then starts only if /proc hides a surviving child. The users of an
-  // inherited descriptor are not stopped here.
-  bool hand_over(const Context& context, HeldLock& lock, const Claim& claim, const JobOutcome& end);
+  // inherited descriptor are not stopped here. Resets `job`, but only once a keeper has relieved a guard that
+  // is staying.
+  bool hand_over(const Context& context, HeldLock& lock, const Claim& claim, const JobOutcome& end,
+                 std::unique_ptr<Job>& job);
 
   // Runs in the guard once the klock process and the command are dead. If the caller or a hidden process
   // still has the file's lock and the store has leases, hands the hold to a keeper; if that fails, unlocks

@@ -238,3 +238,14 @@ def test_an_orphan_with_the_file_is_stopped_although_the_trap_unlocks_at_once(on
     script = script_up(on_redis, "exec 9>f; klock flock 9; trap 'flock -u 9; exit' TERM; setsid -f sh -c 'echo up $$; exec sleep 1000'; sleep 1000")
     orphan = int(script.out.split()[1])
     assert on_redis.run("force-release", "--yes", "./f").status == 0 and not alive(orphan)
+
+
+def test_a_step_is_stopped_if_klock_is_killed_just_after_its_script(on_redis):
+    """strace holds klock back where it prepares the keeper, after the guard has reported the end of the script."""
+    job = on_redis.start_program("strace", "-D", "-o", "calls", "-e", "trace=socketpair", "-e", "inject=socketpair:signal=STOP:when=2",
+                                 on_redis.path, "flock", "--ttl", "1h", "f", "sh", "-c", "sleep 1000 & echo $!; kill -9 $$")
+    calls = pathlib.Path(on_redis.directory, "calls")
+    wait_until(lambda: calls.exists() and "stopped by SIGSTOP" in calls.read_text(), 10, "klock is held back")
+    job.send(signal.SIGKILL)
+    await_free(on_redis)
+    assert not alive(int(job.out))

@@ -14,6 +14,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <map>
 
 namespace klock {
 namespace {
@@ -60,25 +61,47 @@ std::vector<FileLockUser> locks_with_users(const std::string& path) {
   return found;
 }
 
-// Guesses whether the store's holder or waiter `who` is the owner of the file lock `lock`. A keeper takes the
-// file lock itself, but appears in the store as its shell, so a keeper's lock matches any `who` of this host.
-bool stands_for(const ProcessInfo& who, const FileLock& lock) {
-  if (!is_from_here(who)) return false;
-  if (who.pid == lock.locker || (lock.locker == 0 && !facts_of(who.pid))) return true;
-  const std::vector<FileLockUser> descriptors = users_of(lock.file, who.pid);
-  return std::any_of(descriptors.begin(), descriptors.end(), [&](auto& one) { return one.lock == lock; }) ||
-         facts_of(lock.locker).value_or(ProcessFacts{}).name == k_keeper_name;
-}
+// Matches the locks of one file with the store's holders and waiters. Each lock is compared with each of
+// those, so what /proc tells of a process is read only once.
+class LockOwners {
+ public:
+  // Guesses whether `who` is the owner of `lock`. A keeper takes the file lock itself, but appears in the
+  // store as its shell, so a keeper's lock matches any `who` of this host.
+  bool stands_for(const ProcessInfo& who, const FileLock& lock) {
+    if (who.pid <= 0 || who.origin.empty() || who.origin != origin_) return false;
+    if (who.pid == lock.locker) return true;
+    const Seen& process = look_at(who.pid, lock);
+    return (lock.locker == 0 && !process.name) ||
+           std::ranges::count(process.descriptors, lock, &FileLockUser::lock) > 0 ||
+           look_at(lock.locker, lock).name == k_keeper_name;
+  }
 
-void add_file_holder(LockState& state, const FileLockUser& user) {
+ private:
+  struct Seen {
+    std::optional<std::string> name;  // nullopt: /proc does not show the process
+    std::vector<FileLockUser> descriptors;
+  };
+
+  const Seen& look_at(pid_t pid, const FileLock& lock) {
+    const auto [entry, is_new] = seen_.try_emplace(pid);
+    if (const auto facts = is_new ? facts_of(pid) : std::nullopt)
+      entry->second = {facts->name, users_of(lock.file, pid)};
+    return entry->second;
+  }
+
+  const std::string origin_ = describe_self({}, {}).origin;
+  std::map<pid_t, Seen> seen_;
+};
+
+void add_file_holder(LockState& state, const FileLockUser& user, LockOwners& owners) {
   for (const Waiter& waiter : state.waiters)
-    if (stands_for(waiter.who, user.lock)) return;
+    if (owners.stands_for(waiter.who, user.lock)) return;
   const ProcessInfo process = describe_process(user.pid);
   for (Holder& holder : state.holders) {
     // A sandbox may have hidden from the holder which boot and namespace it is in.
     const bool has_left = holder.who.origin.empty() && holder.who.pid > 0 && !facts_of(holder.who.pid);
     const bool is_same = holder.who.host == process.host && (holder.who.pid == user.pid || has_left);
-    if (holder.file_only || !(is_same || stands_for(holder.who, user.lock))) continue;
+    if (holder.file_only || !(is_same || owners.stands_for(holder.who, user.lock))) continue;
     // The process on record may have left the lock to a child.
     if (user.fd >= 0 && users_of(user.lock.file, holder.who.pid).empty()) holder.who = process;
     return;
@@ -93,8 +116,9 @@ void add_file_holder(LockState& state, const FileLockUser& user) {
 
 void add_file_locks(LockState& state, const std::string& path) {
   const std::vector<FileLockUser> users = locks_with_users(path);
+  LockOwners owners;
   for (const FileLockUser& user : users)
-    if (!user.lock.waits) add_file_holder(state, user);
+    if (!user.lock.waits) add_file_holder(state, user, owners);
   for (const FileLockUser& user : users)
     if (user.lock.waits)
       state.waiters.push_back(

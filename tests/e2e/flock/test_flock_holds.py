@@ -310,3 +310,12 @@ def test_a_descriptor_keeps_its_name_if_the_file_is_renamed_during_the_wait(on_r
     wait_until(lambda: re.search(rf"-> FLOCK .*:{inode} ", pathlib.Path("/proc/locks").read_text()), what="it waits")
     shells.finish(first)
     assert (second.wait(), second.out) == (0, name_of(on_redis) + "\n")
+
+
+def test_status_does_not_read_the_descriptors_of_each_reader_for_each_other_reader(on_local):
+    readers = [on_local.start("flock", "-s", "f", "sh", "-c", "echo up; exec sleep 1000") for _ in range(20)]
+    wait_until(lambda: all(reader.out for reader in readers), 20, "all readers hold")
+    traced = on_local.start_program("strace", "-e", "trace=openat", on_local.path, "status", "--json", "./f")
+    traced.wait(60)
+    assert all(str(reader.pid) in traced.out for reader in readers)
+    assert 0 < max(traced.err.count(f'"/proc/{reader.pid}/fd/"') for reader in readers) < len(readers) / 2

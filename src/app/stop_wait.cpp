@@ -154,7 +154,9 @@ class StopWait {
     const bool is_lost = end && end->kind == EventKind::lost;
     if (is_released || (!is_lost && provably_dead(holder.who, stop_.lock.name, holder.id)))
       return stop_.tell(holder, "the hold has ended",
-                        holder.who.pid > 0 ? "" : "it named no process, so no work was stopped");
+                        holder.who.pid > 0
+                            ? ""
+                            : "it named no process, so no work was stopped, except runs that had joined it");
     stop_.tell(holder,
                (is_lost ? "its holder has lost the lock (" + escape_text(end->reason) + ")"
                         : "its lease ran out without an answer from its holder") +
@@ -199,9 +201,10 @@ Result<bool> await_stop(const StopContext& stop, std::vector<Holder> asked, Inst
   return StopWait(stop, std::move(asked), seen_at).run();
 }
 
-void log_incomplete_stop(LockStore& store, const Claim& claim, const StopRequest& request,
+void log_incomplete_stop(LockStore& store, const Claim& claim, const Lease& lease, const StopRequest& request,
                          const std::string& warning) {
   Event event = event_of(EventKind::stop_requested, claim);
+  if (!lease.joined_id.empty()) event.id = lease.joined_id;
   event.by = request.by;
   event.reason = std::string(k_incomplete_stop) + warning;
   static_cast<void>(store.history().record(event, BootClock::now() + k_incomplete_stop_time, {}));

@@ -25,7 +25,7 @@ Result<bool> await_stop(const StopContext& stop, std::vector<Holder> asked, Inst
 
 // For a holder that has obeyed `request`, before its release: logs a `warning` about work that goes on, so
 // that await_stop() repeats it. Best effort; blocks for a second at most.
-void log_incomplete_stop(LockStore& store, const Claim& claim, const StopRequest& request,
+void log_incomplete_stop(LockStore& store, const Claim& claim, const Lease& lease, const StopRequest& request,
                          const std::string& warning);
 
 }  // namespace klock

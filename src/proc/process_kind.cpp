@@ -123,11 +123,13 @@ bool is_klock(const ProcessFacts& process) {
   return is_any_of(process.name, {"klock", "flock"}) || (self && self->name == process.name);
 }
 
-std::vector<ProcessFacts> outside_inner_runs(std::vector<ProcessFacts> processes) {
+std::vector<ProcessFacts> outside_inner_runs(std::vector<ProcessFacts> processes,
+                                             bool (*is_unrelated)(pid_t)) {
   std::set<pid_t> inner;
   for (const ProcessFacts& one : processes) {
     if (!is_klock(one) && one.name != k_guard_name && one.name != k_keeper_name) continue;
     inner.insert(one.pid);
+    if (is_unrelated != nullptr && is_unrelated(one.name == k_guard_name ? one.parent : one.pid)) continue;
     // The real flock(1) has no guard between itself and its command.
     if (is_klock(one) && std::ranges::count(all_children(one.pid), k_guard_name, &ProcessFacts::name) == 0)
       continue;

@@ -30,8 +30,10 @@ bool is_under_nohup(const ProcessFacts& child, const ProcessFacts& ancestor);
 // a link to klock, or the real flock(1).
 bool is_klock(const ProcessFacts& process);
 
-// Leaves out each klock, guard and keeper, and their descendants, as those have a hold of their own.
-std::vector<ProcessFacts> outside_inner_runs(std::vector<ProcessFacts> processes);
+// Leaves out each klock, guard and keeper, and their descendants, as those have a hold of their own. The
+// command of a klock stays in if `is_unrelated` is given, and is true for the pid of that klock.
+std::vector<ProcessFacts> outside_inner_runs(std::vector<ProcessFacts> processes,
+                                             bool (*is_unrelated)(pid_t) = nullptr);
 
 // The wait status of timeout(1) after it has signalled its command.
 inline constexpr int k_status_of_timeout = k_exit_max_hold << 8;

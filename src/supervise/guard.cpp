@@ -179,7 +179,7 @@ void Guard::set_up() {
   for (int round = 0; round < 2 && (!signals_ || !timer_); ++round) {
     if (round > 0) close_klock_descriptors();  // the first round has run out of descriptors
     sigset_t heard = only(SIGCHLD);
-    for (const int signal : {SIGHUP, SIGINT, SIGQUIT, SIGTERM}) sigaddset(&heard, signal);
+    for (const int signal : {SIGHUP, SIGINT, SIGQUIT, SIGTERM, k_hurry_signal}) sigaddset(&heard, signal);
     signals_ = above_stdio(Fd(signalfd(-1, &heard, SFD_CLOEXEC | SFD_NONBLOCK)));
     timer_ = above_stdio(Fd(timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK)));
   }
@@ -288,7 +288,9 @@ void Guard::not_started(int error) {
 void Guard::take_signal() {
   signalfd_siginfo info{};
   if (read(signals_.get(), &info, sizeof info) != sizeof info || info.ssi_code == SI_KERNEL) return;
-  if (const int signal = static_cast<int>(info.ssi_signo); asks_to_end(signal)) forward_once(signal, true);
+  const int signal = static_cast<int>(info.ssi_signo);
+  if (asks_to_end(signal)) forward_once(signal, true);
+  if (signal == k_hurry_signal && (asked_to_end_ || cause_ != StopCause::none)) killing_ = true;
 }
 
 // Forwards a signal unless it is a duplicate: whoever signals a whole process tree or cgroup reaches both the

@@ -271,8 +271,10 @@ void ProcessGroup::find_subgroups(std::size_t most) const {
   const auto visit = [&](pid_t pid, bool is_inner) {
     if (may_belong(pid) || (is_inner && inner_groups_.contains(getpgid(pid))))
       members.emplace_back(pid, is_inner);
-    else if (is_a_guard(pid))
+    else if (is_a_guard(pid)) {
       members.emplace_back(pid, true);
+      if (with_inner_runs_) kill(pid, k_hurry_signal);  // only that guard knows whether it has --tree
+    }
   };
   for (const pid_t child : tree.children_of(getpid())) {
     if (is_stopping_ && is_orphaned_step(child)) subgroups_.insert(getpgid(child));

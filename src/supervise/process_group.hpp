@@ -6,10 +6,14 @@
 
 #include <sys/types.h>
 
+#include <csignal>
 #include <cstdint>
 #include <set>
 
 namespace klock {
+
+// Makes a guard that is stopping its command skip the rest of the grace period. An older guard ignores it.
+inline constexpr int k_hurry_signal = SIGXCPU;
 
 // Which processes belong to the command.
 enum class Scope : std::uint8_t {

@@ -62,7 +62,10 @@ Error FlockInvocation::become_keeper_of(const Context& context, HeldLock& lock, 
   file_.close();
   if (file_.is_inherited()) fcntl(fd(), F_SETFD, 0);  // the keeper closes only what is not close-on-exec
   give_back_ = !is_host_only();                       // unlocks the file if keep_hold() fails
-  return keep_hold({context, lock.name, *lock.hold, lock.lease, claim, {}, lock.succeeded}, work, ready);
+  Error error =
+      keep_hold({context, lock.name, *lock.hold, lock.lease, claim, {}, lock.succeeded}, work, ready);
+  work.close();
+  return error;
 }
 
 // Returns whether our descriptor still has a lock, for which the hold stands from now on. That lock may

@@ -14,6 +14,8 @@
 namespace klock {
 namespace {
 
+constexpr Duration k_rest_of_exit_trap = std::chrono::milliseconds(500);
+
 // A taker whose descriptors are hidden may merely have started the script, as another user.
 pid_t visible_script(const LockedFile::Options& options) {
   const pid_t taker = options.taker.value_or(0);
@@ -121,6 +123,8 @@ StopPlan LockedFile::stop_plan() {
 bool LockedFile::was_script_killed() const {
   const std::optional<ProcessHandle>& script = script_ ? script_ : taker_;
   if (!script) return false;
+  // Only the script's status tells that it has unlocked in the trap for a fatal signal.
+  if (!steps_at_unlock_.empty()) wait_ready(script->fd(), POLLIN, BootClock::now() + k_rest_of_exit_trap, {});
   // A process closes its files shortly before it has a status.
   if (facts_of(script->pid()).value_or(ProcessFacts{}).is_exiting)
     wait_ready(script->fd(), POLLIN, BootClock::now() + std::chrono::milliseconds(20), {});
@@ -135,7 +139,7 @@ std::optional<Warning> LockedFile::last_warning(const std::optional<ProcessStop>
     return warn_of_surviving_step(first_to_live_on(outside_inner_runs(std::move(left))));
   }
   // A klock that changes the mode asks us for the release, and waits for our answer.
-  if (is_host_only_ || question_ || !watch_.has_unkept_lock()) return std::nullopt;
+  if (is_host_only_ || was_asked_ || !watch_.has_unkept_lock()) return std::nullopt;
   return Warning{
       "another program has changed the mode of the file's lock or taken it anew, so other hosts can take the "
       "lock now",
@@ -159,7 +163,8 @@ bool LockedFile::has_user() const {
 // Without a lease there are no other hosts, and the file's own lock needs no keeper.
 std::optional<GuardedWork> LockedFile::for_guard(bool has_lease) {
   if (!has_lease) return std::nullopt;
-  return GuardedWork{.fds = {taker_ ? taker_->fd() : -1, watch_.file().fd(), watch_.hidden_user_fd()},
+  return GuardedWork{.fds = {taker_ ? taker_->fd() : -1, script_ ? script_->fd() : -1, watch_.file().fd(),
+                             watch_.hidden_user_fd()},
                      .needs_lock = [this] { return !is_abandoned() && has_user(); },
                      .stop_plan = [this] { return stop_plan_for_users(); },
                      .listeners = [this] { return visible_users(); },
@@ -176,6 +181,9 @@ std::vector<pid_t> LockedFile::listeners() const {
 // should wait for that.
 void LockedFile::close() {
   likely_orphans_.untag_shell();
+  was_asked_ = static_cast<bool>(question_);
+  const auto script = was_asked_ && !is_host_only_ ? facts_of(likely_orphans_.shell()) : std::nullopt;
+  if (script && script->catches(SIGTERM)) steps_at_unlock_ = outside_inner_runs(all_children(script->pid));
   question_.reset();
   socket_.close();
 }

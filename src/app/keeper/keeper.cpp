@@ -14,6 +14,7 @@
 #include "util/files/descriptors.hpp"
 #include "util/system_calls.hpp"
 
+#include <fcntl.h>
 #include <poll.h>
 #include <sys/signalfd.h>
 #include <sys/socket.h>
@@ -34,6 +35,15 @@ constexpr Duration k_longest_kill_margin = std::chrono::milliseconds(500);
 constexpr Duration k_longest_message_time = std::chrono::milliseconds(250);
 constexpr Duration k_release_time = std::chrono::seconds(10);
 constexpr char k_may_have_overlapped[] = "another holder may have run at the same time";
+
+// A stop needs one for its messages, one for its turn to search, and two for reading /proc.
+bool can_open_files_for_stop() {
+  std::array<Fd, 4> files;
+  return std::ranges::all_of(files, [](Fd& file) {
+    file.reset(open("/", O_PATH | O_CLOEXEC));
+    return file || (errno != EMFILE && errno != ENFILE);
+  });
+}
 
 class Keeper {
  public:
@@ -165,9 +175,11 @@ class Keeper {
     const bool is_manager = sender ? is_init(*sender) || sender->name == k_guard_name
                                    : sender_pid != 0 && (sender_pid == 1 || sender_pid == getppid());
     if (is_in_service_ && is_manager) return;
+    const bool is_from_klock = sender && is_klock(*sender);
+    if (!is_from_klock && work_.is_ending()) return;
     terminate_.reset();
     if (!work_.may_release()) return stop("the keeper was sent TERM");
-    if (sender && is_klock(*sender)) return on_release("klock release");
+    if (is_from_klock) return on_release("klock release");
     if (!stop_) tell("the keeper was ended by TERM", "the script goes on without the lock");
     on_release("the keeper was ended by TERM");
   }
@@ -234,7 +246,8 @@ class Keeper {
   void stop(const std::string& why, const std::string& advice = {}) {
     if (stop_) return;
     why_ = why;
-    is_blind_ = !work_.is_visible();
+    guard_.note_stop();
+    is_blind_ = !work_.is_visible() || !can_open_files_for_stop();
     StopPlan plan = work_.stop_plan();
     std::string hint = work_.describe_stop();
     const auto init = work_.main_process() == 1 ? facts_of(1) : std::nullopt;
@@ -310,7 +323,7 @@ class Keeper {
     if (!warning) return {};
     tell(warning->what, warning->hint);
     if (request_ && !lost_)
-      log_incomplete_stop(*options_.context.store, options_.claim, *request_, warning->what);
+      log_incomplete_stop(*options_.context.store, options_.claim, options_.lease, *request_, warning->what);
     return "; " + warning->what;
   }
 
@@ -333,8 +346,8 @@ class Keeper {
     else
       release(why, limit);
     hold_label_.reset();  // `klock release` waits for this
-    if (!warns_first) warn_of_survivors();
     work_.close();
+    if (!warns_first) warn_of_survivors();
     _exit(0);
   }
 
@@ -373,6 +386,12 @@ std::optional<Warning> warn_of_surviving_step(pid_t pid) {
   return Warning{"the script's " + name_process(pid) + " goes on without the lock",
                  "end it, unless it is a service or another job's; with klock run --tree, the lock lasts "
                  "until all processes have ended"};
+}
+
+Status check_lease_lasts(const Lease& lease) {
+  if (BootClock::now() < lease.deadline) return {};
+  return failure(ErrorKind::system, "the lease ended before the keeper could start",
+                 "is the host overloaded? Give a longer --ttl");
 }
 
 Error keep_hold(const KeeperOptions& options, KeptWork& work, const Fd& ready) {

@@ -43,6 +43,8 @@ class KeptWork {
 
   // Whether the work may go on without the lock when SIGTERM or a release by token ends the hold.
   virtual bool may_release() const = 0;
+  // Called after SIGTERM, which pkill(1) may have sent to the work too. Waits a moment for the work to end.
+  virtual bool is_ending() const { return false; }
   // Whether the work has asked for the release, which may have failed. It is then not stopped any more.
   virtual bool has_asked_for_release() { return false; }
   // Called once, when a stop begins.
@@ -65,7 +67,7 @@ class KeptWork {
   // What the keeper's guard needs, or nullopt if the work stays protected without its keeper. The result
   // refers to this object.
   virtual std::optional<GuardedWork> for_guard(bool has_lease) = 0;
-  // Called after the release, as the last thing that the keeper does.
+  // Called after the release. Only last_warning() and listeners() may follow.
   virtual void close() {}
 };
 
@@ -81,6 +83,9 @@ struct KeeperOptions {
   std::function<void()> begin = {};  // called in the keeper, once it is detached from its caller
   bool succeeded = false;            // the command that left the work behind has succeeded
 };
+
+// For a keeper whose work has not begun yet. Errors: system, if klock has stalled beyond the end of `lease`.
+Status check_lease_lasts(const Lease& lease);
 
 // Turns this process into the keeper, which renews the lease until `work` has ended, releases the hold, and
 // exits. The keeper has a process session of its own, and ignores all signals but SIGTERM. On a forced

@@ -23,6 +23,7 @@ namespace {
 // A keeper counts as frozen when it has not renewed for half of the lease, and at least for this long.
 constexpr Duration k_least_silence = std::chrono::milliseconds(2500);
 constexpr Duration k_guard_poll = std::chrono::milliseconds(100);
+constexpr int k_most_wakes = 20;  // after so many polls, a keeper counts as deaf to SIGCONT
 constexpr Duration k_last_message_time = std::chrono::seconds(5);
 
 void become_guard(const KeeperGuard::Options& options, int socket) {
@@ -41,14 +42,23 @@ void become_guard(const KeeperGuard::Options& options, int socket) {
 }
 
 // SIGCONT does nothing to a keeper that is merely cut off from the store.
-void await_death(pid_t keeper, int socket, const KeeperGuard::Shared& shared, Duration ttl) {
+void await_death(pid_t keeper, int socket, const KeeperGuard::Shared& shared,
+                 const KeeperGuard::Options& options) {
+  const Duration ttl = options.ttl;
   const auto overdue_at = [&] {
     const Instant deadline = shared.deadline;
     return deadline == k_never ? k_never : deadline - ttl + std::max(ttl / 2, k_least_silence);
   };
+  int wakes = 0;
   while (wait_ready(socket, POLLIN, std::max(overdue_at(), BootClock::now() + k_guard_poll), {}) ==
-         Ready::timeout)
-    if (BootClock::now() >= overdue_at()) kill(keeper, SIGCONT);
+         Ready::timeout) {
+    const Instant now = BootClock::now();
+    wakes = now >= overdue_at() ? wakes + 1 : 0;
+    const bool is_stuck = wakes > k_most_wakes && options.stops && !shared.is_stopping &&
+                          !shared.is_dismissed && now >= shared.deadline.load() - options.stop_margin / 2;
+    if (wakes > 0) kill(keeper, is_stuck ? SIGKILL : SIGCONT);
+    if (is_stuck) break;
+  }
   // The socket closes before we are adopted, and the search for orphans goes by our new parent.
   for (const Instant limit = BootClock::now() + k_guard_poll;
        getppid() == keeper && BootClock::now() < limit;)
@@ -70,31 +80,35 @@ void report_death(const KeeperGuard::Options& options, Instant stop_at, int harm
   tell_work(options, {"the keeper has died", hint}, harmless, std::min(k_guard_poll, options.ttl / 10));
 }
 
-// The lease is good until its end, so the work gets the chance to finish.
-void end_work_by(Instant deadline, const KeeperGuard::Options& options, int harmless) {
-  const GuardedWork& work = options.work;
-  if (!work.needs_lock()) return;
-  const bool has_lease = deadline != k_never;
-  const Instant stop_at = has_lease ? deadline - options.stop_margin : BootClock::now();
+// The lease is good until its end, so the work gets the chance to finish. Returns whether it has to be
+// stopped.
+bool await_time_to_stop(Instant deadline, const KeeperGuard::Options& options, int harmless) {
+  if (!options.work.needs_lock()) return false;
+  const Instant stop_at = deadline != k_never ? deadline - options.stop_margin : BootClock::now();
   report_death(options, stop_at, harmless);
-  if (!options.stops) return;
+  if (!options.stops) return false;
   while (BootClock::now() < stop_at) {
     sleep_until(std::min(stop_at, BootClock::now() + k_guard_poll), {});
-    if (!work.needs_lock()) return;
+    if (!options.work.needs_lock()) return false;
   }
-  std::optional<ProcessStop> stop(work.stop_plan());
-  for (;;) {
+  return true;
+}
+
+// Returns a warning if a part of the work goes on.
+std::optional<Warning> end_work_by(Instant deadline, const KeeperGuard::Options& options, int harmless) {
+  const bool has_lease = deadline != k_never;
+  std::optional<ProcessStop> stop;
+  if (await_time_to_stop(deadline, options, harmless)) stop.emplace(options.work.stop_plan());
+  while (stop) {
     const Instant next = stop->tend(has_lease ? deadline - options.kill_margin : k_never);
     if (!stop->any_alive()) break;
     // Without a lease, our descriptors keep the lock for a process that we may not kill.
     if (has_lease && stop->is_stuck())
-      return tell_work(options,
-                       {"klock may not stop the work, which goes on without the lock", "end it yourself"},
-                       harmless, k_last_message_time);
+      return Warning{"klock may not stop the work, which goes on without the lock", "end it yourself"};
     sleep_until(next, {});
   }
-  if (const auto warning = work.last_warning(stop))
-    tell_work(options, *warning, harmless, k_last_message_time);
+  for (const int fd : options.lock_fds) close(fd);
+  return options.work.last_warning(stop);
 }
 
 }  // namespace
@@ -112,13 +126,19 @@ void KeeperGuard::start(const Options& options) {
   socket_ = std::move(child->socket);
   if (pid_ != 0) return;
   become_guard(options, socket_.get());
-  await_death(keeper, socket_.get(), *shared_, options.ttl);
-  if (!shared_->is_dismissed) end_work_by(shared_->deadline, options, socket_.get());
+  await_death(keeper, socket_.get(), *shared_, options);
+  if (shared_->is_dismissed) _exit(0);
+  if (const auto warning = end_work_by(shared_->deadline, options, socket_.get()))
+    tell_work(options, *warning, socket_.get(), k_last_message_time);
   _exit(0);
 }
 
 void KeeperGuard::extend(Instant deadline) {
   if (shared_ != nullptr) shared_->deadline = deadline;
+}
+
+void KeeperGuard::note_stop() {
+  if (shared_ != nullptr) shared_->is_stopping = true;
 }
 
 void KeeperGuard::dismiss() {

@@ -52,6 +52,10 @@ class KeeperGuard {
   // Tells the guard of a renewal. Any thread may call it.
   void extend(Instant deadline);
 
+  // Tells the guard that the keeper is stopping the work. Otherwise the guard kills a keeper that stays
+  // frozen, as under a debugger, and stops the work itself.
+  void note_stop();
+
   // Readable once the guard has died; -1 if there is no guard.
   int fd() const { return pid_ > 0 ? socket_.get() : -1; }
 
@@ -60,6 +64,7 @@ class KeeperGuard {
 
   struct Shared {
     std::atomic<Instant> deadline;
+    std::atomic<bool> is_stopping = false;
     std::atomic<bool> is_dismissed = false;
   };
 

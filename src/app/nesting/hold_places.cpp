@@ -109,6 +109,15 @@ std::vector<HoldPlace> known_places() {
                       held_variable());
 }
 
+bool holds_only_other_locks(pid_t run) {
+  std::vector<HoldPlace> places;
+  for (const std::string& word : split_at(shown_values(run, k_places_variable), ' '))
+    if (auto place = parse_place(word)) places.push_back(*std::move(place));
+  return places.size() > 1 && std::none_of(places.begin(), places.end() - 1, [&](const HoldPlace& outer) {
+           return std::ranges::find_first_of(outer.names, places.back().names) != outer.names.end();
+         });
+}
+
 void drop_tokens_of_callers(const std::string& name, std::vector<KnownToken>& tokens) {
   if (tokens.size() <= 1) return;
   std::vector<HoldPlace> places = known_places();

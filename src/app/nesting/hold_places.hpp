@@ -32,6 +32,10 @@ struct HoldPlace {
 // variables, so malformed words are skipped.
 std::vector<HoldPlace> known_places();
 
+// Whether /proc shows that the klock process `run` has none of the names that its callers hold, so that it
+// keeps none of their locks for its command.
+bool holds_only_other_locks(pid_t run);
+
 // If a shell has acquired `name` for itself, removes the tokens with which its callers hold the same lock.
 // The first token always stays.
 void drop_tokens_of_callers(const std::string& name, std::vector<KnownToken>& tokens);

@@ -82,7 +82,9 @@ Result<JobOutcome> run_command(Run& run, bool can_lose_lock) {
   if (run.warn(warning) && end.leftover == Leftover::missed) end.survivor = warning->what;
   if (warning && end.stop_request && end.lost.empty())
     for (const Claim& claim : run.plan.claims)
-      log_incomplete_stop(*run.context().store, claim, *end.stop_request, warning->what);
+      for (const HeldLock& lock : run.locks->held())
+        if (lock.name == claim.lock.as_typed())
+          log_incomplete_stop(*run.context().store, claim, lock.lease, *end.stop_request, warning->what);
   return end;
 }
 

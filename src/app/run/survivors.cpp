@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "app/run/survivors.hpp"
 
+#include "app/nesting/hold_places.hpp"
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
 #include "util/files/same_inode.hpp"
@@ -50,7 +51,7 @@ std::optional<Warning> warn_of_unfinished(Leftover leftover, const Plan& plan, I
     return Warning{"the stop has missed a process of the command, which goes on without the lock",
                    is_our_proc() ? "klock could not read /proc; is the host out of files or memory?"
                                  : "mount /proc, so that klock can find such processes"};
-  std::vector<ProcessFacts> left = outside_inner_runs(survivors_since(since));
+  std::vector<ProcessFacts> left = outside_inner_runs(survivors_since(since), holds_only_other_locks);
   if (plan.keeps_lock && std::ranges::any_of(left, plan.keeps_lock)) return std::nullopt;
   const ProcessFacts self = facts_of(getpid()).value_or(ProcessFacts{});
   if (leftover == Leftover::after_trap) std::erase_if(left, only_sleeps);

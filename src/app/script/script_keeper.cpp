@@ -80,6 +80,10 @@ class Script final : public KeptWork {
     return steps_.prepare_release(answer);
   }
   bool may_release() const override { return true; }
+  bool is_ending() const override {
+    return !steps_.is_shell_gone() &&
+           first_to_live_on({{.pid = shell_.pid(), .name = {}}}, k_poll_of_steps) == 0;
+  }
   bool has_asked_for_release() override { return notices_.has_arrived(); }
 
   StopPlan stop_plan() override {
@@ -192,7 +196,9 @@ Result<ScriptKeeper> ScriptKeeper::start(const KeeperOptions& options, const Pro
   KLOCK_TRY(child, KeeperFork::make());
   if (child.pid == 0) {
     Script script(options, shell, signal, child.socket);
-    const Error error = keep_hold(options, script, child.socket);
+    const Status lasts = check_lease_lasts(options.lease);
+    const Error error = lasts ? keep_hold(options, script, child.socket) : lasts.error();
+    script.close();
     const std::string said = error.what + k_handshake + error.hint;
     send(child.socket.get(), said.data(), said.size(), MSG_NOSIGNAL);
     _exit(1);

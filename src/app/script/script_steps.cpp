@@ -2,6 +2,7 @@
 #include "app/script/script_steps.hpp"
 
 #include "app/keeper/search_turn.hpp"
+#include "app/nesting/hold_places.hpp"
 #include "holder/hold_label.hpp"
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
@@ -354,7 +355,7 @@ std::vector<ProcessFacts> ScriptSteps::survivors(bool was_stopped) const {
     const auto one = was_interrupted || getsid(pid) == session_ ? facts_of(pid) : std::nullopt;
     if (one && one->started >= last_shell_.started && runs_under_hold(pid, hold_id_)) found.push_back(*one);
   }
-  found = outside_inner_runs(std::move(found));
+  found = outside_inner_runs(std::move(found), holds_only_other_locks);
   std::erase_if(found, [&](const ProcessFacts& one) {
     // The process may have executed nohup(1) since the last check.
     const ProcessFacts now = facts_of(one.pid).value_or(one);

@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: MIT
 """A script does not outlive its lock when its keeper is killed or frozen."""
+import ctypes
 import json
 import os
+import resource
 import signal
 import socket
 
@@ -128,3 +130,54 @@ def test_a_frozen_guard_wakes_when_its_keeper_dies(on_redis):
     wait_until(lambda: process(guard).state == "T", what="the guard is frozen")
     os.kill(keeper, signal.SIGKILL)
     assert script.wait() == 143
+
+
+def test_the_guard_replaces_a_keeper_that_a_debugger_holds(on_redis):
+    script, keeper, _ = start(on_redis, "acquire", f"--ttl {4 + 2 * SLOW}")
+    wait_until(lambda: len(os.listdir(f"/proc/{keeper}/task")) == 2, what="the renewing thread")
+    threads = sorted(map(int, os.listdir(f"/proc/{keeper}/task")), key=lambda thread: thread == keeper)
+    ptrace_attach, all_threads = 16, 0x40000000
+    assert all(ctypes.CDLL(None).ptrace(ptrace_attach, thread, None, None) == 0 for thread in threads)
+    try:
+        wait_until(lambda: not is_held(on_redis), 20, "the lease has ended")
+        assert script.status == 143
+    finally:
+        os.kill(keeper, signal.SIGKILL)
+        for thread in threads:
+            while os.WIFSTOPPED(os.waitpid(thread, all_threads)[1]):
+                pass
+
+
+def test_the_guard_names_the_step_of_a_script_that_was_killed_with_its_keeper(on_local):
+    script, keeper, _ = start(on_local, "acquire", "", "setsid -w sh -c 'echo $$; exec sleep 1000'; :")
+    os.kill(keeper, signal.SIGSTOP)
+    script.send(signal.SIGKILL)
+    wait_until(lambda: not alive(script.pid), what="the script has ended")
+    os.kill(keeper, signal.SIGKILL)
+    wait_until(lambda: f"process {int(script.out)} (" in script.err, what="the step is named")
+    os.kill(int(script.out), signal.SIGKILL)
+
+
+def test_term_to_both_the_keeper_and_its_script_stops_the_step(on_local):
+    """As from pkill -f with a word that is in the names of the script and of the lock."""
+    script, keeper, _ = start(on_local, "acquire", "", "sh -c 'echo $$; exec sleep 1000'; :")
+    waiter = on_local.next_holder_sees(int(script.out))
+    os.kill(keeper, signal.SIGTERM)
+    wait_until(lambda: not alive(keeper) or b"ShdPnd:\t0000000000000000" in memory_of(keeper, "status"), what="the signal has arrived")
+    script.send(signal.SIGTERM)
+    assert (waiter.wait(), waiter.out) == (0, "")
+
+
+def test_a_stop_without_descriptors_is_not_called_clean(on_redis):
+    script, keeper, _ = start(on_redis, "acquire", "")
+    assert holds_for(lambda: alive(keeper), 0.3 * SLOW), "the keeper opens what it needs"
+    limit = len(os.listdir(f"/proc/{keeper}/fd")) + 1
+    resource.prlimit(keeper, resource.RLIMIT_NOFILE, (limit, limit))
+    assert "its work may still run" in on_redis.run("force-release", "--yes", "n", timeout=20).err
+    assert script.wait() == 143
+
+
+def test_a_script_gets_no_hold_whose_lease_has_ended_during_a_stall(on_redis):
+    stall = f"strace -o /dev/null -e trace=socketpair -e inject=socketpair:delay_enter={int(1e6 * SLOW)}"
+    script = shells.run(on_redis, f"{stall} klock acquire --ttl {SLOW} n >/dev/null; echo $?")
+    assert script.out == "71\n" and "the lease ended before the keeper could start" in script.err

@@ -417,3 +417,25 @@ def test_the_log_names_the_survivor_of_an_interrupted_job(store, subcommand):
     job.send(signal.SIGTERM)
     assert_named(store, job, step)
     wait_until(lambda: f"process {step} (sleep) goes on" in store.run("log").out, what="the log names the step")
+
+
+@pytest.mark.parametrize("subcommand", ["run", "acquire"])
+def test_a_survivor_under_another_lock_is_named(on_local, subcommand):
+    job, step = start(on_local, subcommand, f"setsid -f {on_local.path} run other {STEP} >/dev/null 2>&1; sleep 1000")
+    job.send(signal.SIGTERM)
+    assert_named(on_local, job, step)
+
+
+def test_force_release_names_the_survivor_of_a_joined_run(store):
+    job = shells.start(store, 'eval "$(klock acquire --for 1h n)"; exec 3>&1; klock run n -c "$JOB"', env={"JOB": DETACHED})
+    step = int(wait_until(lambda: job.out, 10, "the step runs"))
+    assert f"process {step} (" in store.run("force-release", "--yes", "n").err
+    os.kill(step, signal.SIGKILL)
+
+
+def test_the_daemon_of_an_inner_tree_does_not_outlive_the_outer_lease(on_redis, client):
+    job = on_redis.start("run", "--ttl", f"{2 * SLOW}", "n", on_redis.path, "run", "--ttl", "1h", "-k", "10m", "--tree", "other",
+                         "-c", f"exec 3>&1; trap '' TERM; {DETACHED}")
+    step = int(wait_until(lambda: job.out, 10, "the step runs"))
+    client.delete("klock:n")
+    assert job.wait() == 79 and not alive(step)

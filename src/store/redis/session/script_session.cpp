@@ -172,7 +172,7 @@ Lease ScriptSession::joined(const Reply& answer) {
   hold_mode_ = answer.text_at(4);
   holding_ = true;
   return Lease{BootClock::now(), lease_deadline(client_.sent_at(), Milliseconds(answer.number_at(2))),
-               static_cast<std::uint64_t>(answer.number_at(1)), true};
+               static_cast<std::uint64_t>(answer.number_at(1)), true, Token{token_}.id()};
 }
 
 Busy ScriptSession::busy(const Reply& answer, How how) {

@@ -54,6 +54,12 @@ bool PostgresBackend::is_crowded(Limits limits) {
   return database_.count_sessions(limits) > kept_connections();
 }
 
+// The sessions alone would also count a burst of waiters, which soon disconnect.
+bool PostgresBackend::is_crowded_by_holders(Limits limits) {
+  return !database_.is_pooled() && database_.count_sessions(limits) > 2 * kept_connections() &&
+         count_locks_in_use(database_, limits).value_or(0) > kept_connections();
+}
+
 void PostgresBackend::finish(Limits limits) {
   if (std::exchange(has_written_, false) && random_below(k_tidy_share) == 1)
     static_cast<void>(tidy({std::min(limits.deadline, BootClock::now() + k_tidy_time), limits.interrupt}));

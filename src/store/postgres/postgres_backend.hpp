@@ -26,6 +26,7 @@ class PostgresBackend final : public rules::Backend {
   void disconnect() override { database_.disconnect(); }
   std::size_t kept_connections() const override;
   bool is_crowded(Limits limits) override;
+  bool is_crowded_by_holders(Limits limits) override;
   void finish(Limits limits) override;
 
   Database& database() { return database_; }

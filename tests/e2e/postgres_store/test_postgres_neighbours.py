@@ -270,3 +270,11 @@ def test_a_distant_client_takes_and_releases_a_lock_that_near_ones_keep_changing
         done = distant.run("run", "-n", "-s", "--store-timeout", str(5 * SLOW), "n", "true", timeout=20)
     on_postgres.let("done")
     assert [run.wait() for run in near] == [0, 0] and (done.status, done.err) == (0, "")
+
+
+def test_the_holders_of_many_locks_leave_connections_free(on_postgres, postgres):
+    postgres.psql("ALTER ROLE app CONNECTION LIMIT 9")
+    holders = [on_postgres.hold(f"n{number}", "--ttl", f"{3 * SLOW}s") for number in range(12)]
+    wait_until(lambda: postgres.sessions() <= 6, what="two thirds of the limit")
+    assert holds_for(lambda: all(holder.status is None for holder in holders), 3 * SLOW), "all leases are renewed"
+    assert on_postgres.run("force-release", "--yes", "n11").status == 0 and holders[-1].wait() == 79

@@ -258,6 +258,12 @@ Result<std::vector<Record>> read_records(Database& database, const std::string& 
   return records;
 }
 
+Result<std::size_t> count_locks_in_use(Database& database, Limits limits) {
+  const std::string sql = "SELECT count(DISTINCT lock) FROM klock.entries WHERE expires_us > ";
+  KLOCK_TRY(snapshot, database.read({sql + k_now_us}, limits));
+  return snapshot.rows.empty() ? 0 : static_cast<std::size_t>(number_at(snapshot.rows.front(), 0));
+}
+
 // The end of a priority is stored as a time of change that lies in the future.
 Result<std::uint64_t> write_priority(Database& database, const std::string& key, Time time, Limits limits) {
   const std::uint64_t version = 1 + random_below(k_versions);

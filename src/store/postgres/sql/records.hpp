@@ -28,6 +28,9 @@ enum class Selection {
 Result<std::vector<rules::Record>> read_records(Database& database, const std::string& prefix,
                                                 Selection selection, Limits limits);
 
+// Counts the locks of all prefixes that have an entry which has not expired.
+Result<std::size_t> count_locks_in_use(Database& database, Limits limits);
+
 // See rules::Backend::claim_priority().
 Result<std::uint64_t> write_priority(Database& database, const std::string& key, Time time, Limits limits);
 

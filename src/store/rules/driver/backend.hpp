@@ -74,6 +74,9 @@ class Backend {
   // Whether the clients of all locks together may have more connections than that, so that a waiter should
   // give up its own. Asks the store; false if it does not answer.
   virtual bool is_crowded(Limits limits) = 0;
+  // Likewise for a holder, which gives up its connection only if the holders of many locks would fill the
+  // store.
+  virtual bool is_crowded_by_holders(Limits limits) = 0;
 
   // Disconnects a client that is done with its lock. Now and then it removes old data first.
   virtual void finish(Limits limits) = 0;

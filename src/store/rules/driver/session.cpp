@@ -150,7 +150,8 @@ Result<Renewal> Session::try_renewal(Extend extend, Limits limits) {
 
 Result<Wake> Session::wait_for_change(Instant until, Interrupt interrupt) {
   if (is_waiting() || !caller_.memory.own) return backend_->wait(until, interrupt);
-  if (caller_.memory.other_holders >= backend_->kept_connections()) return sleep_as_holder(until, interrupt);
+  if (is_crowded_ == true || caller_.memory.other_holders >= backend_->kept_connections())
+    return sleep_as_holder(until, interrupt);
   auto wake = wait_as_holder(until, interrupt);
   if (!wake && is_raised(interrupt)) return Wake::interrupted;
   return wake;
@@ -188,6 +189,8 @@ Result<Wake> Session::wait_as_holder(Instant until, Interrupt interrupt) {
       if (changed) return Wake::changed;
       is_last = is_last || !backend_->can_listen();
     }
+    if (!is_crowded_) is_crowded_ = backend_->is_crowded_by_holders({until, interrupt});
+    if (*is_crowded_) return sleep_as_holder(until, interrupt);
   }
 }
 

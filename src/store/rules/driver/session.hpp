@@ -45,6 +45,7 @@ class Session final : public Hold {
   Tries tries_;
   std::optional<Instant> next_poll_;      // when a holder that is not listening looks for a stop request
   std::optional<Instant> early_renewal_;  // see sleep_as_holder()
+  std::optional<bool> is_crowded_;        // a holder asks once, after its first look
 };
 
 }  // namespace klock::rules

@@ -32,6 +32,7 @@ class CrowdedBackend final : public Backend {
   void disconnect() override {}
   std::size_t kept_connections() const override { return 1; }
   bool is_crowded(Limits /*limits*/) override { return true; }
+  bool is_crowded_by_holders(Limits /*limits*/) override { return false; }
   void finish(Limits /*limits*/) override {}
 
   std::uint64_t reads = 0;

@@ -129,6 +129,7 @@ class Connection final : public rules::Backend {
   }
   std::size_t kept_connections() const override { return 3; }
   bool is_crowded(rules::Limits /*limits*/) override { return network_.listeners.size() > 4; }
+  bool is_crowded_by_holders(rules::Limits /*limits*/) override { return false; }  // there is one lock
   void finish(rules::Limits /*limits*/) override { disconnect(); }
 
  private:

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "flock/lock_watch.hpp"
 
+#include "flock/keeper_socket.hpp"
 #include "proc/procfs.hpp"
 
 #include <linux/magic.h>
@@ -154,7 +155,7 @@ std::vector<ProcessFacts> LockWatch::known_users() const {
 bool LockWatch::has_unkept_lock() const {
   const auto now = user_.pid != 0 ? lock_of_descriptor(user_.pid, user_.fd) : std::nullopt;
   return now && now->is_on_file_of(lock_) && !is_same_lock(lock_, now) &&
-         (now->locker == 0 || (kill(now->locker, 0) != 0 && errno == ESRCH));
+         (now->locker == 0 || (kill(now->locker, 0) != 0 && errno == ESRCH)) && !Keepers().ask_about(*now);
 }
 
 bool LockWatch::tags_show_end() const {

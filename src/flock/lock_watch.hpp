@@ -52,8 +52,8 @@ class LockWatch {
   std::optional<ProcessFacts> hidden_user() const;
   int hidden_user_fd() const { return first_user_ ? first_user_->fd() : -1; }  // hidden_user() needs it
 
-  // Whether the descriptor of user() was converted or locked anew, by a process that has ended, and so
-  // keeps no hold for that lock.
+  // Whether the descriptor of user() was converted or locked anew, by a process that has ended and has left
+  // no keeper. Blocks like Keepers::ask_about(), so close our own KeeperSocket first.
   bool has_unkept_lock() const;
 
   // Whether the end of the lock can only be guessed once its visible users have gone.

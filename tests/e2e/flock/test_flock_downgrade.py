@@ -125,3 +125,9 @@ def test_a_lock_that_plain_flock_has_taken_anew_is_reported(on_redis):
     os.kill(keeper, signal.SIGCONT)
     wait_until(lambda: "taken it anew" in script.err, what="the warning")
     assert shells.finish(script) == 0
+
+
+def test_another_kept_lock_on_the_same_descriptor_number_is_not_reported(on_redis):
+    script = script_up(on_redis, "exec 8>f 9>f; klock flock -s 9; klock flock -s --fd 8 true; exec 9>&8; echo up; read -r line; true")
+    wait_until(lambda: len(shells.keepers(on_redis)) == 1, what="the first keeper has ended")
+    assert (shells.finish(script), script.err) == (0, "")

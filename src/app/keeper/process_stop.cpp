@@ -16,6 +16,7 @@ namespace {
 // The pause between checks of processes that cannot be stopped. It is long, as they may run for hours.
 constexpr Duration k_stuck_pause = std::chrono::milliseconds(500);
 constexpr Duration k_inner_release_time = std::chrono::seconds(1);
+constexpr Duration k_late_trap_time = std::chrono::seconds(1);
 // Most processes end within this time after their signal, which saves the search of the whole host.
 constexpr Duration k_time_to_die = std::chrono::milliseconds(50);
 // A thorough search may take this long, and must not delay SIGKILL at the end of a lease.
@@ -100,10 +101,11 @@ Instant ProcessStop::kill_time(Instant limit) const {
 }
 
 // Returns the time at which the shell gets SIGKILL, or kill_time() if no shell is alive. A `limit` that had
-// passed before the stop began cannot be met any more, so it does not cut the trap short.
+// passed before the stop began cannot be met any more, but the next holder may be at work, so the trap gets
+// only a moment.
 Instant ProcessStop::shell_kill_time(Instant limit) const {
   if (!is_shell_alive()) return kill_time(limit);
-  return std::min(begun_ + plan_.shell_grace, limit > begun_ ? limit : k_never);
+  return std::min(begun_ + plan_.shell_grace, limit > begun_ ? limit : begun_ + k_late_trap_time);
 }
 
 void ProcessStop::send_kills(Instant limit) {

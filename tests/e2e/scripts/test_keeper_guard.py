@@ -181,3 +181,12 @@ def test_a_script_gets_no_hold_whose_lease_has_ended_during_a_stall(on_redis):
     stall = f"strace -o /dev/null -e trace=socketpair -e inject=socketpair:delay_enter={int(1e6 * SLOW)}"
     script = shells.run(on_redis, f"{stall} klock acquire --ttl {SLOW} n >/dev/null; echo $?")
     assert script.out == "71\n" and "the lease ended before the keeper could start" in script.err
+
+
+def test_a_trap_gets_little_time_after_a_pause_beyond_the_lease(on_redis):
+    script, keeper, guard = start(on_redis, "acquire", f"--ttl {SLOW}", "trap 'echo trapped; sleep 12; echo late' TERM; echo up; sleep 1000")
+    for pid in guard, keeper:
+        os.kill(pid, signal.SIGSTOP)
+    wait_until(lambda: not is_held(on_redis), what="the lease has ended")
+    os.kill(keeper, signal.SIGCONT)
+    assert script.wait(20) == 137 and "late" not in script.out

@@ -204,7 +204,10 @@ class Pool::Waiter final : public Acquisition {
     for (auto token = claim_.ancestors.rbegin(); token != claim_.ancestors.rend() && !has_asked_; ++token)
       for (std::size_t item = 0; item < states.size(); ++item)
         if (is_among(states[item].holders, {*token})) return item;
-    for (std::size_t item = 0; item < states.size(); ++item) {
+    // Each waiter begins at another item, or a crowd would collide at one item after the other.
+    const std::size_t first = places_.empty() ? 0 : front().busy.ahead;
+    for (std::size_t step = 0; step < states.size(); ++step) {
+      const std::size_t item = (first + step) % states.size();
       const LockState& state = states[item];
       // A free item with waiters is worth one try, as they may be frozen, unless we join them anyway.
       if (enqueue && joins_every_queue() && !state.waiters.empty()) continue;

@@ -124,7 +124,7 @@ bool LockedFile::was_script_killed() const {
   const std::optional<ProcessHandle>& script = script_ ? script_ : taker_;
   if (!script) return false;
   // Only the script's status tells that it has unlocked in the trap for a fatal signal.
-  if (!steps_at_unlock_.empty()) wait_ready(script->fd(), POLLIN, BootClock::now() + k_rest_of_exit_trap, {});
+  if (may_be_in_trap_) wait_ready(script->fd(), POLLIN, BootClock::now() + k_rest_of_exit_trap, {});
   // A process closes its files shortly before it has a status.
   if (facts_of(script->pid()).value_or(ProcessFacts{}).is_exiting)
     wait_ready(script->fd(), POLLIN, BootClock::now() + std::chrono::milliseconds(20), {});
@@ -183,7 +183,8 @@ void LockedFile::close() {
   likely_orphans_.untag_shell();
   was_asked_ = static_cast<bool>(question_);
   const auto script = was_asked_ && !is_host_only_ ? facts_of(likely_orphans_.shell()) : std::nullopt;
-  if (script && script->catches(SIGTERM)) steps_at_unlock_ = outside_inner_runs(all_children(script->pid));
+  may_be_in_trap_ =
+      script && script->catches(SIGTERM) && !outside_inner_runs(all_children(script->pid)).empty();
   question_.reset();
   socket_.close();
 }

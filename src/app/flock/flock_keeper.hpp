@@ -72,9 +72,9 @@ class LockedFile final : public KeptWork {
   const int signal_;
   const Duration grace_;
   const bool is_host_only_;
-  LikelyOrphans likely_orphans_;               // of the script
-  bool was_asked_ = false;                     // a klock has waited for the release
-  std::vector<ProcessFacts> steps_at_unlock_;  // only of a script that has a trap
+  LikelyOrphans likely_orphans_;  // of the script
+  bool was_asked_ = false;        // a klock has waited for the release
+  bool may_be_in_trap_ = false;   // a script with a trap has unlocked beside a step
   Fd question_;  // a klock's connection that asks about the file's lock; closing it means "released"
 };
 

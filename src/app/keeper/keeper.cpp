@@ -152,8 +152,9 @@ class Keeper {
   bool stops_when_lost() const { return settings_.on_lost.value == OnLost::stop; }
 
   Duration kill_margin() const { return std::min(ttl_ / 20, k_longest_kill_margin); }
+  // A stop that began only at kill_limit() would count as late, and give a trap time beyond the lease.
   Duration stop_margin() const {
-    return std::max(std::min(kill_after_within_lease(settings_), ttl_ / 3), kill_margin());
+    return std::max(std::min(kill_after_within_lease(settings_), ttl_ / 3), 2 * kill_margin());
   }
   Instant before_deadline(Duration time) const {
     const Instant deadline = deadline_.load();

@@ -539,3 +539,14 @@ def test_a_step_under_nohup_keeps_the_lock_if_the_hang_up_has_killed_its_parent_
     assert holds_for(lambda: alive(step) and waiter.status is None, 0.5 * SLOW)
     os.kill(step, signal.SIGTERM)
     assert (waiter.wait(), waiter.out) == (0, "")
+
+
+def test_a_trap_does_not_outlive_the_lease_if_steps_get_no_grace(on_redis, client):
+    pathlib.Path(on_redis.directory, "quick.toml").write_text('kill-after = "0s"\n')
+    script = start(on_redis, f"trap 'read -r x' TERM; {write_step(on_redis)}", f"--config quick.toml --ttl {4 * SLOW}")
+    pid_in(on_redis, "step.pid")
+    client.execute_command("CLIENT", "PAUSE", 600_000, "WRITE")
+    wait_until(lambda: not client.exists("klock:n"), 10, "the lease has ended")
+    status = script.status
+    client.execute_command("CLIENT", "UNPAUSE")
+    assert status == 137

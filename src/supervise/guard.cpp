@@ -179,8 +179,7 @@ void Guard::set_up() {
   for (int round = 0; round < 2 && (!signals_ || !timer_); ++round) {
     if (round > 0) close_klock_descriptors();  // the first round has run out of descriptors
     sigset_t heard = only(SIGCHLD);
-    for (const int signal : {SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2, k_hurry_signal})
-      sigaddset(&heard, signal);
+    for (const int signal : {SIGHUP, SIGINT, SIGQUIT, SIGTERM, k_hurry_signal}) sigaddset(&heard, signal);
     signals_ = above_stdio(Fd(signalfd(-1, &heard, SFD_CLOEXEC | SFD_NONBLOCK)));
     timer_ = above_stdio(Fd(timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK)));
   }
@@ -284,13 +283,13 @@ void Guard::not_started(int error) {
   _exit(0);
 }
 
-// Reads one signal, and forwards it if it is a termination or user signal that a process has sent to the
-// guard itself. People end a stuck job by signalling the child of its wrapper, and the guard is that child.
+// Reads one signal, and forwards it if it is a termination signal that a process has sent to the guard
+// itself. People end a stuck job by signalling the child of its wrapper, and the guard is that child.
 void Guard::take_signal() {
   signalfd_siginfo info{};
   if (read(signals_.get(), &info, sizeof info) != sizeof info || info.ssi_code == SI_KERNEL) return;
   const int signal = static_cast<int>(info.ssi_signo);
-  if (signal != SIGCHLD && signal != k_hurry_signal) forward_once(signal, true);
+  if (asks_to_end(signal)) forward_once(signal, true);
   if (signal == k_hurry_signal && (asked_to_end_ || cause_ != StopCause::none)) killing_ = true;
 }
 

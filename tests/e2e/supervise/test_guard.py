@@ -278,9 +278,3 @@ def test_a_hold_is_not_stale_while_its_guard_stops_a_job_without_the_environment
     assert done.status == 1 and "not proven dead" in done.err
     on_redis.let("go")
     wait_until(lambda: on_redis.is_free("n"), what="the guard has released")
-
-
-def test_a_user_signal_to_the_guard_reaches_the_command(on_local):
-    job = on_local.hold("n")
-    os.kill(guard_of(job.pid), signal.SIGUSR1)
-    assert job.wait() == 128 + signal.SIGUSR1

@@ -182,7 +182,7 @@ std::vector<pid_t> LockedFile::listeners() const {
 void LockedFile::close() {
   likely_orphans_.untag_shell();
   was_asked_ = static_cast<bool>(question_);
-  const auto script = was_asked_ && !is_host_only_ ? facts_of(likely_orphans_.shell()) : std::nullopt;
+  const auto script = is_host_only_ ? std::nullopt : facts_of(likely_orphans_.shell());
   may_be_in_trap_ =
       script && script->catches(SIGTERM) && !outside_inner_runs(all_children(script->pid)).empty();
   question_.reset();

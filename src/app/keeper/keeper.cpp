@@ -331,7 +331,8 @@ class Keeper {
   [[noreturn]] void release_and_exit(std::string why) {
     // An incomplete stop must not be logged as a clean end. But a trap that waits for the release cannot end
     // before the release.
-    const bool warns_first = request_ || (stop_ && !is_release_awaited_ && !lost_ && !expired_);
+    const bool warns_first =
+        request_ || ((stop_ || work_.was_killed()) && !is_release_awaited_ && !lost_ && !expired_);
     if (warns_first) why += warn_of_survivors();
     guard_.dismiss();
     renewer_.stop();

@@ -35,6 +35,8 @@ class KeptWork {
 
   // After end(): whether the work was cut short, and has left processes behind that have to be stopped.
   virtual bool was_cut_short() const { return false; }
+  // After end(): whether the work is known to have died of a signal.
+  virtual bool was_killed() const { return false; }
 
   // Called when SIGTERM or a release by token ends the hold. Returns true if some processes have to be
   // stopped before the release; stop_plan() then finds only those. May take a second after calling `answer`,

@@ -75,6 +75,7 @@ class Script final : public KeptWork {
   }
 
   bool was_cut_short() const override { return steps_.were_cut_short(); }
+  bool was_killed() const override { return steps_.was_shell_killed(); }
   bool prepare_release(const std::function<void()>& answer) override {
     note_end_of_step();
     return steps_.prepare_release(answer);

@@ -90,7 +90,11 @@ bool ScriptSteps::keep_the_lock() {
 bool ScriptSteps::were_cut_short() const {
   if (!is_shell_gone_) return false;
   // Without /proc no step is known, but a killed script has probably left one.
-  return is_our_proc() ? !to_stop().empty() : fatal_signal(status_.value_or(0)) != 0;
+  return is_our_proc() ? !to_stop().empty() : was_shell_killed();
+}
+
+bool ScriptSteps::was_shell_killed() const {
+  return fatal_signal(status_.value_or(0)) != 0;
 }
 
 bool ScriptSteps::prepare_release(const std::function<void()>& answer) {
@@ -197,7 +201,7 @@ void ScriptSteps::on_shell_end() {
   if (!status_) note_doubtful_steps();
   if (may_have_been_interrupted(last_shell_, status_.value_or(0)))
     awaited_.insert(awaited_.end(), read_steps_.begin(), read_steps_.end());
-  if (fatal_signal(status_.value_or(0)) != 0) {
+  if (was_shell_killed()) {
     const bool is_same_interruption = unseen_ && checked_at_ < unseen_->until + k_longest_trap;
     unseen_ = {is_same_interruption ? unseen_->from : checked_at_, BootClock::now()};
     // A hang-up also kills the script between the shell and a step that ignores SIGHUP.

@@ -35,6 +35,7 @@ class ScriptSteps {
   bool keep_the_lock();
   // After on_shell_end(): whether the shell has left steps behind that have to be stopped.
   bool were_cut_short() const;
+  bool was_shell_killed() const;  // false if on_shell_end() has not learnt the status
 
   // Call it when the script asks for the release. Returns true if a trap has interrupted steps, which have to
   // be stopped first. to_stop() then returns only those. If the shell is reading a step's output, calls

@@ -254,6 +254,7 @@ def test_a_step_is_stopped_if_klock_is_killed_just_after_its_script(on_redis):
 def test_the_step_of_a_killed_script_whose_trap_unlocks_is_named(on_redis):
     script = script_up(on_redis, "exec 9>f; klock flock 9; trap 'klock flock -u 9' EXIT; sh -c 'echo up $$; exec sleep 1000'; :")
     step = int(script.out.split()[1])
+    wait_until(lambda: any(p.pid == step and p.comm == "sleep" for p in on_redis.leftovers()), what="the step sleeps")
     script.await_rest()
     script.send(signal.SIGTERM)
     wait_until(lambda: f"process {step} (sleep) goes on without the lock" in script.err, what="the step is named")

@@ -411,9 +411,9 @@ def test_the_step_that_a_suspended_script_has_in_another_session_is_stopped(on_l
     assert on_local.run("force-release", "--yes", "n").status == 0 and not alive(step)
 
 
-@pytest.mark.parametrize("subcommand", ["run", "acquire"])
-def test_the_log_names_the_survivor_of_an_interrupted_job(store, subcommand):
-    job, step = start(store, subcommand, DETACHED)
+@pytest.mark.parametrize("subcommand, then", [("run", "sleep 1000"), ("acquire", "sleep 1000"), ("acquire", "read -r x")])
+def test_the_log_names_the_survivor_of_an_interrupted_job(store, subcommand, then):
+    job, step = start(store, subcommand, f"setsid -f {STEP} >/dev/null 2>&1; {then}")
     job.send(signal.SIGTERM)
     assert_named(store, job, step)
     wait_until(lambda: f"process {step} (sleep) goes on" in store.run("log").out, what="the log names the step")

@@ -78,10 +78,11 @@ class NewestWins::Waiter final : public Acquisition {
     const bool is_due = BootClock::now() >= run_.next_check_;
     if (is_due) KLOCK_CHECK(run_.check(deadline, interrupt));
     if (run_.superseded_) return Completed{};
+    const Instant asked_at = BootClock::now();
     KLOCK_TRY(outcome, inner_->attempt(enqueue, deadline, interrupt));
     if (auto* busy = std::get_if<Busy>(&outcome)) {
       const bool is_new = std::exchange(state_, State::queued) != State::queued;
-      if (is_new && claim_.lock.key == run_.claim_.lock.key) run_.note_place(deadline, interrupt);
+      if (is_new && claim_.lock.key == run_.claim_.lock.key) run_.note_place(asked_at, deadline, interrupt);
       if (enqueue && (is_due || is_new)) run_.warn_once(run_.replace_holder(deadline, interrupt));
       busy->retry_at = std::min(busy->retry_at, run_.next_check_);
     } else if (const auto* lease = std::get_if<Lease>(&outcome)) {
@@ -162,9 +163,9 @@ Status NewestWins::check(Instant deadline, Interrupt interrupt) {
 
 // Notes who was there before us, once we have joined the queue. If the store does not tell, the numbers
 // alone decide. A later run may have the same description, as in containers, but its number gives it away.
-void NewestWins::note_place(Instant deadline, Interrupt interrupt) {
+void NewestWins::note_place(Instant asked_at, Instant deadline, Interrupt interrupt) {
   if (later_from_ != 0 || ours_.empty()) return;
-  queued_at_ = BootClock::now();
+  queued_at_ = asked_at;
   NewestStore& store = *context_.store->facets().newest;
   const auto last = store.raise_newest(claim_.lock, {}, deadline, interrupt).and_then(arrival_number);
   later_from_ = last.value_or(0) + k_number_gap;

@@ -43,7 +43,7 @@ class NewestWins {
   class Waiter;
 
   Status check(Instant deadline, Interrupt interrupt);
-  void note_place(Instant deadline, Interrupt interrupt);
+  void note_place(Instant asked_at, Instant deadline, Interrupt interrupt);
   bool is_earlier(const std::string& text) const;
   Result<bool> is_nested(Instant deadline, Interrupt interrupt) const;
   bool is_done(Instant deadline) const;
@@ -56,7 +56,9 @@ class NewestWins {
   std::string ours_;               // our text for the NewestStore; empty until we have a number
   std::int64_t first_number_ = 0;  // ours, before any raise
   const std::int64_t started_us_ = wall_us();
-  Instant queued_at_ = k_never;  // when we had joined the queue of NAME
+  // When we asked to join the queue of NAME. The time of the answer would not do: a newer run may have taken
+  // the lock before we read that answer.
+  Instant queued_at_ = k_never;
   // The describe_process() of those who held or waited when we joined the queue.
   std::vector<std::string> earlier_;
   std::int64_t later_from_ = 0;  // from this number on, a run has arrived after we joined the queue

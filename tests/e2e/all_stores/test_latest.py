@@ -266,17 +266,32 @@ def test_a_run_that_is_delayed_on_its_way_to_the_queue_stays_the_older(on_redis,
         finish(on_redis, newer)
 
 
+def check_that_the_successor_stays(klock, client, holder, frozen):
+    holder.send(signal.SIGTERM)
+    newer = klock.hold("n", "--replace", command=UNTIL_GO)
+    client.delete("{klock:n}:newest")
+    frozen.send(signal.SIGCONT)
+    wait_until(lambda: client.exists("{klock:n}:newest"), what="the older has recorded itself")
+    assert holds_for(lambda: newer.status is None, 1.5)
+    finish(klock, newer)
+
+
 def test_a_frozen_waiter_does_not_stop_its_successor_when_the_record_is_lost(on_redis, client):
     holder = on_redis.hold("n")
     older = queued(on_redis, "--replace")
     freeze(older)
-    holder.send(signal.SIGTERM)
-    newer = on_redis.hold("n", "--replace", command=UNTIL_GO)
-    client.delete("{klock:n}:newest")
-    older.send(signal.SIGCONT)
-    wait_until(lambda: client.exists("{klock:n}:newest"), what="the older has recorded itself")
-    assert holds_for(lambda: newer.status is None, 1.5)
-    finish(on_redis, newer)
+    check_that_the_successor_stays(on_redis, client, holder, older)
+
+
+def test_a_waiter_that_reads_its_answer_late_does_not_stop_its_successor(on_redis, redis, client):
+    holder = on_redis.hold("n")
+    with PausingProxy(redis) as proxy:
+        older = start(on_redis, "--url", proxy.url, "--store-timeout", "1m", "--replace")
+        wait_until(proxy.holds.is_set, what="it is about to join")
+        freeze(older)
+        proxy.go_on.set()
+        wait_until(lambda: on_redis.waiters("n") == 1, what="it waits")
+        check_that_the_successor_stays(on_redis, client, holder, older)
 
 
 def test_a_damaged_record_is_an_error_and_no_newer_run(on_redis, client):

@@ -50,10 +50,10 @@ void drop_from_middle(std::vector<KnownToken>& tokens, std::size_t most) {
 // than `most` tokens.
 void drop_unkept(std::vector<KnownToken>& tokens, std::size_t most) {
   if (tokens.size() <= most) return;
-  const std::vector<pid_t> keepers = all_keepers();
+  const std::set<std::string> kept = kept_holds();
   auto next = tokens.begin() + static_cast<std::ptrdiff_t>(most / 2);
   while (tokens.size() > most && next != tokens.end())
-    next = is_kept_by(keepers, next->token.id()) ? next + 1 : tokens.erase(next);
+    next = kept.contains(next->token.id()) ? next + 1 : tokens.erase(next);
 }
 
 }  // namespace

@@ -25,15 +25,21 @@ std::string label_name(std::string_view id) {
   return "klock-hold-" + std::string(id);
 }
 
+// The name of the memory file at `path`, an entry of /proc/PID/fd; "" for any other file.
+std::string memory_file_name(const std::string& path) {
+  constexpr std::string_view k_start = "/memfd:";
+  std::array<char, 128> buffer{};
+  if (readlink(path.c_str(), buffer.data(), buffer.size() - 1) <= 0) return {};
+  const std::string_view target(buffer.data());
+  if (!target.starts_with(k_start)) return {};
+  return std::string(target.substr(0, target.find(' ')).substr(k_start.size()));  // without "(deleted)"
+}
+
 // Returns the path in /proc of the process's memory file `name`, or "" if the process has no such file.
 std::string find_memory_file(pid_t pid, const std::string& name) {
-  const std::string wanted = "/memfd:" + name + " ";  // the kernel appends "(deleted)"
   std::string found;
   any_descriptor(pid, [&](const std::string& path) {
-    std::array<char, 128> target{};
-    if (readlink(path.c_str(), target.data(), target.size() - 1) > 0 &&
-        std::string_view(target.data()).starts_with(wanted))
-      found = path;
+    if (memory_file_name(path) == name) found = path;
     return !found.empty();
   });
   return found;
@@ -58,15 +64,16 @@ bool has_hold_label(pid_t pid, std::string_view id) {
   return !find_memory_file(pid, label_name(id)).empty();
 }
 
-std::vector<pid_t> all_keepers() {
-  std::vector<pid_t> keepers = all_processes();
-  std::erase_if(keepers,
-                [](pid_t pid) { return facts_of(pid).value_or(ProcessFacts{}).name != k_keeper_name; });
-  return keepers;
-}
-
-bool is_kept_by(const std::vector<pid_t>& keepers, std::string_view id) {
-  return std::ranges::any_of(keepers, [id](pid_t keeper) { return has_hold_label(keeper, id); });
+std::set<std::string> kept_holds() {
+  const std::string start = label_name({});
+  std::set<std::string> ids;
+  const auto add = [&](const std::string& path) {
+    const std::string name = memory_file_name(path);
+    return name.starts_with(start) && ids.insert(name.substr(start.size())).second;
+  };
+  for (const pid_t pid : all_processes())
+    if (facts_of(pid).value_or(ProcessFacts{}).name == k_keeper_name) any_descriptor(pid, add);
+  return ids;
 }
 
 bool is_under_hold(const std::string& environment, std::string_view id) {

@@ -6,6 +6,7 @@
 
 #include <sys/types.h>
 
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -25,10 +26,8 @@ inline std::string id_for_guard(std::string_view id) {
   return "guard-" + std::string(id);
 }
 
-// The keepers that /proc shows. Reads all of /proc.
-std::vector<pid_t> all_keepers();
-// Whether one of `keepers` has the hold label for `id`.
-bool is_kept_by(const std::vector<pid_t>& keepers, std::string_view id);
+// The ids in the hold labels of all keepers that we may inspect. Reads all of /proc.
+std::set<std::string> kept_holds();
 
 // Whether a process with this environment, as /proc shows it, was started under the hold with this id: its
 // KLOCK_TOKEN begins with `id`, or its KLOCK_HELD contains `id`.

@@ -13,10 +13,10 @@ bool make_room_for_token() {
   const std::vector<KnownToken> tokens = known_tokens();
   if (tokens.size() < k_most_tokens) return true;
   const std::vector<HoldPlace> places = known_places();
-  const std::vector<pid_t> keepers = all_keepers();
+  const std::set<std::string> kept = kept_holds();
   for (std::size_t i = 0; i < tokens.size(); ++i) {
     const KnownToken& known = tokens[i];
-    if (is_kept_by(keepers, known.token.id())) continue;
+    if (kept.contains(known.token.id())) continue;
     const auto place = std::ranges::find(places, known.token.id(), &HoldPlace::id);
     // Without its place a hold cannot be looked up. The older tokens may then be those of our callers.
     const Result<bool> lasts =

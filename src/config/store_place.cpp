@@ -118,6 +118,12 @@ StorePlace place_of(const Settings& settings) {
   return place;
 }
 
+bool has_same_locks(const StorePlace& place, const Settings& settings) {
+  return part_of(place, "prefix") == settings.prefix.value &&
+         without_login(part_of(place, "url"), Keep::nothing) ==
+             without_login(settings.plain_url, Keep::nothing);
+}
+
 bool has_other_variables(const StorePlace& place) {
   return part_of(place, "env") != store_variables();
 }

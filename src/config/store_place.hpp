@@ -17,6 +17,9 @@ using StorePlace = std::map<std::string, std::string, std::less<>>;
 
 StorePlace place_of(const Settings& settings);
 
+// Whether `settings` have the servers and the prefix of `place`.
+bool has_same_locks(const StorePlace& place, const Settings& settings);
+
 // Whether KLOCK_URL, KLOCK_PREFIX or KLOCK_CONFIG has changed since `place` was recorded. A change of only
 // the URL's password does not count.
 bool has_other_variables(const StorePlace& place);

@@ -24,7 +24,8 @@ struct HoldPlace {
   std::vector<std::string> names;  // in their normal spelling: NAME, then those of --also
   std::optional<std::string> key;  // the --key of NAME
   StorePlace store;
-  pid_t owner = 0;  // the shell that has called `acquire` for itself, or 0
+  pid_t owner = 0;          // the shell that has called `acquire` for itself, or 0
+  std::uint64_t fence = 0;  // the KLOCK_FENCE of the hold; 0: unknown
 };
 
 // Returns the places in KLOCK_PLACES and KLOCK_HELD, but only those of holds whose token we have. If

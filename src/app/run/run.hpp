@@ -28,6 +28,7 @@ struct Run {
   Plan plan = {};
   std::optional<LockSet> locks = {};
   std::string asked_name = request.name;  // the lock to name in messages while `locks` is empty
+  std::uint64_t fence = 0;                // for the command; see fence_for_command()
   Fd shown_variables = {};                // lets a nested klock that has lost its environment find the hold
   std::optional<GuardRenewal> guard_renewal = {};  // renews in the guard once the klock process is dead
   std::unique_ptr<Job> job = {};

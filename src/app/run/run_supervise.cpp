@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 // The step of a run that starts the command and waits for its end.
 #include "app/nesting/hold_places.hpp"
+#include "app/nesting/inherited_fence.hpp"
 #include "app/run/run.hpp"
 #include "app/run/supervisor.hpp"
 #include "app/run/survivors.hpp"
@@ -30,8 +31,8 @@ Result<std::unique_ptr<Supervisor>> start_program(Run& run) {
       [&run](auto& name, auto& what, auto& hint) { run.tell(name, what, hint); });
   KLOCK_CHECK(supervisor->prepare());
   std::vector<std::string> environment;
-  for (const auto& [name, value] : variables_with_place(run.request, run.settings, run.plan.claims,
-                                                        run.fallback.fallback(), locks.lease().fence))
+  for (const auto& [name, value] :
+       variables_with_place(run.request, run.settings, run.plan.claims, run.fallback.fallback(), run.fence))
     environment.push_back(name + "=" + value);
   run.shown_variables = show_variables(environment);
   // A hold that we have joined may have a shorter lease than we asked for, and kill-after must fit into that
@@ -104,6 +105,7 @@ Result<Work> run_check_and_command(Run& run, bool can_lose_lock) {
 Result<Work> supervise_work(Run& run, bool can_lose_lock) {
   run.signals.watch_all();
   report_acquisition(run);
+  run.fence = fence_for_command(run.context(), run.plan.claims.front(), run.request.key, run.locks->lease());
   auto work = run_check_and_command(run, can_lose_lock);
   if (!work) {
     // Stop, wait, release: the job's destructor returns when the guard has stopped all that it has started.

@@ -1,8 +1,11 @@
 # SPDX-License-Identifier: MIT
 """The fence number grows from hold to hold, whatever the server forgot."""
+import os
 import signal
 import time
 
+import pytest
+from support import shells
 from support.proc import wait_until
 from support.runner import lock_files
 
@@ -61,3 +64,51 @@ def test_grows_over_hand_overs(store, sections):
     holder.send(signal.SIGTERM)
     assert [waiter.wait() for waiter in waiters] == [0] * 5
     assert all(section.fence > 0 for section in sections.check())
+
+
+# The lease is long, so that the caller does not notice a loss by itself.
+CALLERS = {"run": 'klock run --ttl 1h --on-lost warn n -c "$WORK"',
+           "acquire": 'lock=$(klock acquire --ttl 1h n) && eval "$lock"; eval "$WORK"'}
+
+
+def start_caller(klock, caller, then):
+    work = f"echo $KLOCK_FENCE; read -r line; {then} klock run n -- printenv KLOCK_FENCE; :"
+    script = shells.start(klock, CALLERS[caller], env={"WORK": work})
+    wait_until(lambda: script.out, what="the caller has its fence")
+    return script
+
+
+@pytest.mark.parametrize("between", ["", "klock run other --", "klock run n --"])
+@pytest.mark.parametrize("caller", CALLERS)
+def test_a_nested_run_keeps_the_fence_of_a_lost_hold(on_redis, client, caller, between):
+    script = start_caller(on_redis, caller, between)
+    keepers = shells.keepers(on_redis)
+    for keeper in keepers:
+        os.kill(keeper, signal.SIGSTOP)
+    client.flushall()
+    others = fence(on_redis)
+    script.popen.stdin.close()
+    wait_until(lambda: script.out.count("\n") == 2, what="the nested run has its fence")
+    for keeper in keepers:
+        os.kill(keeper, signal.SIGCONT)
+    script.wait()
+    outer, inner = map(int, script.out.split())
+    assert outer == inner < others and script.err.count("gets that hold's fence") == 1
+
+
+def test_a_nested_run_keeps_the_fence_of_a_hold_that_postgres_has_lost(on_postgres, postgres):
+    script = start_caller(on_postgres, "run", "")
+    postgres.psql("DROP SCHEMA klock CASCADE")
+    others = fence(on_postgres)
+    shells.finish(script)
+    outer, inner = map(int, script.out.split())
+    assert outer == inner < others
+
+
+@pytest.mark.parametrize("caller, then", [("acquire", "klock release n;"), ("run", "KLOCK_PREFIX=other:")])
+@pytest.mark.parametrize("server", ["on_redis", "on_postgres"])
+def test_a_run_outside_of_its_callers_hold_gets_a_new_fence(request, server, caller, then):
+    script = start_caller(request.getfixturevalue(server), caller, then)
+    assert (shells.finish(script), script.err) == (0, "")
+    outer, inner = map(int, script.out.split())
+    assert outer < inner

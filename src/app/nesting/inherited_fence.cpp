@@ -1,0 +1,60 @@
+// SPDX-License-Identifier: MIT
+#include "app/nesting/inherited_fence.hpp"
+
+#include "app/nesting/hold_places.hpp"
+#include "holder/hold_label.hpp"
+#include "proc/process_facts.hpp"
+#include "proc/procfs.hpp"
+
+#include <algorithm>
+
+namespace klock {
+namespace {
+
+// Variables outlive their hold, as in a daemon or in a shell after its release. A guard or keeper does not.
+bool is_still_at_work(const HoldPlace& place) {
+  if (place.owner != 0) return kept_holds().contains(place.id);
+  return std::ranges::any_of(ancestor_processes(), [&](const ProcessFacts& one) {
+    return one.name == k_guard_name && shown_values(one.parent, "KLOCK_TOKEN").starts_with(place.id);
+  });
+}
+
+// A hold that the store neither confirms nor knows as released counts as lost, as the older fence is the safe
+// choice.
+bool is_lost_in_store(const Context& context, const LockName& lock, const std::string& id) {
+  Claim claim;
+  claim.lock = lock;
+  claim.by_token = true;
+  for (const Token& token : ancestor_tokens())
+    if (token.id() == id) claim.token = token;
+  const Renewal answer =
+      context.store->attach(claim)->confirm(store_deadline(context.settings), {}).value_or(Gone{});
+  if (const auto* other = std::get_if<NotMine>(&answer)) return !other->removed || !other->removed->released;
+  if (const auto* gone = std::get_if<Gone>(&answer)) return !gone->removed || !gone->removed->released;
+  return false;
+}
+
+}  // namespace
+
+std::uint64_t fence_for_command(const Context& context, const Claim& claim,
+                                const std::optional<std::string>& key, const Lease& lease) {
+  if (claim.ancestors.empty() || claim.mode == Mode::shared || !context.store->capabilities().leases)
+    return lease.fence;
+  std::vector<HoldPlace> places = known_places();
+  std::erase_if(places, [&](const HoldPlace& place) {
+    return place.names.empty() || place.names.front() != normal_word(claim.lock.name) || place.key != key ||
+           !has_same_locks(place.store, context.settings);
+  });
+  if (places.empty()) return lease.fence;
+  const HoldPlace& caller = places.back();
+  if (caller.fence == 0 || caller.fence >= lease.fence || !is_still_at_work(caller)) return lease.fence;
+  if (lease.joined) return caller.fence;  // the caller has inherited its own fence, and has warned
+  if (!is_lost_in_store(context, claim.lock, caller.id)) return lease.fence;
+  context.say.tell(
+      about(claim.lock.as_typed(),
+            "warning: the hold of this run's caller is lost, so the command gets that hold's fence",
+            context.store->describe(), "check whether another holder has run in between"));
+  return caller.fence;
+}
+
+}  // namespace klock

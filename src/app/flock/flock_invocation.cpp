@@ -13,6 +13,7 @@
 #include "holder/hold_environment.hpp"
 #include "holder/hold_label.hpp"
 #include "output/stdout.hpp"
+#include "proc/pipeline.hpp"
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
 #include "util/exit_status.hpp"
@@ -185,6 +186,20 @@ void FlockInvocation::adopt_holds_of_callers(const Keepers& keepers) const {
   }
 }
 
+// A reader at the other end of a pipe cannot end without us, so we must not queue behind a writer that waits
+// for that reader. With the reader's token the store lets us pass, as it does a nested reader.
+void FlockInvocation::adopt_holds_of_pipeline(const Keepers& keepers) const {
+  if (!lock_ || !is_shared() || is_host_only()) return;
+  for (const ProcessFacts& partner : pipeline_partners())
+    for (const FileLockUser& user : users_of(lock_->file, partner.pid, Descriptors::low)) {
+      if (!user.lock.is_on_file_of(*lock_) || user.lock == *lock_) continue;
+      const pid_t holder = keepers.ask_about(user.lock, place()).value_or(user.lock.locker);
+      // The earlier tokens are those of the reader's other locks, which are not ours.
+      if (const auto held = parse_tokens(shown_values(holder, "KLOCK_HELD")); !held.empty())
+        return adopt_tokens({held.back()});
+    }
+}
+
 // The keeper of an exclusive hold releases once the file's lock has changed. So the change has to wait until
 // we have our place in the store. Returns false if this is no downgrade, or the keeper's tokens are hidden.
 Result<bool> FlockInvocation::defer_downgrade() {
@@ -256,6 +271,7 @@ Result<std::optional<int>> FlockInvocation::lock_file() {
   if (lost) return lost;
   if (request_.close) file_.hide_from_command();  // the file may have been reopened
   adopt_holds_of_callers(keepers);
+  adopt_holds_of_pipeline(keepers);
   name_ = std::move(name);
   path_ = std::move(path);
   return std::nullopt;

@@ -94,6 +94,7 @@ class FlockInvocation {
   Result<std::optional<int>> await_descriptor();
   Result<std::optional<int>> await_old_keepers(const Keepers& keepers);
   void adopt_holds_of_callers(const Keepers& keepers) const;
+  void adopt_holds_of_pipeline(const Keepers& keepers) const;
   void put_successor_tag(const Holder& holder);
   void remove_successor_tag();
   bool has_overdue_holder();

@@ -210,6 +210,23 @@ def test_a_reader_with_a_cleared_environment_passes_a_writer_too(on_redis, optio
     assert (shells.finish(script), script.out, script.err) == (0, "up\nin\n", "") and writer.wait() == 0
 
 
+@pytest.mark.parametrize("pipeline", [
+    "klock flock -s f seq 99999 | consume", "klock flock -s f seq 99999 | cat | consume", "consume < <(klock flock -so f seq 99999)",
+    "(klock flock -s 9; seq 99999) 9>f | consume", "later | klock flock -s f sh -c 'echo up; cat'"])
+def test_a_reader_in_the_pipeline_of_a_reader_passes_a_writer(on_redis, pipeline):
+    script = script_up(on_redis, "exec 7<&0; later() { read -r line <&7; klock flock -s -w 4 f echo in; }; "
+                                 f"consume() {{ read -r first; echo up; later; cat >/dev/null; }}; {pipeline}")
+    (writer,) = on_redis.queue(name_of(on_redis), 1)
+    assert (shells.finish(script), script.out, script.err) == (0, "up\nin\n", "") and writer.wait() == 0
+
+
+def test_a_reader_in_another_pipeline_does_not_pass_a_writer(on_redis):
+    script = script_up(on_redis, "klock flock -s f sh -c 'echo up; until test -e go; do sleep 0.02; done' | cat & "
+                                 "read -r line; true | klock flock -s -n f echo in | cat; touch go; wait")
+    (writer,) = on_redis.queue(name_of(on_redis), 1)
+    assert (shells.finish(script), script.out, script.err) == (0, "up\n", "") and writer.wait() == 0
+
+
 @pytest.mark.parametrize("end", ["rm f", "mv f g", "rm f; : >f"])
 def test_the_hold_of_a_removed_file_ends_with_its_taker(on_redis, end):
     script = script_up(on_redis, f"exec 9>f; klock flock 9; sleep 1000 & {end}; echo up $!; read -r line")

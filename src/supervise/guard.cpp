@@ -513,8 +513,10 @@ void Guard::finish() {
 // pkill(1) may kill the command and, a moment later, klock, which then starts no keeper for the command's
 // steps. The socket cannot tell of that death, as a keeper inherits klock's end.
 void Guard::await_hand_over() {
-  for (; shared_.stays.load(); sleep_until(BootClock::now() + milliseconds(10), {}))
+  for (; shared_.stays.load(); sleep_until(BootClock::now() + milliseconds(10), {})) {
     if (getppid() != klock_) leave();
+    kill(klock_, SIGCONT);  // a frozen klock starts no keeper either
+  }
 }
 
 void Guard::report(ReportKind kind, int value, SignalDenied refusal) const {

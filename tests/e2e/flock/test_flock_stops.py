@@ -240,12 +240,24 @@ def test_an_orphan_with_the_file_is_stopped_although_the_trap_unlocks_at_once(on
     assert on_redis.run("force-release", "--yes", "./f").status == 0 and not alive(orphan)
 
 
-def test_a_step_is_stopped_if_klock_is_killed_just_after_its_script(on_redis):
+def held_back_before_its_keeper(klock, how):
     """strace holds klock back where it prepares the keeper, after the guard has reported the end of the script."""
-    job = on_redis.start_program("strace", "-D", "-o", "calls", "-e", "trace=socketpair", "-e", "inject=socketpair:signal=STOP:when=2",
-                                 on_redis.path, "flock", "--ttl", "1h", "f", "sh", "-c", "sleep 1000 & echo $!; kill -9 $$")
-    calls = pathlib.Path(on_redis.directory, "calls")
-    wait_until(lambda: calls.exists() and "stopped by SIGSTOP" in calls.read_text(), 10, "klock is held back")
+    job = klock.start_program("strace", "-D", "-o", "calls", "-e", "trace=socketpair", "-e", f"inject=socketpair:{how}:when=2",
+                              klock.path, "flock", "--ttl", "1h", "f", "sh", "-c", "sleep 1000 >&- 2>&- & echo $!; kill -9 $$")
+    calls = pathlib.Path(klock.directory, "calls")
+    wait_until(lambda: calls.exists() and calls.read_text().count("socketpair(") >= 2, 10, "klock is held back")
+    return job
+
+
+def test_a_step_gets_its_keeper_if_klock_is_frozen_just_after_its_script(on_redis):
+    job = held_back_before_its_keeper(on_redis, "signal=STOP")
+    assert job.wait() == 128 + signal.SIGKILL and shells.keepers(on_redis)
+    os.kill(int(job.out), signal.SIGKILL)
+    await_free(on_redis)
+
+
+def test_a_step_is_stopped_if_klock_is_killed_just_after_its_script(on_redis):
+    job = held_back_before_its_keeper(on_redis, "delay_enter=3s")
     job.send(signal.SIGKILL)
     await_free(on_redis)
     assert not alive(int(job.out))

@@ -30,9 +30,10 @@ std::optional<Activities> read_activities(const Context& context, const std::str
 int expect_success(const Context& context, const std::vector<GroupStatistics>& groups,
                    const std::string& pattern, Duration period, const std::optional<GroupStatistics>& other) {
   const std::string store = context.store->describe();
-  const char* const hint =
+  std::string hint =
       other ? "the statistics are full and may count it as (other); give other jobs a common --group"
             : "has the job ever run with this store and prefix? 'klock stats' lists the groups";
+  if (period > std::chrono::days(30)) hint += "; a group that was not used for 30 days may be forgotten";
   const std::string text = groups.empty()
                                ? about(pattern, "no statistics found, and so no success", store, hint) + "\n"
                                : missed_successes(groups, std::chrono::ceil<Milliseconds>(period), store);

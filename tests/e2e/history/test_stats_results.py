@@ -125,6 +125,7 @@ def test_gauges(anywhere, kind):
 def test_expect(anywhere):
     done = anywhere.run("stats", "--expect", "1h")
     assert done.status == 1 and "no statistics" in done.out
+    assert "may be forgotten" not in done.out and "may be forgotten" in anywhere.run("stats", "--expect", "32d").out
     anywhere.run("run", "good", "true")
     anywhere.run("run", "good", "false")
     anywhere.run("run", "bad", "false")

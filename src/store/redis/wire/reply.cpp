@@ -12,6 +12,9 @@ namespace klock::redis {
 namespace {
 
 constexpr std::size_t k_max_reply_bytes = 8u << 20;
+// An array may be longer by this much for each element, up to the two elements of each of 10,000 holders.
+constexpr std::size_t k_bytes_per_element = 2048;
+constexpr long long k_most_long_elements = 20'000;
 constexpr long long k_max_elements = 1 << 20;  // in all arrays of one reply
 constexpr std::size_t k_reserved = 32;
 constexpr int k_max_depth = 16;  // hiredis 1.x has no limit, and freeing a Reply is recursive
@@ -135,7 +138,9 @@ Result<std::optional<Reply>> ReplyReader::next() {
     return failure(ErrorKind::protocol, "the server does not speak the Redis protocol",
                    "is this the right host and port?");
   if (object == nullptr) {
-    if (pending_ > k_max_reply_bytes) return failure(ErrorKind::protocol, "the server's answer is too large");
+    const auto elements = static_cast<std::size_t>(std::min(elements_, k_most_long_elements));
+    if (pending_ > k_max_reply_bytes + elements * k_bytes_per_element)
+      return failure(ErrorKind::protocol, "the server's answer is too large");
     return std::optional<Reply>();
   }
   const std::unique_ptr<Reply> reply(static_cast<Reply*>(object));

@@ -58,6 +58,20 @@ TEST(RedisReply, RefusesGarbageAndWhatIsTooBigOrTooDeep) {
   EXPECT_TRUE(refused);
 }
 
+TEST(RedisReply, HasRoomForTheMostHoldersWithTheLongestTexts) {
+  ReplyReader reader;
+  const std::string holder =
+      "$32\r\n" + std::string(32, 'a') + "\r\n$3000\r\n" + std::string(3000, 'x') + "\r\n";
+  auto reply = read_one(reader, "*20000\r\n");
+  for (int i = 0; i < 10'000 && reply; ++i) reply = read_one(reader, holder);
+  ASSERT_TRUE(reply);
+  EXPECT_EQ(reply->value_or(Reply{}).items.size(), 20'000U);
+
+  ASSERT_TRUE(read_one(reader, "*1000000\r\n$500000000\r\n"));
+  for (int i = 0; i < 48 && reply; ++i) reply = read_one(reader, std::string(1 << 20, 'x'));
+  EXPECT_FALSE(reply);
+}
+
 TEST(RedisReply, RefusesBooleansAndDoubles) {
   for (const char* bad : {"#t\r\n", "#f\r\n", ",1.5\r\n", "*2\r\n:1\r\n#t\r\n", "*1\r\n*1\r\n,inf\r\n"}) {
     ReplyReader reader;

@@ -6,9 +6,11 @@
 #include "config/values/option.hpp"
 #include "config/values/stray_character.hpp"
 #include "flock/file_name.hpp"
+#include "flock/own_lock.hpp"
 #include "output/message.hpp"
 #include "store/open.hpp"
 #include "util/files/base_name.hpp"
+#include "util/text/number.hpp"
 
 #include <fnmatch.h>
 #include <unistd.h>
@@ -22,6 +24,9 @@ namespace klock {
 namespace {
 
 constexpr std::size_t k_longest_listed_key = 1000;
+constexpr int k_most_days = 366;
+// A store that is slow or away must not delay the run for the sake of a warning.
+constexpr Duration k_time_for_warning = std::chrono::milliseconds(250);
 
 // A script may take any text for a name, such as that of a file. So only `run` warns of all forms of
 // variables.
@@ -97,11 +102,44 @@ bool is_mark_too_short(int days, const Setting<Duration>& ttl) {
   return ttl.value < std::chrono::days(days) && !is_on_purpose;
 }
 
-// A store that is slow or away must not delay the run for the sake of a warning.
+// A number without a unit is seconds. Beside the key of a day or a week, a small number is meant as days or
+// hours.
+bool lacks_unit_of_mark(const std::string& key, const RunRequest& request) {
+  const auto ttl = request.flags.find("once-ttl");
+  return ttl != request.flags.end() &&
+         to_number<int>(ttl->second.value).value_or(k_most_days + 1) <= k_most_days &&
+         std::ranges::any_of(std::array{"*20[2-9][0-9]?[01][0-9]?[0-3][0-9]",
+                                        "*20[2-9][0-9][01][0-9][0-3][0-9]", "*20[2-9][0-9]*W[0-5][0-9]"},
+                             [&](const char* date) { return fnmatch(date, key.c_str(), 0) == 0; });
+}
+
+// Whether a process other than our callers has a flock(2) lock on the file.
+bool is_locked_by_stranger(const std::string& path) {
+  // Reading the kernel's list takes milliseconds, which a script that locks its own name should not pay.
+  if (access(path.c_str(), X_OK) == 0) return false;
+  const std::vector<FileLock> locks = locks_on(file_identity(path)).value_or(std::vector<FileLock>());
+  return !locks.empty() && std::ranges::none_of(locks_of_callers(), [&](const FileLock& ours) {
+    return ours.is_on_file_of(locks.front());
+  });
+}
+
 bool is_known_to_be_held(const std::string& name, const Context& context) {
   const LockName lock{name, context.settings.prefix.value + name};
-  const auto state = context.store->inspect(lock, BootClock::now() + std::chrono::milliseconds(250), {});
+  const auto state = context.store->inspect(lock, BootClock::now() + k_time_for_warning, {});
   return state && !state->holders.empty();
+}
+
+// Returns a lock NAME:ITEM from the log, if no job in the log has used NAME itself; otherwise "".
+std::string item_used_instead_of(const std::string& name, const Context& context) {
+  const EventPage log =
+      context.store->history().events({}, BootClock::now() + k_time_for_warning, {}).value_or(EventPage{});
+  std::string item;
+  for (const Event& event : log.events) {
+    if (event.kind != EventKind::acquired || event.who.program == k_maintenance_program) continue;
+    if (event.lock.name == name) return {};
+    if (event.lock.name.starts_with(name + ':')) item = event.lock.name;
+  }
+  return item;
 }
 
 void warn_of_slips_in_once(const std::string& key, const RunRequest& request, const Context& context) {
@@ -117,6 +155,9 @@ void warn_of_slips_in_once(const std::string& key, const RunRequest& request, co
   if (const int days = days_named_by(key); is_mark_too_short(days, ttl))
     warn("the mark of --once may end before the period of '" + key + "' does",
          "give --once-ttl " + std::to_string(days) + "d");
+  if (lacks_unit_of_mark(key, request))
+    warn("--once-ttl has no unit, so the mark of '" + key + "' ends after " + format_duration(ttl.value),
+         "add a unit, such as d for days");
   if (is_period(key) && ttl.origin != Origin::flag)
     warn("--once takes '" + key + "' as a key that never changes, and not as a period",
          "use a date, as in $(date +%F), or --min-hold");
@@ -150,16 +191,26 @@ void warn_of_lock_file(const LockRequest& request, bool is_maintenance, const Co
   const bool is_file = request.name.starts_with('/') && access(request.name.c_str(), F_OK) == 0;
   if (request.key || !(named || is_file)) return;
   const std::string files = flock_name(real_path(named.value_or(request.name)));
-  if (files == request.name || !(named || is_maintenance || is_known_to_be_held(files, context))) return;
-  context.say.tell(about(request.name, "warning: this is not the lock that 'klock flock' takes for the file",
-                         {}, "the name of that lock is " + files));
+  if (files == request.name) return;
+  if (named || is_maintenance || is_known_to_be_held(files, context))
+    context.say.tell(about(request.name,
+                           "warning: this is not the lock that 'klock flock' takes for the file", {},
+                           "the name of that lock is " + files));
+  else if (is_locked_by_stranger(request.name) && !is_known_to_be_held(request.name, context))
+    context.say.tell(
+        about(request.name,
+              "warning: this is only a name, and does not exclude the process that has locked the file", {},
+              "to lock the file, use klock flock"));
 }
 
 void warn_of_several_names(const std::string& name, const Context& context) {
-  if (!name.ends_with('*') && name.find(',') == name.npos && fnmatch("*:[0-9]-[0-9]*", name.c_str(), 0) != 0)
-    return;
-  context.say.tell(about(name, "warning: this is taken as one name, and not as a pattern, a list or a range",
-                         {}, "acquire each lock on its own"));
+  const auto warn = [&](const std::string& what) {
+    context.say.tell(about(name, "warning: " + what, {}, "acquire each lock on its own"));
+  };
+  if (name.ends_with('*') || name.find(',') != name.npos || fnmatch("*:[0-9]-[0-9]*", name.c_str(), 0) == 0)
+    return warn("this is taken as one name, and not as a pattern, a list or a range");
+  if (const std::string item = item_used_instead_of(name, context); !item.empty())
+    warn("this lock does not cover '" + item + "'");
 }
 
 void warn_of_slips_in_path(const std::string& path, const Context& context) {

@@ -332,10 +332,12 @@ ExitResult acquire_for_shell(const AcquireRequest& request) {
   const auto context = open_context(request.flags, "acquire");
   if (!context) return fail(context.error());
   warn_of_lock_file(request, request.maintenance.has_value(), *context);
-  if (request.maintenance) warn_of_several_names(request.name, *context);
   ShellAcquisition acquisition(request, *context, *signals, *shell);
   const auto end = acquisition.run();
-  if (end && end->status == k_exit_ok) warn_of_short_lived_owner(request, *shell, *context);
+  if (end && end->status == k_exit_ok) {
+    warn_of_short_lived_owner(request, *shell, *context);
+    if (request.maintenance && request.items.empty()) warn_of_several_names(request.name, *context);
+  }
   if (end) return *end;
   return {report_failure(context->say, request.name, acquisition.context().store->describe(), end.error())};
 }

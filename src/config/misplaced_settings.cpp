@@ -5,6 +5,7 @@
 #include "config/sources.hpp"
 #include "config/values/nearest.hpp"
 #include "config/values/stray_character.hpp"
+#include "util/environment.hpp"
 #include "util/files/directory.hpp"
 #include "util/files/same_inode.hpp"
 
@@ -73,6 +74,28 @@ void add_variables(const RawValues& values, std::string_view subcommand, std::ve
   }
 }
 
+// A script may have built the URL from such a variable, so a value that stands in the URL is no slip.
+void add_parts_of_url(const RawValues& values, std::vector<std::string>& warnings) {
+  const auto given = values.find("url");
+  if (given != values.end() && given->second.origin > Origin::environment) return;
+  const std::string url = given != values.end() ? given->second.value : "";
+  const auto check = [&](const char* variable, bool is_in_url) {
+    const std::string value = variable_text(variable);
+    if (!value.empty() && !is_in_url && !has_item("0, false, no, off, 6379, 5432", value))
+      warnings.push_back(std::string("warning: klock does not read the variable '") + variable +
+                         "'; make it part of the URL");
+  };
+  const auto has = [&](const std::string& part) { return url.find(part) != url.npos; };
+  // Kubernetes sets KLOCK_PORT to tcp://ADDRESS for a service named klock.
+  if (const std::string port = variable_text("KLOCK_PORT"); !port.starts_with("tcp:"))
+    check("KLOCK_PORT", has(port));
+  for (const char* name : {"KLOCK_DB", "KLOCK_DATABASE"})
+    check(name, url.substr(0, url.find('?')).ends_with('/' + variable_text(name)) ||
+                    has('=' + variable_text(name)));
+  for (const char* name : {"KLOCK_TLS", "KLOCK_SSL"})
+    check(name, has("rediss") || has("valkeys") || has("redlocks") || has("ssl") || has("tls"));
+}
+
 void add_keys_in_comments(const RawValues& values, std::vector<std::string>& warnings) {
   for (const auto& [key, effect] :
        {std::pair("url", "the store is this host"), std::pair("prefix", "the default applies")})
@@ -113,6 +136,7 @@ std::vector<std::string> misplaced_settings(const RawValues& values, std::string
   const bool takes_locks = has_item("run, acquire, flock, doctor", subcommand);
   // The other subcommands name their store in their answer, or go by a token.
   if (takes_locks || subcommand == "wait") add_variables(values, subcommand, warnings);
+  if (takes_locks) add_parts_of_url(values, warnings);
   add_keys_in_comments(values, warnings);
   // Beside a URL, an unread file may still have the prefix.
   if (values.contains("config") || (values.contains("url") && (!takes_locks || values.contains("prefix"))))

@@ -172,6 +172,7 @@ def test_a_named_pipe_is_read_when_its_writer_comes(on_local):
     (["--once", "daily"], "not as a period"), (["--once", "24h"], "not as a period"), (["--key", "k" * 2000], "may not list"),
     (["--once", "Mon"], "comes round again"), (["--once", "03:00"], "comes round again"), (["--once", "YYYY-MM-DD"], "is a format"),
     (["--once", "report-Mon"], "comes round again"),
+    (["--once", "2026-12-29", "--once-ttl", "2"], "ends after 2s"), (["--once", "2026-W53", "--once-ttl", "14"], "has no unit"),
     (["--once", "--"], "looks like an option"), (["--key", "--"], "looks like an option"), (["--prefix", "--"], "looks like an option"),
     (["--once", "2026-12", "--once-ttl", "3m"], "--once-ttl 31d"), (["--once", "q4-2026"], "--once-ttl 92d"),
     (["--audit-file", "audit\r"], "carriage return"), (["--once", "null"], "lack a value"), (["--once", "report-"], "lack a value"),
@@ -230,6 +231,32 @@ def test_a_name_that_is_meant_as_the_file_of_flock_gets_a_warning(on_redis, tmp_
     assert on_redis.run("run", file, "true").err == on_redis.run("run", f"flock:{file}", "true").err == ""
     for name in file, f"flock:{link}":
         assert advice in on_redis.run("acquire", "--for", "1h", name).err
+
+
+def test_a_name_that_is_meant_as_the_file_of_plain_flock_gets_a_warning(store, tmp_path):
+    path = tmp_path / "f"
+    assert shells.run(store, f"flock {path} klock run {path} true").err == ""
+    holder = store.start_program("flock", path, "sh", "-c", "echo up; until test -e go; do sleep 0.02; done")
+    wait_until(lambda: holder.out, what="the file is locked")
+    # The kernel's list may leave a lock out while other tests change that list.
+    wait_until(lambda: "to lock the file, use klock flock" in store.run("run", path, "true").err, what="the warning")
+    assert store.start_program("touch", "go").wait() == holder.wait() == 0
+
+
+def test_maintenance_under_the_name_of_a_pool_gets_a_warning(store):
+    for words in "--one-of 0-3 gpu", "db:backup", "db":
+        assert store.run("run", *words.split(), "true").status == 0
+    assert "does not cover 'gpu:0'" in store.run("acquire", "--for", "1h", "gpu").err
+    for words in "--one-of 0-3 gpu", "gpu:3", "db":
+        assert store.run("acquire", "--for", "1h", *words.split()).err == ""
+
+
+def test_a_part_of_the_url_in_a_variable_gets_a_warning(on_redis, redis):
+    for variable in "KLOCK_DB", "KLOCK_PORT", "KLOCK_TLS":
+        done = on_redis.run("run", "n", "true", env={variable: "99999" if variable == "KLOCK_PORT" else "1"})
+        assert done.status == 0 and done.err.endswith(f"'{variable}'; make it part of the URL\n")
+    parts = {"KLOCK_URL": redis.url + "/1", "KLOCK_DB": "1", "KLOCK_PORT": str(redis.port), "KLOCK_TLS": "false"}
+    assert on_redis.run("run", "n", "true", env=parts).err == ""
 
 
 @pytest.mark.parametrize("path, cause", [("f ", "a space"), ("f\r", "carriage return"), ("f # nightly", "a comment"), ("${F}", "not expanded")])

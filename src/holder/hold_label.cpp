@@ -64,6 +64,13 @@ bool has_hold_label(pid_t pid, std::string_view id) {
   return !find_memory_file(pid, label_name(id)).empty();
 }
 
+std::vector<pid_t> all_keepers() {
+  std::vector<pid_t> keepers = all_processes();
+  std::erase_if(keepers,
+                [](pid_t pid) { return facts_of(pid).value_or(ProcessFacts{}).name != k_keeper_name; });
+  return keepers;
+}
+
 std::set<std::string> kept_holds() {
   const std::string start = label_name({});
   std::set<std::string> ids;
@@ -71,8 +78,7 @@ std::set<std::string> kept_holds() {
     const std::string name = memory_file_name(path);
     return name.starts_with(start) && ids.insert(name.substr(start.size())).second;
   };
-  for (const pid_t pid : all_processes())
-    if (facts_of(pid).value_or(ProcessFacts{}).name == k_keeper_name) any_descriptor(pid, add);
+  for (const pid_t keeper : all_keepers()) any_descriptor(keeper, add);
   return ids;
 }
 

@@ -26,6 +26,8 @@ inline std::string id_for_guard(std::string_view id) {
   return "guard-" + std::string(id);
 }
 
+// The keepers that /proc shows. Reads all of /proc.
+std::vector<pid_t> all_keepers();
 // The ids in the hold labels of all keepers that we may inspect. Reads all of /proc.
 std::set<std::string> kept_holds();
 

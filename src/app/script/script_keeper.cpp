@@ -234,7 +234,7 @@ bool has_steps_in_other_sessions(std::string_view id) {
 
 std::vector<ProcessHandle> end_keepers(std::string_view id) {
   std::vector<ProcessHandle> keepers;
-  for (const pid_t pid : all_processes()) {
+  for (const pid_t pid : all_keepers()) {
     if (!has_hold_label(pid, id)) continue;
     auto keeper = ProcessHandle::open(pid);
     // Check again: the pid may have been reused before we opened it.

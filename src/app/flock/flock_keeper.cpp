@@ -2,6 +2,8 @@
 #include "app/flock/flock_keeper.hpp"
 
 #include "app/keeper/search_turn.hpp"
+#include "flock/file_name.hpp"
+#include "holder/hold_label.hpp"
 #include "proc/process_kind.hpp"
 #include "supervise/signals.hpp"
 #include "util/interrupt.hpp"
@@ -20,6 +22,12 @@ constexpr Duration k_rest_of_exit_trap = std::chrono::milliseconds(500);
 pid_t visible_script(const LockedFile::Options& options) {
   const pid_t taker = options.taker.value_or(0);
   return facts_of(taker).value_or(ProcessFacts{}).is_hidden() ? options.watch.user() : taker;
+}
+
+// Whether /proc shows that the klock process `run` holds a plain name, and so does not keep our file's lock.
+bool holds_no_file(pid_t run) {
+  const std::string name = shown_values(run, "KLOCK_NAME");
+  return !name.empty() && !flock_path(name);
 }
 
 }  // namespace
@@ -136,7 +144,7 @@ std::optional<Warning> LockedFile::last_warning(const std::optional<ProcessStop>
     const SearchTurn turn(BootClock::now() + k_longest_wait_for_turn);
     std::vector<ProcessFacts> left = likely_orphans_.find();
     if (stop) std::ranges::copy(stop->spared(), std::back_inserter(left));
-    return warn_of_surviving_step(first_to_live_on(outside_inner_runs(std::move(left))));
+    return warn_of_surviving_step(first_to_live_on(outside_inner_runs(std::move(left), holds_no_file)));
   }
   // A klock that changes the mode asks us for the release, and waits for our answer.
   if (is_host_only_ || was_asked_ || !watch_.has_unkept_lock()) return std::nullopt;

@@ -37,6 +37,19 @@ def test_a_detached_worker_without_klocks_environment_is_named(on_redis, how, en
 
 
 @pytest.mark.parametrize("how", TAKES)
+def test_a_detached_worker_under_another_lock_is_named(on_redis, how):
+    script = shells.start(on_redis, f"{TAKES[how].format('')}; klock list --names; "
+                                    "setsid -f klock run cpu -c 'echo $$; exec sleep 100' 9>&-; echo >&2; read -r x; :")
+    wait_until(lambda: script.out.count("\n") == 2 and script.err, 10, "the worker")
+    name, worker = script.out.split()
+    try:
+        assert on_redis.run("force-release", "--yes", name).status == 0
+        wait_until(lambda: f"process {worker} (" in script.err, 10, "the worker is named")
+    finally:
+        os.kill(int(worker), signal.SIGKILL)
+
+
+@pytest.mark.parametrize("how", TAKES)
 def test_the_tag_ends_with_the_hold(store, how):
     script = shells.start(store, f"{TAKES[how].format('')}; {RELEASES[how]}; echo released; read -r x; :")
     wait_until(lambda: script.out and not shells.keepers(store), 10, "the keeper has ended")

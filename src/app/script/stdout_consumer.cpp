@@ -51,13 +51,16 @@ const ProcessFacts* reading_ancestor(const Ancestors& ancestors, const OpenFile&
 }
 
 // Returns the next command of the pipeline: a child of an ancestor shell that reads `pipe`. A shell that is
-// process 1 may have adopted many keepers, which read no pipe.
-std::optional<ProcessFacts> reading_neighbour(const Ancestors& ancestors, const OpenFile& pipe) {
+// process 1 may have adopted many keepers, which read no pipe. The search ends with `reader`, the ancestor
+// that has the reading end, if there is one: the shells above it may have hundreds of unrelated children.
+std::optional<ProcessFacts> reading_neighbour(const Ancestors& ancestors, const ProcessFacts* reader,
+                                              const OpenFile& pipe) {
   pid_t ours = getpid();
   for (const ProcessFacts& ancestor : ancestors) {
     if (is_shell(ancestor))
       for (const ProcessFacts& child : child_processes(ancestor))
         if (child.pid != ours && child.name != k_keeper_name && reads(child, pipe)) return child;
+    if (&ancestor == reader) break;
     ours = ancestor.pid;
   }
   return std::nullopt;
@@ -95,7 +98,7 @@ PipeEnd end_of_pipe(const Ancestors& ancestors, const OpenFile& pipe, Instant li
     const ProcessFacts* const ancestor = reading_ancestor(ancestors, pipe);
     if (ancestor && !may_build_pipelines(*ancestor)) return {ancestor};
     const bool rested = !ancestor || is_at_rest(ancestor->pid);
-    auto neighbour = reading_neighbour(ancestors, pipe);
+    auto neighbour = reading_neighbour(ancestors, ancestor, pipe);
     const bool will_close = ancestor && neighbour && has_handed_on(*ancestor, *neighbour, pipe);
     const bool built = rested && !will_close && (!neighbour || is_at_rest(neighbour->pid)) &&
                        (!ancestor || (is_at_rest(ancestor->pid) && reads(*ancestor, pipe)));

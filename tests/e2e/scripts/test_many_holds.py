@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""A shell that takes dozens of holds."""
+"""A shell that takes dozens of holds, or runs beside many other scripts."""
 import pytest
 from support import shells
 from support.proc import wait_until
@@ -24,3 +24,11 @@ def test_the_tokens_of_other_locks_cost_no_connection(on_redis, client):
     before = client.info("stats")["total_connections_received"]
     assert shells.finish(script) == 0
     assert client.info("stats")["total_connections_received"] - before <= 2
+
+
+def test_acquire_does_not_read_the_descriptors_of_unrelated_scripts(on_local):
+    script = shells.run(on_local, """sleep 1000 & echo $!
+        ASAN_OPTIONS=detect_leaks=0 sh -c 'lock=$(strace -D -e trace=%file klock acquire --for 1m n) || exit'
+        status=$?; kill $!; exit $status""")
+    assert script.status == 0 and f"/proc/{script.pid}/fd" in script.err
+    assert f"/proc/{script.out.strip()}/" not in script.err

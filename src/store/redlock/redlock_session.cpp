@@ -18,6 +18,7 @@ constexpr Duration k_longest_time = Milliseconds(2000);
 constexpr Duration k_first_pause = Milliseconds(40);
 constexpr Duration k_longest_pause = Milliseconds(320);
 constexpr int k_tries_when_split = 4;
+constexpr int k_most_crowding = 8;
 // If a round of voting uses up `server_time_`, enough_votes() stops waiting for the servers that did not vote
 // in it. It does so for this many times `server_time_`.
 constexpr int k_silent_rounds = 16;
@@ -86,7 +87,10 @@ Result<Attempt> RedlockSession::attempt(bool enqueue, Instant deadline, Interrup
     // A rival without a fence has only collected votes, and does not hold the lock yet. If a server is down,
     // that rival may be giving its votes back just as we are, so another try is worthwhile.
     const bool is_taken = holder_ && !holder_->is_unconfirmed();
-    if (is_taken || tries == k_tries_when_split || again >= deadline) return busy(enqueue, deadline);
+    crowding_ = std::clamp(is_taken ? crowding_ / 2 : crowding_ * 2, 1, k_most_crowding);
+    // A waiter tries again anyway, and quick tries of many waiters would only collide again.
+    if (is_taken || (enqueue && waiting_since_) || tries == k_tries_when_split || again >= deadline)
+      return busy(enqueue, deadline);
     if (!sleep_until(again, interrupt)) return Attempt(Interrupted{});
   }
 }
@@ -192,7 +196,7 @@ Result<Attempt> RedlockSession::busy(bool enqueue, Instant deadline) {
   Busy result;
   result.holder = holder_;
   result.cooldown = cooldown_;
-  result.retry_at = BootClock::now() + with_jitter(pauses_.next());
+  result.retry_at = BootClock::now() + with_jitter(pauses_.next() * crowding_);
   if (!enqueue) {
     log_event(EventKind::timed_out, {}, deadline);
     waiting_since_.reset();

@@ -70,6 +70,7 @@ class RedlockSession final : public Hold {
   bool asked_ = false;       // we have asked for votes, so there may be some to give back
   std::optional<Instant> waiting_since_;
   Backoff pauses_;
+  int crowding_ = 1;  // a factor for the pauses, which doubles when our try collides with a rival's
   bool command_started_ = false;
 };
 

@@ -164,6 +164,16 @@ def test_a_minority_is_given_back_at_once(store, site):
     wait_until(lambda: site.values() == [None] * 5, what="nothing is left")
 
 
+@pytest.mark.deep
+def test_a_waiter_asks_more_rarely_while_the_votes_are_split(store, site):
+    for server, rival in zip(site.servers, "abc"):
+        server.client().set("klock:n", rival, px=600000)
+    assert store.run("run", "-w", "5", "n", "true", timeout=20).status == 75
+    statistics = site.servers[0].client().info("commandstats")
+    scripts = sum(row["calls"] for name, row in statistics.items() if "eval" in name)
+    assert 0 < scripts < 70
+
+
 def test_a_minority_of_others_does_not_matter(store, site):
     for server in site.servers[:2]:
         server.client().set("klock:n", "somebody", px=600000)

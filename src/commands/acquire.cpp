@@ -318,6 +318,11 @@ void warn_of_short_lived_owner(const AcquireRequest& request, const ProcessHandl
     context.say.tell(about(request.name,
                            "warning: the hold ends at once, with the shell that has called klock", {},
                            "name its owner with --pid, or use klock run"));
+  else if (ends_in_forking_setsid(*shell))
+    context.say.tell(about(
+        request.name,
+        "warning: the hold ends at this script's exec setsid, which puts the program into the background", {},
+        "write setsid -w"));
 }
 
 ExitResult acquire_for_shell(const AcquireRequest& request) {

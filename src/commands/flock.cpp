@@ -11,9 +11,11 @@
 #include "app/waiting.hpp"
 #include "commands/commands.hpp"
 #include "holder/identity.hpp"
+#include "proc/mounts.hpp"
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
 #include "util/exit_status.hpp"
+#include "util/files/same_inode.hpp"
 #include "util/signal_set.hpp"
 #include "util/system_calls.hpp"
 
@@ -53,6 +55,15 @@ int unlock_file(const FlockRequest& request, const FlockFile& file) {
   return become_command(request);
 }
 
+// Whether process 1 has brought the descriptor from another mount namespace.
+bool is_from_outside_container(const FlockFile& file) {
+  struct stat ours {};
+  struct stat first {};
+  return is_our_proc() && fstat(file.fd(), &ours) == 0 && S_ISREG(ours.st_mode) &&
+         stat(in_proc(1, "fd/" + std::to_string(file.fd())).c_str(), &first) == 0 &&
+         is_same_inode(ours, first) && !mount_of(file.proc_path());
+}
+
 class Flock {
  public:
   Flock(const FlockRequest& request, const Context& context, FlockFile& file)
@@ -76,6 +87,10 @@ class Flock {
     if (front == 1 && context_.store->capabilities().leases)
       return failure(ErrorKind::usage, "klock is process 1 here, so its keeper would end with it",
                      "use klock flock FILE COMMAND, or lock the descriptor outside of the container");
+    if (context_.store->capabilities().leases && is_from_outside_container(file_))
+      context_.say.tell(about(
+          request_.name, "warning: the hold ends with this container, but the descriptor comes from outside",
+          context_.store->describe(), "lock the descriptor outside of the container"));
     if (is_our_proc()) shell_ = facts_of(getppid()).value_or(ProcessFacts{});
     while (is_wrapper(shell_)) shell_ = facts_of(shell_.parent).value_or(ProcessFacts{});
     KLOCK_TRY(signals, SignalReader::open());

@@ -196,6 +196,11 @@ bool captures_output_of(const ProcessFacts& shell, const ProcessFacts& child) {
   return has_other_pipe(shell, pipe_at(child.path("fd/1")));
 }
 
+bool feeds(const ProcessFacts& shell, const ProcessFacts& child) {
+  const ino_t input = pipe_at(child.path("fd/0"));
+  return input != 0 && has_other_pipe(shell, input);
+}
+
 bool changes_user(const ProcessFacts& process) {
   return is_any_of(process.name, {"sudo", "doas", "su", "runuser"});
 }
@@ -226,6 +231,14 @@ bool ends_with_evaluated_acquire(const ProcessFacts& shell) {
   const std::size_t eval = text.find(") && eval ", call);
   return eval != text.npos && text.ends_with("|| exit") && is_one_command(text.substr(call, eval - call)) &&
          is_one_command(text.substr(text.find("eval", eval)));
+}
+
+bool ends_in_forking_setsid(const ProcessFacts& shell) {
+  if (getpgid(shell.pid) != shell.pid) return false;
+  const std::string text = commands_of(shell);
+  const std::size_t call = text.find(" acquire ");
+  const std::size_t exec = text.find("exec setsid ", call);
+  return exec < std::min(text.find("exec setsid -", call), text.find(" release ", call));
 }
 
 bool is_init(const ProcessFacts& process) {

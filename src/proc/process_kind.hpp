@@ -75,6 +75,10 @@ std::string activity_of(const ProcessFacts& process);
 // descriptors are hidden, any such pipe counts, except for a background job. False if /proc hides the shell.
 bool captures_output_of(const ProcessFacts& shell, const ProcessFacts& child);
 
+// Whether `shell` can send work to `child`, as to a coprocess: the shell has the pipe of the child's stdin
+// open, but not as a standard descriptor.
+bool feeds(const ProcessFacts& shell, const ProcessFacts& child);
+
 // Whether the process is named sudo, doas, su or runuser.
 bool changes_user(const ProcessFacts& process);
 
@@ -90,6 +94,9 @@ bool ends_with_acquire(const ProcessFacts& shell);
 // Likewise for the manual's `lock=$(klock acquire NAME) && eval "$lock" || exit` in a script file or a
 // Makefile. With any other `sh -c`, somebody is only trying the line.
 bool ends_with_evaluated_acquire(const ProcessFacts& shell);
+// Guesses from the same text whether the shell will end in `exec setsid PROGRAM` without a release, and
+// setsid will fork, as it does in the leader of a process group.
+bool ends_in_forking_setsid(const ProcessFacts& shell);
 
 // Whether the process has the name of a well-known init program, of a host or of a container.
 bool is_init(const ProcessFacts& process);

@@ -74,6 +74,8 @@ ScriptSteps::ScriptSteps(const ProcessHandle& shell, std::string hold_id)
   if (!facts) return;
   orphans_.add_parent(*facts);
   is_interactive_ = is_interactive_shell(*facts);
+  std::ranges::copy_if(earlier_, std::back_inserter(coprocesses_),
+                       [&](const ProcessFacts& child) { return feeds(*facts, child); });
 }
 
 pid_t ScriptSteps::youngest() const {
@@ -368,6 +370,8 @@ std::vector<ProcessFacts> ScriptSteps::survivors(bool was_stopped) const {
     const bool is_service = (may_outlive_hold(now) && !is_in_foreground) || getsid(one.pid) != session_;
     return is_earlier(one) || (is_service && !was_interrupted);
   });
+  // An idle coprocess ends with its input, so one that lives on is still at the script's work.
+  if (was_interrupted) found.insert(found.end(), coprocesses_.begin(), coprocesses_.end());
   return found;
 }
 

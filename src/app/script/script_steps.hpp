@@ -86,6 +86,7 @@ class ScriptSteps {
   const pid_t group_;
   const bool is_init_;  // with --pid 1; the services and orphans below an init are no steps
   const std::vector<ProcessFacts> earlier_;  // the shell's children from before the hold
+  std::vector<ProcessFacts> coprocesses_;    // those of them to which the shell can send work
   ProcessFacts last_shell_;                  // as last seen alive
   std::vector<ProcessFacts> awaited_;        // the processes that the shell was waiting for at the last check
   std::vector<std::vector<ProcessFacts>> awaited_jobs_;  // the same, grouped into jobs

@@ -226,6 +226,13 @@ def test_process_1_leaves_no_file_locked_without_a_keeper(on_redis):
     assert done.out.split() == ["64", "free"] and "process 1" in done.err
 
 
+@pytest.mark.parametrize("inside, warns", [("", True), ("exec 9>f;", False)])
+def test_a_container_that_locks_a_descriptor_from_outside_gets_a_warning(on_redis, inside, warns):
+    need_mount_namespace()
+    done = shells.run(on_redis, f"exec 9>f; {' '.join(CONTAINER)} sh -c '{inside} klock flock 9; exit'")
+    assert done.status == 0 and ("the hold ends with this container" in done.err) == warns
+
+
 def test_a_reader_in_a_container_is_not_in_the_way_of_fcntl(on_redis):
     need_mount_namespace()
     on_redis.through = CONTAINER

@@ -101,6 +101,18 @@ def test_processes_from_before_the_hold_and_daemons_are_left_alone(store):
         os.kill(pid, signal.SIGKILL)
 
 
+@pytest.mark.parametrize("before, send", [("coproc sh;", "${COPROC[1]}"), ("exec 7> >(sh);", "7")])
+def test_a_coprocess_from_before_the_hold_is_named_if_it_is_at_work(on_local, before, send):
+    script = start(on_local, f"echo exec {write_step(on_local)} >&{send}; read x", before=before)
+    step = pid_in(on_local, "step.pid")
+    try:
+        assert on_local.run("force-release", "--yes", "n").status == 0
+        wait_until(lambda: "goes on without the lock" in script.err, what="the coprocess is named")
+        assert alive(step)
+    finally:
+        os.kill(step, signal.SIGKILL)
+
+
 def test_a_daemon_that_has_left_since_the_keeper_last_looked_is_left_alone(on_local):
     script = start(on_local, f"read x; ({write_step(on_local, 'daemon')} &); {write_step(on_local)}")
     assert holds_for(lambda: script.status is None, 1.4), "by now the keeper looks only once a second"

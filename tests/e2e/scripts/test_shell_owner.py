@@ -136,6 +136,14 @@ def test_text_from_the_entry_script_of_a_container_warns(on_redis, shell):
     assert script.status == 0 and "ends with a process of another container" in script.err
 
 
+@pytest.mark.parametrize("through, end, warns", [
+    ("setsid -w", "exec setsid true", True), ("", "exec setsid true", False), ("setsid -w", "exec setsid -w true", False),
+    ("setsid -w", "klock release n; exec setsid true", False)])
+def test_a_script_whose_setsid_will_fork_gets_a_warning(on_local, through, end, warns):
+    done = shells.run(on_local, f"""{through} sh -c 'lock=$(klock acquire n) && eval "$lock"; {end}'; exit""")
+    assert done.status == 0 and ("write setsid -w" in done.err) == warns
+
+
 def test_a_shell_that_only_acquires_gets_a_warning(on_local):
     done = shells.run(on_local, """perl -e 'system "klock acquire n >/dev/null"'; :""")
     assert "the hold ends at once" in done.err

@@ -140,6 +140,7 @@ class Flock {
     KLOCK_TRY(claim, make_claim(invocation.store_request(), context_));
     claim.reclaim = context_.settings.on_gone.value == OnGone::reclaim;
     claim.ancestors = ancestor_tokens();
+    claim.passes_queue = invocation.passes_queue();
     claim.who = describe_self(shell_.name, {});
     if (shell_.pid != 0) claim.who.pid = shell_.pid;
     KLOCK_CHECK(context_.store->accepts(claim));

@@ -85,6 +85,8 @@ struct Claim {
   std::size_t wait_replicas = 0;                // the lock is ours only once this many replicas have it
   std::optional<Once> once = {};
   std::vector<Token> ancestors = {};  // tokens of the outer runs: we join their holds instead of waiting
+  // For Mode::shared, in a store with leases: while readers hold the lock, do not queue behind a writer.
+  bool passes_queue = false;
   ProcessInfo who;
   std::string group = {};  // for the statistics; empty: derived from the name
 };

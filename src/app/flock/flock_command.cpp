@@ -63,6 +63,7 @@ void release_promptly(Run& run, FlockInvocation& invocation, Work& work) {
 Status flock_steps(Run& run, FlockInvocation& invocation) {
   KLOCK_TRY(can_start, plan_run(run));
   if (!can_start) return {};
+  run.plan.claims.front().passes_queue = invocation.passes_queue();
   run.plan.job.kept_fds = {invocation.fd(), invocation.open_probe()};
   if (invocation.passes_file())
     run.plan.keeps_lock = [&](const ProcessFacts& one) { return invocation.may_keep_lock(one); };

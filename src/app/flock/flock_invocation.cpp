@@ -163,18 +163,11 @@ Result<std::optional<int>> FlockInvocation::await_old_keepers(const Keepers& kee
 // caller's file was removed. The store must let us in too, so we adopt the caller's tokens and join its hold,
 // as a nested run does.
 void FlockInvocation::adopt_holds_of_callers(const Keepers& keepers) const {
-  if (!lock_) return;
-  // A caller's hold without a keeper is known from the environment, unless that has been cleared.
-  const bool may_have_lost = is_shared() && !is_host_only() && known_tokens().empty();
-  const auto lost = parse_tokens(may_have_lost ? values_among_ancestors("KLOCK_HELD") : "");
-  if (keepers.is_empty() && lost.empty()) return;
+  if (!lock_ || keepers.is_empty()) return;
   const auto adopt = [](pid_t keeper) { adopt_tokens(parse_tokens(shown_values(keeper, "KLOCK_HELD"))); };
   for (const FileLock& lock : is_shared() ? locks_of_callers() : std::vector<FileLock>()) {
     if (!lock.is_on_file_of(*lock_) || lock == *lock_) continue;
-    if (const auto keeper = keepers.ask_about(lock, place()))
-      adopt(*keeper);
-    else
-      adopt_tokens(lost);
+    if (const auto keeper = keepers.ask_about(lock, place())) adopt(*keeper);
   }
   for (const pid_t keeper : keepers.of_removed_files(*lock_)) {
     // In another namespace the same path may be another file that was never removed, and the same pid another
@@ -184,6 +177,21 @@ void FlockInvocation::adopt_holds_of_callers(const Keepers& keepers) const {
     const auto taker = leading_number<pid_t>(shown_values(keeper, k_taker_variable));
     if (taker == getpid() || is_our_caller(taker)) adopt(keeper);
   }
+}
+
+// A writer in the queue waits for such a caller, which waits for us. The caller's token may be out of our
+// reach, as after sudo or in a container. A wrong guess only passes a writer, as every reader of flock(2)
+// does.
+bool FlockInvocation::may_be_called_by_reader(const Keepers& keepers) const {
+  if (!lock_ || !is_shared() || is_host_only()) return false;
+  const auto is_reader = [this](const FileLock& lock) {
+    return lock.is_on_file_of(*lock_) && lock != *lock_;
+  };
+  const auto may_be_reader = [&](const ProcessFacts& caller) {
+    return (is_klock(caller) || (is_shell(caller) && !keepers.is_empty())) && caller.is_hidden();
+  };
+  return std::ranges::any_of(locks_of_callers(), is_reader) ||
+         std::ranges::any_of(ancestor_processes(), may_be_reader);
 }
 
 // A reader at the other end of a pipe cannot end without us, so we must not queue behind a writer that waits
@@ -272,6 +280,7 @@ Result<std::optional<int>> FlockInvocation::lock_file() {
   if (request_.close) file_.hide_from_command();  // the file may have been reopened
   adopt_holds_of_callers(keepers);
   adopt_holds_of_pipeline(keepers);
+  passes_queue_ = may_be_called_by_reader(keepers);
   name_ = std::move(name);
   path_ = std::move(path);
   return std::nullopt;

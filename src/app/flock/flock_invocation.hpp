@@ -53,6 +53,7 @@ class FlockInvocation {
   // Limits the wait for the store's lock to the part of -w that the wait for the file has not used up. If
   // is_host_only(), `policy` does not wait at all. This object must outlive `policy`.
   void fit(WaitPolicy& policy);
+  bool passes_queue() const { return passes_queue_; }  // for Claim::passes_queue, after lock_file()
   // Like LockStore::acquire(), for an invocation without a command. This object must outlive the result.
   std::unique_ptr<Acquisition> acquire(LockStore& store, const Claim& claim);
   // on_busy() reports that the lock is busy, and on_acquired() that it has been acquired. Like flock(1), they
@@ -94,6 +95,7 @@ class FlockInvocation {
   Result<std::optional<int>> await_descriptor();
   Result<std::optional<int>> await_old_keepers(const Keepers& keepers);
   void adopt_holds_of_callers(const Keepers& keepers) const;
+  bool may_be_called_by_reader(const Keepers& keepers) const;
   void adopt_holds_of_pipeline(const Keepers& keepers) const;
   void put_successor_tag(const Holder& holder);
   void remove_successor_tag();
@@ -124,6 +126,7 @@ class FlockInvocation {
   std::vector<Token> exclusive_;            // for a deferred downgrade: the tokens of the exclusive hold
   Overdue overdue_;
   bool give_back_ = false;
+  bool passes_queue_ = false;
   bool is_downgrade_ = false;  // our descriptor had an exclusive lock, and we have not warned yet
 };
 

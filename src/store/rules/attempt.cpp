@@ -56,6 +56,7 @@ class AttemptRule {
       return Completed{*std::move(marker)};
     }
     if (const Entry* hold = ancestors_hold()) return join(*hold);
+    if (claim_.passes_queue && !draft_.holds().empty() && Admission(draft_).admits(waiter_)) return take();
     if (const std::size_t theirs = Admission(draft_).other_slots(waiter_)) return wrong_slots(theirs);
     const Turn turn = turn_of(draft_, waiter_);
     if (!leaves_time_to_reclaim() && turn.is_ours) {

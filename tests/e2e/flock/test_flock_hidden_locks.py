@@ -233,6 +233,22 @@ def test_a_container_that_locks_a_descriptor_from_outside_gets_a_warning(on_redi
     assert done.status == 0 and ("the hold ends with this container" in done.err) == warns
 
 
+@pytest.mark.parametrize("server", ["on_redis", "on_postgres"])
+@pytest.mark.parametrize("text", [
+    f"exec 9>f; klock flock -s 9; {OTHER_USER} sh helper 9>&-", f"exec 9>f; klock flock -s 9; {' '.join(CONTAINER)} sh helper",
+    f"klock flock -so f env -u KLOCK_HELD -u KLOCK_TOKEN {OTHER_USER} sh helper"], ids=["user", "container", "command"])
+def test_a_reader_passes_a_writer_although_its_callers_token_is_hidden(request, server, text):
+    need_mount_namespace()
+    klock = request.getfixturevalue(server)
+    os.chmod(klock.directory, 0o755)
+    shutil.copy(klock.path, f"{klock.directory}/copy")
+    pathlib.Path(klock.directory, "helper").write_text(
+        "echo up; read -r line; export HOME=/nonexistent; unset XDG_CONFIG_HOME; ./copy flock -s -n f echo in")
+    script = script_up(klock, f"{text}; exit")
+    (writer,) = klock.queue(name_of(klock), 1)
+    assert (shells.finish(script), script.out, script.err) == (0, "up\nin\n", "") and writer.wait() == 0
+
+
 def test_a_reader_in_a_container_is_not_in_the_way_of_fcntl(on_redis):
     need_mount_namespace()
     on_redis.through = CONTAINER

@@ -220,6 +220,14 @@ def test_a_reader_in_the_pipeline_of_a_reader_passes_a_writer(on_redis, pipeline
     assert (shells.finish(script), script.out, script.err) == (0, "up\nin\n", "") and writer.wait() == 0
 
 
+@pytest.mark.parametrize("server", ["on_redis", "on_postgres"])
+def test_a_reader_within_a_reader_does_not_pass_a_writer_that_holds(request, server):
+    klock = request.getfixturevalue(server)
+    klock.hold(name_of(klock))
+    done = shells.run(klock, "exec 9>f; flock -s 9; klock flock -s -n f echo in; exit")
+    assert (done.status, done.out, done.err) == (1, "", "")
+
+
 def test_a_reader_in_another_pipeline_does_not_pass_a_writer(on_redis):
     script = script_up(on_redis, "klock flock -s f sh -c 'echo up; until test -e go; do sleep 0.02; done' | cat & "
                                  "read -r line; true | klock flock -s -n f echo in | cat; touch go; wait")

@@ -16,7 +16,7 @@
 --    8  details (JSON)
 --    9  the most waiters that the queue may have ('': any number)
 --   10  the state of our entry in HOLDERS (see holder_of() in common.lua)
---   11  and the rest: the tokens of our ancestors' holds
+--   11  and the rest: the tokens of our ancestors' holds, and last the word passes for Claim::passes_queue
 -- Replies:
 --   {'held', fence[, 'restarted']}                we hold the lock; 'restarted': see Lease::fence_restarted
 --   {'joined', fence, left (ms), token, mode}     we have joined an ancestor's hold, which these values describe
@@ -253,6 +253,7 @@ end
 if place then return hold_or_undo(place) end
 local covered = join()
 if covered then return covered end
+if held == 'several' and mode == 'shared' and ARGV[#ARGV] == 'passes' then return hold_or_undo(nil) end
 local theirs = other_slots(mode)
 if theirs then return {'slots', theirs} end
 local our_turn, look_in

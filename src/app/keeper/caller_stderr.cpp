@@ -2,6 +2,7 @@
 #include "app/keeper/caller_stderr.hpp"
 
 #include "flock/file_name.hpp"
+#include "proc/process_facts.hpp"
 #include "proc/procfs.hpp"
 #include "util/files/descriptors.hpp"
 #include "util/files/same_inode.hpp"
@@ -12,9 +13,11 @@
 #include <fcntl.h>
 #include <linux/kcmp.h>
 #include <poll.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/sysmacros.h>
+#include <sys/un.h>
 #include <unistd.h>
 
 #include <cstdlib>
@@ -70,6 +73,20 @@ std::shared_ptr<const Fd> if_writable(const std::shared_ptr<const Fd>& file) {
   return wait_ready(file->get(), POLLOUT, BootClock::now(), {}) == Ready::descriptor ? file : nullptr;
 }
 
+// A pipe without a reader opens all the same.
+bool reaches_somebody(const Fd& file) {
+  pollfd broken{file.get(), 0, 0};
+  return file && !is_null_device(file) && poll(&broken, 1, 0) == 0;
+}
+
+// A line that begins with "klock: " is a valid entry as it is.
+Fd open_system_log() {
+  const sockaddr_un address{.sun_family = AF_UNIX, .sun_path = "/dev/log"};
+  Fd log(socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+  if (connect(log.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0) log.reset();
+  return log;
+}
+
 // Opens the standard error of the first reachable process. If that is the file `inherited`, returns
 // `inherited`, or nullptr if the file cannot take output now. Writing a line to the result does not block,
 // unless the file system hangs.
@@ -94,9 +111,11 @@ CallerStderr::CallerStderr() {
     inherited_ = std::make_shared<const Fd>(fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1));
   // A regular file goes by its name, so that we do not keep its file system busy. A terminal must not,
   // because its name passes to the next user.
-  if (!inherited_)
-    original_ = std::make_shared<const FileReference>(k_own_stderr,
-                                                      S_ISREG(info.st_mode) ? real_path(k_own_stderr) : "");
+  if (inherited_) return;
+  std::string name = S_ISREG(info.st_mode) ? real_path(k_own_stderr) : "";
+  if (name.starts_with("/proc/"))
+    name.clear();  // the file has no name, like the one in which cron collects its mail
+  original_ = std::make_shared<const FileReference>(k_own_stderr, std::move(name));
 }
 
 void CallerStderr::write(std::vector<pid_t> processes, std::function<void()> write, bool keep, int harmless,
@@ -108,7 +127,8 @@ void CallerStderr::write(std::vector<pid_t> processes, std::function<void()> wri
         if (!file) file = kept;
         if (!file && inherited) file = if_writable(inherited);
         if (!file && original) file = std::make_shared<const Fd>(original->open(k_for_messages));
-        if (!file || dup2(file->get(), STDERR_FILENO) < 0) return file;
+        const Fd log = file && reaches_somebody(*file) ? Fd() : open_system_log();
+        if ((!log && !file) || dup2(log ? log.get() : file->get(), STDERR_FILENO) < 0) return file;
         write();
         detach_stdio(harmless);
         return file;
@@ -120,6 +140,15 @@ void CallerStderr::write(std::vector<pid_t> processes, std::function<void()> wri
   thread.detach();
   if (written.wait_for(deadline - BootClock::now()) != std::future_status::ready) return;
   if (Shared file = written.get(); keep) kept_ = std::move(file);
+}
+
+void CallerStderr::keep_pipe_of(pid_t process) {
+  if (process == 0) return kept_.reset();
+  if (kept_ && is_stderr_of(process, *kept_)) return;
+  Fd pipe = pipe_at(in_proc(process, "fd/2")) != 0 ? open_stderr_anew(process) : Fd();
+  // A process that is ending has closed its descriptors, and that is when we need ours.
+  if (const auto facts = facts_of(process); facts && !facts->is_exiting)
+    kept_ = pipe ? std::make_shared<const Fd>(std::move(pipe)) : nullptr;
 }
 
 void CallerStderr::forget_unless_used_by(pid_t process) {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 // Lets a keeper write to the standard error of another process, long after it has closed its own. The keeper
-// keeps a pipe open only if it could not reopen it, because the pipe's reader waits for end of file.
+// keeps a pipe open only if it has to, because the pipe's reader waits for end of file.
 #pragma once
 
 #include "flock/file_reference.hpp"
@@ -23,13 +23,16 @@ class CallerStderr {
 
   // Calls `write` with descriptor 2 pointing at the current standard error of the first reachable process in
   // `processes`. With `keep`, that file stays open, and later calls write to it if they reach no process. The
-  // last resort is the inherited standard error. If that is gone too, `write` is not called. Afterwards
-  // descriptor 2 points at /dev/null again, or at `harmless` if /dev/null cannot be opened. If a thread can
-  // be started, returns by `deadline` even if a file system hangs; that thread may then still call `write`
-  // later.
+  // next choices are the inherited standard error and the system log. Without these, `write` is not called.
+  // Afterwards descriptor 2 points at /dev/null again, or at `harmless` if /dev/null cannot be opened. If a
+  // thread can be started, returns by `deadline` even if a file system hangs; that thread may then still call
+  // `write` later.
   void write(std::vector<pid_t> processes, std::function<void()> write, bool keep, int harmless,
              Instant deadline);
 
+  // Keeps the current standard error of `process` open if that is a pipe, so that the pipe's reader still
+  // gets a message after the process has ended. Call it regularly. The pid 0 closes the pipe.
+  void keep_pipe_of(pid_t process);
   // Closes our copy of the inherited standard error unless `process` has it too.
   void forget_unless_used_by(pid_t process);
   void forget_inherited() { inherited_.reset(); }

@@ -64,6 +64,9 @@ class KeptWork {
   // The processes whose standard error may get the keeper's messages, the preferred one first. The keeper has
   // no standard error of its own, because a pipe that it kept open would keep the pipe's reader waiting.
   virtual std::vector<pid_t> listeners() const = 0;
+  // Whether last_warning() may come to name a process that does not have the main process's standard error,
+  // and so would not keep that file's reader listening.
+  virtual bool has_redirected_step() const { return false; }
   // The process that may still use the standard error that the keeper has inherited; 0: none is known.
   virtual pid_t main_process() const = 0;
   // What the keeper's guard needs, or nullopt if the work stays protected without its keeper. The result

@@ -127,6 +127,7 @@ class Script final : public KeptWork {
     for (const ProcessFacts& step : steps_.to_stop()) pids.push_back(step.pid);
     return pids;
   }
+  bool has_redirected_step() const override { return steps_.has_redirected_step(); }
   pid_t main_process() const override { return shell_.pid(); }
   std::optional<GuardedWork> for_guard(bool /*has_lease*/) override {
     return GuardedWork{.fds = {shell_.fd(), notices_.fd()},

@@ -99,6 +99,10 @@ bool ScriptSteps::was_shell_killed() const {
   return fatal_signal(status_.value_or(0)) != 0;
 }
 
+bool ScriptSteps::has_redirected_step() const {
+  return is_redirected_ && immune_.empty() && (!is_shell_gone_ || status_.value_or(0) != 0);
+}
+
 bool ScriptSteps::prepare_release(const std::function<void()>& answer) {
   find_interrupted(children());
   // A release beside a step that the shell is reading may come from the loop or from a trap. Only the way in
@@ -430,10 +434,18 @@ void ScriptSteps::record() {
     if (!may_outlive_hold(child)) std::ranges::move(all_descendants(child.pid), std::back_inserter(below));
   auto jobs = whole_jobs_of(awaited);
   std::vector<ProcessFacts> read = steps_that_feed_the_shell(before);
+  const ino_t errors = is_interactive_ ? 0 : pipe_at(last_shell_.path("fd/2"));
+  const auto is_redirected = [&](const ProcessFacts& step) {
+    return errors != 0 && !may_outlive_hold(step) && pipe_at(step.path("fd/2")) != errors &&
+           !has_ended(step) && getsid(step.pid) == session_;
+  };
+  const bool has_redirected =
+      std::ranges::any_of(before, is_redirected) || std::ranges::any_of(below, is_redirected);
   if (activity_of(last_shell_) != activity && may_be_ending()) return;
   // A dying shell loses its descriptors and children before it counts as ended.
   if (facts_of(shell_.pid()).value_or(last_shell_).is_exiting || shell_.has_ended()) return;
   read_steps_ = std::move(read);
+  is_redirected_ = has_redirected;
   likely_orphans_.follow_shell();
   below_at_last_check_ = std::move(below);
   awaited_jobs_ = std::move(jobs);

@@ -53,6 +53,8 @@ class ScriptSteps {
   // them may have ended. Reads all of /proc, unless the shell lives or has ended normally and without a trap
   // for TERM.
   std::vector<ProcessFacts> survivors(bool was_stopped) const;
+  // See KeptWork. It goes by the last record(), and is false once the shell has succeeded.
+  bool has_redirected_step() const;
   // Recognises a young orphan as a step. The result refers to this object.
   OrphanSearch::Test owns_orphan() const;
   void untag_shell() const { likely_orphans_.untag_shell(); }  // call it at the end of the hold
@@ -107,6 +109,7 @@ class ScriptSteps {
   bool is_shell_gone_ = false;
   bool is_interactive_ = false;
   bool is_releasing_ = false;
+  bool is_redirected_ = false;  // the shell's standard error is a pipe, and that of a step is not that pipe
 };
 
 }  // namespace klock

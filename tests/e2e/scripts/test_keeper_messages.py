@@ -1,11 +1,16 @@
 # SPDX-License-Identifier: MIT
-"""The keeper writes to the shell's standard error wherever the shell could, and only there."""
+"""The keeper writes to the shell's standard error wherever the shell could, and otherwise to the system log."""
 import os
+import re
 import signal
 import socket
+import subprocess
+import tempfile
 
 import pytest
 from support import shells
+from support.flock import script_up
+from support.mounts import after_mounts
 from support.proc import SLOW, guard_of, wait_until
 
 
@@ -53,3 +58,46 @@ def test_a_keeper_that_was_frozen_beyond_its_lease_and_its_script_reports_the_lo
 def test_a_run_inside_a_hold_that_runs_out_is_told_to_renew_that_hold(on_redis):
     script = shells.run(on_redis, 'eval "$(klock acquire --for 3s n)"; klock run n sleep 1000')
     assert script.status == 79 and "extend the outer hold" in script.err
+
+
+REDIRECTED = 'eval "$(klock acquire n)"; sleep 1000 2>/dev/null & echo $!; read -r x; '
+
+
+def start_with_pipe(klock, then):
+    """Returns a script whose standard error is a pipe, once its keeper has that pipe open, and the pid of its worker."""
+    script = shells.start(klock, "exec 2> >(cat >&2; echo closed >&2); " + REDIRECTED + then)
+    worker = int(wait_until(lambda: script.out, 10, "the worker runs"))
+    pipe = os.readlink(f"/proc/{script.pid}/fd/2")
+    listing = ["ls", "-l", f"/proc/{shells.keeper(klock)}/fd"]
+    wait_until(lambda: re.search(f"l-wx.*{re.escape(pipe)}", subprocess.run(listing, capture_output=True, text=True).stdout),
+               what="the keeper has the pipe")
+    script.popen.stdin.close()
+    return script, worker
+
+
+@pytest.mark.parametrize("then, warns", [("exit 1", True), ("exit 0", False), ("exec 2>&-; wait $!", False)])
+def test_the_reader_of_a_pipe_hears_of_an_abandoned_worker_and_waits_no_longer(on_local, then, warns):
+    script, worker = start_with_pipe(on_local, then)
+    wait_until(lambda: "closed" in script.err, what="the pipe has ended")
+    os.kill(worker, signal.SIGKILL)
+    assert (f"process {worker} (sleep) goes on" in script.err) == warns
+
+
+def test_a_message_that_nobody_would_read_goes_to_the_system_log(on_local):
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as log, tempfile.TemporaryDirectory() as dev:
+        log.bind(f"{dev}/log")
+        log.settimeout(10 * SLOW)
+        on_local.through = after_mounts(f"touch {dev}/null && mount --bind /dev/null {dev}/null && mount --rbind {dev} /dev")
+        script_up(on_local, 'exec 2>/dev/null; eval "$(klock acquire n)"; echo up; read -r x')
+        on_local.through = []
+        assert on_local.run("force-release", "--yes", "n").status == 0
+        assert re.match(b"klock: n: .* forced the release", log.recv(4096))
+
+
+def test_a_file_without_a_name_gets_the_last_message(on_local):
+    with tempfile.TemporaryFile() as mail:
+        script = shells.start(on_local, REDIRECTED + "exit 1", stderr=os.fdopen(os.dup(mail.fileno()), "wb"))
+        worker = int(wait_until(lambda: script.out, 10, "the worker runs"))
+        script.popen.stdin.close()
+        wait_until(lambda: b"goes on without the lock" in os.pread(mail.fileno(), 4096, 0), what="the message")
+        os.kill(worker, signal.SIGKILL)

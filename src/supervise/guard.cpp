@@ -34,12 +34,12 @@ namespace klock {
 namespace {
 
 // Tells from the zombie of the command whether the processes that it has left may be unfinished work.
-Leftover leftover_of(pid_t zombie, int status, bool leads_group) {
+Leftover leftover_of(pid_t zombie, int status, bool leads_group, bool had_handler) {
   const auto command = is_our_proc() ? facts_of(zombie) : std::nullopt;
   if (!command) return Leftover::none;
   if (leads_group && command->name == "setsid") return Leftover::forked_by_setsid;
-  if (status != 0) return Leftover::after_failure;
-  return has_trap_for_term(*command) ? Leftover::after_trap : Leftover::none;
+  if (status != 0) return command->ignores(SIGHUP) ? Leftover::after_immune_failure : Leftover::after_failure;
+  return had_handler || has_trap_for_term(*command) ? Leftover::after_trap : Leftover::none;
 }
 
 using std::chrono::milliseconds;
@@ -49,6 +49,9 @@ constexpr int k_settled_ms = k_short_wait / milliseconds(1);
 // If the same signal reaches both the guard and the klock process within this time, it is forwarded only
 // once.
 constexpr Duration k_duplicate_window = milliseconds(1000);
+
+// When the guard looks for the command's handler of SIGTERM, counted from the start.
+constexpr std::array<Duration, 2> k_handler_looks{std::chrono::seconds(1), std::chrono::seconds(10)};
 
 int wait_status(const siginfo_t& info) {
   if (info.si_code == CLD_EXITED) return (info.si_status & 0xff) << 8;
@@ -68,6 +71,9 @@ struct CommandState {
   bool own_group_ = true;
   bool keep_leader_ = true;  // leave the dead command unreaped, so that its group id is not reused
   pid_t command_ = 0;
+  Instant started_at_{};
+  std::size_t handler_looks_ = 0;
+  bool had_handler_ = false;
   bool command_dead_ = false;
   int status_ = 0;
   Leftover leftover_ = Leftover::none;
@@ -106,6 +112,8 @@ class Guard : private CommandState {
   [[noreturn]] void leave();
 
   void supervise_command();
+  Instant next_handler_look() const;
+  void look_for_handler();
   void collect();
   void on_child(const siginfo_t& info);
   void end_interrupted_steps();
@@ -261,6 +269,7 @@ void Guard::start(const GuardMessage& message) {
   const int error = spawn_command(program, options_, message.value, shared_);
   if (error != 0) not_started(error);
   command_ = shared_.command.load();
+  started_at_ = now;
   own_group_ = message.value == 0;
   if (own_group_) last_resort_.arm(command_);
   keep_leader_ = own_group_ && !options_.tree;
@@ -348,6 +357,7 @@ void Guard::supervise_command() {
   if (killing_)
     report_refusal(all_.end_with(SIGKILL), SIGKILL);  // repeated, as a process may have forked meanwhile
   collect();
+  if (now >= next_handler_look()) look_for_handler();
   if (command_dead_) finish_when_all_dead(now);
   // Report the unstoppable process only after all others have been killed, because a write to stderr may
   // block.
@@ -370,6 +380,18 @@ void Guard::report_outlived() {
   if (std::exchange(outlived_, true) || !options_.on_outlived) return;
   borrow_stderr();
   options_.on_outlived(*refusal_, shared_.deadline());
+}
+
+Instant Guard::next_handler_look() const {
+  if (command_dead_ || handler_looks_ == k_handler_looks.size()) return k_never;
+  return started_at_ + k_handler_looks.at(handler_looks_);
+}
+
+// Python, Perl and some traps remove the handler before they exit, so the zombie does not show it.
+void Guard::look_for_handler() {
+  ++handler_looks_;
+  const auto command = is_our_proc() ? facts_of(command_) : std::nullopt;
+  had_handler_ = command && has_trap_for_term(*command);
 }
 
 void Guard::collect() {
@@ -397,7 +419,8 @@ void Guard::on_child(const siginfo_t& info) {
   status_ = wait_status(info);
   command_dead_ = true;
   end_interrupted_steps();
-  if (!options_.tree && has_living_child()) leftover_ = leftover_of(command_, status_, own_group_);
+  if (!options_.tree && has_living_child())
+    leftover_ = leftover_of(command_, status_, own_group_, had_handler_);
   if (keep_leader_) return;
   reap(command_);
   group_.forget_command();
@@ -447,7 +470,7 @@ Instant Guard::kill_due() const {
 
 Instant Guard::next_due() const {
   if (command_ == 0) return k_never;
-  Instant due = poll_at_;
+  Instant due = std::min(poll_at_, next_handler_look());
   if (cause_ == StopCause::none) due = std::min({due, next_stop(), max_hold_at_});
   if (!killing_) due = std::min(due, kill_due());
   return due;

@@ -82,10 +82,11 @@ enum class StopCause : std::uint8_t { none, lost, forced, max_hold, deadline, kl
 // Processes that go on after the command, although the user hardly wants that.
 enum class Leftover : std::int32_t {
   none,
-  forked_by_setsid,  // the command became setsid(1), which forks in the leader of a group
-  after_failure,     // the command has failed, and so may have abandoned its workers
-  after_trap,        // the command has succeeded, but perhaps in its trap for TERM
-  missed             // a stop or an ending signal has not reached them; they may be daemons
+  forked_by_setsid,      // the command became setsid(1), which forks in the leader of a group
+  after_failure,         // the command has failed, and so may have abandoned its workers
+  after_immune_failure,  // likewise, but the command ignores SIGHUP, so that marks no process as a service
+  after_trap,            // the command has succeeded, but perhaps in its trap for TERM
+  missed                 // a stop or an ending signal has not reached them; they may be daemons
 };
 
 struct CommandStarted {

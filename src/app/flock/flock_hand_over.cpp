@@ -11,6 +11,7 @@
 #include "util/system_calls.hpp"
 
 #include <fcntl.h>
+#include <sys/stat.h>
 
 #include <algorithm>
 #include <cerrno>
@@ -78,6 +79,9 @@ bool FlockInvocation::follow_lock() {
 }
 
 bool FlockInvocation::may_keep_lock(const ProcessFacts& process) const {
+  // The hold of a removed file ends with the command.
+  if (struct stat file{}; !file_.is_inherited() && fstat(fd(), &file) == 0 && file.st_nlink == 0)
+    return false;
   return !lock_ || file_.is_inherited() || !hidden_among({process}).empty() ||
          !users_of(lock_->file, living_thread_of(process.pid)).empty();
 }

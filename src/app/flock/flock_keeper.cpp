@@ -128,22 +128,25 @@ StopPlan LockedFile::stop_plan() {
   return plan;
 }
 
-bool LockedFile::was_script_killed() const {
+// Returns the wait status, or 0 if the script lives on or its status is unknown.
+int LockedFile::script_status() const {
   const std::optional<ProcessHandle>& script = script_ ? script_ : taker_;
-  if (!script) return false;
+  if (!script) return 0;
   // Only the script's status tells that it has unlocked in the trap for a fatal signal.
   if (may_be_in_trap_) wait_ready(script->fd(), POLLIN, BootClock::now() + k_rest_of_exit_trap, {});
   // A process closes its files shortly before it has a status.
   if (facts_of(script->pid()).value_or(ProcessFacts{}).is_exiting)
-    wait_ready(script->fd(), POLLIN, BootClock::now() + std::chrono::milliseconds(20), {});
-  return script->has_ended() && fatal_signal(script->wait_status().value_or(0)) != 0;
+    wait_ready(script->fd(), POLLIN, BootClock::now() + k_rest_of_exit_trap, {});
+  return script->has_ended() ? script->wait_status().value_or(0) : 0;
 }
 
 std::optional<Warning> LockedFile::last_warning(const std::optional<ProcessStop>& stop) const {
-  if (stop || (!is_host_only_ && was_script_killed())) {
+  if (const int status = stop || is_host_only_ ? 0 : script_status(); stop || status != 0) {
     const SearchTurn turn(BootClock::now() + k_longest_wait_for_turn);
     std::vector<ProcessFacts> left = likely_orphans_.find();
     if (stop) std::ranges::copy(stop->spared(), std::back_inserter(left));
+    if (!stop && fatal_signal(status) == 0)
+      std::erase_if(left, [this](const ProcessFacts& one) { return !likely_orphans_.is_worker(one); });
     return warn_of_surviving_step(first_to_live_on(outside_inner_runs(std::move(left), holds_no_file)));
   }
   // A klock that changes the mode asks us for the release, and waits for our answer.

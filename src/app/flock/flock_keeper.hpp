@@ -54,7 +54,7 @@ class LockedFile final : public KeptWork {
 
  private:
   bool is_abandoned() const;
-  bool was_script_killed() const;
+  int script_status() const;
   StopPlan stop_plan_for_users() const;
   bool has_user() const;
   std::vector<pid_t> visible_users() const;

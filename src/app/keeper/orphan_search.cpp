@@ -89,6 +89,10 @@ void LikelyOrphans::follow_shell() {
   if (const ino_t directory = working_directory_of(shell_); directory != 0) directory_ = directory;
 }
 
+bool LikelyOrphans::is_worker(const ProcessFacts& orphan) const {
+  return tag_.is_on(orphan.pid) && getsid(orphan.pid) == session_ && !is_under_nohup(orphan, shell_);
+}
+
 std::vector<ProcessFacts> LikelyOrphans::find() const {
   const bool leads_group = group_ == shell_.pid;
   // If the shell's caller adopts the orphans, its next command looks like an orphan.
@@ -106,6 +110,8 @@ std::vector<ProcessFacts> LikelyOrphans::find() const {
         (working_directory_of(*one) == directory_ && !runs_under_other_holds(pid)))
       found.push_back(*std::move(one));
   }
+  // A warning names the first process, which should not be another job's.
+  std::ranges::stable_partition(found, [this](const ProcessFacts& one) { return tag_.is_on(one.pid); });
   for (const ProcessFacts& orphan : std::vector(found))
     std::ranges::move(all_descendants(orphan.pid), std::back_inserter(found));
   return found;

@@ -84,7 +84,10 @@ Result<bool> plan_run(Run& run) {
   job.make_label = [&run] { return label_hold(id_for_guard(run.plan.claims.front().token.id())); };
   job.on_klock_gone = [&run](bool started, Instant) { release_in_guard(run, started); };
   job.on_outlived = [&run](auto& denied, Instant deadline) { renew_in_guard(run, denied, deadline); };
-  job.on_missed = [&run] { run.warn(leftover_warning(Leftover::missed, run.plan, {})); };
+  job.on_missed = [&run] {
+    if (const auto warning = leftover_warning(Leftover::missed, run.plan, {}); run.warn(warning))
+      run.guard_reason += "; " + warning->what;
+  };
   return true;
 }
 
@@ -98,7 +101,7 @@ void release_in_guard(Run& run, bool started) {
     holds.push_back(attached.emplace_back(run.context().store->attach(claim)).get());
     static_cast<void>(holds.back()->set_command_started(started));
   }
-  release_unused(holds, BootClock::now() + k_guard_release, "klock was killed");
+  release_unused(holds, BootClock::now() + k_guard_release, run.guard_reason);
 }
 
 void report_work(Run& run, const Work& work) {

@@ -31,6 +31,7 @@ struct Run {
   std::uint64_t fence = 0;                // for the command; see fence_for_command()
   Fd shown_variables = {};                // lets a nested klock that has lost its environment find the hold
   std::optional<GuardRenewal> guard_renewal = {};  // renews in the guard once the klock process is dead
+  std::string guard_reason = "klock was killed";   // what the log says if the guard releases
   std::unique_ptr<Job> job = {};
 
   // The context of the configured store, or of the fallback once there is one.

@@ -56,7 +56,9 @@ std::optional<Warning> warn_of_unfinished(Leftover leftover, const Plan& plan, I
   const ProcessFacts self = facts_of(getpid()).value_or(ProcessFacts{});
   if (leftover == Leftover::after_trap) std::erase_if(left, only_sleeps);
   if (leftover != Leftover::missed)
-    std::erase_if(left, [&](const ProcessFacts& one) { return is_daemon(one) || is_under_nohup(one, self); });
+    std::erase_if(left, [&](const ProcessFacts& one) {
+      return is_daemon(one) || (leftover != Leftover::after_immune_failure && is_under_nohup(one, self));
+    });
   const pid_t survivor = first_to_live_on(std::move(left));
   if (survivor == 0) return std::nullopt;
   return warn_of_survivor(survivor);

@@ -71,6 +71,19 @@ class InterimRenewal {
     }
   }
 
+  // Call it after stop(). The lock that we waited for may have become free because the store has lost its
+  // data, and with it our other locks.
+  bool has_lost_unnoticed() const {
+    const Instant limit = BootClock::now() + std::min(k_start_over_time, ttl_ / 10);
+    for (std::size_t i = 0; i < renewers_.size() && locks_[i].lease.deadline != k_never; ++i) {
+      const auto state = locks_[i].hold->confirm(limit, signals_);
+      if (!state) return false;
+      if (const auto* gone = std::get_if<Gone>(&*state)) return !gone->removed;
+      if (const auto* other = std::get_if<NotMine>(&*state)) return !other->removed;
+    }
+    return false;
+  }
+
  private:
   std::vector<HeldLock>& locks_;
   const Duration ttl_;
@@ -158,7 +171,9 @@ Result<AcquireResult> LockSet::take_all(const WaitPolicy& policy, Interrupt inte
     }
   }
   renewal.stop();
-  const bool ended = renewal.has_ended() || (count == locks_.size() && BootClock::now() >= deadline());
+  const bool ended =
+      renewal.has_ended() ||
+      (count == locks_.size() && (renewal.has_lost_unnoticed() || BootClock::now() >= deadline()));
   if (count == locks_.size()) {
     if (!ended) return lease();
     got = Interrupted{};

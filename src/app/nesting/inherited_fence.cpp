@@ -13,9 +13,11 @@ namespace {
 
 // Variables outlive their hold, as in a daemon or in a shell after its release. A guard or keeper does not.
 bool is_still_at_work(const HoldPlace& place) {
-  if (place.owner != 0) return kept_holds().contains(place.id);
+  if (place.owner != 0)
+    return kept_holds().contains(place.id) && !has_ended({.pid = place.owner, .name = {}});
   return std::ranges::any_of(ancestor_processes(), [&](const ProcessFacts& one) {
-    return one.name == k_guard_name && shown_values(one.parent, "KLOCK_TOKEN").starts_with(place.id);
+    return one.name == k_guard_name &&
+           (one.is_hidden() || shown_values(one.parent, "KLOCK_TOKEN").starts_with(place.id));
   });
 }
 
@@ -38,18 +40,20 @@ bool is_lost_in_store(const Context& context, const LockName& lock, const std::s
 
 std::uint64_t fence_for_command(const Context& context, const Claim& claim,
                                 const std::optional<std::string>& key, const Lease& lease) {
-  if (claim.ancestors.empty() || claim.mode == Mode::shared || !context.store->capabilities().leases)
-    return lease.fence;
+  if (claim.ancestors.empty() || !context.store->capabilities().leases) return lease.fence;
   std::vector<HoldPlace> places = known_places();
+  const std::string name = normal_word(claim.lock.name);
   std::erase_if(places, [&](const HoldPlace& place) {
-    return place.names.empty() || place.names.front() != normal_word(claim.lock.name) || place.key != key ||
+    return std::ranges::count(place.names, name) == 0 || place.key != key ||
            !has_same_locks(place.store, context.settings);
   });
   if (places.empty()) return lease.fence;
   const HoldPlace& caller = places.back();
   if (caller.fence == 0 || caller.fence >= lease.fence || !is_still_at_work(caller)) return lease.fence;
-  if (lease.joined) return caller.fence;  // the caller has inherited its own fence, and has warned
-  if (!is_lost_in_store(context, claim.lock, caller.id)) return lease.fence;
+  // A caller with an older fence for this very lock has inherited that fence, and has warned.
+  if (lease.joined) return caller.names.front() == name ? caller.fence : lease.fence;
+  // A reader's caller may end and release at any moment.
+  if (!is_lost_in_store(context, claim.lock, caller.id) || !is_still_at_work(caller)) return lease.fence;
   context.say.tell(
       about(claim.lock.as_typed(),
             "warning: the hold of this run's caller is lost, so the command gets that hold's fence",

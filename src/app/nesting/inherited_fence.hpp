@@ -9,7 +9,7 @@
 namespace klock {
 
 // Returns the fence of `lease`, unless a caller is still at work under a hold of the same lock that the store
-// has lost. The result is then that caller's fence, as after a join, and a warning says so. A new fence would
+// has lost. The result is then that caller's fence, and a warning says so. A new fence would
 // let this happen:
 // 1. The caller reads, and the store loses the caller's hold.
 // 2. Another host takes the lock, and writes with a greater fence.

@@ -113,6 +113,19 @@ def test_first_is_lost_while_we_wait_for_the_second_and_another_one_has_it(on_re
     assert waiter.wait(20) == 0 and waiter.out == "ran\n"
 
 
+def test_a_loss_of_the_first_is_noticed_before_the_command_starts(on_redis, client):
+    blocker = on_redis.hold("b")
+    waiter = on_redis.queue("b", 1, "echo", "ran", options=("--also", "a", "--ttl", "1h"))[0]
+    waiter.await_rest()
+    client.delete("klock:a")
+    rival = on_redis.hold("a")
+    blocker.send(signal.SIGTERM)
+    wait_until(lambda: on_redis.waiters("a") == 1 or waiter.out, what="it has started over")
+    assert waiter.out == ""
+    rival.send(signal.SIGTERM)
+    assert (waiter.wait(), waiter.out) == (0, "ran\n")
+
+
 def test_limit_holds_over_both(store):
     store.hold("b")
     before = time.monotonic()

@@ -96,6 +96,17 @@ def test_a_nested_run_keeps_the_fence_of_a_lost_hold(on_redis, client, caller, b
     assert outer == inner < others and script.err.count("gets that hold's fence") == 1
 
 
+@pytest.mark.parametrize("outer, inner", [("-s n", "-s n"), ("--also n other", "n")])
+def test_a_nested_run_keeps_the_fence_of_a_lost_shared_or_further_lock(on_redis, client, outer, inner):
+    work = f"echo up; read -r line; klock run {inner} -- printenv KLOCK_FENCE"
+    script = shells.start(on_redis, f"klock run --ttl 1h --on-lost warn {outer} -c '{work}'")
+    wait_until(lambda: script.out, what="the caller runs")
+    client.flushall()
+    others = fence(on_redis)
+    shells.finish(script)
+    assert int(script.out.split()[1]) < others and "gets that hold's fence" in script.err
+
+
 def test_a_nested_run_keeps_the_fence_of_a_hold_that_postgres_has_lost(on_postgres, postgres):
     script = start_caller(on_postgres, "run", "")
     postgres.psql("DROP SCHEMA klock CASCADE")

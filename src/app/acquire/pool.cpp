@@ -2,10 +2,12 @@
 #include "app/acquire/pool.hpp"
 
 #include "app/waiting.hpp"
+#include "util/random.hpp"
 
 #include <algorithm>
 #include <cerrno>
 #include <new>
+#include <numeric>
 #include <set>
 #include <utility>
 
@@ -23,6 +25,8 @@ constexpr Duration k_listen_at_front = Milliseconds(15);
 constexpr Duration k_listen_behind = Milliseconds(50);
 // How often an item is tried in one attempt if it looks free again each time, because rivals have collided.
 constexpr int k_tries_per_item = 3;
+// After so many misses in one attempt, a run is in a crowd, and no longer keeps to the order of the list.
+constexpr int k_misses_in_order = 5;
 // Before it gives up, a run polls this many more times while a rival has not settled on its item.
 constexpr int k_settle_polls = 5;
 constexpr Duration k_settle_pause = Milliseconds(20);
@@ -205,7 +209,9 @@ class Pool::Waiter final : public Acquisition {
       for (std::size_t item = 0; item < states.size(); ++item)
         if (is_among(states[item].holders, {*token})) return item;
     // Each waiter begins at another item, or a crowd would collide at one item after the other.
-    const std::size_t first = places_.empty() ? 0 : front().busy.ahead;
+    std::size_t first = places_.empty() ? 0 : front().busy.ahead;
+    if (!is_blind_ && std::reduce(tries.begin(), tries.end()) >= k_misses_in_order)
+      first = random_below(states.size());
     for (std::size_t step = 0; step < states.size(); ++step) {
       const std::size_t item = (first + step) % states.size();
       const LockState& state = states[item];

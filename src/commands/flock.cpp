@@ -10,6 +10,7 @@
 #include "app/wait_progress.hpp"
 #include "app/waiting.hpp"
 #include "commands/commands.hpp"
+#include "flock/file_tags.hpp"
 #include "holder/identity.hpp"
 #include "proc/mounts.hpp"
 #include "proc/process_kind.hpp"
@@ -49,6 +50,7 @@ int become_command(const FlockRequest& request) {
 // Implements -u. It needs neither settings nor a store, because the keeper releases the hold in the store.
 int unlock_file(const FlockRequest& request, const FlockFile& file) {
   const auto lock = lock_of_descriptor(0, file.fd());
+  untag_description(file.fd());  // afterwards, a tag might be that of the next lock
   file.unlock();
   if (lock) await_keeper_of(*lock);
   if (request.close) file.hide_from_command();
@@ -92,7 +94,8 @@ class Flock {
           request_.name, "warning: the hold ends with this container, but the descriptor comes from outside",
           context_.store->describe(), "lock the descriptor outside of the container"));
     if (is_our_proc()) shell_ = facts_of(getppid()).value_or(ProcessFacts{});
-    while (is_wrapper(shell_)) shell_ = facts_of(shell_.parent).value_or(ProcessFacts{});
+    while (is_wrapper(shell_) || is_klock(shell_) || shell_.name == k_guard_name)
+      shell_ = facts_of(shell_.parent).value_or(ProcessFacts{});
     KLOCK_TRY(signals, SignalReader::open());
     KLOCK_TRY(keeper, KeeperFork::make());
     if (keeper.pid == 0) {

@@ -19,6 +19,16 @@ Event event_of(EventKind kind, const Claim& claim, std::string reason) {
   return event;
 }
 
+// Containers that share a directory for their locks expect to exclude each other, but each may have a file of
+// its own at the path of `klock flock`.
+void warn_of_other_file(const Context& context, const Claim& claim, const Busy& busy) {
+  if (!busy.holder || busy.holder->who.host.empty() || busy.holder->who.host == claim.who.host) return;
+  context.say.tell(about(claim.lock.as_typed(),
+                         "warning: this line runs although " + describe_process(busy.holder->who) +
+                             " holds another file at this path",
+                         context.store->describe(), "put the file on the shared volume, or use klock run"));
+}
+
 }  // namespace
 
 Result<AcquireResult> FallbackPolicy::acquire_or_fall_back(
@@ -27,6 +37,7 @@ Result<AcquireResult> FallbackPolicy::acquire_or_fall_back(
   since_ = BootClock::now();
   auto acquisition = acquire();
   if (is_display_only_ && (!acquisition || std::holds_alternative<Busy>(*acquisition))) {
+    if (acquisition) warn_of_other_file(context_, first(), std::get<Busy>(*acquisition));
     use(Fallback::unlocked);
     return acquire();
   }

@@ -163,8 +163,11 @@ Result<std::optional<int>> FlockInvocation::await_old_keepers(const Keepers& kee
 // caller's file was removed. The store must let us in too, so we adopt the caller's tokens and join its hold,
 // as a nested run does.
 void FlockInvocation::adopt_holds_of_callers(const Keepers& keepers) const {
-  if (!lock_ || keepers.is_empty()) return;
-  const auto adopt = [](pid_t keeper) { adopt_tokens(parse_tokens(shown_values(keeper, "KLOCK_HELD"))); };
+  if (!lock_) return;
+  const auto adopt = [](pid_t holder) { adopt_tokens(parse_tokens(shown_values(holder, "KLOCK_HELD"))); };
+  // The klock that runs us has locked this very descriptor, and our environment may have been cleared since.
+  if (!give_back_ && known_tokens().empty() && is_our_caller(lock_->locker)) adopt(lock_->locker);
+  if (keepers.is_empty()) return;
   for (const FileLock& lock : is_shared() ? locks_of_callers() : std::vector<FileLock>()) {
     if (!lock.is_on_file_of(*lock_) || lock == *lock_) continue;
     if (const auto keeper = keepers.ask_about(lock, place())) adopt(*keeper);

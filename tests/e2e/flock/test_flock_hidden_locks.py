@@ -249,6 +249,20 @@ def test_a_reader_passes_a_writer_although_its_callers_token_is_hidden(request, 
     assert (shells.finish(script), script.out, script.err) == (0, "up\nin\n", "") and writer.wait() == 0
 
 
+def test_a_container_that_shares_the_store_but_not_the_file_gets_a_warning(on_local):
+    need_mount_namespace()
+    script_up(on_local, "mkdir d; klock flock d/f sh -c 'echo up; exec cat'")
+    other = shells.run(on_local, "unshare --mount --uts sh -c 'hostname other && mount -t tmpfs none d && klock flock -n d/f true'")
+    assert other.status == 0 and "holds another file at this path" in other.err
+
+
+def test_an_unlock_removes_the_tag_of_a_reader(on_redis):
+    need_mount_namespace()
+    count = "grep -c OFDLCK /proc/self/fdinfo/9"
+    done = shells.run(on_redis, f"{' '.join(CONTAINER)} sh -c 'exec 9<>f; klock flock -s --fd 9 true; {count}; klock flock -u 9; {count}'")
+    assert done.out.split() == ["1", "0"]
+
+
 def test_a_reader_in_a_container_is_not_in_the_way_of_fcntl(on_redis):
     need_mount_namespace()
     on_redis.through = CONTAINER

@@ -228,6 +228,19 @@ def test_a_reader_within_a_reader_does_not_pass_a_writer_that_holds(request, ser
     assert (done.status, done.out, done.err) == (1, "", "")
 
 
+def test_a_helper_with_a_cleared_environment_locks_its_commands_descriptor_again(on_redis):
+    done = shells.run(on_redis, 'klock flock f env -u KLOCK_TOKEN -u KLOCK_HELD klock flock -n 3; exit')
+    assert (done.status, done.err) == (0, "")
+    await_free(on_redis)
+
+
+def test_a_script_that_locks_through_another_klock_keeps_the_hold_of_a_replaced_file(on_redis):
+    script = script_up(on_redis, "exec 9>f; klock run gate klock flock 9; rm f; echo up; read -r line")
+    assert on_redis.run("flock", "-n", "f", "true").status == 1
+    shells.finish(script)
+    await_free(on_redis)
+
+
 def test_a_reader_in_another_pipeline_does_not_pass_a_writer(on_redis):
     script = script_up(on_redis, "klock flock -s f sh -c 'echo up; until test -e go; do sleep 0.02; done' | cat & "
                                  "read -r line; true | klock flock -s -n f echo in | cat; touch go; wait")

@@ -186,21 +186,19 @@ void warn_of_slips_in_name(const std::string& name, const std::optional<std::str
     warn("the name contains a variable that was not expanded", "it is taken as it stands");
 }
 
-void warn_of_lock_file(const LockRequest& request, bool is_maintenance, const Context& context) {
-  const auto named = flock_path(request.name);
-  const bool is_file = request.name.starts_with('/') && access(request.name.c_str(), F_OK) == 0;
-  if (request.key || !(named || is_file)) return;
-  const std::string files = flock_name(real_path(named.value_or(request.name)));
-  if (files == request.name) return;
+void warn_of_lock_file(const std::string& name, bool is_maintenance, const Context& context) {
+  const auto named = flock_path(name);
+  const bool is_file = name.starts_with('/') && access(name.c_str(), F_OK) == 0;
+  if (!named && !is_file) return;
+  const std::string files = flock_name(real_path(named.value_or(name)));
+  if (files == name) return;
   if (named || is_maintenance || is_known_to_be_held(files, context))
-    context.say.tell(about(request.name,
-                           "warning: this is not the lock that 'klock flock' takes for the file", {},
+    context.say.tell(about(name, "warning: this is not the lock that 'klock flock' takes for the file", {},
                            "the name of that lock is " + files));
-  else if (is_locked_by_stranger(request.name) && !is_known_to_be_held(request.name, context))
+  else if (is_locked_by_stranger(name) && !is_known_to_be_held(name, context))
     context.say.tell(
-        about(request.name,
-              "warning: this is only a name, and does not exclude the process that has locked the file", {},
-              "to lock the file, use klock flock"));
+        about(name, "warning: this is only a name, and does not exclude the process that has locked the file",
+              {}, "to lock the file, use klock flock"));
 }
 
 void warn_of_several_names(const std::string& name, const Context& context) {
@@ -242,6 +240,8 @@ void warn_of_slips_in_options(const RunRequest& request, const Context& context)
   };
   if (!has_braced_variable(request.name) && has_unexpanded_variable(request.name))
     check("the name", request.name);
+  if (request.name.ends_with(":*"))
+    warn("this is taken as one name, and not as a pattern", "add each further lock with --also");
   if (request.shell_command == "")
     warn(request.once ? "the command of -c is empty, but --once will mark it as done"
                       : "the command of -c is empty",
@@ -257,7 +257,7 @@ void warn_of_slips_in_options(const RunRequest& request, const Context& context)
       warn(file->source() + " ends with a carriage return", "save the script with Unix line ends");
   for (const std::string& name : request.also) {
     check("the name of --also", name);
-    if (name.find(',') != std::string::npos)
+    if (name.find(',') != std::string::npos || name.ends_with(":*"))
       warn("--also takes '" + name + "' as one name", "repeat --also for each lock");
   }
   if (const std::string item = item_like_a_range(request.items); !item.empty())

@@ -16,7 +16,7 @@ void warn_of_slips_in_options(const RunRequest& request, const Context& context)
 
 // For `run` and `acquire`, whose name may be meant as a file of `klock flock`. If the name is the path of an
 // existing file, this may ask the store, which takes 500 ms at most.
-void warn_of_lock_file(const LockRequest& request, bool is_maintenance, const Context& context);
+void warn_of_lock_file(const std::string& name, bool is_maintenance, const Context& context);
 // For `acquire --for`, whose name may be meant as all items of a pool. Reads the log, for 250 ms at most.
 void warn_of_several_names(const std::string& name, const Context& context);
 // For the file of `klock flock`.

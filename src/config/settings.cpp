@@ -123,14 +123,19 @@ void warn_of_months(const RawValues& values, Settings& settings) {
 // psql would complete the URL from the variable, and so reach another database than klock does.
 void warn_of_default_database(Settings& settings) {
   const auto* const url = std::get_if<PostgresUrl>(&settings.url);
-  if (url == nullptr || !url->database.empty()) return;
+  if (url == nullptr) return;
   // The variables may describe another server, which is the job's.
   const std::string host = variable_text("PGHOST");
   if (!host.empty() && std::ranges::count(url->hosts, host, &PostgresHost::name) == 0) return;
-  if (const std::string meant = variable_text("PGDATABASE"); !meant.empty() && meant != url->user)
+  if (const std::string meant = variable_text("PGDATABASE");
+      url->database.empty() && !meant.empty() && meant != url->user)
     settings.warnings.emplace_back(
         "warning: klock does not read PGDATABASE, so the locks are in the database that is named after the "
         "user; name the database in the URL");
+  if (const std::string meant = variable_text("PGPORT");
+      !meant.empty() && meant != "5432" && std::ranges::none_of(url->hosts, &PostgresHost::has_port))
+    settings.warnings.emplace_back(
+        "warning: klock does not read PGPORT, so the locks are on port 5432; name the port in the URL");
 }
 
 Duration default_kill_after() {

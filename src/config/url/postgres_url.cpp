@@ -247,7 +247,8 @@ OrMistake<std::vector<PostgresHost>> hosts_in(Parameters& parameters) {
   std::vector<PostgresHost> hosts;
   for (std::size_t i = 0; i < names.size(); ++i) {
     PostgresHost host{names[i].empty() ? addresses[i] : names[i], addresses[i]};
-    if (!ports[i].empty()) host.port = to_number<std::uint16_t>(ports[i]).value_or(0);
+    host.has_port = !ports[i].empty();
+    if (host.has_port) host.port = to_number<std::uint16_t>(ports[i]).value_or(0);
     if (host.port == 0)
       return mistake("the port must be a number from 1 to 65535",
                      "after '://' write [USER[:PASSWORD]@]HOST[:PORT]/DATABASE");

@@ -72,6 +72,7 @@ struct PostgresHost {
   std::string name;          // a name, an address, or the directory of a socket; empty: libpq's directory
   std::string address = {};  // where to connect without looking `name` up (hostaddr); may be empty
   std::uint16_t port = 5432;
+  bool has_port = false;  // the URL names the port
   bool is_socket() const { return address.empty() && (name.empty() || name.starts_with('/')); }
   bool operator==(const PostgresHost&) const = default;
 };

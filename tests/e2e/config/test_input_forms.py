@@ -243,6 +243,14 @@ def test_a_name_that_is_meant_as_the_file_of_plain_flock_gets_a_warning(store, t
     assert store.start_program("touch", "go").wait() == holder.wait() == 0
 
 
+@pytest.mark.parametrize("line, warning", [
+    ("klock run 'gpu:*' true", "not as a pattern"), ("klock run --also 'gpu:*' n true", "as one name"),
+    ("klock run nice true", "'nice' was taken as the lock's name"), ("klock flock f klock run --also $PWD/f n true", "not the lock that")])
+def test_a_name_that_excludes_nobody_gets_a_warning(on_local, line, warning):
+    done = shells.run(on_local, line)
+    assert done.status == 0 and warning in done.err
+
+
 def test_maintenance_under_the_name_of_a_pool_gets_a_warning(store):
     for words in "--one-of 0-3 gpu", "db:backup", "db":
         assert store.run("run", *words.split(), "true").status == 0

@@ -94,6 +94,12 @@ def test_a_database_that_only_a_variable_names_gets_a_warning(server, make_klock
     assert (done.status, "does not read PGDATABASE" in done.err, bool(done.err)) == (0, warns, warns)
 
 
+@pytest.mark.parametrize("port, warns", [("", True), ("&port=5432", False)])
+def test_a_port_that_only_a_variable_names_gets_a_warning(make_klock, port, warns):
+    done = make_klock(f"postgres:///app?host=/nowhere{port}").run("run", "--store-timeout", "0.2", "n", "true", env={"PGPORT": "5433"})
+    assert (done.status, "does not read PGPORT" in done.err) == (69, warns)
+
+
 def test_a_pooler_that_keeps_the_login_waiting_is_not_unavailable(server, make_pgbouncer, make_klock):
     server.psql("CREATE ROLE pooled LOGIN CONNECTION LIMIT 0")
     pooler = make_pgbouncer(server, {"server_login_retry": 100}, {"pooled": "pw"})

@@ -101,7 +101,8 @@ bool begins_the_command(const ParsedWords& words) {
   if (words.has_double_dash || words.command.empty() || name == words.command.front()) return false;
   if (is_assignment(name)) return name.find_first_of("abcdefghijklmnopqrstuvwxyz") > name.find('=');
   if (name.starts_with("./")) return is_script(name);
-  if (has_item("nice, ionice, nohup, setsid, chronic", without_bin_directory(name))) return true;
+  if (has_item("nice, ionice, nohup, setsid, chronic", without_bin_directory(name)))
+    return !words.has_option_after_operand;
   return has_item("sync, test", words.command.front()) && is_in_path(name);
 }
 

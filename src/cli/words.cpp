@@ -84,6 +84,7 @@ class Splitter {
     if (!parsed.unknown.empty()) return unknown(parsed.unknown);
     if (parsed.took_next) ++at_;
     for (GivenOption& given : parsed.options) split_.options.push_back(std::move(given));
+    split_.has_option_after_operand = !split_.operands.empty();
     done_ = split_.asks_about_klock();
     return {};
   }

@@ -21,6 +21,7 @@ struct ParsedWords {
   // How many words were parsed. With Words::subcommand this is the index of the subcommand's name.
   std::size_t used = 0;
   bool has_double_dash = false;  // a `--` ended the options
+  bool has_option_after_operand = false;
 
   // Whether the command is like `WORD -- ./job.sh`, so that WORD was probably not meant as the program.
   bool has_word_before_double_dash() const {

@@ -19,6 +19,7 @@ constexpr Duration k_silent_stop_wait = std::chrono::seconds(2);
 constexpr char k_remove_hint[] = "remove its lock with --now: the command may then overlap with the next one";
 // With these words begins the reason of an event from log_incomplete_stop(), which other hosts read.
 constexpr std::string_view k_incomplete_stop = "incomplete stop: ";
+constexpr Duration k_log_delay = std::chrono::seconds(1);
 constexpr Duration k_incomplete_stop_time = std::chrono::seconds(1);
 
 class StopWait {
@@ -33,7 +34,7 @@ class StopWait {
 
   Result<bool> run() {
     const Status waited = wait();
-    if (waited) read_log();
+    if (waited) await_log();
     for (AskedHold& hold : holds_) {
       if (hold.is_over) {
         tell_end(hold);
@@ -123,10 +124,29 @@ class StopWait {
       stop_.tell(holder, "asked to stop; waiting for its holder", {});
   }
 
+  // Whether the hold was gone before the end of its lease, and the log does not show why.
+  bool has_vanished(const AskedHold& hold) const {
+    const Holder& holder = hold.holder;
+    const bool logs_its_end = holder.expires_in && holder.fence != 0 && holder.who.pid > 0;
+    return has_log_ && logs_its_end && hold.is_over && !hold.may_have_expired && !hold.end;
+  }
+
+  // On a Cluster and without scripts, a holder logs its release a moment after the release.
+  void await_log() {
+    const Instant limit = BootClock::now() + k_log_delay;
+    const auto is_missing = [this](const AskedHold& hold) { return has_vanished(hold); };
+    for (Backoff pauses(k_first_stop_pause, k_longest_stop_pause);;) {
+      read_log();
+      if (std::none_of(holds_.begin(), holds_.end(), is_missing) || BootClock::now() >= limit) return;
+      sleep_until(BootClock::now() + pauses.next(), {});
+    }
+  }
+
   // Sets `end` and `warning` of the holds, if the log can be read.
   void read_log() {
     if (asked_wall_ms_ == INT64_MAX) return;
     const auto page = store_.history().events({asked_wall_ms_}, store_deadline(settings_), {});
+    has_log_ = page && !page->may_be_cut;
     if (!page) return;
     std::map<std::string, AskedHold*> by_id;
     for (AskedHold& hold : holds_) by_id.emplace(hold.holder.id, &hold);
@@ -140,7 +160,7 @@ class StopWait {
   }
 
   // Reports how a hold has ended. A holder stops its work before it releases, so after any other end the work
-  // may still run. If the log does not show the end, a hold that was gone before the end of its lease counts
+  // may still run. If the log cannot be read, a hold that was gone before the end of its lease counts
   // as released.
   void tell_end(AskedHold& hold) {
     const Holder& holder = hold.holder;
@@ -148,8 +168,8 @@ class StopWait {
     if (!hold.warning.empty())
       return stop_.tell(holder, "the hold has ended, but " + escape_text(hold.warning),
                         "check that process on " + escape_text(holder.who.host));
-    const bool is_released =
-        end ? end->kind == EventKind::released || end->kind == EventKind::forced : !hold.may_have_expired;
+    const bool is_released = end ? end->kind == EventKind::released || end->kind == EventKind::forced
+                                 : !hold.may_have_expired && !has_vanished(hold);
     // The death of a script's shell proves nothing if its keeper has reported that it may have missed steps.
     const bool is_lost = end && end->kind == EventKind::lost;
     if (is_released || (!is_lost && provably_dead(holder.who, stop_.lock.name, holder.id)))
@@ -157,11 +177,10 @@ class StopWait {
                         holder.who.pid > 0
                             ? ""
                             : "it named no process, so no work was stopped, except runs that had joined it");
-    stop_.tell(holder,
-               (is_lost ? "its holder has lost the lock (" + escape_text(end->reason) + ")"
-                        : "its lease ran out without an answer from its holder") +
-                   ", and its work may still run",
-               "check " + describe_process(holder.who));
+    std::string what = "its lease ran out without an answer from its holder";
+    if (is_lost) what = "its holder has lost the lock (" + escape_text(end->reason) + ")";
+    if (has_vanished(hold)) what = "the hold is gone without a release in the log";
+    stop_.tell(holder, what + ", and its work may still run", "check " + describe_process(holder.who));
     log_request(hold);
   }
 
@@ -192,6 +211,7 @@ class StopWait {
   const Settings& settings_;
   const Instant begun_ = BootClock::now();
   std::int64_t asked_wall_ms_ = INT64_MAX;  // when the holders were read, by the store's clock
+  bool has_log_ = false;                    // the log since then could be read
   std::vector<AskedHold> holds_;
 };
 

@@ -75,3 +75,12 @@ def test_the_countdown_ends_when_the_command_is_told_to_stop(on_redis, redis, si
     signal_log.wait_for(signal.SIGTERM)
     assert time.monotonic() - told == pytest.approx(float(seconds) / (1000 if unit == "ms" else 1), abs=0.4 * SLOW)
     assert run.wait() == 79 and "with --ttl 2m a job survives 100s" in run.err
+
+
+def test_a_hold_that_the_store_forgets_during_the_stop(on_redis, client):
+    holder = on_redis.hold("n", "--ttl", "1h")
+    holder.send(signal.SIGSTOP)
+    force = on_redis.start("force-release", "-y", "n")
+    wait_until(lambda: client.exists("{klock:n}:requests"), what="the request to stop")
+    client.flushall()
+    assert force.wait() == 0 and "gone without a release in the log, and its work may still run" in force.err

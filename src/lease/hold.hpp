@@ -80,6 +80,9 @@ struct ReleaseResult {
   // True if the lock stays held, because runs that have joined the hold have not released yet. Only a store
   // without Capabilities::logs_events reports this.
   bool kept_by_joined = false;
+  // The hold was missing, and `status` is done only because an earlier try, whose reply was lost, may have
+  // ended the hold.
+  bool is_assumed = false;
 };
 
 // One hold in a store. It comes from Acquisition::take_hold(), or from LockStore::attach() for a process that

@@ -22,7 +22,8 @@
 //   The net. A waiter also looks again when the lease that it saw last would have ended, however it did end. The model
 //   has that only for leases and grants that did expire: so nobody needs it after a release.
 //   Who was called and has not come in time gets a grant that is shorter, or over at once: here each grant may end at any time.
-//   A process comes again when nothing of its last run is left: tokens are never used twice.
+//   A process comes again when nothing of its last run is left: tokens are never used twice. Where klock does ask
+//   again with a token, it revokes its unanswered releases; tests/e2e/redis_store/test_late_requests.py covers that.
 //   Readers, slots, cooldown, forced release, other programs, and a server that forgets.
 
 #ifndef FAULTS

@@ -2,6 +2,7 @@
 #include "app/keeper/keeper.hpp"
 
 #include "app/acquire/release_rounds.hpp"
+#include "app/acquire/repeated_release.hpp"
 #include "app/keeper/caller_stderr.hpp"
 #include "app/keeper/keeper_process.hpp"
 #include "app/lease_advice.hpp"
@@ -303,17 +304,18 @@ class Keeper {
   }
 
   void release(const std::string& why, Instant limit) {
+    const HoldEnd how{EventKind::released, why, options_.succeeded};
+    const EndedHold hold{options_.claim, options_.lease, BootClock::now()};
     Result<ReleaseResult> released;
     int tries = 0;
     release_in_rounds(1, limit, [&](std::size_t, Instant until) {
       ++tries;
-      released =
-          options_.hold.release({EventKind::released, why, options_.succeeded}, std::min(until, limit), {});
+      released = options_.hold.release(how, std::min(until, limit), {});
       return !needs_another_round(released, until, limit);
     });
-    // An earlier try may have ended the hold without our seeing the reply.
-    const bool was_gone = tries == 1 && released &&
-                          (released->status == Released::gone || released->status == Released::not_mine);
+    if (!released) return;
+    verify_release(*options_.context.store, hold, how, tries > 1, *released);
+    const bool was_gone = released->status == Released::gone || released->status == Released::not_mine;
     // Do not warn if the release has found a stop request: then somebody has ended the hold on purpose.
     if (was_gone && !released->stop && !stop_ && options_.context.store->capabilities().leases)
       tell("the lock turned out to be lost before its release", k_may_have_overlapped);

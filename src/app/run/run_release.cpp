@@ -2,6 +2,7 @@
 // The step of a run that releases its locks.
 #include "app/acquire/newest_wins.hpp"
 #include "app/acquire/release_rounds.hpp"
+#include "app/acquire/repeated_release.hpp"
 #include "app/run/run.hpp"
 
 #include <algorithm>
@@ -16,7 +17,7 @@ constexpr Duration k_confirm_time = std::chrono::seconds(1);
 // Releases the locks of a run, after its processes have ended.
 class Release {
  public:
-  Release(const Context& context, SignalReader& signals) : context_(context), signals_(signals) {}
+  explicit Release(Run& run) : context_(run.context()), signals_(run.signals), claims_(run.plan.claims) {}
 
   enum class End {
     free,     // the lock is free for others, apart from a cooldown
@@ -32,9 +33,15 @@ class Release {
  private:
   End unconfirmed(const HeldLock& lock, bool complete, const std::string& why) const;
   bool gives_up();
+  const Claim& claim_of(const HeldLock& lock) const {
+    return *std::find_if(claims_.begin(), claims_.end() - 1,
+                         [&](const Claim& claim) { return claim.lock.as_typed() == lock.name; });
+  }
 
   const Context& context_;
   SignalReader& signals_;
+  const std::vector<Claim>& claims_;
+  const Instant begun_ = BootClock::now();
   std::map<const HeldLock*, std::string> failures_;  // for each lock, why its last release attempt failed
   bool given_up_ = false;                            // a signal came: no lock gets another round
 };
@@ -69,12 +76,11 @@ std::optional<Release::End> Release::release(HeldLock& lock, const HoldEnd& how,
       if (needs_another_round(released, until, limit)) return std::nullopt;
       return unconfirmed(lock, complete, trouble);
     }
+    verify_release(*context_.store, {claim_of(lock), lock.lease, begun_}, how, !trouble.empty(), *released);
     if (const Status& marked = released->marker; !marked)
       context_.say.tell(
           about(lock.name, "the command succeeded, but the mark of --once is missing: " + marked.error().what,
                 context_.store->describe(), "the next run will do the work again"));
-    // An earlier round may have ended the hold without our seeing the reply, so a missing hold is no loss.
-    if (!trouble.empty() && released->status != Released::interrupted) released->status = Released::done;
     // Only the user knows whether a graceful end means that the work is done.
     if (complete && released->marker && released->status == Released::done && job.asked_to_end != 0)
       context_.say.tell(about(lock.name,
@@ -139,7 +145,7 @@ void release_locks(Run& run, Work& work) {
   std::vector<HeldLock*> order{&locks.first()};
   for (HeldLock& lock : locks.held())
     if (!locks.is_first(lock)) order.insert(order.begin(), &lock);
-  Release release(run.context(), run.signals);
+  Release release(run);
   bool any_lost = false;
   bool all_free = true;
   release_in_rounds(order.size(), locks.deadline(), [&](std::size_t index, Instant until) {

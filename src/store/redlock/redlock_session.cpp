@@ -347,14 +347,15 @@ Result<ReleaseResult> RedlockSession::release(const HoldEnd& end, Instant deadli
   }
   bool interrupted = false;
   // Each server's thread writes its own element, which is read only once that server has answered.
-  const auto stops = std::make_shared<std::vector<std::optional<StopRequest>>>(servers_.size());
+  const auto results = std::make_shared<std::vector<ReleaseResult>>(servers_.size());
   const auto answers = servers_.ask<Released>(
-      [deadline, stops, end, settled = settled_fence(), started = command_started_, reclaim = claim_.reclaim](
-          redis::ScriptSession& session, std::size_t index, Interrupt over) -> Result<Released> {
+      [deadline, results, end, settled = settled_fence(), started = command_started_,
+       reclaim = claim_.reclaim](redis::ScriptSession& session, std::size_t index,
+                                 Interrupt over) -> Result<Released> {
         if (settled) session.assume_hold(*settled, reclaim);
         KLOCK_CHECK(session.set_command_started(started));
         KLOCK_TRY(answer, session.release(end, deadline, over));
-        (*stops)[index] = std::move(answer.stop);
+        (*results)[index] = answer;
         return answer.status;
       },
       [this](const Answers<Released>& some) {
@@ -365,13 +366,18 @@ Result<ReleaseResult> RedlockSession::release(const HoldEnd& end, Instant deadli
   if (interrupted) return ReleaseResult{Released::interrupted};
   std::optional<StopRequest> stop;
   for (std::size_t i = 0; i < answers.size(); ++i)
-    if (answers[i] && (*stops)[i]) stop = (*stops)[i];
+    if (answers[i] && (*results)[i].stop) stop = (*results)[i].stop;
+  const Ballot certain = count(answers, [&](Released status, std::size_t i) {
+    return status == Released::done && !(*results)[i].is_assumed;
+  });
   const auto released = judge_release(answers);
   if (!released) return no_quorum_of(names_, answers);
   ours_.assign(names_.size(), false);
   unheard_ = ours_;
   holding_ = joined_ = asked_ = false;
-  return ReleaseResult{*released, std::move(stop)};
+  return ReleaseResult{.status = *released,
+                       .stop = std::move(stop),
+                       .is_assumed = *released == Released::done && !certain.is_carried()};
 }
 
 Status RedlockSession::set_command_started(bool started) {

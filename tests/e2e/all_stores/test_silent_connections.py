@@ -14,22 +14,29 @@ from support.servers import FalseServer
 
 class Firewall(FalseServer):
     def __init__(self, port):
-        self._port, self._generation = port, 0
+        self._port, self._generation, self.dropped = port, 0, b""
         super().__init__(self._pass)
 
     def forget_connections(self):
         self._generation += 1
 
+    def fail_over(self, port):
+        self._port = port
+        self.forget_connections()
+
     def _pass(self, client):
+        generation = self._generation  # read before the port, so that no connection to the old server survives
         with socket.create_connection(("127.0.0.1", self._port)) as upstream:
-            threading.Thread(target=self._pump, args=(upstream, client, self._generation), daemon=True).start()
-            self._pump(client, upstream, self._generation)
+            threading.Thread(target=self._pump, args=(upstream, client, generation), daemon=True).start()
+            self._pump(client, upstream, generation)
 
     def _pump(self, source, target, generation):
         try:
             while data := source.recv(65536):
                 if generation == self._generation:
                     target.sendall(data)
+                else:
+                    self.dropped += data
         except OSError:
             pass
 
@@ -46,7 +53,7 @@ def walled(request, make_klock):
     server = request.getfixturevalue(request.param)
     with Firewall(server.port) as firewall:
         klock = make_klock(server.url.replace(f":{server.port}", f":{firewall.port}"))
-        klock.firewall = firewall
+        klock.firewall, klock.make_server = firewall, request.getfixturevalue("make_" + request.param)
         yield klock
 
 
@@ -65,3 +72,26 @@ def test_a_keeper_releases_over_a_new_connection(walled):
     walled.firewall.forget_connections()
     assert shells.finish(script) == 0
     wait_until(lambda: walled.is_free("n"), timeout=20, what="the release")
+
+
+def test_a_repeated_release_reports_an_overlap_after_a_failover(walled):
+    empty = walled.make_server()
+    run = walled.hold("n", "--ttl", "1h", command="cat", stdin=subprocess.PIPE)
+    script = shells.hold(walled, "--ttl 1h m")
+    walled.firewall.fail_over(empty.port)
+    assert walled.run("run", "-n", "n", "--also", "m", "sleep", "0.05").status == 0
+    run.popen.stdin.close()
+    script.popen.stdin.close()
+    assert run.wait(20) == 79
+    wait_until(lambda: "lost" in script.err, timeout=20, what="the keeper's warning")
+
+
+@pytest.mark.parametrize("walled", ["redis"], indirect=True)
+def test_a_holder_that_comes_after_the_work_is_no_overlap(walled):
+    empty = walled.make_server()
+    run = walled.hold("n", "--ttl", "1h", "--once", "k", command="cat", stdin=subprocess.PIPE)
+    walled.firewall.fail_over(empty.port)
+    run.popen.stdin.close()
+    wait_until(lambda: b"released" in walled.firewall.dropped, what="the first try of the release")
+    assert walled.run("run", "-n", "n", "true").status == 0
+    assert run.wait(20) == 0 and "the mark of --once is missing" in run.err

@@ -16,7 +16,8 @@
 --    8  details (JSON)
 --    9  the most waiters that the queue may have ('': any number)
 --   10  the state of our entry in HOLDERS (see holder_of() in common.lua)
---   11  and the rest: the tokens of our ancestors' holds, and last the word passes for Claim::passes_queue
+--   11  the time of our last unanswered release ('': none); see revoke_releases() in common.lua
+--   12  and the rest: the tokens of our ancestors' holds, and last the word passes for Claim::passes_queue
 -- Replies:
 --   {'held', fence[, 'restarted']}                we hold the lock; 'restarted': see Lease::fence_restarted
 --   {'joined', fence, left (ms), token, mode}     we have joined an ancestor's hold, which these values describe
@@ -40,6 +41,7 @@ if how == 'unprobed' then
   if needs_probe then return {'probe'} end
   how = 'once'
 end
+if ARGV[11] ~= '' then revoke_releases(token, ARGV[11], life) end
 
 -- Removes the entries of other holders whose lease has ended unnoticed, and logs each as expired.
 local function drop_entries()
@@ -70,7 +72,9 @@ local function hold(place)
   leave_queue(token)
   local holder = place and holder_of(token)
   local is_new = not holder
-  if place then lease(token, place, ttl) end
+  -- A request that arrives late must not shorten a lease that has been extended since.
+  local lasts = holder and math.max(ttl, left_of(token, place)) or ttl
+  if place then lease(token, place, lasts) end
   local fence = holder and holder.fence
   local last, restarted
   if not holder or fence == '0' then
@@ -95,7 +99,7 @@ local function hold(place)
     -- The answer is not needed: this call only tests the right to HGET.
     redis.call('HGET', HOLDERS, token)
   end
-  write_holder(token, holder, ttl)
+  write_holder(token, holder, lasts)
   note_in_index(ttl)
   if is_new and how ~= 'vote' then log('acquired', token, holder, {'waited', text(waited), 'ttl', ARGV[2]}) end
   return {'held', fence, restarted and 'restarted'}
@@ -216,7 +220,7 @@ local function covers(ancestor, holder)
   if not holder or holder.state == '1' then return false end
   if holder.state ~= '2' then return true end
   for _, joiner in ipairs(joiners_of(ancestor)) do
-    for i = 11, #ARGV do
+    for i = 12, #ARGV do
       if ARGV[i] == joiner then return true end
     end
   end
@@ -228,7 +232,7 @@ end
 -- whose waiters may be waiting for our ancestor. Every other claim is recorded in JOINED, so that the hold lasts while that run
 -- does.
 local function join()
-  for i = 11, #ARGV do
+  for i = 12, #ARGV do
     local ancestor = ARGV[i]
     local place = place_of(ancestor)
     local holder = place and holder_of(ancestor)

@@ -5,7 +5,7 @@
 --   WAITERS      hash: an entry for each waiter's token, see waiter_of()
 --   QUEUE        sorted set: the waiters' tokens, by their number in the queue
 --   FENCE        the last fence
---   REQUESTS     hash: stop requests, by the id of the hold
+--   REQUESTS     hash: stop requests, by the id of the hold; see also revoke_releases()
 --   READERS      sorted set: the tokens of shared holds, by the end of their lease
 --   SLOTS        sorted set: the same for holds with --slots
 --   JOINED       sorted set: the runs that have joined a hold
@@ -154,6 +154,20 @@ end
 
 -- A server that is out of memory refuses ZADD and HSET as a script's first write, but accepts them after this harmless HDEL.
 local function begin_writing() redis.call('HDEL', REQUESTS, '') end
+
+-- A client that gives a lock back may ask for it again with the same token. So: (1) a release stalls in a proxy; (2) the client
+-- takes the lock over a new connection; (3) the release arrives, and would end the new hold. Therefore a release carries the time
+-- at which it was sent, by the client's clock, and a client with an unanswered release revokes all releases up to that time.
+local function revoked_field(token) return 'revoked ' .. id_of(token) end
+
+local function revoked_up_to(token) return tonumber(redis.call('HGET', REQUESTS, revoked_field(token)) or '') end
+
+-- Stores the time `up_to` ('': none), and keeps the stored time for at least `life` ms.
+local function revoke_releases(token, up_to, life)
+  local stored = revoked_up_to(token)
+  if up_to ~= '' and tonumber(up_to) > (stored or 0) then redis.call('HSET', REQUESTS, revoked_field(token), up_to) end
+  if stored or up_to ~= '' then extend(REQUESTS, life) end
+end
 
 -- Parses the entry of `token` in HOLDERS. Returns nil if the entry is missing or damaged. Its format is
 --   since(ms) fence mode min_hold(ms) state details

@@ -18,6 +18,7 @@
 --   11  details (JSON)
 --   12  the state of our entry in HOLDERS
 --   13  the run's result ('succeeded', 'failed' or '')
+--   14  when this release was sent; see revoke_releases() in common.lua
 -- Replies, where `request` is the stop request for the hold, if there is one:
 --   {'done'[, request]}      released
 --   {'gone'[, request]}      the token holds nothing that it could release
@@ -25,6 +26,13 @@
 --   {'asked'}                the hold is that of another process's run, which was asked to stop its command and release
 local token, marker, whose = ARGV[1], ARGV[3], ARGV[5]
 results[token] = ARGV[13]
+
+-- Another process may have another clock, and never asks for the lock again.
+local revoked = revoked_up_to(token)
+if revoked and whose ~= 'other' then
+  if tonumber(ARGV[14]) <= revoked then return {'gone'} end
+  redis.call('HDEL', REQUESTS, revoked_field(token))
+end
 
 local ancestor, member = joined_by(token)
 if ancestor then

@@ -14,6 +14,7 @@
 --    8  the state of the holder's entry in HOLDERS
 --    9  'own', or 'other' if another process keeps the hold and does not know of this renewal yet
 --   10  the run's result, to be counted if the hold is lost
+--   11  the time of the caller's last unanswered release ('': none); see revoke_releases() in common.lua
 -- Replies, where `request` is the stop request for the hold, or '':
 --   {'renewed', request, left (ms)[, 'joined']}  confirmed; 'joined': the token is that of a run that has joined the hold
 --   {'reclaimed', request, left (ms)}            the hold was missing and is restored
@@ -30,6 +31,11 @@ local request = redis.call('HGET', REQUESTS, id_of(token)) or ''
 -- A stop request with "released":true (see release.lua) is meant for the first holder only. The runs that
 -- have joined the hold go on.
 if joiner ~= '' and string.find(request, '"released":true', 1, true) then request = '' end
+
+if ttl > 0 then
+  if ARGV[11] ~= '' then begin_writing() end
+  revoke_releases(joiner ~= '' and joiner or token, ARGV[11], ttl)
+end
 
 -- A hold that a joined run restores gets state 2 (released by its holder), because the holder may have ended meanwhile.
 local state_of_entry = joiner ~= '' and '2' or ARGV[8]

@@ -4,7 +4,7 @@
 local K, HOLDERS, WAITERS, QUEUE, FENCE, REQUESTS, READERS, SLOTS, JOINED, ONCE, INDEX, EVENTS, GROUPS, STATS = unpack(KEYS)
 local token, ttl, how, details, state = ARGV[1], ARGV[2], ARGV[3], ARGV[8], ARGV[10]
 local may = redis.acl_check_cmd  -- since Redis 7.0
-if not may or not STATS or how == 'vote' or ARGV[6] ~= 'exclusive' or ONCE ~= K then break end
+if not may or not STATS or how == 'vote' or ARGV[6] ~= 'exclusive' or ARGV[11] ~= '' or ONCE ~= K then break end
 
 local since
 if how == 'claim' then

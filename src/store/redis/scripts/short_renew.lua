@@ -3,7 +3,7 @@
 -- has asked to stop. `break` leaves every other case to renew.lua, before anything is written.
 local K, HOLDERS, WAITERS, QUEUE, FENCE, REQUESTS, READERS, SLOTS, JOINED, ONCE, INDEX, EVENTS, GROUPS, STATS, OTHER_STATS = unpack(KEYS)
 local token, ttl, may = ARGV[1], tonumber(ARGV[2]), redis.acl_check_cmd
-if not may or INDEX == K or ttl == 0 or ARGV[7] ~= '' or ARGV[9] ~= 'own' then break end
+if not may or INDEX == K or ttl == 0 or ARGV[7] ~= '' or ARGV[9] ~= 'own' or ARGV[11] ~= '' then break end
 if redis.call('EXISTS', REQUESTS, READERS, SLOTS, JOINED) > 0 or redis.pcall('GET', K) ~= token then break end
 local state = string.match(redis.call('HGET', HOLDERS, token) or '', '^%d+ %d+ exclusive 0 ([03]) ')
 if not state then break end

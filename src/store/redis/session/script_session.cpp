@@ -4,6 +4,7 @@
 #include "lease/lease_times.hpp"
 #include "store/redis/schema/scripts.hpp"
 #include "store/redis/session/session_support.hpp"
+#include "store/redis/session/unanswered_release.hpp"
 #include "util/text/number.hpp"
 
 #include <algorithm>
@@ -62,11 +63,12 @@ ScriptCall ScriptSession::acquire_call(How how) {
   constexpr std::array<const char*, 4> k_words{"enqueue", "once", "claim", "vote"};
   const bool probe = always_probes_ || how != How::once;
   const char* word = probe ? k_words.at(static_cast<std::size_t>(how)) : "unprobed";
+  revoked_ = last_unanswered_release();
   ScriptCall call{scripts::k_acquire,
                   keys_.own(once_key_),
                   keys_.common(),
                   {claim_.token.value, ttl_, word, number_, client_.can_listen() ? "0" : "1", mode_,
-                   waiter_life_, details_, max_waiters_, entry_state(claim_)},
+                   waiter_life_, details_, max_waiters_, entry_state(claim_), revoked_},
                   how == How::enqueue};
   call.probe = probe;
   call.logs = true;
@@ -286,12 +288,13 @@ std::string_view ScriptSession::reclaim() const {
 }
 
 ScriptCall ScriptSession::renew_call(std::string_view ttl) {
+  if (!claim_.by_token) revoked_ = last_unanswered_release();
   return {scripts::k_renew,
           keys_.own(),
           keys_.common(),
           {token_, ttl, fence_, reclaim(), hold_mode_, details_,
            has_joined() ? claim_.token.value : std::string_view(), entry_state(claim_), whose(),
-           result_name(result_of(claim_, command_started_, false))},
+           result_name(result_of(claim_, command_started_, false)), revoked_},
           client_.subscribed(),
           false,
           true};
@@ -337,19 +340,23 @@ Io<ReleaseResult> ScriptSession::release_once(const HoldEnd& end, Instant deadli
   const bool retry = std::exchange(release_sent_, true);
   const std::string marker = end.write_marker && claim_.once ? marker_json(claim_.who) : "";
   const std::string min_hold = command_started_ ? text(whole(claim_.min_hold)) : "0";
+  const Instant begun = BootClock::now();
+  const std::string sent = release_time(begun);
   const ScriptCall call{
       scripts::k_release,
       keys_.own(once_key_),
       keys_.common(),
       {claim_.token.value, silent_ ? "0" : reclaim(), marker, keep_, has_joined() ? "joined" : whose(),
        min_hold, silent_ ? std::string_view() : event_name(end.kind), end.reason, fence_, hold_mode_,
-       details_, entry_state(claim_), result_name(result_of(claim_, command_started_, end.succeeded))},
+       details_, entry_state(claim_), result_name(result_of(claim_, command_started_, end.succeeded)), sent},
       false};
   // If another server can take over, limit this try: a frozen master never answers, and a long lease must not
   // delay the search for its successor.
   const Instant until =
       client_.may_change() ? std::min(deadline, BootClock::now() + k_release_try) : deadline;
-  KLOCK_TRY(answer, client_.call_in_order(call, until, interrupt));
+  Io<Reply> reply = client_.call_in_order(call, until, interrupt);
+  if (client_.sent_at() >= begun && (!reply || client_.sent_again())) note_unanswered_release(begun);
+  KLOCK_TRY(answer, std::move(reply));
   if (answer.text_at(0) == "asked") {
     const auto stands = [&]() -> Io<bool> {
       KLOCK_TRY(state, client_.call(renew_call(k_confirm_only), deadline, interrupt));
@@ -361,8 +368,9 @@ Io<ReleaseResult> ScriptSession::release_once(const HoldEnd& end, Instant deadli
   if (auto stored = parse_request(answer.text_at(1))) result.stop = std::move(stored->request);
   // If the release was sent twice, the first copy may have ended the hold. So "gone" and "not_mine" mean a
   // loss only after a single try.
-  if (!retry && !client_.sent_again() && answer.text_at(0) != "done")
-    result.status = answer.text_at(0) == "gone" ? Released::gone : Released::not_mine;
+  if (answer.text_at(0) == "done") return result;
+  result.is_assumed = retry || client_.sent_again();
+  if (!result.is_assumed) result.status = answer.text_at(0) == "gone" ? Released::gone : Released::not_mine;
   return result;
 }
 

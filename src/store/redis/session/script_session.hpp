@@ -91,6 +91,7 @@ class ScriptSession final : public Hold {
   std::string keep_;          // the lifetime (ms) of the marker of --once
   std::string number_ = "0";  // our number in the queue
   std::string fence_ = "0";
+  std::string revoked_;  // keeps last_unanswered_release() alive for a ScriptCall
   bool command_started_ = false;
   bool loss_told_ = false;       // a renewal has found the hold lost, so release() need not log that
   bool one_of_several_ = false;  // part of a Redlock; see vote()

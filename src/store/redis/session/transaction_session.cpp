@@ -469,7 +469,7 @@ Io<ReleaseResult> TransactionSession::release_once(Instant deadline, Interrupt i
     log_loss(seen, end_.reason);
   if (waiting_since_) log_no_lock(end_.kind, interrupt);
   // If the release was sent twice, the first copy may have ended the hold, so a missing hold is no loss.
-  if (retry || is_mine(seen)) return ReleaseResult{Released::done, stop_request(seen)};
+  if (retry || is_mine(seen)) return ReleaseResult{.stop = stop_request(seen), .is_assumed = !is_mine(seen)};
   return ReleaseResult{seen.is_taken ? Released::not_mine : Released::gone, stop_request(seen)};
 }
 

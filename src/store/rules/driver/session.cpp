@@ -224,7 +224,8 @@ Result<ReleaseResult> Session::release(const HoldEnd& end, Instant deadline, Int
     if (released && released->asked) return await_release(limits);
     if (released) {
       // An earlier try, whose reply was lost, may have ended the hold.
-      if (std::exchange(tries_.in_doubt, false)) released->result.status = Released::done;
+      released->result.is_assumed = std::exchange(tries_.in_doubt, false);
+      if (released->result.is_assumed) released->result.status = Released::done;
       backend_->finish(limits);
       return std::move(released->result);
     }

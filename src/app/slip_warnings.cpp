@@ -9,6 +9,7 @@
 #include "flock/own_lock.hpp"
 #include "output/message.hpp"
 #include "store/open.hpp"
+#include "util/environment.hpp"
 #include "util/files/base_name.hpp"
 #include "util/text/number.hpp"
 
@@ -113,6 +114,14 @@ bool lacks_unit_of_mark(const std::string& key, const RunRequest& request) {
                              [&](const char* date) { return fnmatch(date, key.c_str(), 0) == 0; });
 }
 
+// Whether the shell finds no command in `text`, and so succeeds: the text is only a variable that it lacks.
+bool is_missing_variable(std::string text) {
+  if (!text.starts_with('$')) return false;
+  text = text.starts_with("${") && text.ends_with('}') ? text.substr(2, text.size() - 3) : text.substr(1);
+  return fnmatch("*[!A-Za-z0-9_]*", text.c_str(), 0) != 0 && !text.starts_with("KLOCK_") &&
+         variable_text(text.c_str()).empty();
+}
+
 // Whether a process other than our callers has a flock(2) lock on the file.
 bool is_locked_by_stranger(const std::string& path) {
   // Reading the kernel's list takes milliseconds, which a script that locks its own name should not pay.
@@ -149,6 +158,9 @@ void warn_of_slips_in_once(const std::string& key, const RunRequest& request, co
   const Setting<Duration>& ttl = context.settings.once_ttl;
   if (has_date_format(key))
     warn("the key of --once '" + key + "' is a format, and so never changes", "use $(date +FORMAT)");
+  if (has_item("yesterday, HEAD", key) || fnmatch("$[1-9]", key.c_str(), 0) == 0 ||
+      fnmatch("@[A-Z]*@", key.c_str(), 0) == 0)
+    warn("--once takes '" + key + "' as a key that never changes", "give the value that it stands for");
   if (lacks_its_value(key))
     warn("the key of --once '" + key + "' seems to lack a value, and so never changes",
          "is a variable empty?");
@@ -211,6 +223,14 @@ void warn_of_several_names(const std::string& name, const Context& context) {
     warn("this lock does not cover '" + item + "'");
 }
 
+void warn_of_busy_pool(const std::string& name, const Context& context) {
+  const auto items = context.store->list(name + ":*", BootClock::now() + k_time_for_warning, {});
+  if (items && !items->empty() && !item_used_instead_of(name, context).empty())
+    context.say.tell(
+        about(name, "warning: this lock does not cover '" + items->front().lock.name + "', which is in use",
+              {}, "wait for each lock on its own"));
+}
+
 void warn_of_slips_in_path(const std::string& path, const Context& context) {
   const std::string accident = path.find(" #") != path.npos ? "contains a comment" : stray_character(path);
   if (has_braced_variable(path))
@@ -246,6 +266,9 @@ void warn_of_slips_in_options(const RunRequest& request, const Context& context)
     warn(request.once ? "the command of -c is empty, but --once will mark it as done"
                       : "the command of -c is empty",
          "is a variable empty?");
+  for (const auto& text : {request.shell_command, request.unless})
+    if (text && is_missing_variable(*text))
+      warn("the command '" + *text + "' is an empty variable, and so always succeeds", "export the variable");
   if (request.once) check("the key of --once", *request.once);
   if (request.once) warn_of_slips_in_once(*request.once, request, context);
   if (request.key) check("the value of --key", *request.key);

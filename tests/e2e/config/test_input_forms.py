@@ -259,6 +259,23 @@ def test_maintenance_under_the_name_of_a_pool_gets_a_warning(store):
         assert store.run("acquire", "--for", "1h", *words.split()).err == ""
 
 
+def test_a_wait_for_the_name_of_a_pool_gets_a_warning(store):
+    assert store.run("run", "db", "true").status == 0
+    store.hold("gpu", "--one-of", "0-0")
+    store.hold("db:backup")
+    assert "does not cover 'gpu:0'" in store.run("wait", "gpu").err
+    assert store.run("wait", "db").err == ""
+
+
+@pytest.mark.parametrize("option, value, warning", [
+    ("--unless", "$CHECK", "an empty variable"), ("--unless", "${CHECK}", "an empty variable"), ("--unless", "$SET", ""),
+    ("--unless", "$SUDO false", ""), ("--once", "HEAD", "never changes"), ("--once", "$1", "never changes"),
+    ("--once", "@DATE@", "never changes")])
+def test_a_value_that_skips_the_job_for_ever_gets_a_warning(on_local, option, value, warning):
+    done = on_local.run("run", option, value, "n", "true", env={"SET": "false"})
+    assert done.status == 0 and warning in done.err and bool(warning) == bool(done.err)
+
+
 def test_a_part_of_the_url_in_a_variable_gets_a_warning(on_redis, redis):
     for variable in "KLOCK_DB", "KLOCK_PORT", "KLOCK_TLS":
         done = on_redis.run("run", "n", "true", env={variable: "99999" if variable == "KLOCK_PORT" else "1"})

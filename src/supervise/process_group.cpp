@@ -443,8 +443,9 @@ bool ProcessGroup::alive() const {
   if (any_alive() || any_alive() || unstoppable(getpid())) return true;
   std::ranges::sort(before);
   return std::ranges::any_of(our_children(), [&](pid_t child) {
-    return !std::ranges::binary_search(before, child) &&
-           (may_belong(child) || (is_stopping_ && is_orphaned_step(child)));
+    // A member may also have made a group of its own since the search for subgroups, as timeout(1) does.
+    return (!std::ranges::binary_search(before, child) && may_belong(child)) ||
+           (is_stopping_ && is_orphaned_step(child));
   });
 }
 

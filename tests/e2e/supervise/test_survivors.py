@@ -439,3 +439,16 @@ def test_the_daemon_of_an_inner_tree_does_not_outlive_the_outer_lease(on_redis, 
     step = int(wait_until(lambda: job.out, 10, "the step runs"))
     client.delete("klock:n")
     assert job.wait() == 79 and not alive(step)
+
+
+def test_a_stop_reaches_a_step_that_changes_its_group_as_the_job_ends(on_local):
+    """This is a race, which a single job meets in about one stop of ten."""
+    text = "trap 'timeout 1000 sleep 1000 & echo $!; exit' TERM; sleep 1000 & echo up; wait"
+    for _ in range(12):
+        jobs = [on_local.start("run", "-k", "0.1", f"n{number}", "bash", "-c", text) for number in range(4)]
+        wait_until(lambda: all(job.out for job in jobs), what="the traps are set")
+        for job in jobs:
+            job.send(signal.SIGTERM)
+        for job in jobs:
+            job.wait()
+            assert not any(alive(int(step)) for step in job.out.split()[1:])

@@ -111,7 +111,8 @@ std::vector<ProcessFacts> LikelyOrphans::find() const {
       found.push_back(*std::move(one));
   }
   // A warning names the first process, which should not be another job's.
-  std::ranges::stable_partition(found, [this](const ProcessFacts& one) { return tag_.is_on(one.pid); });
+  std::stable_partition(found.begin(), found.end(),
+                        [this](const ProcessFacts& one) { return tag_.is_on(one.pid); });
   for (const ProcessFacts& orphan : std::vector(found))
     std::ranges::move(all_descendants(orphan.pid), std::back_inserter(found));
   return found;

@@ -387,6 +387,15 @@ std::vector<ProcessFacts> ScriptSteps::steps_that_feed_the_shell(std::vector<Pro
   return steps;
 }
 
+// Whether the shell's standard error is a pipe, and one of `steps` writes its errors elsewhere.
+bool ScriptSteps::is_any_redirected(const std::vector<ProcessFacts>& steps) const {
+  const ino_t errors = steps.empty() || is_interactive_ ? 0 : pipe_at(last_shell_.path("fd/2"));
+  return errors != 0 && std::ranges::any_of(steps, [&](const ProcessFacts& step) {
+           return !may_outlive_hold(step) && pipe_at(step.path("fd/2")) != errors && !has_ended(step) &&
+                  getsid(step.pid) == session_;
+         });
+}
+
 // Groups children of the shell into jobs, each with the processes that it waits for.
 std::vector<std::vector<ProcessFacts>> ScriptSteps::whole_jobs_of(
     const std::vector<ProcessFacts>& awaited) const {
@@ -434,13 +443,7 @@ void ScriptSteps::record() {
     if (!may_outlive_hold(child)) std::ranges::move(all_descendants(child.pid), std::back_inserter(below));
   auto jobs = whole_jobs_of(awaited);
   std::vector<ProcessFacts> read = steps_that_feed_the_shell(before);
-  const ino_t errors = is_interactive_ ? 0 : pipe_at(last_shell_.path("fd/2"));
-  const auto is_redirected = [&](const ProcessFacts& step) {
-    return errors != 0 && !may_outlive_hold(step) && pipe_at(step.path("fd/2")) != errors &&
-           !has_ended(step) && getsid(step.pid) == session_;
-  };
-  const bool has_redirected =
-      std::ranges::any_of(before, is_redirected) || std::ranges::any_of(below, is_redirected);
+  const bool has_redirected = is_any_redirected(before) || is_any_redirected(below);
   if (activity_of(last_shell_) != activity && may_be_ending()) return;
   // A dying shell loses its descriptors and children before it counts as ended.
   if (facts_of(shell_.pid()).value_or(last_shell_).is_exiting || shell_.has_ended()) return;

@@ -71,6 +71,7 @@ class ScriptSteps {
   bool has_a_job_ended() const;
   bool is_caller_the_reaper() const;
   void find_interrupted(const std::vector<ProcessFacts>& now);
+  bool is_any_redirected(const std::vector<ProcessFacts>& steps) const;
   std::vector<ProcessFacts> steps_that_feed_the_shell(std::vector<ProcessFacts> steps) const;
   std::vector<std::vector<ProcessFacts>> whole_jobs_of(const std::vector<ProcessFacts>& awaited) const;
   void note_doubtful_steps();

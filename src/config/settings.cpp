@@ -124,8 +124,13 @@ void warn_of_months(const RawValues& values, Settings& settings) {
 void warn_of_default_database(Settings& settings) {
   const auto* const url = std::get_if<PostgresUrl>(&settings.url);
   if (url == nullptr) return;
-  // The variables may describe another server, which is the job's.
   const std::string host = variable_text("PGHOST");
+  if (!host.empty() && !host.ends_with("/run/postgresql") && host != "localhost" &&
+      url->hosts.front().name.empty())
+    settings.warnings.emplace_back(
+        "warning: klock does not read PGHOST, so the locks are in this host's own server; name the host in "
+        "the URL");
+  // The variables may describe another server, which is the job's.
   if (!host.empty() && std::ranges::count(url->hosts, host, &PostgresHost::name) == 0) return;
   if (const std::string meant = variable_text("PGDATABASE");
       url->database.empty() && !meant.empty() && meant != url->user)

@@ -100,6 +100,12 @@ def test_a_port_that_only_a_variable_names_gets_a_warning(make_klock, port, warn
     assert (done.status, "does not read PGPORT" in done.err) == (69, warns)
 
 
+@pytest.mark.parametrize("host, warns", [("", True), ("&host=/nowhere", False)])
+def test_a_host_that_only_a_variable_names_gets_a_warning(make_klock, host, warns):
+    done = make_klock(f"postgres:///app?port=1{host}").run("run", "--store-timeout", "0.2", "n", "true", env={"PGHOST": "db.invalid"})
+    assert (done.status, "does not read PGHOST" in done.err) == (69, warns)
+
+
 def test_a_pooler_that_keeps_the_login_waiting_is_not_unavailable(server, make_pgbouncer, make_klock):
     server.psql("CREATE ROLE pooled LOGIN CONNECTION LIMIT 0")
     pooler = make_pgbouncer(server, {"server_login_retry": 100}, {"pooled": "pw"})

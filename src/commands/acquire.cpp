@@ -13,6 +13,7 @@
 #include "app/script/init_trap.hpp"
 #include "app/script/owner_check.hpp"
 #include "app/script/script_keeper.hpp"
+#include "app/script/script_text.hpp"
 #include "app/script/stdout_consumer.hpp"
 #include "app/slip_warnings.hpp"
 #include "app/wait_progress.hpp"
@@ -318,6 +319,10 @@ void warn_of_short_lived_owner(const AcquireRequest& request, const ProcessHandl
     context.say.tell(about(request.name,
                            "warning: the hold ends at once, with the shell that has called klock", {},
                            "name its owner with --pid, or use klock run"));
+  else if (only_calls_acquiring_function(*shell))
+    context.say.tell(about(request.name,
+                           "warning: the hold ends at once, with the subshell that runs this function", {},
+                           "call the function without a pipe or parentheses, or add --pid $$"));
   else if (ends_in_forking_setsid(*shell))
     context.say.tell(about(
         request.name,

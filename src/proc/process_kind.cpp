@@ -22,20 +22,31 @@ bool is_any_of(std::string_view word, std::initializer_list<std::string_view> wo
   return std::find(words.begin(), words.end(), word) != words.end();
 }
 
-// How a shell was started.
-struct ShellCall {
-  std::string letters;  // its single-letter options, joined together
-  std::string operand;  // its first operand: a script, or the text of -c
-
-  bool has(char letter) const { return letters.find(letter) != std::string::npos; }
-};
-
 // The command line, without "busybox" in front of an applet.
 std::vector<std::string> program_words(const ProcessFacts& process) {
   std::vector<std::string> words = process.words();
   if (!words.empty() && words[0].ends_with("busybox")) words.erase(words.begin());
   return words;
 }
+
+// Whether the process has the pipe `wanted` (nullopt: any pipe) open, but not as a standard descriptor.
+bool has_other_pipe(const ProcessFacts& process, std::optional<ino_t> wanted) {
+  const std::array standard{pipe_at(process.path("fd/0")), pipe_at(process.path("fd/1")),
+                            pipe_at(process.path("fd/2"))};
+  return any_descriptor(process.pid, [&](const std::string& path) {
+    const ino_t pipe = pipe_at(path);
+    return pipe != 0 && pipe == wanted.value_or(pipe) && std::ranges::count(standard, pipe) == 0;
+  });
+}
+
+// A daemon is given other streams than its starter has, if only /dev/null.
+bool shares_output_with(const ProcessFacts& parent, const ProcessFacts& child) {
+  return is_same_inode(child.path("fd/1"), parent.path("fd/1")) &&
+         is_same_inode(child.path("fd/2"), parent.path("fd/2")) &&
+         !is_same_inode(child.path("fd/2"), "/dev/null");
+}
+
+}  // namespace
 
 ShellCall call_of(const ProcessFacts& shell) {
   ShellCall call;
@@ -51,41 +62,6 @@ ShellCall call_of(const ProcessFacts& shell) {
   }
   return call;
 }
-
-// Whether the process has the pipe `wanted` (nullopt: any pipe) open, but not as a standard descriptor.
-bool has_other_pipe(const ProcessFacts& process, std::optional<ino_t> wanted) {
-  const std::array standard{pipe_at(process.path("fd/0")), pipe_at(process.path("fd/1")),
-                            pipe_at(process.path("fd/2"))};
-  return any_descriptor(process.pid, [&](const std::string& path) {
-    const ino_t pipe = pipe_at(path);
-    return pipe != 0 && pipe == wanted.value_or(pipe) && std::ranges::count(standard, pipe) == 0;
-  });
-}
-
-bool is_one_command(std::string_view text) {
-  return std::ranges::none_of(std::array{";", "&&", "& ", "\n"},
-                              [&](const char* separator) { return text.find(separator) != text.npos; });
-}
-
-// The text of -c, or else of the script if that is a short regular file.
-std::string commands_of(const ProcessFacts& shell) {
-  constexpr off_t k_longest_wrapper = 8192;
-  const ShellCall call = call_of(shell);
-  if (call.has('c')) return call.operand;
-  const std::string path = call.operand.starts_with('/') ? call.operand : shell.path("cwd/") + call.operand;
-  struct stat info {};
-  if (stat(path.c_str(), &info) != 0 || !S_ISREG(info.st_mode) || info.st_size > k_longest_wrapper) return {};
-  return read_small_file(path, k_longest_wrapper);
-}
-
-// A daemon is given other streams than its starter has, if only /dev/null.
-bool shares_output_with(const ProcessFacts& parent, const ProcessFacts& child) {
-  return is_same_inode(child.path("fd/1"), parent.path("fd/1")) &&
-         is_same_inode(child.path("fd/2"), parent.path("fd/2")) &&
-         !is_same_inode(child.path("fd/2"), "/dev/null");
-}
-
-}  // namespace
 
 bool is_shell(const ProcessFacts& process) {
   // Go by argv[0], because the process name may be that of a script.
@@ -208,37 +184,6 @@ bool changes_user(const ProcessFacts& process) {
 bool is_wrapper(const ProcessFacts& process) {
   return changes_user(process) || is_any_of(process.name, {"timeout", "time", "xargs", "flock", "setsid",
                                                            "unshare", "strace", "cat", "tee"});
-}
-
-bool only_acquires(const ProcessFacts& process) {
-  const ShellCall call = call_of(process);
-  return call.has('c') && call.operand.find(" acquire ") != std::string::npos && is_one_command(call.operand);
-}
-
-bool ends_with_acquire(const ProcessFacts& shell) {
-  std::string text = commands_of(shell);
-  text.erase(text.find_last_not_of(" ;\n") + 1);
-  const std::size_t call = text.find(" acquire ");
-  return call != text.npos && is_one_command(std::string_view(text).substr(call));
-}
-
-bool ends_with_evaluated_acquire(const ProcessFacts& shell) {
-  if (call_of(shell).has('c') && !facts_of(shell.parent).value_or(ProcessFacts{}).name.ends_with("make"))
-    return false;
-  std::string text = commands_of(shell);
-  text.erase(text.find_last_not_of(" ;\n0123456789") + 1);
-  const std::size_t call = text.find(" acquire ");
-  const std::size_t eval = text.find(") && eval ", call);
-  return eval != text.npos && text.ends_with("|| exit") && is_one_command(text.substr(call, eval - call)) &&
-         is_one_command(text.substr(text.find("eval", eval)));
-}
-
-bool ends_in_forking_setsid(const ProcessFacts& shell) {
-  if (getpgid(shell.pid) != shell.pid) return false;
-  const std::string text = commands_of(shell);
-  const std::size_t call = text.find(" acquire ");
-  const std::size_t exec = text.find("exec setsid ", call);
-  return exec < std::min(text.find("exec setsid -", call), text.find(" release ", call));
 }
 
 bool is_init(const ProcessFacts& process) {

@@ -9,6 +9,16 @@
 
 namespace klock {
 
+// How a shell was started.
+struct ShellCall {
+  std::string letters;  // its single-letter options, joined together
+  std::string operand;  // its first operand: a script, or the text of -c
+
+  bool has(char letter) const { return letters.find(letter) != std::string::npos; }
+};
+
+ShellCall call_of(const ProcessFacts& shell);
+
 bool is_shell(const ProcessFacts& process);
 
 // Guesses whether the process is a shell that takes its commands from a person: it has the option -i, or it
@@ -85,18 +95,6 @@ bool changes_user(const ProcessFacts& process);
 // Whether the process has the name of a well-known program that ends together with the command that it runs
 // or whose output it copies: timeout, sudo, xargs, tee and the like.
 bool is_wrapper(const ProcessFacts& process);
-
-// Guesses from the arguments whether this is `sh -c 'klock acquire NAME'`: the -c text has " acquire " and no
-// `;`, `&&`, `& ` or newline. Does not check that the process is a shell.
-bool only_acquires(const ProcessFacts& process);
-// Likewise, but other commands may come first, and the text may be that of a short script file.
-bool ends_with_acquire(const ProcessFacts& shell);
-// Likewise for the manual's `lock=$(klock acquire NAME) && eval "$lock" || exit` in a script file or a
-// Makefile. With any other `sh -c`, somebody is only trying the line.
-bool ends_with_evaluated_acquire(const ProcessFacts& shell);
-// Guesses from the same text whether the shell will end in `exec setsid PROGRAM` without a release, and
-// setsid will fork, as it does in the leader of a process group.
-bool ends_in_forking_setsid(const ProcessFacts& shell);
 
 // Whether the process has the name of a well-known init program, of a host or of a container.
 bool is_init(const ProcessFacts& process);

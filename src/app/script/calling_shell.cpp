@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "app/script/calling_shell.hpp"
 
+#include "app/script/script_text.hpp"
 #include "app/script/stdout_consumer.hpp"
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"

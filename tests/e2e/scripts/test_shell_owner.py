@@ -155,3 +155,12 @@ def test_a_wrapper_that_a_program_reads_gets_a_warning(on_local, text, warns):
         file.write(text)
     done = shells.run(on_local, "perl -e 'print `dash take`'; :")
     assert "KLOCK_TOKEN" in done.out and ("the hold ends at once" in done.err) == warns
+
+
+@pytest.mark.parametrize("rest, call, warns", [
+    ("exit", "take 2>&1 | tee log >&2", True), ("exit", "(take) || exit", True), ("exit\n  echo held", "x=$(take)", True),
+    ("{ echo busy >&2; exit 1; }", "take|cat", True), ("exit", "take || exit", False), ("exit", "(take; date) | cat", False),
+    ("exit", "(take && date)", False), ("exit; date", "take | cat", False), ("exit; echo 1 >>count", "(take)", False)])
+def test_a_function_that_only_acquires_in_a_subshell_gets_a_warning(on_local, rest, call, warns):
+    done = shells.run(on_local, f'take() {{\n  lock=$(klock acquire n) && eval "$lock" || {rest}\n}}\n{call}\n:')
+    assert (done.status, "ends at once, with the subshell" in done.err, bool(done.err)) == (0, warns, warns)

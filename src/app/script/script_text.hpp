@@ -1,0 +1,25 @@
+// SPDX-License-Identifier: MIT
+// Guesses from the text of a shell's script whether the shell will end before the work that it acquires for.
+// The text is not parsed, so only the usual forms are recognised. A text that cannot be read gives false.
+#pragma once
+
+#include "proc/process_facts.hpp"
+
+namespace klock {
+
+// Guesses from the arguments whether this is `sh -c 'klock acquire NAME'`: the -c text has " acquire " and no
+// `;`, `&&`, `& ` or newline. Does not check that the process is a shell.
+bool only_acquires(const ProcessFacts& process);
+// Likewise, but other commands may come first, and the text may be that of a short script file.
+bool ends_with_acquire(const ProcessFacts& shell);
+// Likewise for the manual's `lock=$(klock acquire NAME) && eval "$lock" || exit` in a script file or a
+// Makefile. With any other `sh -c`, somebody is only trying the line.
+bool ends_with_evaluated_acquire(const ProcessFacts& shell);
+// Guesses from the same text whether the shell will end in `exec setsid PROGRAM` without a release, and
+// setsid will fork, as it does in the leader of a process group.
+bool ends_in_forking_setsid(const ProcessFacts& shell);
+// Guesses whether `shell` is a subshell that only runs a function which acquires, as in `take_lock | tee
+// log`.
+bool only_calls_acquiring_function(const ProcessFacts& shell);
+
+}  // namespace klock

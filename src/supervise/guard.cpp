@@ -350,6 +350,7 @@ void Guard::leave() {
 // The deadline is checked first, because the guard may just have been resumed after a suspension.
 void Guard::supervise_command() {
   const Instant now = BootClock::now();
+  all_.set_kill_time(now >= next_stop() ? shared_.deadline() - margin() : k_never);
   if (cause_ == StopCause::none)
     if (const StopCause cause = stop_due(now); cause != StopCause::none) begin_stop(cause, now);
   if (BootClock::now() >= kill_due()) killing_ = true;  // not `now`: begin_stop() has taken time

@@ -32,6 +32,10 @@ namespace {
 constexpr std::size_t k_checks_before_kill = 64;
 constexpr std::size_t k_checks_before_stop = 1000;
 constexpr std::size_t k_most_of_small_job = 16;
+// A search that takes this long has waited for a processor.
+constexpr Duration k_starved_search = std::chrono::milliseconds(100);
+// This many such waits may pass before the caller gets to look at its clock again.
+constexpr int k_waits_per_check = 10;
 
 struct Process {
   pid_t pid = 0;
@@ -266,6 +270,7 @@ bool ProcessGroup::is_orphaned_step(pid_t child) const {
 
 void ProcessGroup::find_subgroups(std::size_t most) const {
   if (scope_ == Scope::tree || !is_our_proc()) return;
+  const Instant begun = BootClock::now();
   ProcessTree tree;
   std::vector<std::pair<pid_t, bool>> members;  // true for the guard of an inner run, and its descendants
   const auto visit = [&](pid_t pid, bool is_inner) {
@@ -281,6 +286,7 @@ void ProcessGroup::find_subgroups(std::size_t most) const {
     visit(child, false);
   }
   for (std::size_t i = 0; i < std::min(members.size(), most); ++i) {
+    if (members.size() > k_most_of_small_job) kill_if_starved(begun);
     const auto [parent, is_inner] = members[i];
     for (const pid_t child : tree.children_of(parent)) {
       const pid_t group = getpgid(child);
@@ -372,12 +378,14 @@ void ProcessGroup::deliver(int signal, bool to_subgroups) const {
     if (elsewhere) kill(command_, signal);
     if (!to_subgroups || subgroups_.empty()) return;
   }
+  const Instant begun = BootClock::now();
   Processes processes;
   if (!processes.usable()) {
     if (command_ > 0) kill(command_, signal);
     return;
   }
   for (const pid_t pid : processes.pids()) {
+    if (processes.pids().size() > k_most_of_small_job) kill_if_starved(begun);
     Process process;
     if (!may_belong(pid) || scope_of(pid) == Scope::own_group) continue;  // an own_group was signalled above
     const Member member = examine(processes, scope_of(pid), pid, process);
@@ -406,6 +414,14 @@ void ProcessGroup::kill_known_groups() const {
   if (scope_ == Scope::own_group || group_ == command_) kill(-group_, SIGKILL);
   if (command_ > 0) kill(command_, SIGKILL);
   for (const pid_t leader : leaders) kill_group_of(leader);
+}
+
+void ProcessGroup::kill_if_starved(Instant search_begun) const {
+  const Instant now = BootClock::now();
+  if (now - search_begun < k_starved_search || now + k_waits_per_check * (now - search_begun) < kill_time_)
+    return;
+  kill_time_ = k_never;
+  kill_known_groups();
 }
 
 // Only a signal to the group is sure to reach a worker that keeps forking its own successor. Even a zombie

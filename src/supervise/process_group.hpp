@@ -85,6 +85,10 @@ class ProcessGroup {
   // command. In doubt, as when there is no free descriptor to read /proc, the answer is true.
   bool alive() const;
 
+  // Says that SIGKILL is due at `time` (k_never: no longer). Hundreds of busy members leave the caller so
+  // little of the processors that a search takes seconds. Such a search then kills the known groups early.
+  void set_kill_time(Instant time) { kill_time_ = time; }
+
   // Call it once the command has been reaped, because its pid may be reused from then on.
   void forget_command() { command_ = 0; }
 
@@ -93,6 +97,7 @@ class ProcessGroup {
   void deliver(int signal, bool to_subgroups) const;
   void deliver_to_hidden(int signal, bool to_subgroups) const;
   void kill_known_groups() const;
+  void kill_if_starved(Instant search_begun) const;
   void kill_group_of(pid_t member) const;
   bool is_orphaned_step(pid_t child) const;
   void find_subgroups(std::size_t most) const;
@@ -111,6 +116,7 @@ class ProcessGroup {
   mutable bool is_stopping_ = false;  // TERM or the signal of a stop has been sent
   mutable bool is_large_ = false;     // the last search has found many members
   bool with_inner_runs_ = false;
+  mutable Instant kill_time_ = k_never;
   mutable UnstoppableSearch search_;  // remembers the unstoppable processes found so far
 };
 

@@ -25,7 +25,9 @@ constexpr std::pair<const char*, Setting<std::string> Settings::*> k_ways_in[] =
 
 std::string store_variables() {
   const std::string url = redact_url(variable_text("KLOCK_URL"));
-  return sha1_hex(url + "\n" + variable_text("KLOCK_PREFIX") + "\n" + variable_text("KLOCK_CONFIG"))
+  const std::string file = variable_text("KLOCK_CONFIG");
+  return sha1_hex(url + "\n" + variable_text("KLOCK_PREFIX") + "\n" +
+                  (file.empty() ? "" : absolute_path(file)))
       .substr(0, k_digest_length);
 }
 

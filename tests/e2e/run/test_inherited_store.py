@@ -97,6 +97,12 @@ def test_the_default_prefix_of_a_named_file_is_another_lock(on_local, run):
     assert says(on_local, TWO_FILES + f"{run.format('staging')} n -- {run.format('production')} -qn n true || echo $?") == "75\n"
 
 
+def test_a_relative_configuration_in_another_directory_is_another_lock(on_local):
+    on_local.hold("n")
+    text = "mkdir d; mv staging f; mv production d/f; KLOCK_CONFIG=f klock run n -c 'cd d; klock run -qn n true' || echo $?"
+    assert says(on_local, TWO_FILES + text) == "75\n"
+
+
 @pytest.mark.parametrize("call", ["klock {} --config $e n", "KLOCK_CONFIG=$e klock {} n", "KLOCK_PREFIX=$e: klock {} n"])
 def test_a_release_ends_the_hold_that_was_acquired_with_its_settings(on_local, call):
     text = f"""for e in production staging; do eval "$({call.format('acquire')})"; done; e=production; {call.format('release')}"""

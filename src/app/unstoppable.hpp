@@ -3,6 +3,7 @@
 #pragma once
 
 #include "lease/renewer.hpp"
+#include "proc/process_facts.hpp"
 #include "supervise/job.hpp"
 
 #include <memory>
@@ -19,6 +20,9 @@ struct Warning {
 
 // Returns "process PID (NAME)", or only the pid if /proc hides the name.
 std::string name_process(pid_t pid);
+// Says that `processes` go on without the lock, and names the first few. The list must not be empty, and may
+// have duplicates.
+std::string describe_survivors(const std::vector<ProcessFacts>& processes);
 
 // For use before the start. Returns a warning if `program` is set-user-ID to a user whom klock may not
 // signal. With a `shell_command`, its first word is checked instead.

@@ -103,12 +103,11 @@ bool has_ended(const ProcessFacts& process) {
   return !is_same_process(process, *now) || ((now->state == 'Z' || now->state == 'X') && now->threads <= 1);
 }
 
-pid_t first_to_live_on(std::vector<ProcessFacts> processes, Duration time) {
+std::vector<ProcessFacts> those_that_live_on(std::vector<ProcessFacts> processes, Duration time) {
   const Instant limit = BootClock::now() + time;
   for (;; sleep_until(BootClock::now() + std::chrono::milliseconds(2), {})) {
     std::erase_if(processes, has_ended);
-    if (processes.empty()) return 0;
-    if (BootClock::now() >= limit) return processes.front().pid;
+    if (processes.empty() || BootClock::now() >= limit) return processes;
   }
 }
 

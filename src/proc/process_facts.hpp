@@ -59,7 +59,7 @@ bool is_same_process(const ProcessFacts& one, const ProcessFacts& other);
 bool has_ended(const ProcessFacts& process);
 
 // Waits up to `time` for `processes` to end, as does a filter such as tee(1) that has just lost its input.
-// Returns the first process that lives on, or 0.
-pid_t first_to_live_on(std::vector<ProcessFacts> processes, Duration time = std::chrono::milliseconds(200));
+std::vector<ProcessFacts> those_that_live_on(std::vector<ProcessFacts> processes,
+                                             Duration time = std::chrono::milliseconds(200));
 
 }  // namespace klock

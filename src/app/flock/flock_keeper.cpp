@@ -132,7 +132,7 @@ StopPlan LockedFile::stop_plan() {
 int LockedFile::script_status() const {
   const std::optional<ProcessHandle>& script = script_ ? script_ : taker_;
   if (!script) return 0;
-  // Only the script's status tells that it has unlocked in the trap for a fatal signal.
+  // Only the script's status tells that it has unlocked in the trap for a failure or a fatal signal.
   if (may_be_in_trap_) wait_ready(script->fd(), POLLIN, BootClock::now() + k_rest_of_exit_trap, {});
   // A process closes its files shortly before it has a status.
   if (facts_of(script->pid()).value_or(ProcessFacts{}).is_exiting)
@@ -147,7 +147,7 @@ std::optional<Warning> LockedFile::last_warning(const std::optional<ProcessStop>
     if (stop) std::ranges::copy(stop->spared(), std::back_inserter(left));
     if (!stop && fatal_signal(status) == 0)
       std::erase_if(left, [this](const ProcessFacts& one) { return !likely_orphans_.is_worker(one); });
-    return warn_of_surviving_step(first_to_live_on(outside_inner_runs(std::move(left), holds_no_file)));
+    return warn_of_surviving_steps(those_that_live_on(outside_inner_runs(std::move(left), holds_no_file)));
   }
   // A klock that changes the mode asks us for the release, and waits for our answer.
   if (is_host_only_ || was_asked_ || !watch_.has_unkept_lock()) return std::nullopt;
@@ -194,8 +194,7 @@ void LockedFile::close() {
   likely_orphans_.untag_shell();
   was_asked_ = static_cast<bool>(question_);
   const auto script = is_host_only_ ? std::nullopt : facts_of(likely_orphans_.shell());
-  may_be_in_trap_ =
-      script && script->catches(SIGTERM) && !outside_inner_runs(all_children(script->pid)).empty();
+  may_be_in_trap_ = script && !outside_inner_runs(all_children(script->pid)).empty();
   question_.reset();
   socket_.close();
 }

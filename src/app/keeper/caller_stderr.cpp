@@ -124,7 +124,7 @@ void CallerStderr::write(std::vector<pid_t> processes, std::function<void()> wri
       [processes = std::move(processes), write = std::move(write), inherited = inherited_, kept = kept_,
        original = original_, harmless] {
         Shared file = open_stderr(processes, inherited);
-        if (!file) file = kept;
+        if (!file && kept && reaches_somebody(*kept)) file = kept;  // the stop may have ended a tee(1)
         if (!file && inherited) file = if_writable(inherited);
         if (!file && original) file = std::make_shared<const Fd>(original->open(k_for_messages));
         const Fd log = file && reaches_somebody(*file) ? Fd() : open_system_log();

@@ -388,9 +388,9 @@ class Keeper {
 
 }  // namespace
 
-std::optional<Warning> warn_of_surviving_step(pid_t pid) {
-  if (pid == 0) return std::nullopt;
-  return Warning{"the script's " + name_process(pid) + " goes on without the lock",
+std::optional<Warning> warn_of_surviving_steps(const std::vector<ProcessFacts>& steps) {
+  if (steps.empty()) return std::nullopt;
+  return Warning{"the script's " + describe_survivors(steps),
                  "end it, unless it is a service or another job's; with klock run --tree, the lock lasts "
                  "until all processes have ended"};
 }

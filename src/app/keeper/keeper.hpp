@@ -76,8 +76,8 @@ class KeptWork {
   virtual void close() {}
 };
 
-// The warning about a process that outlives the hold; nullopt if `pid` is 0.
-std::optional<Warning> warn_of_surviving_step(pid_t pid);
+// The warning about processes that outlive the hold; nullopt if there are none.
+std::optional<Warning> warn_of_surviving_steps(const std::vector<ProcessFacts>& steps);
 
 struct KeeperOptions {
   const Context& context;

@@ -38,8 +38,8 @@ std::vector<ProcessFacts> survivors_since(Instant since) {
   return found;
 }
 
-Warning warn_of_survivor(pid_t pid) {
-  return {"the command's " + name_process(pid) + " goes on without the lock",
+Warning warn_of_remaining(const std::vector<ProcessFacts>& processes) {
+  return {"the command's " + describe_survivors(processes),
           "end it; with klock run --tree, the lock lasts until all processes have ended"};
 }
 
@@ -59,9 +59,9 @@ std::optional<Warning> warn_of_unfinished(Leftover leftover, const Plan& plan, I
     std::erase_if(left, [&](const ProcessFacts& one) {
       return is_daemon(one) || (leftover != Leftover::after_immune_failure && is_under_nohup(one, self));
     });
-  const pid_t survivor = first_to_live_on(std::move(left));
-  if (survivor == 0) return std::nullopt;
-  return warn_of_survivor(survivor);
+  left = those_that_live_on(std::move(left));
+  if (left.empty()) return std::nullopt;
+  return warn_of_remaining(left);
 }
 
 // The words may be within the text of `sh -c`.
@@ -87,7 +87,7 @@ std::optional<Warning> await_survivors(int signal, Instant since, Instant limit)
     std::erase_if(left, is_daemon);
     if (left.empty()) return std::nullopt;
     if (BootClock::now() < limit && std::ranges::any_of(left, was_reached)) continue;
-    return warn_of_survivor(left.front().pid);
+    return warn_of_remaining(left);
   }
 }
 

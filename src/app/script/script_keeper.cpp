@@ -83,7 +83,7 @@ class Script final : public KeptWork {
   bool may_release() const override { return true; }
   bool is_ending() const override {
     return !steps_.is_shell_gone() &&
-           first_to_live_on({{.pid = shell_.pid(), .name = {}}}, k_poll_of_steps) == 0;
+           those_that_live_on({{.pid = shell_.pid(), .name = {}}}, k_poll_of_steps).empty();
   }
   bool has_asked_for_release() override { return notices_.has_arrived(); }
 
@@ -115,11 +115,11 @@ class Script final : public KeptWork {
   bool is_visible() const override { return is_our_proc() && (facts_of(shell_.pid()) || shell_.has_ended()); }
   std::optional<Warning> last_warning(const std::optional<ProcessStop>& stop) const override {
     if (stop && stop->has_spared_shell() &&
-        first_to_live_on({{.pid = shell_.pid(), .name = {}}}, k_rest_of_trap) != 0)
+        !those_that_live_on({{.pid = shell_.pid(), .name = {}}}, k_rest_of_trap).empty())
       return Warning{"the script has survived the stop, and goes on without the lock",
                      "end its trap with exit"};
     steps_.await_end_of_trap();
-    return warn_of_surviving_step(first_to_live_on(steps_.survivors(stop.has_value())));
+    return warn_of_surviving_steps(those_that_live_on(steps_.survivors(stop.has_value())));
   }
   std::vector<pid_t> listeners() const override {
     if (!shell_.has_ended()) return {shell_.pid()};

@@ -19,6 +19,7 @@ namespace klock {
 namespace {
 
 constexpr Duration k_longest_doubt = std::chrono::milliseconds(1500);
+constexpr Duration k_longest_release = std::chrono::seconds(10);
 constexpr Duration k_longest_trap = std::chrono::seconds(1);
 
 bool is_one_of(const std::vector<ProcessFacts>& processes, const ProcessFacts& process) {
@@ -336,15 +337,24 @@ std::vector<ProcessFacts> ScriptSteps::to_stop(bool thorough) const {
 }
 
 void ScriptSteps::await_end_of_trap() const {
-  const Instant limit = BootClock::now() + k_longest_trap;
+  const Instant begun = BootClock::now();
   if (shell_.has_ended()) return;
   std::vector<ProcessFacts> steps = children();
+  std::vector<ProcessFacts> releases = steps;
+  std::erase_if(releases, [](const ProcessFacts& one) {
+    return !is_klock(one) || std::ranges::count(one.words(), "release") == 0;
+  });
   std::ranges::move(orphans_.find(begun_, owns_orphan()), std::back_inserter(steps));
   steps = outside_inner_runs(std::move(steps));
   std::erase_if(steps,
                 [this](const ProcessFacts& one) { return is_earlier(one) || one.pid == shell_.pid(); });
-  while (!shell_.has_ended() && !std::ranges::all_of(steps, has_ended) && BootClock::now() < limit)
+  Instant limit = begun + k_longest_trap;
+  while (!shell_.has_ended() && !std::ranges::all_of(steps, has_ended) && BootClock::now() < limit) {
+    // In an outage, the trap's `klock release` takes seconds.
+    if (!std::ranges::all_of(releases, has_ended))
+      limit = std::min(BootClock::now() + k_longest_trap, begun + k_longest_release);
     sleep_until(BootClock::now() + std::chrono::milliseconds(10), {});
+  }
 }
 
 // This search makes no guess at what a step is, so it also finds the steps that to_stop() has taken for

@@ -101,3 +101,12 @@ def test_a_file_without_a_name_gets_the_last_message(on_local):
         script.popen.stdin.close()
         wait_until(lambda: b"goes on without the lock" in os.pread(mail.fileno(), 4096, 0), what="the message")
         os.kill(worker, signal.SIGKILL)
+
+
+def test_a_survivor_is_named_although_the_stop_has_ended_the_reader_of_the_errors(on_local):
+    daemon = "setsid -f sh -c 'echo $$; exec sleep 1000' 2>/dev/null"
+    script = shells.start(on_local, f'eval "$(klock acquire n)"; exec 2> >(cat >log); {daemon}; echo up; sleep 1000; :')
+    wait_until(lambda: len(script.out.split()) == 2, what="the daemon has left")
+    assert on_local.run("force-release", "--yes", "n").status == 0
+    os.kill(int(script.out.replace("up", "")), signal.SIGKILL)
+    wait_until(lambda: "goes on without the lock" in script.err, what="the warning")

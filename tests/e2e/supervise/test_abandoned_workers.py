@@ -65,3 +65,16 @@ def test_the_child_of_a_python_program_whose_handler_exits_with_0_is_named(on_lo
     assert job.wait() == 0
     os.kill(child, signal.SIGKILL)
     assert f"process {child} (tail) goes on without the lock" in job.err
+
+
+@pytest.mark.parametrize("lock, unlock, has_outage", [
+    ("exec 9>n; klock flock 9", "klock flock -u 9", False),
+    ('eval "$(klock acquire --ttl 3 n)"', "klock release --store-timeout 6 n", True)])
+def test_the_worker_of_a_failed_script_whose_trap_unlocks(on_redis, redis, lock, unlock, has_outage):
+    script = shells.start(on_redis, f"{lock}; trap '{unlock}' EXIT; sleep 1000 & echo $!; read go; exit 1", "dash")
+    worker = int(wait_until(lambda: script.out, what="the worker runs"))
+    if has_outage:
+        redis.freeze()
+    script.popen.stdin.close()
+    wait_until(lambda: f"process {worker} (sleep) goes on" in script.err, 15, "the worker is named")
+    os.kill(worker, signal.SIGKILL)

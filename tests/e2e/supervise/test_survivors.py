@@ -452,3 +452,16 @@ def test_a_stop_reaches_a_step_that_changes_its_group_as_the_job_ends(on_local):
         for job in jobs:
             job.wait()
             assert not any(alive(int(step)) for step in job.out.split()[1:])
+
+
+@pytest.mark.parametrize("subcommand", ["run", "acquire"])
+def test_several_survivors_are_named_or_counted(on_local, subcommand):
+    text = "for i in 1 2 3 4 5 6; do setsid -f sh -c 'echo $$; exec sleep 1000'; done; sleep 1000; :"
+    job = on_local.start("run", "n", "-c", text) if subcommand == "run" else shells.start(on_local, f"{ACQUIRE} {text}")
+    wait_until(lambda: job.out.count("\n") == 6, what="the daemons run")
+    steps = [int(pid) for pid in job.out.split()]
+    wait_until(lambda: all(p.comm != "setsid" for p in on_local.leftovers()), what="the daemons have left")
+    said = on_local.run("force-release", "--yes", "n").err
+    for step in steps:
+        os.kill(step, signal.SIGKILL)
+    assert sum(f"process {step} (" in said for step in steps) == 4 and "and 2 more" in said

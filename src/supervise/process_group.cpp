@@ -22,6 +22,7 @@
 #include <optional>
 #include <string_view>
 #include <unordered_map>
+#include <utility>
 #include <vector>
 
 namespace klock {
@@ -269,7 +270,8 @@ bool ProcessGroup::is_orphaned_step(pid_t child) const {
 }
 
 void ProcessGroup::find_subgroups(std::size_t most) const {
-  if (scope_ == Scope::tree || !is_our_proc()) return;
+  // Scope::tree needs no subgroups, but the search shows whether we are starved.
+  if ((scope_ == Scope::tree && kill_time_ == k_never) || !is_our_proc()) return;
   const Instant begun = BootClock::now();
   ProcessTree tree;
   std::vector<std::pair<pid_t, bool>> members;  // true for the guard of an inner run, and its descendants
@@ -286,8 +288,8 @@ void ProcessGroup::find_subgroups(std::size_t most) const {
     visit(child, false);
   }
   for (std::size_t i = 0; i < std::min(members.size(), most); ++i) {
-    if (members.size() > k_most_of_small_job) kill_if_starved(begun);
     const auto [parent, is_inner] = members[i];
+    if (members.size() > k_most_of_small_job) kill_if_starved(begun, parent);
     for (const pid_t child : tree.children_of(parent)) {
       const pid_t group = getpgid(child);
       if (group > 0 && !may_belong(child) && is_subgroup(parent, child))
@@ -385,12 +387,12 @@ void ProcessGroup::deliver(int signal, bool to_subgroups) const {
     return;
   }
   for (const pid_t pid : processes.pids()) {
-    if (processes.pids().size() > k_most_of_small_job) kill_if_starved(begun);
     Process process;
     if (!may_belong(pid) || scope_of(pid) == Scope::own_group) continue;  // an own_group was signalled above
     const Member member = examine(processes, scope_of(pid), pid, process);
     if (signal == SIGKILL && (member == Member::yes || process.parent == getpid())) kill_group_of(pid);
     if (member != Member::yes) continue;
+    if (is_large_) kill_if_starved(begun, pid);
     if (scope_ == Scope::tree && !to_subgroups && is_of_inner_run(processes, process)) continue;
     // Skip a member of a subgroup if the signal is not for subgroups, or if it is a termination signal that
     // the member's parent, such as sudo or su, forwards itself.
@@ -416,12 +418,13 @@ void ProcessGroup::kill_known_groups() const {
   for (const pid_t leader : leaders) kill_group_of(leader);
 }
 
-void ProcessGroup::kill_if_starved(Instant search_begun) const {
+void ProcessGroup::kill_if_starved(Instant search_begun, pid_t member) const {
   const Instant now = BootClock::now();
   if (now - search_begun < k_starved_search || now + k_waits_per_check * (now - search_begun) < kill_time_)
     return;
-  kill_time_ = k_never;
+  if (const pid_t group = getpgid(member); std::exchange(killed_group_, group) == group) return;
   kill_known_groups();
+  if (scope_ == Scope::tree) kill_group_of(member);
 }
 
 // Only a signal to the group is sure to reach a worker that keeps forking its own successor. Even a zombie

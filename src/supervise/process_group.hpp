@@ -97,7 +97,7 @@ class ProcessGroup {
   void deliver(int signal, bool to_subgroups) const;
   void deliver_to_hidden(int signal, bool to_subgroups) const;
   void kill_known_groups() const;
-  void kill_if_starved(Instant search_begun) const;
+  void kill_if_starved(Instant search_begun, pid_t member) const;
   void kill_group_of(pid_t member) const;
   bool is_orphaned_step(pid_t child) const;
   void find_subgroups(std::size_t most) const;
@@ -116,7 +116,8 @@ class ProcessGroup {
   mutable bool is_stopping_ = false;  // TERM or the signal of a stop has been sent
   mutable bool is_large_ = false;     // the last search has found many members
   bool with_inner_runs_ = false;
-  mutable Instant kill_time_ = k_never;
+  Instant kill_time_ = k_never;
+  mutable pid_t killed_group_ = 0;    // of the last member for which kill_if_starved() has acted
   mutable UnstoppableSearch search_;  // remembers the unstoppable processes found so far
 };
 

@@ -283,6 +283,10 @@ void warn_of_slips_in_options(const RunRequest& request, const Context& context)
     if (name.find(',') != std::string::npos || name.ends_with(":*"))
       warn("--also takes '" + name + "' as one name", "repeat --also for each lock");
   }
+  if (!request.items.empty() &&
+      (request.name.ends_with(':') || request.items.front().starts_with(request.name + ':')))
+    warn("--one-of takes the lock '" + request.name + ':' + request.items.front() + "'",
+         "klock itself puts the name and a colon before each item");
   if (const std::string item = item_like_a_range(request.items); !item.empty())
     warn("--one-of takes '" + item + "' as one item", "a range has only numbers, as in 0-3");
 }

@@ -18,18 +18,19 @@ bool log_shows_loss(LockStore& store, const EndedHold& hold) {
   // The store's own connection may still lead to the old server.
   if (!page && is_transient(page.error().kind)) page = read();
   if (!page) return false;
-  bool has_overlapped = false;
+  bool is_lost = false;
   for (const Event& event : page->events) {
     if (event.lock.key != hold.claim.lock.key) continue;
     if (event.id == hold.claim.token.id()) {
       if (event.kind == EventKind::released || event.kind == EventKind::forced) return false;
-      if (event.kind == EventKind::lost) return true;
+      // One server of a Redlock may log a loss before the others log the release.
+      is_lost |= event.kind == EventKind::lost;
     } else if (event.kind == EventKind::acquired && event.fence > hold.lease.fence &&
                event.wall_ms() < end_ms) {
-      has_overlapped |= event.mode == Mode::exclusive || hold.claim.mode == Mode::exclusive;
+      is_lost |= event.mode == Mode::exclusive || hold.claim.mode == Mode::exclusive;
     }
   }
-  return has_overlapped;
+  return is_lost;
 }
 
 Status verify_marker(LockStore& store, const Claim& claim) {

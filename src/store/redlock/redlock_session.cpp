@@ -367,9 +367,7 @@ Result<ReleaseResult> RedlockSession::release(const HoldEnd& end, Instant deadli
   std::optional<StopRequest> stop;
   for (std::size_t i = 0; i < answers.size(); ++i)
     if (answers[i] && (*results)[i].stop) stop = (*results)[i].stop;
-  const Ballot certain = count(answers, [&](Released status, std::size_t i) {
-    return status == Released::done && !(*results)[i].is_assumed;
-  });
+  const Ballot assumed = count(answers, [&](Released, std::size_t i) { return (*results)[i].is_assumed; });
   const auto released = judge_release(answers);
   if (!released) return no_quorum_of(names_, answers);
   ours_.assign(names_.size(), false);
@@ -377,7 +375,7 @@ Result<ReleaseResult> RedlockSession::release(const HoldEnd& end, Instant deadli
   holding_ = joined_ = asked_ = false;
   return ReleaseResult{.status = *released,
                        .stop = std::move(stop),
-                       .is_assumed = *released == Released::done && !certain.is_carried()};
+                       .is_assumed = *released == Released::done && assumed.yes > 0};
 }
 
 Status RedlockSession::set_command_started(bool started) {

@@ -41,7 +41,11 @@ if how == 'unprobed' then
   if needs_probe then return {'probe'} end
   how = 'once'
 end
-if ARGV[11] ~= '' then revoke_releases(token, ARGV[11], life) end
+
+-- Call this once we have something that a late release could end. As a first write, it would fail on a server out of memory.
+local function revoke_ours()
+  if ARGV[11] ~= '' then revoke_releases(token, ARGV[11], life) end
+end
 
 -- Removes the entries of other holders whose lease has ended unnoticed, and logs each as expired.
 local function drop_entries()
@@ -100,6 +104,7 @@ local function hold(place)
     redis.call('HGET', HOLDERS, token)
   end
   write_holder(token, holder, lasts)
+  revoke_ours()
   note_in_index(ttl)
   if is_new and how ~= 'vote' then log('acquired', token, holder, {'waited', text(waited), 'ttl', ARGV[2]}) end
   return {'held', fence, restarted and 'restarted'}
@@ -180,6 +185,7 @@ local function enqueue()
              text(ttl) .. ' ' .. ARGV[5] .. ' ' .. mode .. ' ' .. details)
   extend(QUEUE, life)
   extend(WAITERS, life)
+  revoke_ours()
   note_in_index(life)
   if not before then
     forget_our_hold()
@@ -240,7 +246,9 @@ local function join()
       if place ~= K and mode == 'shared' then return hold_or_undo(nil) end
       if place ~= K and (mode == 'exclusive' or place == READERS) then return {'upgrade', holder.mode} end
       if place == SLOTS and holder.mode ~= mode then return {'slots', cap_of(holder.mode)} end
-      return {'joined', holder.fence, text(note_join(ancestor, place, token, ttl)), ancestor, holder.mode}
+      local left = note_join(ancestor, place, token, ttl)
+      revoke_ours()
+      return {'joined', holder.fence, text(left), ancestor, holder.mode}
     end
   end
   return nil

@@ -63,7 +63,7 @@ ScriptCall ScriptSession::acquire_call(How how) {
   constexpr std::array<const char*, 4> k_words{"enqueue", "once", "claim", "vote"};
   const bool probe = always_probes_ || how != How::once;
   const char* word = probe ? k_words.at(static_cast<std::size_t>(how)) : "unprobed";
-  revoked_ = last_unanswered_release();
+  revoked_ = last_unanswered_release(claim_);
   ScriptCall call{scripts::k_acquire,
                   keys_.own(once_key_),
                   keys_.common(),
@@ -288,7 +288,7 @@ std::string_view ScriptSession::reclaim() const {
 }
 
 ScriptCall ScriptSession::renew_call(std::string_view ttl) {
-  if (!claim_.by_token) revoked_ = last_unanswered_release();
+  if (!claim_.by_token) revoked_ = last_unanswered_release(claim_);
   return {scripts::k_renew,
           keys_.own(),
           keys_.common(),
@@ -355,7 +355,7 @@ Io<ReleaseResult> ScriptSession::release_once(const HoldEnd& end, Instant deadli
   const Instant until =
       client_.may_change() ? std::min(deadline, BootClock::now() + k_release_try) : deadline;
   Io<Reply> reply = client_.call_in_order(call, until, interrupt);
-  if (client_.sent_at() >= begun && (!reply || client_.sent_again())) note_unanswered_release(begun);
+  if (client_.sent_at() >= begun && (!reply || client_.sent_again())) note_unanswered_release(claim_, begun);
   KLOCK_TRY(answer, std::move(reply));
   if (answer.text_at(0) == "asked") {
     const auto stands = [&]() -> Io<bool> {

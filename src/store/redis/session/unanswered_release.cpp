@@ -1,14 +1,21 @@
 // SPDX-License-Identifier: MIT
 #include "store/redis/session/unanswered_release.hpp"
 
-#include <atomic>
+#include <algorithm>
+#include <map>
+#include <mutex>
 
 namespace klock::redis {
 namespace {
 
-std::atomic<Instant>& last_unanswered() {
-  static std::atomic<Instant> sent;
-  return sent;
+struct UnansweredReleases {
+  std::mutex mutex;
+  std::map<std::string, Instant> sent;  // by the token, followed by the lock's key
+};
+
+UnansweredReleases& unanswered_releases() {
+  static UnansweredReleases releases;
+  return releases;
 }
 
 }  // namespace
@@ -17,14 +24,18 @@ std::string release_time(Instant sent) {
   return std::to_string(std::chrono::floor<std::chrono::microseconds>(sent.time_since_epoch()).count());
 }
 
-void note_unanswered_release(Instant sent) {
-  Instant known = last_unanswered();
-  while (known < sent && !last_unanswered().compare_exchange_weak(known, sent)) continue;
+void note_unanswered_release(const Claim& claim, Instant sent) {
+  UnansweredReleases& releases = unanswered_releases();
+  const std::lock_guard lock(releases.mutex);
+  Instant& last = releases.sent[claim.token.value + claim.lock.key];
+  last = std::max(last, sent);
 }
 
-std::string last_unanswered_release() {
-  const Instant sent = last_unanswered();
-  return sent == Instant() ? std::string() : release_time(sent);
+std::string last_unanswered_release(const Claim& claim) {
+  UnansweredReleases& releases = unanswered_releases();
+  const std::lock_guard lock(releases.mutex);
+  const auto found = releases.sent.find(claim.token.value + claim.lock.key);
+  return found == releases.sent.end() ? std::string() : release_time(found->second);
 }
 
 }  // namespace klock::redis

@@ -6,6 +6,7 @@ import time
 import pytest
 from support import shells
 from support.proc import SLOW, holds_for, wait_until
+from support.servers import PausingProxy
 
 
 def renew(klock, token, ttl):
@@ -130,3 +131,20 @@ def test_a_waiter_that_has_no_watch_yet_hears_of_a_sooner_end(on_local):
     wait_until(lambda: "inotify_init1" in waiter.err, what="it has read the old end")
     renew(on_local, token, "2s")
     assert waiter.wait() == 0
+
+
+@pytest.mark.parametrize("delayed", ["first", "second"])
+def test_a_renewal_that_arrives_after_its_sender_has_ended_cuts_no_later_lease(on_redis, redis, client, delayed):
+    token = re.search("[0-9a-f]{32}", on_redis.run("acquire", "--for", "1h", "n").out)[0]
+    renew(on_redis, token, "2h")  # the server knows the script from now on
+    # Only the second request has a time of 13 digits after an empty argument.
+    with PausingProxy(redis, b"EVAL" if delayed == "first" else b"$0\r\n\r\n$13\r\n1") as proxy:
+        late = on_redis.start("renew", "--url", proxy.url, "--store-timeout", "1m", "--ttl", "1m", "--token", token, "n")
+        wait_until(proxy.holds.is_set, what="the request is under way")
+        late.popen.kill()
+        late.wait()
+        renew(on_redis, token, "1h")
+        calls = client.info("commandstats")["cmdstat_evalsha"]["calls"]
+        proxy.go_on.set()
+        wait_until(lambda: client.info("commandstats")["cmdstat_evalsha"]["calls"] > calls, what="the request has arrived")
+    assert 3000 < left(on_redis) <= 3600

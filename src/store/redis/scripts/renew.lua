@@ -15,8 +15,10 @@
 --    9  'own', or 'other' if another process keeps the hold and does not know of this renewal yet
 --   10  the run's result, to be counted if the hold is lost
 --   11  the time of the caller's last unanswered release ('': none); see revoke_releases() in common.lua
+--   12  the `end` from an earlier reply, which allows this call to shorten that lease ('': none)
 -- Replies, where `request` is the stop request for the hold, or '':
 --   {'renewed', request, left (ms)[, 'joined']}  confirmed; 'joined': the token is that of a run that has joined the hold
+--   {'renewed', request, left (ms), '', end}     confirmed, but only a second call with `end` can shorten the lease
 --   {'reclaimed', request, left (ms)}            the hold was missing and is restored
 --   {'gone', request, '0'}                       nothing is held with the token
 --   {'not_mine', request, pttl, holder}          somebody else holds the lock; for `holder` see describe() in holds.lua
@@ -75,6 +77,11 @@ if place then
   local gap = ttl - left  -- the time since the last renewal
   local relied_on = not holder or holder.state ~= '4' or #joiners_of(token) > 0
   local life = relied_on and math.max(ttl, left) or ttl
+  -- A request may arrive long after its sender has given up, and must not cut a lease that a later renewal has confirmed. So
+  -- the caller has to name the end that it replaces. TIME and PTTL read the clock at slightly different moments.
+  if life < left and math.abs(now + left - (tonumber(ARGV[12]) or 0)) > 20 then
+    return {'renewed', request, text(left), '', text(now + left)}
+  end
   lease(token, place, life)
   if life < left then
     if place ~= K then settle_mark() end

@@ -31,6 +31,7 @@ constexpr auto k_longest_sleep = Milliseconds(15000);
 // A waiter's entry lasts at least this long, so that it outlives a reconnection.
 constexpr auto k_shortest_life = Milliseconds(30000);
 constexpr std::string_view k_confirm_only = "0";
+constexpr int k_tries_to_shorten = 3;  // a lease whose end keeps changing stays longer, which is safe
 constexpr auto k_shortest_watch = Milliseconds(500);
 constexpr auto k_release_try = Milliseconds(10000);
 constexpr auto k_undo_time = Milliseconds(500);
@@ -287,14 +288,14 @@ std::string_view ScriptSession::reclaim() const {
   return claim_.reclaim ? "1" : "0";
 }
 
-ScriptCall ScriptSession::renew_call(std::string_view ttl) {
+ScriptCall ScriptSession::renew_call(std::string_view ttl, std::string_view end_to_shorten) {
   if (!claim_.by_token) revoked_ = last_unanswered_release(claim_);
   return {scripts::k_renew,
           keys_.own(),
           keys_.common(),
           {token_, ttl, fence_, reclaim(), hold_mode_, details_,
            has_joined() ? claim_.token.value : std::string_view(), entry_state(claim_), whose(),
-           result_name(result_of(claim_, command_started_, false)), revoked_},
+           result_name(result_of(claim_, command_started_, false)), revoked_, end_to_shorten},
           client_.subscribed(),
           false,
           true};
@@ -312,6 +313,10 @@ Result<Renewal> ScriptSession::check(Extend extend, Instant deadline, Interrupt 
     if (answer || answer.error().cause != Cause::split || again >= deadline) break;
     if (!sleep_until(again, interrupt)) return Renewal(Interrupted{});
     answer = client_.call(renew_call(ttl), deadline, interrupt);
+  }
+  for (int tries = 0; tries < k_tries_to_shorten && answer && !answer->text_at(4).empty(); ++tries) {
+    const std::string end(answer->text_at(4));
+    answer = client_.call(renew_call(ttl, end), deadline, interrupt);
   }
   if (!answer) return outcome_of<Renewal>(std::move(answer).error(), Interrupted{});
   auto outcome = renewal(*answer);

@@ -60,7 +60,7 @@ class ScriptSession final : public Hold {
   enum class How { enqueue, once, claim, vote };
 
   ScriptCall acquire_call(How how);
-  ScriptCall renew_call(std::string_view ttl);
+  ScriptCall renew_call(std::string_view ttl, std::string_view end_to_shorten = {});
   const char* whose() const;
   std::string_view reclaim() const;
   bool has_joined() const { return token_ != claim_.token.value; }

@@ -7,8 +7,11 @@
 #include "config/sources.hpp"
 #include "config/values/duration.hpp"
 #include "config/values/stray_character.hpp"
+#include "util/account.hpp"
 #include "util/environment.hpp"
 #include "util/exit_status.hpp"
+
+#include <unistd.h>
 
 #include <algorithm>
 
@@ -137,6 +140,11 @@ void warn_of_default_database(Settings& settings) {
     settings.warnings.emplace_back(
         "warning: klock does not read PGDATABASE, so the locks are in the database that is named after the "
         "user; name the database in the URL");
+  if (const std::string meant = variable_text("PGUSER");
+      url->database.empty() && url->user.empty() && !meant.empty() && meant != account_of(geteuid()).name)
+    settings.warnings.emplace_back(
+        "warning: klock does not read PGUSER, so the locks are in the database that is named after this "
+        "account; name the user and the database in the URL");
   if (const std::string meant = variable_text("PGPORT");
       !meant.empty() && meant != "5432" && std::ranges::none_of(url->hosts, &PostgresHost::has_port))
     settings.warnings.emplace_back(

@@ -94,6 +94,12 @@ def test_a_database_that_only_a_variable_names_gets_a_warning(server, make_klock
     assert (done.status, "does not read PGDATABASE" in done.err, bool(done.err)) == (0, warns, warns)
 
 
+@pytest.mark.parametrize("more, warns", [("", True), ("&dbname=app", False), ("&user=app", False)])
+def test_a_database_that_only_the_variable_of_the_user_names_gets_a_warning(make_klock, more, warns):
+    done = make_klock(f"postgres:///?host=/nowhere{more}").run("run", "--store-timeout", "0.2", "n", "true", env={"PGUSER": "other"})
+    assert (done.status, "does not read PGUSER" in done.err) == (69, warns)
+
+
 @pytest.mark.parametrize("port, warns", [("", True), ("&port=5432", False)])
 def test_a_port_that_only_a_variable_names_gets_a_warning(make_klock, port, warns):
     done = make_klock(f"postgres:///app?host=/nowhere{port}").run("run", "--store-timeout", "0.2", "n", "true", env={"PGPORT": "5433"})

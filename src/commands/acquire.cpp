@@ -135,8 +135,10 @@ class ShellAcquisition {
     const std::vector<Token> ours = ancestor_tokens();
     if (policy.wait && !ours.empty()) {
       // Waiting for our own hold would never end.
-      const auto states = context().store->inspect_each(pool_ ? pool_->items() : std::vector{claim_.lock},
-                                                        policy.contact_deadline(), interrupt);
+      const auto states = policy.make_contact([&](Instant deadline) {
+        return context().store->inspect_each(pool_ ? pool_->items() : std::vector{claim_.lock}, deadline,
+                                             interrupt);
+      });
       own_ = states && std::ranges::all_of(*states, [&](const LockState& state) {
                return is_among(state.holders, ours) && !has_room(state, claim_);
              });

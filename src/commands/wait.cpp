@@ -73,7 +73,11 @@ class FreedomWatch {
   // a taken lock that has the same name under another key, if there is one.
   Result<LockState> inspect() const {
     const Interrupt interrupt{signals_.fd()};
-    KLOCK_TRY(states, inspect_with_legacy(*context_.store, lock_, policy_.contact_deadline(), interrupt));
+    const auto ask = [&](Instant until) {
+      return inspect_with_legacy(*context_.store, lock_, until, interrupt);
+    };
+    KLOCK_TRY(states,
+              seen_at_ ? ask(policy_.request_deadline(k_least_contact_time)) : policy_.make_contact(ask));
     if (exact_ || states.front().occupancy != Occupancy::free) return std::move(states.front());
     KLOCK_TRY(others, locks_listed_as(context_, lock_, store_deadline(settings_), interrupt));
     for (LockState& other : others)

@@ -32,9 +32,13 @@ class Wait {
     for (;;) {
       if (auto end = leave_time_to_reclaim()) return std::move(*end);
       const Instant sent = BootClock::now();
-      const Instant deadline =
-          busy_ || away_since_ ? policy_.request_deadline(request_time_) : policy_.contact_deadline();
-      auto attempt = acquisition_.attempt(policy_.wait, deadline, interrupt_);
+      Instant deadline;
+      const auto ask = [&](Instant until) {
+        deadline = until;
+        return acquisition_.attempt(policy_.wait, until, interrupt_);
+      };
+      auto attempt =
+          busy_ || away_since_ ? ask(policy_.request_deadline(request_time_)) : policy_.make_contact(ask);
       if (!attempt) {
         has_failed_ |= attempt.error().kind == ErrorKind::not_ready &&
                        BootClock::now() >= sent + request_time_ + k_least_stall;

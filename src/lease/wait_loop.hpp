@@ -27,10 +27,14 @@ struct WaitPolicy {
     const Instant now = BootClock::now();
     return wait ? std::min(std::max(limit, now + least), now + first_contact) : now + first_contact;
   }
-  // The deadline for the first request. If the run would fall back, the request gets all of `first_contact`
-  // whatever `limit` says, because a short limit is no proof of an outage.
-  Instant contact_deadline() const {
-    return request_deadline(falls_back ? first_contact : k_least_contact_time);
+  // Makes the first request by calling `request` with a deadline, and returns its Result. A short limit is no
+  // proof of an outage. So the request gets all of `first_contact` if the run would fall back, and is
+  // repeated with the rest of that time if the limit has cut short the login to a distant server.
+  auto make_contact(const auto& request) const {
+    const Instant latest = BootClock::now() + first_contact;
+    auto answer = request(request_deadline(falls_back ? first_contact : k_least_contact_time));
+    if (!answer && answer.error().was_in_progress && BootClock::now() < latest) return request(latest);
+    return answer;
   }
 
   // Called whenever the lock is found busy and the wait goes on.

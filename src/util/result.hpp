@@ -33,6 +33,7 @@ struct Error {
   ErrorKind kind;
   std::string what;
   std::string hint = {};
+  bool was_in_progress = false;  // for a first request: the server was still answering at the deadline
 };
 
 template <class T>

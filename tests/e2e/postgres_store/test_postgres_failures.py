@@ -370,3 +370,17 @@ def test_a_wait_that_ends_while_the_standby_is_away_is_not_skipped_as_busy(postg
     wait_until(lambda: "waiting" in events(on_postgres), what="the wait")
     postgres.psql("SET synchronous_commit = off; UPDATE klock.entries SET expires_us = 0 WHERE data::json->>'state' = 'held'")
     assert (waiter.wait(), waiter.out) == (69, "") and "synchronous standby" in waiter.err
+
+
+@pytest.mark.parametrize("words", ["run -w 0.1 n true", "flock -w 0.1 file true", "wait -w 0.1 n"])
+def test_a_short_wait_gets_a_free_lock_from_a_distant_server(postgres, make_klock, words):
+    subcommand, *rest = words.split()
+    with Proxy(postgres, latency=0.35) as proxy:
+        done = make_klock(f"postgres://app@127.0.0.1:{proxy.port}/app").run(subcommand, "--store-timeout", "20", *rest)
+    assert (done.status, done.err) == (0, "")
+
+
+def test_a_short_wait_does_not_wait_for_a_server_that_falls_silent(postgres, make_klock):
+    with PausingProxy(postgres, b"klock.entries") as proxy:
+        done = make_klock(f"postgres://app@127.0.0.1:{proxy.port}/app").run("run", "--store-timeout", "5m", "-w", str(2 * SLOW), "n", "true")
+    assert done.status == 69

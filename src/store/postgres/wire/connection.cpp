@@ -103,7 +103,8 @@ Result<std::optional<std::vector<Rows>>> Connection::run(std::span<const Stateme
   if (results) return *std::move(results);
   Fault& why = results.error();
   if (why.cause == Cause::interrupted) return std::nullopt;
-  if (why.cause == Cause::timeout && !was_open) return Unexpected(silence_after_login());
+  if (why.cause == Cause::timeout && !was_open) why.error = silence_after_login();
+  why.error.was_in_progress = why.cause == Cause::timeout && progress_.goes_on();
   // A pooler without a server accepts each login, and then hangs up with 08P01.
   was_lost_ =
       why.cause == Cause::closed && is_transient(why.error.kind) && (was_open || sqlstate_ != "08P01");
@@ -135,11 +136,13 @@ Io<Handle> Connection::check_primary(Handle handle, Instant deadline, Interrupt 
 
 Io<void> Connection::open(Instant deadline, Interrupt interrupt) {
   close();
+  progress_ = {};
   const auto check = [&](Handle handle, Instant until) {
     return check_primary(std::move(handle), until, interrupt);
   };
   KLOCK_TRY(handle, log_in(*target_, check, deadline, interrupt));
   handle_ = std::move(handle);
+  progress_.note_answer();
   PQsetNoticeReceiver(handle_.get(), note_unreplicated, &is_unreplicated_);
   owner_ = getpid();
   socket_inode_ = inode_of(PQsocket(handle_.get()));
@@ -194,6 +197,7 @@ Io<void> Connection::receive(short events, Instant deadline, Interrupt interrupt
   if (ready == Ready::interrupted) return interrupted_fault();
   if (ready == Ready::timeout) return timeout_fault();
   if (PQconsumeInput(connection) != 1) return broken();
+  progress_.note_answer();
   return {};
 }
 

@@ -5,6 +5,7 @@
 
 #include "lease/hold.hpp"
 #include "store/postgres/wire/login.hpp"
+#include "store/postgres/wire/progress.hpp"
 #include "store/postgres/wire/target.hpp"
 
 #include <sys/types.h>
@@ -88,6 +89,7 @@ class Connection {
 
   const std::shared_ptr<const Target> target_;
   Handle handle_;
+  Progress progress_;
   pid_t owner_ = 0;
   ino_t socket_inode_ = 0;
   std::string sqlstate_;

@@ -6,6 +6,7 @@
 #include "net/stream.hpp"
 #include "store/postgres/wire/errors.hpp"
 #include "store/postgres/wire/library.hpp"
+#include "store/postgres/wire/progress.hpp"
 #include "store/postgres/wire/tls_peer.hpp"
 #include "util/fatal.hpp"
 
@@ -90,7 +91,11 @@ class LoginAttempt {
     auto step = PQstatus(connection) == CONNECTION_BAD ? PGRES_POLLING_FAILED : PGRES_POLLING_WRITING;
     while (step != PGRES_POLLING_OK) {
       if (step == PGRES_POLLING_FAILED) return explain_failure(deadline, interrupt);
-      KLOCK_CHECK(await(step, has_contact_ ? deadline : contact_by, interrupt));
+      if (auto ready = await(step, has_contact_ ? deadline : contact_by, interrupt); !ready) {
+        ready.error().error.was_in_progress = ready.error().cause == Cause::timeout && progress_.goes_on();
+        return Unexpected(std::move(ready).error());
+      }
+      progress_.note_answer();
       step = PQconnectPoll(connection);
       if (step == PGRES_POLLING_FAILED) continue;
       has_contact_ = true;
@@ -202,6 +207,7 @@ class LoginAttempt {
   const PostgresHost& host_;
   const std::string address_;
   Handle handle_;
+  Progress progress_;
   bool has_contact_ = false;
   bool is_known_;  // the server has answered, now or in an earlier login
 };

@@ -12,6 +12,7 @@
 #include "util/environment.hpp"
 #include "util/files/base_name.hpp"
 #include "util/text/number.hpp"
+#include "util/text/split.hpp"
 
 #include <fnmatch.h>
 #include <unistd.h>
@@ -120,6 +121,16 @@ bool is_missing_variable(std::string text) {
   text = text.starts_with("${") && text.ends_with('}') ? text.substr(2, text.size() - 3) : text.substr(1);
   return fnmatch("*[!A-Za-z0-9_]*", text.c_str(), 0) != 0 && !text.starts_with("KLOCK_") &&
          variable_text(text.c_str()).empty();
+}
+
+// Returns the variable if `check` is like `test -f $FILE` and the shell lacks that variable; otherwise "".
+// test(1) then takes the operator for a string, and succeeds.
+std::string missing_operand_in(const std::string& check) {
+  std::vector<std::string> words = split_at(check, ' ');
+  if (!words.empty() && words.back() == "]") words.pop_back();
+  const bool is_unary =
+      words.size() == 3 && has_item("test, [", words[0]) && has_item("-d, -e, -f, -n, -r, -s", words[1]);
+  return is_unary && is_missing_variable(words[2]) ? words[2] : "";
 }
 
 // Whether a process other than our callers has a flock(2) lock on the file.
@@ -269,6 +280,8 @@ void warn_of_slips_in_options(const RunRequest& request, const Context& context)
   for (const auto& text : {request.shell_command, request.unless})
     if (text && is_missing_variable(*text))
       warn("the command '" + *text + "' is an empty variable, and so always succeeds", "export the variable");
+  if (const std::string variable = missing_operand_in(request.unless.value_or("")); !variable.empty())
+    warn(variable + " is an empty variable, so the check of --unless always succeeds", "export the variable");
   if (request.once) check("the key of --once", *request.once);
   if (request.once) warn_of_slips_in_once(*request.once, request, context);
   if (request.key) check("the value of --key", *request.key);

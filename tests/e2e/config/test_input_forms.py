@@ -270,6 +270,8 @@ def test_a_wait_for_the_name_of_a_pool_gets_a_warning(store):
 
 @pytest.mark.parametrize("option, value, warning", [
     ("--unless", "$CHECK", "an empty variable"), ("--unless", "${CHECK}", "an empty variable"), ("--unless", "$SET", ""),
+    ("--unless", "test -f $OUT", "an empty variable"), ("--unless", "[ -s ${OUT} ]", "an empty variable"),
+    ("--unless", "test -f $SET", ""), ("--unless", 'test -f "$OUT"', ""), ("--unless", "test -z $FORCE", ""),
     ("--unless", "$SUDO false", ""), ("--once", "HEAD", "never changes"), ("--once", "$1", "never changes"),
     ("--once", "@DATE@", "never changes")])
 def test_a_value_that_skips_the_job_for_ever_gets_a_warning(on_local, option, value, warning):

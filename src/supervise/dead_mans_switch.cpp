@@ -23,9 +23,9 @@ DeadMansSwitch::DeadMansSwitch() {
     ends_[i].reset(fcntl(Fd(made[i]).get(), F_DUPFD_CLOEXEC, k_lowest_switch_fd));
 }
 
-void DeadMansSwitch::arm(pid_t group) const {
+void DeadMansSwitch::arm(pid_t target) const {
   for (const int end : fds())
-    if (fcntl(end, F_SETSIG, SIGKILL) == 0 && fcntl(end, F_SETOWN, -group) == 0) fcntl(end, F_SETFL, O_ASYNC);
+    if (fcntl(end, F_SETSIG, SIGKILL) == 0 && fcntl(end, F_SETOWN, target) == 0) fcntl(end, F_SETFL, O_ASYNC);
 }
 
 void DeadMansSwitch::disarm() const {

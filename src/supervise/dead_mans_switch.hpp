@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
-// Makes the kernel kill the command's process group if both klock and its guard die, so that no process is
-// left to stop the command's steps.
+// Makes the kernel kill the work if both klock, or a keeper, and its guard die, so that no process is left to
+// stop that work.
 #pragma once
 
 #include "util/fd.hpp"
@@ -18,8 +18,9 @@ class DeadMansSwitch {
  public:
   DeadMansSwitch();
 
-  // The kernel remembers the group and not its number, so a later group with that number is safe.
-  void arm(pid_t group) const;
+  // `target` is a process, or the negative of a process group, as for kill(2). The kernel remembers the
+  // target and not its number, so a later process with that number is safe.
+  void arm(pid_t target) const;
   void disarm() const;
 
   std::array<int, 2> fds() const { return {ends_[0].get(), ends_[1].get()}; }  // -1: none

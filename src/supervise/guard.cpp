@@ -271,7 +271,7 @@ void Guard::start(const GuardMessage& message) {
   command_ = shared_.command.load();
   started_at_ = now;
   own_group_ = message.value == 0;
-  if (own_group_) last_resort_.arm(command_);
+  if (own_group_) last_resort_.arm(-command_);
   keep_leader_ = own_group_ && !options_.tree;
   const pid_t group = own_group_ ? command_ : message.value;
   group_ = ProcessGroup(own_group_ ? Scope::own_group : Scope::shared_group, command_, group);

@@ -146,8 +146,8 @@ class Keeper {
 
   // A new guard cannot be forked safely beside the renewing thread.
   void on_guard_gone() {
-    guard_.dismiss();
-    tell("the keeper's guard has died, so nothing stops the work if the keeper dies too",
+    guard_.reap();
+    tell("the keeper's guard has died, so a step may outlive the lock if the keeper dies too",
          "find out what has killed lock-guard");
   }
 

@@ -26,7 +26,7 @@ constexpr Duration k_guard_poll = std::chrono::milliseconds(100);
 constexpr int k_most_wakes = 20;  // after so many polls, a keeper counts as deaf to SIGCONT
 constexpr Duration k_last_message_time = std::chrono::seconds(5);
 
-void become_guard(const KeeperGuard::Options& options, int socket) {
+void become_guard(const KeeperGuard::Options& options, std::vector<int> kept) {
   prctl(PR_SET_PDEATHSIG, SIGCONT);  // we may be frozen when the keeper dies
   // The name and the command line keep `pkill -9 klock` from killing both processes.
   prctl(PR_SET_NAME, k_guard_name);
@@ -35,9 +35,9 @@ void become_guard(const KeeperGuard::Options& options, int socket) {
   for (const char* name : {"KLOCK_TOKEN", "KLOCK_HELD"})
     if (char* const value = std::getenv(name)) std::memset(value, 0, std::strlen(value));
   if (!options.work.keeps_stderr) options.output.forget_inherited();
-  std::vector<int> kept = options.work.fds;
+  kept.insert(kept.end(), options.work.fds.begin(), options.work.fds.end());
   kept.insert(kept.end(), options.lock_fds.begin(), options.lock_fds.end());
-  kept.insert(kept.end(), {socket, options.output.fd()});
+  kept.push_back(options.output.fd());
   close_all_but(kept);
 }
 
@@ -120,16 +120,19 @@ void KeeperGuard::start(const Options& options) {
   shared_->deadline = options.deadline;
   const pid_t keeper = getpid();
   signal(SIGCHLD, SIG_DFL);  // the pid of a dead guard must not pass to another process
+  const DeadMansSwitch& last_resort = switch_.emplace();
+  if (options.stops) last_resort.arm(options.work.last_resort);
   auto child = KeeperFork::make();
   if (!child) return;
   pid_ = child->pid;
   socket_ = std::move(child->socket);
   if (pid_ != 0) return;
-  become_guard(options, socket_.get());
+  become_guard(options, {socket_.get(), last_resort.fds()[0], last_resort.fds()[1]});
   await_death(keeper, socket_.get(), *shared_, options);
   if (shared_->is_dismissed) _exit(0);
-  if (const auto warning = end_work_by(shared_->deadline, options, socket_.get()))
-    tell_work(options, *warning, socket_.get(), k_last_message_time);
+  const auto warning = end_work_by(shared_->deadline, options, socket_.get());
+  last_resort.disarm();
+  if (warning) tell_work(options, *warning, socket_.get(), k_last_message_time);
   _exit(0);
 }
 
@@ -142,6 +145,11 @@ void KeeperGuard::note_stop() {
 }
 
 void KeeperGuard::dismiss() {
+  if (switch_) switch_->disarm();
+  reap();
+}
+
+void KeeperGuard::reap() {
   if (pid_ <= 0) return;
   shared_->is_dismissed = true;  // a sandbox may deny kill(2)
   if (kill(pid_, SIGKILL) == 0) TEMP_FAILURE_RETRY(waitpid(pid_, nullptr, 0));

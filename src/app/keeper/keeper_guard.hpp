@@ -6,6 +6,7 @@
 #include "app/keeper/caller_stderr.hpp"
 #include "app/keeper/process_stop.hpp"
 #include "app/unstoppable.hpp"
+#include "supervise/dead_mans_switch.hpp"
 #include "util/fd.hpp"
 #include "util/threads/shared_memory.hpp"
 
@@ -13,6 +14,7 @@
 
 #include <atomic>
 #include <functional>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -27,6 +29,7 @@ struct GuardedWork {
   std::function<std::vector<pid_t>()> listeners;  // see KeptWork::listeners()
   std::function<std::optional<Warning>(const std::optional<ProcessStop>&)> last_warning;  // likewise
   bool keeps_stderr = false;  // the work has the inherited standard error to its end, so the guard may too
+  pid_t last_resort = 0;      // what the kernel kills if keeper and guard both die; see DeadMansSwitch::arm()
 };
 
 class KeeperGuard {
@@ -60,6 +63,8 @@ class KeeperGuard {
   int fd() const { return pid_ > 0 ? socket_.get() : -1; }
 
   // Ends the guard, and waits until it has closed the lock's descriptors.
+  void reap();
+  // Like reap(), for the end of the hold: the keeper may exit afterwards without harm to the work.
   void dismiss();
 
   struct Shared {
@@ -72,6 +77,7 @@ class KeeperGuard {
   SharedMemory<Shared> shared_;
   Fd socket_;  // its end of file tells the guard of our death
   pid_t pid_ = 0;
+  std::optional<DeadMansSwitch> switch_;
 };
 
 }  // namespace klock

@@ -135,11 +135,20 @@ class Script final : public KeptWork {
                        .stop_plan = [this] { return stop_plan(); },
                        .listeners = [this] { return listeners(); },
                        .last_warning = [this](const auto& stop) { return last_warning(stop); },
-                       .keeps_stderr = true};
+                       .keeps_stderr = true,
+                       .last_resort = script_to_kill()};
   }
   void close() override { steps_.untag_shell(); }
 
  private:
+  // A person's shell, or a program, may do much else than the work of this hold. A process group that the
+  // script does not lead has the script's caller too.
+  pid_t script_to_kill() const {
+    const auto shell = facts_of(shell_.pid());
+    if (!shell || !is_shell(*shell) || is_interactive_shell(*shell) || shell_.has_ended()) return 0;
+    return getpgid(shell->pid) == shell->pid ? -shell->pid : shell->pid;
+  }
+
   bool needs_lock() {
     if (notices_.has_arrived()) return false;
     if (!shell_.has_ended()) {

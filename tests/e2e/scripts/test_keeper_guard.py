@@ -190,3 +190,31 @@ def test_a_trap_gets_little_time_after_a_pause_beyond_the_lease(on_redis):
     wait_until(lambda: not is_held(on_redis), what="the lease has ended")
     os.kill(keeper, signal.SIGCONT)
     assert script.wait(20) == 137 and "late" not in script.out
+
+
+def kill_both(keeper, guard):
+    os.kill(guard, signal.SIGKILL)
+    os.kill(keeper, signal.SIGKILL)
+    wait_until(lambda: not alive(keeper) and not alive(guard), what="both have ended")
+
+
+def test_a_script_and_its_step_die_with_the_keeper_and_its_guard(store):
+    script, keeper, guard = start(store, "acquire", "", DEAF_STEP, start_new_session=True)
+    kill_both(keeper, guard)
+    assert script.wait() == 137
+    wait_until(lambda: not alive(int(script.out)), what="the step has ended")
+
+
+def test_the_caller_of_a_script_survives_the_keeper_and_its_guard(on_local):
+    inner = TAKES["acquire"].format("") + "; echo up; read x"
+    caller = shells.start(on_local, f"sh -c '{inner}'; echo $?", start_new_session=True)
+    wait_until(lambda: caller.out, 10, "the script holds")
+    keeper = shells.keeper(on_local)
+    kill_both(keeper, wait_until(lambda: guard_of(keeper), what="the guard"))
+    assert (caller.wait(), caller.out) == (0, "up\n137\n")
+
+
+def test_on_lost_warn_survives_the_keeper_and_its_guard(on_local):
+    script, keeper, guard = start(on_local, "acquire", "--on-lost warn")
+    kill_both(keeper, guard)
+    assert shells.finish(script) == 0

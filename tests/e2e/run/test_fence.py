@@ -123,3 +123,8 @@ def test_a_run_outside_of_its_callers_hold_gets_a_new_fence(request, server, cal
     assert (shells.finish(script), script.err) == (0, "")
     outer, inner = map(int, script.out.split())
     assert outer < inner
+
+
+def test_a_nested_run_tells_the_fence_of_a_further_lock(every_store):
+    done = shells.run(every_store, "klock run --also b a -c 'klock run b printenv KLOCK_FENCE; klock status b; true'")
+    assert f"fence {int(done.out.split()[0])}" in done.out and done.err == ""

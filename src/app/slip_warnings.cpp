@@ -149,17 +149,25 @@ bool is_known_to_be_held(const std::string& name, const Context& context) {
   return state && !state->holders.empty();
 }
 
+// The names that begin with `start` and that a job in the log has taken, oldest first.
+std::vector<std::string> names_of_jobs(const std::string& start, const Context& context) {
+  const auto log =
+      context.store->history().events({.name_start = start}, BootClock::now() + k_time_for_warning, {});
+  std::vector<std::string> names;
+  if (!log) return names;
+  for (const Event& event : log->events)
+    if (event.kind == EventKind::acquired && event.who.program != k_maintenance_program &&
+        event.lock.name.starts_with(start))
+      names.push_back(event.lock.name);
+  return names;
+}
+
 // Returns a lock NAME:ITEM from the log, if no job in the log has used NAME itself; otherwise "".
 std::string item_used_instead_of(const std::string& name, const Context& context) {
-  const EventPage log =
-      context.store->history().events({}, BootClock::now() + k_time_for_warning, {}).value_or(EventPage{});
-  std::string item;
-  for (const Event& event : log.events) {
-    if (event.kind != EventKind::acquired || event.who.program == k_maintenance_program) continue;
-    if (event.lock.name == name) return {};
-    if (event.lock.name.starts_with(name + ':')) item = event.lock.name;
-  }
-  return item;
+  const std::vector<std::string> items = names_of_jobs(name + ':', context);
+  if (items.empty()) return {};
+  const std::vector<std::string> all = names_of_jobs(name, context);
+  return !all.empty() && std::ranges::count(all, name) == 0 ? items.back() : "";
 }
 
 void warn_of_slips_in_once(const std::string& key, const RunRequest& request, const Context& context) {

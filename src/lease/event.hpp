@@ -92,6 +92,8 @@ struct EventQuery {
   // an event may come again on later pages, and the holder may yet log an end of its own.
   bool find_expired = false;
   std::set<std::string> known_expired = {};  // holds, by hold_key(), that need not be checked again
+  // A store may leave out the events whose name does not begin with this, and need not set `may_be_cut` then.
+  std::string name_start = {};
 };
 
 struct EventPage {

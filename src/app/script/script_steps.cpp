@@ -315,7 +315,9 @@ std::vector<ProcessFacts> ScriptSteps::awaited_orphans(const std::vector<Process
   const OrphanSearch::Test any = [](const ProcessFacts&) { return true; };
   std::vector<ProcessFacts> found = orphans_.find(begun_, has_shell ? any : owns_orphan());
   std::erase_if(found, [&](const ProcessFacts& one) {
-    return one.pid == shell_.pid() || may_outlive_hold(one) ||
+    // The stop of a living script spares no step, not even under nohup(1).
+    const bool is_spared = has_shell && !is_releasing_ ? is_earlier(one) : may_outlive_hold(one);
+    return one.pid == shell_.pid() || is_spared ||
            !(inputs.contains(pipe_at(one.path("fd/1"))) ||
              (has_shell && captures_output_of(last_shell_, one)));
   });

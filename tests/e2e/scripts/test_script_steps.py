@@ -562,3 +562,10 @@ def test_a_trap_does_not_outlive_the_lease_if_steps_get_no_grace(on_redis, clien
     status = script.status
     client.execute_command("CLIENT", "UNPAUSE")
     assert status == 137
+
+
+def test_a_stop_ends_an_orphan_under_nohup_whose_output_the_script_waits_for(on_local):
+    script = shells.start(on_local, """eval "$(klock acquire n)"; (nohup sh -c 'echo $$; exec sleep 1000' &) | cat; :""")
+    step = int(wait_until(lambda: script.out, what="the step runs"))
+    assert holds_for(lambda: alive(step), 0.1), "it is older than the stop"
+    assert on_local.run("force-release", "--yes", "n").status == 0 and not alive(step)

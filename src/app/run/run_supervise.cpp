@@ -75,7 +75,11 @@ Result<JobOutcome> run_command(Run& run, bool can_lose_lock) {
     const Instant now = BootClock::now();
     const Duration time =
         std::min(run.context().settings.kill_after.value, (run.locks->deadline() - now) / 2);
-    if (run.warn(await_survivors(signal, began, now + time))) return end;
+    if (const auto warning = await_survivors(signal, began, now + time)) {
+      run.warn(warning);
+      end.survivor = warning->what;
+      return end;
+    }
   }
   // Without /proc, `klock flock` asks the kernel whether the file is still locked, and gives its own warning.
   if (end.leftover == Leftover::none || (run.plan.keeps_lock && !is_our_proc())) return end;

@@ -271,6 +271,7 @@ def test_ctrl_c_names_a_step_that_it_has_not_reached(on_local, shell, text, goes
     tty.sendintr()
     tty.expect_exact("ready> ")
     assert ("(sleep) goes on without the lock" in tty.before) == goes_on
+    assert ("(sleep) goes on without the lock" in on_local.run("log").out) == goes_on
     for left in marked(on_local.mark):
         os.kill(left.pid, signal.SIGKILL)
 

@@ -81,6 +81,7 @@ struct CommandState {
   bool asked_to_end_ = false;  // the command's processes were sent a HUP, INT, QUIT or TERM
   Instant kill_at_ = k_never;
   Instant spare_at_ = k_never;  // when the wait for JobOptions::spare_survivors ends
+  Duration time_to_kill_{};     // see time_to_kill()
   bool killing_ = false;
   std::optional<SignalDenied> refusal_;  // set once a process has refused a signal of the stop
   int last_refused_ = 0;                 // the last forwarded signal that a process has refused
@@ -97,7 +98,7 @@ class Guard : private CommandState {
  private:
   void set_up();
   Duration kill_after() const { return shared_.kill_after(options_); }
-  Duration margin() const { return kill_margin(kill_after()); }
+  Duration margin() const { return kill_margin(kill_after()) + time_to_kill_; }
   std::vector<int> own_descriptors() const;
   void close_klock_descriptors();
   void make_room();
@@ -482,8 +483,10 @@ void Guard::begin_stop(StopCause cause, Instant now) {
   poll_at_ = k_never;
   kill_at_ = std::min(kill_at_, now + kill_after());
   if (now >= kill_due()) return;
+  const Duration used = thread_processor_time();
   report_refusal(all_.end_with(options_.stop_signal), options_.stop_signal);
   all_.signal(SIGCONT);
+  time_to_kill_ = time_to_kill(thread_processor_time() - used);
 }
 
 // Called once the command itself has ended. Finishes unless some of its other processes must be waited for.
@@ -508,7 +511,8 @@ void Guard::finish_when_all_dead(Instant now) {
 }
 
 bool Guard::has_missed_a_process() const {
-  return (cause_ != StopCause::none || asked_to_end_) && has_living_child();
+  const bool was_killed = options_.spare_survivors && fatal_signal(status_) != 0;
+  return (cause_ != StopCause::none || asked_to_end_ || was_killed) && has_living_child();
 }
 
 void Guard::finish() {

@@ -76,6 +76,12 @@ inline Duration kill_margin(Duration kill_after) {
   return std::clamp(share, k_least_margin, k_most_margin);
 }
 
+// What the margin grows by for a job whose first signal has cost this much processor time. Ending a process
+// costs the kernel many times as much as finding it, and the sender of SIGKILL has to wait among the dying.
+inline Duration time_to_kill(Duration first_signal) {
+  return 20 * std::max<Duration>(first_signal - std::chrono::milliseconds(2), {});
+}
+
 // When a stop has to begin, so that the command is dead by the deadline. Returns k_never if there is no
 // deadline, or if the command may outlive it (--on-lost warn).
 inline Instant stop_begins(const GuardState& shared, const JobOptions& options) {

@@ -392,6 +392,7 @@ void ProcessGroup::deliver(int signal, bool to_subgroups) const {
     const Member member = examine(processes, scope_of(pid), pid, process);
     if (signal == SIGKILL && (member == Member::yes || process.parent == getpid())) kill_group_of(pid);
     if (member != Member::yes) continue;
+    if (scope_ == Scope::tree && pid != group_ && getpgid(pid) == pid) groups_in_tree_.insert(pid);
     if (is_large_) kill_if_starved(begun, pid);
     if (scope_ == Scope::tree && !to_subgroups && is_of_inner_run(processes, process)) continue;
     // Skip a member of a subgroup if the signal is not for subgroups, or if it is a termination signal that
@@ -408,7 +409,7 @@ void ProcessGroup::deliver(int signal, bool to_subgroups) const {
 // search. The command's own group comes first, or its shell might start the next step.
 void ProcessGroup::kill_known_groups() const {
   std::vector<pid_t> leaders;
-  for (const pid_t group : subgroups_) {
+  for (const pid_t group : scope_ == Scope::tree ? groups_in_tree_ : subgroups_) {
     pid_t above = group;
     while (above > 1 && above != getpid()) above = parent_of(above);
     if (above == getpid()) leaders.push_back(group);

@@ -110,6 +110,7 @@ class ProcessGroup {
   pid_t group_ = 0;
   pid_t led_ = 0;  // the id that a group made by the command would have: the command's pid
   mutable std::set<pid_t> subgroups_;
+  mutable std::set<pid_t> groups_in_tree_;  // with Scope::tree: the other groups that a signal has found
   // The groups of inner runs are noted at the first signal too, while the parents that reveal them still
   // live.
   mutable std::set<pid_t> inner_groups_;

@@ -4,6 +4,7 @@
 #include "app/keeper/search_turn.hpp"
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
+#include "supervise/guard_ipc.hpp"
 
 #include <unistd.h>
 
@@ -41,7 +42,9 @@ ProcessStop::ProcessStop(StopPlan plan) : plan_(std::move(plan)) {
   if (!thorough) search_at_ = begun_ + k_time_to_die;
   search(thorough);
   if (plan_.shell != nullptr && plan_.shell->send(plan_.shell_signal)) plan_.shell->send(SIGCONT);
+  const Duration used = thread_processor_time();
   for (Member& member : members_) send_first_signal(member);
+  time_to_kill_ = time_to_kill(thread_processor_time() - used);
   has_signalled_ = true;
 }
 
@@ -157,6 +160,7 @@ void ProcessStop::search_if_due(Instant limit) {
 }
 
 Instant ProcessStop::tend(Instant limit) {
+  if (limit != k_never && limit > begun_) limit = std::max(limit - time_to_kill_, begun_ + Duration(1));
   const Instant woken = std::min(BootClock::now(), next_tend_);
   const bool had_shell = has_seen_shell_ || is_shell_alive();
   search(false);

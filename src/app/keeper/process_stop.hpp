@@ -91,7 +91,8 @@ class ProcessStop {
   StopPlan plan_;
   const Instant begun_ = BootClock::now();
   bool has_signalled_ = false;
-  Instant searched_at_{};  // when the last thorough search began
+  Duration time_to_kill_{};  // a large job gets its SIGKILL this much before the limit
+  Instant searched_at_{};    // when the last thorough search began
   Instant next_tend_ = k_never;
   Instant search_at_ = k_never;  // when a thorough search is due although members are alive
   // Whether the shell was still alive after the last search. If so, it may have started processes that we

@@ -78,3 +78,14 @@ def test_the_worker_of_a_failed_script_whose_trap_unlocks(on_redis, redis, lock,
     script.popen.stdin.close()
     wait_until(lambda: f"process {worker} (sleep) goes on" in script.err, 15, "the worker is named")
     os.kill(worker, signal.SIGKILL)
+
+
+@pytest.mark.parametrize("session", [False, True])
+def test_any_child_without_the_file_of_a_killed_command_is_named(on_redis, session):
+    program = f"import subprocess; subprocess.run(['nohup', 'sh', '-c', 'echo $$; exec sleep 1000'], start_new_session={session})"
+    job = on_redis.start("flock", "f", sys.executable, "-c", program)
+    child = int(wait_until(lambda: job.out, what="the child runs"))
+    os.kill(job.command, signal.SIGKILL)
+    assert job.wait() == 137
+    os.kill(child, signal.SIGKILL)
+    assert f"process {child} (" in job.err

@@ -59,3 +59,16 @@ def test_a_job_that_starves_its_guard_does_not_outlive_its_lease(on_redis, redis
     death = times_of_death({command: "n"})["n"]
     redis.kill()
     assert job.wait(30) == 79 and death < end_ms / 1000
+
+
+@pytest.mark.parametrize("take", ["exec klock run --ttl 3 --tree n", "exec klock flock --ttl 3 f", "exec 9>f; klock flock --ttl 3 9;"])
+def test_the_last_step_of_a_large_job_does_not_outlive_its_lease(on_redis, redis, client, take):
+    work = f'trap "" TERM; for i in $(seq 1500); do sleep 1000 & done; timeout 1000 {WORK}; :'
+    job = on_redis.start_program("sh", "-c", f'{take} sh -c "$WORK"', env={**shells.environment(on_redis), "WORK": work})
+    step = os.pidfd_open(int(wait_until(lambda: job.out, 60, "the job runs")))
+    key = f"klock:flock:{os.path.realpath(on_redis.directory)}/f" if "flock" in take else "klock:n"
+    end_ms = client.pipeline().execute_command("PEXPIRETIME", key).client_pause(600_000).execute()[0]
+    death = times_of_death({step: "n"})["n"]
+    redis.kill()
+    wait_until(lambda: not on_redis.leftovers(), 30, "all processes have ended")
+    assert death - end_ms / 1000 < 0

@@ -19,13 +19,12 @@
 namespace klock {
 namespace {
 
-// Returns false if the keeper still has the hold after the time that it may need to stop a step and to
-// release.
-bool await_keeper(const ProcessHandle& keeper, const ScriptHold& held) {
+// Returns false if the keeper, or its guard, still has the hold label `id` after the time that it may need to
+// stop a step and to release.
+bool await_keeper(const ProcessHandle& keeper, const std::string& id, const ScriptHold& held) {
   const Settings& settings = held.context.settings;
   const Instant limit = store_deadline(settings) + settings.kill_after.value;
-  for (Backoff pauses(Milliseconds(1), Milliseconds(20));
-       has_hold_label(keeper.pid(), held.token.token.id());) {
+  for (Backoff pauses(Milliseconds(1), Milliseconds(20)); has_hold_label(keeper.pid(), id);) {
     if (BootClock::now() >= limit) return false;
     wait_ready(keeper.fd(), POLLIN, BootClock::now() + pauses.next(), {});
   }
@@ -56,6 +55,16 @@ bool may_have_step(const std::string& id) {
   });
 }
 
+// If the keeper has died, waits until its guard has stopped the step. Returns true if the step still runs, so
+// that the hold has to stay.
+bool is_left_to_guard(const ScriptHold& held) {
+  const std::string id = held.token.token.id();
+  const auto guard = guard_without_keeper(id);
+  if (!guard || await_keeper(*guard, id_for_keeper_guard(id), held)) return false;
+  held.context.say.tell(held.message("a step of the script still runs", "the lock ends with its lease"));
+  return true;
+}
+
 // Leaves the release to the keeper if a step may still run. A trap may call us while the step that it has
 // interrupted still runs, during a forced release or after a signal to the shell, and only the keeper knows
 // that step. We suspect such a step if a forced release is under way, or if may_have_step(). Returns
@@ -66,8 +75,8 @@ bool release_through_keeper(const ScriptHold& held, const Renewal& renewal) {
   if (state == nullptr || !(state->stop ? !state->stop->released : may_have_step(held.token.token.id())))
     return false;
   const std::vector<ProcessHandle> keepers = end_keepers(held.token.token.id());
-  if (keepers.empty()) return false;
-  if (!await_keeper(keepers.front(), held))
+  if (keepers.empty()) return is_left_to_guard(held);
+  if (!await_keeper(keepers.front(), held.token.token.id(), held))
     held.context.say.tell(
         held.message("a step of the script still runs", "the lock is released when that step has ended"));
   return true;
@@ -75,12 +84,15 @@ bool release_through_keeper(const ScriptHold& held, const Renewal& renewal) {
 
 Result<int> release_hold(const ScriptHold& held) {
   if (held.token.fallback == Fallback::unlocked)
-    for (const ProcessHandle& keeper : end_keepers(held.token.token.id())) await_keeper(keeper, held);
-  // The confirmation and the release share one deadline. An error of the confirmation is ignored, because the
-  // release reports a lasting error too.
-  const Instant deadline = store_deadline(held.context.settings);
-  if (const auto state = held.hold->confirm(deadline, {}); state && release_through_keeper(held, *state))
-    return k_exit_ok;
+    for (const ProcessHandle& keeper : end_keepers(held.token.token.id()))
+      await_keeper(keeper, held.token.token.id(), held);
+  // An error of the confirmation is ignored, because the release reports a lasting error too. Both share one
+  // deadline then.
+  Instant deadline = store_deadline(held.context.settings);
+  if (const auto state = held.hold->confirm(deadline, {})) {
+    if (release_through_keeper(held, *state)) return k_exit_ok;
+    deadline = store_deadline(held.context.settings);
+  }
   KLOCK_TRY(released, held.hold->release({EventKind::gave_up, "klock release"}, deadline, {}));
   if (released.status == Released::done) return k_exit_ok;
   if (const auto still = held.hold->confirm(store_deadline(held.context.settings), {});

@@ -25,6 +25,10 @@ bool has_hold_label(pid_t pid, std::string_view id);
 inline std::string id_for_guard(std::string_view id) {
   return "guard-" + std::string(id);
 }
+// Unlike the guard of a run, the guard of a keeper releases nothing.
+inline std::string id_for_keeper_guard(std::string_view id) {
+  return "keeper-guard-" + std::string(id);
+}
 
 // The keepers that /proc shows. Reads all of /proc.
 std::vector<pid_t> all_keepers();

@@ -120,6 +120,7 @@ class Keeper {
       options_.context.say.tell(about(options_.name, what, options_.context.store->describe(), hint));
     };
     guard_.start({.work = *std::move(work),
+                  .hold_id = options_.claim.token.id(),
                   .lock_fds = std::move(lock_fds),
                   .output = stderr_,
                   .say = say,

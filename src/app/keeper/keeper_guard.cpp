@@ -2,6 +2,7 @@
 #include "app/keeper/keeper_guard.hpp"
 
 #include "app/keeper/keeper.hpp"
+#include "holder/hold_label.hpp"
 #include "proc/procfs.hpp"
 #include "util/command_line.hpp"
 #include "util/files/descriptors.hpp"
@@ -87,8 +88,9 @@ bool await_time_to_stop(Instant deadline, const KeeperGuard::Options& options, i
   const Instant stop_at = deadline != k_never ? deadline - options.stop_margin : BootClock::now();
   report_death(options, stop_at, harmless);
   if (!options.stops) return false;
-  while (BootClock::now() < stop_at) {
+  for (bool is_releasing = false; !is_releasing && BootClock::now() < stop_at;) {
     sleep_until(std::min(stop_at, BootClock::now() + k_guard_poll), {});
+    is_releasing = options.work.is_releasing();
     if (!options.work.needs_lock()) return false;
   }
   return true;
@@ -97,9 +99,11 @@ bool await_time_to_stop(Instant deadline, const KeeperGuard::Options& options, i
 // Returns a warning if a part of the work goes on.
 std::optional<Warning> end_work_by(Instant deadline, const KeeperGuard::Options& options, int harmless) {
   const bool has_lease = deadline != k_never;
+  Fd label = has_lease ? label_hold(id_for_keeper_guard(options.hold_id)) : Fd();
   std::optional<ProcessStop> stop;
   if (await_time_to_stop(deadline, options, harmless)) stop.emplace(options.work.stop_plan());
   while (stop) {
+    if (options.work.is_releasing()) stop->spare_shell();
     const Instant next = stop->tend(has_lease ? deadline - options.kill_margin : k_never);
     if (!stop->any_alive()) break;
     // Without a lease, our descriptors keep the lock for a process that we may not kill.
@@ -107,6 +111,7 @@ std::optional<Warning> end_work_by(Instant deadline, const KeeperGuard::Options&
       return Warning{"klock may not stop the work, which goes on without the lock", "end it yourself"};
     sleep_until(next, {});
   }
+  label.reset();
   for (const int fd : options.lock_fds) close(fd);
   return options.work.last_warning(stop);
 }

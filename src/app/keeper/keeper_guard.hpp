@@ -28,6 +28,8 @@ struct GuardedWork {
   std::function<StopPlan()> stop_plan;
   std::function<std::vector<pid_t>()> listeners;  // see KeptWork::listeners()
   std::function<std::optional<Warning>(const std::optional<ProcessStop>&)> last_warning;  // likewise
+  // Whether the work has asked for the release. That release waits while the guard has the label of the hold.
+  std::function<bool()> is_releasing = [] { return false; };
   bool keeps_stderr = false;  // the work has the inherited standard error to its end, so the guard may too
   pid_t last_resort = 0;      // what the kernel kills if keeper and guard both die; see DeadMansSwitch::arm()
 };
@@ -36,6 +38,7 @@ class KeeperGuard {
  public:
   struct Options {
     GuardedWork work;
+    std::string hold_id;
     std::vector<int> lock_fds;  // see Hold::descriptors()
     CallerStderr& output;
     std::function<void(const std::string& what, const std::string& hint)> say;  // writes to descriptor 2

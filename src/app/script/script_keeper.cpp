@@ -135,6 +135,7 @@ class Script final : public KeptWork {
                        .stop_plan = [this] { return stop_plan(); },
                        .listeners = [this] { return listeners(); },
                        .last_warning = [this](const auto& stop) { return last_warning(stop); },
+                       .is_releasing = [this] { return notices_.has_arrived(); },
                        .keeps_stderr = true,
                        .last_resort = script_to_kill()};
   }
@@ -150,7 +151,7 @@ class Script final : public KeptWork {
   }
 
   bool needs_lock() {
-    if (notices_.has_arrived()) return false;
+    if (notices_.has_arrived()) return steps_.prepare_release([] {});
     if (!shell_.has_ended()) {
       steps_.record();
       return true;
@@ -240,6 +241,14 @@ Status ScriptKeeper::confirm() {
 
 bool has_steps_in_other_sessions(std::string_view id) {
   return static_cast<bool>(connect_abstract(steps_address(id), SOCK_DGRAM));
+}
+
+std::optional<ProcessHandle> guard_without_keeper(std::string_view id) {
+  for (const pid_t pid : all_processes())
+    if (facts_of(pid).value_or(ProcessFacts{}).name == k_guard_name &&
+        has_hold_label(pid, id_for_keeper_guard(id)))
+      if (auto guard = ProcessHandle::open(pid)) return *std::move(guard);
+  return std::nullopt;
 }
 
 std::vector<ProcessHandle> end_keepers(std::string_view id) {

@@ -45,4 +45,8 @@ bool has_steps_in_other_sessions(std::string_view id);
 // releases when that step has ended. Reads all of /proc. Best effort.
 std::vector<ProcessHandle> end_keepers(std::string_view id);
 
+// The guard that has taken over from the dead keeper of the hold `id`, for as long as that guard may have a
+// step to stop. Reads all of /proc.
+std::optional<ProcessHandle> guard_without_keeper(std::string_view id);
+
 }  // namespace klock

@@ -218,3 +218,22 @@ def test_on_lost_warn_survives_the_keeper_and_its_guard(on_local):
     script, keeper, guard = start(on_local, "acquire", "--on-lost warn")
     kill_both(keeper, guard)
     assert shells.finish(script) == 0
+
+
+@pytest.mark.parametrize("sender", ["guard", "user"])
+def test_a_trap_releases_only_after_the_guard_has_stopped_the_step(on_redis, sender):
+    text = "trap 'klock release n' EXIT; " + DEAF_STEP
+    script, keeper, guard = start(on_redis, "acquire", f"--ttl {3 * SLOW}", text, shell="bash")
+    waiter = on_redis.next_holder_sees(int(script.out))
+    os.kill(keeper, signal.SIGKILL)
+    if sender == "user":
+        wait_until(lambda: "the keeper has died" in script.err, what="the guard has seen the step")
+        script.send(signal.SIGTERM)
+    assert (waiter.wait(), waiter.out, script.wait()) == (0, "", 143)
+    wait_until(lambda: not alive(guard), what="the guard has ended")
+
+
+def test_the_caller_of_fd_hears_of_a_lease_that_has_ended_during_a_stall(on_redis):
+    stall = f"strace -o /dev/null -e trace=socketpair -e inject=socketpair:delay_enter={int(1e6 * SLOW)}:when=2"
+    script = shells.run(on_redis, f"exec 9>f; {stall} klock flock --on-lost warn --ttl {SLOW} --fd 9 true; echo $?")
+    assert script.out == "79\n" and "before the keeper had started" in script.err

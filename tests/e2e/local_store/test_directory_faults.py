@@ -241,3 +241,14 @@ def test_busy_after_waiting_names_the_holder_of_now(store):
     first.send(15)
     assert third.wait() == 75 and "BBB" in third.err and "AAA" not in third.err
     assert second.status is None
+
+
+@pytest.mark.parametrize("change", ["mv v1/locks v1/old", "mv v1 v0", "ln -sfn v2 current"])
+def test_a_holder_notices_that_its_directory_has_moved(make_klock, tmp_path, change):
+    for version in "v1", "v2":
+        (tmp_path / version / "locks").mkdir(parents=True)
+    (tmp_path / "current").symlink_to("v1")
+    holder = make_klock(f"local:{tmp_path}/{'current' if 'current' in change else 'v1'}/locks").hold("n")
+    wait_until(lambda: subprocess.run(f"grep -qs ^inotify /proc/{holder.pid}/fdinfo/*", shell=True).returncode == 0, what="it watches")
+    subprocess.run(change, shell=True, cwd=tmp_path, check=True)
+    assert holder.wait() == 79 and "lost" in holder.err

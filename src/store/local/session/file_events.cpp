@@ -12,6 +12,9 @@ bool FileEvents::open(const std::string& lock_file) {
   if (fd_) return true;
   fd_.reset(inotify_init1(IN_CLOEXEC | IN_NONBLOCK));
   if (!add(lock_file, k_changes)) close();
+  // The file also loses its name if a directory above it is renamed, or a link to that directory is replaced.
+  for (auto end = lock_file.find('/', 1); fd_ && end != lock_file.npos; end = lock_file.find('/', end + 1))
+    add(lock_file.substr(0, end), IN_MOVE_SELF | IN_DELETE_SELF);
   return bool(fd_);
 }
 

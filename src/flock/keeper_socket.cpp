@@ -81,9 +81,10 @@ Keepers::Keepers(const std::string& name) {
     addresses_.insert(listing.substr(at, listing.find('\n', at) - at));
 }
 
-bool Keepers::has_other_place(const FileLock& lock, const std::string& place) const {
+bool Keepers::has_other_place(const FileLock& lock, const std::vector<std::string>& places) const {
   return std::ranges::any_of(addresses_, [&](const std::string& address) {
-    return contains(address, lock_part(lock, {})) && !contains(address, lock_part(lock, place));
+    const auto is_there = [&](const std::string& place) { return contains(address, lock_part(lock, place)); };
+    return is_there({}) && std::ranges::none_of(places, is_there);
   });
 }
 

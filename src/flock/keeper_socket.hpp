@@ -46,8 +46,8 @@ class Keepers {
   explicit Keepers(const std::string& name = {});
 
   bool is_empty() const { return addresses_.empty(); }
-  // Whether `lock` has a keeper whose hold is not in `place`. Asks nobody.
-  bool has_other_place(const FileLock& lock, const std::string& place) const;
+  // Whether `lock` has a keeper whose hold is in none of `places`. Asks nobody.
+  bool has_other_place(const FileLock& lock, const std::vector<std::string>& places) const;
 
   // Waits until the keepers whose file locks have ended have released. With `shared`, only the keepers of
   // exclusive locks are asked. Gives up at `limit`. Returns false if a keeper of `file` (a FileLock::file;

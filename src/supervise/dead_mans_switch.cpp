@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: MIT
-// The switch is a pipe to which nobody writes. When one end is closed for the last time, the other end
+// The switch is a socket pair to which nobody writes. When one end is closed for the last time, the other end
 // becomes ready, and signals its owner (O_ASYNC). Both ends have the owner, as either may be closed first.
 #include "supervise/dead_mans_switch.hpp"
 
 #include <fcntl.h>
-#include <unistd.h>
+#include <sys/socket.h>
 
 #include <csignal>
 
@@ -18,7 +18,7 @@ constexpr int k_lowest_switch_fd = 32;
 
 DeadMansSwitch::DeadMansSwitch() {
   std::array<int, 2> made{};
-  if (pipe2(made.data(), O_CLOEXEC) != 0) return;
+  if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, made.data()) != 0) return;
   for (std::size_t i = 0; i < made.size(); ++i)
     ends_[i].reset(fcntl(Fd(made[i]).get(), F_DUPFD_CLOEXEC, k_lowest_switch_fd));
 }

@@ -182,6 +182,7 @@ void Guard::set_up() {
   set_command_line(k_guard_name);
   setpgid(0, 0);
   prctl(PR_SET_CHILD_SUBREAPER, 1);
+  prctl(PR_SET_PDEATHSIG, SIGCONT);  // we may be frozen when klock dies
   const sigset_t all = all_signals();
   sigprocmask(SIG_SETMASK, &all, nullptr);
   socket_ = above_stdio(std::move(socket_));

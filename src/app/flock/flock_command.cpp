@@ -30,11 +30,7 @@ bool hand_over(Run& run, FlockInvocation& invocation, Work& work) {
   if (!run.fallback.is_locked()) return false;
   HeldLock& lock = run.locks->first();
   lock.succeeded = result_of(work.end) == RunResult::succeeded;
-  if (!invocation.hand_over(run.context(), lock, run.plan.claims.front(), work.end, run.job)) return false;
-  // The caller of --fd would go on to its next step before the keeper has found the loss.
-  if (invocation.is_inherited() && BootClock::now() >= lock.lease.deadline)
-    work.end.lost = "it ended before the keeper had started";
-  return true;
+  return invocation.hand_over(run.context(), lock, run.plan.claims.front(), work.end, run.job);
 }
 
 // Forks a process that tries to release `lock` until its lease ends, or until it gets SIGTERM.

@@ -12,12 +12,15 @@
 
 #include <fcntl.h>
 #include <sys/stat.h>
+#include <sys/wait.h>
 
 #include <algorithm>
 #include <cerrno>
 
 namespace klock {
 namespace {
+
+constexpr Duration k_time_to_confirm = std::chrono::seconds(1);
 
 // Returns the outermost process, from `shell` up through its parents, that has the same locked descriptor
 // `fd`. A subshell or wrapper may have called us for a script that has opened the descriptor. A script whose
@@ -36,6 +39,17 @@ pid_t outermost_user(pid_t shell, int fd) {
   return shell;
 }
 
+// Whether the store denies the hold, which it may have lost since the last renewal. An outage is no denial.
+bool is_denied(HeldLock& lock, const Claim& claim) {
+  if (lock.lease.deadline == k_never) return false;
+  const Instant now = BootClock::now();
+  const auto state =
+      lock.hold->confirm(now + std::min(k_time_to_confirm, (lock.lease.deadline - now) / 4), {});
+  lock.hold->prepare_fork();  // for the keeper's guard
+  return state && (std::holds_alternative<NotMine>(*state) ||
+                   (std::holds_alternative<Gone>(*state) && !claim.reclaim));
+}
+
 }  // namespace
 
 Error FlockInvocation::become_keeper_of(const Context& context, HeldLock& lock, const Claim& claim,
@@ -43,7 +57,7 @@ Error FlockInvocation::become_keeper_of(const Context& context, HeldLock& lock, 
   const Token& token = claim.token;
   LockWatch watch(file_.proc_path(), path_, {shell, fd(), lock_.value_or(FileLock{})}, {place(), token.id()},
                   std::exchange(probe_, std::nullopt));
-  KeeperSocket socket(name_, watch.lock(), place(), token.id());
+  KeeperSocket socket(name_, watch.lock(), &context == &context_ ? place() : fallback_place(), token.id());
   if (shell != 0 && context.store->capabilities().leases && kill(shell, 0) != 0 && errno == EPERM)
     context.say.tell(about(
         request_.name,
@@ -96,15 +110,21 @@ bool FlockInvocation::is_left_to_others(bool was_stopped) {
   return (was_stopped || !is_host_only()) && file_.reopen_and_check_for_copies();
 }
 
-bool FlockInvocation::start_keeper(const Context& context, HeldLock& lock, const Claim& claim) {
+// With `may_refuse`, the keeper does not take over a hold that is lost, and HeldLock::lost says so.
+bool FlockInvocation::start_keeper(const Context& context, HeldLock& lock, const Claim& claim,
+                                   bool may_refuse) {
   lock.thread->join();
   lock.hold->prepare_fork();
   auto keeper = KeeperFork::make();
   if (keeper && keeper->pid == 0) {
+    if (may_refuse && is_denied(lock, claim)) _exit(k_exit_lost);
     become_keeper_of(context, lock, claim, caller_, keeper->socket);
     _exit(k_exit_system);
   }
-  return keeper && !keeper->await();
+  if (!keeper) return false;
+  const std::optional<int> status = keeper->await();
+  lock.lost = status == W_EXITCODE(k_exit_lost, 0);
+  return !status;
 }
 
 bool FlockInvocation::hand_over_in_guard(const Context& context, const Claim& claim, Instant deadline) {
@@ -121,13 +141,13 @@ bool FlockInvocation::hand_over_in_guard(const Context& context, const Claim& cl
   // Without a renewal the keeper is needed all the more: it stops the work in time, and says why.
   lock.lease = {.acquired_at = now, .deadline = renewed != nullptr ? renewed->deadline : deadline};
   static_cast<void>(lock.hold->set_command_started(true));
-  if (start_keeper(context, lock, claim)) return true;
+  if (start_keeper(context, lock, claim, false)) return true;
   file_.unlock();
   return false;
 }
 
-bool FlockInvocation::hand_over(const Context& context, HeldLock& lock, const Claim& claim,
-                                const JobOutcome& end, std::unique_ptr<Job>& job) {
+bool FlockInvocation::hand_over(const Context& context, HeldLock& lock, const Claim& claim, JobOutcome& end,
+                                std::unique_ptr<Job>& job) {
   const bool has_lock = follow_lock();
   const bool was_stopped = end.stopped != StopCause::none || end.stop_request;
   if (!job->is_guard_staying() || was_stopped || !has_lock || lock.lost || !passes_file()) job.reset();
@@ -156,9 +176,23 @@ bool FlockInvocation::hand_over(const Context& context, HeldLock& lock, const Cl
   }
   if (lock.lost || !has_lock) return false;
   left_behind_ = all_descendants(getpid());
-  const bool is_kept = start_keeper(context, lock, claim);
+  const bool is_kept = start_keeper(context, lock, claim, file_.is_inherited());
   job.reset();
-  if (!is_kept) return warn("cannot start the keeper");
+  // The caller of --fd must not go on to its next step without the hold.
+  if (file_.is_inherited() && !is_host_only()) {
+    if (is_kept && BootClock::now() >= lock.lease.deadline)
+      end.lost = "it ended before the keeper had started";
+    if (is_kept) return true;
+    end.lost =
+        lock.lost ? "the lock was not ours any more when the command ended" : "its keeper could not start";
+    give_back_ = context.settings.on_lost.value == OnLost::stop;
+    if (give_back_) stop_left_behind(lock.lease.deadline - k_usual_margin);
+    return false;
+  }
+  if (!is_kept) {
+    end.survivor = "the keeper could not start, and the file is still locked";
+    return warn("cannot start the keeper");
+  }
   // If no other process has the file after all, wait for the keeper's release, so that the store is free
   // before we exit.
   close_file();

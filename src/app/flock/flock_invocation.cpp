@@ -62,6 +62,15 @@ FlockInvocation::~FlockInvocation() {
   if (give_back_) file_.unlock();
 }
 
+// A hold that only stands in for the store's lock counts only for a line that would accept such a hold too.
+std::optional<pid_t> FlockInvocation::keeper_of(const FileLock& lock, const Keepers& keepers) const {
+  const IfUnavailable how = context_.settings.if_unavailable.value;
+  const auto keeper = keepers.ask_about(lock, place());
+  return keeper || how == IfUnavailable::fail || how == IfUnavailable::wait
+             ? keeper
+             : keepers.ask_about(lock, fallback_place());
+}
+
 // Whether the file has been locked for longer than --overdue. Asks the store, because only the store knows
 // the age of the lock.
 bool FlockInvocation::has_overdue_holder() {
@@ -170,7 +179,7 @@ void FlockInvocation::adopt_holds_of_callers(const Keepers& keepers) const {
   if (keepers.is_empty()) return;
   for (const FileLock& lock : is_shared() ? locks_of_callers() : std::vector<FileLock>()) {
     if (!lock.is_on_file_of(*lock_) || lock == *lock_) continue;
-    if (const auto keeper = keepers.ask_about(lock, place())) adopt(*keeper);
+    if (const auto keeper = keeper_of(lock, keepers)) adopt(*keeper);
   }
   for (const pid_t keeper : keepers.of_removed_files(*lock_)) {
     // In another namespace the same path may be another file that was never removed, and the same pid another
@@ -204,7 +213,7 @@ void FlockInvocation::adopt_holds_of_pipeline(const Keepers& keepers) const {
   for (const ProcessFacts& partner : pipeline_partners())
     for (const FileLockUser& user : users_of(lock_->file, partner.pid, Descriptors::low)) {
       if (!user.lock.is_on_file_of(*lock_) || user.lock == *lock_) continue;
-      const pid_t holder = keepers.ask_about(user.lock, place()).value_or(user.lock.locker);
+      const pid_t holder = keeper_of(user.lock, keepers).value_or(user.lock.locker);
       // The earlier tokens are those of the reader's other locks, which are not ours.
       if (const auto held = parse_tokens(shown_values(holder, "KLOCK_HELD")); !held.empty())
         return adopt_tokens({held.back()});
@@ -220,7 +229,7 @@ Result<bool> FlockInvocation::defer_downgrade() {
   KLOCK_TRY(path, file_.path());
   if (path.empty()) return false;
   const Keepers keepers(flock_name(path));
-  if (const auto keeper = keepers.ask_about(*lock, place()))
+  if (const auto keeper = keeper_of(*lock, keepers))
     for (const KnownToken& known : parse_tokens(shown_values(*keeper, "KLOCK_HELD")))
       exclusive_.push_back(known.token);
   if (exclusive_.empty()) return false;
@@ -252,7 +261,8 @@ std::unique_ptr<Acquisition> FlockInvocation::acquire(LockStore& store, const Cl
 
 void FlockInvocation::warn_of_dropped_hold() const {
   const auto lock = file_.is_inherited() ? lock_of_descriptor(0, fd()) : std::nullopt;
-  if (!lock || lock->shared == is_shared() || !Keepers().has_other_place(*lock, place())) return;
+  if (!lock || lock->shared == is_shared() || !Keepers().has_other_place(*lock, {place(), fallback_place()}))
+    return;
   context_.say.tell(about(
       request_.name, "warning: the change of mode ends this descriptor's hold in another store or prefix",
       context_.store->describe(), "give each line the same --url and --prefix"));
@@ -276,7 +286,7 @@ Result<std::optional<int>> FlockInvocation::lock_file() {
   if (path.empty()) return std::nullopt;
   std::string name = flock_name(path);
   const Keepers keepers(name);
-  if (!give_back_ && keepers.ask_about(*lock_, place())) return std::nullopt;
+  if (!give_back_ && keeper_of(*lock_, keepers)) return std::nullopt;
   warn_of_slips_in_path(path, context_);
   KLOCK_TRY(lost, await_old_keepers(keepers));
   if (lost) return lost;

@@ -72,8 +72,8 @@ class FlockInvocation {
   // over. If klock has stopped the command or got a stop request, stops those processes instead, which can
   // block for kill-after; a keeper then starts only if /proc hides a surviving child. The users of an
   // inherited descriptor are not stopped here. Resets `job`, but only once a keeper has relieved a guard that
-  // is staying.
-  bool hand_over(const Context& context, HeldLock& lock, const Claim& claim, const JobOutcome& end,
+  // is staying. Adds to `end` what the failure or delay of a keeper means for the outcome.
+  bool hand_over(const Context& context, HeldLock& lock, const Claim& claim, JobOutcome& end,
                  std::unique_ptr<Job>& job);
 
   // Runs in the guard once the klock process and the command are dead. If the caller or a hidden process
@@ -90,6 +90,8 @@ class FlockInvocation {
  private:
   bool is_shared() const { return request_.mode == Mode::shared; }
   std::string place() const { return context_.store->describe() + " " + context_.settings.prefix.value; }
+  std::string fallback_place() const { return place() + " unavailable"; }
+  std::optional<pid_t> keeper_of(const FileLock& lock, const Keepers& keepers) const;
   Result<std::optional<int>> await_file();
   Result<std::optional<int>> await_busy_file();
   Result<std::optional<int>> await_descriptor();
@@ -102,7 +104,7 @@ class FlockInvocation {
   bool has_overdue_holder();
   bool follow_lock();
   bool is_left_to_others(bool was_stopped);
-  bool start_keeper(const Context& context, HeldLock& lock, const Claim& claim);
+  bool start_keeper(const Context& context, HeldLock& lock, const Claim& claim, bool may_refuse);
   int report_busy_file();
   Result<bool> defer_downgrade();
   Status downgrade_file();

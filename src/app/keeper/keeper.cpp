@@ -110,12 +110,12 @@ class Keeper {
   // The messages of a stop that are printed only once.
   enum class Notice { kill, opaque, refusal, survivor };
 
-  // A joined hold is kept by its holder, and a hold with neither a lease nor descriptors locks nothing.
+  // A hold with neither a lease nor descriptors locks nothing.
   void start_guard() {
     const bool has_lease = options_.lease.deadline != k_never;
     std::vector<int> lock_fds = options_.hold.descriptors();
     auto work = work_.for_guard(has_lease);
-    if (!work || options_.lease.joined || (!has_lease && lock_fds.empty())) return;
+    if (!work || (!has_lease && lock_fds.empty())) return;
     const auto say = [this](const std::string& what, const std::string& hint) {
       options_.context.say.tell(about(options_.name, what, options_.context.store->describe(), hint));
     };

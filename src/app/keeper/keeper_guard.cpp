@@ -55,8 +55,10 @@ void await_death(pid_t keeper, int socket, const KeeperGuard::Shared& shared,
          Ready::timeout) {
     const Instant now = BootClock::now();
     wakes = now >= overdue_at() ? wakes + 1 : 0;
-    const bool is_stuck = wakes > k_most_wakes && options.stops && !shared.is_stopping &&
-                          !shared.is_dismissed && now >= shared.deadline.load() - options.stop_margin / 2;
+    const bool is_deaf =
+        wakes > k_most_wakes || (wakes > 0 && facts_of(keeper).value_or(ProcessFacts{}).state == 't');
+    const bool is_stuck = is_deaf && options.stops && !shared.is_stopping && !shared.is_dismissed &&
+                          now >= shared.deadline.load() - options.stop_margin / 2;
     if (wakes > 0) kill(keeper, is_stuck ? SIGKILL : SIGCONT);
     if (is_stuck) break;
   }

@@ -242,10 +242,10 @@ def test_an_orphan_with_the_file_is_stopped_although_the_trap_unlocks_at_once(on
 
 def held_back_before_its_keeper(klock, how):
     """strace holds klock back where it prepares the keeper, after the guard has reported the end of the script."""
-    job = klock.start_program("strace", "-D", "-o", "calls", "-e", "trace=socketpair", "-e", f"inject=socketpair:{how}:when=2",
+    job = klock.start_program("strace", "-D", "-o", "calls", "-e", "trace=socketpair", "-e", f"inject=socketpair:{how}:when=3",
                               klock.path, "flock", "--ttl", "1h", "f", "sh", "-c", "sleep 1000 >&- 2>&- & echo $!; kill -9 $$")
     calls = pathlib.Path(klock.directory, "calls")
-    wait_until(lambda: calls.exists() and calls.read_text().count("socketpair(") >= 2, 10, "klock is held back")
+    wait_until(lambda: calls.exists() and calls.read_text().count("socketpair(") >= 3, 10, "klock is held back")
     return job
 
 
@@ -271,3 +271,15 @@ def test_the_step_of_a_killed_script_whose_trap_unlocks_is_named(on_redis):
     script.send(signal.SIGTERM)
     wait_until(lambda: f"process {step} (sleep) goes on without the lock" in script.err, what="the step is named")
     os.kill(step, signal.SIGKILL)
+
+
+def test_the_caller_of_fd_hears_of_a_loss_since_the_last_renewal(on_redis, redis):
+    work = f"sleep 1000 & echo $!; redis-cli -p {redis.port} flushall >/dev/null"
+    script = shells.run(on_redis, f"exec 9>f; klock flock --ttl 1h --fd 9 sh -c '{work}'; echo $?; flock -n f echo free")
+    child, *rest = script.out.split()
+    assert rest == ["79", "free"] and "the lease was lost" in script.err and not alive(int(child))
+
+
+def test_fd_leaves_a_working_keeper(every_store):
+    script = script_up(every_store, "exec 9>f; klock flock --fd 9 true && echo up; read -r line; :")
+    assert every_store.run("force-release", "--yes", "./f").status == 0 and script.wait() == 143

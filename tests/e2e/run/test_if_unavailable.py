@@ -440,3 +440,11 @@ def test_an_error_of_the_fallback_names_the_fallback(host, line):
     options = f"--url redis://127.0.0.1:{free_port()} --if-unavailable local"
     done = host.nobody.start_program("sh", "-c", line.format(options) + "; exit")
     assert done.wait() != 0 and "(local:" in done.err and "redis://" not in done.err, done.err
+
+
+def test_the_fallback_of_a_descriptor_does_not_count_for_a_line_without_one(make_klock):
+    klock = make_klock(f"redis://127.0.0.1:{free_port()}")
+    lenient = "klock flock --store-timeout 0.2 --if-unavailable local"
+    script = shells.run(klock, f"exec 9>f; for line in '{lenient}' 'klock flock' '{lenient}' '{lenient} -s'; do $line -n 9; echo $?; done")
+    assert script.out.split() == ["0", "69", "0", "0"] and "another store" not in script.err
+    wait_until(lambda: not shells.keepers(klock), what="the keeper has ended")

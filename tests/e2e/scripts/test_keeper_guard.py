@@ -133,7 +133,7 @@ def test_a_frozen_guard_wakes_when_its_keeper_dies(on_redis):
 
 
 def test_the_guard_replaces_a_keeper_that_a_debugger_holds(on_redis):
-    script, keeper, _ = start(on_redis, "acquire", f"--ttl {4 + 2 * SLOW}")
+    script, keeper, _ = start(on_redis, "acquire", f"--ttl {2 + SLOW}")
     wait_until(lambda: len(os.listdir(f"/proc/{keeper}/task")) == 2, what="the renewing thread")
     threads = sorted(map(int, os.listdir(f"/proc/{keeper}/task")), key=lambda thread: thread == keeper)
     ptrace_attach, all_threads = 16, 0x40000000
@@ -234,6 +234,21 @@ def test_a_trap_releases_only_after_the_guard_has_stopped_the_step(on_redis, sen
 
 
 def test_the_caller_of_fd_hears_of_a_lease_that_has_ended_during_a_stall(on_redis):
-    stall = f"strace -o /dev/null -e trace=socketpair -e inject=socketpair:delay_enter={int(1e6 * SLOW)}:when=2"
+    stall = f"strace -o /dev/null -e trace=socketpair -e inject=socketpair:delay_enter={int(1e6 * SLOW)}:when=3"
     script = shells.run(on_redis, f"exec 9>f; {stall} klock flock --on-lost warn --ttl {SLOW} --fd 9 true; echo $?")
     assert script.out == "79\n" and "before the keeper had started" in script.err
+
+
+def test_the_caller_of_fd_hears_of_a_keeper_that_cannot_start(on_redis):
+    fail = "strace -o /dev/null -e trace=socketpair -e inject=socketpair:error=EMFILE:when=3"
+    script = shells.run(on_redis, f"exec 9>f; {fail} klock flock --fd 9 true; echo $?; klock flock -n f echo free")
+    assert script.out == "79\nfree\n" and "its keeper could not start" in script.err
+
+
+def test_a_keeper_that_has_joined_a_hold_has_a_guard(on_redis):
+    work = f"exec 9>f; klock flock --ttl {2 * SLOW} 9; sleep 1000 & echo $!"
+    name = f"flock:{os.path.realpath(on_redis.directory)}/f"
+    step = int(shells.run(on_redis, f"klock run --ttl {2 * SLOW} {name} -c '{work}'").out)
+    os.kill(shells.keeper(on_redis), signal.SIGKILL)
+    wait_until(lambda: not is_held(on_redis), 20, "the lease has ended")
+    assert not alive(step)

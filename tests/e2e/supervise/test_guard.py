@@ -5,6 +5,7 @@ import os
 import resource
 import signal
 import subprocess
+import sys
 import time
 
 import pytest
@@ -278,3 +279,15 @@ def test_a_hold_is_not_stale_while_its_guard_stops_a_job_without_the_environment
     assert done.status == 1 and "not proven dead" in done.err
     on_redis.let("go")
     wait_until(lambda: on_redis.is_free("n"), what="the guard has released")
+
+
+def test_a_frozen_guard_wakes_when_klock_dies_below_a_reaper(on_redis):
+    """The kernel wakes the guard by itself only if the guard's new parent is in another session."""
+    reaper = "import ctypes, subprocess, sys; ctypes.CDLL(None).prctl(36, 1, 0, 0, 0); subprocess.run(sys.argv[1:]); input()"
+    caller = on_redis.start_program(sys.executable, "-c", reaper, on_redis.path, "run", "n", "-c", "echo $$ $PPID; exec sleep 1000",
+                                    stdin=subprocess.PIPE)
+    command, guard = map(int, wait_until(lambda: caller.out, what="the command runs").split())
+    os.kill(guard, signal.SIGSTOP)
+    wait_until(lambda: process(guard).state == "T", what="the guard is frozen")
+    os.kill(on_redis.state("n")["holders"][0]["pid"], signal.SIGKILL)
+    wait_until(lambda: not alive(command) and not alive(guard), what="the guard has stopped the command")

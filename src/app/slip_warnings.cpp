@@ -170,6 +170,21 @@ std::string item_used_instead_of(const std::string& name, const Context& context
   return !all.empty() && std::ranges::count(all, name) == 0 ? items.back() : "";
 }
 
+void warn_of_empty_commands(const RunRequest& request, const Context& context) {
+  const auto warn = [&](const std::string& what, const std::string& hint) {
+    context.say.tell(about(request.name, "warning: " + what, {}, hint));
+  };
+  if (request.shell_command == "")
+    warn(request.once ? "the command of -c is empty, but --once will mark it as done"
+                      : "the command of -c is empty",
+         "is a variable empty?");
+  for (const auto& text : {request.shell_command, request.unless})
+    if (text && is_missing_variable(*text))
+      warn("the command '" + *text + "' is an empty variable, and so always succeeds", "export the variable");
+  if (const std::string variable = missing_operand_in(request.unless.value_or("")); !variable.empty())
+    warn(variable + " is an empty variable, so the check of --unless always succeeds", "export the variable");
+}
+
 void warn_of_slips_in_once(const std::string& key, const RunRequest& request, const Context& context) {
   const auto warn = [&](const std::string& what, const std::string& hint) {
     context.say.tell(about(request.name, "warning: " + what, {}, hint));
@@ -281,15 +296,7 @@ void warn_of_slips_in_options(const RunRequest& request, const Context& context)
     check("the name", request.name);
   if (request.name.ends_with(":*"))
     warn("this is taken as one name, and not as a pattern", "add each further lock with --also");
-  if (request.shell_command == "")
-    warn(request.once ? "the command of -c is empty, but --once will mark it as done"
-                      : "the command of -c is empty",
-         "is a variable empty?");
-  for (const auto& text : {request.shell_command, request.unless})
-    if (text && is_missing_variable(*text))
-      warn("the command '" + *text + "' is an empty variable, and so always succeeds", "export the variable");
-  if (const std::string variable = missing_operand_in(request.unless.value_or("")); !variable.empty())
-    warn(variable + " is an empty variable, so the check of --unless always succeeds", "export the variable");
+  warn_of_empty_commands(request, context);
   if (request.once) check("the key of --once", *request.once);
   if (request.once) warn_of_slips_in_once(*request.once, request, context);
   if (request.key) check("the value of --key", *request.key);

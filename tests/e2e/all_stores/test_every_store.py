@@ -115,7 +115,7 @@ def test_readers_and_slots(store):
 
 
 @everywhere
-@pytest.mark.parametrize("line", ["exec 9>f; klock flock 9", "klock flock f sh -c 'cat <&7 &' 7<&0"])
+@pytest.mark.parametrize("line", ["exec 9>f; klock flock 9", "klock flock f sh -c 'cat <&7 &' 7<&0", "exec 9>f; klock flock --fd 9 true"])
 def test_flock(store, line):
     script = flock.script_up(store, f"{line} && echo up; cat")
     assert flock.in_store(store) == [flock.name_of(store)] and store.run("flock", "-n", "f", "true").status == 1

@@ -278,8 +278,3 @@ def test_the_caller_of_fd_hears_of_a_loss_since_the_last_renewal(on_redis, redis
     script = shells.run(on_redis, f"exec 9>f; klock flock --ttl 1h --fd 9 sh -c '{work}'; echo $?; flock -n f echo free")
     child, *rest = script.out.split()
     assert rest == ["79", "free"] and "the lease was lost" in script.err and not alive(int(child))
-
-
-def test_fd_leaves_a_working_keeper(every_store):
-    script = script_up(every_store, "exec 9>f; klock flock --fd 9 true && echo up; read -r line; :")
-    assert every_store.run("force-release", "--yes", "./f").status == 0 and script.wait() == 143

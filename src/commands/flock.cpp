@@ -33,6 +33,8 @@ namespace {
 // This signal ends the wait of a child that is to become a keeper. Unlike SIGTERM, it has no effect once the
 // child is a keeper.
 constexpr int k_give_up = SIGHUP;
+// After a deadlock, the other side gets this long to lock the file.
+constexpr Duration k_time_to_yield = std::chrono::milliseconds(100);
 
 // Executes the command in place of klock, for an invocation that has no lease to keep. Returns only if there
 // is no command, or it cannot be run.
@@ -123,7 +125,15 @@ class Flock {
 
   Result<ExitResult> lock() {
     KLOCK_TRY(signal, stop_signal(context_.settings));
-    FlockInvocation invocation(request_, context_, file_, signal);
+    for (const Instant begun = BootClock::now();; sleep_until(BootClock::now() + k_time_to_yield, {})) {
+      FlockInvocation invocation(request_, context_, file_, signal, begun);
+      auto end = lock_once(invocation);
+      if (!invocation.was_deadlocked()) return end;
+      sigprocmask(SIG_SETMASK, &mask_for_file_, nullptr);
+    }
+  }
+
+  Result<ExitResult> lock_once(FlockInvocation& invocation) {
     KLOCK_TRY(busy, invocation.lock_file());
     if (busy) return ExitResult{*busy};
     if (!invocation.needs_store()) {
@@ -131,6 +141,7 @@ class Flock {
       return ExitResult{become_command(request_)};
     }
     KLOCK_TRY(signals, SignalReader::open());
+    mask_for_file_ = signals.original_mask();
     if (ready_) return acquire_and_keep(invocation, signals);
     const RunOutcome outcome = run_flock_command(invocation, context_, signals);
     const int status = outcome.report.exit_status;
@@ -205,6 +216,7 @@ class Flock {
   FlockFile& file_;
   std::optional<FallbackPolicy> fallback_;  // set only in the child that is to become the keeper
   ProcessFacts shell_;                      // the shell whose descriptor is locked
+  sigset_t mask_for_file_{};                // the signal mask while we wait for the file
   Fd ready_;                                // open only in the child that is to become the keeper
 };
 

@@ -73,4 +73,11 @@ bool outlasts_us(const FileLock& lock) {
   return std::all_of(users.begin(), users.end(), is_caller) && has_lock(outermost);
 }
 
+bool is_awaited_below(pid_t ancestor, const FileLock& lock) {
+  for (const FileLock& other : locks_on(lock.file).value_or(std::vector<FileLock>()))
+    for (pid_t pid = other.waits ? other.locker : 0; pid > 0; pid = parent_of(pid))
+      if (pid == ancestor) return true;
+  return false;
+}
+
 }  // namespace klock

@@ -17,4 +17,8 @@ std::vector<FileLock> locks_of_callers();
 // that child and for no signal. Returns false if that cannot be told. The answer may change with time.
 bool outlasts_us(const FileLock& lock);
 
+// Whether `ancestor` or one of its descendants waits in flock(2) for the file of `lock`. Blocks like
+// locks_on(), and is false if /proc does not tell.
+bool is_awaited_below(pid_t ancestor, const FileLock& lock);
+
 }  // namespace klock

@@ -60,6 +60,10 @@ class Wait {
         end_ = {EventKind::timed_out, is_own() ? k_own_hold_reason : "its holder is overdue"};
         return give_up(*busy_);
       }
+      if (policy_.is_deadlocked && policy_.is_deadlocked(*busy_)) {
+        end_ = {EventKind::gave_up, "the holder is waiting for it"};
+        return give_up(*busy_);
+      }
       if (policy_.on_wait) policy_.on_wait(*busy_);
       if (auto end = sleep()) return std::move(*end);
     }

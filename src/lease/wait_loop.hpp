@@ -60,6 +60,10 @@ struct WaitPolicy {
   // Called whenever the lock is found busy. Returns true if the holder is overdue; the wait then ends with
   // Busy at once. The callback may make Busy::retry_at earlier, in order to be called again at that time.
   std::function<bool(Busy& busy)> is_overdue = {};
+
+  // Like `is_overdue`, but only for a wait that would go on. Returns true if the holder waits for something
+  // that we have.
+  std::function<bool(Busy& busy)> is_deadlocked = {};
 };
 
 // The result of acquire(). Busy: not acquired in the time given, or the queue is `full`; it describes the

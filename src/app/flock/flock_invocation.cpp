@@ -12,6 +12,7 @@
 #include "flock/own_lock.hpp"
 #include "holder/hold_environment.hpp"
 #include "holder/hold_label.hpp"
+#include "holder/identity.hpp"
 #include "output/stdout.hpp"
 #include "proc/pipeline.hpp"
 #include "proc/process_kind.hpp"
@@ -35,6 +36,8 @@ constexpr Duration k_longest_step_back = std::chrono::seconds(2);
 // Even after the time of -w is over, the keeper of the previous holder gets this long for its release.
 constexpr Duration k_least_keeper_time = std::chrono::milliseconds(500);
 
+constexpr Duration k_deadlock_poll = std::chrono::seconds(1);
+
 bool is_our_caller(pid_t pid) {
   return std::ranges::any_of(ancestor_processes(), [pid](const ProcessFacts& one) { return one.pid == pid; });
 }
@@ -50,11 +53,12 @@ bool is_being_taken(const FileLock& lock) {
 }  // namespace
 
 FlockInvocation::FlockInvocation(const FlockRequest& request, const Context& context, FlockFile& file,
-                                 int stop_signal)
+                                 int stop_signal, Instant begun)
     : request_(request),
       context_(context),
       file_(file),
       stop_signal_(stop_signal),
+      begun_(begun),
       limit_(request.wait ? begun_ + *request.wait : k_never) {}
 
 FlockInvocation::~FlockInvocation() {
@@ -331,7 +335,22 @@ void FlockInvocation::remove_successor_tag() {
   if (const auto tag = std::exchange(successor_tag_, std::nullopt)) unlock_bytes(fd(), *tag);
 }
 
+// 1. A job of this host unlocks or replaces its file, and keeps its hold in the store.
+// 2. We get the file, and wait for the store.
+// 3. The job locks the file again, and waits for us.
+bool FlockInvocation::is_deadlocked(Busy& busy) {
+  if (!give_back_ || !lock_ || is_downgrade_ || !busy.holder || (is_shared() && busy.holder->shares) ||
+      !is_from_here(busy.holder->who))
+    return false;
+  const Instant now = BootClock::now();
+  const bool is_due = next_deadlock_check_ && now >= *next_deadlock_check_;
+  if (is_due || !next_deadlock_check_) next_deadlock_check_ = now + k_deadlock_poll;
+  busy.retry_at = std::min(busy.retry_at, *next_deadlock_check_);
+  return was_deadlocked_ = is_due && is_awaited_below(busy.holder->who.pid, *lock_);
+}
+
 void FlockInvocation::fit(WaitPolicy& policy) {
+  policy.is_deadlocked = [this](Busy& busy) { return is_deadlocked(busy); };
   policy.on_wait = [this](const Busy& busy) {
     if (busy.holder) put_successor_tag(*busy.holder);
     warn_of_lost_downgrade(busy);
@@ -356,6 +375,7 @@ void FlockInvocation::warn_of_lost_downgrade(const Busy& busy) {
 }
 
 void FlockInvocation::on_busy(const Busy& busy) {
+  if (was_deadlocked_) return;
   warn_of_lost_downgrade(busy);
   if (!request_.verbose && !context_.say.verbose()) return;
   std::string what = limit_ == begun_ ? "failed to get lock" : "timeout while waiting to get lock";

@@ -21,8 +21,9 @@ class FlockInvocation {
  public:
   // The arguments must outlive this object. If this object has locked the file, the destructor unlocks it,
   // unless on_acquired() was called. It also unlocks an inherited descriptor if hand_over() has found that
-  // klock stopped the command.
-  FlockInvocation(const FlockRequest& request, const Context& context, FlockFile& file, int stop_signal);
+  // klock stopped the command. The time of -w counts from `begun`.
+  FlockInvocation(const FlockRequest& request, const Context& context, FlockFile& file, int stop_signal,
+                  Instant begun);
   ~FlockInvocation();
   FlockInvocation(const FlockInvocation&) = delete;
   FlockInvocation& operator=(const FlockInvocation&) = delete;
@@ -53,6 +54,9 @@ class FlockInvocation {
   // Limits the wait for the store's lock to the part of -w that the wait for the file has not used up. If
   // is_host_only(), `policy` does not wait at all. This object must outlive `policy`.
   void fit(WaitPolicy& policy);
+  // Whether the wait has ended, as busy, because the store's holder is waiting for our file. The caller then
+  // destroys this object, which unlocks the file, and starts again.
+  bool was_deadlocked() const { return was_deadlocked_; }
   bool passes_queue() const { return passes_queue_; }  // for Claim::passes_queue, after lock_file()
   // Like LockStore::acquire(), for an invocation without a command. This object must outlive the result.
   std::unique_ptr<Acquisition> acquire(LockStore& store, const Claim& claim);
@@ -102,6 +106,7 @@ class FlockInvocation {
   void put_successor_tag(const Holder& holder);
   void remove_successor_tag();
   bool has_overdue_holder();
+  bool is_deadlocked(Busy& busy);
   bool follow_lock();
   bool is_left_to_others(bool was_stopped);
   bool start_keeper(const Context& context, HeldLock& lock, const Claim& claim, bool may_refuse);
@@ -117,7 +122,7 @@ class FlockInvocation {
   const int stop_signal_;
   const pid_t caller_ = file_.is_inherited() ? getppid() : 0;  // the parent that shares the descriptor
   const pid_t klock_ = getpid();                               // stays the klock process in the guard
-  const Instant begun_ = BootClock::now();
+  const Instant begun_;
   const Instant limit_;
   std::string path_;                        // the file's real path
   std::string name_;                        // the lock's name in the store
@@ -127,6 +132,8 @@ class FlockInvocation {
   std::optional<ByteRange> successor_tag_;  // set only while we wait for the store
   std::vector<Token> exclusive_;            // for a deferred downgrade: the tokens of the exclusive hold
   Overdue overdue_;
+  std::optional<Instant> next_deadlock_check_;
+  bool was_deadlocked_ = false;
   bool give_back_ = false;
   bool passes_queue_ = false;
   bool is_downgrade_ = false;  // our descriptor had an exclusive lock, and we have not warned yet

@@ -252,3 +252,15 @@ def test_a_keeper_that_has_joined_a_hold_has_a_guard(on_redis):
     os.kill(shells.keeper(on_redis), signal.SIGKILL)
     wait_until(lambda: not is_held(on_redis), 20, "the lease has ended")
     assert not alive(step)
+
+
+def test_a_hold_is_not_stale_while_its_guard_has_work_to_stop(on_redis):
+    script, keeper, guard = start(on_redis, "flock", "--ttl 1m", "sleep 1000 & echo $!")
+    script.wait()
+    os.kill(keeper, signal.SIGKILL)
+    wait_until(lambda: "the keeper has died" in script.err, what="the guard has taken over")
+    on_redis.run("force-release", "--yes", "--stale", "./f")
+    was_held = is_held(on_redis)
+    os.kill(int(script.out), signal.SIGKILL)
+    wait_until(lambda: not alive(guard), what="the guard has ended")
+    assert was_held

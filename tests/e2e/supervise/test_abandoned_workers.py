@@ -89,3 +89,12 @@ def test_any_child_without_the_file_of_a_killed_command_is_named(on_redis, sessi
     assert job.wait() == 137
     os.kill(child, signal.SIGKILL)
     assert f"process {child} (" in job.err
+
+
+@pytest.mark.parametrize("form", ["klock run n -c '{}'", 'eval "$(klock acquire n)"; {}', "exec 9>f; klock flock 9; {}"])
+def test_a_step_in_another_session_is_named_after_a_timeout(on_redis, form):
+    step = f'timeout {0.3 * SLOW} setsid -fw sh -c "echo \\$\\$; exec sleep 1000" 9>&-; exit $?'
+    job = shells.run(on_redis, form.format(step))
+    wait_until(lambda: f"process {int(job.out)} (sleep) goes on" in job.err, what="the step is named")
+    os.kill(int(job.out), signal.SIGKILL)
+    assert job.status == 124

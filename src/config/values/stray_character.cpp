@@ -106,6 +106,8 @@ std::string accident_in(std::string_view text) {
   if (text.ends_with(';') || text.ends_with(',')) return std::string("ends with '") + text.back() + "'";
   if (text.ends_with("\\n")) return "ends with an escaped line break";
   if (text.starts_with('=')) return "begins with '='";
+  if (text.starts_with("local:") && text.find('=', text.find('?')) != text.npos)
+    return "has a parameter in its path";
   // A line may also have been appended to a file of variables that lacks its last line end.
   if (text.find(" KLOCK_") != text.npos || text.find('=', text.find("KLOCK_")) != text.npos)
     return "contains another variable";

@@ -273,7 +273,7 @@ def test_a_wait_for_the_name_of_a_pool_gets_a_warning(store):
     ("--unless", "test -f $OUT", "an empty variable"), ("--unless", "[ -s ${OUT} ]", "an empty variable"),
     ("--unless", "test -f $SET", ""), ("--unless", 'test -f "$OUT"', ""), ("--unless", "test -z $FORCE", ""),
     ("--unless", "$SUDO false", ""), ("--once", "HEAD", "never changes"), ("--once", "$1", "never changes"),
-    ("--once", "@DATE@", "never changes")])
+    ("--once", "@DATE@", "never changes"), ("--once", "{date}", "never changes")])
 def test_a_value_that_skips_the_job_for_ever_gets_a_warning(on_local, option, value, warning):
     done = on_local.run("run", option, value, "n", "true", env={"SET": "false"})
     assert done.status == 0 and warning in done.err and bool(warning) == bool(done.err)
@@ -517,3 +517,13 @@ def test_a_lock_file_in_a_volume_of_kubernetes_gets_a_warning(on_redis):
     os.symlink("..2026_12_29_00_10_27.4711/job.sh", f"{on_redis.directory}/job.sh")
     done = on_redis.run("flock", "job.sh", "true")
     assert done.status == 0 and "differs in each pod" in done.err
+
+
+def test_a_parameter_of_a_local_url_gets_a_warning(make_klock, tmp_path):
+    done = make_klock(f"local:{tmp_path}/locks?ttl=2m").run("run", "n", "true")
+    assert done.status == 0 and "has a parameter in its path" in done.err
+
+
+def test_a_stray_word_before_the_name_sync_gets_a_warning(on_local):
+    assert "'3' was taken as the lock's name" in on_local.run("run", "-n", "3", "sync", "/bin/true").err
+    assert on_local.run("run", "-n", "3", "--", "sync", "/bin/true").err == ""

@@ -11,6 +11,7 @@
 #include "util/system_calls.hpp"
 
 #include <fcntl.h>
+#include <poll.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 
@@ -21,6 +22,7 @@ namespace klock {
 namespace {
 
 constexpr Duration k_time_to_confirm = std::chrono::seconds(1);
+constexpr Duration k_wake_interval = std::chrono::milliseconds(100);
 
 // Returns the outermost process, from `shell` up through its parents, that has the same locked descriptor
 // `fd`. A subshell or wrapper may have called us for a script that has opened the descriptor. A script whose
@@ -122,6 +124,9 @@ bool FlockInvocation::start_keeper(const Context& context, HeldLock& lock, const
     _exit(k_exit_system);
   }
   if (!keeper) return false;
+  // The child has no guard yet that would wake it if it were frozen.
+  while (wait_ready(keeper->socket.get(), POLLIN, BootClock::now() + k_wake_interval, {}) == Ready::timeout)
+    kill(keeper->pid, SIGCONT);
   const std::optional<int> status = keeper->await();
   lock.lost = status == W_EXITCODE(k_exit_lost, 0);
   return !status;
@@ -144,6 +149,17 @@ bool FlockInvocation::hand_over_in_guard(const Context& context, const Claim& cl
   if (start_keeper(context, lock, claim, false)) return true;
   file_.unlock();
   return false;
+}
+
+// Nobody will renew the lease, so for those who still have the file it is as good as lost.
+void FlockInvocation::end_without_keeper(const HeldLock& lock, JobOutcome& end) {
+  // Without descendants, is_left_to_others() has found a copy of the descriptor already.
+  if (!file_.is_inherited() && may_have_descendants() && !file_.reopen_and_check_for_copies()) return;
+  end.lost =
+      lock.lost ? "the lock was not ours any more when the command ended" : "its keeper could not start";
+  if (context_.settings.on_lost.value != OnLost::stop) return;
+  stop_left_behind(lock.lease.deadline - k_usual_margin);
+  give_back_ = file_.is_inherited();
 }
 
 bool FlockInvocation::hand_over(const Context& context, HeldLock& lock, const Claim& claim, JobOutcome& end,
@@ -178,21 +194,14 @@ bool FlockInvocation::hand_over(const Context& context, HeldLock& lock, const Cl
   left_behind_ = all_descendants(getpid());
   const bool is_kept = start_keeper(context, lock, claim, file_.is_inherited());
   job.reset();
-  // The caller of --fd must not go on to its next step without the hold.
-  if (file_.is_inherited() && !is_host_only()) {
-    if (is_kept && BootClock::now() >= lock.lease.deadline)
-      end.lost = "it ended before the keeper had started";
-    if (is_kept) return true;
-    end.lost =
-        lock.lost ? "the lock was not ours any more when the command ended" : "its keeper could not start";
-    give_back_ = context.settings.on_lost.value == OnLost::stop;
-    if (give_back_) stop_left_behind(lock.lease.deadline - k_usual_margin);
+  if (!is_kept && is_host_only()) return warn("cannot start the keeper");
+  if (!is_kept) {
+    end_without_keeper(lock, end);
     return false;
   }
-  if (!is_kept) {
-    end.survivor = "the keeper could not start, and the file is still locked";
-    return warn("cannot start the keeper");
-  }
+  // The caller of --fd would go on to its next step before the keeper has found the loss.
+  if (file_.is_inherited() && BootClock::now() >= lock.lease.deadline)
+    end.lost = "it ended before the keeper had started";
   // If no other process has the file after all, wait for the keeper's release, so that the store is free
   // before we exit.
   close_file();

@@ -110,6 +110,7 @@ class FlockInvocation {
   bool follow_lock();
   bool is_left_to_others(bool was_stopped);
   bool start_keeper(const Context& context, HeldLock& lock, const Claim& claim, bool may_refuse);
+  void end_without_keeper(const HeldLock& lock, JobOutcome& end);
   int report_busy_file();
   Result<bool> defer_downgrade();
   Status downgrade_file();

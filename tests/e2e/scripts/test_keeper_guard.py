@@ -264,3 +264,20 @@ def test_a_hold_is_not_stale_while_its_guard_has_work_to_stop(on_redis):
     os.kill(int(script.out), signal.SIGKILL)
     wait_until(lambda: not alive(guard), what="the guard has ended")
     assert was_held
+
+
+@pytest.mark.parametrize("close, status", [("", 79), ("3>&-", 0)])
+def test_without_a_keeper_only_a_process_that_has_the_file_is_stopped(on_redis, close, status):
+    fail = "strace -o /dev/null -e trace=socketpair -e inject=socketpair:error=EMFILE:when=3"
+    script = shells.run(on_redis, f"{fail} klock flock f sh -c 'exec {close}; sleep 1000 & echo $!'")
+    assert (script.status, alive(int(script.out)), is_held(on_redis)) == (status, status == 0, False)
+    if status == 0:
+        os.kill(int(script.out), signal.SIGKILL)
+
+
+def test_klock_wakes_a_keeper_that_is_frozen_before_it_has_a_guard(on_redis):
+    freeze = "strace -Df -o /dev/null -e trace=inotify_init1 -e inject=inotify_init1:signal=STOP"
+    script = shells.run(on_redis, f"{freeze} klock flock f sh -c 'sleep 1000 & echo $!'")
+    assert script.status == 0 and is_held(on_redis)
+    os.kill(int(script.out), signal.SIGKILL)
+    wait_until(lambda: not on_redis.leftovers(), what="the keeper has ended")

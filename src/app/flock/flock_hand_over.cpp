@@ -43,8 +43,8 @@ pid_t outermost_user(pid_t shell, int fd) {
 
 // Whether the store denies the hold, which it may have lost since the last renewal. An outage is no denial.
 bool is_denied(HeldLock& lock, const Claim& claim) {
-  if (lock.lease.deadline == k_never) return false;
   const Instant now = BootClock::now();
+  if (lock.lease.deadline == k_never || now >= lock.lease.deadline) return false;
   const auto state =
       lock.hold->confirm(now + std::min(k_time_to_confirm, (lock.lease.deadline - now) / 4), {});
   lock.hold->prepare_fork();  // for the keeper's guard

@@ -488,7 +488,7 @@ void Guard::begin_stop(StopCause cause, Instant now) {
   const Duration used = thread_processor_time();
   report_refusal(all_.end_with(options_.stop_signal), options_.stop_signal);
   all_.signal(SIGCONT);
-  time_to_kill_ = time_to_kill(thread_processor_time() - used);
+  if (all_.is_large()) time_to_kill_ = time_to_kill(thread_processor_time() - used);
 }
 
 // Called once the command itself has ended. Finishes unless some of its other processes must be waited for.

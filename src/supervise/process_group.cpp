@@ -32,7 +32,6 @@ namespace {
 // SIGKILL, which must not be late, and then also applies to the search for unstoppable processes.
 constexpr std::size_t k_checks_before_kill = 64;
 constexpr std::size_t k_checks_before_stop = 1000;
-constexpr std::size_t k_most_of_small_job = 16;
 // A search that takes this long has waited for a processor.
 constexpr Duration k_starved_search = std::chrono::milliseconds(100);
 // This many such waits may pass before the caller gets to look at its clock again.

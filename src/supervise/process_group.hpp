@@ -15,6 +15,9 @@ namespace klock {
 // Makes a guard that is stopping its command skip the rest of the grace period. An older guard ignores it.
 inline constexpr int k_hurry_signal = SIGXCPU;
 
+// A job with more processes may need its SIGKILL early.
+inline constexpr std::size_t k_most_of_small_job = 16;
+
 // Which processes belong to the command.
 enum class Scope : std::uint8_t {
   // The command, and the process group `group`, which belongs to the command alone.
@@ -88,6 +91,8 @@ class ProcessGroup {
   // Says that SIGKILL is due at `time` (k_never: no longer). Hundreds of busy members leave the caller so
   // little of the processors that a search takes seconds. Such a search then kills the known groups early.
   void set_kill_time(Instant time) { kill_time_ = time; }
+
+  bool is_large() const { return is_large_; }
 
   // Call it once the command has been reaped, because its pid may be reused from then on.
   void forget_command() { command_ = 0; }

@@ -5,6 +5,7 @@
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
 #include "supervise/guard_ipc.hpp"
+#include "supervise/process_group.hpp"
 
 #include <unistd.h>
 
@@ -44,7 +45,7 @@ ProcessStop::ProcessStop(StopPlan plan) : plan_(std::move(plan)) {
   if (plan_.shell != nullptr && plan_.shell->send(plan_.shell_signal)) plan_.shell->send(SIGCONT);
   const Duration used = thread_processor_time();
   for (Member& member : members_) send_first_signal(member);
-  time_to_kill_ = time_to_kill(thread_processor_time() - used);
+  if (members_.size() > k_most_of_small_job) time_to_kill_ = time_to_kill(thread_processor_time() - used);
   has_signalled_ = true;
 }
 

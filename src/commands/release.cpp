@@ -8,10 +8,8 @@
 #include "holder/hold_label.hpp"
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
-#include "util/backoff.hpp"
 #include "util/exit_status.hpp"
 
-#include <poll.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -24,11 +22,7 @@ namespace {
 bool await_keeper(const ProcessHandle& keeper, const std::string& id, const ScriptHold& held) {
   const Settings& settings = held.context.settings;
   const Instant limit = store_deadline(settings) + settings.kill_after.value;
-  for (Backoff pauses(Milliseconds(1), Milliseconds(20)); has_hold_label(keeper.pid(), id);) {
-    if (BootClock::now() >= limit) return false;
-    wait_ready(keeper.fd(), POLLIN, BootClock::now() + pauses.next(), {});
-  }
-  return true;
+  return await_end_of_label(keeper.pid(), id, limit, keeper.fd());
 }
 
 // Whether we were called by a non-interactive shell that may have left a step of the hold `id`: it has

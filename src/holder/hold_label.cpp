@@ -3,7 +3,9 @@
 
 #include "proc/process_facts.hpp"
 #include "proc/procfs.hpp"
+#include "util/backoff.hpp"
 #include "util/files/file_limit.hpp"
+#include "util/interrupt.hpp"
 #include "util/small_file.hpp"
 #include "util/text/join.hpp"
 #include "util/text/split.hpp"
@@ -62,6 +64,14 @@ Fd label_hold(std::string_view id) {
 
 bool has_hold_label(pid_t pid, std::string_view id) {
   return !find_memory_file(pid, label_name(id)).empty();
+}
+
+bool await_end_of_label(pid_t pid, std::string_view id, Instant limit, int pidfd) {
+  for (Backoff pauses(Milliseconds(1), Milliseconds(20)); has_hold_label(pid, id);) {
+    if (BootClock::now() >= limit) return false;
+    sleep_until(BootClock::now() + pauses.next(), Interrupt{pidfd});
+  }
+  return true;
 }
 
 std::vector<pid_t> all_keepers() {

@@ -2,6 +2,7 @@
 // Lets other processes find out through /proc which hold a process keeps, or runs under.
 #pragma once
 
+#include "util/clock.hpp"
 #include "util/fd.hpp"
 
 #include <sys/types.h>
@@ -20,6 +21,9 @@ Fd label_hold(std::string_view id);
 
 // Whether `pid` has the hold label for `id`. False if the process cannot be inspected.
 bool has_hold_label(pid_t pid, std::string_view id);
+// Polls until has_hold_label() is false. Returns false if `limit` comes first. `pidfd`, if given, is that of
+// the process, and reveals its end without delay.
+bool await_end_of_label(pid_t pid, std::string_view id, Instant limit, int pidfd = -1);
 
 // A guard has a label of its own kind, as it keeps no hold, but may still be stopping the work of one.
 inline std::string id_for_guard(std::string_view id) {

@@ -5,7 +5,6 @@
 #include "proc/procfs.hpp"
 #include "util/account.hpp"
 #include "util/fd.hpp"
-#include "util/interrupt.hpp"
 #include "util/small_file.hpp"
 #include "util/text/unicode.hpp"
 
@@ -46,10 +45,8 @@ bool is_guard_of(pid_t pid, const std::string& name, std::string_view token_id) 
   if (read_small_file(in_proc(pid, "comm"), 64) != std::string(k_guard_name) + "\n") return false;
   if (has_hold_label(pid, id_for_guard(token_id))) return true;
   // The guard of a dead keeper polls, and so needs a moment to notice that the work has ended.
-  for (const Instant limit = BootClock::now() + std::chrono::seconds(1);
-       has_hold_label(pid, id_for_keeper_guard(token_id));
-       sleep_until(BootClock::now() + Milliseconds(10), {}))
-    if (BootClock::now() >= limit) return true;
+  if (!await_end_of_label(pid, id_for_keeper_guard(token_id), BootClock::now() + std::chrono::seconds(1)))
+    return true;
   // The guard of klock before 0.2.0 has no label, but the lock's name among its arguments.
   const std::string words = arguments_of(pid);
   if (normal_spelling(words).find('\0' + normal_spelling(name) + '\0') == std::string::npos) return false;

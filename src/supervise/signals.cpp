@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "supervise/signals.hpp"
 
+#include "proc/process_kind.hpp"
 #include "util/exit_status.hpp"
 #include "util/signal_set.hpp"
 #include "util/text/number.hpp"
@@ -128,6 +129,10 @@ int fatal_signal(int wait_status) {
   if (WIFSIGNALED(wait_status)) return WTERMSIG(wait_status);
   const int passed_on = WEXITSTATUS(wait_status) - k_exit_signal;
   return asks_to_end(passed_on) || passed_on == SIGKILL ? passed_on : 0;
+}
+
+bool is_interruption(int wait_status) {
+  return fatal_signal(wait_status) != 0 || wait_status == k_status_of_timeout;
 }
 
 std::optional<int> parse_signal(std::string_view text) {

@@ -55,7 +55,7 @@ Status FallbackPolicy::log_event(EventKind kind, const Claim& claim, const std::
 }
 
 void FallbackPolicy::observe(WaitPolicy& policy) {
-  policy.falls_back = fallback_ == Fallback::none && wants_fallback();
+  policy.falls_back = fallback_ == Fallback::none && wants_fallback(context_.settings);
   if (context_.settings.on_gone.value == OnGone::reclaim && context().store->capabilities().leases) {
     policy.reclaim_time = time_to_reconnect(context_.settings.ttl.value);
     policy.is_free = [this](Instant deadline, Interrupt interrupt) -> Result<bool> {
@@ -91,8 +91,8 @@ void FallbackPolicy::end(const std::string& why) {
   away_ = false;
 }
 
-bool FallbackPolicy::wants_fallback() const {
-  const IfUnavailable choice = context_.settings.if_unavailable.value;
+bool wants_fallback(const Settings& settings) {
+  const IfUnavailable choice = settings.if_unavailable.value;
   return choice == IfUnavailable::local || choice == IfUnavailable::run;
 }
 
@@ -105,7 +105,7 @@ bool FallbackPolicy::fall_back(Error& error) {
     return false;
   }
   const IfUnavailable choice = context_.settings.if_unavailable.value;
-  const bool on = wants_fallback();
+  const bool on = wants_fallback(context_.settings);
   const bool once = std::any_of(claims_.begin(), claims_.end(), [](const Claim& one) { return one.once; });
   if (once) forbid("with --once nothing is run: only the store knows whether the work was done");
   if (!on || forbidden_ != nullptr || error.kind != ErrorKind::unreachable) {

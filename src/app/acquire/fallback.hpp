@@ -15,6 +15,9 @@
 
 namespace klock {
 
+// Whether --if-unavailable lets the work go on without the store.
+bool wants_fallback(const Settings& settings);
+
 // Chooses the fallback, tells the user, and writes to this host's log and the audit file. One thread at a
 // time may use this object; while the thread of probe_for_recovery() runs, only that thread may.
 class FallbackPolicy {
@@ -60,7 +63,6 @@ class FallbackPolicy {
   std::unique_ptr<RecoveryProbe> probe_for_recovery(std::function<void()> then = {});
 
  private:
-  bool wants_fallback() const;
   bool fall_back(Error& error);
   void use(Fallback fallback);
   bool is_degraded() const { return fallback_ != Fallback::none && !is_display_only_; }

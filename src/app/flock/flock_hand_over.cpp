@@ -59,7 +59,8 @@ Error FlockInvocation::become_keeper_of(const Context& context, HeldLock& lock, 
   const Token& token = claim.token;
   LockWatch watch(file_.proc_path(), path_, {shell, fd(), lock_.value_or(FileLock{})}, {place(), token.id()},
                   std::exchange(probe_, std::nullopt));
-  KeeperSocket socket(name_, watch.lock(), &context == &context_ ? place() : fallback_place(), token.id());
+  const bool is_fallback = context.store->describe() != context_.store->describe();
+  KeeperSocket socket(name_, watch.lock(), is_fallback ? fallback_place() : place(), token.id());
   if (shell != 0 && context.store->capabilities().leases && kill(shell, 0) != 0 && errno == EPERM)
     context.say.tell(about(
         request_.name,

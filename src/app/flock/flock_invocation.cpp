@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "app/flock/flock_invocation.hpp"
 
+#include "app/acquire/fallback.hpp"
 #include "app/flock/downgrade.hpp"
 #include "app/flock/flock_keeper.hpp"
 #include "app/lookup/flock_state.hpp"
@@ -68,11 +69,8 @@ FlockInvocation::~FlockInvocation() {
 
 // A hold that only stands in for the store's lock counts only for a line that would accept such a hold too.
 std::optional<pid_t> FlockInvocation::keeper_of(const FileLock& lock, const Keepers& keepers) const {
-  const IfUnavailable how = context_.settings.if_unavailable.value;
   const auto keeper = keepers.ask_about(lock, place());
-  return keeper || how == IfUnavailable::fail || how == IfUnavailable::wait
-             ? keeper
-             : keepers.ask_about(lock, fallback_place());
+  return keeper || !wants_fallback(context_.settings) ? keeper : keepers.ask_about(lock, fallback_place());
 }
 
 // Whether the file has been locked for longer than --overdue. Asks the store, because only the store knows

@@ -145,7 +145,7 @@ std::optional<Warning> LockedFile::last_warning(const std::optional<ProcessStop>
     const SearchTurn turn(BootClock::now() + k_longest_wait_for_turn);
     std::vector<ProcessFacts> left = likely_orphans_.find();
     if (stop) std::ranges::copy(stop->spared(), std::back_inserter(left));
-    if (!stop && fatal_signal(status) == 0 && status != k_status_of_timeout)
+    if (!stop && !is_interruption(status))
       std::erase_if(left, [this](const ProcessFacts& one) { return !likely_orphans_.is_worker(one); });
     return warn_of_surviving_steps(those_that_live_on(outside_inner_runs(std::move(left), holds_no_file)));
   }

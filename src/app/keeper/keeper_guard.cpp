@@ -127,18 +127,18 @@ void KeeperGuard::start(const Options& options) {
   shared_->deadline = options.deadline;
   const pid_t keeper = getpid();
   signal(SIGCHLD, SIG_DFL);  // the pid of a dead guard must not pass to another process
-  const DeadMansSwitch& last_resort = switch_.emplace();
-  if (options.stops) last_resort.arm(options.work.last_resort);
+  if (options.stops && options.work.last_resort != 0) switch_.emplace().arm(options.work.last_resort);
   auto child = KeeperFork::make();
   if (!child) return;
   pid_ = child->pid;
   socket_ = std::move(child->socket);
   if (pid_ != 0) return;
-  become_guard(options, {socket_.get(), last_resort.fds()[0], last_resort.fds()[1]});
+  const std::array<int, 2> ends = switch_ ? switch_->fds() : std::array{-1, -1};
+  become_guard(options, {socket_.get(), ends[0], ends[1]});
   await_death(keeper, socket_.get(), *shared_, options);
   if (shared_->is_dismissed) _exit(0);
   const auto warning = end_work_by(shared_->deadline, options, socket_.get());
-  last_resort.disarm();
+  if (switch_) switch_->disarm();
   if (warning) tell_work(options, *warning, socket_.get(), k_last_message_time);
   _exit(0);
 }

@@ -364,7 +364,7 @@ void ScriptSteps::await_end_of_trap() const {
 std::vector<ProcessFacts> ScriptSteps::survivors(bool was_stopped) const {
   if (!shell_.has_ended() || !is_our_proc()) return {};
   const int status = (is_shell_gone_ || is_interactive_ ? status_ : shell_.wait_status()).value_or(0);
-  const bool was_interrupted = was_stopped || fatal_signal(status) != 0 || status == k_status_of_timeout;
+  const bool was_interrupted = was_stopped || is_interruption(status);
   const bool has_succeeded = !was_interrupted && status == 0;
   if (has_succeeded && (is_interactive_ || !has_trap_for_term(last_shell_)))
     return outside_inner_runs(doubtful_);

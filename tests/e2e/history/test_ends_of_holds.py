@@ -76,3 +76,10 @@ def test_a_slot_in_its_cooldown_has_no_holder(store):
 def test_the_token_of_a_run_that_has_joined_releases_nothing(store):
     done = store.run("run", "n", store.path, "run", "n", "-c", f'"{store.path}" release --token "$KLOCK_TOKEN" n')
     assert done.status == 1 and "has joined" in done.err
+
+
+def test_a_loss_that_only_the_release_finds_is_logged_once(on_redis, client):
+    holder = on_redis.hold("n", "--ttl", "1h", command="until [ -e go ]; do sleep 0.02; done")
+    client.flushall()
+    on_redis.let("go")
+    assert holder.wait() == 79 and on_redis.run("log").out.count(" lost ") == 1

@@ -23,6 +23,7 @@
 --   {'done'[, request]}      released
 --   {'gone'[, request]}      the token holds nothing that it could release
 --   {'not_mine'[, request]}  somebody else holds the lock exclusively
+--   {..., '', 'unlogged'}    as the last two, but without a trace of the hold; only the caller knows whether that is a loss
 --   {'asked'}                the hold is that of another process's run, which was asked to stop its command and release
 local token, marker, whose = ARGV[1], ARGV[3], ARGV[5]
 results[token] = ARGV[13]
@@ -111,6 +112,7 @@ end
 if not place and (holder or ARGV[7] == 'lost') then
   log_loss(token, ARGV[9], {mode = ARGV[10], fence = ARGV[9], details = ARGV[11]}, ARGV[8])
 end
+local function without_hold(word) return (holder or request) and {word, request} or {word, '', 'unlogged'} end
 local waiter = (not place or not holder) and waiter_of(token)
 local was_first = held == 'one' and not place and redis.call('ZRANGE', QUEUE, '0', '0')[1] == token
 if not place or not holder then leave_queue(token) end
@@ -120,7 +122,7 @@ if held == 'one' and not place then
   -- waiter, so the next one must take over the polling.
   if was_first and not (value and holder_of(value)) then call_waiters(0, 0) end
   forget_in_index()
-  return {'not_mine', request}
+  return without_hold('not_mine')
 end
 
 if place then
@@ -152,4 +154,4 @@ if fence then redis.call('SET', FENCE, text(fence + 1), 'PX', '86400000') end
 if whose == 'other' and place then tell_released() end
 hand_over()
 forget_in_index()
-return {place and 'done' or 'gone', request}
+return place and {'done', request} or without_hold('gone')

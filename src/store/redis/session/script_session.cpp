@@ -376,6 +376,7 @@ Io<ReleaseResult> ScriptSession::release_once(const HoldEnd& end, Instant deadli
   if (answer.text_at(0) == "done") return result;
   result.is_assumed = retry || client_.sent_again();
   if (!result.is_assumed) result.status = answer.text_at(0) == "gone" ? Released::gone : Released::not_mine;
+  is_loss_unlogged_ = !result.is_assumed && answer.text_at(2) == "unlogged";
   return result;
 }
 
@@ -385,10 +386,14 @@ Result<ReleaseResult> ScriptSession::release(const HoldEnd& end, Instant deadlin
     if ((!loss_told_ || one_of_several_) && !has_joined()) try_release(end, deadline);
     return ReleaseResult{Released::gone};
   }
-  holding_ = granted_ = false;
+  const bool logs_loss = holding_ && !loss_told_ && !one_of_several_ && !has_joined() && !claim_.by_token;
+  holding_ = granted_ = is_loss_unlogged_ = false;
   auto released =
       release_with_retry([&] { return release_once(end, deadline, interrupt); }, deadline, interrupt);
   if (released && released->status != Released::interrupted) release_sent_ = false;
+  if (logs_loss && is_loss_unlogged_)
+    try_release({EventKind::lost, "the hold was gone at its release"},
+                std::min(deadline, BootClock::now() + k_release_try));
   return released;
 }
 

@@ -203,6 +203,7 @@ class Flock {
     if (!invocation.is_host_only() && !lock_of_descriptor(0, file_.fd()))
       return failure(ErrorKind::system, "the descriptor was unlocked while klock waited for the store",
                      "give each process a descriptor of its own");
+    invocation.warn_of_foreign_join(claim, lock.lease);
     KLOCK_CHECK(check_lease_lasts(lock.lease));
     fallback_->tell_fallback();
     fallback_->log_fallback();

@@ -18,11 +18,13 @@
 #include <array>
 #include <cerrno>
 #include <cstdio>
+#include <set>
 
 namespace klock {
 namespace {
 
 constexpr std::size_t k_largest_listing = std::size_t{64} << 20;
+constexpr std::size_t k_most_listings = 4;
 constexpr int k_low_descriptors = 1024;
 constexpr Duration k_quick_search_time = std::chrono::milliseconds(100);
 
@@ -135,14 +137,21 @@ std::vector<FileLockUser> users_of(const std::string& file, Descriptors which, i
   if (file.empty() || !is_our_proc()) return users;
   const auto inode = number_after<ino_t>(file, ":");
   const Instant hurry_at = which == Descriptors::low ? BootClock::now() + k_quick_search_time : k_never;
-  for (const pid_t pid : all_processes()) {
-    if (pid == getpid()) continue;
+  const auto visit = [&](pid_t pid) {
     if (BootClock::now() < hurry_at)
       for (FileLockUser& user : users_of(file, living_thread_of(pid), which))
         users.push_back(std::move(user));
     else if (may_lead_to(descriptor_path(pid, "fd", likely_fd), inode))
       if (auto lock = lock_of_descriptor(pid, likely_fd); lock && lock->file == file)
         users.push_back({pid, likely_fd, *std::move(lock)});
+  };
+  // A user may fork and end before we reach it, so a search without a result goes on with the new processes.
+  std::set<pid_t> seen{getpid()};
+  for (std::size_t round = 0, known = 0; round < k_most_listings && users.empty() && known < seen.size();
+       ++round) {
+    known = seen.size();
+    for (const pid_t pid : all_processes())
+      if (seen.insert(pid).second) visit(pid);
   }
   return users;
 }

@@ -39,13 +39,6 @@ bool has_other_pipe(const ProcessFacts& process, std::optional<ino_t> wanted) {
   });
 }
 
-// A daemon is given other streams than its starter has, if only /dev/null.
-bool shares_output_with(const ProcessFacts& parent, const ProcessFacts& child) {
-  return is_same_inode(child.path("fd/1"), parent.path("fd/1")) &&
-         is_same_inode(child.path("fd/2"), parent.path("fd/2")) &&
-         !is_same_inode(child.path("fd/2"), "/dev/null");
-}
-
 }  // namespace
 
 ShellCall call_of(const ProcessFacts& shell) {
@@ -131,6 +124,12 @@ bool waits_for_a_child(const ProcessFacts& process) {
   const std::string place = read_small_file(process.path("wchan"), 64);
   return process.threads == 1 &&
          (place.starts_with("do_wait") || (place.starts_with("sigsuspend") && is_shell(process)));
+}
+
+bool shares_output_with(const ProcessFacts& parent, const ProcessFacts& child) {
+  return is_same_inode(child.path("fd/1"), parent.path("fd/1")) &&
+         is_same_inode(child.path("fd/2"), parent.path("fd/2")) &&
+         !is_same_inode(child.path("fd/2"), "/dev/null");
 }
 
 bool stays_work_of(const ProcessFacts& parent, const ProcessFacts& child) {

@@ -64,6 +64,10 @@ bool only_sleeps(const ProcessFacts& process);
 // sigsuspend(2) counts too, as some shells wait for their children with it. False if /proc does not tell.
 bool waits_for_a_child(const ProcessFacts& process);
 
+// Whether both have the same standard output and error, other than /dev/null. A daemon is given other streams
+// than its starter has.
+bool shares_output_with(const ProcessFacts& parent, const ProcessFacts& child);
+
 // Whether `child` is work of `parent` and no daemon, although it has a session of its own: `parent` is a
 // wrapper or script(1), reads the child's output from a pipe, or is seen to wait for this child alone. A
 // child that writes where its parent writes, or whose parent we may not inspect, counts too, unless the

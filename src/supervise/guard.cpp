@@ -51,6 +51,8 @@ constexpr int k_settled_ms = k_short_wait / milliseconds(1);
 // once.
 constexpr Duration k_duplicate_window = milliseconds(1000);
 
+constexpr Duration k_time_for_keepers = std::chrono::seconds(1);
+
 // When the guard looks for the command's handler of SIGTERM, counted from the start.
 constexpr std::array<Duration, 2> k_handler_looks{std::chrono::seconds(1), std::chrono::seconds(10)};
 
@@ -75,6 +77,7 @@ struct CommandState {
   Instant started_at_{};
   std::size_t handler_looks_ = 0;
   bool had_handler_ = false;
+  bool was_signalled_ = false;  // even the trap for a harmless signal ends a script's `wait`
   bool command_dead_ = false;
   int status_ = 0;
   Leftover leftover_ = Leftover::none;
@@ -130,6 +133,7 @@ class Guard : private CommandState {
   void report_outlived();
   bool borrow_stderr() const { return stderr_ && dup2(stderr_.get(), STDERR_FILENO) >= 0; }
   void finish_when_all_dead(Instant now);
+  bool has_waited_for_keepers(Instant now);
   bool has_missed_a_process() const;
   void finish();
   void await_hand_over();
@@ -324,6 +328,7 @@ void Guard::forward(int signal) {
   const pid_t other = (command_dead_ || !options_.tree || asks_to_end(signal) ? all_ : group_).signal(signal);
   if (other != 0 && ends_waiting(signal) && std::exchange(last_refused_, signal) != signal)
     report(ReportKind::refused, 0, {other, signal, SignalDenied::Of::forwarding});
+  was_signalled_ |= ends_waiting(signal);
   if (!asks_to_end(signal)) return;
   asked_to_end_ = true;
   poll_at_ = k_never;
@@ -424,7 +429,7 @@ void Guard::on_child(const siginfo_t& info) {
   command_dead_ = true;
   end_interrupted_steps();
   if (!options_.tree && has_living_child())
-    leftover_ = leftover_of(command_, status_, own_group_, had_handler_);
+    leftover_ = leftover_of(command_, status_, own_group_, had_handler_ || was_signalled_);
   if (keep_leader_) return;
   reap(command_);
   group_.forget_command();
@@ -497,7 +502,7 @@ void Guard::finish_when_all_dead(Instant now) {
     // After a normal end, the command's background processes are waited for only with --tree, and then the
     // end of the last one wakes us. If one of them is a run that has joined our hold, the store keeps the
     // hold for that run.
-    if (!options_.tree || !all_.alive()) finish();
+    if (!options_.tree || !all_.alive() || has_waited_for_keepers(now)) finish();
     return;
   }
   const bool spares = cause_ == StopCause::none && options_.spare_survivors;
@@ -510,6 +515,17 @@ void Guard::finish_when_all_dead(Instant now) {
     if (const auto other = all_.unstoppable(getpid()); other && !other->relayed)
       report_refusal(other->pid, options_.stop_signal);
   poll_at_ = now + (refusal_ && killing_ ? k_unstoppable_poll : poll_pauses_.next());
+}
+
+// A keeper whose work was within the tree is about to release, and is worth a short wait. A keeper that stays
+// serves a process outside of the tree, such as our caller, which may be waiting for us.
+bool Guard::has_waited_for_keepers(Instant now) {
+  const std::vector<pid_t> left = is_our_proc() ? ProcessTree().children_of(getpid()) : std::vector<pid_t>();
+  const bool are_keepers = !left.empty() && std::ranges::all_of(left, [](pid_t child) {
+    return facts_of(child).value_or(ProcessFacts{}).name == k_keeper_name;
+  });
+  poll_at_ = are_keepers ? std::min(poll_at_, now + k_time_for_keepers) : k_never;
+  return now >= poll_at_;
 }
 
 bool Guard::has_missed_a_process() const {

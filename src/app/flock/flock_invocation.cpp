@@ -193,18 +193,21 @@ void FlockInvocation::adopt_holds_of_callers(const Keepers& keepers) const {
   }
 }
 
-// A writer in the queue waits for such a caller, which waits for us. The caller's token may be out of our
-// reach, as after sudo or in a container. A wrong guess only passes a writer, as every reader of flock(2)
-// does.
-bool FlockInvocation::may_be_called_by_reader(const Keepers& keepers) const {
+// A writer in the queue may be waiting for our caller, which waits for us. Either the caller is a reader of
+// this file, whose token is out of our reach, as after sudo. Or the caller has another file, which a reader
+// of this file wants. A wrong guess only passes a writer, as every reader of flock(2) does.
+bool FlockInvocation::may_hold_up_writer(const Keepers& keepers) const {
   if (!lock_ || !is_shared() || is_host_only()) return false;
-  const auto is_reader = [this](const FileLock& lock) {
-    return lock.is_on_file_of(*lock_) && lock != *lock_;
+  // The locks of other programs on other files do not count: cron, for one, locks its pid file.
+  const auto may_be_awaited = [this](const FileLock& lock) {
+    if (lock.is_on_file_of(*lock_)) return lock != *lock_;
+    const std::string locker = facts_of(lock.locker).value_or(ProcessFacts{}).name;
+    return locker == k_keeper_name || !shown_values(lock.locker, "KLOCK_NAME").empty();
   };
   const auto may_be_reader = [&](const ProcessFacts& caller) {
     return (is_klock(caller) || (is_shell(caller) && !keepers.is_empty())) && caller.is_hidden();
   };
-  return std::ranges::any_of(locks_of_callers(), is_reader) ||
+  return std::ranges::any_of(locks_of_callers(), may_be_awaited) ||
          std::ranges::any_of(ancestor_processes(), may_be_reader);
 }
 
@@ -295,7 +298,7 @@ Result<std::optional<int>> FlockInvocation::lock_file() {
   if (request_.close) file_.hide_from_command();  // the file may have been reopened
   adopt_holds_of_callers(keepers);
   adopt_holds_of_pipeline(keepers);
-  passes_queue_ = may_be_called_by_reader(keepers);
+  passes_queue_ = may_hold_up_writer(keepers);
   name_ = std::move(name);
   path_ = std::move(path);
   return std::nullopt;
@@ -370,6 +373,20 @@ void FlockInvocation::warn_of_lost_downgrade(const Busy& busy) {
   context_.say.tell(
       about(request_.name, "warning: another host has come between the exclusive and the shared lock",
             context_.store->describe(), "keep the exclusive lock if the work must not be interrupted"));
+}
+
+// On the holder's host the file keeps such a line out. Only the user knows whether the holder waits for us.
+void FlockInvocation::warn_of_foreign_join(const Claim& claim, const Lease& lease) const {
+  if (!lease.joined || lease.deadline == k_never || is_shared()) return;
+  const Instant now = BootClock::now();
+  const Instant limit = std::min(store_deadline(context_.settings), now + (lease.deadline - now) / 4);
+  const auto state = context_.store->inspect(claim.lock, limit, {});
+  if (!state || state->holders.empty() || state->holders.front().who.host == claim.who.host) return;
+  context_.say.tell(about(request_.name,
+                          "warning: this line has inherited the token of " +
+                              describe_holder(state->holders.front()) + ", and so runs beside that holder",
+                          context_.store->describe(),
+                          "to wait for the lock, unset KLOCK_HELD and KLOCK_TOKEN"));
 }
 
 void FlockInvocation::on_busy(const Busy& busy) {

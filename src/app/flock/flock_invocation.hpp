@@ -65,6 +65,9 @@ class FlockInvocation {
   // a downgrade. After on_acquired() the destructor leaves the file locked.
   void on_busy(const Busy& busy);
   void on_acquired();
+  // Warns if `lease` has joined a hold of another host. May block for --store-timeout, or a quarter of the
+  // lease.
+  void warn_of_foreign_join(const Claim& claim, const Lease& lease) const;
 
   // Turns this process into the keeper of `lock`, and returns only on failure; see keep_hold(). `shell` is
   // the process that shares the locked descriptor, or 0 if there is none or it cannot be seen.
@@ -101,7 +104,7 @@ class FlockInvocation {
   Result<std::optional<int>> await_descriptor();
   Result<std::optional<int>> await_old_keepers(const Keepers& keepers);
   void adopt_holds_of_callers(const Keepers& keepers) const;
-  bool may_be_called_by_reader(const Keepers& keepers) const;
+  bool may_hold_up_writer(const Keepers& keepers) const;
   void adopt_holds_of_pipeline(const Keepers& keepers) const;
   void put_successor_tag(const Holder& holder);
   void remove_successor_tag();

@@ -140,6 +140,10 @@ int LockedFile::script_status() const {
   return script->has_ended() ? script->wait_status().value_or(0) : 0;
 }
 
+bool LockedFile::was_killed() const {
+  return !is_host_only_ && fatal_signal(script_status()) != 0;
+}
+
 std::optional<Warning> LockedFile::last_warning(const std::optional<ProcessStop>& stop) const {
   if (const int status = stop || is_host_only_ ? 0 : script_status(); stop || status != 0) {
     const SearchTurn turn(BootClock::now() + k_longest_wait_for_turn);

@@ -41,6 +41,7 @@ class LockedFile final : public KeptWork {
   std::array<int, 2> fds() const override { return {socket_.fd(), is_stopping_ ? -1 : watch_.fd()}; }
   Instant next_check() const override;
   const char* end(bool is_stopping) override;
+  bool was_killed() const override;
   bool may_release() const override { return false; }
   StopPlan stop_plan() override;
   std::string describe_stop() const override { return "stopping the processes that hold the file"; }

@@ -24,6 +24,8 @@ constexpr Duration k_time_to_die = std::chrono::milliseconds(50);
 // A thorough search may take this long, and must not delay SIGKILL at the end of a lease.
 constexpr Duration k_search_time = std::chrono::milliseconds(250);
 constexpr int k_pause_factor = 50;
+// A step that keeps starting its own successor may slip through a single search.
+constexpr int k_rounds_until_stuck = 5;
 constexpr Duration k_clock_tick = std::chrono::milliseconds(10);  // see ProcessFacts::started
 
 }  // namespace
@@ -141,8 +143,11 @@ void ProcessStop::send_kills(Instant limit) {
     else
       record_kill(member.facts.pid, kill(member.facts.pid, SIGKILL) == 0);
   }
-  stuck_ = all_are_due && (plan_.shell != nullptr || searched_at_ >= all_due) && !reached &&
-           (refused_ != 0 || members_.empty());
+  const bool is_fruitless = all_are_due && (plan_.shell != nullptr || searched_at_ >= all_due) && !reached &&
+                            (refused_ != 0 || members_.empty());
+  fruitless_rounds_ = is_fruitless ? std::min(fruitless_rounds_ + 1, k_rounds_until_stuck) : 0;
+  stuck_ = is_fruitless && (refused_ != 0 || fruitless_rounds_ == k_rounds_until_stuck);
+  if (!std::exchange(has_killed_, now >= steps_due) && has_killed_) pauses_.restart();
 }
 
 // The search beside living members is made if an earlier one was put off, and again for as long as they

@@ -104,6 +104,8 @@ class ProcessStop {
   OrphanSearch orphans_;  // of all members so far
   Backoff pauses_{std::chrono::milliseconds(1), std::chrono::milliseconds(50)};
   bool has_spared_shell_ = false;
+  bool has_killed_ = false;
+  int fruitless_rounds_ = 0;  // calls of send_kills() in a row that were due, and have reached no process
   bool stuck_ = false;
   pid_t refused_ = 0;
   pid_t opaque_ = 0;

@@ -57,7 +57,9 @@ std::optional<Warning> warn_of_unfinished(Leftover leftover, const Plan& plan, I
   if (leftover == Leftover::after_trap) std::erase_if(left, only_sleeps);
   if (leftover != Leftover::missed)
     std::erase_if(left, [&](const ProcessFacts& one) {
-      return is_daemon(one) || (leftover != Leftover::after_immune_failure && is_under_nohup(one, self));
+      const bool is_attached = shares_output_with(self, one) && !looks_like_background(one);
+      return (is_daemon(one) && !is_attached) ||
+             (leftover != Leftover::after_immune_failure && is_under_nohup(one, self));
     });
   left = those_that_live_on(std::move(left));
   if (left.empty()) return std::nullopt;

@@ -35,6 +35,16 @@ std::vector<ProcessFacts> without_our_callers(std::vector<ProcessFacts> children
   return children;
 }
 
+// The next command of the pipeline, if `shell` is a subshell as in `extract | load`. A command that also
+// reads the errors only keeps a log.
+std::vector<ProcessFacts> consumers_of(const ProcessFacts& shell) {
+  const ino_t output = shell.only_forked ? pipe_at(shell.path("fd/1")) : 0;
+  if (output == 0 || output == pipe_at(shell.path("fd/2"))) return {};
+  std::vector<ProcessFacts> found = all_children(shell.parent);
+  std::erase_if(found, [&](const ProcessFacts& one) { return pipe_at(one.path("fd/0")) != output; });
+  return found;
+}
+
 // Groups children of one shell, which are in the order of their birth, into pipelines.
 std::vector<std::vector<ProcessFacts>> jobs_of(const std::vector<ProcessFacts>& children) {
   std::vector<std::vector<ProcessFacts>> jobs;
@@ -77,6 +87,7 @@ ScriptSteps::ScriptSteps(const ProcessHandle& shell, std::string hold_id)
   is_interactive_ = is_interactive_shell(*facts);
   std::ranges::copy_if(earlier_, std::back_inserter(coprocesses_),
                        [&](const ProcessFacts& child) { return feeds(*facts, child); });
+  std::ranges::move(consumers_of(*facts), std::back_inserter(coprocesses_));
 }
 
 pid_t ScriptSteps::youngest() const {
@@ -383,7 +394,8 @@ std::vector<ProcessFacts> ScriptSteps::survivors(bool was_stopped) const {
     const ProcessFacts now = facts_of(one.pid).value_or(one);
     if (has_succeeded && only_sleeps(now) && !is_one_of(doubtful_, one)) return true;
     const bool is_in_foreground = !has_succeeded && one.parent == shell_.pid() && !looks_like_background(now);
-    const bool is_service = (may_outlive_hold(now) && !is_in_foreground) || getsid(one.pid) != session_;
+    const bool is_daemon = getsid(one.pid) != session_ && !is_one_of(attached_, one);
+    const bool is_service = (may_outlive_hold(now) && !is_in_foreground) || is_daemon;
     return is_earlier(one) || (is_service && !was_interrupted);
   });
   // An idle coprocess ends with its input, so one that lives on is still at the script's work.
@@ -397,6 +409,22 @@ std::vector<ProcessFacts> ScriptSteps::steps_that_feed_the_shell(std::vector<Pro
     return input == 0 || pipe_at(step.path("fd/1")) != input || may_outlive_hold(step);
   });
   return steps;
+}
+
+std::vector<ProcessFacts> ScriptSteps::attached_steps(std::vector<ProcessFacts> steps) const {
+  std::erase_if(steps, [this](const ProcessFacts& step) {
+    return getsid(step.pid) == session_ || looks_like_background(step) ||
+           !shares_output_with(last_shell_, step);
+  });
+  return steps;
+}
+
+// A shell that waits without any step waits for a process from before the hold, and has probably given it
+// work.
+void ScriptSteps::note_awaited_workers(const std::vector<ProcessFacts>& awaited) {
+  if (!std::ranges::all_of(awaited, [this](const ProcessFacts& one) { return is_earlier(one); })) return;
+  for (const ProcessFacts& one : outside_inner_runs(awaited))
+    if (!only_sleeps(one) && !is_one_of(coprocesses_, one)) coprocesses_.push_back(one);
 }
 
 // Whether the shell's standard error is a pipe, and one of `steps` writes its errors elsewhere.
@@ -456,10 +484,13 @@ void ScriptSteps::record() {
   auto jobs = whole_jobs_of(awaited);
   std::vector<ProcessFacts> read = steps_that_feed_the_shell(before);
   const bool has_redirected = is_any_redirected(before) || is_any_redirected(below);
+  std::vector<ProcessFacts> attached = attached_steps(before);
   if (activity_of(last_shell_) != activity && may_be_ending()) return;
   // A dying shell loses its descriptors and children before it counts as ended.
   if (facts_of(shell_.pid()).value_or(last_shell_).is_exiting || shell_.has_ended()) return;
   read_steps_ = std::move(read);
+  attached_ = std::move(attached);
+  note_awaited_workers(awaited);
   is_redirected_ = has_redirected;
   likely_orphans_.follow_shell();
   below_at_last_check_ = std::move(below);

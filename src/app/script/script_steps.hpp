@@ -74,6 +74,8 @@ class ScriptSteps {
   bool is_any_redirected(const std::vector<ProcessFacts>& steps) const;
   std::vector<ProcessFacts> steps_that_feed_the_shell(std::vector<ProcessFacts> steps) const;
   std::vector<std::vector<ProcessFacts>> whole_jobs_of(const std::vector<ProcessFacts>& awaited) const;
+  std::vector<ProcessFacts> attached_steps(std::vector<ProcessFacts> steps) const;
+  void note_awaited_workers(const std::vector<ProcessFacts>& awaited);
   void note_doubtful_steps();
   void set_immune_steps_apart();
   std::vector<ProcessFacts> orphaned_steps() const;
@@ -89,7 +91,7 @@ class ScriptSteps {
   const pid_t group_;
   const bool is_init_;  // with --pid 1; the services and orphans below an init are no steps
   const std::vector<ProcessFacts> earlier_;  // the shell's children from before the hold
-  std::vector<ProcessFacts> coprocesses_;    // those of them to which the shell can send work
+  std::vector<ProcessFacts> coprocesses_;    // earlier processes to which the shell can send work
   ProcessFacts last_shell_;                  // as last seen alive
   std::vector<ProcessFacts> awaited_;        // the processes that the shell was waiting for at the last check
   std::vector<std::vector<ProcessFacts>> awaited_jobs_;  // the same, grouped into jobs
@@ -100,6 +102,7 @@ class ScriptSteps {
   std::vector<ProcessFacts> immune_;  // steps that ignore SIGHUP, and keep the lock after the shell's end
   std::vector<ProcessFacts> interrupted_;  // steps that the shell has stopped waiting for
   std::vector<ProcessFacts> read_steps_;   // those that wrote to the shell's stdin at the last check
+  std::vector<ProcessFacts> attached_;     // those that had left the session, but kept the shell's output
   std::vector<ProcessFacts> doubtful_;     // may be unfinished steps: too uncertain to stop, but named
   std::optional<int> status_;              // the shell's wait status, if on_shell_end() has learnt it
   std::optional<Span> unseen_;             // from a check until the interruption that has followed it

@@ -1,10 +1,11 @@
 # SPDX-License-Identifier: MIT
-"""A job that has the store's lock and wants the file again, beside a line that has the file and wants the store's lock."""
+"""Lines of `klock flock` that would wait for ever if the store and the file knew nothing of each other."""
 import signal
 
 import pytest
 from support import shells
-from support.flock import await_free, in_queue, script_up
+from support.flock import await_free, in_queue, in_store, name_of, script_up
+from support.mounts import need_mount_namespace
 from support.proc import wait_until
 
 PAUSE = "echo up; until [ -e go ]; do sleep 0.02; done"
@@ -36,3 +37,28 @@ def test_a_signal_ends_the_second_wait(on_redis):
     first, second = start_both(on_redis, "plain", "exec klock flock f true")
     second.send(signal.SIGTERM)
     assert second.wait() == 143 and shells.finish(first) == 0
+
+
+@pytest.mark.parametrize("line", ["klock flock g klock flock -s f true", "exec 8>g; klock flock 8; klock flock -s f true; exit"])
+def test_a_reader_that_holds_another_file_passes_the_writer_of_another_host(on_redis, line):
+    reader = script_up(on_redis, "klock flock -s f sh -c 'echo up; cat'")
+    writer = on_redis.start("run", name_of(on_redis), "true")
+    wait_until(lambda: in_queue(on_redis) == 1, what="the writer waits")
+    assert shells.run(on_redis, "flock g klock flock -sn f true").status == 1
+    assert shells.run(on_redis, line).status == 0 and writer.status is None
+    assert shells.finish(reader) == 0 and writer.wait() == 0
+
+
+def test_a_tree_does_not_wait_for_the_keeper_of_its_caller(store):
+    script = script_up(store, "exec 9>f; klock run --tree t klock flock 9 && echo up; cat")
+    assert in_store(store) == [name_of(store)] and script.err == ""
+    assert shells.finish(script) == 0
+    await_free(store)
+
+
+@pytest.mark.parametrize("line", ["klock flock f true", "exec 9>f; klock flock 9"])
+@pytest.mark.parametrize("rename, warns", [("hostname other", True), (":", False)])
+def test_a_line_that_joins_the_hold_of_another_host_warns(on_redis, line, rename, warns):
+    need_mount_namespace()
+    done = shells.run(on_redis, f"klock run {name_of(on_redis)} unshare --uts sh -c '{rename}; {line}'")
+    assert (done.status, "runs beside that holder" in done.err, bool(done.err)) == (0, warns, warns)

@@ -6,8 +6,9 @@ import sys
 
 import pytest
 from support import shells
+from support.flock import file_is_free, name_of, script_up
 from support.proc import SLOW, alive, holds_for, wait_until
-from test_survivors import DETACHED, STEP, assert_named, start
+from test_survivors import ACQUIRE, DETACHED, STEP, assert_named, start
 
 FAIL = "until [ -e go ]; do sleep 0.02; done; exit 1"
 
@@ -98,3 +99,59 @@ def test_a_step_in_another_session_is_named_after_a_timeout(on_redis, form):
     wait_until(lambda: f"process {int(job.out)} (sleep) goes on" in job.err, what="the step is named")
     os.kill(int(job.out), signal.SIGKILL)
     assert job.status == 124
+
+
+WORKER = "sh -c 'echo $$ >&3; exec tail -f /dev/null'"
+
+
+def end_named(job, worker):
+    try:
+        wait_until(lambda: f"process {worker} (" in job.err, 10, "the worker is named")
+    finally:
+        os.kill(worker, signal.SIGKILL)
+
+
+@pytest.mark.parametrize("start", ["klock run n", ACQUIRE + "exec"])
+def test_the_child_of_a_failed_program_is_named_although_it_has_its_own_session(on_local, start):
+    program = "import subprocess as s; print(s.Popen(['sleep', '1000'], start_new_session=True).pid, flush=True); input()"
+    job = shells.start(on_local, f'{start} {sys.executable} -c "{program}"')
+    worker = int(wait_until(lambda: job.out, 10, "the worker runs"))
+    assert holds_for(lambda: alive(worker), 0.6 * SLOW + 0.5), "a keeper sees the worker"
+    job.popen.stdin.close()
+    end_named(job, worker)
+
+
+def test_a_step_is_named_if_a_harmless_signal_has_ended_the_wait_for_it(on_local):
+    job = on_local.start("run", "n", "bash", "-c", f"exec 3>&1; trap : USR1; timeout 1000 {WORKER} & wait; :")
+    worker = int(wait_until(lambda: job.out, 10, "the worker runs"))
+    job.await_rest()
+    job.send(signal.SIGUSR1)
+    end_named(job, worker)
+
+
+@pytest.mark.parametrize("text", [f"mkfifo p; (read -r x <p; exec {WORKER}) & {ACQUIRE} echo >p; wait",
+                                  f"mkfifo p; {{ : <p; {ACQUIRE} echo; read -r x; }} | {{ : >p; read -r x; exec {WORKER}; }}"],
+                         ids=["fifo", "pipeline"])
+def test_a_worker_from_before_the_hold_is_named_if_the_script_has_fed_it(on_local, text):
+    job = shells.start(on_local, "exec 3>&1; " + text)
+    worker = int(wait_until(lambda: job.out, 10, "the worker runs"))
+    job.await_rest()
+    forced = on_local.run("force-release", "--yes", "n")
+    end_named(job, worker)
+    assert f"process {worker} (" in forced.out + forced.err
+
+
+def test_the_log_names_the_step_of_a_killed_script_with_a_descriptor(on_redis):
+    job = shells.start(on_redis, f"exec 3>&1 9>f; klock flock 9; {WORKER} 9>&-; :")
+    worker = int(wait_until(lambda: job.out, 10, "the worker runs"))
+    job.send(signal.SIGKILL)
+    end_named(job, worker)
+    wait_until(lambda: f"process {worker} (" in on_redis.run("log").out, what="the log has the worker")
+
+
+def test_a_step_that_keeps_starting_its_successor_loses_the_file(on_redis):
+    with open(f"{on_redis.directory}/hop", "w") as file:
+        file.write("trap '' TERM; sleep 0.005; [ $1 -gt 0 ] && sh hop $(($1 - 1)) &\n")
+    job = script_up(on_redis, "exec 9>f; klock flock -k 200ms 9; sh hop 5000; echo up; read -r x")
+    assert on_redis.run("force-release", "--yes", name_of(on_redis)).status == 0
+    assert file_is_free(on_redis) and "hides" not in job.err

@@ -13,6 +13,7 @@
 #include "util/files/base_name.hpp"
 #include "util/text/number.hpp"
 #include "util/text/split.hpp"
+#include "util/text/wall_time.hpp"
 
 #include <fnmatch.h>
 #include <unistd.h>
@@ -26,6 +27,8 @@ namespace klock {
 namespace {
 
 constexpr std::size_t k_longest_listed_key = 1000;
+// A daily job comes again this soon after its end, if it takes half a day.
+constexpr Duration k_age_of_earlier_day = std::chrono::hours(12);
 constexpr int k_most_days = 366;
 // A store that is slow or away must not delay the run for the sake of a warning.
 constexpr Duration k_time_for_warning = std::chrono::milliseconds(250);
@@ -72,12 +75,13 @@ bool lacks_its_value(const std::string& key) {
          (last.empty() || is_word_for_nothing(last));
 }
 
-// The most days of the period that the end of `key` names, if that is a month or longer; otherwise 0.
+// The most days of the period that the end of `key` names, if that is a week or longer; otherwise 0.
 int days_named_by(const std::string& key) {
   constexpr std::pair<const char*, int> k_periods[] = {{"*[!0-9]20[2-9][0-9][-/_.][01][0-9]", 31},
                                                        {"*[!0-9]20[2-9][0-9]0[1-9]", 31},
                                                        {"*[!0-9]20[2-9][0-9]1[0-2]", 31},
                                                        {"*[!0-9][!0-9][01][0-9][-/_.]20[2-9][0-9]", 31},
+                                                       {"*20[2-9][0-9]*W[0-5][0-9]", 7},
                                                        {"*20[2-9][0-9]*Q[1-4]", 92},
                                                        {"*[!a-z]Q[1-4][-/_]20[2-9][0-9]", 92},
                                                        {"*20[2-9][0-9]-H[12]", 184},
@@ -198,7 +202,7 @@ void warn_of_slips_in_once(const std::string& key, const RunRequest& request, co
   if (lacks_its_value(key))
     warn("the key of --once '" + key + "' seems to lack a value, and so never changes",
          "is a variable empty?");
-  if (const int days = days_named_by(key); is_mark_too_short(days, ttl))
+  if (const int days = days_named_by(key); is_mark_too_short(days, ttl) && !lacks_unit_of_mark(key, request))
     warn("the mark of --once may end before the period of '" + key + "' does",
          "give --once-ttl " + std::to_string(days) + "d");
   if (lacks_unit_of_mark(key, request))
@@ -234,14 +238,14 @@ void warn_of_slips_in_name(const std::string& name, const std::optional<std::str
 
 void warn_of_lock_file(const std::string& name, bool is_maintenance, const Context& context) {
   const auto named = flock_path(name);
-  const bool is_file = name.starts_with('/') && access(name.c_str(), F_OK) == 0;
-  if (!named && !is_file) return;
+  if (!named && !name.starts_with('/')) return;
+  const bool is_file = access(name.c_str(), F_OK) == 0;
   const std::string files = flock_name(real_path(named.value_or(name)));
   if (files == name) return;
-  if (named || is_maintenance || is_known_to_be_held(files, context))
+  if (named || (is_maintenance && is_file) || is_known_to_be_held(files, context))
     context.say.tell(about(name, "warning: this is not the lock that 'klock flock' takes for the file", {},
                            "the name of that lock is " + files));
-  else if (is_locked_by_stranger(name) && !is_known_to_be_held(name, context))
+  else if (is_file && is_locked_by_stranger(name) && !is_known_to_be_held(name, context))
     context.say.tell(
         about(name, "warning: this is only a name, and does not exclude the process that has locked the file",
               {}, "to lock the file, use klock flock"));
@@ -263,6 +267,16 @@ void warn_of_busy_pool(const std::string& name, const Context& context) {
     context.say.tell(
         about(name, "warning: this lock does not cover '" + items->front().lock.name + "', which is in use",
               {}, "wait for each lock on its own"));
+}
+
+void warn_of_outdated_mark(const std::string& name, const Marker& mark, const Context& context) {
+  if (has_item("today, now, date, true, yes", mark.key) && mark.since_wall_ms != 0 &&
+      Milliseconds(wall_ms() - mark.since_wall_ms) > k_age_of_earlier_day &&
+      context.settings.once_ttl.origin != Origin::flag)
+    context.say.tell(about(name,
+                           "warning: skipped, as the key of --once '" + mark.key +
+                               "' never changes, and was marked at " + local_time(mark.since_wall_ms),
+                           {}, "use a date, as in $(date +%F)"));
 }
 
 void warn_of_slips_in_path(const std::string& path, const Context& context) {

@@ -14,13 +14,15 @@ void warn_of_slips_in_name(const std::string& name, const std::optional<std::str
                            const Context& context);
 void warn_of_slips_in_options(const RunRequest& request, const Context& context);
 
-// For `run` and `acquire`, whose name may be meant as a file of `klock flock`. If the name is the path of an
-// existing file, this may ask the store, which takes 500 ms at most.
+// For `run` and `acquire`, whose name may be meant as a file of `klock flock`. If the name is an absolute
+// path, this may ask the store, which takes 500 ms at most.
 void warn_of_lock_file(const std::string& name, bool is_maintenance, const Context& context);
 // For `acquire --for`, whose name may be meant as all items of a pool. Reads the log, for 250 ms at most.
 void warn_of_several_names(const std::string& name, const Context& context);
 // Likewise for `wait`, once it has found the name free. Takes 500 ms at most.
 void warn_of_busy_pool(const std::string& name, const Context& context);
+// For a run that `mark` has made skip its work.
+void warn_of_outdated_mark(const std::string& name, const Marker& mark, const Context& context);
 // For the file of `klock flock`.
 void warn_of_slips_in_path(const std::string& path, const Context& context);
 

@@ -4,6 +4,7 @@
 #include "app/acquire/overdue.hpp"
 #include "app/acquire/pool.hpp"
 #include "app/compat/legacy_keys.hpp"
+#include "app/lookup/resolve_name.hpp"
 #include "app/make_claim.hpp"
 #include "app/nesting/hold_advice.hpp"
 #include "app/nesting/hold_places.hpp"
@@ -79,6 +80,7 @@ class ShellAcquisition {
         return Unexpected(std::move(told).error());
       }
       tell_person(*lease);
+      if (request_.maintenance && !request_.key) warn_of_other_key(claim_.lock, context());
       return ExitResult{k_exit_ok};
     }
     return hand_over(*lease);
@@ -316,15 +318,15 @@ void warn_of_short_lived_owner(const AcquireRequest& request, const ProcessHandl
         {}, "name the shell with --pid $$"));
   const auto shell = is_our_proc() ? facts_of(owner.pid()) : std::nullopt;
   if (!shell || !is_shell(*shell)) return;
-  if (ends_with_evaluated_acquire(*shell) ||
+  if (ends_with_evaluated_acquire(*shell) || only_retries_acquire(*shell) ||
       (shares_our_output(*shell) ? ends_with_acquire(*shell) : !is_piped && only_acquires(*shell)))
     context.say.tell(about(request.name,
                            "warning: the hold ends at once, with the shell that has called klock", {},
                            "name its owner with --pid, or use klock run"));
-  else if (only_calls_acquiring_function(*shell))
+  else if (is_idle_subshell(*shell))
     context.say.tell(about(request.name,
-                           "warning: the hold ends at once, with the subshell that runs this function", {},
-                           "call the function without a pipe or parentheses, or add --pid $$"));
+                           "warning: the hold ends at once, with the subshell that has called klock", {},
+                           "acquire outside of the pipeline or the parentheses, or add --pid $$"));
   else if (ends_in_forking_setsid(*shell))
     context.say.tell(about(
         request.name,
@@ -348,7 +350,8 @@ ExitResult acquire_for_shell(const AcquireRequest& request) {
   const auto end = acquisition.run();
   if (end && end->status == k_exit_ok) {
     warn_of_short_lived_owner(request, *shell, *context);
-    if (request.maintenance && request.items.empty()) warn_of_several_names(request.name, *context);
+    if (request.maintenance && request.items.empty() && request.mode != Mode::slots)
+      warn_of_several_names(request.name, *context);
   }
   if (end) return *end;
   return {report_failure(context->say, request.name, acquisition.context().store->describe(), end.error())};

@@ -5,6 +5,8 @@
 #include "output/escape.hpp"
 #include "output/shell_quote.hpp"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <iterator>
 
@@ -76,6 +78,12 @@ void warn_unless_surely_free(const Context& context, const std::string& name) {
     context.say.tell(about(name,
                            "warning: this user may not look at the file, so it may be locked all the same",
                            context.store->describe(), "ask as a user who may read it"));
+  if (const auto plain = plain_name(context.settings.prefix.value, name); plain && *plain != name) {
+    const auto state = context.store->inspect({*plain, name}, store_deadline(context.settings), {});
+    if (state && !state->holders.empty())
+      context.say.tell(about(name, "warning: this is taken as a name, but it is the key of a lock in use",
+                             context.store->describe(), "leave out the prefix"));
+  }
   if (name.find_first_of("*?[") == std::string::npos) return;
   const auto matches_any = [&](const std::string& pattern) {
     const auto states = context.store->list(pattern, store_deadline(context.settings), {});
@@ -85,6 +93,16 @@ void warn_unless_surely_free(const Context& context, const std::string& name) {
   if (!matches_any(name) && !(of_files && matches_any(*of_files))) return;
   context.say.tell(about(name, "warning: this is taken as one name, but as a pattern it matches locks in use",
                          context.store->describe(), "klock list takes a pattern"));
+}
+
+void warn_of_other_key(const LockName& lock, const Context& context) {
+  // A script that takes many holds must not list the store for each. For a path, see warn_of_lock_file().
+  if (isatty(STDERR_FILENO) == 0 || lock.name.starts_with('/')) return;
+  const auto others = locks_listed_as(context, lock, store_deadline(context.settings), Interrupt{});
+  if (others && !others->empty())
+    context.say.tell(about(
+        lock.as_typed(), "warning: this hold does not exclude the job that holds the name under another key",
+        {}, "add --key " + shell_word(others->front().lock.key)));
 }
 
 Result<LockName> only_one_of(const std::vector<LockState>& namesakes) {

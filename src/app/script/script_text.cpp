@@ -5,6 +5,7 @@
 #include "proc/process_kind.hpp"
 #include "util/small_file.hpp"
 
+#include <fnmatch.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -30,20 +31,30 @@ std::string commands_of(const ProcessFacts& shell) {
   return read_small_file(path, k_longest_script);
 }
 
-// Whether the function that has the command at `at` does no more after it than evaluate and report.
-bool does_no_work_after(const std::string& text, std::size_t at) {
-  for (int depth = 1; depth > 0;) {
-    at = text.find_first_not_of(";&|\n\t ", text.find_first_of(";&|\n", at));
-    if (at == text.npos) return false;
-    const std::string command = text.substr(at, text.find_first_of(";&|\n", at) - at);
+// Whether a simple command only evaluates or reports. The numbers are what is left of `>&2`, and any other
+// redirection writes a file.
+bool is_no_work(const std::string& command) {
+  return has_item("{, }, 1, 2, eval, exit, return, echo, log, die", command.substr(0, command.find(' '))) &&
+         command.find('>') >= command.size() - 1;
+}
+
+// Returns the position of the `}`, `)` or `done` that closes the block around the call of klock at `at`.
+// Returns npos if the block does any work after that call.
+std::size_t end_of_idle_block(const std::string& text, std::size_t at) {
+  constexpr char k_ends_of_command[] = ";&|\n)";
+  const bool is_substituted = at >= 2 && text.compare(at - 2, 2, "$(") == 0;
+  at = text.find_first_of(k_ends_of_command, is_substituted ? std::max(at, text.find(')', at) + 1) : at);
+  for (int depth = 1; (at = text.find_first_not_of(";&|\n\t ", at)) != text.npos;) {
+    const std::string command = text.substr(at, text.find_first_of(k_ends_of_command, at) - at);
     const std::string word = command.substr(0, command.find(' '));
     depth += int{word == "{"} - int{word == "}"};
-    // The numbers are what is left of `>&2`. Any other redirection writes a file.
-    if (!has_item("{, }, 1, 2, eval, exit, return, echo, log, die", word) ||
-        command.find('>') < command.size() - 1)
-      return false;
+    if (depth == 0 || text[at] == ')' || word == "done") return at;
+    if (!is_no_work(command)) break;
+    at += command.size();
+    // A parenthesis that the command itself has opened, as in a message, closes no block.
+    if (command.find('(') != command.npos) at = text.find_first_of(";&|\n", at);
   }
-  return true;
+  return text.npos;
 }
 
 // The name of the last function that is defined before `at`, or "".
@@ -64,6 +75,23 @@ bool is_alone_in_subshell(const std::string& text, std::size_t at) {
   return text[end] == '|' && text[end + 1] != '|' && (before == '\n' || before == ';' || before == '(');
 }
 
+// Whether the function that has the command at `call` is called alone in a subshell.
+bool is_called_in_subshell(const std::string& text, std::size_t call) {
+  const std::string function = function_before(text, call);
+  for (std::size_t at = call; !function.empty() && (at = text.find(function, at + 1)) != text.npos;)
+    if (const char after = text[at + function.size()];
+        (after == ' ' || after == '|' || after == ')') && is_alone_in_subshell(text, at))
+      return true;
+  return false;
+}
+
+// Whether the command at `call` is in a function of the form `name() (...)`.
+bool is_body_in_parentheses(const std::string& text, std::size_t call) {
+  const std::size_t head = text.rfind("()", call);
+  return head != text.npos && text[text.find_first_not_of(" \t\n", head + 2)] == '(' &&
+         text.find(')', head + 2) > call;
+}
+
 }  // namespace
 
 bool only_acquires(const ProcessFacts& process) {
@@ -76,6 +104,12 @@ bool ends_with_acquire(const ProcessFacts& shell) {
   text.erase(text.find_last_not_of(" ;\n") + 1);
   const std::size_t call = text.find(" acquire ");
   return call != text.npos && is_one_command(std::string_view(text).substr(call));
+}
+
+bool only_retries_acquire(const ProcessFacts& shell) {
+  const std::string text = commands_of(shell);
+  return fnmatch("until *klock acquire *; do sleep [0-9]*; done", text.c_str(), 0) == 0 &&
+         std::ranges::count(text, ';') == 2 && text.find('\n') == text.npos && text.find("&&") == text.npos;
 }
 
 bool ends_with_evaluated_acquire(const ProcessFacts& shell) {
@@ -97,16 +131,19 @@ bool ends_in_forking_setsid(const ProcessFacts& shell) {
   return exec < std::min(text.find("exec setsid -", call), text.find(" release ", call));
 }
 
-bool only_calls_acquiring_function(const ProcessFacts& shell) {
+bool is_idle_subshell(const ProcessFacts& shell) {
   const std::string text = shell.only_forked ? commands_of(shell) : "";
   const std::size_t call = text.find("klock acquire ");
-  const std::string function = call == text.npos ? "" : function_before(text, call);
-  if (function.empty() || !does_no_work_after(text, call)) return false;
-  for (std::size_t at = call; (at = text.find(function, at + 1)) != text.npos;)
-    if (const char after = text[at + function.size()];
-        (after == ' ' || after == '|' || after == ')') && is_alone_in_subshell(text, at))
-      return true;
-  return false;
+  const std::size_t end = call == text.npos ? call : end_of_idle_block(text, call);
+  if (end == text.npos) return false;
+  if (text[end] == '}') return is_called_in_subshell(text, call);
+  if (text[end] == 'd') {
+    const std::size_t loop = text.rfind("while ", call);
+    return loop != text.npos && loop > 1 && text.compare(loop - 2, 2, "| ") == 0 &&
+           text.find("done", loop) == end && text.find("for ", loop) > call;
+  }
+  // Bare parentheses may be meant to try the lock. A script that exits without the lock relies on it.
+  return text.compare(end, 9, ") || exit") == 0 || is_body_in_parentheses(text, call);
 }
 
 }  // namespace klock

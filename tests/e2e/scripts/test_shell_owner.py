@@ -164,3 +164,15 @@ def test_a_wrapper_that_a_program_reads_gets_a_warning(on_local, text, warns):
 def test_a_function_that_only_acquires_in_a_subshell_gets_a_warning(on_local, rest, call, warns):
     done = shells.run(on_local, f'take() {{\n  lock=$(klock acquire n) && eval "$lock" || {rest}\n}}\n{call}\n:')
     assert (done.status, "ends at once, with the subshell" in done.err, bool(done.err)) == (0, warns, warns)
+
+
+@pytest.mark.parametrize("text, warns", [
+    ("echo n | while read -r x; do TAKE; done", True), ("echo n | while read -r x; do TAKE; date; done", False),
+    ("echo n | while read -r x; do for y in n; do TAKE; done; date; done", False),
+    ("take() ( TAKE ); take", True), ("take() ( TAKE; date ); take", False), ('take() ( TAKE; echo "$(date)"; date ); take', False),
+    ("(umask 077; klock acquire n >token) || exit", True), ("(klock acquire -n n >token) && date", False),
+    ("timeout 60 sh -c 'until klock acquire -n n >token; do sleep 1; done'", True),
+    ("sh -c 'until klock acquire -n n >token; do sleep 1; done; date'", False)])
+def test_a_subshell_that_does_no_work_under_its_hold_gets_a_warning(on_local, text, warns):
+    done = shells.run(on_local, text.replace("TAKE", 'lock=$(klock acquire n) && eval "$lock" || exit') + "; :")
+    assert (done.status, "the hold ends at once" in done.err, bool(done.err)) == (0, warns, warns)

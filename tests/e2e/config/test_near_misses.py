@@ -1,0 +1,38 @@
+# SPDX-License-Identifier: MIT
+"""Names and keys whose slip shows only beside what the store has."""
+import pytest
+from support import shells
+from support.flock import name_of
+
+
+def test_the_path_of_a_file_that_only_another_host_has(on_redis):
+    path = f"{on_redis.directory}/f"
+    assert on_redis.run("run", path, "--", "true").err == ""
+    on_redis.hold(name_of(on_redis))
+    assert "not the lock that 'klock flock' takes" in on_redis.run("run", path, "--", "true").err
+
+
+def test_maintenance_of_a_name_that_a_job_holds_under_another_key(store):
+    store.hold("job", "--key", "lock:job")
+    for name, warns in ("other", False), ("job", True):
+        done = shells.run(store, f"script -qec 'klock acquire --for 1h {name}' /dev/null")
+        assert (done.status, "add --key lock:job" in done.out) == (0, warns)
+
+
+@pytest.mark.parametrize("subcommand", ["status", "wait"])
+def test_a_key_as_the_server_shows_it(on_redis, subcommand):
+    assert on_redis.run(subcommand, "klock:n").err == ""
+    on_redis.hold("n")
+    assert "leave out the prefix" in on_redis.run(subcommand, "klock:n").err
+
+
+@pytest.mark.parametrize("key, warns", [("today", True), ("setup", False)])
+def test_a_word_for_the_date_warns_when_it_skips_the_next_day(store, wrong_clock, key, warns):
+    words = "run", "--once", key, "n", "echo", "ran"
+    assert [(done.out, done.err) for done in (store.run(*words), store.run(*words))] == [("ran\n", ""), ("", "")]
+    later = store.run(*words, env=wrong_clock(86400))
+    assert (later.status, later.out, "never changes" in later.err) == (0, "", warns)
+
+
+def test_the_mark_of_a_week_that_is_too_short(on_local):
+    assert "give --once-ttl 7d" in on_local.run("run", "--once", "2026-W53", "--once-ttl", "3m", "n", "true").err

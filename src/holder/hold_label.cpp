@@ -67,7 +67,8 @@ bool has_hold_label(pid_t pid, std::string_view id) {
 }
 
 bool await_end_of_label(pid_t pid, std::string_view id, Instant limit, int pidfd) {
-  for (Backoff pauses(Milliseconds(1), Milliseconds(20)); has_hold_label(pid, id);) {
+  for (Backoff pauses(std::chrono::milliseconds(1), std::chrono::milliseconds(20));
+       has_hold_label(pid, id);) {
     if (BootClock::now() >= limit) return false;
     sleep_until(BootClock::now() + pauses.next(), Interrupt{pidfd});
   }

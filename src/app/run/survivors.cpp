@@ -57,7 +57,7 @@ std::optional<Warning> warn_of_unfinished(Leftover leftover, const Plan& plan, I
   if (leftover == Leftover::after_trap) std::erase_if(left, only_sleeps);
   if (leftover != Leftover::missed)
     std::erase_if(left, [&](const ProcessFacts& one) {
-      const bool is_attached = shares_output_with(self, one) && !looks_like_background(one);
+      const bool is_attached = shares_output_with(self, one) && !is_background_job(one, self);
       return (is_daemon(one) && !is_attached) ||
              (leftover != Leftover::after_immune_failure && is_under_nohup(one, self));
     });

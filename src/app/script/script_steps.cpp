@@ -411,9 +411,16 @@ std::vector<ProcessFacts> ScriptSteps::steps_that_feed_the_shell(std::vector<Pro
   return steps;
 }
 
+std::vector<ProcessFacts> ScriptSteps::descendants_of_steps(const std::vector<ProcessFacts>& steps) const {
+  std::vector<ProcessFacts> below;
+  for (const ProcessFacts& step : steps)
+    if (!may_outlive_hold(step)) std::ranges::move(all_descendants(step.pid), std::back_inserter(below));
+  return below;
+}
+
 std::vector<ProcessFacts> ScriptSteps::attached_steps(std::vector<ProcessFacts> steps) const {
   std::erase_if(steps, [this](const ProcessFacts& step) {
-    return getsid(step.pid) == session_ || looks_like_background(step) ||
+    return getsid(step.pid) == session_ || is_background_job(step, last_shell_) ||
            !shares_output_with(last_shell_, step);
   });
   return steps;
@@ -478,9 +485,7 @@ void ScriptSteps::record() {
     interrupted_.clear();
     unseen_.reset();
   }
-  std::vector<ProcessFacts> below;
-  for (const ProcessFacts& child : before)
-    if (!may_outlive_hold(child)) std::ranges::move(all_descendants(child.pid), std::back_inserter(below));
+  std::vector<ProcessFacts> below = descendants_of_steps(before);
   auto jobs = whole_jobs_of(awaited);
   std::vector<ProcessFacts> read = steps_that_feed_the_shell(before);
   const bool has_redirected = is_any_redirected(before) || is_any_redirected(below);

@@ -74,6 +74,7 @@ class ScriptSteps {
   bool is_any_redirected(const std::vector<ProcessFacts>& steps) const;
   std::vector<ProcessFacts> steps_that_feed_the_shell(std::vector<ProcessFacts> steps) const;
   std::vector<std::vector<ProcessFacts>> whole_jobs_of(const std::vector<ProcessFacts>& awaited) const;
+  std::vector<ProcessFacts> descendants_of_steps(const std::vector<ProcessFacts>& steps) const;
   std::vector<ProcessFacts> attached_steps(std::vector<ProcessFacts> steps) const;
   void note_awaited_workers(const std::vector<ProcessFacts>& awaited);
   void note_doubtful_steps();

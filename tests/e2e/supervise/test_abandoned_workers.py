@@ -111,7 +111,7 @@ def end_named(job, worker):
         os.kill(worker, signal.SIGKILL)
 
 
-@pytest.mark.parametrize("start", ["klock run n", ACQUIRE + "exec"])
+@pytest.mark.parametrize("start", ["klock run n", ACQUIRE + "exec", "trap '' INT QUIT; klock run n"])
 def test_the_child_of_a_failed_program_is_named_although_it_has_its_own_session(on_local, start):
     program = "import subprocess as s; print(s.Popen(['sleep', '1000'], start_new_session=True).pid, flush=True); input()"
     job = shells.start(on_local, f'{start} {sys.executable} -c "{program}"')

@@ -128,3 +128,13 @@ def test_a_run_outside_of_its_callers_hold_gets_a_new_fence(request, server, cal
 def test_a_nested_run_tells_the_fence_of_a_further_lock(every_store):
     done = shells.run(every_store, "klock run --also b a -c 'klock run b printenv KLOCK_FENCE; klock status b; true'")
     assert f"fence {int(done.out.split()[0])}" in done.out and done.err == ""
+
+
+def test_a_lost_hold_passes_its_fence_through_a_run_with_also(on_redis, client):
+    nested = f"{on_redis.path} run other --also n {on_redis.path} run n printenv KLOCK_FENCE"
+    holder = on_redis.hold("n", "--ttl", "1h", command=f"echo $KLOCK_FENCE; until [ -e go ]; do sleep 0.02; done; {nested}")
+    client.flushall()
+    on_redis.let("go")
+    assert holder.wait() == 79 and "gets that hold's fence" in holder.err
+    _, outer, inner = holder.out.split()
+    assert inner == outer

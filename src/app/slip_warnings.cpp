@@ -127,14 +127,20 @@ bool is_missing_variable(std::string text) {
          variable_text(text.c_str()).empty();
 }
 
-// Returns the variable if `check` is like `test -f $FILE` and the shell lacks that variable; otherwise "".
-// test(1) then takes the operator for a string, and succeeds.
-std::string missing_operand_in(const std::string& check) {
-  std::vector<std::string> words = split_at(check, ' ');
-  if (!words.empty() && words.back() == "]") words.pop_back();
-  const bool is_unary =
-      words.size() == 3 && has_item("test, [", words[0]) && has_item("-d, -e, -f, -n, -r, -s", words[1]);
-  return is_unary && is_missing_variable(words[2]) ? words[2] : "";
+// Whether the last command of `check` is like `test -f $FILE` or `[ "$A" = "$B" ]`, and the variables are
+// empty, here or in the caller's shell. test(1) takes an operator without an operand for a string, and
+// succeeds.
+bool lacks_operands(const std::string& check) {
+  const std::size_t last = check.starts_with("cd ") ? check.find("&& ") : check.npos;
+  std::vector<std::string> words = split_at(last == check.npos ? check : check.substr(last + 3), ' ');
+  if (words.empty() || !has_item("test, [", words.front())) return false;
+  if (words.back() == "]") words.pop_back();
+  const bool compares = std::ranges::count(words, "=") == 1;
+  std::erase_if(words, [&](const std::string& word) {
+    const bool is_quoted = compares && word.size() > 2 && word.starts_with('"') && word.ends_with('"');
+    return is_missing_variable(is_quoted ? word.substr(1, word.size() - 2) : word);
+  });
+  return words.size() == 2 && has_item("=, -d, -e, -f, -n, -r, -s", words[1]);
 }
 
 // Whether a process other than our callers has a flock(2) lock on the file.
@@ -185,8 +191,9 @@ void warn_of_empty_commands(const RunRequest& request, const Context& context) {
   for (const auto& text : {request.shell_command, request.unless})
     if (text && is_missing_variable(*text))
       warn("the command '" + *text + "' is an empty variable, and so always succeeds", "export the variable");
-  if (const std::string variable = missing_operand_in(request.unless.value_or("")); !variable.empty())
-    warn(variable + " is an empty variable, so the check of --unless always succeeds", "export the variable");
+  if (lacks_operands(request.unless.value_or("")))
+    warn("an operand is an empty variable, so the check of --unless always succeeds",
+         "set and export the variable");
 }
 
 void warn_of_slips_in_once(const std::string& key, const RunRequest& request, const Context& context) {

@@ -145,6 +145,11 @@ void warn_of_default_database(Settings& settings) {
     settings.warnings.emplace_back(
         "warning: klock does not read PGUSER, so the locks are in the database that is named after this "
         "account; name the user and the database in the URL");
+  else if (const std::string& server = url->hosts.front().name;
+           url->database.empty() && url->user.empty() && !server.empty() && !server.starts_with('/'))
+    settings.warnings.emplace_back(
+        "warning: the URL names neither a user nor a database, so each account has locks of its own; name "
+        "the database in the URL");
   if (const std::string meant = variable_text("PGPORT");
       !meant.empty() && meant != "5432" && std::ranges::none_of(url->hosts, &PostgresHost::has_port))
     settings.warnings.emplace_back(

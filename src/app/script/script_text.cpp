@@ -2,7 +2,10 @@
 #include "app/script/script_text.hpp"
 
 #include "config/values/option.hpp"
+#include "flock/file_name.hpp"
 #include "proc/process_kind.hpp"
+#include "proc/procfs.hpp"
+#include "util/files/base_name.hpp"
 #include "util/small_file.hpp"
 
 #include <fnmatch.h>
@@ -20,12 +23,22 @@ bool is_one_command(std::string_view text) {
                               [&](const char* separator) { return text.find(separator) != text.npos; });
 }
 
+// A script may have changed its directory. bash keeps the file open as descriptor 255, and dash as 10.
+std::string script_path(const ProcessFacts& shell, const std::string& operand) {
+  if (operand.starts_with('/')) return operand;
+  for (const char* descriptor : {"fd/255", "fd/10"})
+    if (std::string path = real_path(in_proc(shell.only_forked ? shell.parent : shell.pid, descriptor));
+        base_name(path) == base_name(operand))
+      return path;
+  return shell.path("cwd/") + operand;
+}
+
 // The text of -c, or else of the script if that is a short regular file.
 std::string commands_of(const ProcessFacts& shell) {
   constexpr off_t k_longest_script = 65536;
   const ShellCall call = call_of(shell);
   if (call.has('c')) return call.operand;
-  const std::string path = call.operand.starts_with('/') ? call.operand : shell.path("cwd/") + call.operand;
+  const std::string path = script_path(shell, call.operand);
   struct stat info {};
   if (stat(path.c_str(), &info) != 0 || !S_ISREG(info.st_mode) || info.st_size > k_longest_script) return {};
   return read_small_file(path, k_longest_script);
@@ -107,6 +120,11 @@ bool ends_with_acquire(const ProcessFacts& shell) {
 }
 
 bool only_retries_acquire(const ProcessFacts& shell) {
+  const std::vector<std::string> words = shell.words();
+  const auto is_call = [](const auto& one, const auto& next) {
+    return base_name(one) == "klock" && next == "acquire";
+  };
+  if (!call_of(shell).has('c') && std::ranges::adjacent_find(words, is_call) != words.end()) return true;
   const std::string text = commands_of(shell);
   return fnmatch("until *klock acquire *; do sleep [0-9]*; done", text.c_str(), 0) == 0 &&
          std::ranges::count(text, ';') == 2 && text.find('\n') == text.npos && text.find("&&") == text.npos;

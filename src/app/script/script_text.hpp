@@ -18,7 +18,8 @@ bool ends_with_evaluated_acquire(const ProcessFacts& shell);
 // Guesses from the same text whether the shell will end in `exec setsid PROGRAM` without a release, and
 // setsid will fork, as it does in the leader of a process group.
 bool ends_in_forking_setsid(const ProcessFacts& shell);
-// Guesses whether the whole script is `until klock acquire -n NAME; do sleep 1; done`.
+// Guesses whether the whole script is `until klock acquire -n NAME; do sleep 1; done`, or a wrapper as in
+// `./retry klock acquire NAME`.
 bool only_retries_acquire(const ProcessFacts& shell);
 // Guesses whether `shell` is a subshell that does no work after it has acquired, as in `take_lock | tee log`
 // or `list | while read name; do ACQUIRE; done`.

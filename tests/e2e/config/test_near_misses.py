@@ -36,3 +36,13 @@ def test_a_word_for_the_date_warns_when_it_skips_the_next_day(store, wrong_clock
 
 def test_the_mark_of_a_week_that_is_too_short(on_local):
     assert "give --once-ttl 7d" in on_local.run("run", "--once", "2026-W53", "--once-ttl", "3m", "n", "true").err
+
+
+@pytest.mark.parametrize("check, warns", [("test -f ", True), ("[ -s  ]", True), ('[ "$A" = "$B" ]', True), ("cd / && test -f $OUT", True),
+                                          ('[ -f "$OUT" ]', False), ('[ "$A" = yes ]', False), ("A=/ && test -d $A", False)])
+def test_a_check_without_operands(on_local, check, warns):
+    assert ("always succeeds" in on_local.run("run", "--unless", check, "n", "true").err) == warns
+
+
+def test_a_database_that_depends_on_the_account(make_klock, postgres):
+    assert "each account has locks of its own" in make_klock(f"postgres://127.0.0.1:{postgres.port}/").run("status", "n").err

@@ -176,3 +176,10 @@ def test_a_function_that_only_acquires_in_a_subshell_gets_a_warning(on_local, re
 def test_a_subshell_that_does_no_work_under_its_hold_gets_a_warning(on_local, text, warns):
     done = shells.run(on_local, text.replace("TAKE", 'lock=$(klock acquire n) && eval "$lock" || exit') + "; :")
     assert (done.status, "the hold ends at once" in done.err, bool(done.err)) == (0, warns, warns)
+
+
+@pytest.mark.parametrize("shell", ["bash", "dash"])
+@pytest.mark.parametrize("text, words", [("cd /; klock acquire n", ""), ('until "$@"; do sleep 1; done', "klock acquire n")])
+def test_a_wrapper_that_changes_its_directory_or_retries_gets_a_warning(on_local, shell, text, words):
+    done = shells.run(on_local, f"echo '{text}' >wrapper; {shell} wrapper {words} >token; :")
+    assert "the hold ends at once" in done.err

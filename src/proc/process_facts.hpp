@@ -14,6 +14,9 @@
 
 namespace klock {
 
+// How long a process gets to end by itself before it counts as a survivor.
+inline constexpr Duration k_time_to_end = std::chrono::milliseconds(200);
+
 // What /proc tells everybody about a process. The data members are a snapshot; words() and is_hidden() read
 // /proc again.
 struct ProcessFacts {
@@ -60,6 +63,6 @@ bool has_ended(const ProcessFacts& process);
 
 // Waits up to `time` for `processes` to end, as does a filter such as tee(1) that has just lost its input.
 std::vector<ProcessFacts> those_that_live_on(std::vector<ProcessFacts> processes,
-                                             Duration time = std::chrono::milliseconds(200));
+                                             Duration time = k_time_to_end);
 
 }  // namespace klock

@@ -2,10 +2,13 @@
 #include "proc/process_kind.hpp"
 
 #include "proc/procfs.hpp"
+#include "util/fd.hpp"
 #include "util/files/base_name.hpp"
 #include "util/files/same_inode.hpp"
 #include "util/small_file.hpp"
 
+#include <fcntl.h>
+#include <poll.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -124,6 +127,32 @@ bool waits_for_a_child(const ProcessFacts& process) {
   const std::string place = read_small_file(process.path("wchan"), 64);
   return process.threads == 1 &&
          (place.starts_with("do_wait") || (place.starts_with("sigsuspend") && is_shell(process)));
+}
+
+bool is_left_in_session(const ProcessFacts& process) {
+  const pid_t leader = getsid(process.pid);
+  return leader > 0 && has_ended({.pid = leader, .name = {}}) && !process.is_hidden() &&
+         !is_same_inode(process.path("fd/1"), "/dev/null");
+}
+
+bool is_tail_of_pipeline(const ProcessFacts& process) {
+  const ino_t pipe = pipe_at(process.path("fd/0"));
+  if (pipe == 0 || pipe == pipe_at("/proc/self/fd/0")) return false;
+  const Fd input(open(process.path("fd/0").c_str(), O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC));
+  pollfd hung_up{input.get(), 0, 0};
+  return poll(&hung_up, 1, 0) > 0;
+}
+
+std::vector<ProcessFacts> lasting_workers(std::vector<ProcessFacts> processes,
+                                          const std::function<bool(const ProcessFacts&)>& is_exempt,
+                                          Duration time) {
+  for (const Instant limit = BootClock::now() + time;;) {
+    std::erase_if(processes, [&](const ProcessFacts& one) {
+      return is_exempt(facts_of(one.pid).value_or(one)) || has_ended(one);
+    });
+    if (processes.empty() || BootClock::now() >= limit) return processes;
+    processes = those_that_live_on(std::move(processes), std::chrono::milliseconds(20));
+  }
 }
 
 bool shares_output_with(const ProcessFacts& parent, const ProcessFacts& child) {

@@ -64,6 +64,20 @@ bool only_sleeps(const ProcessFacts& process);
 // sigsuspend(2) counts too, as some shells wait for their children with it. False if /proc does not tell.
 bool waits_for_a_child(const ProcessFacts& process);
 
+// Whether the leader of the process's session has ended, as that of `su -c` does with its command. A daemon
+// that has forked twice does not count if it writes to /dev/null.
+bool is_left_in_session(const ProcessFacts& process);
+
+// Whether the process still works on the input of a pipe that nobody writes to any more, like the `upload` of
+// `dump | tee >(upload)`. A pipe that is our own input does not count.
+bool is_tail_of_pipeline(const ProcessFacts& process);
+
+// Waits up to `time` for the processes to end, and returns the rest without those that are `is_exempt`. The
+// test gets fresh facts each time, as a young process may have yet to execute nohup(1) or setsid(1).
+std::vector<ProcessFacts> lasting_workers(std::vector<ProcessFacts> processes,
+                                          const std::function<bool(const ProcessFacts&)>& is_exempt,
+                                          Duration time = k_time_to_end);
+
 // Whether both have the same standard output and error, other than /dev/null. A daemon is given other streams
 // than its starter has.
 bool shares_output_with(const ProcessFacts& parent, const ProcessFacts& child);

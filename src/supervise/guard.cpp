@@ -40,7 +40,7 @@ Leftover leftover_of(pid_t zombie, int status, bool leads_group, bool had_handle
   if (leads_group && command->name == "setsid") return Leftover::forked_by_setsid;
   if (status == k_status_of_timeout) return Leftover::missed;
   if (status != 0) return command->ignores(SIGHUP) ? Leftover::after_immune_failure : Leftover::after_failure;
-  return had_handler || has_trap_for_term(*command) ? Leftover::after_trap : Leftover::none;
+  return had_handler || has_trap_for_term(*command) ? Leftover::after_trap : Leftover::after_success;
 }
 
 using std::chrono::milliseconds;

@@ -85,6 +85,7 @@ enum class Leftover : std::int32_t {
   forked_by_setsid,      // the command became setsid(1), which forks in the leader of a group
   after_failure,         // the command has failed, and so may have abandoned its workers
   after_immune_failure,  // likewise, but the command ignores SIGHUP, so that marks no process as a service
+  after_success,         // the command has succeeded, but its shell need not wait for all of a pipeline
   after_trap,            // the command has succeeded, but perhaps in its trap for TERM
   missed                 // a stop or an ending signal has not reached them; they may be daemons
 };

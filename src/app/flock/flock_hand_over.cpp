@@ -74,9 +74,9 @@ Error FlockInvocation::become_keeper_of(const Context& context, HeldLock& lock, 
   const bool is_unknown = shell == 0 && file_.is_inherited();
   LockedFile work({watch, socket, is_unknown ? std::nullopt : std::optional(outermost_user(shell, fd())),
                    left_behind_, stop_signal_, kill_after_within_lease(context.settings), is_host_only()});
-  // adopt_holds_of_callers() in a nested klock reads these variables.
-  const Fd shown = show_variables(
-      {"KLOCK_HELD=" + held_tokens({token}), k_taker_variable + ("=" + std::to_string(shell))});
+  // A nested klock reads these variables.
+  const Fd shown = show_variables({"KLOCK_NAME=" + name_, "KLOCK_HELD=" + held_tokens({token}),
+                                   k_taker_variable + ("=" + std::to_string(shell))});
   file_.close();
   if (file_.is_inherited()) fcntl(fd(), F_SETFD, 0);  // the keeper closes only what is not close-on-exec
   give_back_ = !is_host_only();                       // unlocks the file if keep_hold() fails

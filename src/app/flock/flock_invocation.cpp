@@ -201,8 +201,7 @@ bool FlockInvocation::may_hold_up_writer(const Keepers& keepers) const {
   // The locks of other programs on other files do not count: cron, for one, locks its pid file.
   const auto may_be_awaited = [this](const FileLock& lock) {
     if (lock.is_on_file_of(*lock_)) return lock != *lock_;
-    const std::string locker = facts_of(lock.locker).value_or(ProcessFacts{}).name;
-    return locker == k_keeper_name || !shown_values(lock.locker, "KLOCK_NAME").empty();
+    return !shown_values(lock.locker, "KLOCK_NAME").empty();
   };
   const auto may_be_reader = [&](const ProcessFacts& caller) {
     return (is_klock(caller) || (is_shell(caller) && !keepers.is_empty())) && caller.is_hidden();
@@ -225,13 +224,22 @@ void FlockInvocation::adopt_holds_of_pipeline(const Keepers& keepers) const {
     }
 }
 
+// A change of mode stays with the name of the descriptor's hold, even if the file has been renamed since.
+Result<std::string> FlockInvocation::path_of_descriptor() const {
+  const auto lock = is_host_only() ? std::nullopt : lock_of_descriptor(0, fd());
+  const std::string name =
+      lock && lock->shared != is_shared() ? shown_values(lock->locker, "KLOCK_NAME") : "";
+  if (auto held = flock_path(name.substr(0, name.find(' ')))) return *std::move(held);
+  return file_.path();
+}
+
 // The keeper of an exclusive hold releases once the file's lock has changed. So the change has to wait until
 // we have our place in the store. Returns false if this is no downgrade, or the keeper's tokens are hidden.
 Result<bool> FlockInvocation::defer_downgrade() {
   if (!is_shared() || is_host_only() || !command_of(request_).empty()) return false;
   const auto lock = lock_of_descriptor(0, fd());
   if (!lock || lock->shared) return false;
-  KLOCK_TRY(path, file_.path());
+  KLOCK_TRY(path, path_of_descriptor());
   if (path.empty()) return false;
   const Keepers keepers(flock_name(path));
   if (const auto keeper = keeper_of(*lock, keepers))
@@ -278,7 +286,7 @@ Result<std::optional<int>> FlockInvocation::lock_file() {
   KLOCK_TRY(is_deferred, defer_downgrade());
   if (is_deferred) return std::nullopt;
   // The holder may rename the file while we wait, and other hosts go by the name that the script has opened.
-  auto opened_as = file_.is_inherited() ? file_.path() : std::string();
+  auto opened_as = file_.is_inherited() ? path_of_descriptor() : std::string();
   KLOCK_TRY(busy, await_descriptor());
   if (busy) return busy;
   if (request_.close) file_.hide_from_command();

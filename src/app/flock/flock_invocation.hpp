@@ -115,6 +115,7 @@ class FlockInvocation {
   bool start_keeper(const Context& context, HeldLock& lock, const Claim& claim, bool may_refuse);
   void end_without_keeper(const HeldLock& lock, JobOutcome& end);
   int report_busy_file();
+  Result<std::string> path_of_descriptor() const;
   Result<bool> defer_downgrade();
   Status downgrade_file();
   void warn_of_dropped_hold() const;

@@ -76,7 +76,8 @@ LockedFile::LockedFile(const Options& options)
 // replaced. A script may remove its lock file when it ends, so that a service which has inherited the
 // descriptor does not keep the next run out.
 bool LockedFile::is_abandoned() const {
-  return knows_taker_ && (!taker_ || taker_->has_ended()) && watch_.file().has_lost_name();
+  return knows_taker_ && (!taker_ || taker_->has_ended()) && watch_.file().has_lost_name() &&
+         (!caller_ || has_ended(*caller_));
 }
 
 Instant LockedFile::next_check() const {
@@ -149,9 +150,11 @@ std::optional<Warning> LockedFile::last_warning(const std::optional<ProcessStop>
     const SearchTurn turn(BootClock::now() + k_longest_wait_for_turn);
     std::vector<ProcessFacts> left = likely_orphans_.find();
     if (stop) std::ranges::copy(stop->spared(), std::back_inserter(left));
-    if (!stop && !is_interruption(status))
-      std::erase_if(left, [this](const ProcessFacts& one) { return !likely_orphans_.is_worker(one); });
-    return warn_of_surviving_steps(those_that_live_on(outside_inner_runs(std::move(left), holds_no_file)));
+    const auto is_service = [&](const ProcessFacts& one) {
+      return !stop && !is_interruption(status) && !likely_orphans_.is_worker(one);
+    };
+    return warn_of_surviving_steps(
+        lasting_workers(outside_inner_runs(std::move(left), holds_no_file), is_service));
   }
   // A klock that changes the mode asks us for the release, and waits for our answer.
   if (is_host_only_ || was_asked_ || !watch_.has_unkept_lock()) return std::nullopt;

@@ -62,6 +62,8 @@ class LockedFile final : public KeptWork {
 
   LockWatch& watch_;
   KeeperSocket& socket_;
+  const std::optional<ProcessFacts> caller_ =
+      facts_of(watch_.user());  // the taker, or a worker that it has started
   std::optional<ProcessHandle> taker_;
   std::optional<ProcessHandle> script_;  // set only if that is not the taker
   bool knows_taker_ = false;             // if true, an empty `taker_` means that the process has ended

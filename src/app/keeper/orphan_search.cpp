@@ -90,7 +90,8 @@ void LikelyOrphans::follow_shell() {
 }
 
 bool LikelyOrphans::is_worker(const ProcessFacts& orphan) const {
-  return tag_.is_on(orphan.pid) && getsid(orphan.pid) == session_ && !is_under_nohup(orphan, shell_);
+  return tag_.is_on(orphan.pid) && (getsid(orphan.pid) == session_ || is_left_in_session(orphan)) &&
+         !is_under_nohup(orphan, shell_);
 }
 
 std::vector<ProcessFacts> LikelyOrphans::find() const {

@@ -72,8 +72,11 @@ void ProcessStop::search(bool thorough) {
   const bool of_trap = has_signalled_ && plan_.shell != nullptr;
   for (ProcessFacts& found : plan_.find(thorough)) add({std::move(found), of_trap});
   // A member may have forked between our last search and its death.
-  if (thorough && has_signalled_)
-    for (ProcessFacts& orphan : orphans_.find(begun_, plan_.owns_orphan)) add({std::move(orphan)});
+  if (thorough && has_signalled_) {
+    const std::vector<ProcessFacts> orphans = orphans_.find(begun_, plan_.owns_orphan);
+    for (const ProcessFacts& orphan : orphans) add({orphan});
+    may_have_heir_ = std::ranges::any_of(orphans, has_ended);
+  }
   add_descendants();
 }
 
@@ -144,7 +147,7 @@ void ProcessStop::send_kills(Instant limit) {
       record_kill(member.facts.pid, kill(member.facts.pid, SIGKILL) == 0);
   }
   const bool is_fruitless = all_are_due && (plan_.shell != nullptr || searched_at_ >= all_due) && !reached &&
-                            (refused_ != 0 || members_.empty());
+                            (refused_ != 0 || (members_.empty() && !may_have_heir_));
   fruitless_rounds_ = is_fruitless ? std::min(fruitless_rounds_ + 1, k_rounds_until_stuck) : 0;
   stuck_ = is_fruitless && (refused_ != 0 || fruitless_rounds_ == k_rounds_until_stuck);
   if (!std::exchange(has_killed_, now >= steps_due) && has_killed_) pauses_.restart();

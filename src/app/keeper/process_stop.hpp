@@ -57,7 +57,9 @@ class ProcessStop {
   bool has_spared_shell() const { return has_spared_shell_; }
 
   // The next four functions report what the last tend() has found.
-  bool any_alive() const { return !members_.empty() || has_seen_shell_ || is_shell_alive(); }
+  bool any_alive() const {
+    return !members_.empty() || may_have_heir_ || has_seen_shell_ || is_shell_alive();
+  }
   // Whether SIGKILL was due for all processes but reached none: either those that are left run as another
   // user, or none could be found.
   bool is_stuck() const { return stuck_; }
@@ -104,6 +106,7 @@ class ProcessStop {
   OrphanSearch orphans_;  // of all members so far
   Backoff pauses_{std::chrono::milliseconds(1), std::chrono::milliseconds(50)};
   bool has_spared_shell_ = false;
+  bool may_have_heir_ = false;  // an orphan has ended during the last thorough search, perhaps after a fork
   bool has_killed_ = false;
   int fruitless_rounds_ = 0;  // calls of send_kills() in a row that were due, and have reached no process
   bool stuck_ = false;

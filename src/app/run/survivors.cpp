@@ -18,6 +18,8 @@ namespace klock {
 namespace {
 
 constexpr Duration k_survivor_poll = Milliseconds(10);
+// A logger or mailer at the end of a pipeline should finish without a warning.
+constexpr Duration k_time_for_tail = std::chrono::seconds(2);
 constexpr Duration k_start_rounding = Milliseconds(10);
 
 // A step below su(1) has another session too, but unlike a daemon it keeps our terminal as its standard
@@ -45,7 +47,19 @@ Warning warn_of_remaining(const std::vector<ProcessFacts>& processes) {
 
 // A step that has left the session looks like a daemon, so after a stop the user has to judge. A mere failure
 // is too common for that: then only those processes count that are not meant to outlive the command.
-std::optional<Warning> warn_of_unfinished(Leftover leftover, const Plan& plan, Instant since) {
+bool is_meant_to_go_on(const ProcessFacts& one, Leftover leftover, const ProcessFacts& self) {
+  if (leftover == Leftover::missed) return false;
+  if (leftover != Leftover::after_immune_failure && is_under_nohup(one, self)) return true;
+  if (leftover == Leftover::after_success)
+    return is_daemon(one) || is_background_job(one, self) || !is_tail_of_pipeline(one);
+  const bool has_failed = leftover != Leftover::after_trap;
+  if (!has_failed && only_sleeps(one)) return true;
+  const bool is_attached = shares_output_with(self, one) && !is_background_job(one, self);
+  return is_daemon(one) && !is_attached && !(has_failed && is_left_in_session(one));
+}
+
+std::optional<Warning> warn_of_unfinished(Leftover leftover, const Plan& plan, Instant since,
+                                          Instant deadline) {
   if (!is_our_proc() ||
       (leftover == Leftover::missed && all_children(getpid()).empty() && has_living_child()))
     return Warning{"the stop has missed a process of the command, which goes on without the lock",
@@ -54,14 +68,11 @@ std::optional<Warning> warn_of_unfinished(Leftover leftover, const Plan& plan, I
   std::vector<ProcessFacts> left = outside_inner_runs(survivors_since(since), holds_only_other_locks);
   if (plan.keeps_lock && std::ranges::any_of(left, plan.keeps_lock)) return std::nullopt;
   const ProcessFacts self = facts_of(getpid()).value_or(ProcessFacts{});
-  if (leftover == Leftover::after_trap) std::erase_if(left, only_sleeps);
-  if (leftover != Leftover::missed)
-    std::erase_if(left, [&](const ProcessFacts& one) {
-      const bool is_attached = shares_output_with(self, one) && !is_background_job(one, self);
-      return (is_daemon(one) && !is_attached) ||
-             (leftover != Leftover::after_immune_failure && is_under_nohup(one, self));
-    });
-  left = those_that_live_on(std::move(left));
+  const Duration time = leftover == Leftover::after_success
+                            ? std::min(k_time_for_tail, (deadline - BootClock::now()) / 2)
+                            : k_time_to_end;
+  left = lasting_workers(
+      std::move(left), [&](const ProcessFacts& one) { return is_meant_to_go_on(one, leftover, self); }, time);
   if (left.empty()) return std::nullopt;
   return warn_of_remaining(left);
 }
@@ -93,9 +104,10 @@ std::optional<Warning> await_survivors(int signal, Instant since, Instant limit)
   }
 }
 
-std::optional<Warning> leftover_warning(Leftover leftover, const Plan& plan, Instant since) {
+std::optional<Warning> leftover_warning(Leftover leftover, const Plan& plan, Instant since,
+                                        Instant deadline) {
   if (leftover == Leftover::none) return std::nullopt;
-  if (leftover != Leftover::forked_by_setsid) return warn_of_unfinished(leftover, plan, since);
+  if (leftover != Leftover::forked_by_setsid) return warn_of_unfinished(leftover, plan, since, deadline);
   if (asks_setsid_to_fork_or_wait(plan.job.argv)) return std::nullopt;
   if (plan.keeps_lock)
     return Warning{

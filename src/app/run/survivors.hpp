@@ -16,7 +16,8 @@ std::optional<Warning> await_survivors(int signal, Instant since, Instant limit)
 
 // Returns no warning for Leftover::none, if a process keeps the lock, or if the command has asked setsid to
 // fork or to wait. Only descendants that have begun at `since` or later count. May wait 200 ms for them to
-// end.
-std::optional<Warning> leftover_warning(Leftover leftover, const Plan& plan, Instant since);
+// end, or two seconds for the tail of a pipeline if the lease's `deadline` leaves room for that.
+std::optional<Warning> leftover_warning(Leftover leftover, const Plan& plan, Instant since,
+                                        Instant deadline = k_never);
 
 }  // namespace klock

@@ -119,7 +119,7 @@ class Script final : public KeptWork {
       return Warning{"the script has survived the stop, and goes on without the lock",
                      "end its trap with exit"};
     steps_.await_end_of_trap();
-    return warn_of_surviving_steps(those_that_live_on(steps_.survivors(stop.has_value())));
+    return warn_of_surviving_steps(steps_.survivors(stop.has_value()));
   }
   std::vector<pid_t> listeners() const override {
     if (!shell_.has_ended()) return {shell_.pid()};

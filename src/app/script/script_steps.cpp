@@ -378,7 +378,7 @@ std::vector<ProcessFacts> ScriptSteps::survivors(bool was_stopped) const {
   const bool was_interrupted = was_stopped || is_interruption(status);
   const bool has_succeeded = !was_interrupted && status == 0;
   if (has_succeeded && (is_interactive_ || !has_trap_for_term(last_shell_)))
-    return outside_inner_runs(doubtful_);
+    return those_that_live_on(outside_inner_runs(doubtful_));
   const SearchTurn turn(was_stopped ? BootClock::now() + k_longest_wait_for_turn : Instant());
   std::vector<ProcessFacts> found = all_at_last_check_;
   found.insert(found.end(), doubtful_.begin(), doubtful_.end());
@@ -389,18 +389,18 @@ std::vector<ProcessFacts> ScriptSteps::survivors(bool was_stopped) const {
     if (one && one->started >= last_shell_.started && runs_under_hold(pid, hold_id_)) found.push_back(*one);
   }
   found = outside_inner_runs(std::move(found), holds_only_other_locks);
-  std::erase_if(found, [&](const ProcessFacts& one) {
-    // The process may have executed nohup(1) since the last check.
-    const ProcessFacts now = facts_of(one.pid).value_or(one);
-    if (has_succeeded && only_sleeps(now) && !is_one_of(doubtful_, one)) return true;
-    const bool is_in_foreground = !has_succeeded && one.parent == shell_.pid() && !looks_like_background(now);
-    const bool is_daemon = getsid(one.pid) != session_ && !is_one_of(attached_, one);
-    const bool is_service = (may_outlive_hold(now) && !is_in_foreground) || is_daemon;
-    return is_earlier(one) || (is_service && !was_interrupted);
-  });
+  std::erase_if(found, [this](const ProcessFacts& one) { return is_earlier(one); });
   // An idle coprocess ends with its input, so one that lives on is still at the script's work.
   if (was_interrupted) found.insert(found.end(), coprocesses_.begin(), coprocesses_.end());
-  return found;
+  return lasting_workers(std::move(found), [&](const ProcessFacts& one) {
+    if (was_interrupted) return false;
+    if (has_succeeded && only_sleeps(one) && !is_one_of(doubtful_, one)) return true;
+    const bool is_in_foreground =
+        !has_succeeded && is_one_of(all_at_last_check_, one) && !looks_like_background(one);
+    const bool is_daemon = getsid(one.pid) != session_ && !is_one_of(attached_, one) &&
+                           (has_succeeded || !is_left_in_session(one));
+    return (may_outlive_hold(one) && !is_in_foreground) || is_daemon;
+  });
 }
 
 std::vector<ProcessFacts> ScriptSteps::steps_that_feed_the_shell(std::vector<ProcessFacts> steps) const {

@@ -49,8 +49,8 @@ class ScriptSteps {
   // After a release beside living steps, waits up to a second for the shell to end. Only its status tells
   // that the release came from a trap for a fatal signal.
   void await_end_of_trap() const;
-  // The processes of the hold that may be unfinished work, because the shell has not ended normally. Some of
-  // them may have ended. Reads all of /proc, unless the shell lives or has ended normally and without a trap
+  // The processes of the hold that may be unfinished work, because the shell has not ended normally. Gives
+  // them k_time_to_end. Reads all of /proc, unless the shell lives or has ended normally and without a trap
   // for TERM.
   std::vector<ProcessFacts> survivors(bool was_stopped) const;
   // See KeptWork. It goes by the last record(), and is false once the shell has succeeded.

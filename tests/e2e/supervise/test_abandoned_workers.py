@@ -155,3 +155,47 @@ def test_a_step_that_keeps_starting_its_successor_loses_the_file(on_redis):
     job = script_up(on_redis, "exec 9>f; klock flock -k 200ms 9; sh hop 5000; echo up; read -r x")
     assert on_redis.run("force-release", "--yes", name_of(on_redis)).status == 0
     assert file_is_free(on_redis) and "hides" not in job.err
+
+
+FORMS = ["exec 3>&1; klock run n bash job", "exec 3>&1; " + ACQUIRE + ". ./job", "exec 3>&1 9>f; klock flock 9; . ./job"]
+
+
+def start_job(klock, form, text):
+    with open(f"{klock.directory}/job", "w") as file:
+        file.write(text)
+    job = shells.start(klock, form)
+    return job, int(wait_until(lambda: job.out, 10, "the worker runs"))
+
+
+@pytest.mark.parametrize("form", FORMS)
+def test_the_worker_of_a_step_that_has_failed_in_its_own_session_is_named(on_redis, form):
+    end_named(*start_job(on_redis, form, "setsid -w sh -c 'sleep 1000 & echo $! >&3; exit 1' >log 2>&1 9>&- || exit"))
+
+
+@pytest.mark.parametrize("form", FORMS)
+def test_a_service_that_starts_just_after_the_end_of_the_job_is_not_named(on_redis, form):
+    job, service = start_job(on_redis, form, f"exec 4> >(exec >log 2>&1 9>&-; read -r x; exec setsid {WORKER}); exit 1")
+    wait_until(lambda: not shells.keepers(on_redis), what="no keeper is left")
+    status = job.wait()
+    os.kill(service, signal.SIGKILL)
+    assert (status, job.err) == (1, "")
+
+
+def test_the_tail_of_a_pipeline_is_awaited_briefly_and_then_named(on_local):
+    short = on_local.run("run", "n", "bash", "-c", "echo | tee >(cat; sleep 0.3; echo done >&2)")
+    assert (short.status, short.err) == (0, "done\n")
+    end_named(*start_job(on_local, FORMS[0], f"echo | tee >(exec {WORKER}) >/dev/null"))
+
+
+def test_a_logger_that_a_service_still_writes_to_is_not_named(on_local):
+    job, service = start_job(on_local, FORMS[0], f"exec > >(cat); {WORKER} &")
+    status = job.wait()
+    os.kill(service, signal.SIGKILL)
+    assert (status, job.err) == (0, "")
+
+
+def test_the_keeper_of_a_script_stops_a_step_that_keeps_forking(on_local):
+    chain = "$SIG{TERM} = IGNORE; $| = 1; print qq(up); for (1 .. 20000) { select undef, undef, undef, 0.002; exit if fork }"
+    job = script_up(on_local, f"{ACQUIRE} exec 9>f; flock 9; perl -e '{chain}' | cat")
+    assert on_local.run("force-release", "--yes", "n", timeout=30).status == 0
+    assert file_is_free(on_local) and job.wait() == 143

@@ -1,0 +1,22 @@
+# SPDX-License-Identifier: MIT
+"""The hold in the store of a file that is renamed or replaced while a script works under its lock."""
+import pytest
+from support import shells
+from support.flock import in_store, name_of, script_up
+from support.proc import holds_for, wait_until
+
+
+@pytest.mark.parametrize("first, second", [("-x", "-s"), ("-s", "-x")])
+def test_a_change_of_mode_keeps_the_name(on_redis, first, second):
+    script = script_up(on_redis, f"exec 9>f; klock flock {first} 9; mv f f.1; klock flock {second} 9; echo up; cat")
+    assert in_store(on_redis) == [name_of(on_redis)]
+    assert (shells.finish(script), script.err) == (0, "")
+    wait_until(lambda: not in_store(on_redis), what="released")
+
+
+def test_the_hold_lasts_while_the_worker_of_an_ended_launcher_lives(on_redis):
+    launcher = script_up(on_redis, "exec 9>f; sh -c 'klock flock 9; rm f; echo up; until [ -e go ]; do sleep 0.05; done' & cat")
+    assert shells.finish(launcher) == 0
+    assert holds_for(lambda: in_store(on_redis) == [name_of(on_redis)], 1.5)
+    on_redis.let("go")
+    wait_until(lambda: not in_store(on_redis), what="released")

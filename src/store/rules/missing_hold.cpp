@@ -8,6 +8,9 @@
 namespace klock::rules {
 namespace {
 
+// A smaller difference between two clocks may be the delay of a message.
+constexpr Time k_least_lag = std::chrono::seconds(1);
+
 bool conflicts(const Entry& other, Mode mode) {
   return mode == Mode::exclusive || other.mode == Mode::exclusive;
 }
@@ -19,6 +22,16 @@ bool may_restore(const Draft& draft, const Entry& hold) {
   if (header.fence < hold.fence) return true;
   // Readers that have come since do no harm to a reader, but an older hold may have reclaimed our slot.
   return hold.mode == Mode::exclusive ? header.fence == hold.fence : Admission(draft).admits(hold);
+}
+
+// Fences come from the store's clock. So on a standby whose clock is behind, a newer hold may have the
+// smaller fence. That clock shows itself by giving our lease more time than it has by our own clock.
+bool may_have_newer_rival(const Draft& draft, const Caller& caller) {
+  const Memory& memory = caller.memory;
+  const Entry* const rival = rival_of(draft, caller);
+  if (rival == nullptr || memory.deadline == Instant()) return false;
+  const Time lag = as_time(draft.deadline_for(memory.own->expires) - memory.deadline);
+  return lag > k_least_lag && rival->fence + static_cast<std::uint64_t>(lag.count()) > memory.own->fence;
 }
 
 const Entry& restore(Draft& draft, Entry hold) {
@@ -86,7 +99,7 @@ MissingHold sweep_as_holder(Draft& draft, const Caller& caller, bool reclaims) {
   }
   draft.sweep();
   const bool restored =
-      reclaims && (is_holder ? restore_own(draft, *memory.own)
+      reclaims && (is_holder ? !may_have_newer_rival(draft, caller) && restore_own(draft, *memory.own)
                              : memory.parent && restore_joined(draft, *memory.own, *memory.parent));
   return {restored, is_unlogged && !restored, has_expired};
 }

@@ -24,7 +24,7 @@ struct Memory {
   Instant reclaim_end{};    // until then a waiter leaves a free lock to a holder that may restore its hold
   Time first_expiry{};      // the earliest end of a lease at a waiter's last look
   std::uint64_t fence = 0;  // the record's last fence at that look
-  Instant deadline{};       // from a holder's last renewal
+  Instant deadline{};       // from a holder's grant or last renewal
 };
 
 struct Caller {

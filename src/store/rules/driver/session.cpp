@@ -100,6 +100,7 @@ Result<Attempt> Session::attempt(bool enqueue, Instant deadline, Interrupt inter
       return reply;
     }
     if (tries_.fence != 0) lease->fence = caller_.memory.own->fence = tries_.fence;
+    caller_.memory.deadline = lease->deadline;
     // A slow answer may have left too little of the lease to start a command. The next try renews the lease.
     lease->acquired_at = BootClock::now();
     if (lease->deadline <= lease->acquired_at + (lease->joined ? Duration() : caller_.claim.ttl / 2))

@@ -62,6 +62,18 @@ TEST_F(RulesOfALock, ARenewalChangesTheExpiryAlsoAfterTheClockHasSteppedBack) {
   EXPECT_GT(change.extended->expires, record.entries.at(0).expires);
 }
 
+TEST_F(RulesOfALock, AReclaimSparesTheNewerHoldOnAStandbyWhoseClockIsBehind) {
+  Caller old = caller_with("old");
+  Caller rival = caller_with("rival");
+  ASSERT_TRUE(takes(old) && renews(old));
+  record = {};
+  record.received = record.sent += 2s;
+  record.now = 1002s - 10s;
+  ASSERT_TRUE(takes(rival));
+  EXPECT_FALSE(renews(old));
+  EXPECT_TRUE(renews(rival));
+}
+
 TEST_F(RulesOfALock, OnlyARealExtensionGivesAHolderMoreThanItsTtl) {
   Caller holder = caller_with("holder");
   ASSERT_TRUE(takes(holder));

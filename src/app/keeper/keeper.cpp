@@ -183,7 +183,7 @@ class Keeper {
     if (!is_from_klock && work_.is_ending()) return;
     terminate_.reset();
     if (!work_.may_release()) return stop("the keeper was sent TERM");
-    if (is_from_klock) return on_release("klock release");
+    if (is_from_klock) return on_klock_release();
     if (!stop_) tell("the keeper was ended by TERM", "the script goes on without the lock");
     on_release("the keeper was ended by TERM");
   }
@@ -202,6 +202,11 @@ class Keeper {
     request_.reset();
   }
 
+  void on_klock_release() {
+    work_.note_release();
+    on_release("klock release");
+  }
+
   // Whether the work does without the lock already, and so need not be stopped or warned.
   bool is_dismissed() { return !stop_ && work_.has_asked_for_release(); }
 
@@ -218,16 +223,19 @@ class Keeper {
     if (options_.context.store->capabilities().leases) tell(k_reclaimed_text, {});
   }
   void on(const StopAsked& asked) {
-    if ((asked.request.released && work_.may_release()) || is_dismissed()) return on_release("klock release");
+    if ((asked.request.released && work_.may_release()) || is_dismissed()) return on_klock_release();
     request_ = asked.request;
     stop(describe_release(asked.request));
   }
   void on(const Lost& lost) {
     lost_ = true;
     if (lost.removed && lost.removed->released && work_.may_release()) {
-      if (stop_) return on_release("klock release");
+      if (stop_) return on_klock_release();
       guard_.dismiss();
+      hold_label_.reset();
+      work_.note_release();
       work_.close();
+      warn_of_survivors();
       _exit(0);  // the release is logged, and nothing of ours is left
     }
     const std::string why =

@@ -43,6 +43,9 @@ class KeptWork {
   // which lets `klock release` return ahead of the release.
   virtual bool prepare_release(const std::function<void()>& /*answer*/) { return false; }
 
+  // Called when `klock release` ends the hold.
+  virtual void note_release() {}
+
   // Whether the work may go on without the lock when SIGTERM or a release by token ends the hold.
   virtual bool may_release() const = 0;
   // Called after SIGTERM, which pkill(1) may have sent to the work too. Waits a moment for the work to end.

@@ -3,6 +3,7 @@
 
 #include "app/script/release_notice.hpp"
 #include "app/script/script_steps.hpp"
+#include "app/script/script_text.hpp"
 #include "holder/hold_label.hpp"
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
@@ -118,6 +119,10 @@ class Script final : public KeptWork {
         !those_that_live_on({{.pid = shell_.pid(), .name = {}}}, k_rest_of_trap).empty())
       return Warning{"the script has survived the stop, and goes on without the lock",
                      "end its trap with exit"};
+    if (!stop && goes_on_after_trap())
+      return Warning{"a trap has released the lock, but the script goes on",
+                     "did the trap run in a subshell, or lack an exit? The hold ends with the script even "
+                     "without a trap"};
     steps_.await_end_of_trap();
     return warn_of_surviving_steps(steps_.survivors(stop.has_value()));
   }
@@ -139,6 +144,7 @@ class Script final : public KeptWork {
                        .keeps_stderr = true,
                        .last_resort = script_to_kill()};
   }
+  void note_release() override { was_released_ = true; }
   void close() override { steps_.untag_shell(); }
 
  private:
@@ -148,6 +154,13 @@ class Script final : public KeptWork {
     const auto shell = facts_of(shell_.pid());
     if (!shell || !is_shell(*shell) || is_interactive_shell(*shell) || shell_.has_ended()) return 0;
     return getpgid(shell->pid) == shell->pid ? -shell->pid : shell->pid;
+  }
+
+  bool goes_on_after_trap() const {
+    const auto shell = was_released_ && !shell_.has_ended() ? facts_of(shell_.pid()) : std::nullopt;
+    return shell && releases_only_at_end_of_trap(*shell) &&
+           !those_that_live_on({*shell}, k_rest_of_trap).empty() &&
+           std::ranges::none_of(all_descendants(shell->pid), is_klock);  // a release may be slow
   }
 
   bool needs_lock() {
@@ -196,6 +209,7 @@ class Script final : public KeptWork {
   Fd steps_socket_;                    // its address is what has_steps_in_other_sessions() finds
   std::optional<ProcessHandle> step_;  // the youngest step at the last check
   Backoff pauses_{std::chrono::milliseconds(10), k_longest_step_pause};
+  bool was_released_ = false;  // by `klock release`
   Instant rested_at_{};
   Instant next_check_ = BootClock::now() + pauses_.next();
 };

@@ -23,6 +23,12 @@ bool is_one_command(std::string_view text) {
                               [&](const char* separator) { return text.find(separator) != text.npos; });
 }
 
+int count_of(const std::string& part, const std::string& text) {
+  int count = 0;
+  for (std::size_t at = text.find(part); at != text.npos; at = text.find(part, at + 1)) ++count;
+  return count;
+}
+
 // A script may have changed its directory. bash keeps the file open as descriptor 255, and dash as 10.
 std::string script_path(const ProcessFacts& shell, const std::string& operand) {
   if (operand.starts_with('/')) return operand;
@@ -147,6 +153,20 @@ bool ends_in_forking_setsid(const ProcessFacts& shell) {
   const std::size_t call = text.find(" acquire ");
   const std::size_t exec = text.find("exec setsid ", call);
   return exec < std::min(text.find("exec setsid -", call), text.find(" release ", call));
+}
+
+bool releases_only_at_end_of_trap(const ProcessFacts& shell) {
+  const std::string text = is_shell(shell) ? commands_of(shell) : "";
+  const std::size_t call = text.find("klock release ");
+  if (count_of("klock release ", text) != 1 || count_of("RETURN", text) > 0) return false;
+  if (const std::size_t trap = text.rfind("trap '", call); trap != text.npos)
+    if (const std::size_t end = text.find('\'', trap + 6); end > call)
+      return is_one_command(text.substr(call, end - call));
+  const std::string function = function_before(text, call);
+  const std::size_t end = end_of_idle_block(text, call);
+  return !function.empty() && end != text.npos && text[end] == '}' &&
+         count_of(function, text) == 1 + count_of("trap " + function + " ", text) &&
+         count_of(function, text) > 1;
 }
 
 bool is_idle_subshell(const ProcessFacts& shell) {

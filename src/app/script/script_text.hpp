@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// Guesses from the text of a shell's script whether the shell will end before the work that it acquires for.
+// Guesses from the text of a shell's script whether its hold will end before the work that it acquires for.
 // The text is not parsed, so only the usual forms are recognised. A text that cannot be read gives false.
 #pragma once
 
@@ -21,6 +21,9 @@ bool ends_in_forking_setsid(const ProcessFacts& shell);
 // Guesses whether the whole script is `until klock acquire -n NAME; do sleep 1; done`, or a wrapper as in
 // `./retry klock acquire NAME`.
 bool only_retries_acquire(const ProcessFacts& shell);
+// Guesses whether the script's only release is the last command of a trap, so that the script means to hold
+// the lock until its end.
+bool releases_only_at_end_of_trap(const ProcessFacts& shell);
 // Guesses whether `shell` is a subshell that does no work after it has acquired, as in `take_lock | tee log`
 // or `list | while read name; do ACQUIRE; done`.
 bool is_idle_subshell(const ProcessFacts& shell);

@@ -110,3 +110,12 @@ def test_a_survivor_is_named_although_the_stop_has_ended_the_reader_of_the_error
     assert on_local.run("force-release", "--yes", "n").status == 0
     os.kill(int(script.out.replace("up", "")), signal.SIGKILL)
     wait_until(lambda: "goes on without the lock" in script.err, what="the warning")
+
+
+@pytest.mark.parametrize("text, warns", [
+    ("trap 'klock release n' TERM; kill $$", True), ("set -E; tidy() { klock release n; }; trap tidy ERR; echo $(false; :)", True),
+    ("tidy() { klock release n; }; trap tidy TERM; tidy", False), ("trap 'klock release n; read -r x' TERM; kill $$", False)])
+def test_a_script_that_goes_on_after_its_trap_has_released(store, text, warns):
+    script = shells.start(store, f'eval "$(klock acquire n)"; echo up; {text}; read -r x; :')
+    wait_until(lambda: script.out and not shells.keepers(store), what="the keeper has ended")
+    assert (shells.finish(script), "a trap has released" in script.err, bool(script.err)) == (0, warns, warns)

@@ -559,9 +559,12 @@ void Guard::finish() {
 // pkill(1) may kill the command and, a moment later, klock, which then starts no keeper for the command's
 // steps. The socket cannot tell of that death, as a keeper inherits klock's end.
 void Guard::await_hand_over() {
-  for (; shared_.stays.load(); sleep_until(BootClock::now() + milliseconds(10), {})) {
+  for (bool has_stopped = false; shared_.stays.load(); sleep_until(BootClock::now() + milliseconds(10), {})) {
     if (getppid() != klock_) leave();
     kill(klock_, SIGCONT);  // a frozen klock starts no keeper either
+    // Nor does one that hangs, as in a write to a full pipe.
+    if (BootClock::now() >= next_stop() && !std::exchange(has_stopped, true))
+      options_.on_stopped(shared_.deadline() - margin());
   }
 }
 

@@ -163,10 +163,27 @@ void FlockInvocation::end_without_keeper(const HeldLock& lock, JobOutcome& end) 
   give_back_ = file_.is_inherited();
 }
 
+// Our callers learn of a stop from the exit status, but the rest of our pipeline and the script's jobs do
+// not.
+void FlockInvocation::warn_of_other_users(JobOutcome& end) const {
+  const std::vector<ProcessFacts> callers = ancestor_processes();
+  std::vector<ProcessFacts> others;
+  for (const FileLockUser& user : users_of(*lock_, Descriptors::low, fd()))
+    if (auto other = facts_of(user.pid);
+        other && std::ranges::count(callers, user.pid, &ProcessFacts::pid) == 0)
+      others.push_back(*std::move(other));
+  const auto warning = warn_of_surviving_steps(outside_inner_runs(std::move(others)));
+  if (!warning) return;
+  context_.say.tell(about(request_.name, warning->what, context_.store->describe(),
+                          "to have it stopped too, lock the descriptor on a line of its own"));
+  if (end.survivor.empty()) end.survivor = warning->what;
+}
+
 bool FlockInvocation::hand_over(const Context& context, HeldLock& lock, const Claim& claim, JobOutcome& end,
                                 std::unique_ptr<Job>& job) {
   const bool has_lock = follow_lock();
-  const bool was_stopped = end.stopped != StopCause::none || end.stop_request;
+  const bool was_stopped = end.stopped != StopCause::none || end.stop_request ||
+                           (lock.lost && context.settings.on_lost.value == OnLost::stop);
   if (!job->is_guard_staying() || was_stopped || !has_lock || lock.lost || !passes_file()) job.reset();
   if (!is_left_to_others(was_stopped)) return false;
   const auto warn = [&](const char* why) {
@@ -183,7 +200,10 @@ bool FlockInvocation::hand_over(const Context& context, HeldLock& lock, const Cl
     const Instant deadline = lock.lease.deadline;
     stop_left_behind(deadline == k_never ? k_never : deadline - k_usual_margin);
     give_back_ = file_.is_inherited();
-    if (give_back_) return false;
+    if (give_back_) {
+      warn_of_other_users(end);
+      return false;
+    }
     // The stop has missed a process whose descriptors /proc does not show. A keeper can stop a hidden child.
     const bool has_hidden_child = !hidden_among(all_descendants(getpid())).empty();
     if ((lock.lost || !has_hidden_child) && (is_host_only() || !file_.reopen_and_check_for_copies()))

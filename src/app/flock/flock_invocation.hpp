@@ -114,6 +114,7 @@ class FlockInvocation {
   bool is_left_to_others(bool was_stopped);
   bool start_keeper(const Context& context, HeldLock& lock, const Claim& claim, bool may_refuse);
   void end_without_keeper(const HeldLock& lock, JobOutcome& end);
+  void warn_of_other_users(JobOutcome& end) const;
   int report_busy_file();
   Result<std::string> path_of_descriptor() const;
   Result<bool> defer_downgrade();

@@ -15,6 +15,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <tuple>
 
 namespace klock {
 namespace {
@@ -29,6 +30,7 @@ constexpr Duration k_file_check_pause = milliseconds(50);
 // After this time we wake the guard in case it is frozen, because a frozen guard cannot report the command's
 // end.
 constexpr Duration k_resume_guard = seconds(5);
+constexpr std::size_t k_most_untold = 100;
 
 }  // namespace
 
@@ -78,13 +80,14 @@ Status Supervisor::prepare() {
 Result<JobOutcome> Supervisor::run(bool warned) {
   warned_ = warned;
   if (!may_signal_all()) next_unstoppable_check_ = BootClock::now() + unstoppable_pauses_.next();
-  std::vector<pollfd> fds(4 + renewers_.size());
+  std::vector<pollfd> fds(5 + renewers_.size());
   for (;;) {
     fds[0] = {signals_.fd(), POLLIN, 0};
     fds[1] = {job_.event_fd(), POLLIN, 0};
     fds[2] = {suspension_ ? suspension_->fd() : -1, POLLIN, 0};
     fds[3] = {next_resume_ == k_never ? child_signals_.get() : -1, POLLIN, 0};
-    for (std::size_t i = 0; i < renewers_.size(); ++i) fds[4 + i] = {renewers_[i]->event_fd(), POLLIN, 0};
+    fds[4] = {untold_.empty() ? -1 : STDERR_FILENO, POLLOUT, 0};
+    for (std::size_t i = 0; i < renewers_.size(); ++i) fds[5 + i] = {renewers_[i]->event_fd(), POLLIN, 0};
     if (poll_or_fail(fds, poll_timeout(next_due())) < 0)
       return system_failure("cannot wait for the command", errno);
     if (fds[0].revents != 0) on_signals();
@@ -94,7 +97,7 @@ Result<JobOutcome> Supervisor::run(bool warned) {
       tell_suspension();
       obey_pending(SIGTSTP);
     }
-    if (std::any_of(fds.begin() + 4, fds.end(), [](const pollfd& fd) { return fd.revents != 0; }))
+    if (std::any_of(fds.begin() + 5, fds.end(), [](const pollfd& fd) { return fd.revents != 0; }))
       on_renewal_events();
     if (fds[1].revents != 0) {
       KLOCK_TRY(ended, on_job_event());
@@ -107,9 +110,24 @@ Result<JobOutcome> Supervisor::run(bool warned) {
       check_files();
     if (now >= next_unstoppable_check_) check_for_unstoppable();
     tell_overlap();
+    flush_messages();
     if (fds[3].revents != 0) next_resume_ = now + k_resume_guard;
     if (now >= next_resume_) resume_guard();
   }
+}
+
+// A full pipe, as that of a stalled logger, must not keep us from stopping the command.
+void Supervisor::tell_when_writable(const std::string& name, const std::string& what,
+                                    const std::string& hint) {
+  if (untold_.size() == k_most_untold) untold_.pop_front();
+  untold_.push_back({name, what, hint});
+  flush_messages();
+}
+
+void Supervisor::flush_messages(bool may_block) {
+  for (pollfd errors{STDERR_FILENO, POLLOUT, 0}; !untold_.empty() && (may_block || poll(&errors, 1, 0) != 0);
+       untold_.pop_front())
+    std::apply(tell_, untold_.front());
 }
 
 // Wakes the guard in case it is frozen. After the first call only a SIGCHLD leads to another, so that an idle
@@ -157,7 +175,7 @@ void Supervisor::check_for_unstoppable() {
   if (const pid_t pid = warned_ ? 0 : job_.find_unstoppable(); pid != 0) {
     warned_ = true;
     const Warning warning = warn_of_process(pid);
-    tell_(name_, warning.what, warning.hint);
+    tell_when_writable(name_, warning.what, warning.hint);
   }
   next_unstoppable_check_ = warned_ ? k_never : BootClock::now() + unstoppable_pauses_.next();
 }
@@ -168,7 +186,7 @@ void Supervisor::on_refusal(const SignalDenied& refusal) {
     start_renewing();  // with a dead guard, we do not return to run() until the command ends
   }
   const Warning warning = warn_of_denied_signal(refusal);
-  tell_(name_, warning.what, warning.hint);
+  tell_when_writable(name_, warning.what, warning.hint);
 }
 
 // If a lock is lost and the command could not be stopped, warns of that once. The warning cannot wait for the
@@ -177,8 +195,8 @@ void Supervisor::tell_overlap() {
   const auto lost =
       std::find_if(locks_.begin(), locks_.end(), [](const HeldLock& lock) { return lock.lost; });
   if (!end_.stop_refused || lost == locks_.end() || !std::exchange(may_tell_overlap_, false)) return;
-  tell_(lost->name, "the lock is lost, and the command still runs",
-        "the next holder may run at the same time");
+  tell_when_writable(lost->name, "the lock is lost, and the command still runs",
+                     "the next holder may run at the same time");
 }
 
 void Supervisor::tell_suspension() const {
@@ -219,7 +237,8 @@ void Supervisor::on(HeldLock& lock, const Lost& lost) {
     end_.has_joined = lock.lease.joined;
   }
   if (is_stopping || settings_.on_lost.value == OnLost::stop) return job_.stop(StopCause::lost);
-  tell_(lock.name, "the lease is lost: " + why + "; the command keeps running (--on-lost warn)", {});
+  tell_when_writable(lock.name, "the lease is lost: " + why + "; the command keeps running (--on-lost warn)",
+                     {});
 }
 
 void Supervisor::on(HeldLock& lock, const StopAsked& asked) {
@@ -228,21 +247,21 @@ void Supervisor::on(HeldLock& lock, const StopAsked& asked) {
 }
 
 void Supervisor::on(HeldLock& lock, const Trouble& trouble) {
-  if (trouble.deadline == k_never) return tell_(lock.name, trouble.error.what, "trying again");
+  if (trouble.deadline == k_never) return tell_when_writable(lock.name, trouble.error.what, "trying again");
   check_for_unstoppable();
   std::string hint = "trying again";
   if (settings_.on_lost.value == OnLost::stop)
     hint = warned_ ? describe_countdown("the lock is lost", trouble.deadline)
                    : describe_countdown("the command is stopped", job_.safe_until());
-  tell_(lock.name, "the lease can't be renewed just now: " + trouble.error.what, hint);
+  tell_when_writable(lock.name, "the lease can't be renewed just now: " + trouble.error.what, hint);
 }
 
 void Supervisor::on(HeldLock& lock, const Recovered&) {
-  tell_(lock.name, "the lease is renewed again", {});
+  tell_when_writable(lock.name, "the lease is renewed again", {});
 }
 
 void Supervisor::on(HeldLock& lock, const Reclaimed&) {
-  tell_(lock.name, k_reclaimed_text, {});
+  tell_when_writable(lock.name, k_reclaimed_text, {});
 }
 
 // Handles the job's pending events. Returns true if the command has ended, or could not be started.
@@ -265,6 +284,8 @@ Result<bool> Supervisor::on_job_event() {
 }
 
 JobOutcome Supervisor::finish() {
+  // These writes may block, and the lease has to last meanwhile for a process that still has a locked file.
+  if (job_.is_guard_staying()) flush_messages(true);
   for (const auto& renewer : renewers_) renewer->stop();
   on_renewal_events();
   // Check the lock files now, so that the user hears of a removed one: the release would restore it silently.
@@ -285,6 +306,7 @@ JobOutcome Supervisor::finish() {
     end_.lock = locks_[first].name;
     locks_[first].lost = true;
   }
+  flush_messages(true);
   return std::move(end_);
 }
 

@@ -12,8 +12,10 @@
 #include "supervise/suspension.hpp"
 #include "util/backoff.hpp"
 
+#include <array>
 #include <atomic>
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -71,6 +73,8 @@ class Supervisor {
   void extend(std::size_t lock, Instant deadline);
   void check_for_unstoppable();
   void on_refusal(const SignalDenied& refusal);
+  void tell_when_writable(const std::string& name, const std::string& what, const std::string& hint);
+  void flush_messages(bool may_block = false);
   void tell_overlap();
   void tell_suspension() const;
   void on_signals();
@@ -90,7 +94,8 @@ class Supervisor {
   const std::vector<int> hold_fds_;
   const Settings& settings_;
   const Teller tell_;
-  std::optional<Suspension> suspension_;  // notices Ctrl-Z; set only if a lock has a lease
+  std::deque<std::array<std::string, 3>> untold_;  // arguments of `tell_` that wait for room in stderr
+  std::optional<Suspension> suspension_;           // notices Ctrl-Z; set only if a lock has a lease
 
   std::vector<std::atomic<Instant::rep>> deadlines_;  // each lock's deadline; written by its renewal thread
   std::vector<std::unique_ptr<Renewer>> renewers_;    // one for each lock

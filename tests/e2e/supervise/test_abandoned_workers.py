@@ -199,3 +199,9 @@ def test_the_keeper_of_a_script_stops_a_step_that_keeps_forking(on_local):
     job = script_up(on_local, f"{ACQUIRE} exec 9>f; flock 9; perl -e '{chain}' | cat")
     assert on_local.run("force-release", "--yes", "n", timeout=30).status == 0
     assert file_is_free(on_local) and job.wait() == 143
+
+
+def test_the_rest_of_the_pipeline_of_a_stopped_command_with_a_descriptor_is_named(on_redis):
+    job, worker = start_job(on_redis, ". ./job", f"exec 3>&1 9>f; klock flock --fd 9 sh -c 'echo; exec sleep 1000' | {{ read -r x; exec {WORKER}; }}")
+    assert on_redis.run("force-release", "--yes", name_of(on_redis)).status == 0
+    end_named(job, worker)

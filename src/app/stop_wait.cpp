@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "app/stop_wait.hpp"
 
+#include "flock/file_name.hpp"
 #include "holder/identity.hpp"
 #include "output/escape.hpp"
 #include "output/human_time.hpp"
@@ -56,8 +57,8 @@ class StopWait {
     bool may_have_expired = false;
     bool told_wait = false;
     bool is_logged = false;
-    std::optional<Event> end = {};  // the last event since the stop request that has ended the hold
-    std::string warning = {};       // from log_incomplete_stop()
+    std::optional<Event> end = {};      // the last event since the stop request that has ended the hold
+    std::optional<Event> warning = {};  // from log_incomplete_stop()
   };
 
   bool are_all_over() const {
@@ -155,7 +156,7 @@ class StopWait {
       AskedHold& hold = *by_id.at(event.id);
       if (ends_hold(event.kind)) hold.end = event;
       if (event.kind == EventKind::stop_requested && event.reason.starts_with(k_incomplete_stop))
-        hold.warning = event.reason.substr(k_incomplete_stop.size());
+        hold.warning = event;
     }
   }
 
@@ -165,14 +166,18 @@ class StopWait {
   void tell_end(AskedHold& hold) {
     const Holder& holder = hold.holder;
     const std::optional<Event>& end = hold.end;
-    if (!hold.warning.empty())
-      return stop_.tell(holder, "the hold has ended, but " + escape_text(hold.warning),
-                        "check that process on " + escape_text(holder.who.host));
+    if (hold.warning)
+      return stop_.tell(
+          holder,
+          "the hold has ended, but " + escape_text(hold.warning->reason.substr(k_incomplete_stop.size())),
+          "check that process on " + escape_text(hold.warning->who.host));
     const bool is_released = end ? end->kind == EventKind::released || end->kind == EventKind::forced
                                  : !hold.may_have_expired && !has_vanished(hold);
     // The death of a script's shell proves nothing if its keeper has reported that it may have missed steps.
     const bool is_lost = end && end->kind == EventKind::lost;
-    if (is_released || (!is_lost && provably_dead(holder.who, stop_.lock.name, holder.id)))
+    // Nor does it for a locked descriptor, as the steps of that script have no token.
+    if (is_released ||
+        (!is_lost && !flock_path(stop_.lock.name) && provably_dead(holder.who, stop_.lock.name, holder.id)))
       return stop_.tell(holder, "the hold has ended",
                         holder.who.pid > 0
                             ? ""

@@ -83,6 +83,8 @@ Result<JobOutcome> run_command(Run& run, bool can_lose_lock) {
   }
   // Without /proc, `klock flock` asks the kernel whether the file is still locked, and gives its own warning.
   if (end.leftover == Leftover::none || (run.plan.keeps_lock && !is_our_proc())) return end;
+  // The guard does not hear of a terminal's key, which may have ended a step but not the script.
+  if (end.asked_to_end != 0 && signal == 0) end.leftover = Leftover::missed;
   const auto warning = leftover_warning(end.leftover, run.plan, began, run.locks->deadline());
   if (run.warn(warning)) end.survivor = warning->what;
   if (warning && end.stop_request && end.lost.empty())

@@ -85,8 +85,10 @@ ScriptSteps::ScriptSteps(const ProcessHandle& shell, std::string hold_id)
   if (!facts) return;
   orphans_.add_parent(*facts);
   is_interactive_ = is_interactive_shell(*facts);
-  std::ranges::copy_if(earlier_, std::back_inserter(coprocesses_),
-                       [&](const ProcessFacts& child) { return feeds(*facts, child); });
+  std::ranges::copy_if(earlier_, std::back_inserter(coprocesses_), [&](const ProcessFacts& child) {
+    // A program's own forks are its pool of workers.
+    return feeds(*facts, child) || (child.only_forked && !is_shell(*facts) && child.name == facts->name);
+  });
   std::ranges::move(consumers_of(*facts), std::back_inserter(coprocesses_));
 }
 
@@ -370,6 +372,19 @@ void ScriptSteps::await_end_of_trap() const {
   }
 }
 
+// An idle coprocess ends with its input, so one that lives on is still at the script's work. Any other
+// earlier process may have been given work too, if it has started a program since.
+std::vector<ProcessFacts> ScriptSteps::earlier_workers() const {
+  std::vector<ProcessFacts> found;
+  for (const ProcessFacts& child : earlier_)
+    if (!has_ended(child) && !is_klock(child) && !is_one_of(coprocesses_, child) &&
+        getsid(child.pid) == session_)
+      std::ranges::move(outside_inner_runs(all_descendants(child.pid)), std::back_inserter(found));
+  std::erase_if(found, [this](const ProcessFacts& one) { return one.started < begun_ || only_sleeps(one); });
+  found.insert(found.begin(), coprocesses_.begin(), coprocesses_.end());
+  return found;
+}
+
 // This search makes no guess at what a step is, so it also finds the steps that to_stop() has taken for
 // daemons.
 std::vector<ProcessFacts> ScriptSteps::survivors(bool was_stopped) const {
@@ -390,8 +405,7 @@ std::vector<ProcessFacts> ScriptSteps::survivors(bool was_stopped) const {
   }
   found = outside_inner_runs(std::move(found), holds_only_other_locks);
   std::erase_if(found, [this](const ProcessFacts& one) { return is_earlier(one); });
-  // An idle coprocess ends with its input, so one that lives on is still at the script's work.
-  if (was_interrupted) found.insert(found.end(), coprocesses_.begin(), coprocesses_.end());
+  if (was_interrupted) std::ranges::move(earlier_workers(), std::back_inserter(found));
   return lasting_workers(std::move(found), [&](const ProcessFacts& one) {
     if (was_interrupted) return false;
     if (has_succeeded && only_sleeps(one) && !is_one_of(doubtful_, one)) return true;

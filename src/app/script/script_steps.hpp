@@ -77,6 +77,7 @@ class ScriptSteps {
   std::vector<ProcessFacts> descendants_of_steps(const std::vector<ProcessFacts>& steps) const;
   std::vector<ProcessFacts> attached_steps(std::vector<ProcessFacts> steps) const;
   void note_awaited_workers(const std::vector<ProcessFacts>& awaited);
+  std::vector<ProcessFacts> earlier_workers() const;
   void note_doubtful_steps();
   void set_immune_steps_apart();
   std::vector<ProcessFacts> orphaned_steps() const;

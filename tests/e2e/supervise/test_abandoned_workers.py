@@ -7,6 +7,7 @@ import sys
 import pytest
 from support import shells
 from support.flock import file_is_free, name_of, script_up
+from support.mounts import need_mount_namespace
 from support.proc import SLOW, alive, holds_for, wait_until
 from test_survivors import ACQUIRE, DETACHED, STEP, assert_named, start
 
@@ -130,8 +131,10 @@ def test_a_step_is_named_if_a_harmless_signal_has_ended_the_wait_for_it(on_local
 
 
 @pytest.mark.parametrize("text", [f"mkfifo p; (read -r x <p; exec {WORKER}) & {ACQUIRE} echo >p; wait",
-                                  f"mkfifo p; {{ : <p; {ACQUIRE} echo; read -r x; }} | {{ : >p; read -r x; exec {WORKER}; }}"],
-                         ids=["fifo", "pipeline"])
+                                  f"mkfifo p; {{ : <p; {ACQUIRE} echo; read -r x; }} | {{ : >p; read -r x; exec {WORKER}; }}",
+                                  f"mkfifo p; (read -r x <p; sleep 0.05; {WORKER}; :) & {ACQUIRE} echo >p; read -r x",
+                                  "exec perl -e '$| = 1; $worker = fork or sleep 1000; $lock = `klock acquire n`; print $worker; <>'"],
+                         ids=["fifo", "pipeline", "child of a worker", "pool"])
 def test_a_worker_from_before_the_hold_is_named_if_the_script_has_fed_it(on_local, text):
     job = shells.start(on_local, "exec 3>&1; " + text)
     worker = int(wait_until(lambda: job.out, 10, "the worker runs"))
@@ -204,4 +207,32 @@ def test_the_keeper_of_a_script_stops_a_step_that_keeps_forking(on_local):
 def test_the_rest_of_the_pipeline_of_a_stopped_command_with_a_descriptor_is_named(on_redis):
     job, worker = start_job(on_redis, ". ./job", f"exec 3>&1 9>f; klock flock --fd 9 sh -c 'echo; exec sleep 1000' | {{ read -r x; exec {WORKER}; }}")
     assert on_redis.run("force-release", "--yes", name_of(on_redis)).status == 0
+    end_named(job, worker)
+
+
+def test_force_release_names_the_host_of_a_joined_runs_survivor(on_redis):
+    need_mount_namespace()
+    joined = "unshare --uts sh -c 'hostname other; exec setsid -f klock run n sh job'"
+    job, worker = start_job(on_redis, f"exec 3>&1; klock run n sh -c \"{joined}; until [ -e go ]; do sleep 0.02; done\"", DETACHED)
+    on_redis.let("go")
+    assert job.wait() == 0
+    forced = on_redis.run("force-release", "--yes", "n")
+    end_named(job, worker)
+    assert "check that process on other" in forced.err
+
+
+def test_the_death_of_a_script_with_a_descriptor_is_no_proof_for_force_release(on_redis):
+    job = script_up(on_redis, "exec 9>f; klock flock --ttl 6s 9; echo up; read -r x")
+    os.kill(shells.keeper(on_redis), signal.SIGKILL)
+    shells.finish(job)
+    assert "its work may still run" in on_redis.run("force-release", "--yes", name_of(on_redis)).err
+
+
+def test_a_step_is_named_after_a_key_that_the_script_survives(on_local):
+    text = f"exec 3>&1; ulimit -c 0; trap 'exit 0' QUIT; setsid {WORKER} >/dev/null 2>&1 & while :; do sleep 0.05; done"
+    with open(f"{on_local.directory}/job", "w") as file:
+        file.write(text)
+    job = shells.start(on_local, "script -qec 'exec klock run n bash job 2>&4' /dev/null 4>&2")
+    worker = int(wait_until(lambda: job.out, 10, "the worker runs"))
+    os.write(job.popen.stdin.fileno(), b"\x1c")
     end_named(job, worker)

@@ -400,7 +400,7 @@ std::vector<ProcessFacts> ScriptSteps::survivors(bool was_stopped) const {
   std::ranges::move(likely_orphans_.find(), std::back_inserter(found));
   found.insert(found.end(), below_at_last_check_.begin(), below_at_last_check_.end());
   for (const pid_t pid : all_processes()) {
-    const auto one = was_interrupted || getsid(pid) == session_ ? facts_of(pid) : std::nullopt;
+    const auto one = !has_succeeded || getsid(pid) == session_ ? facts_of(pid) : std::nullopt;
     if (one && one->started >= last_shell_.started && runs_under_hold(pid, hold_id_)) found.push_back(*one);
   }
   found = outside_inner_runs(std::move(found), holds_only_other_locks);

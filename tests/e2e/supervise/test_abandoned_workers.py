@@ -132,7 +132,7 @@ def test_a_step_is_named_if_a_harmless_signal_has_ended_the_wait_for_it(on_local
 
 @pytest.mark.parametrize("text", [f"mkfifo p; (read -r x <p; exec {WORKER}) & {ACQUIRE} echo >p; wait",
                                   f"mkfifo p; {{ : <p; {ACQUIRE} echo; read -r x; }} | {{ : >p; read -r x; exec {WORKER}; }}",
-                                  f"mkfifo p; (read -r x <p; sleep 0.05; {WORKER}; :) & {ACQUIRE} echo >p; read -r x",
+                                  f"mkfifo p; (read -r x <p; sleep 0.05; {WORKER}; :) & sleep 0.1; {ACQUIRE} echo >p; read -r x",
                                   "exec perl -e '$| = 1; $worker = fork or sleep 1000; $lock = `klock acquire n`; print $worker; <>'"],
                          ids=["fifo", "pipeline", "child of a worker", "pool"])
 def test_a_worker_from_before_the_hold_is_named_if_the_script_has_fed_it(on_local, text):
@@ -170,7 +170,7 @@ def start_job(klock, form, text):
     return job, int(wait_until(lambda: job.out, 10, "the worker runs"))
 
 
-@pytest.mark.parametrize("form", FORMS)
+@pytest.mark.parametrize("form", [*FORMS, "ulimit -x 100; " + FORMS[1]], ids=["run", "acquire", "flock", "without a tag"])
 def test_the_worker_of_a_step_that_has_failed_in_its_own_session_is_named(on_redis, form):
     end_named(*start_job(on_redis, form, "setsid -w sh -c 'sleep 1000 & echo $! >&3; exit 1' >log 2>&1 9>&- || exit"))
 

@@ -209,12 +209,12 @@ void warn_of_slips_in_once(const std::string& key, const RunRequest& request, co
   if (lacks_its_value(key))
     warn("the key of --once '" + key + "' seems to lack a value, and so never changes",
          "is a variable empty?");
-  if (const int days = days_named_by(key); is_mark_too_short(days, ttl) && !lacks_unit_of_mark(key, request))
-    warn("the mark of --once may end before the period of '" + key + "' does",
-         "give --once-ttl " + std::to_string(days) + "d");
   if (lacks_unit_of_mark(key, request))
     warn("--once-ttl has no unit, so the mark of '" + key + "' ends after " + format_duration(ttl.value),
          "add a unit, such as d for days");
+  else if (const int days = days_named_by(key); is_mark_too_short(days, ttl))
+    warn("the mark of --once may end before the period of '" + key + "' does",
+         "give --once-ttl " + std::to_string(days) + "d");
   if (is_period(key) && ttl.origin != Origin::flag)
     warn("--once takes '" + key + "' as a key that never changes, and not as a period",
          "use a date, as in $(date +%F), or --min-hold");

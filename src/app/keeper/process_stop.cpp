@@ -150,7 +150,9 @@ void ProcessStop::send_kills(Instant limit) {
                             (refused_ != 0 || (members_.empty() && !may_have_heir_));
   fruitless_rounds_ = is_fruitless ? std::min(fruitless_rounds_ + 1, k_rounds_until_stuck) : 0;
   stuck_ = is_fruitless && (refused_ != 0 || fruitless_rounds_ == k_rounds_until_stuck);
-  if (!std::exchange(has_killed_, now >= steps_due) && has_killed_) pauses_.restart();
+  // The first SIGKILL may leave new orphans, so the next checks come quickly again.
+  if (now >= steps_due && !has_killed_) pauses_.restart();
+  has_killed_ = now >= steps_due;
 }
 
 // The search beside living members is made if an earlier one was put off, and again for as long as they

@@ -51,11 +51,11 @@ std::uint64_t fence_for_command(const Context& context, const Claim& claim,
   // A run that has the lock through --also shows the fence of another lock.
   const auto named =
       std::find_if(places.rbegin(), places.rend(), [&](auto& one) { return one.names.front() == name; });
-  const HoldPlace& caller = named != places.rend() && is_still_at_work(*named) ? *named : places.back();
+  const bool is_further_out = named != places.rbegin() && named != places.rend() && is_still_at_work(*named);
+  const HoldPlace& caller = is_further_out ? *named : places.back();
   if (caller.fence == 0 || caller.fence >= lease.fence || !is_still_at_work(caller)) return lease.fence;
   // A caller with an older fence for this very lock has inherited that fence, and has warned.
-  if (lease.joined && &caller == &places.back())
-    return caller.names.front() == name ? caller.fence : lease.fence;
+  if (lease.joined && !is_further_out) return caller.names.front() == name ? caller.fence : lease.fence;
   // A reader's caller may end and release at any moment.
   if (!is_lost_in_store(context, claim.lock, caller.id) || !is_still_at_work(caller)) return lease.fence;
   context.say.tell(

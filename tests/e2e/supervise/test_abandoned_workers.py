@@ -230,9 +230,6 @@ def test_the_death_of_a_script_with_a_descriptor_is_no_proof_for_force_release(o
 
 def test_a_step_is_named_after_a_key_that_the_script_survives(on_local):
     text = f"exec 3>&1; ulimit -c 0; trap 'exit 0' QUIT; setsid {WORKER} >/dev/null 2>&1 & while :; do sleep 0.05; done"
-    with open(f"{on_local.directory}/job", "w") as file:
-        file.write(text)
-    job = shells.start(on_local, "script -qec 'exec klock run n bash job 2>&4' /dev/null 4>&2")
-    worker = int(wait_until(lambda: job.out, 10, "the worker runs"))
+    job, worker = start_job(on_local, "script -qec 'exec klock run n bash job 2>&4' /dev/null 4>&2", text)
     os.write(job.popen.stdin.fileno(), b"\x1c")
     end_named(job, worker)

@@ -48,8 +48,8 @@ void OrphanSearch::add_parent(const ProcessFacts& parent) {
   command_lines_.insert(parent.words());
 }
 
-std::vector<ProcessFacts> OrphanSearch::find(Instant since, const Test& is_ours) const {
-  std::vector<ProcessFacts> found;
+OrphanSearch::Found OrphanSearch::search(Instant since, const Test& is_ours) const {
+  Found found;
   if (!is_our_proc()) return found;
   // Even if /proc hides the reaper, its children name it as their parent.
   const ProcessFacts reaper = facts_of(getppid()).value_or(ProcessFacts{.pid = getppid(), .name = {}});
@@ -61,19 +61,33 @@ std::vector<ProcessFacts> OrphanSearch::find(Instant since, const Test& is_ours)
                          command_lines_.contains(words) && words != reaper.words();
     return is_fork || (is_ours && is_ours(orphan));
   };
-  // An orphan that dies during the search leaves new orphans, so the list is read until it has no news.
   std::set<pid_t> seen;
-  bool has_news = false;
-  for (int round = 0; round < 2 || (std::exchange(has_news, false) && BootClock::now() < limit); ++round)
-    for (const pid_t pid : ProcessTree().children_of(reaper.pid)) {
+  // Returns false if a process has died meanwhile, which may have left new orphans.
+  const auto read_list = [&] {
+    bool is_settled = true;
+    std::vector<pid_t> pids = ProcessTree().children_of(reaper.pid);
+    for (std::size_t i = 0; i < pids.size(); ++i) {  // NOLINT(modernize-loop-convert): the list grows
+      const pid_t pid = pids[i];
       const pid_t session = getsid(pid);
       if ((session >= 0 && !sessions_.contains(session)) || !seen.insert(pid).second) continue;
-      auto orphan = facts_of(pid);
+      auto orphan = session >= 0 ? facts_of(pid) : std::nullopt;
       if (orphan && orphan->started + k_start_tolerance < since) continue;
-      has_news = true;
-      if (orphan && session >= 0 && orphan->parent == reaper.pid && is_wanted(*orphan) && !has_ended(*orphan))
-        found.push_back(*std::move(orphan));
+      const bool wanted = orphan && is_wanted(*orphan);
+      if (const auto now = facts_of(pid); now && !now->is_exiting) {
+        if (wanted) found.orphans.push_back(*std::move(orphan));
+      } else {
+        // A dying process loses its environment before its children pass to the reaper.
+        if (now) std::ranges::copy(ProcessTree().children_of(pid), std::back_inserter(pids));
+        is_settled = false;
+      }
     }
+    return is_settled;
+  };
+  // The kernel may skip a process if another one leaves the list, so a single reading proves nothing.
+  for (int round = 0, settled = 0; settled < 2 && found.is_complete; ++round) {
+    settled = read_list() ? settled + 1 : 0;
+    found.is_complete = settled > 0 || round == 0 || BootClock::now() < limit;
+  }
   return found;
 }
 

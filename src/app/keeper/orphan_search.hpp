@@ -18,6 +18,10 @@ namespace klock {
 class OrphanSearch {
  public:
   using Test = std::function<bool(const ProcessFacts&)>;
+  struct Found {
+    std::vector<ProcessFacts> orphans;
+    bool is_complete = true;  // false if orphans have kept dying until the time was up
+  };
 
   // Call this for each possible parent, while it lives.
   void add_parent(const ProcessFacts& parent);
@@ -25,7 +29,10 @@ class OrphanSearch {
   // The living orphans that have started at `since` or later in the process session of a parent, and that are
   // either a parent's fork or accepted by `is_ours`, which may be empty. May wait 100 ms for them to finish
   // an exec.
-  std::vector<ProcessFacts> find(Instant since, const Test& is_ours) const;
+  Found search(Instant since, const Test& is_ours) const;
+  std::vector<ProcessFacts> find(Instant since, const Test& is_ours) const {
+    return search(since, is_ours).orphans;
+  }
 
  private:
   std::set<std::vector<std::string>> command_lines_;

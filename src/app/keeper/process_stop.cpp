@@ -73,9 +73,9 @@ void ProcessStop::search(bool thorough) {
   for (ProcessFacts& found : plan_.find(thorough)) add({std::move(found), of_trap});
   // A member may have forked between our last search and its death.
   if (thorough && has_signalled_) {
-    const std::vector<ProcessFacts> orphans = orphans_.find(begun_, plan_.owns_orphan);
-    for (const ProcessFacts& orphan : orphans) add({orphan});
-    may_have_heir_ = std::ranges::any_of(orphans, has_ended);
+    const OrphanSearch::Found found = orphans_.search(begun_, plan_.owns_orphan);
+    for (const ProcessFacts& orphan : found.orphans) add({orphan});
+    may_have_heir_ = !found.is_complete || std::ranges::any_of(found.orphans, has_ended);
   }
   add_descendants();
 }

@@ -273,12 +273,11 @@ void Guard::start(const GuardMessage& message) {
   if (options_.max_hold > Duration::zero() && max_hold_at_ == k_never) max_hold_at_ = now + options_.max_hold;
   const Program program = at_check_ ? Program{options_.check, options_.check_program, true}
                                     : Program{options_.argv, options_.program};
-  const int error = spawn_command(program, options_, message.value, shared_);
+  const int error = spawn_command(program, options_, message.value, shared_, last_resort_);
   if (error != 0) not_started(error);
   command_ = shared_.command.load();
   started_at_ = now;
   own_group_ = message.value == 0;
-  if (own_group_) last_resort_.arm(-command_);
   keep_leader_ = own_group_ && !options_.tree;
   const pid_t group = own_group_ ? command_ : message.value;
   group_ = ProcessGroup(own_group_ ? Scope::own_group : Scope::shared_group, command_, group);

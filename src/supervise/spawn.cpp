@@ -63,6 +63,7 @@ struct ChildArguments {
   const pid_t guard;
   const pid_t group;
   GuardState& shared;
+  const DeadMansSwitch& last_resort;
   const int klock_status;  // klock's /proc/PID/status, open only if the command shares klock's group
 };
 
@@ -91,6 +92,8 @@ int child_main(void* argument) {
   setup.shared.command.store(getpid());
   if (setpgid(0, setup.group) == 0) {
     if (setup.group != 0) setup.shared.missed.store(pending_signals(setup.klock_status));
+    // The guard could be killed between our exec and its own next step.
+    if (setup.group == 0) setup.last_resort.arm(-getpid());
     setup.shared.in_group.store(true);
     // If the klock process and the guard are both killed, at least the command itself dies with them.
     prctl(PR_SET_PDEATHSIG, SIGKILL);
@@ -104,11 +107,12 @@ int child_main(void* argument) {
   _exit(127);
 }
 
-int run_image(const Image& image, const JobOptions& options, pid_t group, GuardState& shared) {
+int run_image(const Image& image, const JobOptions& options, pid_t group, GuardState& shared,
+              const DeadMansSwitch& last_resort) {
   Fd status;
   if (group != 0)
     status.reset(open(("/proc/" + std::to_string(getppid()) + "/status").c_str(), O_RDONLY | O_CLOEXEC));
-  ChildArguments setup{image, options, getpid(), group, shared, status.get()};
+  ChildArguments setup{image, options, getpid(), group, shared, last_resort, status.get()};
   shared.exec_error.store(0);
   // This clone(2) works like vfork(2). vfork() itself is avoided because the thread sanitizer replaces it
   // with a plain fork, after which we would go on before the child's exec.
@@ -127,20 +131,21 @@ int run_image(const Image& image, const JobOptions& options, pid_t group, GuardS
 
 }  // namespace
 
-int spawn_command(const Program& program, const JobOptions& options, pid_t group, GuardState& shared) {
+int spawn_command(const Program& program, const JobOptions& options, pid_t group, GuardState& shared,
+                  const DeadMansSwitch& last_resort) {
   const Pointers environment = merge_environment(shared);
   Pointers argv;
   argv.reserve(program.argv.size() + 2);
   for (const std::string& word : program.argv) argv.push_back(pointer_to(word));
   argv.push_back(nullptr);
   const int error = run_image({program.path.c_str(), argv.data(), environment.data(), program.reads_nothing},
-                              options, group, shared);
+                              options, group, shared, last_resort);
   if (error != ENOEXEC) return error;
   std::string shell = "/bin/sh";
   argv[0] = pointer_to(program.path);
   argv.insert(argv.begin(), shell.data());
   return run_image({shell.c_str(), argv.data(), environment.data(), program.reads_nothing}, options, group,
-                   shared);
+                   shared, last_resort);
 }
 
 }  // namespace klock

@@ -4,6 +4,7 @@ import shutil
 import signal
 import subprocess
 
+import pytest
 from support.proc import wait_until
 from test_doctor import examine, severities
 
@@ -58,13 +59,16 @@ def test_a_table_without_its_key_gives_no_lock(postgres, on_postgres):
     assert (done.status, done.out) == (69, "") and "incomplete" in done.err
 
 
-def test_a_standby_whose_clock_is_ahead(postgres, make_standby, make_klock, wrong_clock):
-    clock = wrong_clock(100)
+@pytest.mark.parametrize("offset, fault", [(100, "danger"), (-5, "warning"), (0, None)])
+def test_the_clock_of_a_standby(postgres, make_standby, make_klock, wrong_clock, offset, fault):
+    clock = wrong_clock(offset)
     for name in ("LD_PRELOAD", "KLOCK_FAULT_CLOCK"):  # the server's user may not enter the test's directory
         clock[name] = shutil.copy(clock[name], postgres.directory)
     make_standby(postgres, env=clock)
     postgres.psql("GRANT pg_read_all_stats TO app")
-    assert faults(make_klock(postgres.url))["standby clock"] == "danger"
+    klock = make_klock(postgres.url)
+    assert klock.run("run", "n", "true").status == 0
+    assert faults(klock).get("standby clock") == fault
 
 
 def test_an_archiver_is_no_standby(postgres, on_postgres, tmp_path):

@@ -98,6 +98,15 @@ Verdict judge_standby_clock(const Row& row) {
       "synchronise the clocks of all servers (NTP)"};
 }
 
+Verdict judge_slow_standby_clock(const Row& row) {
+  if (number_at(row, 0) < 1) return std::nullopt;
+  return Finding{
+      Severity::warning, "",
+      "at least " + row[0] +
+          "s behind the primary's: after a failover that loses a hold, the next fence may be lower",
+      "synchronise the clocks of all servers (NTP)"};
+}
+
 // The server cannot know how long its own replacement takes. Only RDS, which has this database, publishes a
 // time.
 constexpr char k_failover_sql[] = "SELECT count(*) FROM pg_database WHERE datname = 'rdsadmin'";
@@ -258,6 +267,21 @@ std::vector<CatalogueCheck> catalogue_checks() {
           {"subscription", of_tables("bool_or(c.oid IN (SELECT srrelid FROM pg_subscription_rel))"), 1,
            judge_subscription},
           {"tables", tables_sql(), 3, judge_tables}};
+}
+
+std::string has_written_since(const Row& before) {
+  return "write_lsn - '0/0' > " + std::to_string(number_at(before, 1));
+}
+
+// An idle standby reports only every ten seconds, so an old reply_time proves nothing. But a report of a
+// write cannot be older than that write.
+CatalogueCheck check_of_slow_standby_clocks(const Row& before) {
+  return {"standby clock",
+          "SELECT floor(" + std::to_string(number_at(before, 0)) +
+              " / 1000.0 - extract(epoch FROM min((to_jsonb(r) ->> 'reply_time')::timestamptz))) "
+              "FROM pg_stat_replication r WHERE " +
+              has_written_since(before),
+          1, judge_slow_standby_clock};
 }
 
 Finding judge_product(const std::string& version) {

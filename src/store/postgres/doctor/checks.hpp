@@ -21,6 +21,14 @@ struct CatalogueCheck {
 // The checks that need only one answer each. Their findings lack the subject.
 std::vector<CatalogueCheck> catalogue_checks();
 
+// Asks a primary for its time and for the end of its write-ahead log.
+inline constexpr char k_log_position_sql[] =
+    "SELECT (extract(epoch FROM clock_timestamp()) * 1000)::bigint, pg_current_wal_insert_lsn() - '0/0'";
+// `before` is the answer to that question. Returns a condition on a row of pg_stat_replication.
+std::string has_written_since(const Row& before);
+// Judges only the standbys that meet that condition.
+CatalogueCheck check_of_slow_standby_clocks(const Row& before);
+
 // `version` is the result of version().
 Finding judge_product(const std::string& version);
 // `url` is Target::url.

@@ -46,7 +46,7 @@ class Examination {
     for (const CatalogueCheck& one : catalogue_checks())
       KLOCK_CHECK(check(one.subject, one.sql, one.columns, one.judge));
     KLOCK_CHECK(check_schema_version());
-    check_contenders();
+    KLOCK_CHECK(check_contenders());
     KLOCK_CHECK(check_times(ttl));
     return std::move(findings_);
   }
@@ -88,7 +88,7 @@ class Examination {
   }
 
   // The race writes, so it is tried only on tables that exist and are sound.
-  void check_contenders() {
+  Status check_contenders() {
     const auto is_fine = [this](std::string_view subject) {
       return std::ranges::any_of(findings_, [&](const Finding& one) {
         return one.subject == subject && one.severity == Severity::ok;
@@ -96,9 +96,24 @@ class Examination {
     };
     if (!is_fine("schema") || !is_fine("connections") ||
         std::ranges::count(findings_, Severity::danger, &Finding::severity) > 0)
-      return;
+      return {};
+    const Result<Row> before = first_row(k_log_position_sql, 2);
     const Instant now = BootClock::now();
     findings_.push_back(try_contenders(target_, {now + (deadline_ - now) / 2, interrupt_}));
+    if (!before) return {};
+    await_standbys(*before);
+    const CatalogueCheck clocks = check_of_slow_standby_clocks(*before);
+    return check(clocks.subject, clocks.sql, clocks.columns, clocks.judge);
+  }
+
+  // The race's commits are asynchronous, so the standbys get them only after wal_writer_delay.
+  void await_standbys(const Row& before) {
+    const Instant now = BootClock::now();
+    const Instant limit = now + std::min<Duration>(std::chrono::seconds(2), (deadline_ - now) / 2);
+    const std::string late =
+        "SELECT count(*) FROM pg_stat_replication WHERE NOT " + has_written_since(before);
+    while (number_at(first_row(late, 1).value_or(Row{"0"}), 0) > 0 && BootClock::now() < limit)
+      sleep_until(BootClock::now() + Milliseconds(20), interrupt_);
   }
 
   Status check_times(Duration ttl) {

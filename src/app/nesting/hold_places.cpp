@@ -66,10 +66,9 @@ std::optional<HoldPlace> parse_place(const std::string& word) {
   return place;
 }
 
-// Returns the places in `text` whose token we have, without duplicates.
-std::vector<HoldPlace> parse_places(const std::string& text) {
+// Returns the places in `text` whose token is among `tokens`, without duplicates.
+std::vector<HoldPlace> parse_places(const std::string& text, std::vector<KnownToken> tokens) {
   std::vector<HoldPlace> places;
-  std::vector<KnownToken> tokens = known_tokens();
   for (const std::string& word : split_at(text, ' ')) {
     auto place = parse_place(word);
     if (place &&
@@ -105,11 +104,12 @@ bool options_choose_the_place(const LockRequest& request) {
 
 }  // namespace
 
-std::vector<HoldPlace> known_places() {
-  if (known_tokens().empty()) return {};
+std::vector<HoldPlace> known_places(const std::vector<KnownToken>& tokens) {
+  if (tokens.empty()) return {};
   const char* const places = std::getenv(k_places_variable);
-  return parse_places((places != nullptr ? places : values_among_ancestors(k_places_variable)) + " " +
-                      held_variable());
+  return parse_places(
+      (places != nullptr ? places : values_among_ancestors(k_places_variable)) + " " + held_variable(),
+      tokens);
 }
 
 bool holds_only_other_locks(pid_t run) {
@@ -144,7 +144,7 @@ std::vector<std::pair<std::string, std::string>> variables_with_place(const Lock
   for (const Claim& claim : claims) own.names.push_back(normal_word(claim.lock.name));
   if (fallback != Fallback::none) own.store.erase("url");  // the token already names the fallback store
   std::vector<HoldPlace> all = known_places();
-  std::vector<HoldPlace> chosen = parse_places(held_variable());
+  std::vector<HoldPlace> chosen = parse_places(held_variable(), known_tokens());
   if (options_choose_the_place(request)) chosen.push_back(own);
   all.push_back(std::move(own));
   auto variables = hold_variables(claims.front(), fallback, fence);

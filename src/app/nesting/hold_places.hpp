@@ -28,10 +28,10 @@ struct HoldPlace {
   std::uint64_t fence = 0;  // the KLOCK_FENCE of the hold; 0: unknown
 };
 
-// Returns the places in KLOCK_PLACES and KLOCK_HELD, but only those of holds whose token we have. If
+// Returns the places in KLOCK_PLACES and KLOCK_HELD, but only those of holds with one of `tokens`. If
 // KLOCK_PLACES is not set, its value is read from our ancestors through /proc. Anyone may have written the
 // variables, so malformed words are skipped.
-std::vector<HoldPlace> known_places();
+std::vector<HoldPlace> known_places(const std::vector<KnownToken>& tokens = known_tokens());
 
 // Whether /proc shows that the klock process `run` has none of the names that its callers hold, so that it
 // keeps none of their locks for its command.

@@ -7,6 +7,7 @@
 #include "proc/procfs.hpp"
 
 #include <algorithm>
+#include <cstdlib>
 
 namespace klock {
 namespace {
@@ -23,12 +24,13 @@ bool is_still_at_work(const HoldPlace& place) {
 
 // A hold that the store neither confirms nor knows as released counts as lost, as the older fence is the safe
 // choice.
-bool is_lost_in_store(const Context& context, const LockName& lock, const std::string& id) {
+bool is_lost_in_store(const Context& context, const LockName& lock, const std::string& id,
+                      const std::vector<KnownToken>& tokens) {
   Claim claim;
   claim.lock = lock;
   claim.by_token = true;
-  for (const Token& token : ancestor_tokens())
-    if (token.id() == id) claim.token = token;
+  for (const KnownToken& known : tokens)
+    if (known.token.id() == id) claim.token = known.token;
   const Renewal answer =
       context.store->attach(claim)->confirm(store_deadline(context.settings), {}).value_or(Gone{});
   if (const auto* other = std::get_if<NotMine>(&answer)) return !other->removed || !other->removed->released;
@@ -36,12 +38,24 @@ bool is_lost_in_store(const Context& context, const LockName& lock, const std::s
   return false;
 }
 
+// sudo and env -i drop all variables. A caller that has dropped only the tokens wants a run of our own.
+std::vector<KnownToken> tokens_of_callers() {
+  std::vector<KnownToken> tokens = known_tokens();
+  if (!tokens.empty() || std::getenv("KLOCK_FENCE") != nullptr) return tokens;
+  // Reading the ancestors takes a tenth of a millisecond, which a run with a usual environment should not
+  // pay.
+  const bool may_be_reset = std::getenv("SUDO_USER") != nullptr || std::getenv("HOME") == nullptr;
+  return may_be_reset ? parse_tokens(values_among_ancestors("KLOCK_HELD")) : tokens;
+}
+
 }  // namespace
 
 std::uint64_t fence_for_command(const Context& context, const Claim& claim,
                                 const std::optional<std::string>& key, const Lease& lease) {
-  if (claim.ancestors.empty() || !context.store->capabilities().leases) return lease.fence;
-  std::vector<HoldPlace> places = known_places();
+  if (!context.store->capabilities().leases) return lease.fence;
+  const std::vector<KnownToken> tokens = tokens_of_callers();
+  if (tokens.empty()) return lease.fence;
+  std::vector<HoldPlace> places = known_places(tokens);
   const std::string name = normal_word(claim.lock.name);
   std::erase_if(places, [&](const HoldPlace& place) {
     return std::ranges::count(place.names, name) == 0 || place.key != key ||
@@ -57,7 +71,8 @@ std::uint64_t fence_for_command(const Context& context, const Claim& claim,
   // A caller with an older fence for this very lock has inherited that fence, and has warned.
   if (lease.joined && !is_further_out) return caller.names.front() == name ? caller.fence : lease.fence;
   // A reader's caller may end and release at any moment.
-  if (!is_lost_in_store(context, claim.lock, caller.id) || !is_still_at_work(caller)) return lease.fence;
+  if (!is_lost_in_store(context, claim.lock, caller.id, tokens) || !is_still_at_work(caller))
+    return lease.fence;
   context.say.tell(
       about(claim.lock.as_typed(),
             "warning: the hold of this run's caller is lost, so the command gets that hold's fence",

@@ -138,3 +138,13 @@ def test_a_lost_hold_passes_its_fence_through_a_run_with_also(on_redis, client):
     assert holder.wait() == 79 and "gets that hold's fence" in holder.err
     _, outer, inner = holder.out.split()
     assert inner == outer
+
+
+@pytest.mark.parametrize("reset", ["env -i", "env -i HOME=/ SUDO_USER=ann"])
+def test_a_nested_run_without_the_environment_keeps_the_fence_of_a_lost_hold(on_redis, client, reset):
+    script = start_caller(on_redis, "run", f"{reset} PATH=$PATH KLOCK_URL=$KLOCK_URL")
+    client.flushall()
+    others = fence(on_redis)
+    shells.finish(script)
+    outer, inner = map(int, script.out.split())
+    assert outer == inner < others and "gets that hold's fence" in script.err

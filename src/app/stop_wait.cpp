@@ -18,8 +18,6 @@ constexpr Duration k_longest_stop_pause = Milliseconds(250);
 // After this time the user is told what we are waiting for.
 constexpr Duration k_silent_stop_wait = std::chrono::seconds(2);
 constexpr char k_remove_hint[] = "remove its lock with --now: the command may then overlap with the next one";
-// With these words begins the reason of an event from log_incomplete_stop(), which other hosts read.
-constexpr std::string_view k_incomplete_stop = "incomplete stop: ";
 constexpr Duration k_log_delay = std::chrono::seconds(1);
 constexpr Duration k_incomplete_stop_time = std::chrono::seconds(1);
 
@@ -170,7 +168,8 @@ class StopWait {
       return stop_.tell(
           holder,
           "the hold has ended, but " + escape_text(hold.warning->reason.substr(k_incomplete_stop.size())),
-          "check that process on " + escape_text(hold.warning->who.host));
+          hold.warning->who.host.empty() ? "check the hosts to which the job has passed its token"
+                                         : "check that process on " + escape_text(hold.warning->who.host));
     const bool is_released = end ? end->kind == EventKind::released || end->kind == EventKind::forced
                                  : !hold.may_have_expired && !has_vanished(hold);
     // The death of a script's shell proves nothing if its keeper has reported that it may have missed steps.

@@ -38,6 +38,10 @@ enum class EventKind {
 std::string_view event_name(EventKind kind);
 std::optional<EventKind> parse_event_name(std::string_view name);
 
+// With these words begins the reason of a stop_requested if a part of the work may outlive the hold. Other
+// hosts read them.
+inline constexpr std::string_view k_incomplete_stop = "incomplete stop: ";
+
 constexpr bool ends_hold(EventKind kind) {
   return kind == EventKind::released || kind == EventKind::forced || kind == EventKind::lost ||
          kind == EventKind::expired;

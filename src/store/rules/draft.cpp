@@ -201,6 +201,12 @@ void Draft::sweep() {
       Event& event = log(EventKind::gave_up, *entry);
       event.waited = in_ms(entry->expires - entry->since);
       event.reason = "its process is gone";
+    } else if (entry->state == State::joined && !is_orphan && parent->stop && !parent->stop->released) {
+      Event& event = log(EventKind::stop_requested, *entry);
+      event.id = parent->public_id;
+      event.by = parent->stop->by;
+      event.reason = std::string(k_incomplete_stop) +
+                     "a run that had joined it has not answered, and its work may still run";
     }
     erase(*entry);
   }

@@ -233,3 +233,27 @@ def test_a_step_is_named_after_a_key_that_the_script_survives(on_local):
     job, worker = start_job(on_local, "script -qec 'exec klock run n bash job 2>&4' /dev/null 4>&2", text)
     os.write(job.popen.stdin.fileno(), b"\x1c")
     end_named(job, worker)
+
+
+@pytest.mark.parametrize("server", ["on_redis", "on_postgres"])
+def test_force_release_tells_of_a_joined_run_that_does_not_answer(request, server):
+    klock = request.getfixturevalue(server)
+    outer = klock.start("run", "--ttl", "1h", "-k", "10m", "n", "-c", f"trap 'echo told' TERM; echo $KLOCK_HELD; {FAIL}")
+    token = wait_until(lambda: outer.out, what="the job runs").strip()
+    joined = klock.start("run", "--ttl", "1h", "n", "-c", "echo up; exec sleep 1000", env={"KLOCK_HELD": token})
+    wait_until(lambda: joined.out, what="the run has joined")
+    joined.send(signal.SIGSTOP)
+    forced = klock.start("force-release", "--yes", "n")
+    wait_until(lambda: "told" in outer.out, what="the stop has begun")
+    # The lease of the joined run ends.
+    if server == "on_redis":
+        client = request.getfixturevalue("client")
+        (key,) = client.keys("*joined")
+        client.zadd(key, dict.fromkeys(client.zrange(key, 0, -1), 0))
+    else:
+        request.getfixturevalue("postgres").psql("""UPDATE klock.entries SET expires_us = 0 WHERE data LIKE '%"joined"%'""")
+    klock.let("go")
+    assert forced.wait() == 0 and "a run that had joined it has not answered" in forced.err
+    joined.send(signal.SIGTERM)
+    joined.send(signal.SIGCONT)
+    joined.wait()

@@ -118,6 +118,16 @@ local function order_stop(token, request, left)
   for _, joiner in ipairs(joiners_of(token)) do tell(joiner, 'stop') end
 end
 
+-- Tells force-release of a joined run whose lease has ended during a forced stop. See k_incomplete_stop in lease/event.hpp.
+local function log_silent_joiner(member)
+  local token = split_join(member)
+  local request = token and redis.call('HGET', REQUESTS, id_of(token))
+  local holder = request and not string.find(request, '"released":true', 1, true) and holder_of(token)
+  if not holder then return end
+  log('stop_requested', token, {mode = holder.mode, details = '', fence = holder.fence},
+      {'reason', 'incomplete stop: a run that had joined it has not answered, and its work may still run'})
+end
+
 local function drop_expired(set)
   local expired = redis.call('ZRANGEBYSCORE', set, '-inf', text(now))
   for _, token in ipairs(expired) do
@@ -125,6 +135,7 @@ local function drop_expired(set)
     redis.call('ZREM', set, token)
     redis.call('HDEL', HOLDERS, token)
     log_end('expired', token, holder, nil, ended)
+    if set == JOINED then log_silent_joiner(token) end
   end
 end
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "flock/file_tags.hpp"
 
+#include "proc/file_locks.hpp"
 #include "util/random.hpp"
 #include "util/text/digest.hpp"
 
@@ -36,6 +37,10 @@ void untag_description(int fd) {
 
 ByteRange successor_tag(const std::string& id) {
   return {k_successor_tags + digest_number(id, 15), 1};
+}
+
+bool has_successor_tag(int fd) {
+  return has_byte_lock_from(fd, k_successor_tags);
 }
 
 // A descriptor that is open only for writing cannot take a shared lock.

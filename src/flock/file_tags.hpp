@@ -21,6 +21,7 @@ void untag_description(int fd);  // for all purposes
 
 // The tag that says "the file's lock of the hold `id` has ended, because I have a conflicting lock".
 ByteRange successor_tag(const std::string& id);
+bool has_successor_tag(int fd);  // for any hold, on the description of `fd` itself; needs /proc
 bool put_tag(int fd, ByteRange tag);
 
 // Both ask about the other descriptions of the file, and return false if the kernel does not tell.

@@ -108,6 +108,14 @@ bool has_byte_lock(const FileLockUser& user, off_t byte) {
   return shows_byte(descriptor_info(user.pid, user.fd), byte);
 }
 
+bool has_byte_lock_from(int fd, off_t first) {
+  return std::ranges::any_of(split_at(descriptor_info(0, fd), '\n'), [first](const std::string& line) {
+    const std::vector<std::string> words = split_at(line, ' ');
+    return line.starts_with("lock:") && words.size() > 2 &&
+           leading_number<off_t>(words[words.size() - 2]) >= first;
+  });
+}
+
 std::vector<FileLock> locks_of_process(pid_t pid) {
   std::vector<FileLock> locks;
   any_descriptor(pid, [&](const std::string& link) {

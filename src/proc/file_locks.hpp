@@ -68,6 +68,8 @@ bool is_unlocked_with_byte(const FileLockUser& user, off_t byte);
 
 // Whether the descriptor of `user` is seen to have a byte lock that starts at `byte`.
 bool has_byte_lock(const FileLockUser& user, off_t byte);
+// Whether our descriptor `fd` is seen to have a byte lock that starts at `first` or later.
+bool has_byte_lock_from(int fd, off_t first);
 
 // All locks that the descriptors of one process hold; empty if we may not inspect the process.
 std::vector<FileLock> locks_of_process(pid_t pid);

@@ -146,7 +146,9 @@ Result<std::optional<int>> FlockInvocation::await_descriptor() {
     if (give_back_) break;
     // Read the lock a second time: a klock that has just failed has unlocked the descriptor.
     if (!is_being_taken(*lock_) && lock_ == lock_of_descriptor(0, fd())) break;
-    if (BootClock::now() >= std::max(limit_, begun_ + context_.settings.store_timeout.value))
+    // That klock's first attempt stands in for ours. It tags the descriptor once it has found the store busy.
+    const Instant now = BootClock::now();
+    if (now >= limit_ && (now >= begun_ + context_.settings.store_timeout.value || has_successor_tag(fd())))
       return report_busy_file();
     sleep_until(BootClock::now() + pauses.next(), {});
   }

@@ -62,3 +62,13 @@ def test_a_line_that_joins_the_hold_of_another_host_warns(on_redis, line, rename
     need_mount_namespace()
     done = shells.run(on_redis, f"klock run {name_of(on_redis)} unshare --uts sh -c '{rename}; {line}'")
     assert (done.status, "runs beside that holder" in done.err, bool(done.err)) == (0, warns, warns)
+
+
+def test_a_try_does_not_wait_beside_a_waiter_on_the_same_descriptor(on_redis):
+    other_host = on_redis.hold(name_of(on_redis))
+    script = shells.start(on_redis, "exec 9>f; klock flock 9 & read -r x; klock flock --store-timeout 10m -n 9; echo $?; wait $!")
+    wait_until(lambda: in_queue(on_redis) == 1, what="the first line waits")
+    script.popen.stdin.close()
+    assert wait_until(lambda: script.out, what="the second line has given up") == "1\n"
+    other_host.popen.terminate()
+    assert (script.wait(), script.err) == (0, "")

@@ -180,6 +180,35 @@ std::string item_used_instead_of(const std::string& name, const Context& context
   return !all.empty() && std::ranges::count(all, name) == 0 ? items.back() : "";
 }
 
+void warn_of_lock_file(const std::string& name, bool is_maintenance, const Context& context) {
+  const auto named = flock_path(name);
+  if (!named && !name.starts_with('/') && !(is_maintenance && name.ends_with(".lock"))) return;
+  const bool is_file = access(name.c_str(), F_OK) == 0;
+  const std::string files = flock_name(real_path(named.value_or(name)));
+  if (files == name) return;
+  if (named || (is_maintenance && is_file) || is_known_to_be_held(files, context))
+    context.say.tell(about(name, "warning: this is not the lock that 'klock flock' takes for the file", {},
+                           "the name of that lock is " + files));
+  else if (is_file && is_locked_by_stranger(name) && !is_known_to_be_held(name, context))
+    context.say.tell(
+        about(name, "warning: this is only a name, and does not exclude the process that has locked the file",
+              {}, "to lock the file, use klock flock"));
+}
+
+bool is_list_or_range(const std::string& name) {
+  return name.find(',') != name.npos || fnmatch("*:[0-9]-[0-9]*", name.c_str(), 0) == 0;
+}
+
+// The locks that a name such as `a,b`, `gpu:0,1` or `gpu:0-3` may stand for.
+std::vector<std::string> names_in_list(const std::string& name) {
+  std::vector<std::string> names = split_at(name, ',');
+  if (const std::size_t colon = name.rfind(':'); colon != name.npos)
+    for (const std::string& item : parse_items(name.substr(colon + 1)).value_or(std::vector<std::string>()))
+      names.push_back(name.substr(0, colon + 1) + item);
+  std::erase(names, name);
+  return names;
+}
+
 void warn_of_empty_commands(const RunRequest& request, const Context& context) {
   const auto warn = [&](const std::string& what, const std::string& hint) {
     context.say.tell(about(request.name, "warning: " + what, {}, hint));
@@ -243,37 +272,41 @@ void warn_of_slips_in_name(const std::string& name, const std::optional<std::str
     warn("the name contains a variable that was not expanded", "it is taken as it stands");
 }
 
-void warn_of_lock_file(const std::string& name, bool is_maintenance, const Context& context) {
-  const auto named = flock_path(name);
-  if (!named && !name.starts_with('/')) return;
-  const bool is_file = access(name.c_str(), F_OK) == 0;
-  const std::string files = flock_name(real_path(named.value_or(name)));
-  if (files == name) return;
-  if (named || (is_maintenance && is_file) || is_known_to_be_held(files, context))
-    context.say.tell(about(name, "warning: this is not the lock that 'klock flock' takes for the file", {},
-                           "the name of that lock is " + files));
-  else if (is_file && is_locked_by_stranger(name) && !is_known_to_be_held(name, context))
-    context.say.tell(
-        about(name, "warning: this is only a name, and does not exclude the process that has locked the file",
-              {}, "to lock the file, use klock flock"));
+void warn_of_prefixed_name(const std::string& name, const Context& context) {
+  const auto plain = plain_name(context.settings.prefix.value, name);
+  if (plain && *plain != name && is_known_to_be_held(*plain, context))
+    context.say.tell(about(name, "warning: this is taken as a name, but it is the key of a lock in use",
+                           context.store->describe(), "leave out the prefix"));
 }
 
-void warn_of_several_names(const std::string& name, const Context& context) {
+void warn_of_similar_lock(const std::string& name, bool is_maintenance, const Context& context) {
+  warn_of_prefixed_name(name, context);
+  warn_of_lock_file(name, is_maintenance, context);
+}
+
+void warn_of_several_names(const AcquireRequest& request, const Context& context) {
   const auto warn = [&](const std::string& what) {
-    context.say.tell(about(name, "warning: " + what, {}, "acquire each lock on its own"));
+    context.say.tell(about(request.name, "warning: " + what, {}, "acquire each lock on its own"));
   };
-  if (name.ends_with('*') || name.find(',') != name.npos || fnmatch("*:[0-9]-[0-9]*", name.c_str(), 0) == 0)
+  if (request.name.ends_with('*') || is_list_or_range(request.name))
     return warn("this is taken as one name, and not as a pattern, a list or a range");
-  if (const std::string item = item_used_instead_of(name, context); !item.empty())
+  // Hundreds of slots may be taken in a row, and each would read a longer log.
+  if (request.mode == Mode::slots) return;
+  if (const std::string item = item_used_instead_of(request.name, context); !item.empty())
     warn("this lock does not cover '" + item + "'");
 }
 
-void warn_of_busy_pool(const std::string& name, const Context& context) {
-  const auto items = context.store->list(name + ":*", BootClock::now() + k_time_for_warning, {});
+void warn_of_busy_items(const std::string& name, const Context& context) {
+  const auto warn = [&](const std::string& item) {
+    context.say.tell(about(name, "warning: this lock does not cover '" + item + "', which is in use", {},
+                           "wait for each lock on its own"));
+  };
+  const Instant deadline = BootClock::now() + k_time_for_warning;
+  for (const std::string& item : is_list_or_range(name) ? names_in_list(name) : std::vector<std::string>())
+    if (BootClock::now() < deadline && is_known_to_be_held(item, context)) return warn(item);
+  const auto items = context.store->list(name + ":*", deadline, {});
   if (items && !items->empty() && !item_used_instead_of(name, context).empty())
-    context.say.tell(
-        about(name, "warning: this lock does not cover '" + items->front().lock.name + "', which is in use",
-              {}, "wait for each lock on its own"));
+    warn(items->front().lock.name);
 }
 
 void warn_of_outdated_mark(const std::string& name, const Marker& mark, const Context& context) {

@@ -14,13 +14,16 @@ void warn_of_slips_in_name(const std::string& name, const std::optional<std::str
                            const Context& context);
 void warn_of_slips_in_options(const RunRequest& request, const Context& context);
 
-// For `run` and `acquire`, whose name may be meant as a file of `klock flock`. If the name is an absolute
-// path, this may ask the store, which takes 500 ms at most.
-void warn_of_lock_file(const std::string& name, bool is_maintenance, const Context& context);
-// For `acquire --for`, whose name may be meant as all items of a pool. Reads the log, for 250 ms at most.
-void warn_of_several_names(const std::string& name, const Context& context);
-// Likewise for `wait`, once it has found the name free. Takes 500 ms at most.
-void warn_of_busy_pool(const std::string& name, const Context& context);
+// For a name that may be meant as the key of a lock. May ask the store, which takes 250 ms at most.
+void warn_of_prefixed_name(const std::string& name, const Context& context);
+// For `run` and `acquire`, whose name may be meant as such a key, or as a file of `klock flock`. If the name
+// looks like either, this may ask the store, which takes 750 ms at most.
+void warn_of_similar_lock(const std::string& name, bool is_maintenance, const Context& context);
+// For `acquire --for`, whose name may be meant as a list, or as all items of a pool. Reads the log, for 500
+// ms at most.
+void warn_of_several_names(const AcquireRequest& request, const Context& context);
+// Likewise for `wait`, once it has found the name free. Takes 750 ms at most.
+void warn_of_busy_items(const std::string& name, const Context& context);
 // For a run that `mark` has made skip its work.
 void warn_of_outdated_mark(const std::string& name, const Marker& mark, const Context& context);
 // For the file of `klock flock`.

@@ -345,13 +345,12 @@ ExitResult acquire_for_shell(const AcquireRequest& request) {
   if (!shell) return fail(shell.error());
   const auto context = open_context(request.flags, "acquire");
   if (!context) return fail(context.error());
-  if (!request.key) warn_of_lock_file(request.name, request.maintenance.has_value(), *context);
+  if (!request.key) warn_of_similar_lock(request.name, request.maintenance.has_value(), *context);
   ShellAcquisition acquisition(request, *context, *signals, *shell);
   const auto end = acquisition.run();
   if (end && end->status == k_exit_ok) {
     warn_of_short_lived_owner(request, *shell, *context);
-    if (request.maintenance && request.items.empty() && request.mode != Mode::slots)
-      warn_of_several_names(request.name, *context);
+    if (request.maintenance && request.items.empty()) warn_of_several_names(request, *context);
   }
   if (end) return *end;
   return {report_failure(context->say, request.name, acquisition.context().store->describe(), end.error())};

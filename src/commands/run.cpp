@@ -57,8 +57,8 @@ int run(const RunRequest& request) {
   if (!signals) return report_failure(request.flags, request.name, signals.error());
   const auto context = open_context(request.flags, "run");
   if (!context) return conclude_without_settings(request, context.error());
-  if (!request.key) warn_of_lock_file(request.name, false, *context);
-  for (const std::string& name : request.also) warn_of_lock_file(name, false, *context);
+  if (!request.key) warn_of_similar_lock(request.name, false, *context);
+  for (const std::string& name : request.also) warn_of_similar_lock(name, false, *context);
   const RunOutcome outcome = perform_run(request, *context, *signals, run_steps);
   context->settings_list.show();
   return conclude(outcome, context->say, context->settings.outcome_file.value);

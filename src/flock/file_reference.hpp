@@ -23,7 +23,8 @@ class FileReference {
   Fd open(int flags) const;
   // Whether the file's real name is gone, or leads to another file by now. False if that cannot be told.
   bool has_lost_name() const;
-  int fd() const { return file_.get(); }  // -1 unless the file has to be kept open
+  const std::string& path() const { return path_; }  // as given to the constructor
+  int fd() const { return file_.get(); }             // -1 unless the file has to be kept open
 
  private:
   const std::string path_;

@@ -11,6 +11,7 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
+#include <climits>
 #include <csignal>
 #include <cstring>
 
@@ -141,6 +142,13 @@ LockWatch::Seen LockWatch::check_without_user() {
 
 bool LockWatch::has_known_user() const {
   return user_.pid != 0 && is_same_lock(lock_, lock_of_descriptor(user_.pid, user_.fd));
+}
+
+std::string LockWatch::path_at_user() const {
+  std::array<char, PATH_MAX> path;
+  const ssize_t size =
+      readlink(in_proc(user_.pid, "fd/" + std::to_string(user_.fd)).c_str(), path.data(), path.size());
+  return {path.data(), size > 0 ? static_cast<std::size_t>(size) : 0};
 }
 
 std::vector<ProcessFacts> LockWatch::known_users() const {

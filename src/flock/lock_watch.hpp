@@ -61,6 +61,8 @@ class LockWatch {
 
   // Whether /proc shows that user() still has the lock. Takes microseconds.
   bool has_known_user() const;
+  // The path that /proc shows for that process's descriptor, or "". Does not touch the file system.
+  std::string path_at_user() const;
   // That process and those of its ancestors that have the lock at the same descriptor, parents first.
   std::vector<ProcessFacts> known_users() const;
 

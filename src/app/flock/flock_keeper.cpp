@@ -102,6 +102,20 @@ const char* LockedFile::end(bool is_stopping) {
   return nullptr;
 }
 
+// A script may lock `job.pid.tmp` and rename it to `job.pid`, so that the file is never there unlocked. The
+// same rename of any other file mostly publishes a result, whose path nobody locks.
+std::optional<Warning> LockedFile::take_warning() {
+  if (is_host_only_ || has_told_new_name_) return std::nullopt;
+  const std::string now = watch_.path_at_user();
+  const std::string& before = watch_.file().path();
+  const bool is_lock_file = now.starts_with("/run/") || now.ends_with(".lock") || now.ends_with(".pid");
+  if (!is_lock_file || now == before || !before.starts_with(now) || !watch_.has_known_user())
+    return std::nullopt;
+  has_told_new_name_ = true;
+  return Warning{"warning: the file was renamed to " + now + ", which other hosts can still lock",
+                 "lock the file under its final name"};
+}
+
 StopPlan LockedFile::stop_plan_for_users() const {
   StopPlan plan =
       stop_plan_for_file([this](Descriptors which) { return watch_.users(which); }, signal_, grace_);

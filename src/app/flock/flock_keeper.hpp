@@ -41,6 +41,7 @@ class LockedFile final : public KeptWork {
   std::array<int, 2> fds() const override { return {socket_.fd(), is_stopping_ ? -1 : watch_.fd()}; }
   Instant next_check() const override;
   const char* end(bool is_stopping) override;
+  std::optional<Warning> take_warning() override;
   bool was_killed() const override;
   bool may_release() const override { return false; }
   StopPlan stop_plan() override;
@@ -76,8 +77,9 @@ class LockedFile final : public KeptWork {
   const Duration grace_;
   const bool is_host_only_;
   LikelyOrphans likely_orphans_;  // of the script
-  bool was_asked_ = false;        // a klock has waited for the release
-  bool may_be_in_trap_ = false;   // a script with a trap has unlocked beside a step
+  bool has_told_new_name_ = false;
+  bool was_asked_ = false;       // a klock has waited for the release
+  bool may_be_in_trap_ = false;  // a script with a trap has unlocked beside a step
   Fd question_;  // a klock's connection that asks about the file's lock; closing it means "released"
 };
 

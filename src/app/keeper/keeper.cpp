@@ -98,6 +98,8 @@ class Keeper {
       if (ended_ != nullptr && !stop_) release_and_exit(ended_);
       if (const pid_t process = work_.main_process(); !stop_ && (process == 0 || process != first_process))
         stderr_.forget_unless_used_by(process);
+      if (const auto warning = stop_ ? std::nullopt : work_.take_warning())
+        tell(warning->what, warning->hint);
       if (is_terminated) on_terminate();
       for (const RenewalEvent& event : renewer_.take_events())
         std::visit([this](const auto& one) { on(one); }, event);

@@ -33,6 +33,9 @@ class KeptWork {
   // the keeper is stopping the work.
   virtual const char* end(bool is_stopping) = 0;
 
+  // Called after end() while the work goes on. Returns each warning about the work only once.
+  virtual std::optional<Warning> take_warning() { return std::nullopt; }
+
   // After end(): whether the work was cut short, and has left processes behind that have to be stopped.
   virtual bool was_cut_short() const { return false; }
   // After end(): whether the work is known to have died of a signal.

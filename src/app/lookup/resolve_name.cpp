@@ -2,6 +2,7 @@
 #include "app/lookup/resolve_name.hpp"
 
 #include "app/lookup/flock_state.hpp"
+#include "app/slip_warnings.hpp"
 #include "output/escape.hpp"
 #include "output/shell_quote.hpp"
 
@@ -78,12 +79,7 @@ void warn_unless_surely_free(const Context& context, const std::string& name) {
     context.say.tell(about(name,
                            "warning: this user may not look at the file, so it may be locked all the same",
                            context.store->describe(), "ask as a user who may read it"));
-  if (const auto plain = plain_name(context.settings.prefix.value, name); plain && *plain != name) {
-    const auto state = context.store->inspect({*plain, name}, store_deadline(context.settings), {});
-    if (state && !state->holders.empty())
-      context.say.tell(about(name, "warning: this is taken as a name, but it is the key of a lock in use",
-                             context.store->describe(), "leave out the prefix"));
-  }
+  warn_of_prefixed_name(name, context);
   if (name.find_first_of("*?[") == std::string::npos) return;
   const auto matches_any = [&](const std::string& pattern) {
     const auto states = context.store->list(pattern, store_deadline(context.settings), {});
@@ -96,7 +92,7 @@ void warn_unless_surely_free(const Context& context, const std::string& name) {
 }
 
 void warn_of_other_key(const LockName& lock, const Context& context) {
-  // A script that takes many holds must not list the store for each. For a path, see warn_of_lock_file().
+  // A script that takes many holds must not list the store for each. For a path, see warn_of_similar_lock().
   if (isatty(STDERR_FILENO) == 0 || lock.name.starts_with('/')) return;
   const auto others = locks_listed_as(context, lock, store_deadline(context.settings), Interrupt{});
   if (others && !others->empty())

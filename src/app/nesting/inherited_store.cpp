@@ -101,6 +101,20 @@ std::optional<bool> is_host_only(const RawValues& flags) {
   return open_store(settings->url, settings->prefix.value)->capabilities().host_only;
 }
 
+// sudo drops KLOCK_PLACES too. A caller that has unset only the store's variables may mean the lock on the
+// configured server, but earlier releases have joined the caller's hold.
+void warn_of_unset_variable(const LockRequest& request, const RawValues& inherited) {
+  if (variable_text("KLOCK_PLACES").empty() || is_host_only(request.flags).value_or(true)) return;
+  const auto configured = load_settings(request.flags);
+  const auto used = load_settings(inherited);
+  if (!configured || !used || has_same_locks(place_of(*used), *configured)) return;
+  Messenger(used->verbosity.value)
+      .tell(about(
+          request.name,
+          "warning: a variable was unset, but this name still uses the store and prefix of its caller's hold",
+          {}, "for another lock, give --url or --prefix"));
+}
+
 // Points `request` at a caller's hold of `names`, but more cautiously than inherit_for_names(): `run` and
 // `acquire` may mean another lock of the same name, and must not run beside that lock's holder. So nothing is
 // inherited if --url or a configuration file is given and our hold has another prefix or key, or if our hold
@@ -119,6 +133,8 @@ void inherit_for_acquisition(const std::vector<std::string>& names, LockRequest&
   if (is_inherited("url") && is_host_only(flags).value_or(false) &&
       !is_host_only(request.flags).value_or(true))
     return;
+  if (has_other_variables && (is_inherited("prefix") || is_inherited("url")))
+    warn_of_unset_variable(request, flags);
   request.flags = std::move(flags);
   request.key = std::move(key);
 }

@@ -46,3 +46,34 @@ def test_a_check_without_operands(on_local, check, warns):
 
 def test_a_database_that_depends_on_the_account(make_klock, postgres):
     assert "each account has locks of its own" in make_klock(f"postgres://127.0.0.1:{postgres.port}/").run("status", "n").err
+
+
+@pytest.mark.parametrize("words", [("run", "klock:n", "true"), ("run", "--also", "klock:n", "m", "true"), ("acquire", "--for", "1s", "-s", "klock:n")])
+def test_a_key_as_the_name_of_a_new_hold(on_redis, words):
+    assert on_redis.run(*words).err == ""
+    on_redis.hold("n")
+    assert "leave out the prefix" in on_redis.run(*words).err
+
+
+def test_a_wait_for_a_list_or_a_range(store):
+    store.hold("gpu:1")
+    for name, warns in ("gpu:0-1", True), ("gpu:0,1", True), ("job,gpu:1", True), ("gpu:2-3", False), ("a,b", False):
+        done = store.run("wait", name)
+        assert (done.status, "does not cover 'gpu:1'" in done.err) == (0, warns), name
+
+
+def test_maintenance_of_a_range_of_slots(on_local):
+    assert "taken as one name" in on_local.run("acquire", "--for", "1s", "--slots", "2", "gpu:0-3").err
+
+
+def test_maintenance_of_a_relative_lock_file(on_redis):
+    words = "acquire", "--for", "1s", "-s", "job.lock"
+    assert on_redis.run(*words).err == ""
+    assert on_redis.run("flock", "job.lock", "true").status == 0
+    assert name_of(on_redis, "job.lock") in on_redis.run(*words).err
+
+
+@pytest.mark.parametrize("unset, warns", [("KLOCK_PREFIX", True), ("KLOCK_PREFIX KLOCK_PLACES", False), ("OTHER", False)])
+def test_a_nested_run_whose_caller_has_unset_the_prefix(on_redis, unset, warns):
+    done = shells.run(on_redis, f"KLOCK_PREFIX=stage: klock run n -c 'unset {unset}; klock run -n n true'")
+    assert (done.status, "still uses the store and prefix of its caller" in done.err) == (0, warns)

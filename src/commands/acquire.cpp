@@ -318,16 +318,17 @@ void warn_of_short_lived_owner(const AcquireRequest& request, const ProcessHandl
         {}, "name the shell with --pid $$"));
   const auto shell = is_our_proc() ? facts_of(owner.pid()) : std::nullopt;
   if (!shell || !is_shell(*shell)) return;
-  if (ends_with_evaluated_acquire(*shell) || only_retries_acquire(*shell) ||
-      (shares_our_output(*shell) ? ends_with_acquire(*shell) : !is_piped && only_acquires(*shell)))
+  const ScriptText script(*shell);
+  if (script.ends_with_evaluated_acquire() || script.only_retries_acquire() ||
+      (shares_our_output(*shell) ? script.ends_with_acquire() : !is_piped && only_acquires(*shell)))
     context.say.tell(about(request.name,
                            "warning: the hold ends at once, with the shell that has called klock", {},
                            "name its owner with --pid, or use klock run"));
-  else if (is_idle_subshell(*shell))
+  else if (script.is_idle_subshell())
     context.say.tell(about(request.name,
                            "warning: the hold ends at once, with the subshell that has called klock", {},
                            "acquire outside of the pipeline or the parentheses, or add --pid $$"));
-  else if (ends_in_forking_setsid(*shell))
+  else if (script.ends_in_forking_setsid())
     context.say.tell(about(
         request.name,
         "warning: the hold ends at this script's exec setsid, which puts the program into the background", {},

@@ -158,7 +158,7 @@ class Script final : public KeptWork {
 
   bool goes_on_after_trap() const {
     const auto shell = was_released_ && !shell_.has_ended() ? facts_of(shell_.pid()) : std::nullopt;
-    return shell && releases_only_at_end_of_trap(*shell) &&
+    return shell && ScriptText(*shell).releases_only_at_end_of_trap() &&
            !those_that_live_on({*shell}, k_rest_of_trap).empty() &&
            std::ranges::none_of(all_descendants(shell->pid), is_klock);  // a release may be slow
   }

@@ -118,28 +118,31 @@ bool only_acquires(const ProcessFacts& process) {
   return call.has('c') && call.operand.find(" acquire ") != std::string::npos && is_one_command(call.operand);
 }
 
-bool ends_with_acquire(const ProcessFacts& shell) {
-  std::string text = commands_of(shell);
+ScriptText::ScriptText(ProcessFacts shell)
+    : shell_(std::move(shell)), text_(is_shell(shell_) ? commands_of(shell_) : "") {}
+
+bool ScriptText::ends_with_acquire() const {
+  std::string text = text_;
   text.erase(text.find_last_not_of(" ;\n") + 1);
   const std::size_t call = text.find(" acquire ");
   return call != text.npos && is_one_command(std::string_view(text).substr(call));
 }
 
-bool only_retries_acquire(const ProcessFacts& shell) {
-  const std::vector<std::string> words = shell.words();
+bool ScriptText::only_retries_acquire() const {
+  const std::vector<std::string> words = shell_.words();
   const auto is_call = [](const auto& one, const auto& next) {
     return base_name(one) == "klock" && next == "acquire";
   };
-  if (!call_of(shell).has('c') && std::ranges::adjacent_find(words, is_call) != words.end()) return true;
-  const std::string text = commands_of(shell);
-  return fnmatch("until *klock acquire *; do sleep [0-9]*; done", text.c_str(), 0) == 0 &&
-         std::ranges::count(text, ';') == 2 && text.find('\n') == text.npos && text.find("&&") == text.npos;
+  if (!call_of(shell_).has('c') && std::ranges::adjacent_find(words, is_call) != words.end()) return true;
+  return fnmatch("until *klock acquire *; do sleep [0-9]*; done", text_.c_str(), 0) == 0 &&
+         std::ranges::count(text_, ';') == 2 && text_.find('\n') == text_.npos &&
+         text_.find("&&") == text_.npos;
 }
 
-bool ends_with_evaluated_acquire(const ProcessFacts& shell) {
-  if (call_of(shell).has('c') && !facts_of(shell.parent).value_or(ProcessFacts{}).name.ends_with("make"))
+bool ScriptText::ends_with_evaluated_acquire() const {
+  if (call_of(shell_).has('c') && !facts_of(shell_.parent).value_or(ProcessFacts{}).name.ends_with("make"))
     return false;
-  std::string text = commands_of(shell);
+  std::string text = text_;
   text.erase(text.find_last_not_of(" ;\n0123456789") + 1);
   const std::size_t call = text.find(" acquire ");
   const std::size_t eval = text.find(") && eval ", call);
@@ -147,41 +150,39 @@ bool ends_with_evaluated_acquire(const ProcessFacts& shell) {
          is_one_command(text.substr(text.find("eval", eval)));
 }
 
-bool ends_in_forking_setsid(const ProcessFacts& shell) {
-  if (getpgid(shell.pid) != shell.pid) return false;
-  const std::string text = commands_of(shell);
-  const std::size_t call = text.find(" acquire ");
-  const std::size_t exec = text.find("exec setsid ", call);
-  return exec < std::min(text.find("exec setsid -", call), text.find(" release ", call));
+bool ScriptText::ends_in_forking_setsid() const {
+  if (getpgid(shell_.pid) != shell_.pid) return false;
+  const std::size_t call = text_.find(" acquire ");
+  const std::size_t exec = text_.find("exec setsid ", call);
+  return exec < std::min(text_.find("exec setsid -", call), text_.find(" release ", call));
 }
 
-bool releases_only_at_end_of_trap(const ProcessFacts& shell) {
-  const std::string text = is_shell(shell) ? commands_of(shell) : "";
-  const std::size_t call = text.find("klock release ");
-  if (count_of("klock release ", text) != 1 || count_of("RETURN", text) > 0) return false;
-  if (const std::size_t trap = text.rfind("trap '", call); trap != text.npos)
-    if (const std::size_t end = text.find('\'', trap + 6); end > call)
-      return is_one_command(text.substr(call, end - call));
-  const std::string function = function_before(text, call);
-  const std::size_t end = end_of_idle_block(text, call);
-  return !function.empty() && end != text.npos && text[end] == '}' &&
-         count_of(function, text) == 1 + count_of("trap " + function + " ", text) &&
-         count_of(function, text) > 1;
+bool ScriptText::releases_only_at_end_of_trap() const {
+  const std::size_t call = text_.find("klock release ");
+  if (count_of("klock release ", text_) != 1 || count_of("RETURN", text_) > 0) return false;
+  if (const std::size_t trap = text_.rfind("trap '", call); trap != text_.npos)
+    if (const std::size_t end = text_.find('\'', trap + 6); end > call)
+      return is_one_command(text_.substr(call, end - call));
+  const std::string function = function_before(text_, call);
+  const std::size_t end = end_of_idle_block(text_, call);
+  return !function.empty() && end != text_.npos && text_[end] == '}' &&
+         count_of(function, text_) == 1 + count_of("trap " + function + " ", text_) &&
+         count_of(function, text_) > 1;
 }
 
-bool is_idle_subshell(const ProcessFacts& shell) {
-  const std::string text = shell.only_forked ? commands_of(shell) : "";
-  const std::size_t call = text.find("klock acquire ");
-  const std::size_t end = call == text.npos ? call : end_of_idle_block(text, call);
-  if (end == text.npos) return false;
-  if (text[end] == '}') return is_called_in_subshell(text, call);
-  if (text[end] == 'd') {
-    const std::size_t loop = text.rfind("while ", call);
-    return loop != text.npos && loop > 1 && text.compare(loop - 2, 2, "| ") == 0 &&
-           text.find("done", loop) == end && text.find("for ", loop) > call;
+bool ScriptText::is_idle_subshell() const {
+  if (!shell_.only_forked) return false;
+  const std::size_t call = text_.find("klock acquire ");
+  const std::size_t end = call == text_.npos ? call : end_of_idle_block(text_, call);
+  if (end == text_.npos) return false;
+  if (text_[end] == '}') return is_called_in_subshell(text_, call);
+  if (text_[end] == 'd') {
+    const std::size_t loop = text_.rfind("while ", call);
+    return loop != text_.npos && loop > 1 && text_.compare(loop - 2, 2, "| ") == 0 &&
+           text_.find("done", loop) == end && text_.find("for ", loop) > call;
   }
   // Bare parentheses may be meant to try the lock. A script that exits without the lock relies on it.
-  return text.compare(end, 9, ") || exit") == 0 || is_body_in_parentheses(text, call);
+  return text_.compare(end, 9, ") || exit") == 0 || is_body_in_parentheses(text_, call);
 }
 
 }  // namespace klock

@@ -11,6 +11,7 @@
 #include <signal.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 
 namespace klock {
@@ -93,6 +94,11 @@ std::vector<ProcessFacts> all_descendants(pid_t ancestor) {
 
 bool is_same_process(const ProcessFacts& one, const ProcessFacts& other) {
   return one.pid == other.pid && (one.state == 0 || other.state == 0 || one.started == other.started);
+}
+
+bool is_one_of(const std::vector<ProcessFacts>& processes, const ProcessFacts& process) {
+  return std::ranges::any_of(processes,
+                             [&](const ProcessFacts& one) { return is_same_process(one, process); });
 }
 
 bool has_ended(const ProcessFacts& process) {

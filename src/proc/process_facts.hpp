@@ -56,6 +56,7 @@ std::vector<ProcessFacts> all_descendants(pid_t ancestor);
 // Whether two snapshots are of the same process: the pid and the start time are equal. If /proc hid the
 // process when either snapshot was taken, only the pids are compared.
 bool is_same_process(const ProcessFacts& one, const ProcessFacts& other);
+bool is_one_of(const std::vector<ProcessFacts>& processes, const ProcessFacts& process);
 
 // Whether the process of this snapshot has ended by now; a zombie has ended. A process that /proc hides
 // counts as alive while its pid exists, unless it is our own zombie.

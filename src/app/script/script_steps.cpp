@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: MIT
 #include "app/script/script_steps.hpp"
 
-#include "app/keeper/search_turn.hpp"
-#include "app/nesting/hold_places.hpp"
 #include "holder/hold_label.hpp"
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
@@ -22,27 +20,12 @@ constexpr Duration k_longest_doubt = std::chrono::milliseconds(1500);
 constexpr Duration k_longest_release = std::chrono::seconds(10);
 constexpr Duration k_longest_trap = std::chrono::seconds(1);
 
-bool is_one_of(const std::vector<ProcessFacts>& processes, const ProcessFacts& process) {
-  return std::ranges::any_of(processes,
-                             [&](const ProcessFacts& one) { return is_same_process(one, process); });
-}
-
 // A script or subshell that acquires on behalf of the shell above it, as in `main | tee log`, does the work.
 std::vector<ProcessFacts> without_our_callers(std::vector<ProcessFacts> children) {
   for (const ProcessFacts& caller : ancestor_processes())
     std::erase_if(children,
                   [&](const ProcessFacts& child) { return child.pid == caller.pid && !is_klock(child); });
   return children;
-}
-
-// The next command of the pipeline, if `shell` is a subshell as in `extract | load`. A command that also
-// reads the errors only keeps a log.
-std::vector<ProcessFacts> consumers_of(const ProcessFacts& shell) {
-  const ino_t output = shell.only_forked ? pipe_at(shell.path("fd/1")) : 0;
-  if (output == 0 || output == pipe_at(shell.path("fd/2"))) return {};
-  std::vector<ProcessFacts> found = all_children(shell.parent);
-  std::erase_if(found, [&](const ProcessFacts& one) { return pipe_at(one.path("fd/0")) != output; });
-  return found;
 }
 
 // Groups children of one shell, which are in the order of their birth, into pipelines.
@@ -85,11 +68,6 @@ ScriptSteps::ScriptSteps(const ProcessHandle& shell, std::string hold_id)
   if (!facts) return;
   orphans_.add_parent(*facts);
   is_interactive_ = is_interactive_shell(*facts);
-  std::ranges::copy_if(earlier_, std::back_inserter(coprocesses_), [&](const ProcessFacts& child) {
-    // A program's own forks are its pool of workers.
-    return feeds(*facts, child) || (child.only_forked && !is_shell(*facts) && child.name == facts->name);
-  });
-  std::ranges::move(consumers_of(*facts), std::back_inserter(coprocesses_));
 }
 
 pid_t ScriptSteps::youngest() const {
@@ -218,7 +196,7 @@ void ScriptSteps::on_shell_end() {
   is_shell_gone_ = true;
   if (has_a_job_ended()) awaited_.clear();
   status_ = is_interactive_ ? 0 : shell_.wait_status();  // a person who closes a terminal interrupts no work
-  if (!status_) note_doubtful_steps();
+  if (!status_) survivors_.set_doubtful(doubtful_steps());
   if (may_have_been_interrupted(last_shell_, status_.value_or(0)))
     awaited_.insert(awaited_.end(), read_steps_.begin(), read_steps_.end());
   if (was_shell_killed()) {
@@ -243,11 +221,12 @@ void ScriptSteps::on_shell_end() {
   set_immune_steps_apart();
 }
 
-void ScriptSteps::note_doubtful_steps() {
-  doubtful_ = read_steps_;
+std::vector<ProcessFacts> ScriptSteps::doubtful_steps() const {
+  std::vector<ProcessFacts> steps = read_steps_;
   if (!awaited_jobs_.empty() && !is_background_job(awaited_jobs_.back().front(), last_shell_))
-    doubtful_.push_back(awaited_jobs_.back().front());
-  std::erase_if(doubtful_, [this](const ProcessFacts& step) { return may_outlive_hold(step); });
+    steps.push_back(awaited_jobs_.back().front());
+  std::erase_if(steps, [this](const ProcessFacts& step) { return may_outlive_hold(step); });
+  return steps;
 }
 
 // Takes the processes that may outlive the hold out of `awaited_`. A step in the foreground that ignores
@@ -372,49 +351,15 @@ void ScriptSteps::await_end_of_trap() const {
   }
 }
 
-// An idle coprocess ends with its input, so one that lives on is still at the script's work. Any other
-// earlier process may have been given work too, if it has started a program since.
-std::vector<ProcessFacts> ScriptSteps::earlier_workers() const {
-  std::vector<ProcessFacts> found;
-  for (const ProcessFacts& child : earlier_)
-    if (!has_ended(child) && !is_klock(child) && !is_one_of(coprocesses_, child) &&
-        getsid(child.pid) == session_)
-      std::ranges::move(outside_inner_runs(all_descendants(child.pid)), std::back_inserter(found));
-  std::erase_if(found, [this](const ProcessFacts& one) { return one.started < begun_ || only_sleeps(one); });
-  found.insert(found.begin(), coprocesses_.begin(), coprocesses_.end());
-  return found;
-}
-
-// This search makes no guess at what a step is, so it also finds the steps that to_stop() has taken for
-// daemons.
 std::vector<ProcessFacts> ScriptSteps::survivors(bool was_stopped) const {
   if (!shell_.has_ended() || !is_our_proc()) return {};
   const int status = (is_shell_gone_ || is_interactive_ ? status_ : shell_.wait_status()).value_or(0);
-  const bool was_interrupted = was_stopped || is_interruption(status);
-  const bool has_succeeded = !was_interrupted && status == 0;
-  if (has_succeeded && (is_interactive_ || !has_trap_for_term(last_shell_)))
-    return those_that_live_on(outside_inner_runs(doubtful_));
-  const SearchTurn turn(was_stopped ? BootClock::now() + k_longest_wait_for_turn : Instant());
-  std::vector<ProcessFacts> found = all_at_last_check_;
-  found.insert(found.end(), doubtful_.begin(), doubtful_.end());
-  std::ranges::move(likely_orphans_.find(), std::back_inserter(found));
-  found.insert(found.end(), below_at_last_check_.begin(), below_at_last_check_.end());
-  for (const pid_t pid : all_processes()) {
-    const auto one = !has_succeeded || getsid(pid) == session_ ? facts_of(pid) : std::nullopt;
-    if (one && one->started >= last_shell_.started && runs_under_hold(pid, hold_id_)) found.push_back(*one);
-  }
-  found = outside_inner_runs(std::move(found), holds_only_other_locks);
-  std::erase_if(found, [this](const ProcessFacts& one) { return is_earlier(one); });
-  if (was_interrupted) std::ranges::move(earlier_workers(), std::back_inserter(found));
-  return lasting_workers(std::move(found), [&](const ProcessFacts& one) {
-    if (was_interrupted) return false;
-    if (has_succeeded && only_sleeps(one) && !is_one_of(doubtful_, one)) return true;
-    const bool is_in_foreground =
-        !has_succeeded && is_one_of(all_at_last_check_, one) && !looks_like_background(one);
-    const bool is_daemon = getsid(one.pid) != session_ && !is_one_of(attached_, one) &&
-                           (has_succeeded || !is_left_in_session(one));
-    return (may_outlive_hold(one) && !is_in_foreground) || is_daemon;
-  });
+  return survivors_.find({.shell = last_shell_,
+                          .status = status,
+                          .was_stopped = was_stopped,
+                          .is_interactive = is_interactive_,
+                          .children = all_at_last_check_,
+                          .descendants = below_at_last_check_});
 }
 
 std::vector<ProcessFacts> ScriptSteps::steps_that_feed_the_shell(std::vector<ProcessFacts> steps) const {
@@ -430,22 +375,6 @@ std::vector<ProcessFacts> ScriptSteps::descendants_of_steps(const std::vector<Pr
   for (const ProcessFacts& step : steps)
     if (!may_outlive_hold(step)) std::ranges::move(all_descendants(step.pid), std::back_inserter(below));
   return below;
-}
-
-std::vector<ProcessFacts> ScriptSteps::attached_steps(std::vector<ProcessFacts> steps) const {
-  std::erase_if(steps, [this](const ProcessFacts& step) {
-    return getsid(step.pid) == session_ || is_background_job(step, last_shell_) ||
-           !shares_output_with(last_shell_, step);
-  });
-  return steps;
-}
-
-// A shell that waits without any step waits for a process from before the hold, and has probably given it
-// work.
-void ScriptSteps::note_awaited_workers(const std::vector<ProcessFacts>& awaited) {
-  if (!std::ranges::all_of(awaited, [this](const ProcessFacts& one) { return is_earlier(one); })) return;
-  for (const ProcessFacts& one : outside_inner_runs(awaited))
-    if (!only_sleeps(one) && !is_one_of(coprocesses_, one)) coprocesses_.push_back(one);
 }
 
 // Whether the shell's standard error is a pipe, and one of `steps` writes its errors elsewhere.
@@ -503,15 +432,13 @@ void ScriptSteps::record() {
   auto jobs = whole_jobs_of(awaited);
   std::vector<ProcessFacts> read = steps_that_feed_the_shell(before);
   const bool has_redirected = is_any_redirected(before) || is_any_redirected(below);
-  std::vector<ProcessFacts> attached = attached_steps(before);
+  std::vector<ProcessFacts> attached = survivors_.attached_among(before, last_shell_);
   if (activity_of(last_shell_) != activity && may_be_ending()) return;
   // A dying shell loses its descriptors and children before it counts as ended.
   if (facts_of(shell_.pid()).value_or(last_shell_).is_exiting || shell_.has_ended()) return;
   read_steps_ = std::move(read);
-  attached_ = std::move(attached);
-  note_awaited_workers(awaited);
+  survivors_.record(std::move(attached), awaited);
   is_redirected_ = has_redirected;
-  likely_orphans_.follow_shell();
   below_at_last_check_ = std::move(below);
   awaited_jobs_ = std::move(jobs);
   awaited_.clear();

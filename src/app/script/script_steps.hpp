@@ -4,6 +4,7 @@
 #pragma once
 
 #include "app/keeper/orphan_search.hpp"
+#include "app/script/survivor_search.hpp"
 #include "proc/process_facts.hpp"
 #include "proc/process_handle.hpp"
 
@@ -49,15 +50,13 @@ class ScriptSteps {
   // After a release beside living steps, waits up to a second for the shell to end. Only its status tells
   // that the release came from a trap for a fatal signal.
   void await_end_of_trap() const;
-  // The processes of the hold that may be unfinished work, because the shell has not ended normally. Gives
-  // them k_time_to_end. Reads all of /proc, unless the shell lives or has ended normally and without a trap
-  // for TERM.
+  // See SurvivorSearch::find(). Finds nothing while the shell lives.
   std::vector<ProcessFacts> survivors(bool was_stopped) const;
   // See KeptWork. It goes by the last record(), and is false once the shell has succeeded.
   bool has_redirected_step() const;
   // Recognises a young orphan as a step. The result refers to this object.
   OrphanSearch::Test owns_orphan() const;
-  void untag_shell() const { likely_orphans_.untag_shell(); }  // call it at the end of the hold
+  void untag_shell() const { survivors_.untag_shell(); }  // call it at the end of the hold
 
  private:
   struct Span {
@@ -75,10 +74,7 @@ class ScriptSteps {
   std::vector<ProcessFacts> steps_that_feed_the_shell(std::vector<ProcessFacts> steps) const;
   std::vector<std::vector<ProcessFacts>> whole_jobs_of(const std::vector<ProcessFacts>& awaited) const;
   std::vector<ProcessFacts> descendants_of_steps(const std::vector<ProcessFacts>& steps) const;
-  std::vector<ProcessFacts> attached_steps(std::vector<ProcessFacts> steps) const;
-  void note_awaited_workers(const std::vector<ProcessFacts>& awaited);
-  std::vector<ProcessFacts> earlier_workers() const;
-  void note_doubtful_steps();
+  std::vector<ProcessFacts> doubtful_steps() const;
   void set_immune_steps_apart();
   std::vector<ProcessFacts> orphaned_steps() const;
   std::vector<ProcessFacts> young_orphans() const;
@@ -93,7 +89,6 @@ class ScriptSteps {
   const pid_t group_;
   const bool is_init_;  // with --pid 1; the services and orphans below an init are no steps
   const std::vector<ProcessFacts> earlier_;  // the shell's children from before the hold
-  std::vector<ProcessFacts> coprocesses_;    // earlier processes to which the shell can send work
   ProcessFacts last_shell_;                  // as last seen alive
   std::vector<ProcessFacts> awaited_;        // the processes that the shell was waiting for at the last check
   std::vector<std::vector<ProcessFacts>> awaited_jobs_;  // the same, grouped into jobs
@@ -104,14 +99,12 @@ class ScriptSteps {
   std::vector<ProcessFacts> immune_;  // steps that ignore SIGHUP, and keep the lock after the shell's end
   std::vector<ProcessFacts> interrupted_;  // steps that the shell has stopped waiting for
   std::vector<ProcessFacts> read_steps_;   // those that wrote to the shell's stdin at the last check
-  std::vector<ProcessFacts> attached_;     // those that had left the session, but kept the shell's output
-  std::vector<ProcessFacts> doubtful_;     // may be unfinished steps: too uncertain to stop, but named
   std::optional<int> status_;              // the shell's wait status, if on_shell_end() has learnt it
   std::optional<Span> unseen_;             // from a check until the interruption that has followed it
   const Instant begun_ = BootClock::now();
   Instant checked_at_ = begun_;  // when the last check began
   OrphanSearch orphans_;
-  LikelyOrphans likely_orphans_{shell_.pid()};
+  SurvivorSearch survivors_{shell_.pid(), hold_id_, earlier_};
   bool is_shell_gone_ = false;
   bool is_interactive_ = false;
   bool is_releasing_ = false;

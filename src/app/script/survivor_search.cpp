@@ -1,0 +1,106 @@
+// SPDX-License-Identifier: MIT
+#include "app/script/survivor_search.hpp"
+
+#include "app/keeper/search_turn.hpp"
+#include "app/nesting/hold_places.hpp"
+#include "holder/hold_label.hpp"
+#include "proc/process_kind.hpp"
+#include "proc/procfs.hpp"
+#include "supervise/signals.hpp"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
+namespace klock {
+namespace {
+
+// The next command of the pipeline, if `shell` is a subshell as in `extract | load`. A command that also
+// reads the errors only keeps a log.
+std::vector<ProcessFacts> consumers_of(const ProcessFacts& shell) {
+  const ino_t output = shell.only_forked ? pipe_at(shell.path("fd/1")) : 0;
+  if (output == 0 || output == pipe_at(shell.path("fd/2"))) return {};
+  std::vector<ProcessFacts> found = all_children(shell.parent);
+  std::erase_if(found, [&](const ProcessFacts& one) { return pipe_at(one.path("fd/0")) != output; });
+  return found;
+}
+
+}  // namespace
+
+SurvivorSearch::SurvivorSearch(pid_t shell, std::string hold_id, std::vector<ProcessFacts> earlier)
+    : hold_id_(std::move(hold_id)),
+      session_(getsid(shell)),
+      earlier_(std::move(earlier)),
+      likely_orphans_(shell) {
+  const auto facts = facts_of(shell);
+  if (!facts) return;
+  std::ranges::copy_if(earlier_, std::back_inserter(coprocesses_), [&](const ProcessFacts& child) {
+    // A program's own forks are its pool of workers.
+    return feeds(*facts, child) || (child.only_forked && !is_shell(*facts) && child.name == facts->name);
+  });
+  std::ranges::move(consumers_of(*facts), std::back_inserter(coprocesses_));
+}
+
+std::vector<ProcessFacts> SurvivorSearch::attached_among(std::vector<ProcessFacts> steps,
+                                                         const ProcessFacts& shell) const {
+  std::erase_if(steps, [&](const ProcessFacts& step) {
+    return getsid(step.pid) == session_ || is_background_job(step, shell) || !shares_output_with(shell, step);
+  });
+  return steps;
+}
+
+void SurvivorSearch::record(std::vector<ProcessFacts> attached, const std::vector<ProcessFacts>& awaited) {
+  attached_ = std::move(attached);
+  likely_orphans_.follow_shell();
+  // A shell that waits without any step waits for a process from before the hold, and has probably given it
+  // work.
+  if (!std::ranges::all_of(awaited, [this](const ProcessFacts& one) { return is_earlier(one); })) return;
+  for (const ProcessFacts& one : outside_inner_runs(awaited))
+    if (!only_sleeps(one) && !is_one_of(coprocesses_, one)) coprocesses_.push_back(one);
+}
+
+// An idle coprocess ends with its input, so one that lives on is still at the script's work. Any other
+// earlier process may have been given work too, if it has started a program since.
+std::vector<ProcessFacts> SurvivorSearch::earlier_workers() const {
+  std::vector<ProcessFacts> found;
+  for (const ProcessFacts& child : earlier_)
+    if (!has_ended(child) && !is_klock(child) && !is_one_of(coprocesses_, child) &&
+        getsid(child.pid) == session_)
+      std::ranges::move(outside_inner_runs(all_descendants(child.pid)), std::back_inserter(found));
+  std::erase_if(found, [this](const ProcessFacts& one) { return one.started < begun_ || only_sleeps(one); });
+  found.insert(found.begin(), coprocesses_.begin(), coprocesses_.end());
+  return found;
+}
+
+// This search makes no guess at what a step is, so it also finds the steps that a stop has taken for daemons.
+std::vector<ProcessFacts> SurvivorSearch::find(const ScriptEnd& end) const {
+  const bool was_interrupted = end.was_stopped || is_interruption(end.status);
+  const bool has_succeeded = !was_interrupted && end.status == 0;
+  if (has_succeeded && (end.is_interactive || !has_trap_for_term(end.shell)))
+    return those_that_live_on(outside_inner_runs(doubtful_));
+  const SearchTurn turn(end.was_stopped ? BootClock::now() + k_longest_wait_for_turn : Instant());
+  std::vector<ProcessFacts> found = end.children;
+  found.insert(found.end(), doubtful_.begin(), doubtful_.end());
+  std::ranges::move(likely_orphans_.find(), std::back_inserter(found));
+  found.insert(found.end(), end.descendants.begin(), end.descendants.end());
+  for (const pid_t pid : all_processes()) {
+    const auto one = !has_succeeded || getsid(pid) == session_ ? facts_of(pid) : std::nullopt;
+    if (one && one->started >= end.shell.started && runs_under_hold(pid, hold_id_)) found.push_back(*one);
+  }
+  found = outside_inner_runs(std::move(found), holds_only_other_locks);
+  std::erase_if(found, [this](const ProcessFacts& one) { return is_earlier(one); });
+  if (was_interrupted) std::ranges::move(earlier_workers(), std::back_inserter(found));
+  return lasting_workers(std::move(found), [&](const ProcessFacts& one) {
+    if (was_interrupted) return false;
+    if (has_succeeded && only_sleeps(one) && !is_one_of(doubtful_, one)) return true;
+    const bool is_in_foreground =
+        !has_succeeded && is_one_of(end.children, one) && !looks_like_background(one);
+    const bool is_daemon = getsid(one.pid) != session_ && !is_one_of(attached_, one) &&
+                           (has_succeeded || !is_left_in_session(one));
+    return (is_under_nohup(one, end.shell) && !is_in_foreground) || is_daemon;
+  });
+}
+
+}  // namespace klock

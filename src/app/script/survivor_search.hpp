@@ -1,0 +1,55 @@
+// SPDX-License-Identifier: MIT
+// Finds the processes that may still be at a script's work after the script has ended. The result is good for
+// a warning, but too uncertain for a signal; script_steps.hpp finds the processes to stop.
+#pragma once
+
+#include "app/keeper/orphan_search.hpp"
+#include "proc/process_facts.hpp"
+
+#include <string>
+#include <vector>
+
+namespace klock {
+
+// All functions read /proc. Only one thread may use the object.
+class SurvivorSearch {
+ public:
+  struct ScriptEnd {
+    const ProcessFacts& shell;  // as last seen alive
+    int status;                 // the shell's wait status; 0 if it is unknown
+    bool was_stopped;           // by the keeper
+    bool is_interactive;
+    const std::vector<ProcessFacts>& children;     // of the shell, when it was last seen
+    const std::vector<ProcessFacts>& descendants;  // of those children
+  };
+
+  // Create it when the hold begins. Tags the shell. `earlier` are the shell's children from before the hold.
+  SurvivorSearch(pid_t shell, std::string hold_id, std::vector<ProcessFacts> earlier);
+
+  // The steps in the foreground that have left the session, but kept the shell's output.
+  std::vector<ProcessFacts> attached_among(std::vector<ProcessFacts> steps, const ProcessFacts& shell) const;
+  // Call it regularly while the shell lives, with those steps and the children that the shell is waiting for.
+  void record(std::vector<ProcessFacts> attached, const std::vector<ProcessFacts>& awaited);
+  // These steps count as unfinished even if the shell seems to have succeeded.
+  void set_doubtful(std::vector<ProcessFacts> steps) { doubtful_ = std::move(steps); }
+
+  // Gives the processes k_time_to_end. Reads all of /proc, unless the shell has ended normally and without a
+  // trap for TERM.
+  std::vector<ProcessFacts> find(const ScriptEnd& end) const;
+  void untag_shell() const { likely_orphans_.untag_shell(); }
+
+ private:
+  bool is_earlier(const ProcessFacts& child) const { return is_one_of(earlier_, child); }
+  std::vector<ProcessFacts> earlier_workers() const;
+
+  const std::string hold_id_;
+  const pid_t session_;
+  const std::vector<ProcessFacts> earlier_;
+  const Instant begun_ = BootClock::now();
+  std::vector<ProcessFacts> coprocesses_;  // earlier processes to which the shell can send work
+  std::vector<ProcessFacts> attached_;
+  std::vector<ProcessFacts> doubtful_;
+  LikelyOrphans likely_orphans_;
+};
+
+}  // namespace klock

@@ -95,7 +95,8 @@ class Flock {
       context_.say.tell(about(
           request_.name, "warning: the hold ends with this container, but the descriptor comes from outside",
           context_.store->describe(), "lock the descriptor outside of the container"));
-    if (is_our_proc()) shell_ = facts_of(getppid()).value_or(ProcessFacts{});
+    shell_ = is_our_proc() ? facts_of(getppid()).value_or(ProcessFacts{})
+                           : ProcessFacts{.pid = getppid(), .name = {}};
     while (is_wrapper(shell_) || is_klock(shell_) || shell_.name == k_guard_name)
       shell_ = facts_of(shell_.parent).value_or(ProcessFacts{});
     KLOCK_TRY(signals, SignalReader::open());
@@ -204,7 +205,6 @@ class Flock {
       return failure(ErrorKind::system, "the descriptor was unlocked while klock waited for the store",
                      "give each process a descriptor of its own");
     invocation.warn_of_foreign_join(claim, lock.lease);
-    KLOCK_CHECK(check_lease_lasts(lock.lease));
     fallback_->tell_fallback();
     fallback_->log_fallback();
     invocation.on_acquired();

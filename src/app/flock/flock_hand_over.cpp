@@ -71,7 +71,7 @@ Error FlockInvocation::become_keeper_of(const Context& context, HeldLock& lock, 
         request_.name,
         "klock can neither rely on /proc/locks nor open the file, so the lock may end early for other hosts",
         context.store->describe(), "make the file readable for this user"));
-  const bool is_unknown = shell == 0 && file_.is_inherited();
+  const bool is_unknown = (shell == 0 || !is_our_proc()) && file_.is_inherited();
   LockedFile work({watch, socket, is_unknown ? std::nullopt : std::optional(outermost_user(shell, fd())),
                    left_behind_, stop_signal_, kill_after_within_lease(context.settings), is_host_only()});
   // A nested klock reads these variables.
@@ -80,8 +80,11 @@ Error FlockInvocation::become_keeper_of(const Context& context, HeldLock& lock, 
   file_.close();
   if (file_.is_inherited()) fcntl(fd(), F_SETFD, 0);  // the keeper closes only what is not close-on-exec
   give_back_ = !is_host_only();                       // unlocks the file if keep_hold() fails
+  // A message may have blocked for long. Work that has begun needs its keeper all the more then.
+  const Status lasts = command_of(request_).empty() ? check_lease_lasts(lock.lease) : Status();
   Error error =
-      keep_hold({context, lock.name, *lock.hold, lock.lease, claim, {}, lock.succeeded}, work, ready);
+      lasts ? keep_hold({context, lock.name, *lock.hold, lock.lease, claim, {}, lock.succeeded}, work, ready)
+            : lasts.error();
   work.close();
   return error;
 }

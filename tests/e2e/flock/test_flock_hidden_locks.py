@@ -593,3 +593,11 @@ def test_a_stop_reaches_the_step_that_a_hidden_program_has_put_into_another_sess
     job = on_redis.start("flock", "f", *OTHER_USER.split(), sys.executable, "-c", program)
     step = int(wait_until(lambda: job.out, 10, "the step runs"))
     assert on_redis.run("force-release", "--yes", "./f").status == 0 and not alive(step)
+
+
+def test_a_keeper_with_the_proc_of_another_pid_namespace_tells_of_a_stop(on_redis):
+    need_mount_namespace()
+    script = script_up(on_redis, """unshare -pf sh -c 'sh -c "exec 9>f; klock flock 9; echo up; cat" 2>&1 | cat'""")
+    assert on_redis.run("force-release", "--yes", "--now", name_of(on_redis)).status == 1, "the file stays locked"
+    wait_until(lambda: "may still run" in script.out, 10, "the keeper has warned")
+    shells.finish(script)

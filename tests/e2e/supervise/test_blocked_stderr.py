@@ -5,7 +5,9 @@ import os
 import subprocess
 
 import pytest
-from support.proc import alive, memory_of, wait_until
+from support import shells
+from support.flock import in_store
+from support.proc import SLOW, alive, memory_of, wait_until
 
 
 @pytest.fixture
@@ -40,3 +42,14 @@ def test_the_guard_stops_the_worker_of_a_klock_that_hangs_before_it_starts_a_kee
     wait_until(lambda: b"pipe_write" in memory_of(job.pid, "wchan"), what="klock hangs")
     redis.kill()
     wait_until(lambda: not alive(worker), 10, "the worker is stopped")
+
+
+def test_a_descriptor_is_not_locked_if_a_message_has_outlasted_the_lease(on_redis):
+    reader, writer = os.pipe()
+    os.write(writer, bytes(fcntl.fcntl(writer, fcntl.F_GETPIPE_SZ)))
+    text = f"exec 9>f; klock flock --ttl {SLOW}s --verbose 9; echo status $?; flock -n f echo free"
+    script = shells.start(on_redis, text, stdout=open(writer, "wb"))
+    wait_until(lambda: "acquired" in on_redis.run("log").out and not in_store(on_redis), what="the lease has ended", pause=0.1)
+    with open(reader, "rb") as pipe:
+        assert pipe.read().endswith(b"status 71\nfree\n")
+    assert shells.finish(script) == 0 and "the lease ended before" in script.err

@@ -95,11 +95,15 @@ bool is_klock(const ProcessFacts& process) {
   return is_any_of(process.name, {"klock", "flock"}) || (self && self->name == process.name);
 }
 
+bool is_keeper(const ProcessFacts& process) {
+  return process.name == k_keeper_name && process.only_forked && !is_shell(process);
+}
+
 std::vector<ProcessFacts> outside_inner_runs(std::vector<ProcessFacts> processes,
                                              bool (*is_unrelated)(pid_t)) {
   std::set<pid_t> inner;
   for (const ProcessFacts& one : processes) {
-    if (!is_klock(one) && one.name != k_guard_name && one.name != k_keeper_name) continue;
+    if (!is_klock(one) && one.name != k_guard_name && !is_keeper(one)) continue;
     inner.insert(one.pid);
     if (is_unrelated != nullptr && is_unrelated(one.name == k_guard_name ? one.parent : one.pid)) continue;
     // The real flock(1) has no guard between itself and its command.

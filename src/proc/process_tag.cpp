@@ -64,4 +64,13 @@ bool ProcessTag::is_on(pid_t pid) const {
   return number_ != 0 && shift_of_tag(limit_on_locks(pid), number_).has_value();
 }
 
+std::vector<std::uint64_t> tags_of(pid_t pid) {
+  const std::uint64_t limit = limit_on_locks(pid);
+  std::vector<std::uint64_t> tags;
+  if (limit >> k_bits_of_all_tags != 1) return tags;
+  for (int shift = 0; shift < k_bits_of_all_tags; shift += k_tag_bits)
+    if (const std::uint64_t number = (limit >> shift) & k_greatest_tag; number != 0) tags.push_back(number);
+  return tags;
+}
+
 }  // namespace klock

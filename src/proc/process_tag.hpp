@@ -6,6 +6,7 @@
 #include <sys/types.h>
 
 #include <cstdint>
+#include <vector>
 
 namespace klock {
 
@@ -26,5 +27,8 @@ class ProcessTag {
   pid_t pid_;
   std::uint64_t number_ = 0;  // 0: the process could not be tagged
 };
+
+// The numbers of the tags that a process has.
+std::vector<std::uint64_t> tags_of(pid_t pid);
 
 }  // namespace klock

@@ -521,7 +521,7 @@ void Guard::finish_when_all_dead(Instant now) {
 bool Guard::has_waited_for_keepers(Instant now) {
   const std::vector<pid_t> left = is_our_proc() ? ProcessTree().children_of(getpid()) : std::vector<pid_t>();
   const bool are_keepers = !left.empty() && std::ranges::all_of(left, [](pid_t child) {
-    return facts_of(child).value_or(ProcessFacts{}).name == k_keeper_name;
+    return is_keeper(facts_of(child).value_or(ProcessFacts{}));
   });
   poll_at_ = are_keepers ? std::min(poll_at_, now + k_time_for_keepers) : k_never;
   return now >= poll_at_;

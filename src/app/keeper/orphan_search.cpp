@@ -46,9 +46,16 @@ ino_t working_directory_of(const ProcessFacts& process) {
 void OrphanSearch::add_parent(const ProcessFacts& parent) {
   sessions_.insert(getsid(parent.pid));
   command_lines_.insert(parent.words());
+  std::ranges::copy(tags_of(parent.pid), std::inserter(tags_, tags_.end()));
 }
 
-OrphanSearch::Found OrphanSearch::search(Instant since, const Test& is_ours) const {
+// Another run of the same script, under another hold, has forks with the same command line.
+bool OrphanSearch::has_only_other_tags(pid_t orphan) const {
+  const std::vector<std::uint64_t> tags = tags_of(orphan);
+  return !tags.empty() && !tags_.empty() && std::ranges::find_first_of(tags, tags_) == tags.end();
+}
+
+OrphanSearch::Found OrphanSearch::search(Instant since, const Test& is_ours, const Action& at_once) const {
   Found found;
   if (!is_our_proc()) return found;
   // Even if /proc hides the reaper, its children name it as their parent.
@@ -58,22 +65,25 @@ OrphanSearch::Found OrphanSearch::search(Instant since, const Test& is_ours) con
     const std::vector<std::string> words = words_after_exec(orphan, limit);
     // All guards have the same command line.
     const bool is_fork = orphan.only_forked && orphan.name != k_guard_name &&
-                         command_lines_.contains(words) && words != reaper.words();
+                         command_lines_.contains(words) && words != reaper.words() &&
+                         !has_only_other_tags(orphan.pid);
     return is_fork || (is_ours && is_ours(orphan));
   };
   std::set<pid_t> seen;
   // Returns false if a process has died meanwhile, which may have left new orphans.
   const auto read_list = [&] {
     bool is_settled = true;
-    std::vector<pid_t> pids = ProcessTree().children_of(reaper.pid);
-    for (std::size_t i = 0; i < pids.size(); ++i) {  // NOLINT(modernize-loop-convert): the list grows
-      const pid_t pid = pids[i];
+    // The youngest orphans are at the end of the list, and may live only for a moment.
+    for (std::vector<pid_t> pids = ProcessTree().children_of(reaper.pid); !pids.empty();) {
+      const pid_t pid = pids.back();
+      pids.pop_back();
       const pid_t session = getsid(pid);
       if ((session >= 0 && !sessions_.contains(session)) || !seen.insert(pid).second) continue;
       auto orphan = session >= 0 ? facts_of(pid) : std::nullopt;
       if (orphan && orphan->started + k_start_tolerance < since) continue;
       const bool wanted = orphan && is_wanted(*orphan);
       if (const auto now = facts_of(pid); now && !now->is_exiting) {
+        if (wanted && at_once) at_once(*orphan);
         if (wanted) found.orphans.push_back(*std::move(orphan));
       } else {
         // A dying process loses its environment before its children pass to the reaper.
@@ -88,6 +98,7 @@ OrphanSearch::Found OrphanSearch::search(Instant since, const Test& is_ours) con
     settled = read_list() ? settled + 1 : 0;
     found.is_complete = settled > 0 || round == 0 || BootClock::now() < limit;
   }
+  std::ranges::reverse(found.orphans);
   return found;
 }
 

@@ -26,7 +26,14 @@ constexpr Duration k_search_time = std::chrono::milliseconds(250);
 constexpr int k_pause_factor = 50;
 // A step that keeps starting its own successor may slip through a single search.
 constexpr int k_rounds_until_stuck = 5;
+constexpr int k_most_empty_searches = 8;
 constexpr Duration k_clock_tick = std::chrono::milliseconds(10);  // see ProcessFacts::started
+
+// A step that keeps forking has another pid by the end of the search. klock's own processes have locks to
+// release.
+void kill_at_once(const ProcessFacts& orphan) {
+  if (orphan.name != k_guard_name && !is_keeper(orphan) && !is_klock(orphan)) kill(orphan.pid, SIGKILL);
+}
 
 }  // namespace
 
@@ -59,8 +66,7 @@ bool ProcessStop::is_member(pid_t pid) const {
 // Keepers are never added: the keeper of another hold ends by itself when its shell ends.
 void ProcessStop::add(Member member) {
   const ProcessFacts& facts = member.facts;
-  if (facts.pid == getpid() || facts.name == k_keeper_name || is_member(facts.pid) || has_ended(facts))
-    return;
+  if (facts.pid == getpid() || is_keeper(facts) || is_member(facts.pid) || has_ended(facts)) return;
   orphans_.add_parent(facts);
   if (facts.state == 0) opaque_ = facts.pid;
   members_.push_back(std::move(member));
@@ -73,9 +79,13 @@ void ProcessStop::search(bool thorough) {
   for (ProcessFacts& found : plan_.find(thorough)) add({std::move(found), of_trap});
   // A member may have forked between our last search and its death.
   if (thorough && has_signalled_) {
-    const OrphanSearch::Found found = orphans_.search(begun_, plan_.owns_orphan);
+    const OrphanSearch::Found found =
+        orphans_.search(begun_, plan_.owns_orphan, has_killed_ ? kill_at_once : OrphanSearch::Action());
     for (const ProcessFacts& orphan : found.orphans) add({orphan});
-    may_have_heir_ = !found.is_complete || std::ranges::any_of(found.orphans, has_ended);
+    // The orphans of other programs may keep every search incomplete.
+    empty_searches_ = found.orphans.empty() && !found.is_complete ? empty_searches_ + 1 : 0;
+    may_have_heir_ = (!found.is_complete && empty_searches_ < k_most_empty_searches) ||
+                     std::ranges::any_of(found.orphans, has_ended);
   }
   add_descendants();
 }

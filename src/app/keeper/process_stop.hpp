@@ -107,6 +107,7 @@ class ProcessStop {
   Backoff pauses_{std::chrono::milliseconds(1), std::chrono::milliseconds(50)};
   bool has_spared_shell_ = false;
   bool may_have_heir_ = false;  // an orphan has ended during the last thorough search, perhaps after a fork
+  int empty_searches_ = 0;      // incomplete searches in a row that have found no orphan
   bool has_killed_ = false;
   int fruitless_rounds_ = 0;  // calls of send_kills() in a row that were due, and have reached no process
   bool stuck_ = false;

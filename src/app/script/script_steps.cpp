@@ -144,11 +144,17 @@ void ScriptSteps::find_interrupted(const std::vector<ProcessFacts>& now) {
   if (awaited_.empty() || std::ranges::all_of(now, was_awaited) || has_a_job_ended()) return;
   const auto shell = facts_of(shell_.pid());
   if (!shell || !is_shell(*shell) || is_interactive_shell(*shell)) return;
-  // The last job is the one in the foreground, if there is one. Even under nohup(1) it is part of the work.
-  for (const ProcessFacts& step : awaited_)
-    if (!may_outlive_hold(step) ||
-        (is_one_of(awaited_jobs_.back(), step) && !is_earlier(step) && !is_background_job(step, *shell)))
+  // Even under nohup(1), a job is part of the work if the shell has surely waited for it. That is true of the
+  // last job if it is in the foreground, and of all jobs if no other job explains the shell's `wait`.
+  const bool are_all_awaited = std::ranges::all_of(awaited_jobs_, [&](const auto& job) {
+    const bool is_in_background = is_background_job(job.front(), *shell);
+    return is_earlier(job.front()) ? !is_in_background : is_in_background && may_outlive_hold(job.front());
+  });
+  for (const ProcessFacts& step : awaited_) {
+    const bool is_in_foreground = is_one_of(awaited_jobs_.back(), step) && !is_background_job(step, *shell);
+    if (!may_outlive_hold(step) || (!is_earlier(step) && (is_in_foreground || are_all_awaited)))
       interrupted_.push_back(step);
+  }
   awaited_.clear();
   if (!interrupted_.empty()) unseen_ = {checked_at_, BootClock::now()};
 }
@@ -166,7 +172,7 @@ std::vector<ProcessFacts> ScriptSteps::young_orphans() const {
   if (!unseen_ || getppid() == shell_.pid()) return {};
   std::vector<ProcessFacts> found = orphans_.find(unseen_->from, owns_orphan());
   std::erase_if(found, [this](const ProcessFacts& one) {
-    return one.started > unseen_->until || one.pid == shell_.pid() || one.name == k_keeper_name ||
+    return one.started > unseen_->until || one.pid == shell_.pid() || is_keeper(one) ||
            may_outlive_hold(one) || is_background_job(one, last_shell_);
   });
   return found;
@@ -217,7 +223,7 @@ void ScriptSteps::on_shell_end() {
   // A harmless trap interrupts `wait` too, after which the script may go on and leave its jobs behind.
   std::ranges::copy_if(interrupted_, std::back_inserter(awaited_),
                        [this](const ProcessFacts& step) { return !is_background_job(step, last_shell_); });
-  std::erase_if(awaited_, [](auto& child) { return child.name == k_keeper_name || has_ended(child); });
+  std::erase_if(awaited_, [](auto& child) { return is_keeper(child) || has_ended(child); });
   set_immune_steps_apart();
 }
 
@@ -259,13 +265,12 @@ void ScriptSteps::set_immune_steps_apart() {
 std::vector<ProcessFacts> ScriptSteps::orphaned_steps() const {
   std::vector<ProcessFacts> found = below_at_last_check_;
   std::erase_if(found, [this](const ProcessFacts& one) {
-    return parent_of(one.pid) == one.parent || getsid(one.pid) != session_ || one.name == k_keeper_name ||
+    return parent_of(one.pid) == one.parent || getsid(one.pid) != session_ || is_keeper(one) ||
            may_outlive_hold(one) || has_ended(one);
   });
   for (const pid_t pid : su_sessions_.empty() ? std::vector<pid_t>() : all_processes()) {
     const auto one = su_sessions_.contains(getsid(pid)) ? facts_of(pid) : std::nullopt;
-    if (one && one->name != k_keeper_name && !may_outlive_hold(*one) && !has_ended(*one))
-      found.push_back(*one);
+    if (one && !is_keeper(*one) && !may_outlive_hold(*one) && !has_ended(*one)) found.push_back(*one);
   }
   return found;
 }

@@ -7,6 +7,7 @@
 #include "proc/procfs.hpp"
 #include "util/files/base_name.hpp"
 #include "util/small_file.hpp"
+#include "util/text/split.hpp"
 
 #include <fnmatch.h>
 #include <sys/stat.h>
@@ -183,6 +184,13 @@ bool ScriptText::is_idle_subshell() const {
   }
   // Bare parentheses may be meant to try the lock. A script that exits without the lock relies on it.
   return text_.compare(end, 9, ") || exit") == 0 || is_body_in_parentheses(text_, call);
+}
+
+bool ScriptText::traps_term() const {
+  return std::ranges::any_of(split_at(text_, '\n'), [](const std::string& line) {
+    const std::size_t trap = line.find("trap ");
+    return trap < line.find('#') && line.find("TERM", trap) != line.npos;
+  });
 }
 
 }  // namespace klock

@@ -3,6 +3,7 @@
 
 #include "app/keeper/search_turn.hpp"
 #include "app/nesting/hold_places.hpp"
+#include "app/script/script_text.hpp"
 #include "holder/hold_label.hpp"
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
@@ -36,6 +37,7 @@ SurvivorSearch::SurvivorSearch(pid_t shell, std::string hold_id, std::vector<Pro
       likely_orphans_(shell) {
   const auto facts = facts_of(shell);
   if (!facts) return;
+  text_traps_term_ = ScriptText(*facts).traps_term();
   std::ranges::copy_if(earlier_, std::back_inserter(coprocesses_), [&](const ProcessFacts& child) {
     // A program's own forks are its pool of workers.
     return feeds(*facts, child) || (child.only_forked && !is_shell(*facts) && child.name == facts->name);
@@ -78,7 +80,10 @@ std::vector<ProcessFacts> SurvivorSearch::earlier_workers() const {
 std::vector<ProcessFacts> SurvivorSearch::find(const ScriptEnd& end) const {
   const bool was_interrupted = end.was_stopped || is_interruption(end.status);
   const bool has_succeeded = !was_interrupted && end.status == 0;
-  if (has_succeeded && (end.is_interactive || !has_trap_for_term(end.shell)))
+  // With a trap for EXIT, bash catches all signals, so only the script's text shows a trap for TERM.
+  const bool may_have_trapped =
+      has_trap_for_term(end.shell) || (text_traps_term_ && end.shell.catches(SIGTERM));
+  if (has_succeeded && (end.is_interactive || !may_have_trapped))
     return those_that_live_on(outside_inner_runs(doubtful_));
   const SearchTurn turn(end.was_stopped ? BootClock::now() + k_longest_wait_for_turn : Instant());
   std::vector<ProcessFacts> found = end.children;

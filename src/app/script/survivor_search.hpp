@@ -50,6 +50,7 @@ class SurvivorSearch {
   std::vector<ProcessFacts> attached_;
   std::vector<ProcessFacts> doubtful_;
   LikelyOrphans likely_orphans_;
+  bool text_traps_term_ = false;
 };
 
 }  // namespace klock

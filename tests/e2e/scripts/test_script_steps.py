@@ -385,6 +385,18 @@ def test_a_trap_that_releases_waits_for_the_step(store):
     assert shells.finish(script) == 3
 
 
+@pytest.mark.parametrize("text, is_work", [("nohup ./step & wait", True), ("sleep 1000 & job=$!; nohup ./step & wait $job", False)])
+def test_a_trap_that_releases_stops_a_step_under_nohup_if_the_script_has_waited_for_it(on_local, text, is_work):
+    write_step(on_local)
+    script = start(on_local, f"trap 'klock release n; exit 1' TERM; {text}")
+    step = pid_in(on_local, "step.pid")
+    assert holds_for(lambda: alive(step), 1 + 0.2 * SLOW), "the keeper looks once a second"
+    script.send(signal.SIGTERM)
+    assert (script.wait(), on_local.is_free("n"), alive(step)) == (1, True, not is_work)
+    if not is_work:
+        os.kill(step, signal.SIGKILL)
+
+
 def test_a_trap_that_releases_waits_for_the_step_of_a_script_in_the_background(store):
     step = write_step(store)
     script = start(store, f"trap 'klock release n' EXIT; {step}", before="trap '' INT QUIT")

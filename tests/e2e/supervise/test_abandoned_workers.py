@@ -6,7 +6,7 @@ import sys
 
 import pytest
 from support import shells
-from support.flock import file_is_free, name_of, script_up
+from support.flock import file_is_free, in_store, name_of, script_up
 from support.mounts import need_mount_namespace
 from support.proc import SLOW, alive, holds_for, wait_until
 from test_survivors import ACQUIRE, DETACHED, STEP, assert_named, start
@@ -133,7 +133,7 @@ def test_a_step_is_named_if_a_harmless_signal_has_ended_the_wait_for_it(on_local
 @pytest.mark.parametrize("text", [f"mkfifo p; (read -r x <p; exec {WORKER}) & {ACQUIRE} echo >p; wait",
                                   f"mkfifo p; {{ : <p; {ACQUIRE} echo; read -r x; }} | {{ : >p; read -r x; exec {WORKER}; }}",
                                   f"mkfifo p; (read -r x <p; sleep 0.05; {WORKER}; :) & sleep 0.1; {ACQUIRE} echo >p; read -r x",
-                                  "exec perl -e '$| = 1; $worker = fork or sleep 1000; $lock = `klock acquire n`; print $worker; <>'"],
+                                  "exec perl -e '$| = 1; $worker = fork or sleep 1000; `sleep 0.1`; $lock = `klock acquire n`; print $worker; <>'"],
                          ids=["fifo", "pipeline", "child of a worker", "pool"])
 def test_a_worker_from_before_the_hold_is_named_if_the_script_has_fed_it(on_local, text):
     job = shells.start(on_local, "exec 3>&1; " + text)
@@ -257,3 +257,34 @@ def test_force_release_tells_of_a_joined_run_that_does_not_answer(request, serve
     joined.send(signal.SIGTERM)
     joined.send(signal.SIGCONT)
     joined.wait()
+
+
+@pytest.mark.parametrize("form", FORMS)
+def test_a_step_that_has_the_name_of_a_keeper_is_stopped(on_redis, form):
+    os.symlink("/bin/sleep", f"{on_redis.directory}/klock-keeper")
+    job, step = start_job(on_redis, form, "sh -c 'echo $$; exec ./klock-keeper 1000'; :")
+    job.await_rest()
+    assert on_redis.run("force-release", "--yes", *in_store(on_redis)).status == 0
+    assert not alive(step) and job.wait() != 0
+
+
+def test_a_stop_spares_the_subshell_of_another_run_of_the_script(on_local):
+    text = """eval "$(klock acquire $NAME)"; trap 'echo told; read -r x; exit 1' TERM
+              [ $NAME = n ] || ( (echo $BASHPID; until [ -e go ]; do sleep 0.05; done) & ); echo up; cat"""
+    stopped = script_up(on_local, text, env={"NAME": "n"})
+    stopped.await_rest()
+    forced = on_local.start("force-release", "--yes", "n")
+    wait_until(lambda: "told" in stopped.out, what="the stop has begun")
+    other = script_up(on_local, text, env={"NAME": "other"})
+    subshell = int(wait_until(lambda: other.out.replace("up", "").strip(), what="the subshell runs"))
+    assert (shells.finish(stopped), forced.wait(), alive(subshell)) == (1, 0, True)
+    on_local.let("go")
+    assert shells.finish(other) == 0
+
+
+@pytest.mark.parametrize("step", [f"while read -r x; do :; done < <(exec {WORKER} 4>&1 >/dev/null)", f"{WORKER} & while kill -0 $!; do sleep 0.05; done"], ids=["read", "polled"])
+def test_the_step_is_named_if_a_trap_for_term_beside_one_for_exit_ends_the_script_with_0(on_local, step):
+    job, worker = start_job(on_local, "exec bash job 3>&1", f"trap 'klock release n' EXIT; trap 'exit 0' TERM; {ACQUIRE} {step}")
+    job.await_rest()
+    job.send(signal.SIGTERM)
+    end_named(job, worker)

@@ -87,6 +87,9 @@ struct Claim {
   std::vector<Token> ancestors = {};  // tokens of the outer runs: we join their holds instead of waiting
   // For Mode::shared, in a store with leases: while readers hold the lock, do not queue behind a writer.
   bool passes_queue = false;
+  // For Mode::shared, in a store with leases: an exclusive hold that lasts only for one joined run, our
+  // ancestor, becomes a shared hold.
+  bool downgrades = false;
   ProcessInfo who;
   std::string group = {};  // for the statistics; empty: derived from the name
 };

@@ -81,7 +81,8 @@ Error FlockInvocation::become_keeper_of(const Context& context, HeldLock& lock, 
   if (file_.is_inherited()) fcntl(fd(), F_SETFD, 0);  // the keeper closes only what is not close-on-exec
   give_back_ = !is_host_only();                       // unlocks the file if keep_hold() fails
   // A message may have blocked for long. Work that has begun needs its keeper all the more then.
-  const Status lasts = command_of(request_).empty() ? check_lease_lasts(lock.lease) : Status();
+  const Status lasts =
+      command_of(request_).empty() && exclusive_.empty() ? check_lease_lasts(lock.lease) : Status();
   Error error =
       lasts ? keep_hold({context, lock.name, *lock.hold, lock.lease, claim, {}, lock.succeeded}, work, ready)
             : lasts.error();

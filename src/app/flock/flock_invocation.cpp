@@ -236,7 +236,7 @@ Result<std::string> FlockInvocation::path_of_descriptor() const {
 }
 
 // The keeper of an exclusive hold releases once the file's lock has changed. So the change has to wait until
-// we have our place in the store. Returns false if this is no downgrade, or the keeper's tokens are hidden.
+// we have joined that hold. Returns false if this is no downgrade, or the keeper's tokens are hidden.
 Result<bool> FlockInvocation::defer_downgrade() {
   if (!is_shared() || is_host_only() || !command_of(request_).empty()) return false;
   const auto lock = lock_of_descriptor(0, fd());
@@ -255,13 +255,10 @@ Result<bool> FlockInvocation::defer_downgrade() {
   return true;
 }
 
-Status FlockInvocation::downgrade_file() {
-  const FileLock before = lock_.value_or(FileLock{});
+Status FlockInvocation::downgrade_file(Instant limit) {
   is_downgrade_ = give_back_ = true;
-  // If we have joined the exclusive hold, a nested reader needs that hold's token besides ours.
-  for (const Token& token : exclusive_) adopt_tokens({{token}});
   const auto locked = file_.lock(true, {});
-  await_keeper_of(before);
+  Keepers(name_).settle(true, {}, limit);
   KLOCK_CHECK(locked);
   lock_ = lock_of_descriptor(0, fd());
   if (*locked && lock_) return {};
@@ -271,7 +268,8 @@ Status FlockInvocation::downgrade_file() {
 
 std::unique_ptr<Acquisition> FlockInvocation::acquire(LockStore& store, const Claim& claim) {
   if (exclusive_.empty()) return store.acquire(claim);
-  return acquire_as_downgrade(store, claim, exclusive_, [this] { return downgrade_file(); });
+  return acquire_as_downgrade(store, claim, exclusive_,
+                              [this](Instant limit) { return downgrade_file(limit); });
 }
 
 void FlockInvocation::warn_of_dropped_hold() const {
@@ -364,21 +362,17 @@ void FlockInvocation::fit(WaitPolicy& policy) {
   policy.is_deadlocked = [this](Busy& busy) { return is_deadlocked(busy); };
   policy.on_wait = [this](const Busy& busy) {
     if (busy.holder) put_successor_tag(*busy.holder);
-    warn_of_lost_downgrade(busy);
+    warn_of_lost_downgrade();
   };
-  // A downgrade needs a place in the queue even with -n, for as long as the exclusive hold takes to end.
-  policy.limit = exclusive_.empty() ? limit_ : std::max(limit_, store_deadline(context_.settings));
+  policy.limit = limit_;
   policy.wait = policy.limit != begun_ && !is_host_only();
   if (!policy.wait || limit_ != k_never) policy.is_own = nullptr;
   // With a store of this host only, the file's lock does the excluding, and we already have that lock.
   if (is_host_only()) policy.is_overdue = nullptr;
 }
 
-// Linux changes a file's lock to a shared one without a gap, and scripts rely on that. A deferred downgrade
-// waits only for our own hold and for readers, unless it has lost its place in the queue.
-void FlockInvocation::warn_of_lost_downgrade(const Busy& busy) {
-  const bool is_other_writer = busy.holder && !busy.holder->shares && !is_among({*busy.holder}, exclusive_);
-  if (!exclusive_.empty() && !is_other_writer) return;
+// Linux changes a file's lock to a shared one without a gap, and scripts rely on that.
+void FlockInvocation::warn_of_lost_downgrade() {
   if (!std::exchange(is_downgrade_, false) || is_host_only()) return;
   context_.say.tell(
       about(request_.name, "warning: another host has come between the exclusive and the shared lock",
@@ -401,7 +395,7 @@ void FlockInvocation::warn_of_foreign_join(const Claim& claim, const Lease& leas
 
 void FlockInvocation::on_busy(const Busy& busy) {
   if (was_deadlocked_) return;
-  warn_of_lost_downgrade(busy);
+  warn_of_lost_downgrade();
   if (!request_.verbose && !context_.say.verbose()) return;
   std::string what = limit_ == begun_ ? "failed to get lock" : "timeout while waiting to get lock";
   // flock(1) prints this text, and scripts may search for it.

@@ -118,9 +118,9 @@ class FlockInvocation {
   int report_busy_file();
   Result<std::string> path_of_descriptor() const;
   Result<bool> defer_downgrade();
-  Status downgrade_file();
+  Status downgrade_file(Instant limit);
   void warn_of_dropped_hold() const;
-  void warn_of_lost_downgrade(const Busy& busy);
+  void warn_of_lost_downgrade();
 
   const FlockRequest& request_;
   const Context& context_;

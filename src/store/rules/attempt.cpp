@@ -168,6 +168,11 @@ class AttemptRule {
   }
 
   Result<Attempt> join(const Entry& hold) {
+    if (claim_.downgrades && hold.mode == Mode::exclusive && hold.state == State::left && !hold.stop &&
+        draft_.joined_to(hold).size() == 1) {
+      draft_.edit(hold).mode = Mode::shared;
+      return take();
+    }
     if (hold.mode != Mode::exclusive) {
       // A reader gets a hold of its own. It passes the queue, whose waiters may be waiting for our ancestor.
       if (claim_.mode == Mode::shared) return take();

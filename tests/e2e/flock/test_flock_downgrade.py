@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """No writer of another host comes between an exclusive lock and the shared lock that follows it."""
+import contextlib
 import os
 import signal
 
@@ -7,6 +8,7 @@ import pytest
 from support import shells
 from support.flock import await_free, name_of, script_up
 from support.proc import SLOW, holds_for, wait_until
+from support.servers import CountingProxy
 
 
 @pytest.fixture(params=["redis", "postgres"])
@@ -43,7 +45,7 @@ def test_a_writer_waits_until_the_shared_lock_ends(remote, option):
     script = start_writer(remote, f"klock flock {option} -s 9 && klock flock -n -s f true")
     writer = other_host(remote)
     downgrade(script)
-    assert holds_for(lambda: writer.out == "", 0.2)
+    assert holds_for(lambda: writer.out == "", 0.2) and remote.state("./f")["mode"] == "shared"
     remote.let("go")
     assert (shells.finish(script), writer.wait(), writer.out) == (0, 0, "in\n")
     await_free(remote)
@@ -76,6 +78,28 @@ def test_a_writer_behind_a_reader_does_not_come_between(remote):
     downgrade(script)
     assert holds_for(lambda: writer.out == "", 0.2)
     assert [shells.finish(script), reader.wait(), writer.wait()] == [0, 0, 0]
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize("kind, messages", [("redis", range(14)), ("postgres", range(4, 34, 2))])
+def test_no_writer_gets_in_wherever_the_network_stalls(request, make_klock, kind, messages):
+    server, direct = request.getfixturevalue(kind), request.getfixturevalue(f"on_{kind}")
+    with contextlib.ExitStack() as proxies:
+        cases = []
+        for count in messages:
+            proxy = proxies.enter_context(CountingProxy(server))
+            proxies.callback(proxy.go_on.set)
+            klock = make_klock(server.url.replace(str(server.port), str(proxy.port)))
+            script = start_writer(klock, "klock flock --ttl 1h --store-timeout 1m -s 9", "--ttl 1h")
+            proxy.left = count
+            go_on(script)
+            wait_until(lambda: proxy.holds.is_set() or "status" in script.out, what="the downgrade has come to rest")
+            cases.append((proxy, script, direct.start("run", name_of(klock), "echo", "in")))
+        assert holds_for(lambda: all(writer.out == "" for _, _, writer in cases), 3), "a store passes a silent waiter sooner"
+        for proxy, script, writer in cases:
+            proxy.go_on.set()
+            wait_until(lambda: "status" in script.out, 10, "the downgrade has returned")
+            assert ("status 0" in script.out, writer.out, shells.finish(script), writer.wait()) == (True, "", 0, 0)
 
 
 def test_a_downgrade_without_the_store_keeps_the_exclusive_lock(on_redis, redis):

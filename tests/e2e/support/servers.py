@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Real Redis servers, false ones, and a proxy that loses replies."""
 import contextlib
+import math
 import os
 import signal
 import socket
@@ -230,6 +231,25 @@ class Proxy(FalseServer):
             target.shutdown(socket.SHUT_WR)
         except OSError:
             pass
+
+
+class CountingProxy(Proxy):
+    """Once `left` is a number, passes that many more messages in either direction, and holds the rest back until `go_on` is set."""
+
+    def __init__(self, server):
+        self.left = math.inf
+        self.holds, self.go_on = threading.Event(), threading.Event()
+        super().__init__(server)
+
+    def _pump(self, source, target):
+        with contextlib.suppress(OSError):
+            while data := source.recv(65536):
+                self.left -= 1
+                if self.left < 0:
+                    self.holds.set()
+                    self.go_on.wait()
+                target.sendall(data)
+            target.shutdown(socket.SHUT_WR)
 
 
 class PausingProxy(Proxy):

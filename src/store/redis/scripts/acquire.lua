@@ -17,7 +17,8 @@
 --    9  the most waiters that the queue may have ('': any number)
 --   10  the state of our entry in HOLDERS (see holder_of() in common.lua)
 --   11  the time of our last unanswered release ('': none); see revoke_releases() in common.lua
---   12  and the rest: the tokens of our ancestors' holds, and last the word passes for Claim::passes_queue
+--   12  and the rest: the tokens of our ancestors' holds, and last the word passes for Claim::passes_queue, or downgrades
+--       for Claim::downgrades
 -- Replies:
 --   {'held', fence[, 'restarted']}                we hold the lock; 'restarted': see Lease::fence_restarted
 --   {'joined', fence, left (ms), token, mode}     we have joined an ancestor's hold, which these values describe
@@ -233,6 +234,16 @@ local function covers(ancestor, holder)
   return false
 end
 
+-- Makes the exclusive hold of `ancestor` a shared one, if it lasts only for one joined run. Returns the hold's place.
+local function downgrade(ancestor, holder)
+  if holder.state ~= '2' or #joiners_of(ancestor) ~= 1 or redis.call('HGET', REQUESTS, id_of(ancestor)) then return K end
+  local left = math.max(left_of(ancestor, K), 1)
+  kind, holder.mode = 'none', 'shared'  -- so that lease() replaces the token in K with MARK
+  lease(ancestor, READERS, left)
+  write_holder(ancestor, holder, left)
+  return READERS
+end
+
 -- Tries to join an ancestor's hold, and returns the script's reply, or nil if there is no such hold. A claim that asks for more
 -- than the ancestor holds is refused. A reader under a non-exclusive hold gets a hold of its own instead, and skips the queue,
 -- whose waiters may be waiting for our ancestor. Every other claim is recorded in JOINED, so that the hold lasts while that run
@@ -243,6 +254,7 @@ local function join()
     local place = place_of(ancestor)
     local holder = place and holder_of(ancestor)
     if covers(ancestor, holder) then
+      if place == K and ARGV[#ARGV] == 'downgrades' then place = downgrade(ancestor, holder) end
       if place ~= K and mode == 'shared' then return hold_or_undo(nil) end
       if place ~= K and (mode == 'exclusive' or place == READERS) then return {'upgrade', holder.mode} end
       if place == SLOTS and holder.mode ~= mode then return {'slots', cap_of(holder.mode)} end

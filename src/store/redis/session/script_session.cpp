@@ -74,7 +74,8 @@ ScriptCall ScriptSession::acquire_call(How how) {
   call.probe = probe;
   call.logs = true;
   for (const Token& ancestor : claim_.ancestors) call.arguments.push_back(ancestor.value);
-  if (claim_.passes_queue) call.arguments.push_back("passes");
+  if (claim_.downgrades || claim_.passes_queue)
+    call.arguments.push_back(claim_.downgrades ? "downgrades" : "passes");
   tried_ = true;
   return call;
 }

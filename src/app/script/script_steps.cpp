@@ -441,7 +441,9 @@ void ScriptSteps::record() {
   if (activity_of(last_shell_) != activity && may_be_ending()) return;
   // A dying shell loses its descriptors and children before it counts as ended.
   if (facts_of(shell_.pid()).value_or(last_shell_).is_exiting || shell_.has_ended()) return;
-  read_steps_ = std::move(read);
+  // A shell that has just left its loop may be in its trap for EXIT.
+  loop_ended_at_ = read.empty() ? std::min(loop_ended_at_, now) : k_never;
+  if (!read.empty() || now >= loop_ended_at_ + k_longest_doubt) read_steps_ = std::move(read);
   survivors_.record(std::move(attached), awaited);
   is_redirected_ = has_redirected;
   below_at_last_check_ = std::move(below);

@@ -98,7 +98,8 @@ class ScriptSteps {
       su_sessions_;                   // the sessions that su and the like have made, and their makers
   std::vector<ProcessFacts> immune_;  // steps that ignore SIGHUP, and keep the lock after the shell's end
   std::vector<ProcessFacts> interrupted_;  // steps that the shell has stopped waiting for
-  std::vector<ProcessFacts> read_steps_;   // those that wrote to the shell's stdin at the last check
+  std::vector<ProcessFacts> read_steps_;   // those that wrote to the shell's stdin at a recent check
+  Instant loop_ended_at_{};                // the first check since then that has found none
   std::optional<int> status_;              // the shell's wait status, if on_shell_end() has learnt it
   std::optional<Span> unseen_;             // from a check until the interruption that has followed it
   const Instant begun_ = BootClock::now();

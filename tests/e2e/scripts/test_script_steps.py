@@ -11,7 +11,7 @@ import sys
 import pytest
 from support import shells
 from support.mounts import need_mount_namespace
-from support.proc import KERNEL, SLOW, alive, holds_for, wait_until
+from support.proc import KERNEL, SLOW, alive, holds_for, memory_of, wait_until
 
 ACQUIRE = 'lock=$(klock acquire {} n) && eval "$lock" || exit'
 ACQUIRE_IN_FISH = "klock acquire --shell fish {} n | source; or exit"
@@ -395,6 +395,19 @@ def test_a_trap_that_releases_stops_a_step_under_nohup_if_the_script_has_waited_
     assert (script.wait(), on_local.is_free("n"), alive(step)) == (1, True, not is_work)
     if not is_work:
         os.kill(step, signal.SIGKILL)
+
+
+def test_a_step_that_the_script_has_read_is_stopped_although_the_keeper_looks_during_the_trap(on_local):
+    script = start(on_local, f"""trap 'read -r x; klock release n' EXIT; trap 'exit 1' TERM
+        while read -r x; do :; done < <(exec {write_step(on_local)})""")
+    step, keeper = pid_in(on_local, "step.pid"), shells.keeper(on_local)
+    assert holds_for(lambda: alive(step), 1 + 0.2 * SLOW), "the keeper looks once a second"
+    reads = memory_of(keeper, "io")
+    script.send(signal.SIGTERM)
+    wait_until(lambda: memory_of(keeper, "io") != reads, what="the keeper looks")
+    script.popen.stdin.close()
+    assert script.wait() == 1
+    wait_until(lambda: not alive(step), what="the step is stopped")
 
 
 def test_a_trap_that_releases_waits_for_the_step_of_a_script_in_the_background(store):

@@ -115,19 +115,21 @@ class Flock {
       interrupted = report_interruption(context_, request_.name, signals);
       kill(keeper.pid, k_give_up);
     }
-    const int status = keeper.await().value_or(0);
+    const std::optional<int> end = keeper.await();
+    const int status = end.value_or(0);
     // A signal may have killed the child after it locked the file, and before it had the store's lock. So
     // unlock the file if the killed child has locked it.
     const auto left = WIFSIGNALED(status) ? lock_of_descriptor(0, file_.fd()) : std::nullopt;
     if (left && left->locker == keeper.pid) file_.unlock();
     if (interrupted) return *interrupted;
+    if (!end) tell_time_to_lock(request_, begun_);
     return ExitResult{WIFEXITED(status) ? WEXITSTATUS(status) : k_exit_signal + WTERMSIG(status)};
   }
 
   Result<ExitResult> lock() {
     KLOCK_TRY(signal, stop_signal(context_.settings));
-    for (const Instant begun = BootClock::now();; sleep_until(BootClock::now() + k_time_to_yield, {})) {
-      FlockInvocation invocation(request_, context_, file_, signal, begun);
+    for (;; sleep_until(BootClock::now() + k_time_to_yield, {})) {
+      FlockInvocation invocation(request_, context_, file_, signal, begun_);
       auto end = lock_once(invocation);
       if (!invocation.was_deadlocked()) return end;
       sigprocmask(SIG_SETMASK, &mask_for_file_, nullptr);
@@ -139,6 +141,7 @@ class Flock {
     if (busy) return ExitResult{*busy};
     if (!invocation.needs_store()) {
       invocation.on_acquired();
+      tell_time_to_lock(request_, begun_);
       return ExitResult{become_command(request_)};
     }
     KLOCK_TRY(signals, SignalReader::open());
@@ -196,7 +199,9 @@ class Flock {
     auto kept = keep(invocation, lock, claim);
     if (!kept) static_cast<void>(lock.hold->release({}, store_deadline(context_.settings), {}));
     // On this host alone the file's lock does the excluding, so the line can do without a keeper.
-    return invocation.is_host_only() ? ExitResult{k_exit_ok} : kept;
+    if (!kept && !invocation.is_host_only()) return kept;
+    tell_time_to_lock(request_, begun_);
+    return ExitResult{k_exit_ok};
   }
 
   // Returns only if there is no hold to keep, or on failure.
@@ -215,6 +220,7 @@ class Flock {
   const FlockRequest& request_;
   const Context& context_;
   FlockFile& file_;
+  const Instant begun_ = BootClock::now();
   std::optional<FallbackPolicy> fallback_;  // set only in the child that is to become the keeper
   ProcessFacts shell_;                      // the shell whose descriptor is locked
   sigset_t mask_for_file_{};                // the signal mask while we wait for the file

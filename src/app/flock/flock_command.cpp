@@ -83,6 +83,7 @@ Status flock_steps(Run& run, FlockInvocation& invocation) {
   KLOCK_TRY(acquired, acquire_locks(run, options));
   if (!acquired) return {};
   invocation.on_acquired();
+  invocation.tell_time();
   invocation.warn_of_foreign_join(run.plan.claims.front(), run.locks->first().lease);
   run.locks->first().lease.gap.reset();  // the file's lock excludes all users
 

@@ -408,10 +408,13 @@ void FlockInvocation::on_busy(const Busy& busy) {
 void FlockInvocation::on_acquired() {
   remove_successor_tag();
   give_back_ = false;
-  if (!request_.verbose) return;
-  const std::chrono::duration<double> time = BootClock::now() - begun_;
+}
+
+void tell_time_to_lock(const FlockRequest& request, Instant begun) {
+  if (!request.verbose) return;
+  const std::chrono::duration<double> time = BootClock::now() - begun;
   std::string text = "flock: getting lock took " + std::to_string(time.count()) + " seconds\n";
-  if (const auto argv = command_of(request_); !argv.empty()) text += "flock: executing " + argv[0] + "\n";
+  if (const auto argv = command_of(request); !argv.empty()) text += "flock: executing " + argv[0] + "\n";
   static_cast<void>(write_stdout(text));
 }
 

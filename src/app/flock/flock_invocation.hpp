@@ -16,6 +16,9 @@
 
 namespace klock {
 
+// Prints flock's lines of --verbose. That may block, so a process that is to become a keeper must not do it.
+void tell_time_to_lock(const FlockRequest& request, Instant begun);
+
 // For the main thread only.
 class FlockInvocation {
  public:
@@ -60,11 +63,11 @@ class FlockInvocation {
   bool passes_queue() const { return passes_queue_; }  // for Claim::passes_queue, after lock_file()
   // Like LockStore::acquire(), for an invocation without a command. This object must outlive the result.
   std::unique_ptr<Acquisition> acquire(LockStore& store, const Claim& claim);
-  // on_busy() reports that the lock is busy, and on_acquired() that it has been acquired. Like flock(1), they
-  // print only if verbose output was asked for, except that on_busy() warns of a writer that has interrupted
-  // a downgrade. After on_acquired() the destructor leaves the file locked.
+  // Like flock(1), prints only if verbose output was asked for, but warns of a writer that has interrupted a
+  // downgrade.
   void on_busy(const Busy& busy);
-  void on_acquired();
+  void on_acquired();  // from now on the destructor leaves the file locked
+  void tell_time() const { tell_time_to_lock(request_, begun_); }
   // Warns if `lease` has joined a hold of another host. May block for --store-timeout, or a quarter of the
   // lease.
   void warn_of_foreign_join(const Claim& claim, const Lease& lease) const;

@@ -99,7 +99,9 @@ def test_no_writer_gets_in_wherever_the_network_stalls(request, make_klock, kind
         for proxy, script, writer in cases:
             proxy.go_on.set()
             wait_until(lambda: "status" in script.out, 10, "the downgrade has returned")
-            assert ("status 0" in script.out, writer.out, shells.finish(script), writer.wait()) == (True, "", 0, 0)
+            assert ("status 0" in script.out, writer.out, writer.status) == (True, "", None)
+            writer.send(signal.SIGTERM)
+            assert (writer.wait(), shells.finish(script)) == (143, 0)
 
 
 def test_a_downgrade_without_the_store_keeps_the_exclusive_lock(on_redis, redis):

@@ -7,7 +7,7 @@ import subprocess
 import pytest
 from support import shells
 from support.flock import in_store
-from support.proc import SLOW, alive, memory_of, wait_until
+from support.proc import SLOW, alive, holds_for, memory_of, wait_until
 
 
 @pytest.fixture
@@ -44,12 +44,12 @@ def test_the_guard_stops_the_worker_of_a_klock_that_hangs_before_it_starts_a_kee
     wait_until(lambda: not alive(worker), 10, "the worker is stopped")
 
 
-def test_a_descriptor_is_not_locked_if_a_message_has_outlasted_the_lease(on_redis):
+def test_the_lease_of_a_descriptor_is_renewed_while_the_line_of_verbose_blocks(on_redis):
     reader, writer = os.pipe()
     os.write(writer, bytes(fcntl.fcntl(writer, fcntl.F_GETPIPE_SZ)))
-    text = f"exec 9>f; klock flock --ttl {SLOW}s --verbose 9; echo status $?; flock -n f echo free"
-    script = shells.start(on_redis, text, stdout=open(writer, "wb"))
-    wait_until(lambda: "acquired" in on_redis.run("log").out and not in_store(on_redis), what="the lease has ended", pause=0.1)
+    script = shells.start(on_redis, f"exec 9>f; klock flock --ttl {1.5 * SLOW} --verbose 9; echo status $?", stdout=open(writer, "wb"))
+    wait_until(lambda: in_store(on_redis), what="the lock is held")
+    assert holds_for(lambda: script.status is None, 2 * SLOW) and in_store(on_redis)
     with open(reader, "rb") as pipe:
-        assert pipe.read().endswith(b"status 71\nfree\n")
-    assert shells.finish(script) == 0 and "the lease ended before" in script.err
+        assert pipe.read().endswith(b" seconds\nstatus 0\n")
+    assert (shells.finish(script), script.err) == (0, "")

@@ -375,6 +375,20 @@ std::vector<ProcessFacts> ScriptSteps::steps_that_feed_the_shell(std::vector<Pro
   return steps;
 }
 
+// A shell that has just left its loop may be in its trap for EXIT, so the steps that it has read count a
+// little longer.
+void ScriptSteps::note_read_steps(std::vector<ProcessFacts> read, Instant now) {
+  loop_ended_at_ = read.empty() ? std::min(loop_ended_at_, now) : k_never;
+  if (!read.empty() || now >= loop_ended_at_ + k_longest_doubt) {
+    read_steps_ = std::move(read);
+    return;
+  }
+  // An earlier check may have come before a step's redirection, or before its nohup(1).
+  std::erase_if(read_steps_, [this](const ProcessFacts& step) {
+    return pipe_at(step.path("fd/1")) == 0 || may_outlive_hold(facts_of(step.pid).value_or(step));
+  });
+}
+
 std::vector<ProcessFacts> ScriptSteps::descendants_of_steps(const std::vector<ProcessFacts>& steps) const {
   std::vector<ProcessFacts> below;
   for (const ProcessFacts& step : steps)
@@ -441,9 +455,7 @@ void ScriptSteps::record() {
   if (activity_of(last_shell_) != activity && may_be_ending()) return;
   // A dying shell loses its descriptors and children before it counts as ended.
   if (facts_of(shell_.pid()).value_or(last_shell_).is_exiting || shell_.has_ended()) return;
-  // A shell that has just left its loop may be in its trap for EXIT.
-  loop_ended_at_ = read.empty() ? std::min(loop_ended_at_, now) : k_never;
-  if (!read.empty() || now >= loop_ended_at_ + k_longest_doubt) read_steps_ = std::move(read);
+  note_read_steps(std::move(read), now);
   survivors_.record(std::move(attached), awaited);
   is_redirected_ = has_redirected;
   below_at_last_check_ = std::move(below);

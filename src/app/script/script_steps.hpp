@@ -75,6 +75,7 @@ class ScriptSteps {
   std::vector<std::vector<ProcessFacts>> whole_jobs_of(const std::vector<ProcessFacts>& awaited) const;
   std::vector<ProcessFacts> descendants_of_steps(const std::vector<ProcessFacts>& steps) const;
   std::vector<ProcessFacts> doubtful_steps() const;
+  void note_read_steps(std::vector<ProcessFacts> read, Instant now);
   void set_immune_steps_apart();
   std::vector<ProcessFacts> orphaned_steps() const;
   std::vector<ProcessFacts> young_orphans() const;

@@ -239,6 +239,10 @@ std::vector<ProcessFacts> ScriptSteps::doubtful_steps() const {
 // SIGHUP is meant to outlive the shell, but it is the work too, and so keeps the lock. A process is not in
 // the foreground if the shell has started another step after it, other than the next one of its pipeline.
 void ScriptSteps::set_immune_steps_apart() {
+  // The last check may have come before a step's nohup(1).
+  for (ProcessFacts& step : awaited_)
+    if (const auto now = facts_of(step.pid); now && now->ignores(SIGHUP) && !step.ignores(SIGHUP))
+      step.ignored = now->ignored;
   // A shell whose last job is in the background has called `wait`, so its background jobs are its work.
   const bool has_called_wait = !awaited_jobs_.empty() && !has_a_job_ended() &&
                                is_background_job(awaited_jobs_.back().front(), last_shell_);

@@ -281,3 +281,17 @@ def test_klock_wakes_a_keeper_that_is_frozen_before_it_has_a_guard(on_redis):
     assert script.status == 0 and is_held(on_redis)
     os.kill(int(script.out), signal.SIGKILL)
     wait_until(lambda: not on_redis.leftovers(), what="the keeper has ended")
+
+
+def test_a_step_keeps_the_lock_although_the_keeper_has_last_seen_it_before_its_nohup(on_local):
+    script, keeper, _ = start(on_local, "acquire", "", "sh -c 'echo $$; read x; exec nohup sleep 1000'; :")
+    step = int(script.out)
+    assert holds_for(lambda: alive(step), 0.3 * SLOW), "the keeper sees the step"
+    os.kill(keeper, signal.SIGSTOP)
+    script.popen.stdin.close()
+    wait_until(lambda: process(step).comm == "sleep", what="the step is under nohup")
+    script.send(signal.SIGKILL)
+    wait_until(lambda: not alive(script.pid), what="the script is dead")
+    os.kill(keeper, signal.SIGCONT)
+    assert holds_for(lambda: is_held(on_local) and alive(step), 0.3)
+    os.kill(step, signal.SIGKILL)

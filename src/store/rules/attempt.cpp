@@ -146,9 +146,10 @@ class AttemptRule {
     const bool restarts = header.fence >= k_fence_limit;
     if (restarts) header = {.freed = header.freed};
     header.fence = std::max(header.fence + 1, static_cast<std::uint64_t>(draft_.now().count()));
-    if (claim_.mode == Mode::exclusive) header.restorable = header.fence;
     Entry& hold = draft_.put(entry_for(caller_, State::held, draft_.now()));
     hold.fence = new_fence_ = header.fence;
+    // The lock has no room for another such hold, so a hold that is missing now has been one too many.
+    if (claim_.mode != Mode::shared && !Admission(draft_).admits(hold)) header.restorable = header.fence;
     Event& event = draft_.log(EventKind::acquired, hold);
     event.waited = waited();
     event.ttl = in_ms(hold.ttl);

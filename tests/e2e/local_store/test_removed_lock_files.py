@@ -88,6 +88,18 @@ def test_no_reclaim_after_another_had_it(on_local, path):
     assert holder.wait() == 79
 
 
+@pytest.mark.parametrize("slots, status", [("1", 79), ("2", 0)])
+def test_a_slot_is_reclaimed_unless_others_have_had_all_slots(on_local, path, slots, status):
+    holder = on_local.hold("n", *RECLAIM, "--slots", slots, command="until test -e go; do sleep 0.02; done")
+    holder.send(signal.SIGSTOP)
+    wait_until(lambda: any(p.pid == holder.pid and p.state == "T" for p in descendants(os.getpid())))
+    path.unlink()
+    assert [on_local.run("run", "--slots", slots, "n", "true").status for _ in range(2)] == [0, 0]
+    holder.send(signal.SIGCONT)
+    on_local.let("go")
+    assert holder.wait() == status, holder.err
+
+
 def test_no_reclaim_of_what_was_removed_by_force(on_local):
     holder = on_local.hold("n", *RECLAIM)
     assert on_local.run("force-release", "--yes", "--now", "n").status == 0

@@ -140,6 +140,16 @@ def test_a_later_holder_ends_the_hold(site, mode, stays):
     assert site.holders() == ([later.pid] if stays else [])
 
 
+def test_a_later_holder_of_the_only_slot_ends_the_hold(site):
+    site.save()
+    holder = job(site.klock, *RECLAIM, "--ttl", str(6 * SLOW), "--slots", "1")
+    holder.send(signal.SIGSTOP)
+    site.crash()
+    assert finish(job(site.other, "--slots", "1")) == 0
+    holder.send(signal.SIGCONT)
+    assert holder.wait() == 79
+
+
 @WAYS
 def test_a_finished_job_is_not_named_as_the_holder(site):
     earlier = site.save_during_an_earlier_hold()

@@ -4,7 +4,7 @@
 #include "store/local/lockfile/holder_table.hpp"
 #include "store/local/session/kernel_hold.hpp"
 
-#include <algorithm>
+#include <set>
 
 namespace klock {
 namespace {
@@ -15,16 +15,21 @@ constexpr Duration k_newcomer_time = std::chrono::milliseconds(100);
 }  // namespace
 
 // Whether a conflicting hold may have come and gone since our file was removed. Only the log can show that,
-// so the answer is true if the log cannot be written. Unless our hold is exclusive, only an exclusive hold
-// counts as a conflict.
+// so the answer is true if the log cannot be written.
 bool KernelHold::may_have_had_rival() const {
   if (!local_->events.takes_events()) return true;
+  const Claim& claim = local_->claim;
   const std::vector<Event> events = local_->events.read({}).value_or(EventPage{}).events;
-  const auto is_rival = [&](const Event& event) {
-    return event.kind == EventKind::acquired && event.lock.key == local_->claim.lock.key &&
-           event.fence > state_.record.fence && (local_->is_exclusive() || event.mode == Mode::exclusive);
-  };
-  return std::any_of(events.begin(), events.end(), is_rival);
+  std::set<std::string> later_slots;
+  for (const Event& event : events) {
+    if (event.lock.key != claim.lock.key) continue;
+    if (ends_hold(event.kind)) later_slots.erase(event.id);
+    if (event.kind != EventKind::acquired || event.fence <= state_.record.fence) continue;
+    if (claim.mode == Mode::exclusive || event.mode == Mode::exclusive) return true;
+    if (event.mode == Mode::slots) later_slots.insert(event.id);
+    if (claim.mode == Mode::slots && later_slots.size() >= claim.slots) return true;
+  }
+  return false;
 }
 
 // Takes the lock in the new file, skipping the queue and keeping our old fence. Returns nullopt if somebody

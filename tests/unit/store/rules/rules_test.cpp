@@ -182,8 +182,23 @@ TEST_F(RulesOfALock, TwoDeletedHoldsDoNotReclaimOneSlot) {
   erase(older.id);
   ASSERT_TRUE(takes(newer));
   erase(newer.id);
-  EXPECT_TRUE(renews(older));
-  EXPECT_FALSE(renews(newer));
+  EXPECT_FALSE(renews(older));
+  EXPECT_TRUE(renews(newer));
+}
+
+TEST_F(RulesOfALock, ASlotIsReclaimedOnlyIfOthersHaveNotHadAllSlotsMeanwhile) {
+  for (const std::size_t slots : {1U, 2U}) {
+    Caller lost = caller_with("lost", Mode::slots);
+    Caller other = caller_with("other", Mode::slots);
+    lost.claim.slots = other.claim.slots = slots;
+    const Record backup = record;
+    ASSERT_TRUE(takes(lost));
+    record = backup;
+    record.now += 1s;
+    ASSERT_TRUE(takes(other));
+    releases(other);
+    EXPECT_EQ(renews(lost), slots == 2) << slots;
+  }
 }
 
 TEST_F(RulesOfALock, ARepeatedReleaseLogsTheEndOfALeaseThatHasExpired) {

@@ -42,6 +42,14 @@ bool has_other_pipe(const ProcessFacts& process, std::optional<ino_t> wanted) {
   });
 }
 
+// Whether the leader of the process's session has ended, as that of `su -c` does with its command. A daemon
+// that has forked twice does not count if it writes to /dev/null.
+bool is_left_in_session(const ProcessFacts& process) {
+  const pid_t leader = getsid(process.pid);
+  return leader > 0 && has_ended({.pid = leader, .name = {}}) && !process.is_hidden() &&
+         !is_same_inode(process.path("fd/1"), "/dev/null");
+}
+
 }  // namespace
 
 ShellCall call_of(const ProcessFacts& shell) {
@@ -133,10 +141,10 @@ bool waits_for_a_child(const ProcessFacts& process) {
          (place.starts_with("do_wait") || (place.starts_with("sigsuspend") && is_shell(process)));
 }
 
-bool is_left_in_session(const ProcessFacts& process) {
-  const pid_t leader = getsid(process.pid);
-  return leader > 0 && has_ended({.pid = leader, .name = {}}) && !process.is_hidden() &&
-         !is_same_inode(process.path("fd/1"), "/dev/null");
+bool is_service(const ProcessFacts& process, const ProcessFacts& starter, const LeftBehind& left) {
+  if (left.is_detached && !(left.has_job_failed && is_left_in_session(process))) return true;
+  if (left.needs_detaching) return false;
+  return is_under_nohup(process, starter) || (!left.has_job_failed && only_sleeps(process));
 }
 
 bool is_tail_of_pipeline(const ProcessFacts& process) {

@@ -66,9 +66,15 @@ bool only_sleeps(const ProcessFacts& process);
 // sigsuspend(2) counts too, as some shells wait for their children with it. False if /proc does not tell.
 bool waits_for_a_child(const ProcessFacts& process);
 
-// Whether the leader of the process's session has ended, as that of `su -c` does with its command. A daemon
-// that has forked twice does not count if it writes to /dev/null.
-bool is_left_in_session(const ProcessFacts& process);
+// What is known of a process that has outlived its job.
+struct LeftBehind {
+  bool has_job_failed = false;
+  bool is_detached = false;      // it has left the job's session, and does not write where the job wrote
+  bool needs_detaching = false;  // nohup(1) proves nothing: the job has waited for it, or ignores SIGHUP too
+};
+
+// Whether `process` is meant to outlive the job that `starter` has run, rather than being unfinished work.
+bool is_service(const ProcessFacts& process, const ProcessFacts& starter, const LeftBehind& left);
 
 // Whether the process still works on the input of a pipe that nobody writes to any more, like the `upload` of
 // `dump | tee >(upload)`. A pipe that is our own input does not count.

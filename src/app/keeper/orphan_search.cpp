@@ -115,8 +115,8 @@ void LikelyOrphans::follow_shell() {
 }
 
 bool LikelyOrphans::is_worker(const ProcessFacts& orphan) const {
-  return tag_.is_on(orphan.pid) && (getsid(orphan.pid) == session_ || is_left_in_session(orphan)) &&
-         !is_under_nohup(orphan, shell_);
+  return tag_.is_on(orphan.pid) &&
+         !is_service(orphan, shell_, {.has_job_failed = true, .is_detached = getsid(orphan.pid) != session_});
 }
 
 std::vector<ProcessFacts> LikelyOrphans::find() const {

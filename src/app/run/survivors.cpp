@@ -49,13 +49,14 @@ Warning warn_of_remaining(const std::vector<ProcessFacts>& processes) {
 // is too common for that: then only those processes count that are not meant to outlive the command.
 bool is_meant_to_go_on(const ProcessFacts& one, Leftover leftover, const ProcessFacts& self) {
   if (leftover == Leftover::missed) return false;
-  if (leftover != Leftover::after_immune_failure && is_under_nohup(one, self)) return true;
   if (leftover == Leftover::after_success)
-    return is_daemon(one) || is_background_job(one, self) || !is_tail_of_pipeline(one);
-  const bool has_failed = leftover != Leftover::after_trap;
-  if (!has_failed && only_sleeps(one)) return true;
+    return is_under_nohup(one, self) || is_daemon(one) || is_background_job(one, self) ||
+           !is_tail_of_pipeline(one);
   const bool is_attached = shares_output_with(self, one) && !is_background_job(one, self);
-  return is_daemon(one) && !is_attached && !(has_failed && is_left_in_session(one));
+  return is_service(one, self,
+                    {.has_job_failed = leftover != Leftover::after_trap,
+                     .is_detached = is_daemon(one) && !is_attached,
+                     .needs_detaching = leftover == Leftover::after_immune_failure});
 }
 
 std::optional<Warning> warn_of_unfinished(Leftover leftover, const Plan& plan, Instant since,

@@ -98,13 +98,12 @@ std::vector<ProcessFacts> SurvivorSearch::find(const ScriptEnd& end) const {
   std::erase_if(found, [this](const ProcessFacts& one) { return is_earlier(one); });
   if (was_interrupted) std::ranges::move(earlier_workers(), std::back_inserter(found));
   return lasting_workers(std::move(found), [&](const ProcessFacts& one) {
-    if (was_interrupted) return false;
-    if (has_succeeded && only_sleeps(one) && !is_one_of(doubtful_, one)) return true;
-    const bool is_in_foreground =
-        !has_succeeded && is_one_of(end.children, one) && !looks_like_background(one);
-    const bool is_daemon = getsid(one.pid) != session_ && !is_one_of(attached_, one) &&
-                           (has_succeeded || !is_left_in_session(one));
-    return (is_under_nohup(one, end.shell) && !is_in_foreground) || is_daemon;
+    const bool was_awaited = has_succeeded ? is_one_of(doubtful_, one)
+                                           : is_one_of(end.children, one) && !looks_like_background(one);
+    const LeftBehind left{.has_job_failed = !has_succeeded,
+                          .is_detached = getsid(one.pid) != session_ && !is_one_of(attached_, one),
+                          .needs_detaching = was_awaited};
+    return !was_interrupted && is_service(one, end.shell, left);
   });
 }
 

@@ -2,7 +2,7 @@
 #include "app/acquire/lock_set.hpp"
 
 #include "support/contender.hpp"
-#include "support/fake_session.hpp"
+#include "support/fake_store.hpp"
 
 #include <gtest/gtest.h>
 
@@ -19,45 +19,9 @@ namespace {
 
 using namespace std::chrono_literals;
 using test::FakeSession;
+using test::FakeStore;
 
-constexpr Duration k_locks_ttl = 200ms;
-
-// Sessions answer by the scripts of their lock; those that Locks gave back are kept for their logs.
-class FakeStore : public LockStore {
- public:
-  using Prepare = std::function<void(FakeSession&, int made)>;  // `made`: how many there were before
-
-  FakeStore() : LockStore({}) {}
-  std::string describe() const override { return "fake:"; }
-  std::unique_ptr<Acquisition> acquire(Claim claim) override {
-    return std::make_unique<SessionAcquisition<FakeSession>>(make_session(claim));
-  }
-  std::unique_ptr<Hold> attach(Claim claim) override { return make_session(claim); }
-  std::unique_ptr<FakeSession> make_session(const Claim& claim) {
-    auto session = std::make_unique<FakeSession>();
-    session->wakes = {test::no_news};
-    session->renewals = {
-        [](Instant, Interrupt) { return Renewed{.deadline = BootClock::now() + k_locks_ttl}; }};
-    session->attempts = {[](Instant, Interrupt) {
-      return Lease{BootClock::now(), BootClock::now() + k_locks_ttl};
-    }};
-    if (prepare[claim.lock.key]) prepare[claim.lock.key](*session, made[claim.lock.key]);
-    ++made[claim.lock.key];
-    order.push_back(claim.lock.key);
-    return session;
-  }
-  Result<LockState> inspect(const LockName&, Instant, Interrupt) override { return LockState{}; }
-  Result<std::vector<LockState>> list(const std::string&, Instant, Interrupt) override {
-    return std::vector<LockState>{};
-  }
-  std::vector<Result<EvictionResult>> evict(const EvictionRequest&, std::span<const Holder>) override {
-    return {};
-  }
-
-  std::map<std::string, Prepare> prepare;
-  std::map<std::string, int> made;
-  std::vector<std::string> order;
-};
+constexpr Duration k_locks_ttl = FakeStore::k_ttl;
 
 Result<Attempt> busy(Instant, Interrupt) {
   return Busy{};

@@ -155,16 +155,21 @@ bool is_tail_of_pipeline(const ProcessFacts& process) {
   return poll(&hung_up, 1, 0) > 0;
 }
 
-std::vector<ProcessFacts> lasting_workers(std::vector<ProcessFacts> processes,
+std::vector<ProcessFacts> lasting_workers(const std::function<std::vector<ProcessFacts>()>& search,
                                           const std::function<bool(const ProcessFacts&)>& is_exempt,
                                           Duration time) {
-  for (const Instant limit = BootClock::now() + time;;) {
+  const auto at_work = [&](std::vector<ProcessFacts> processes) {
     std::erase_if(processes, [&](const ProcessFacts& one) {
       return is_exempt(facts_of(one.pid).value_or(one)) || has_ended(one);
     });
-    if (processes.empty() || BootClock::now() >= limit) return processes;
-    processes = those_that_live_on(std::move(processes), std::chrono::milliseconds(20));
+    return processes;
+  };
+  std::vector<ProcessFacts> workers = at_work(search());
+  for (const Instant limit = BootClock::now() + time; !workers.empty() && BootClock::now() < limit;) {
+    workers = at_work(those_that_live_on(std::move(workers), std::chrono::milliseconds(20)));
+    if (workers.empty()) workers = at_work(search());
   }
+  return workers;
 }
 
 bool shares_output_with(const ProcessFacts& parent, const ProcessFacts& child) {

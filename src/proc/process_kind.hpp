@@ -80,9 +80,11 @@ bool is_service(const ProcessFacts& process, const ProcessFacts& starter, const 
 // `dump | tee >(upload)`. A pipe that is our own input does not count.
 bool is_tail_of_pipeline(const ProcessFacts& process);
 
-// Waits up to `time` for the processes to end, and returns the rest without those that are `is_exempt`. The
-// test gets fresh facts each time, as a young process may have yet to execute nohup(1) or setsid(1).
-std::vector<ProcessFacts> lasting_workers(std::vector<ProcessFacts> processes,
+// Waits up to `time` for the processes that `search` finds to end, and returns the rest without those that
+// are `is_exempt`. The test gets fresh facts each time, as a young process may have yet to execute nohup(1)
+// or setsid(1). When the last process has ended, the search is repeated, as that process may have a
+// successor.
+std::vector<ProcessFacts> lasting_workers(const std::function<std::vector<ProcessFacts>()>& search,
                                           const std::function<bool(const ProcessFacts&)>& is_exempt,
                                           Duration time = k_time_to_end);
 

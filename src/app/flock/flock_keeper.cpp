@@ -162,13 +162,15 @@ bool LockedFile::was_killed() const {
 std::optional<Warning> LockedFile::last_warning(const std::optional<ProcessStop>& stop) const {
   if (const int status = stop || is_host_only_ ? 0 : script_status(); stop || status != 0) {
     const SearchTurn turn(BootClock::now() + k_longest_wait_for_turn);
-    std::vector<ProcessFacts> left = likely_orphans_.find();
-    if (stop) std::ranges::copy(stop->spared(), std::back_inserter(left));
+    const auto search = [&] {
+      std::vector<ProcessFacts> left = likely_orphans_.find();
+      if (stop) std::ranges::copy(stop->spared(), std::back_inserter(left));
+      return outside_inner_runs(std::move(left), holds_no_file);
+    };
     const auto may_go_on = [&](const ProcessFacts& one) {
       return !stop && !is_interruption(status) && !likely_orphans_.is_worker(one);
     };
-    return warn_of_surviving_steps(
-        lasting_workers(outside_inner_runs(std::move(left), holds_no_file), may_go_on));
+    return warn_of_surviving_steps(lasting_workers(search, may_go_on));
   }
   // A klock that changes the mode asks us for the release, and waits for our answer.
   if (is_host_only_ || was_asked_ || !watch_.has_unkept_lock()) return std::nullopt;

@@ -66,14 +66,17 @@ std::optional<Warning> warn_of_unfinished(Leftover leftover, const Plan& plan, I
     return Warning{"the stop has missed a process of the command, which goes on without the lock",
                    is_our_proc() ? "klock could not read /proc; is the host out of files or memory?"
                                  : "mount /proc, so that klock can find such processes"};
-  std::vector<ProcessFacts> left = outside_inner_runs(survivors_since(since), holds_only_other_locks);
-  if (plan.keeps_lock && std::ranges::any_of(left, plan.keeps_lock)) return std::nullopt;
+  const auto search = [&] {
+    std::vector<ProcessFacts> found = outside_inner_runs(survivors_since(since), holds_only_other_locks);
+    if (plan.keeps_lock && std::ranges::any_of(found, plan.keeps_lock)) found.clear();
+    return found;
+  };
   const ProcessFacts self = facts_of(getpid()).value_or(ProcessFacts{});
   const Duration time = leftover == Leftover::after_success
                             ? std::min(k_time_for_tail, (deadline - BootClock::now()) / 2)
                             : k_time_to_end;
-  left = lasting_workers(
-      std::move(left), [&](const ProcessFacts& one) { return is_meant_to_go_on(one, leftover, self); }, time);
+  const std::vector<ProcessFacts> left = lasting_workers(
+      search, [&](const ProcessFacts& one) { return is_meant_to_go_on(one, leftover, self); }, time);
   if (left.empty()) return std::nullopt;
   return warn_of_remaining(left);
 }

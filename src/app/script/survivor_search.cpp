@@ -7,7 +7,6 @@
 #include "holder/hold_label.hpp"
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
-#include "supervise/signals.hpp"
 
 #include <unistd.h>
 
@@ -77,33 +76,37 @@ std::vector<ProcessFacts> SurvivorSearch::earlier_workers() const {
 }
 
 // This search makes no guess at what a step is, so it also finds the steps that a stop has taken for daemons.
+std::vector<ProcessFacts> SurvivorSearch::candidates(const ScriptEnd& end) const {
+  std::vector<ProcessFacts> found = end.children;
+  found.insert(found.end(), doubtful_.begin(), doubtful_.end());
+  std::ranges::move(likely_orphans_.find(), std::back_inserter(found));
+  found.insert(found.end(), end.descendants.begin(), end.descendants.end());
+  for (const pid_t pid : all_processes()) {
+    const auto one = !end.has_succeeded() || getsid(pid) == session_ ? facts_of(pid) : std::nullopt;
+    if (one && one->started >= end.shell.started && runs_under_hold(pid, hold_id_)) found.push_back(*one);
+  }
+  found = outside_inner_runs(std::move(found), holds_only_other_locks);
+  std::erase_if(found, [this](const ProcessFacts& one) { return is_earlier(one); });
+  if (end.was_interrupted()) std::ranges::move(earlier_workers(), std::back_inserter(found));
+  return found;
+}
+
 std::vector<ProcessFacts> SurvivorSearch::find(const ScriptEnd& end) const {
-  const bool was_interrupted = end.was_stopped || is_interruption(end.status);
-  const bool has_succeeded = !was_interrupted && end.status == 0;
+  const bool has_succeeded = end.has_succeeded();
   // With a trap for EXIT, bash catches all signals, so only the script's text shows a trap for TERM.
   const bool may_have_trapped =
       has_trap_for_term(end.shell) || (text_traps_term_ && end.shell.catches(SIGTERM));
   if (has_succeeded && (end.is_interactive || !may_have_trapped))
     return those_that_live_on(outside_inner_runs(doubtful_));
   const SearchTurn turn(end.was_stopped ? BootClock::now() + k_longest_wait_for_turn : Instant());
-  std::vector<ProcessFacts> found = end.children;
-  found.insert(found.end(), doubtful_.begin(), doubtful_.end());
-  std::ranges::move(likely_orphans_.find(), std::back_inserter(found));
-  found.insert(found.end(), end.descendants.begin(), end.descendants.end());
-  for (const pid_t pid : all_processes()) {
-    const auto one = !has_succeeded || getsid(pid) == session_ ? facts_of(pid) : std::nullopt;
-    if (one && one->started >= end.shell.started && runs_under_hold(pid, hold_id_)) found.push_back(*one);
-  }
-  found = outside_inner_runs(std::move(found), holds_only_other_locks);
-  std::erase_if(found, [this](const ProcessFacts& one) { return is_earlier(one); });
-  if (was_interrupted) std::ranges::move(earlier_workers(), std::back_inserter(found));
-  return lasting_workers(std::move(found), [&](const ProcessFacts& one) {
+  const auto search = [&] { return candidates(end); };
+  return lasting_workers(search, [&](const ProcessFacts& one) {
     const bool was_awaited = has_succeeded ? is_one_of(doubtful_, one)
                                            : is_one_of(end.children, one) && !looks_like_background(one);
     const LeftBehind left{.has_job_failed = !has_succeeded,
                           .is_detached = getsid(one.pid) != session_ && !is_one_of(attached_, one),
                           .needs_detaching = was_awaited};
-    return !was_interrupted && is_service(one, end.shell, left);
+    return !end.was_interrupted() && is_service(one, end.shell, left);
   });
 }
 

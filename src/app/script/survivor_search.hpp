@@ -5,6 +5,7 @@
 
 #include "app/keeper/orphan_search.hpp"
 #include "proc/process_facts.hpp"
+#include "supervise/signals.hpp"
 
 #include <string>
 #include <vector>
@@ -21,6 +22,9 @@ class SurvivorSearch {
     bool is_interactive;
     const std::vector<ProcessFacts>& children;     // of the shell, when it was last seen
     const std::vector<ProcessFacts>& descendants;  // of those children
+
+    bool was_interrupted() const { return was_stopped || is_interruption(status); }
+    bool has_succeeded() const { return !was_stopped && status == 0; }
   };
 
   // Create it when the hold begins. Tags the shell. `earlier` are the shell's children from before the hold.
@@ -41,6 +45,7 @@ class SurvivorSearch {
  private:
   bool is_earlier(const ProcessFacts& child) const { return is_one_of(earlier_, child); }
   std::vector<ProcessFacts> earlier_workers() const;
+  std::vector<ProcessFacts> candidates(const ScriptEnd& end) const;
 
   const std::string hold_id_;
   const pid_t session_;

@@ -288,3 +288,13 @@ def test_the_step_is_named_if_a_trap_for_term_beside_one_for_exit_ends_the_scrip
     job.await_rest()
     job.send(signal.SIGTERM)
     end_named(job, worker)
+
+
+@pytest.mark.parametrize("form", FORMS)
+def test_a_daemon_that_keeps_starting_its_successor_is_named(on_redis, form):
+    with open(f"{on_redis.directory}/hop", "w") as file:
+        file.write("sleep 0.15; [ -e go ] || sh hop &\n")
+    job, _ = start_job(on_redis, form, "setsid -f sh hop 9>&-; sleep 0.3; echo 0; read -r x")
+    forced = on_redis.run("force-release", "--yes", "n" if "flock" not in form else name_of(on_redis))
+    on_redis.let("go")
+    assert "on without the lock" in forced.err and "on without the lock" in job.err

@@ -320,6 +320,7 @@ void warn_of_short_lived_owner(const AcquireRequest& request, const ProcessHandl
   if (!shell || !is_shell(*shell)) return;
   const ScriptText script(*shell);
   if (script.ends_with_evaluated_acquire() || script.only_retries_acquire() ||
+      script.only_passes_on_arguments() ||
       (shares_our_output(*shell) ? script.ends_with_acquire() : !is_piped && only_acquires(*shell)))
     context.say.tell(about(request.name,
                            "warning: the hold ends at once, with the shell that has called klock", {},

@@ -120,9 +120,9 @@ class Script final : public KeptWork {
       return Warning{"the script has survived the stop, and goes on without the lock",
                      "end its trap with exit"};
     if (!stop && goes_on_after_trap())
-      return Warning{"a trap has released the lock, but the script goes on",
-                     "did the trap run in a subshell, or lack an exit? The hold ends with the script even "
-                     "without a trap"};
+      return Warning{"a clean-up or a trap has released the lock, but the script goes on",
+                     "did the release run in a subshell, or lack an exit? The hold ends with the script even "
+                     "without a release"};
     steps_.await_end_of_trap();
     return warn_of_surviving_steps(steps_.survivors(stop.has_value()));
   }
@@ -157,10 +157,11 @@ class Script final : public KeptWork {
   }
 
   bool goes_on_after_trap() const {
+    const auto still_tidies_up = [](const ProcessFacts& one) { return is_klock(one) || one.name == "rm"; };
     const auto shell = was_released_ && !shell_.has_ended() ? facts_of(shell_.pid()) : std::nullopt;
-    return shell && ScriptText(*shell).releases_only_at_end_of_trap() &&
+    return shell && ScriptText(*shell).releases_only_to_end() &&
            !those_that_live_on({*shell}, k_rest_of_trap).empty() &&
-           std::ranges::none_of(all_descendants(shell->pid), is_klock);  // a release may be slow
+           std::ranges::none_of(all_descendants(shell->pid), still_tidies_up);
   }
 
   bool needs_lock() {

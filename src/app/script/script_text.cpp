@@ -112,6 +112,76 @@ bool is_body_in_parentheses(const std::string& text, std::size_t call) {
          text.find(')', head + 2) > call;
 }
 
+constexpr char k_release[] = "klock release ";
+
+// The part of each line that begins with `trap`, up to the next such word.
+std::vector<std::string> traps_in(const std::string& text) {
+  std::vector<std::string> traps;
+  for (const std::string& line : split_at(text, '\n'))
+    for (std::size_t at = line.find("trap "); at < line.find('#');) {
+      const std::size_t next = line.find("trap ", at + 1);
+      traps.push_back(line.substr(at, next - at));
+      at = next;
+    }
+  return traps;
+}
+
+// What follows the first command of a text, apart from commands that only tidy up.
+enum class Sequel { work, exit, closing_brace, nothing };
+
+Sequel sequel_in(const std::string& text) {
+  for (std::size_t end = text.find_first_of(";&|\n");;) {
+    const std::size_t at = text.find_first_not_of(";&|\n\t ", end);
+    if (at == text.npos) return Sequel::nothing;
+    const bool is_conditional = text[end] == '|' || text[end] == '&';
+    end = text.find_first_of(";&|\n", at);
+    const std::string command = text.substr(at, end - at);
+    const std::string word = command.substr(0, command.find(' '));
+    if (word == "}") return Sequel::closing_brace;
+    if (word == "exit" && !is_conditional) return Sequel::exit;
+    if (has_item("{, eval, return", word) ||
+        !(is_no_work(command) || has_item("rm, rmdir, true, :, fi", word)))
+      return Sequel::work;
+  }
+}
+
+// The position of the quote that closes the trap around `at`; npos if `at` is not in the text of a trap.
+std::size_t end_of_trap(const std::string& text, std::size_t at) {
+  const std::size_t trap = text.rfind("trap ", at);
+  const char quote = trap == text.npos ? ' ' : text[trap + 5];
+  const std::size_t end = quote == '"' || quote == '\'' ? text.find(quote, trap + 6) : 0;
+  return end > at ? end : text.npos;
+}
+
+// The function that has the command at `at`, if only traps call that function; otherwise "".
+std::string handler_around(const std::string& text, std::size_t at) {
+  const std::string function = function_before(text, at);
+  const std::size_t head = text.rfind("()", at);
+  if (function.empty() || std::min(text.find("\n}", head), text.find("; }", head)) < at) return {};
+  int traps = 0;
+  for (const char* start : {"trap ", "trap '", "trap \""}) traps += count_of(start + function, text);
+  return traps > 0 && count_of(function, text) == 1 + traps ? function : "";
+}
+
+// Such a trap may work for long after the script's last command.
+bool has_exit_trap_without_release(const std::string& text) {
+  const std::string handler = handler_around(text, text.find(k_release));
+  return std::ranges::any_of(traps_in(text), [&](const std::string& trap) {
+    const std::size_t signal = std::min(trap.find("EXIT"), trap.rfind(" 0"));
+    const bool releases = trap.find(k_release) < signal || (!handler.empty() && trap.find(handler) < signal);
+    return signal != trap.npos && !trap.starts_with("trap - ") && !releases;
+  });
+}
+
+// Whether the command at `call` is meant to be among the last of the script.
+bool is_on_the_way_out(const std::string& text, std::size_t call) {
+  const std::size_t quote = end_of_trap(text, call);
+  const Sequel sequel = sequel_in(text.substr(call, quote - call));
+  if (sequel == Sequel::closing_brace) return !handler_around(text, call).empty();
+  if (sequel == Sequel::nothing && quote != text.npos) return true;
+  return sequel != Sequel::work && !has_exit_trap_without_release(text);
+}
+
 }  // namespace
 
 bool only_acquires(const ProcessFacts& process) {
@@ -140,6 +210,12 @@ bool ScriptText::only_retries_acquire() const {
          text_.find("&&") == text_.npos;
 }
 
+bool ScriptText::only_passes_on_arguments() const {
+  const std::vector<std::string> lines = split_at(text_, '\n');
+  return std::ranges::count(shell_.words(), "acquire") > 0 && count_of("acquire", text_) == 0 &&
+         !lines.empty() && fnmatch("*klock *\"$@\"", lines.back().c_str(), 0) == 0;
+}
+
 bool ScriptText::ends_with_evaluated_acquire() const {
   if (call_of(shell_).has('c') && !facts_of(shell_.parent).value_or(ProcessFacts{}).name.ends_with("make"))
     return false;
@@ -158,17 +234,12 @@ bool ScriptText::ends_in_forking_setsid() const {
   return exec < std::min(text_.find("exec setsid -", call), text_.find(" release ", call));
 }
 
-bool ScriptText::releases_only_at_end_of_trap() const {
-  const std::size_t call = text_.find("klock release ");
-  if (count_of("klock release ", text_) != 1 || count_of("RETURN", text_) > 0) return false;
-  if (const std::size_t trap = text_.rfind("trap '", call); trap != text_.npos)
-    if (const std::size_t end = text_.find('\'', trap + 6); end > call)
-      return is_one_command(text_.substr(call, end - call));
-  const std::string function = function_before(text_, call);
-  const std::size_t end = end_of_idle_block(text_, call);
-  return !function.empty() && end != text_.npos && text_[end] == '}' &&
-         count_of(function, text_) == 1 + count_of("trap " + function + " ", text_) &&
-         count_of(function, text_) > 1;
+bool ScriptText::releases_only_to_end() const {
+  std::size_t call = text_.find(k_release);
+  // A script that acquires twice may also release in a way that we cannot see.
+  if (call == text_.npos || count_of("RETURN", text_) > 0 || count_of(" acquire ", text_) > 1) return false;
+  while (call != text_.npos && is_on_the_way_out(text_, call)) call = text_.find(k_release, call + 1);
+  return call == text_.npos;
 }
 
 bool ScriptText::is_idle_subshell() const {
@@ -187,10 +258,8 @@ bool ScriptText::is_idle_subshell() const {
 }
 
 bool ScriptText::traps_term() const {
-  return std::ranges::any_of(split_at(text_, '\n'), [](const std::string& line) {
-    const std::size_t trap = line.find("trap ");
-    return trap < line.find('#') && line.find("TERM", trap) != line.npos;
-  });
+  return std::ranges::any_of(traps_in(text_),
+                             [](const std::string& trap) { return count_of("TERM", trap) > 0; });
 }
 
 }  // namespace klock

@@ -27,9 +27,11 @@ class ScriptText {
   // Guesses whether the whole script is `until klock acquire -n NAME; do sleep 1; done`, or a wrapper as in
   // `./retry klock acquire NAME`.
   bool only_retries_acquire() const;
-  // Guesses whether the script's only release is the last command of a trap, so that the script means to hold
-  // the lock until its end.
-  bool releases_only_at_end_of_trap() const;
+  // Guesses whether the script is a wrapper that ends in `klock "$@"`.
+  bool only_passes_on_arguments() const;
+  // Guesses whether each release ends a trap or the script, or comes just before `exit`, so that the script
+  // means to hold the lock until its end.
+  bool releases_only_to_end() const;
   // Guesses whether the shell is a subshell that does no work after it has acquired, as in `take_lock | tee
   // log` or `list | while read name; do ACQUIRE; done`.
   bool is_idle_subshell() const;

@@ -119,3 +119,19 @@ def test_a_script_that_goes_on_after_its_trap_has_released(store, text, warns):
     script = shells.start(store, f'eval "$(klock acquire n)"; echo up; {text}; read -r x; :')
     wait_until(lambda: script.out and not shells.keepers(store), what="the keeper has ended")
     assert (shells.finish(script), "a trap has released" in script.err, bool(script.err)) == (0, warns, warns)
+
+
+def test_other_releases_that_were_meant_for_the_end_of_the_script(on_local):
+    warns = {
+        'set -E; trap "klock release $n; exit 1" ERR; echo $(false; :)': True,
+        "tidy() {\n trap - TERM EXIT\n klock release $n 2>/dev/null || true\n rm -f x\n}\ntrap tidy TERM EXIT; kill $$": True,
+        "die() { klock release $n; exit 1; }; echo | while read -r x; do die; done": True,
+        "klock release $n || exit": False,
+        "klock release $n || { echo failed; exit 1; }": False,
+        "trap 'read -r x; :' EXIT; klock release $n; exit": False,
+        "tidy() { :; }; trap tidy TERM; true && { klock release $n; }": False,
+        "trap 'klock release $n' TERM; klock release $n": False}
+    scripts = {text: shells.start(on_local, f'n=n$$; eval "$(klock acquire $n)"; echo up; {text}; read -r x || :') for text in warns}
+    wait_until(lambda: all(one.out for one in scripts.values()) and not shells.keepers(on_local), what="the keepers have ended")
+    assert {text: (shells.finish(one), "has released" in one.err) for text, one in scripts.items()} == {
+        text: (0, warning) for text, warning in warns.items()}

@@ -144,6 +144,13 @@ def test_a_script_whose_setsid_will_fork_gets_a_warning(on_local, through, end, 
     assert done.status == 0 and ("write setsid -w" in done.err) == warns
 
 
+@pytest.mark.parametrize("text, call, warns", [("", "sh wrap acquire n >/dev/null", True), ("exec", "sh wrap acquire n >/dev/null", False),
+                                               ("", 'eval "$(sh wrap acquire n)"', False)])
+def test_a_wrapper_that_passes_on_its_arguments_gets_a_warning(on_local, text, call, warns):
+    done = shells.run(on_local, f"""echo '{text} klock "$@"' >wrap; {call}; :""")
+    assert (done.status, "the hold ends at once" in done.err) == (0, warns)
+
+
 def test_a_shell_that_only_acquires_gets_a_warning(on_local):
     done = shells.run(on_local, """perl -e 'system "klock acquire n >/dev/null"'; :""")
     assert "the hold ends at once" in done.err

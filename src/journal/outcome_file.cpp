@@ -3,6 +3,7 @@
 
 #include "util/clock.hpp"
 #include "util/fd.hpp"
+#include "util/files/change_owner.hpp"
 #include "util/files/descriptors.hpp"
 #include "util/files/file_limit.hpp"
 #include "util/files/may_access.hpp"
@@ -62,7 +63,7 @@ bool make_like(const Fd& file, const std::string& path, const struct stat& old) 
   return ::fchmod(file.get(), old.st_mode & 0777) == 0 && old.st_nlink == 1 &&
          ::listxattr(path.c_str(), nullptr, 0) == ::flistxattr(file.get(), nullptr, 0) &&
          ::getxattr(path.c_str(), "system.posix_acl_access", nullptr, 0) <= 0 &&
-         ::fchown(file.get(), old.st_uid, old.st_gid) == 0;
+         change_owner(file.get(), old.st_uid, old.st_gid);
 }
 
 Status replace(const std::string& path, const std::string& text, const struct stat* old) {

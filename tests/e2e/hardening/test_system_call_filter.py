@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Every subcommand in a service with SystemCallFilter=@system-service."""
+import os
 import re
 import signal
 import sys
@@ -45,3 +46,14 @@ def test_a_keeper_lives_through_its_messages(on_redis, redis, service, take):
     wait_until(lambda: "renewed again" in script.err, 10, "the second message")
     assert on_redis.run("force-release", "--yes", "./f").status == 0
     assert script.wait() == 143 and "forced the release" in script.err
+
+
+def test_files_of_other_users_with_and_without_the_right_to_chown(on_local, local_directory, service, deny):
+    if os.geteuid() != 0:
+        pytest.skip("needs root")
+    local_directory.chmod(0o755)
+    os.chown(local_directory, 65534, 65534)
+    for name, profile, owner in ("allowed", service, 65534), ("fatal", deny("fchown", "KILL"), 0):
+        on_local.through = [profile]
+        done = on_local.run("run", "--outcome-file", "outcome", "--min-hold", "1m", name, "true")
+        assert (done.status, done.err, (local_directory / f"klock:{name}.lock").stat().st_uid) == (0, "", owner)

@@ -12,6 +12,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#define KILL 0  // as ERROR: the call ends the process with SIGSYS
 #ifndef ERROR
 #define ERROR EPERM
 #endif
@@ -27,7 +28,7 @@ int main(int argc, char** argv) {
       BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, args[1])),
       BPF_JUMP(BPF_JMP | BPF_JGE | BPF_K, FIRST, 0, 2),
       BPF_JUMP(BPF_JMP | BPF_JGT | BPF_K, LAST, 1, 0),
-      BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | ERROR),
+      BPF_STMT(BPF_RET | BPF_K, ERROR == KILL ? SECCOMP_RET_KILL_PROCESS : SECCOMP_RET_ERRNO | ERROR),
       BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
   };
   const struct sock_fprog filter = {sizeof steps / sizeof *steps, steps};

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 #include "store/local/directory/access.hpp"
 
+#include "util/files/change_owner.hpp"
 #include "util/files/umask.hpp"
 
 #include <sys/xattr.h>
@@ -11,8 +12,7 @@
 namespace klock {
 
 void Access::hand_over(int fd) const {
-  if (!owner) return;
-  [[maybe_unused]] const int given = fchown(fd, owner->user, owner->group);
+  if (owner) change_owner(fd, owner->user, owner->group);
 }
 
 Access access_in(const std::string& directory) {

@@ -2,6 +2,7 @@
 #include "store/local/directory/cross_user_directory.hpp"
 
 #include "store/local/directory/file_system.hpp"
+#include "util/files/change_owner.hpp"
 #include "util/files/directory.hpp"
 #include "util/files/may_access.hpp"
 #include "util/files/same_inode.hpp"
@@ -27,7 +28,7 @@ constexpr int k_open_tries = 100;  // others may create and remove the same name
 // Gives the file to root, with `mode`. Best effort, as root in a container may lack the right.
 void take_over(const Fd& fd, const struct stat& info, mode_t mode) {
   if (info.st_uid == 0 && (info.st_mode & 07777) == mode) return;
-  if (info.st_uid == 0 || fchown(fd.get(), 0, 0) == 0) fchmod(fd.get(), mode);
+  if (info.st_uid == 0 || change_owner(fd.get(), 0, 0)) fchmod(fd.get(), mode);
 }
 
 // Frees the name by removing the file. A directory or a file with content is renamed instead, so that no data

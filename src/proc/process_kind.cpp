@@ -147,9 +147,10 @@ bool is_service(const ProcessFacts& process, const ProcessFacts& starter, const 
   return is_under_nohup(process, starter) || (!left.has_job_failed && only_sleeps(process));
 }
 
-bool is_tail_of_pipeline(const ProcessFacts& process) {
+bool is_unfinished_tail(const ProcessFacts& process, const ProcessFacts& starter, ino_t own_input) {
+  if (is_under_nohup(process, starter) || is_background_job(process, starter)) return false;
   const ino_t pipe = pipe_at(process.path("fd/0"));
-  if (pipe == 0 || pipe == pipe_at("/proc/self/fd/0")) return false;
+  if (pipe == 0 || pipe == own_input) return false;
   const Fd input(open(process.path("fd/0").c_str(), O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC));
   pollfd hung_up{input.get(), 0, 0};
   return poll(&hung_up, 1, 0) > 0;
@@ -158,18 +159,22 @@ bool is_tail_of_pipeline(const ProcessFacts& process) {
 std::vector<ProcessFacts> lasting_workers(const std::function<std::vector<ProcessFacts>()>& search,
                                           const std::function<bool(const ProcessFacts&)>& is_exempt,
                                           Duration time) {
-  const auto at_work = [&](std::vector<ProcessFacts> processes) {
-    std::erase_if(processes, [&](const ProcessFacts& one) {
-      return is_exempt(facts_of(one.pid).value_or(one)) || has_ended(one);
+  std::vector<ProcessFacts> workers = search();
+  std::set<pid_t> ended;
+  for (const Instant limit = BootClock::now() + time;;) {
+    const std::size_t ended_before = ended.size();
+    std::erase_if(workers, [&](const ProcessFacts& one) {
+      if (has_ended(one)) ended.insert(one.pid);
+      return ended.contains(one.pid) || is_exempt(facts_of(one.pid).value_or(one));
     });
-    return processes;
-  };
-  std::vector<ProcessFacts> workers = at_work(search());
-  for (const Instant limit = BootClock::now() + time; !workers.empty() && BootClock::now() < limit;) {
-    workers = at_work(those_that_live_on(std::move(workers), std::chrono::milliseconds(20)));
-    if (workers.empty()) workers = at_work(search());
+    const Instant now = BootClock::now();
+    if (workers.empty() && ended.size() > ended_before && now < limit + k_time_to_end)
+      workers = search();
+    else if (workers.empty() || now >= limit)
+      return workers;
+    else
+      those_that_live_on(workers, std::chrono::milliseconds(20));
   }
-  return workers;
 }
 
 bool shares_output_with(const ProcessFacts& parent, const ProcessFacts& child) {

@@ -77,8 +77,11 @@ struct LeftBehind {
 bool is_service(const ProcessFacts& process, const ProcessFacts& starter, const LeftBehind& left);
 
 // Whether the process still works on the input of a pipe that nobody writes to any more, like the `upload` of
-// `dump | tee >(upload)`. A pipe that is our own input does not count.
-bool is_tail_of_pipeline(const ProcessFacts& process);
+// `dump | tee >(upload)`. `starter` must not have put it into the background, and the pipe must not be the
+// job's `own_input`.
+bool is_unfinished_tail(const ProcessFacts& process, const ProcessFacts& starter, ino_t own_input);
+// A logger or mailer at the end of a pipeline should finish without a warning.
+inline constexpr Duration k_time_for_tail = std::chrono::seconds(2);
 
 // Waits up to `time` for the processes that `search` finds to end, and returns the rest without those that
 // are `is_exempt`. The test gets fresh facts each time, as a young process may have yet to execute nohup(1)

@@ -155,7 +155,7 @@ int LockedFile::script_status() const {
   return script->has_ended() ? script->wait_status().value_or(0) : 0;
 }
 
-bool LockedFile::was_killed() const {
+bool LockedFile::may_have_left_work() const {
   return !is_host_only_ && fatal_signal(script_status()) != 0;
 }
 

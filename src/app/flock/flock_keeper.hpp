@@ -42,7 +42,7 @@ class LockedFile final : public KeptWork {
   Instant next_check() const override;
   const char* end(bool is_stopping) override;
   std::optional<Warning> take_warning() override;
-  bool was_killed() const override;
+  bool may_have_left_work() const override;
   bool may_release() const override { return false; }
   StopPlan stop_plan() override;
   std::string describe_stop() const override { return "stopping the processes that hold the file"; }

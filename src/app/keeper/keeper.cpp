@@ -94,7 +94,7 @@ class Keeper {
         start_at_ = renewer_.start_or_poll() ? k_never : now + k_start_again;
       if (ended_ == nullptr) ended_ = work_.end(stop_.has_value());
       if (ended_ != nullptr && !stop_ && work_.was_cut_short()) stop(ended_);
-      if (!stop_) stderr_.keep_pipe_of(work_.has_redirected_step() ? first_process : 0);
+      if (!stop_) stderr_.keep_pipe_of(work_.listener_to_keep());
       if (ended_ != nullptr && !stop_) release_and_exit(ended_);
       if (const pid_t process = work_.main_process(); !stop_ && (process == 0 || process != first_process))
         stderr_.forget_unless_used_by(process);
@@ -345,8 +345,7 @@ class Keeper {
   [[noreturn]] void release_and_exit(std::string why) {
     // An incomplete stop must not be logged as a clean end. But a trap that waits for the release cannot end
     // before the release.
-    const bool may_leave_steps =
-        stop_ || work_.was_killed() || (ended_ != nullptr && work_.has_redirected_step());
+    const bool may_leave_steps = stop_ || work_.may_have_left_work();
     const bool warns_first = request_ || (may_leave_steps && !is_release_awaited_ && !lost_ && !expired_);
     if (warns_first) why += warn_of_survivors();
     if (warns_first && !stop_) stderr_.keep_pipe_of(0);  // the release may take seconds

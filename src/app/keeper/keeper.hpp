@@ -38,8 +38,9 @@ class KeptWork {
 
   // After end(): whether the work was cut short, and has left processes behind that have to be stopped.
   virtual bool was_cut_short() const { return false; }
-  // After end(): whether the work is known to have died of a signal.
-  virtual bool was_killed() const { return false; }
+  // After end(): whether last_warning() is likely to wait for a process or to name one, as after a death by a
+  // signal. The release then comes after that call.
+  virtual bool may_have_left_work() const { return false; }
 
   // Called when SIGTERM or a release by token ends the hold. Returns true if some processes have to be
   // stopped before the release; stop_plan() then finds only those. May take a second after calling `answer`,
@@ -70,9 +71,9 @@ class KeptWork {
   // The processes whose standard error may get the keeper's messages, the preferred one first. The keeper has
   // no standard error of its own, because a pipe that it kept open would keep the pipe's reader waiting.
   virtual std::vector<pid_t> listeners() const = 0;
-  // Whether last_warning() may come to name a process that does not have the main process's standard error,
-  // and so would not keep that file's reader listening.
-  virtual bool has_redirected_step() const { return false; }
+  // The process whose standard error, a pipe, the keeper has to keep open, or 0. last_warning() may come to
+  // name a process that does not have that pipe, and so would not keep the pipe's reader listening.
+  virtual pid_t listener_to_keep() const { return 0; }
   // The process that may still use the standard error that the keeper has inherited; 0: none is known.
   virtual pid_t main_process() const = 0;
   // What the keeper's guard needs, or nullopt if the work stays protected without its keeper. The result

@@ -119,23 +119,36 @@ bool LikelyOrphans::is_worker(const ProcessFacts& orphan) const {
          !is_service(orphan, shell_, {.has_job_failed = true, .is_detached = getsid(orphan.pid) != session_});
 }
 
+std::vector<ProcessFacts> LikelyOrphans::tagged_in_session() const {
+  std::vector<ProcessFacts> found;
+  if (!is_our_proc()) return found;
+  for (const pid_t pid : ProcessTree().children_of(getppid()))
+    if (auto one = getsid(pid) == session_ && tag_.is_on(pid) ? facts_of(pid) : std::nullopt)
+      found.push_back(*std::move(one));
+  return found;
+}
+
 std::vector<ProcessFacts> LikelyOrphans::find() const {
   const bool leads_group = group_ == shell_.pid;
   // If the shell's caller adopts the orphans, its next command looks like an orphan.
   const bool may_guess = leads_group || shell_.parent != getppid();
   if (shell_.pid == 0 || !is_our_proc()) return {};
   std::vector<ProcessFacts> found;
-  for (const pid_t pid : ProcessTree().children_of(getppid())) {
-    const pid_t group = getpgid(pid);
-    // timeout(1), for example, makes a process group of its own.
-    const bool is_near = may_guess && (group == group_ || (group == pid && getsid(pid) == session_));
-    const bool is_tagged = tag_.is_on(pid);
-    auto one = (is_tagged || is_near) && pid != shell_.pid ? facts_of(pid) : std::nullopt;
-    if (!one || one->started + k_start_tolerance < since_) continue;
-    if (is_tagged || (leads_group && group == group_) ||
-        (working_directory_of(*one) == directory_ && !runs_under_other_holds(pid)))
-      found.push_back(*std::move(one));
-  }
+  std::set<pid_t> seen;
+  // An orphan that ends during the first reading leaves its children to the second.
+  for (int reading = 0; reading < 2; ++reading)
+    for (const pid_t pid : ProcessTree().children_of(getppid())) {
+      if (!seen.insert(pid).second) continue;
+      const pid_t group = getpgid(pid);
+      // timeout(1), for example, makes a process group of its own.
+      const bool is_near = may_guess && (group == group_ || (group == pid && getsid(pid) == session_));
+      const bool is_tagged = tag_.is_on(pid);
+      auto one = (is_tagged || is_near) && pid != shell_.pid ? facts_of(pid) : std::nullopt;
+      if (!one || one->started + k_start_tolerance < since_) continue;
+      if (is_tagged || (leads_group && group == group_) ||
+          (working_directory_of(*one) == directory_ && !runs_under_other_holds(pid)))
+        found.push_back(*std::move(one));
+    }
   // A warning names the first process, which should not be another job's.
   std::stable_partition(found.begin(), found.end(),
                         [this](const ProcessFacts& one) { return tag_.is_on(one.pid); });

@@ -53,7 +53,8 @@ class LikelyOrphans {
 
   // Notes the shell's current working directory. Does nothing once the shell is ending.
   void follow_shell();
-  std::vector<ProcessFacts> find() const;  // with their descendants
+  std::vector<ProcessFacts> find() const;               // with their descendants
+  std::vector<ProcessFacts> tagged_in_session() const;  // cheaper, and without a guess
   // Whether `orphan` has the tag, and was not started as a service, with setsid(1) or nohup(1).
   bool is_worker(const ProcessFacts& orphan) const;
   pid_t shell() const { return shell_.pid; }  // 0 if /proc does not show the shell

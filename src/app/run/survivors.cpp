@@ -18,8 +18,6 @@ namespace klock {
 namespace {
 
 constexpr Duration k_survivor_poll = Milliseconds(10);
-// A logger or mailer at the end of a pipeline should finish without a warning.
-constexpr Duration k_time_for_tail = std::chrono::seconds(2);
 constexpr Duration k_start_rounding = Milliseconds(10);
 
 // A step below su(1) has another session too, but unlike a daemon it keeps our terminal as its standard
@@ -50,8 +48,7 @@ Warning warn_of_remaining(const std::vector<ProcessFacts>& processes) {
 bool is_meant_to_go_on(const ProcessFacts& one, Leftover leftover, const ProcessFacts& self) {
   if (leftover == Leftover::missed) return false;
   if (leftover == Leftover::after_success)
-    return is_under_nohup(one, self) || is_daemon(one) || is_background_job(one, self) ||
-           !is_tail_of_pipeline(one);
+    return is_daemon(one) || !is_unfinished_tail(one, self, pipe_at("/proc/self/fd/0"));
   const bool is_attached = shares_output_with(self, one) && !is_background_job(one, self);
   return is_service(one, self,
                     {.has_job_failed = leftover != Leftover::after_trap,

@@ -76,7 +76,7 @@ class Script final : public KeptWork {
   }
 
   bool was_cut_short() const override { return steps_.were_cut_short(); }
-  bool was_killed() const override { return steps_.was_shell_killed(); }
+  bool may_have_left_work() const override { return steps_.may_have_left_work(); }
   bool prepare_release(const std::function<void()>& answer) override {
     note_end_of_step();
     return steps_.prepare_release(answer);
@@ -132,7 +132,7 @@ class Script final : public KeptWork {
     for (const ProcessFacts& step : steps_.to_stop()) pids.push_back(step.pid);
     return pids;
   }
-  bool has_redirected_step() const override { return steps_.has_redirected_step(); }
+  pid_t listener_to_keep() const override { return steps_.listener_to_keep(); }
   pid_t main_process() const override { return shell_.pid(); }
   std::optional<GuardedWork> for_guard(bool /*has_lease*/) override {
     return GuardedWork{.fds = {shell_.fd(), notices_.fd()},

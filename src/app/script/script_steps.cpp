@@ -5,6 +5,7 @@
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
 #include "supervise/signals.hpp"
+#include "util/files/same_inode.hpp"
 #include "util/interrupt.hpp"
 
 #include <unistd.h>
@@ -91,8 +92,16 @@ bool ScriptSteps::was_shell_killed() const {
   return fatal_signal(status_.value_or(0)) != 0;
 }
 
-bool ScriptSteps::has_redirected_step() const {
-  return is_redirected_ && immune_.empty() && (!is_shell_gone_ || status_.value_or(0) != 0);
+pid_t ScriptSteps::listener_to_keep() const {
+  return immune_.empty() && (!is_shell_gone_ || status_.value_or(0) != 0) ? listener_to_keep_ : 0;
+}
+
+bool ScriptSteps::may_have_left_work() const {
+  const auto is_left = [this](const ProcessFacts& step) {
+    return !may_outlive_hold(step) && !has_ended(step);
+  };
+  return is_shell_gone_ && (was_shell_killed() || listener_to_keep() != 0 || survivors_.has_tails() ||
+                            (status_.value_or(0) != 0 && std::ranges::any_of(all_at_last_check_, is_left)));
 }
 
 bool ScriptSteps::prepare_release(const std::function<void()>& answer) {
@@ -203,6 +212,7 @@ void ScriptSteps::on_shell_end() {
   if (has_a_job_ended()) awaited_.clear();
   status_ = is_interactive_ ? 0 : shell_.wait_status();  // a person who closes a terminal interrupts no work
   if (!status_) survivors_.set_doubtful(doubtful_steps());
+  if (status_.value_or(0) == 0 && !is_interactive_) survivors_.find_tails(last_shell_);
   if (may_have_been_interrupted(last_shell_, status_.value_or(0)))
     awaited_.insert(awaited_.end(), read_steps_.begin(), read_steps_.end());
   if (was_shell_killed()) {
@@ -400,13 +410,23 @@ std::vector<ProcessFacts> ScriptSteps::descendants_of_steps(const std::vector<Pr
   return below;
 }
 
-// Whether the shell's standard error is a pipe, and one of `steps` writes its errors elsewhere.
-bool ScriptSteps::is_any_redirected(const std::vector<ProcessFacts>& steps) const {
+// Returns the shell if its standard error is a pipe, and a step writes its errors elsewhere. After `exec 2>
+// >(tee log)` the logger stands in for the shell, because a logger cannot end while we keep its input open.
+pid_t ScriptSteps::find_listener_to_keep(const std::vector<ProcessFacts>& steps,
+                                         const std::vector<ProcessFacts>& below) const {
   const ino_t errors = steps.empty() || is_interactive_ ? 0 : pipe_at(last_shell_.path("fd/2"));
-  return errors != 0 && std::ranges::any_of(steps, [&](const ProcessFacts& step) {
-           return !may_outlive_hold(step) && pipe_at(step.path("fd/2")) != errors && !has_ended(step) &&
-                  getsid(step.pid) == session_;
-         });
+  if (errors == 0) return 0;
+  const auto logger = std::ranges::find_if(steps, [&](const ProcessFacts& one) {
+    return !is_earlier(one) && pipe_at(one.path("fd/0")) == errors;
+  });
+  const ProcessFacts& listener = logger == steps.end() ? last_shell_ : *logger;
+  const auto is_redirected = [&](const ProcessFacts& step) {
+    return !may_outlive_hold(step) && pipe_at(step.path("fd/2")) != errors &&
+           !is_same_inode(step.path("fd/2"), listener.path("fd/2")) && !has_ended(step) &&
+           getsid(step.pid) == session_;
+  };
+  return std::ranges::any_of(steps, is_redirected) || std::ranges::any_of(below, is_redirected) ? listener.pid
+                                                                                                : 0;
 }
 
 // Groups children of the shell into jobs, each with the processes that it waits for.
@@ -454,14 +474,14 @@ void ScriptSteps::record() {
   std::vector<ProcessFacts> below = descendants_of_steps(before);
   auto jobs = whole_jobs_of(awaited);
   std::vector<ProcessFacts> read = steps_that_feed_the_shell(before);
-  const bool has_redirected = is_any_redirected(before) || is_any_redirected(below);
+  const pid_t listener = find_listener_to_keep(before, below);
   std::vector<ProcessFacts> attached = survivors_.attached_among(before, last_shell_);
   if (activity_of(last_shell_) != activity && may_be_ending()) return;
   // A dying shell loses its descriptors and children before it counts as ended.
   if (facts_of(shell_.pid()).value_or(last_shell_).is_exiting || shell_.has_ended()) return;
   note_read_steps(std::move(read), now);
-  survivors_.record(std::move(attached), awaited);
-  is_redirected_ = has_redirected;
+  survivors_.record(last_shell_, std::move(attached), awaited);
+  listener_to_keep_ = listener;
   below_at_last_check_ = std::move(below);
   awaited_jobs_ = std::move(jobs);
   awaited_.clear();

@@ -36,7 +36,7 @@ class ScriptSteps {
   bool keep_the_lock();
   // After on_shell_end(): whether the shell has left steps behind that have to be stopped.
   bool were_cut_short() const;
-  bool was_shell_killed() const;  // false if on_shell_end() has not learnt the status
+  bool may_have_left_work() const;  // see KeptWork
 
   // Call it when the script asks for the release. Returns true if a trap has interrupted steps, which have to
   // be stopped first. to_stop() then returns only those. If the shell is reading a step's output, calls
@@ -52,8 +52,8 @@ class ScriptSteps {
   void await_end_of_trap() const;
   // See SurvivorSearch::find(). Finds nothing while the shell lives.
   std::vector<ProcessFacts> survivors(bool was_stopped) const;
-  // See KeptWork. It goes by the last record(), and is false once the shell has succeeded.
-  bool has_redirected_step() const;
+  // See KeptWork. It goes by the last record(), and is 0 once the shell has succeeded.
+  pid_t listener_to_keep() const;
   // Recognises a young orphan as a step. The result refers to this object.
   OrphanSearch::Test owns_orphan() const;
   void untag_shell() const { survivors_.untag_shell(); }  // call it at the end of the hold
@@ -67,10 +67,12 @@ class ScriptSteps {
   std::vector<ProcessFacts> children() const;
   bool is_earlier(const ProcessFacts& child) const;
   bool may_outlive_hold(const ProcessFacts& child) const;
+  bool was_shell_killed() const;  // false if on_shell_end() has not learnt the status
   bool has_a_job_ended() const;
   bool is_caller_the_reaper() const;
   void find_interrupted(const std::vector<ProcessFacts>& now);
-  bool is_any_redirected(const std::vector<ProcessFacts>& steps) const;
+  pid_t find_listener_to_keep(const std::vector<ProcessFacts>& steps,
+                              const std::vector<ProcessFacts>& below) const;
   std::vector<ProcessFacts> steps_that_feed_the_shell(std::vector<ProcessFacts> steps) const;
   std::vector<std::vector<ProcessFacts>> whole_jobs_of(const std::vector<ProcessFacts>& awaited) const;
   std::vector<ProcessFacts> descendants_of_steps(const std::vector<ProcessFacts>& steps) const;
@@ -110,7 +112,7 @@ class ScriptSteps {
   bool is_shell_gone_ = false;
   bool is_interactive_ = false;
   bool is_releasing_ = false;
-  bool is_redirected_ = false;  // the shell's standard error is a pipe, and that of a step is not that pipe
+  pid_t listener_to_keep_ = 0;
 };
 
 }  // namespace klock

@@ -36,6 +36,7 @@ SurvivorSearch::SurvivorSearch(pid_t shell, std::string hold_id, std::vector<Pro
       likely_orphans_(shell) {
   const auto facts = facts_of(shell);
   if (!facts) return;
+  input_ = pipe_at(facts->path("fd/0"));
   text_traps_term_ = ScriptText(*facts).traps_term();
   std::ranges::copy_if(earlier_, std::back_inserter(coprocesses_), [&](const ProcessFacts& child) {
     // A program's own forks are its pool of workers.
@@ -52,14 +53,26 @@ std::vector<ProcessFacts> SurvivorSearch::attached_among(std::vector<ProcessFact
   return steps;
 }
 
-void SurvivorSearch::record(std::vector<ProcessFacts> attached, const std::vector<ProcessFacts>& awaited) {
+void SurvivorSearch::record(const ProcessFacts& shell, std::vector<ProcessFacts> attached,
+                            const std::vector<ProcessFacts>& awaited) {
   attached_ = std::move(attached);
   likely_orphans_.follow_shell();
+  for (const std::size_t fd : {1U, 2U})
+    if (const ino_t pipe = pipe_at(shell.path("fd/" + std::to_string(fd))); pipe != 0)
+      outputs_.at(fd - 1) = pipe;
   // A shell that waits without any step waits for a process from before the hold, and has probably given it
   // work.
   if (!std::ranges::all_of(awaited, [this](const ProcessFacts& one) { return is_earlier(one); })) return;
   for (const ProcessFacts& one : outside_inner_runs(awaited))
     if (!only_sleeps(one) && !is_one_of(coprocesses_, one)) coprocesses_.push_back(one);
+}
+
+void SurvivorSearch::find_tails(const ProcessFacts& shell) {
+  tails_ = outside_inner_runs(likely_orphans_.tagged_in_session());
+  std::erase_if(tails_, [&](const ProcessFacts& one) {
+    return std::ranges::count(outputs_, pipe_at(one.path("fd/0"))) > 0 ||
+           !is_unfinished_tail(one, shell, input_);
+  });
 }
 
 // An idle coprocess ends with its input, so one that lives on is still at the script's work. Any other
@@ -79,8 +92,9 @@ std::vector<ProcessFacts> SurvivorSearch::earlier_workers() const {
 std::vector<ProcessFacts> SurvivorSearch::candidates(const ScriptEnd& end) const {
   std::vector<ProcessFacts> found = end.children;
   found.insert(found.end(), doubtful_.begin(), doubtful_.end());
+  std::erase_if(found, has_ended);
   std::ranges::move(likely_orphans_.find(), std::back_inserter(found));
-  found.insert(found.end(), end.descendants.begin(), end.descendants.end());
+  std::ranges::remove_copy_if(end.descendants, std::back_inserter(found), has_ended);
   for (const pid_t pid : all_processes()) {
     const auto one = !end.has_succeeded() || getsid(pid) == session_ ? facts_of(pid) : std::nullopt;
     if (one && one->started >= end.shell.started && runs_under_hold(pid, hold_id_)) found.push_back(*one);
@@ -93,6 +107,11 @@ std::vector<ProcessFacts> SurvivorSearch::candidates(const ScriptEnd& end) const
 
 std::vector<ProcessFacts> SurvivorSearch::find(const ScriptEnd& end) const {
   const bool has_succeeded = end.has_succeeded();
+  const auto is_detached = [&](const ProcessFacts& one) {
+    return getsid(one.pid) != session_ || is_under_nohup(one, end.shell);
+  };
+  if (auto tails = lasting_workers([this] { return tails_; }, is_detached, k_time_for_tail); !tails.empty())
+    return tails;
   // With a trap for EXIT, bash catches all signals, so only the script's text shows a trap for TERM.
   const bool may_have_trapped =
       has_trap_for_term(end.shell) || (text_traps_term_ && end.shell.catches(SIGTERM));

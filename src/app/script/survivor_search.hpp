@@ -7,6 +7,7 @@
 #include "proc/process_facts.hpp"
 #include "supervise/signals.hpp"
 
+#include <array>
 #include <string>
 #include <vector>
 
@@ -33,12 +34,16 @@ class SurvivorSearch {
   // The steps in the foreground that have left the session, but kept the shell's output.
   std::vector<ProcessFacts> attached_among(std::vector<ProcessFacts> steps, const ProcessFacts& shell) const;
   // Call it regularly while the shell lives, with those steps and the children that the shell is waiting for.
-  void record(std::vector<ProcessFacts> attached, const std::vector<ProcessFacts>& awaited);
+  void record(const ProcessFacts& shell, std::vector<ProcessFacts> attached,
+              const std::vector<ProcessFacts>& awaited);
   // These steps count as unfinished even if the shell seems to have succeeded.
   void set_doubtful(std::vector<ProcessFacts> steps) { doubtful_ = std::move(steps); }
+  // Call it when the shell seems to have succeeded. See is_unfinished_tail(); a logger does not count.
+  void find_tails(const ProcessFacts& shell);
+  bool has_tails() const { return !tails_.empty(); }
 
-  // Gives the processes k_time_to_end. Reads all of /proc, unless the shell has ended normally and without a
-  // trap for TERM.
+  // Gives the processes k_time_to_end, and tails k_time_for_tail. Reads all of /proc, unless the shell has
+  // ended normally and without a trap for TERM.
   std::vector<ProcessFacts> find(const ScriptEnd& end) const;
   void untag_shell() const { likely_orphans_.untag_shell(); }
 
@@ -54,6 +59,9 @@ class SurvivorSearch {
   std::vector<ProcessFacts> coprocesses_;  // earlier processes to which the shell can send work
   std::vector<ProcessFacts> attached_;
   std::vector<ProcessFacts> doubtful_;
+  std::vector<ProcessFacts> tails_;
+  ino_t input_ = 0;                 // the shell's standard input at the start, if that is a pipe
+  std::array<ino_t, 2> outputs_{};  // the last pipes that were its standard output and error
   LikelyOrphans likely_orphans_;
   bool text_traps_term_ = false;
 };

@@ -298,3 +298,19 @@ def test_a_daemon_that_keeps_starting_its_successor_is_named(on_redis, form):
     forced = on_redis.run("force-release", "--yes", "n" if "flock" not in form else name_of(on_redis))
     on_redis.let("go")
     assert "on without the lock" in forced.err and "on without the lock" in job.err
+
+
+def test_the_tail_of_a_pipeline_keeps_the_lock_of_a_script_briefly_and_is_then_named(on_local):
+    short = shells.run(on_local, ACQUIRE + "echo | tee >(cat; sleep 0.3; touch finished); :")
+    assert (on_local.run("run", "n", "test", "-e", "finished").status, short.err) == (0, "")
+    end_named(*start_job(on_local, FORMS[1], f"echo | tee >(exec {WORKER}) >/dev/null"))
+
+
+@pytest.mark.parametrize("loggers", ["> >(tee log) 2>&1", "> >(tee log) 2> >(tee errors)"])
+@pytest.mark.parametrize("has_worker", [False, True])
+def test_the_logger_of_a_failed_script_is_not_named_and_hides_no_worker(on_local, loggers, has_worker):
+    worker = "sleep 1000 >/dev/null 2>&1 & echo $! >pid;" if has_worker else ""
+    with open(f"{on_local.directory}/job", "w") as file:
+        file.write(f"{ACQUIRE} exec {loggers}; {worker} sleep {0.2 * SLOW}; exit 1")
+    job = shells.run(on_local, "bash job 2>&1 | cat; kill $(cat pid)")
+    assert ("(sleep) goes on" in job.out, job.out.count("\n")) == (has_worker, int(has_worker))

@@ -185,8 +185,18 @@ void warn_of_lock_file(const std::string& name, bool is_maintenance, const Conte
   if (!named && !name.starts_with('/') && !(is_maintenance && name.ends_with(".lock"))) return;
   const bool is_file = access(name.c_str(), F_OK) == 0;
   const std::string files = flock_name(real_path(named.value_or(name)));
-  if (files == name) return;
-  if (named || (is_maintenance && is_file) || is_known_to_be_held(files, context))
+  const bool is_host_only = context.store->capabilities().host_only;
+  if (files == name && !is_host_only) return;
+  const bool means_file =
+      named ||
+      (is_maintenance && (is_file || std::ranges::count(names_of_jobs(files, context), files) > 0)) ||
+      is_known_to_be_held(files, context);
+  if (means_file && is_host_only)
+    context.say.tell(about(
+        name,
+        "warning: this does not keep 'klock flock' out, as only the file's own lock counts in this store",
+        context.store->describe(), "to lock the file, use klock flock, as in: klock flock FILE sleep 2h"));
+  else if (means_file)
     context.say.tell(about(name, "warning: this is not the lock that 'klock flock' takes for the file", {},
                            "the name of that lock is " + files));
   else if (is_file && is_locked_by_stranger(name) && !is_known_to_be_held(name, context))

@@ -17,7 +17,7 @@ void warn_of_slips_in_options(const RunRequest& request, const Context& context)
 // For a name that may be meant as the key of a lock. May ask the store, which takes 250 ms at most.
 void warn_of_prefixed_name(const std::string& name, const Context& context);
 // For `run` and `acquire`, whose name may be meant as such a key, or as a file of `klock flock`. If the name
-// looks like either, this may ask the store, which takes 750 ms at most.
+// looks like either, this may ask the store, which takes a second at most.
 void warn_of_similar_lock(const std::string& name, bool is_maintenance, const Context& context);
 // For `acquire --for`, whose name may be meant as a list, or as all items of a pool. Reads the log, for 500
 // ms at most.

@@ -233,6 +233,19 @@ def test_a_name_that_is_meant_as_the_file_of_flock_gets_a_warning(on_redis, tmp_
         assert advice in on_redis.run("acquire", "--for", "1h", name).err
 
 
+def test_maintenance_for_a_file_that_only_other_hosts_have_gets_a_warning(on_redis, tmp_path):
+    file = tmp_path / "f"
+    assert on_redis.run("flock", file, "rm", file).status == 0
+    assert f"that lock is flock:{file}" in on_redis.run("acquire", "--for", "1h", file).err
+    assert on_redis.run("acquire", "--for", "1h", tmp_path / "g").err == ""
+
+
+def test_the_name_of_a_file_s_lock_gets_a_warning_where_only_the_file_excludes(on_local, tmp_path):
+    name = f"flock:{tmp_path}/f"
+    for words in ["run", name, "true"], ["acquire", "--for", "1h", name]:
+        assert "does not keep 'klock flock' out" in on_local.run(*words).err
+
+
 def test_a_name_that_is_meant_as_the_file_of_plain_flock_gets_a_warning(store, tmp_path):
     path = tmp_path / "f"
     assert shells.run(store, f"flock {path} klock run {path} true").err == ""

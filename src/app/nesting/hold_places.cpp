@@ -3,10 +3,13 @@
 
 #include "config/setting_table.hpp"
 #include "holder/hold_label.hpp"
+#include "proc/process_kind.hpp"
 #include "util/text/join.hpp"
 #include "util/text/number.hpp"
 #include "util/text/percent.hpp"
 #include "util/text/split.hpp"
+
+#include <unistd.h>
 
 #include <algorithm>
 #include <cctype>
@@ -102,6 +105,14 @@ bool options_choose_the_place(const LockRequest& request) {
          });
 }
 
+// Whether `shell` has started one of our callers with `&`.
+bool is_in_background_of(pid_t shell) {
+  std::vector<ProcessFacts> callers = ancestor_processes();
+  callers.insert(callers.begin(), facts_of(getpid()).value_or(ProcessFacts{}));
+  const auto owner = std::ranges::find(callers, shell, &ProcessFacts::pid);
+  return owner != callers.end() && owner != callers.begin() && is_background_job(*std::prev(owner), *owner);
+}
+
 }  // namespace
 
 std::vector<HoldPlace> known_places(const std::vector<KnownToken>& tokens) {
@@ -130,8 +141,10 @@ void drop_tokens_of_callers(const std::string& name, std::vector<KnownToken>& to
   if (places.empty() || places.back().owner == 0) return;
   const HoldPlace& own = places.back();
   const std::string first = tokens.front().token.id();
+  const bool is_worker = places.size() > 1 && is_in_background_of(own.owner);
   for (const HoldPlace& place : places)
-    if (place.owner != own.owner && place.store == own.store && place.key == own.key && place.id != first)
+    if ((place.owner != own.owner || (is_worker && &place != &own)) && place.store == own.store &&
+        place.key == own.key && place.id != first)
       std::erase_if(tokens, [&](const KnownToken& known) { return known.token.id() == place.id; });
 }
 

@@ -38,6 +38,7 @@ std::vector<HoldPlace> known_places(const std::vector<KnownToken>& tokens = know
 bool holds_only_other_locks(pid_t run);
 
 // If a shell has acquired `name` for itself, removes the tokens with which its callers hold the same lock.
+// For a background job of that shell, also removes the shell's earlier holds, as those are for other jobs.
 // The first token always stays.
 void drop_tokens_of_callers(const std::string& name, std::vector<KnownToken>& tokens);
 

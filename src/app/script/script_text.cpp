@@ -238,6 +238,9 @@ bool ScriptText::releases_only_to_end() const {
   std::size_t call = text_.find(k_release);
   // A script that acquires twice may also release in a way that we cannot see.
   if (call == text_.npos || count_of("RETURN", text_) > 0 || count_of(" acquire ", text_) > 1) return false;
+  // A subshell in the background may have been given the hold.
+  if (const std::string rest = text_.substr(call); count_of(") &", rest) > count_of(") &&", rest))
+    return false;
   while (call != text_.npos && is_on_the_way_out(text_, call)) call = text_.find(k_release, call + 1);
   return call == text_.npos;
 }

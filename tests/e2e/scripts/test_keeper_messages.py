@@ -127,6 +127,7 @@ def test_other_releases_that_were_meant_for_the_end_of_the_script(on_local):
         "tidy() {\n trap - TERM EXIT\n klock release $n 2>/dev/null || true\n rm -f x\n}\ntrap tidy TERM EXIT; kill $$": True,
         "die() { klock release $n; exit 1; }; echo | while read -r x; do die; done": True,
         "klock release $n || exit": False,
+        "(trap 'klock release $n' EXIT; :) & wait": False,
         "klock release $n || { echo failed; exit 1; }": False,
         "trap 'read -r x; :' EXIT; klock release $n; exit": False,
         "tidy() { :; }; trap tidy TERM; true && { klock release $n; }": False,

@@ -5,6 +5,7 @@
 #include "app/acquire/repeated_release.hpp"
 #include "app/keeper/caller_stderr.hpp"
 #include "app/keeper/keeper_process.hpp"
+#include "app/keeper/stop_notice.hpp"
 #include "app/lease_advice.hpp"
 #include "app/stop_wait.hpp"
 #include "holder/hold_label.hpp"
@@ -76,8 +77,7 @@ class Keeper {
     // Close our copy of the inherited standard error unless the main process uses it. The loop below repeats
     // this check only if the main process changes or is unknown, because a shell may redirect its standard
     // error temporarily.
-    const pid_t first_process = work_.main_process();
-    if (first_process != 0) stderr_.forget_unless_used_by(first_process);
+    if (first_process_ != 0) stderr_.forget_unless_used_by(first_process_);
     become_keeper(timer_.get(), [this] { start_guard(); });
     // EPIPE is no failure: if the caller has died, the loop below notices that as the end of the work.
     if (send(ready.get(), "\n", 1, MSG_NOSIGNAL) != 1 && errno != EPIPE) {
@@ -86,7 +86,7 @@ class Keeper {
     }
     if (options_.begin) options_.begin();
     // Ask now, because the manager's TERM may have ended the shell by the time that ours arrives.
-    is_in_service_ = first_process != 0 && may_share_cgroup(first_process);
+    is_in_service_ = first_process_ != 0 && may_share_cgroup(first_process_);
     for (;;) {
       const bool is_terminated = sleep();
       // The renewals begin before the first check of the work, which may take seconds if it searches /proc.
@@ -96,7 +96,7 @@ class Keeper {
       if (ended_ != nullptr && !stop_ && work_.was_cut_short()) stop(ended_);
       if (!stop_) stderr_.keep_pipe_of(work_.listener_to_keep());
       if (ended_ != nullptr && !stop_) release_and_exit(ended_);
-      if (const pid_t process = work_.main_process(); !stop_ && (process == 0 || process != first_process))
+      if (const pid_t process = work_.main_process(); !stop_ && (process == 0 || process != first_process_))
         stderr_.forget_unless_used_by(process);
       if (const auto warning = stop_ ? std::nullopt : work_.take_warning())
         tell(warning->what, warning->hint);
@@ -261,6 +261,7 @@ class Keeper {
     if (stop_) return;
     why_ = why;
     guard_.note_stop();
+    if (can_open_files_for_stop()) notice_.post();
     is_blind_ = !work_.is_visible() || !can_open_files_for_stop();
     StopPlan plan = work_.stop_plan();
     std::string hint = work_.describe_stop();
@@ -280,6 +281,8 @@ class Keeper {
 
   void tend_stop() {
     tend_at_ = stop_->tend(kill_limit());
+    // The shell's trap may be waiting for the release of another lock.
+    if (!stop_->has_steps_of(first_process_)) notice_.withdraw();
     if (stop_->opaque() != 0 && !is_blind_)
       tell_once(Notice::opaque,
                 "/proc hides process " + std::to_string(stop_->opaque()) + " and may hide its children",
@@ -343,6 +346,8 @@ class Keeper {
   }
 
   [[noreturn]] void release_and_exit(std::string why) {
+    notice_.withdraw();
+    if (!lost_ && !expired_) notice_.await_others();
     // An incomplete stop must not be logged as a clean end. But a trap that waits for the release cannot end
     // before the release.
     const bool may_leave_steps = stop_ || work_.may_have_left_work();
@@ -375,6 +380,8 @@ class Keeper {
                             ? std::min(settings_.ttl.value, options_.lease.deadline - BootClock::now())
                             : settings_.ttl.value;
   KeptWork& work_;
+  const pid_t first_process_ = work_.main_process();
+  StopNotice notice_{first_process_};
   CallerStderr stderr_;
   Fd terminate_;
   Fd hold_label_;  // shows `force-release --stale` that the hold is alive

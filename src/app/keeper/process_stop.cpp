@@ -63,6 +63,13 @@ bool ProcessStop::is_member(pid_t pid) const {
                      [&](const Member& one) { return one.facts.pid == pid; });
 }
 
+// Without StopPlan::shell, the commands of a trap are those that have got no signal.
+bool ProcessStop::has_steps_of(pid_t shell) const {
+  return std::ranges::any_of(members_, [&](const Member& one) {
+    return one.facts.pid != shell && !one.of_trap && (plan_.shell != nullptr || one.signalled);
+  });
+}
+
 // Keepers are never added: the keeper of another hold ends by itself when its shell ends.
 void ProcessStop::add(Member member) {
   const ProcessFacts& facts = member.facts;

@@ -56,7 +56,8 @@ class ProcessStop {
   void spare_shell();
   bool has_spared_shell() const { return has_spared_shell_; }
 
-  // The next four functions report what the last tend() has found.
+  // The next five functions report what the last tend() has found.
+  bool has_steps_of(pid_t shell) const;  // whether anything lives but `shell` and the commands of its trap
   bool any_alive() const {
     return !members_.empty() || may_have_heir_ || has_seen_shell_ || is_shell_alive();
   }

@@ -42,6 +42,7 @@ std::string place_text(const HoldPlace& place) {
   if (place.key) text += field_text("key", *place.key);
   if (place.owner != 0) text += field_text("owner", std::to_string(place.owner));
   if (place.fence != 0) text += field_text("fence", std::to_string(place.fence));
+  if (place.is_of_run) text += field_text("run", "1");
   for (const auto& [name, value] : place.store) text += field_text(name, value);
   return text;
 }
@@ -63,6 +64,8 @@ std::optional<HoldPlace> parse_place(const std::string& word) {
       place.owner = to_number<pid_t>(*value).value_or(0);
     else if (name == "fence")
       place.fence = to_number<std::uint64_t>(*value).value_or(0);
+    else if (name == "run")
+      place.is_of_run = true;
     else
       place.store[name] = *value;
   }
@@ -154,6 +157,7 @@ std::vector<std::pair<std::string, std::string>> variables_with_place(const Lock
                                                                       Fallback fallback, std::uint64_t fence,
                                                                       pid_t owner) {
   HoldPlace own{claims.front().token.id(), {}, request.key, place_of(settings), owner, fence};
+  own.is_of_run = !claims.front().for_script;
   for (const Claim& claim : claims) own.names.push_back(normal_word(claim.lock.name));
   if (fallback != Fallback::none) own.store.erase("url");  // the token already names the fallback store
   std::vector<HoldPlace> all = known_places();

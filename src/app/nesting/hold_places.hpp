@@ -26,6 +26,7 @@ struct HoldPlace {
   StorePlace store;
   pid_t owner = 0;          // the shell that has called `acquire` for itself, or 0
   std::uint64_t fence = 0;  // the KLOCK_FENCE of the hold; 0: unknown
+  bool is_of_run = false;   // the variables were made for a command, and not for a shell
 };
 
 // Returns the places in KLOCK_PLACES and KLOCK_HELD, but only those of holds with one of `tokens`. If

@@ -1,42 +1,14 @@
 // SPDX-License-Identifier: MIT
 #include "app/nesting/inherited_fence.hpp"
 
-#include "app/nesting/hold_places.hpp"
+#include "app/nesting/lost_caller.hpp"
 #include "holder/hold_label.hpp"
-#include "proc/process_facts.hpp"
-#include "proc/procfs.hpp"
 
 #include <algorithm>
 #include <cstdlib>
 
 namespace klock {
 namespace {
-
-// Variables outlive their hold, as in a daemon or in a shell after its release. A guard or keeper does not.
-bool is_still_at_work(const HoldPlace& place) {
-  if (place.owner != 0)
-    return kept_holds().contains(place.id) && !has_ended({.pid = place.owner, .name = {}});
-  return std::ranges::any_of(ancestor_processes(), [&](const ProcessFacts& one) {
-    return one.name == k_guard_name &&
-           (one.is_hidden() || shown_values(one.parent, "KLOCK_TOKEN").starts_with(place.id));
-  });
-}
-
-// A hold that the store neither confirms nor knows as released counts as lost, as the older fence is the safe
-// choice.
-bool is_lost_in_store(const Context& context, const LockName& lock, const std::string& id,
-                      const std::vector<KnownToken>& tokens) {
-  Claim claim;
-  claim.lock = lock;
-  claim.by_token = true;
-  for (const KnownToken& known : tokens)
-    if (known.token.id() == id) claim.token = known.token;
-  const Renewal answer =
-      context.store->attach(claim)->confirm(store_deadline(context.settings), {}).value_or(Gone{});
-  if (const auto* other = std::get_if<NotMine>(&answer)) return !other->removed || !other->removed->released;
-  if (const auto* gone = std::get_if<Gone>(&answer)) return !gone->removed || !gone->removed->released;
-  return false;
-}
 
 // sudo and env -i drop all variables. A caller that has dropped only the tokens wants a run of our own.
 std::vector<KnownToken> tokens_of_callers() {
@@ -70,8 +42,11 @@ std::uint64_t fence_for_command(const Context& context, const Claim& claim,
   if (caller.fence == 0 || caller.fence >= lease.fence || !is_still_at_work(caller)) return lease.fence;
   // A caller with an older fence for this very lock has inherited that fence, and has warned.
   if (lease.joined && !is_further_out) return caller.names.front() == name ? caller.fence : lease.fence;
+  const auto known =
+      std::ranges::find(tokens, caller.id, [](const KnownToken& one) { return one.token.id(); });
   // A reader's caller may end and release at any moment.
-  if (!is_lost_in_store(context, claim.lock, caller.id, tokens) || !is_still_at_work(caller))
+  if (!is_lost_in_store(*context.store, claim.lock, known->token, store_deadline(context.settings)) ||
+      !is_still_at_work(caller))
     return lease.fence;
   context.say.tell(
       about(claim.lock.as_typed(),

@@ -2,6 +2,7 @@
 #include "app/nesting/inherited_store.hpp"
 
 #include "app/context.hpp"
+#include "app/nesting/lost_caller.hpp"
 #include "app/nesting/tokens.hpp"
 #include "store/open.hpp"
 #include "util/environment.hpp"
@@ -16,7 +17,7 @@ struct InheritedHold {
   KnownToken known;
   RawValues flags;
   std::optional<std::string> key;
-  pid_t owner = 0;  // see HoldPlace
+  HoldPlace place;
   bool has_other_variables = false;
   bool is_elsewhere = false;  // the request alone would not lead to the hold
 };
@@ -49,8 +50,8 @@ std::vector<InheritedHold> holds_named(const std::vector<std::string>& names,
       const bool has_others = has_other_variables(place.store);
       const Origin choice = heed_variables && has_others ? Origin::environment : Origin::flag;
       if (auto there = flags_for(place.store, flags, choice))
-        holds.push_back({known, *there, its_key, place.owner, has_others,
-                         there->size() != flags.size() || its_key != key});
+        holds.push_back(
+            {known, *there, its_key, place, has_others, there->size() != flags.size() || its_key != key});
     }
   // If all holds are where the request points anyway, return none, so that no store has to be asked.
   if (std::ranges::none_of(holds, &InheritedHold::is_elsewhere)) holds.clear();
@@ -75,19 +76,40 @@ const InheritedHold* first_still_held(const std::vector<InheritedHold>& holds, c
   return nullptr;
 }
 
-// Returns whether the variables that select the store have changed since the inherited hold began.
-bool inherit_for_names(const std::vector<std::string>& names, RawValues& flags,
-                       std::optional<std::string>& key) {
+// Whether a caller works on without knowing that the store has lost its hold.
+Result<bool> is_lost_unnoticed(const InheritedHold& hold, const std::string& name) {
+  KLOCK_TRY(settings, load_settings(hold.flags));
+  KLOCK_TRY(lock, make_lock_name(settings.prefix.value, name, hold.key));
+  const auto store = open_store(settings.url, settings.prefix.value);
+  return store->capabilities().leases &&
+         is_lost_in_store(*store, lock, hold.known.token, store_deadline(settings)) &&
+         is_still_at_work(hold.place);
+}
+
+// Like holds_named() for our callers' holds, the newest first.
+std::vector<InheritedHold> callers_holds(const std::vector<std::string>& names, const RawValues& flags,
+                                         const std::optional<std::string>& key) {
   std::vector<KnownToken> tokens = known_tokens();
   std::erase_if(tokens, [](const KnownToken& known) { return known.fallback != Fallback::none; });
   std::reverse(tokens.begin(), tokens.end());
-  const std::vector<InheritedHold> holds = holds_named(names, tokens, flags, key, true);
-  if (const InheritedHold* const hold = holds.empty() ? nullptr : first_still_held(holds, names.front())) {
+  return holds_named(names, tokens, flags, key, true);
+}
+
+// Returns the hold whose place applies, or nullptr.
+const InheritedHold* hold_in_effect(const std::vector<InheritedHold>& holds,
+                                    const std::vector<std::string>& names) {
+  if (holds.empty()) return nullptr;
+  if (const InheritedHold* const hold = first_still_held(holds, names.front())) return hold;
+  return is_lost_unnoticed(holds.front(), names.front()).value_or(false) ? &holds.front() : nullptr;
+}
+
+void inherit_for_names(const std::vector<std::string>& names, RawValues& flags,
+                       std::optional<std::string>& key) {
+  const std::vector<InheritedHold> holds = callers_holds(names, flags, key);
+  if (const InheritedHold* const hold = hold_in_effect(holds, names)) {
     flags = hold->flags;
     key = hold->key;
-    return hold->has_other_variables;
   }
-  return false;
 }
 
 bool has_store_option(const RawValues& flags) {
@@ -115,28 +137,44 @@ void warn_of_unset_variable(const LockRequest& request, const RawValues& inherit
           {}, "for another lock, give --url or --prefix"));
 }
 
+// In `klock run --url URL NAME -c 'klock run NAME work &'` a race decides which lock the inner run takes.
+void warn_of_ended_run(const LockRequest& request, const InheritedHold& hold) {
+  const auto settings = load_settings(request.flags);
+  if (!settings || !hold.place.is_of_run ||
+      (hold.key == request.key && has_same_locks(hold.place.store, *settings)))
+    return;
+  Messenger(settings->verbosity.value)
+      .tell(about(
+          request.name,
+          "warning: the calling run has ended, so this name no longer uses that run's store, prefix and key",
+          {}, "for the same lock, repeat those options; otherwise unset KLOCK_HELD and KLOCK_TOKEN"));
+}
+
 // Points `request` at a caller's hold of `names`, but more cautiously than inherit_for_names(): `run` and
 // `acquire` may mean another lock of the same name, and must not run beside that lock's holder. So nothing is
 // inherited if --url or a configuration file is given and our hold has another prefix or key, or if our hold
 // is in the local store and the configured store is not local.
 void inherit_for_acquisition(const std::vector<std::string>& names, LockRequest& request) {
   if (known_tokens().empty()) return;
-  RawValues flags = request.flags;
-  std::optional<std::string> key = request.key;
-  const bool has_other_variables = inherit_for_names(names, flags, key);
+  const std::vector<InheritedHold> holds = callers_holds(names, request.flags, request.key);
+  if (holds.empty()) return;
+  const InheritedHold* const in_effect = hold_in_effect(holds, names);
+  const InheritedHold& hold = in_effect != nullptr ? *in_effect : holds.front();
+  const RawValues& flags = hold.flags;
   const bool names_store =
-      has_store_option(request.flags) || (has_other_variables && !variable_text("KLOCK_CONFIG").empty());
+      has_store_option(request.flags) || (hold.has_other_variables && !variable_text("KLOCK_CONFIG").empty());
   const auto is_inherited = [&](const char* option) {
     return flags.contains(option) && !request.flags.contains(option);
   };
-  if (names_store && (is_inherited("prefix") || key != request.key)) return;
+  if (names_store && (is_inherited("prefix") || hold.key != request.key)) return;
   if (is_inherited("url") && is_host_only(flags).value_or(false) &&
       !is_host_only(request.flags).value_or(true))
     return;
-  if (has_other_variables && (is_inherited("prefix") || is_inherited("url")))
+  if (in_effect == nullptr) return warn_of_ended_run(request, hold);
+  if (hold.has_other_variables && (is_inherited("prefix") || is_inherited("url")))
     warn_of_unset_variable(request, flags);
-  request.flags = std::move(flags);
-  request.key = std::move(key);
+  request.flags = flags;
+  request.key = hold.key;
 }
 
 // The name by which a caller's hold is found: NAME, or with --one-of an item that a caller has taken.
@@ -153,7 +191,7 @@ std::string inherited_name(const LockRequest& request) {
 Result<bool> still_stands_at(const HoldPlace& place, const KnownToken& known) {
   const auto flags = flags_for(place.store, {}, Origin::flag);
   if (!flags || place.names.empty()) return failure(ErrorKind::config, "the hold's place is not valid");
-  return still_stands({known, *flags, place.key}, place.names.front());
+  return still_stands({known, *flags, place.key, place}, place.names.front());
 }
 
 void inherit_store(HoldingRequest& request) {
@@ -163,8 +201,8 @@ void inherit_store(HoldingRequest& request) {
   std::vector<InheritedHold> holds = holds_named({request.name}, *tokens, request.flags, request.key, false);
   if (holds.empty()) return;
   // A caller's hold in another store must not answer for a hold that the script has lost.
-  if (const pid_t script = holds.front().owner; script != 0)
-    std::erase_if(holds, [&](const InheritedHold& hold) { return hold.owner != script; });
+  if (const pid_t script = holds.front().place.owner; script != 0)
+    std::erase_if(holds, [&](const InheritedHold& hold) { return hold.place.owner != script; });
   const InheritedHold newest = holds.front();
   // Of several holds of one name, the script means the one that it has acquired with these very settings,
   // unless it has put another token into KLOCK_TOKEN.

@@ -148,3 +148,24 @@ def test_a_nested_run_without_the_environment_keeps_the_fence_of_a_lost_hold(on_
     shells.finish(script)
     outer, inner = map(int, script.out.split())
     assert outer == inner < others and "gets that hold's fence" in script.err
+
+
+@pytest.mark.parametrize("outer, name", [('klock run --ttl 1h --prefix p: n -c "$WORK"', "--prefix p: n"),
+                                         ('eval "$(klock acquire --ttl 1h --key k n)"; eval "$WORK"', "--key k n"),
+                                         ('exec 8<&0; klock flock --ttl 1h f -c "{ $WORK; } <&8 &"', "flock:$PWD/f")])
+def test_a_lost_hold_passes_on_its_place_and_fence(on_redis, client, outer, name):
+    work = "echo $KLOCK_FENCE; read -r line; klock run $KLOCK_NAME printenv KLOCK_FENCE; :"
+    script = shells.start(on_redis, outer, env={"WORK": work})
+    wait_until(lambda: script.out, what="the caller has its fence")
+    assert "flock" not in outer or script.wait() == 0
+    for keeper in (keepers := shells.keepers(on_redis)):
+        os.kill(keeper, signal.SIGSTOP)
+    client.flushall()
+    others = int(shells.run(on_redis, f"klock run {name} printenv KLOCK_FENCE").out)
+    script.popen.stdin.close()
+    wait_until(lambda: script.out.count("\n") == 2, what="the nested run has its fence")
+    for keeper in keepers:
+        os.kill(keeper, signal.SIGCONT)
+    script.wait()
+    first, second = map(int, script.out.split())
+    assert first == second < others

@@ -107,3 +107,16 @@ def test_a_relative_configuration_in_another_directory_is_another_lock(on_local)
 def test_a_release_ends_the_hold_that_was_acquired_with_its_settings(on_local, call):
     text = f"""for e in production staging; do eval "$({call.format('acquire')})"; done; e=production; {call.format('release')}"""
     says(on_local, TWO_FILES + text + "; klock check --prefix staging: n")
+
+
+def test_a_released_hold_is_forgotten_at_once(every_store):
+    every_store.hold("n")
+    text = 'for i in 1 2 3; do eval "$(klock acquire --ttl 1h --prefix p: n)"; klock release n; klock run -qn n true || echo $?; done'
+    assert says(every_store, text) == "75\n" * 3
+
+
+@pytest.mark.parametrize("options", ["--url $R", "--prefix p:", "--key k", ""])
+def test_a_run_that_starts_after_the_end_of_its_caller_warns_of_the_other_lock(on_local, redis, options):
+    inner = "until [ -e go ]; do sleep 0.02; done; klock run n true"
+    done = shells.run(on_local, f"{{ klock run {options} n -c '({inner}) &'; touch go; }} | cat", env={"R": redis.url})
+    assert "the calling run has ended" in done.err if options else done.err == ""

@@ -6,7 +6,7 @@ foreach(rule include_direction docs_compare doc_links man_pages script_keys benc
 endforeach()
 klock_test(house.readme_picture COMMAND ${KLOCK_PYTHON} readme_picture.py)
 klock_test(house.completions COST 20 COMMAND ${KLOCK_PYTHON} completions.py)
-klock_test(house.new_setting COST 20 COMMAND ${KLOCK_PYTHON} new_setting.py)
+klock_test(house.new_setting DEEP COST 20 COMMAND ${KLOCK_PYTHON} new_setting.py)
 klock_test(house.lint COST 20 COMMAND ${KLOCK_PYTHON} lint.py)
 klock_test(house.format COST 20 COMMAND ${KLOCK_PYTHON} check_format.py)
 

@@ -70,6 +70,7 @@ def test_a_million_other_keys_cost_nothing(make_klock, make_redis):
         assert not [line for line in monitor.settle(server) if '"scan"' in line.lower() or '"keys"' in line.lower()]
 
 
+@pytest.mark.deep
 def test_ten_thousand_locks(store, request):
     def listed(*words):
         return store.run("list", "--store-timeout", "60s", *words, timeout=60)

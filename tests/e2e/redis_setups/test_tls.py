@@ -372,6 +372,11 @@ def test_sentinels(make_klock, tmp_path, authority):
         site.end()
 
 
+def await_vote_of_one(klock):
+    """Once two servers have failed, klock gives the third only 100 ms, which a handshake may exceed on a busy host."""
+    wait_until(lambda: "only 1 of 3" in refused(klock, "of 3", status=69).err, what="one server takes part")
+
+
 def test_a_redlock(make_klock, make_redis, authority, stranger):
     good = [make_redis(tls=authority.options()) for _ in range(2)]
     servers = [*good, make_redis(tls=stranger.options())]
@@ -383,9 +388,8 @@ def test_a_redlock(make_klock, make_redis, authority, stranger):
     holder.send(signal.SIGTERM)
     assert holder.wait() == 143 and klock.is_free("n")
     good[0].kill()
-    done = klock.run("run", "n", "--", "true")
-    assert done.status == 69 and "only 1 of 3" in done.err
+    await_vote_of_one(klock)
     # Of those that are not trusted two are too many.
     klock = make_klock(url)
     klock.env["KLOCK_TLS_CA"] = str(stranger.ca)
-    refused(klock, "only 1 of 3", status=69)
+    await_vote_of_one(klock)

@@ -78,7 +78,7 @@ def test_check_without_an_answer_runs_no_command(store, check, status):
                                     "trap 'exit 0' INT TERM HUP QUIT; sleep 1000 & wait"])
 def test_signal_during_the_check_ends_the_run(store, name, ending):
     number = getattr(signal, f"SIG{name}")
-    holder, check = start_check(store, f"echo checking $$; {ending}")
+    holder, check = start_check(store, f"echo checking $$; {ending}", "-k", str(0.5 * SLOW))
     holder.await_rest()
     holder.send(number)
     assert holder.wait() == 128 + number and "ran" not in holder.out

@@ -259,7 +259,7 @@ def test_a_name_that_is_meant_as_the_file_of_plain_flock_gets_a_warning(store, t
 @pytest.mark.parametrize("line, warning", [
     ("klock run 'gpu:*' true", "not as a pattern"), ("klock run --also 'gpu:*' n true", "as one name"),
     ("klock run --one-of 0-1 gpu: true", "'gpu::0'"), ("klock run --one-of gpu:0,gpu:1 gpu true", "'gpu:gpu:0'"),
-    ("klock run nice true", "'nice' was taken as the lock's name"), ("klock flock f klock run --also $PWD/f n true", "not the lock that")])
+    ("klock run nice true", "'nice' was taken as the lock's name"), ("klock flock f klock run --also $PWD/f n true", "does not keep")])
 def test_a_name_that_excludes_nobody_gets_a_warning(on_local, line, warning):
     done = shells.run(on_local, line)
     assert done.status == 0 and warning in done.err

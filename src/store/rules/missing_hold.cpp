@@ -88,12 +88,14 @@ MissingHold sweep_as_holder(Draft& draft, const Caller& caller, bool reclaims) {
   bool is_unlogged = is_holder && memory.own->expires > draft.latest_now();
   bool has_expired = false;
   if (const Entry* own = draft.find(caller.id)) {
+    // If our entry was missing for a while, as during a restore, a later hold may have begun beside it.
+    const bool is_overtaken = own->mode == Mode::exclusive && draft.header().restorable > own->fence;
     // A hold with another fence is one whose grant never reached us. The sweep logs its end.
-    has_expired = is_holder && own->state == State::held && own->expires <= draft.now() &&
+    has_expired = is_holder && own->state == State::held && (own->expires <= draft.now() || is_overtaken) &&
                   own->fence == memory.own->fence;
     is_unlogged = has_expired;
     if (has_expired) {
-      draft.note_end_of_hold(own->expires);
+      draft.note_end_of_hold(std::min(own->expires, draft.now()));
       draft.erase(*own);
     }
   }

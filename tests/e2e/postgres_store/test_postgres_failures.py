@@ -266,6 +266,23 @@ def test_a_server_whose_tables_are_locked_is_not_unreachable(postgres, on_postgr
     assert (done.status, done.out) == (69, "")
 
 
+@pytest.mark.parametrize("rewrite", [
+    "ALTER TABLE klock.entries SET UNLOGGED",
+    "CREATE TABLE saved AS TABLE klock.entries; TRUNCATE klock.entries; INSERT INTO klock.entries TABLE saved"], ids=["alter", "truncate"])
+def test_a_waiter_sees_the_holder_in_a_table_that_is_rewritten(postgres, on_postgres, rewrite):
+    holder = on_postgres.hold("n", *LONG)
+    waiter = on_postgres.start("run", *LONG, "n", "echo", "ran")
+    session = "SELECT 1 FROM pg_stat_activity WHERE application_name = 'klock' AND query LIKE '%EXECUTE klock%'"
+    wait_until(lambda: len(postgres.psql(session).split()) == 2, 20, "both have prepared their plans")
+    with subprocess.Popen(postgres.psql_command(), stdin=subprocess.PIPE, text=True) as administrator:
+        print(f"BEGIN; {rewrite};", file=administrator.stdin, flush=True)
+        wait_until(lambda: postgres.psql(session + " AND wait_event = 'relation'"), what="the waiter's read is blocked")
+        print("COMMIT;", file=administrator.stdin)
+    assert holds_for(lambda: waiter.status is None, 0.3 * SLOW)
+    holder.send(signal.SIGTERM)
+    assert (holder.wait(), waiter.wait(), waiter.out) == (143, 0, "ran\n")
+
+
 def test_a_run_that_never_hears_of_its_hold_gives_it_back(postgres, on_postgres, make_klock):
     with LosingProxy(postgres, b'"event":"acquired"', is_silent=True) as proxy:
         klock = make_klock(f"postgres://app@127.0.0.1:{proxy.port}/app?sslmode=disable")

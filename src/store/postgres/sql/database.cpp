@@ -56,6 +56,12 @@ std::string facts_with(std::string_view version) {
 
 constexpr std::string_view k_stored_version = "(SELECT max(version) FROM klock.version)";
 
+// Unlike a plain query, EXECUTE takes its snapshot before it locks its tables. So a read locks them first:
+// 1. The read takes a snapshot, and waits behind an ALTER TABLE or a TRUNCATE that rewrites the entries.
+// 2. The new table is empty in that snapshot, so a held lock looks free.
+// A write is safe, as it fails without the rows that it replaces.
+constexpr char k_lock_tables[] = "SELECT FROM klock.locks, klock.entries WHERE false";
+
 constexpr char k_connection_limit[] =
     ", least(current_setting('max_connections')::int, "
     "(SELECT nullif(rolconnlimit, -1) FROM pg_roles WHERE rolname = session_user), "
@@ -95,7 +101,7 @@ bool Database::may_prepare() const {
 }
 
 void Database::prepare(std::vector<Statement> statements, Limits limits) {
-  statements.push_back({facts_with(k_stored_version)});
+  statements.insert(statements.end(), {{facts_with(k_stored_version)}, {k_lock_tables}});
   std::vector<Statement> commands;
   std::vector<std::string> texts;
   for (const Statement& statement : statements) {
@@ -190,6 +196,7 @@ Status Database::check_server(const Row& facts) {
 Result<Snapshot> Database::read_unchecked(const Statement& query, Limits limits, Answer size) {
   const char* const limit = max_connections_ ? "" : k_connection_limit;
   std::vector<Statement> statements = size == Answer::large ? through_cursor(query) : std::vector{query};
+  if (has_prepared()) statements.insert(statements.begin(), Statement{k_lock_tables});
   statements.insert(statements.begin(), {facts_with(k_stored_version) + limit});
   KLOCK_TRY(results, run(statements, true, limits));
   const Row facts = results.at(results.size() - statements.size()).at(0);

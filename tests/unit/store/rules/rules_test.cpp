@@ -175,6 +175,18 @@ TEST_F(RulesOfALock, AWaiterLeavesTimeToAHolderThatWasStillWaitingInTheBackup) {
   EXPECT_TRUE(renews(holder));
 }
 
+TEST_F(RulesOfALock, AHoldThatComesBackBesideALaterOneIsLost) {
+  Caller older = caller_with("older");
+  Caller newer = caller_with("newer");
+  ASSERT_TRUE(takes(older));
+  const Entry dumped = record.entries.at(0);
+  erase(older.id);
+  ASSERT_TRUE(takes(newer));
+  record.entries.push_back(dumped);
+  EXPECT_TRUE(renews(newer));
+  EXPECT_FALSE(renews(older));
+}
+
 TEST_F(RulesOfALock, TwoDeletedHoldsDoNotReclaimOneSlot) {
   Caller older = caller_with("older", Mode::slots);
   Caller newer = caller_with("newer", Mode::slots);

@@ -20,6 +20,8 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include <array>
+#include <climits>
 #include <cstdlib>
 #include <future>
 
@@ -53,20 +55,32 @@ bool is_null_device(const Fd& file) {
   return fstat(file.get(), &info) == 0 && S_ISCHR(info.st_mode) && info.st_rdev == makedev(1, 3);
 }
 
-// Opens the standard error of `pid` with our own rights, which may be root's. So we check that the process
-// has that very file open for writing, and return an invalid Fd if it has not. The mode and the file's
-// identity come from one read, because the process may change its descriptor at any time.
-Fd open_stderr_anew(pid_t pid) {
-  if (!is_our_proc()) return {};
-  const Fd place(::open(in_proc(pid, "fd/2").c_str(), O_PATH | O_CLOEXEC));
-  if (is_null_device(place)) return {};
-  const std::string info = place ? read_small_file(in_proc(pid, "fdinfo/2"), 256) : "";
+// Opens `place` with our own rights, which may be root's. So we check by `info`, an fdinfo text, that a
+// process has had that very file open for writing, and return an invalid Fd if it has not. The mode and the
+// file's identity come from one read, because the process may change its descriptor at any time.
+Fd open_as_described(const Fd& place, const std::string& info) {
+  if (!place || is_null_device(place)) return {};
   const auto flags = info.find("flags:");
   if (flags == std::string::npos || (std::strtoul(&info[flags + 6], nullptr, 8) & O_ACCMODE) == O_RDONLY)
     return {};
   const std::string number = std::to_string(place.get());
   if (file_of(info) != file_of(read_small_file("/proc/self/fdinfo/" + number, 256))) return {};
   return Fd(::open(("/proc/self/fd/" + number).c_str(), k_for_messages));
+}
+
+Fd open_stderr_anew(pid_t pid) {
+  if (!is_our_proc()) return {};
+  const Fd place(::open(in_proc(pid, "fd/2").c_str(), O_PATH | O_CLOEXEC));
+  return open_as_described(place, read_small_file(in_proc(pid, "fdinfo/2"), 256));
+}
+
+// The path may lead elsewhere by now, and only the inode shows that. A terminal's name passes to the next
+// user.
+Fd open_log(const std::string& path, const std::string& info) {
+  if (info.find("\nino:") == info.npos) return {};
+  const Fd place(::open(path.c_str(), O_PATH | O_NOFOLLOW | O_CLOEXEC));
+  struct stat file {};
+  return fstat(place.get(), &file) == 0 && S_ISREG(file.st_mode) ? open_as_described(place, info) : Fd();
 }
 
 std::shared_ptr<const Fd> if_writable(const std::shared_ptr<const Fd>& file) {
@@ -122,9 +136,10 @@ void CallerStderr::write(std::vector<pid_t> processes, std::function<void()> wri
                          Instant deadline) {
   const auto task = std::make_shared<std::packaged_task<Shared()>>(
       [processes = std::move(processes), write = std::move(write), inherited = inherited_, kept = kept_,
-       original = original_, harmless] {
+       original = original_, path = log_path_, info = log_info_, harmless] {
         Shared file = open_stderr(processes, inherited);
         if (!file && kept && reaches_somebody(*kept)) file = kept;  // the stop may have ended a tee(1)
+        if (Fd log = file ? Fd() : open_log(path, info)) file = std::make_shared<const Fd>(std::move(log));
         if (!file && inherited) file = if_writable(inherited);
         if (!file && original) file = std::make_shared<const Fd>(original->open(k_for_messages));
         const Fd log = file && reaches_somebody(*file) ? Fd() : open_system_log();
@@ -149,6 +164,16 @@ void CallerStderr::keep_pipe_of(pid_t process) {
   // A process that is ending has closed its descriptors, and that is when we need ours.
   if (const auto facts = facts_of(process); facts && !facts->is_exiting)
     kept_ = pipe ? std::make_shared<const Fd>(std::move(pipe)) : nullptr;
+}
+
+void CallerStderr::follow(pid_t process) {
+  if (process == 0 || !is_our_proc()) return;
+  std::array<char, PATH_MAX> path{};
+  if (readlink(in_proc(process, "fd/2").c_str(), path.data(), path.size() - 1) <= 0 ||
+      log_path_ == path.data())
+    return;
+  log_path_ = path.data();
+  log_info_ = path[0] == '/' ? read_small_file(in_proc(process, "fdinfo/2"), 256) : "";
 }
 
 void CallerStderr::forget_unless_used_by(pid_t process) {

@@ -11,6 +11,7 @@
 
 #include <functional>
 #include <memory>
+#include <string>
 #include <vector>
 
 namespace klock {
@@ -23,16 +24,19 @@ class CallerStderr {
 
   // Calls `write` with descriptor 2 pointing at the current standard error of the first reachable process in
   // `processes`. With `keep`, that file stays open, and later calls write to it if they reach no process. The
-  // next choices are the inherited standard error and the system log. Without these, `write` is not called.
-  // Afterwards descriptor 2 points at /dev/null again, or at `harmless` if /dev/null cannot be opened. If a
-  // thread can be started, returns by `deadline` even if a file system hangs; that thread may then still call
-  // `write` later.
+  // next choices are the file that follow() has noted, the inherited standard error and the system log.
+  // Without these, `write` is not called. Afterwards descriptor 2 points at /dev/null again, or at `harmless`
+  // if /dev/null cannot be opened. If a thread can be started, returns by `deadline` even if a file system
+  // hangs; that thread may then still call `write` later.
   void write(std::vector<pid_t> processes, std::function<void()> write, bool keep, int harmless,
              Instant deadline);
 
   // Keeps the current standard error of `process` open if that is a pipe, so that the pipe's reader still
   // gets a message after the process has ended. Call it regularly. The pid 0 closes the pipe.
   void keep_pipe_of(pid_t process);
+  // Notes the name of the regular file that is the standard error of `process` now, as after `exec 2>>log`.
+  // Call it regularly. It does not touch the file's file system.
+  void follow(pid_t process);
   // Closes our copy of the inherited standard error unless `process` has it too.
   void forget_unless_used_by(pid_t process);
   void forget_inherited() { inherited_.reset(); }
@@ -48,6 +52,8 @@ class CallerStderr {
   // Set otherwise. It leads to the inherited standard error, but does not count as a writer of a pipe.
   std::shared_ptr<const FileReference> original_;
   Shared kept_;
+  std::string log_path_;
+  std::string log_info_;  // the fdinfo text of the descriptor that had that path
 };
 
 }  // namespace klock

@@ -93,6 +93,7 @@ class Keeper {
       if (const Instant now = BootClock::now(); now >= start_at_)
         start_at_ = renewer_.start_or_poll() ? k_never : now + k_start_again;
       if (ended_ == nullptr) ended_ = work_.end(stop_.has_value());
+      if (ended_ == nullptr) stderr_.follow(work_.main_process());
       if (ended_ != nullptr && !stop_ && work_.was_cut_short()) stop(ended_);
       if (!stop_) stderr_.keep_pipe_of(work_.listener_to_keep());
       if (ended_ != nullptr && !stop_) release_and_exit(ended_);

@@ -11,7 +11,7 @@ import pytest
 from support import shells
 from support.flock import script_up
 from support.mounts import after_mounts
-from support.proc import SLOW, guard_of, wait_until
+from support.proc import SLOW, guard_of, holds_for, wait_until
 
 
 @pytest.fixture(params=['eval "$(klock acquire n)"', "exec 9>n; klock flock 9"], ids=["acquire", "flock"])
@@ -136,3 +136,12 @@ def test_other_releases_that_were_meant_for_the_end_of_the_script(on_local):
     wait_until(lambda: all(one.out for one in scripts.values()) and not shells.keepers(on_local), what="the keepers have ended")
     assert {text: (shells.finish(one), "has released" in one.err) for text, one in scripts.items()} == {
         text: (0, warning) for text, warning in warns.items()}
+
+
+def test_the_last_warning_reaches_a_log_that_the_script_has_opened_after_acquire(on_local):
+    script = shells.start(on_local, 'eval "$(klock acquire n)"; exec 2>>log; sleep 1000 & echo $!; read -r x; exit 1')
+    worker = int(wait_until(lambda: script.out, 10, "the worker runs"))
+    assert holds_for(lambda: script.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
+    assert shells.finish(script) == 1
+    wait_until(lambda: f"process {worker} (" in shells.run(on_local, "cat log").out, what="the warning")
+    os.kill(worker, signal.SIGKILL)

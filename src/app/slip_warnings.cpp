@@ -292,6 +292,10 @@ void warn_of_prefixed_name(const std::string& name, const Context& context) {
 void warn_of_similar_lock(const std::string& name, bool is_maintenance, const Context& context) {
   warn_of_prefixed_name(name, context);
   warn_of_lock_file(name, is_maintenance, context);
+  // A line of cron always has the same spelling, and should not cause mail.
+  if ((name.starts_with("./") || name.starts_with("../")) && isatty(STDERR_FILENO) != 0)
+    context.say.tell(about(name, "warning: this is only a name, so another path to the file is another lock",
+                           {}, "choose a fixed name, or use klock flock"));
 }
 
 void warn_of_several_names(const AcquireRequest& request, const Context& context) {

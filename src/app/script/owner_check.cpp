@@ -26,9 +26,9 @@ std::string test_of_life(const std::string& pid, const std::string& elsewhere) {
   if (!is_our_proc()) return "kill -0 " + pid + " 2>&-";
   std::array<char, 64> space{};
   if (readlink("/proc/self/ns/pid", space.data(), space.size() - 1) < 0) space = {};
-  return "if (test \"$(cat /proc/sys/kernel/random/boot_id)$(readlink /proc/self/ns/pid)\" != " +
-         shell_quoted(boot_id() + space.data(), Shell::posix) + ") 2>&-; then " + elsewhere +
-         "; else (read -r size rest </proc/" + pid + "/statm && test \"$size\" != 0) 2>&-; fi";
+  return "if ([ \"$(cat /proc/sys/kernel/random/boot_id)$(readlink /proc/self/ns/pid)\" != " +
+         shell_quoted(boot_id() + space.data(), Shell::posix) + " ]) 2>&-; then " + elsewhere +
+         "; else (read -r size rest </proc/" + pid + "/statm && [ \"$size\" != 0 ]) 2>&-; fi";
 }
 
 }  // namespace
@@ -48,7 +48,8 @@ std::string owner_check(pid_t owner, const std::string& name, Shell shell) {
       command_that_prints(ended) + "; (exit " + std::to_string(k_exit_usage) + "); }";
   if (shell == Shell::fish)
     return "test $fish_pid = " + pid + "; or /bin/sh -c " + shell_quoted(test, shell) + ";\n";
-  return "test $$ = " + pid + " || " + test + ";\n";
+  // A script may well have a function named `test`.
+  return "[ $$ = " + pid + " ] || " + test + ";\n";
 }
 
 }  // namespace klock

@@ -217,14 +217,18 @@ bool ScriptText::only_passes_on_arguments() const {
 }
 
 bool ScriptText::ends_with_evaluated_acquire() const {
-  if (call_of(shell_).has('c') && !facts_of(shell_.parent).value_or(ProcessFacts{}).name.ends_with("make"))
-    return false;
-  std::string text = text_;
-  text.erase(text.find_last_not_of(" ;\n0123456789") + 1);
-  const std::size_t call = text.find(" acquire ");
-  const std::size_t eval = text.find(") && eval ", call);
-  return eval != text.npos && text.ends_with("|| exit") && is_one_command(text.substr(call, eval - call)) &&
-         is_one_command(text.substr(text.find("eval", eval)));
+  const bool is_recipe = call_of(shell_).has('c');
+  if (is_recipe && !facts_of(shell_.parent).value_or(ProcessFacts{}).name.ends_with("make")) return false;
+  const std::size_t call = text_.find(" acquire ");
+  if (call == text_.npos || text_.find("eval ") == text_.npos) return false;
+  const std::size_t on_failure = text_.find("||", call);
+  if (on_failure == text_.npos && !is_recipe) return false;
+  std::string line = text_.substr(call, on_failure - call);
+  if (const std::size_t eval = line.find("&& eval "); eval != line.npos) line.erase(eval, 2);
+  std::string rest = text_.substr(std::min(on_failure, text_.size()));
+  rest.erase(rest.find_last_not_of(" ;\n") + 1);
+  return is_one_command(line) &&
+         (is_one_command(rest) || (rest.starts_with("|| {") && rest.find('}') == rest.size() - 1));
 }
 
 bool ScriptText::ends_in_forking_setsid() const {

@@ -190,3 +190,24 @@ def test_a_subshell_that_does_no_work_under_its_hold_gets_a_warning(on_local, te
 def test_a_wrapper_that_changes_its_directory_or_retries_gets_a_warning(on_local, shell, text, words):
     done = shells.run(on_local, f"echo '{text}' >wrapper; {shell} wrapper {words} >token; :")
     assert "the hold ends at once" in done.err
+
+
+@pytest.mark.parametrize("shell", ["bash", "dash", "zsh"])
+def test_the_text_does_not_call_a_function_named_test(on_local, shell):
+    done = shells.run(on_local, 'test() { echo called; false; }; eval "$(klock acquire n)" && (eval "$(klock acquire m)" && :)', shell)
+    assert (done.status, done.out, done.err) == (0, "", "")
+
+
+@pytest.mark.parametrize("line, warns", [
+    ('l=$(klock acquire n) && eval "$l"', True), ('eval "$(klock acquire n)"', True),
+    ('eval "$(klock acquire n)" || { echo busy >&2; exit 1; }', True), ('eval "$(klock acquire n)" && date', False),
+    ('eval "$(klock acquire n)" || { exit 1; }; { date; }', False)])
+def test_a_recipe_of_make_that_only_acquires_gets_a_warning(on_local, line, warns):
+    done = shells.run(on_local, 'cp /usr/bin/timeout make; ./make 100 sh -c "$LINE"', env={"LINE": line})
+    assert (done.status, "the hold ends at once" in done.err) == (0, warns)
+
+
+def test_a_relative_path_as_the_name_gets_a_warning_on_a_terminal(on_local):
+    line = "klock acquire --for 1s -s ./job.sh >/dev/null"
+    done = shells.run(on_local, f"{line}; script -qec '{line}' /dev/null")
+    assert "another path to the file is another lock" in done.out and done.err == ""

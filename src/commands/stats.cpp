@@ -33,6 +33,8 @@ int expect_success(const Context& context, const std::vector<GroupStatistics>& g
   std::string hint =
       other ? "the statistics are full and may count it as (other); give other jobs a common --group"
             : "has the job ever run with this store and prefix? 'klock stats' lists the groups";
+  if (const std::string group = group_of(pattern, {}); group != pattern && !other)
+    hint += "; without --group, this name counts in the group '" + group + "'";
   if (period > std::chrono::days(30)) hint += "; a group that was not used for 30 days may be forgotten";
   const std::string text = groups.empty()
                                ? about(pattern, "no statistics found, and so no success", store, hint) + "\n"

@@ -103,6 +103,8 @@ std::string missed_successes(const std::vector<GroupStatistics>& groups, Millise
     text += last > 0 ? "last success " + local_time(last) + " (" + human_duration(age) + " ago)"
                      : "none is on record";
     if (group.last_failure_wall_ms > last) text += ", last failure " + local_time(group.last_failure_wall_ms);
+    if (last == 0 && group.failed == 0 && group.count(EventKind::released) > 0)
+      text += "; only a command that klock runs has a result, and a hold of acquire has none";
     text += "\n";
   }
   return text;

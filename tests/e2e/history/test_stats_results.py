@@ -6,6 +6,7 @@ import subprocess
 import time
 
 import pytest
+from support import shells
 from support import every_kind
 from support.clusters import Cluster
 from support.counted import ends, groups, metric, results
@@ -195,3 +196,9 @@ def test_one_off_names_push_out_no_group_in_use(kind, on_local, make_redis, make
     if kind == "local":
         klock.run("run", "next-month", "true", env=wrong_clock(31 * 86400))
         assert results(klock)["next-month"] == (1, 0)
+
+
+def test_expect_says_why_a_name_or_a_script_has_no_success(on_local):
+    assert shells.run(on_local, 'eval "$(klock acquire --no-keeper db:backup)"; klock release db:backup').status == 0
+    assert "counts in the group 'db'" in on_local.run("stats", "--expect", "1h", "db:backup").out
+    assert "a hold of acquire has none" in on_local.run("stats", "--expect", "1h", "db").out

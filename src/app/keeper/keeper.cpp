@@ -280,14 +280,16 @@ class Keeper {
     stop_.emplace(std::move(plan));
   }
 
+  std::string describe_opaque_step() const {
+    return "/proc hides process " + std::to_string(stop_->opaque()) + " and may hide its children";
+  }
+
   void tend_stop() {
     tend_at_ = stop_->tend(kill_limit());
     // The shell's trap may be waiting for the release of another lock.
     if (!stop_->has_steps_of(first_process_)) notice_.withdraw();
     if (stop_->opaque() != 0 && !is_blind_)
-      tell_once(Notice::opaque,
-                "/proc hides process " + std::to_string(stop_->opaque()) + " and may hide its children",
-                "those may still run after the stop");
+      tell_once(Notice::opaque, describe_opaque_step(), "those may still run after the stop");
     if (ended_ != nullptr && !stop_->any_alive())
       release_and_exit(is_blind_ ? why_ + "; /proc did not show what the shell had started" : why_);
     if (stop_->refused() != 0 && !told_.contains(Notice::refusal)) {
@@ -339,11 +341,12 @@ class Keeper {
   // Returns the text to add to the reason in the log.
   std::string warn_of_survivors() {
     const auto warning = options_.lease.joined ? std::nullopt : work_.last_warning(stop_);
-    if (!warning) return {};
-    tell(warning->what, warning->hint);
+    if (warning) tell(warning->what, warning->hint);
+    if (!warning && !told_.contains(Notice::opaque)) return {};
+    const std::string what = warning ? warning->what : describe_opaque_step();
     if (request_ && !lost_)
-      log_incomplete_stop(*options_.context.store, options_.claim, options_.lease, *request_, warning->what);
-    return "; " + warning->what;
+      log_incomplete_stop(*options_.context.store, options_.claim, options_.lease, *request_, what);
+    return "; " + what;
   }
 
   [[noreturn]] void release_and_exit(std::string why) {

@@ -501,10 +501,10 @@ def test_a_stop_says_that_it_cannot_see_below_a_hidden_step(on_redis, under_hide
     """Process 1 stays, as its end would kill the keeper."""
     script = under_hidepid("./cat; :", "until [ -e go ]; do sleep 0.02; done")
     await_cat(on_redis)
-    assert on_redis.run("force-release", "--yes", "n").status == 0
+    forced = on_redis.run("force-release", "--yes", "n")
     on_redis.let("go")
     script.wait()
-    assert "may hide its children" in script.err
+    assert forced.status == 0 and all("may hide its children" in text for text in (script.err, forced.err, on_redis.run("log").out))
 
 
 if KERNEL >= (6, 15):  # an older kernel forgets the status of a shell that has been reaped

@@ -45,11 +45,14 @@ pid_t outermost_user(pid_t shell, int fd) {
 bool is_denied(HeldLock& lock, const Claim& claim) {
   const Instant now = BootClock::now();
   if (lock.lease.deadline == k_never || now >= lock.lease.deadline) return false;
-  const auto state =
-      lock.hold->confirm(now + std::min(k_time_to_confirm, (lock.lease.deadline - now) / 4), {});
+  const Instant limit = now + std::min(k_time_to_confirm, (lock.lease.deadline - now) / 4);
+  const auto denies = [](const Result<Renewal>& state) {
+    return state && (std::holds_alternative<NotMine>(*state) || std::holds_alternative<Gone>(*state));
+  };
+  const bool is_lost =
+      denies(lock.hold->confirm(limit, {})) && (!claim.reclaim || denies(lock.hold->renew(limit, {})));
   lock.hold->prepare_fork();  // for the keeper's guard
-  return state && (std::holds_alternative<NotMine>(*state) ||
-                   (std::holds_alternative<Gone>(*state) && !claim.reclaim));
+  return is_lost;
 }
 
 }  // namespace
@@ -159,7 +162,8 @@ bool FlockInvocation::hand_over_in_guard(const Context& context, const Claim& cl
 // Nobody will renew the lease, so for those who still have the file it is as good as lost.
 void FlockInvocation::end_without_keeper(const HeldLock& lock, JobOutcome& end) {
   // Without descendants, is_left_to_others() has found a copy of the descriptor already.
-  if (!file_.is_inherited() && may_have_descendants() && !file_.reopen_and_check_for_copies()) return;
+  if (!lock.lost && !file_.is_inherited() && may_have_descendants() && !file_.reopen_and_check_for_copies())
+    return;
   end.lost =
       lock.lost ? "the lock was not ours any more when the command ended" : "its keeper could not start";
   if (context_.settings.on_lost.value != OnLost::stop) return;
@@ -217,7 +221,7 @@ bool FlockInvocation::hand_over(const Context& context, HeldLock& lock, const Cl
   }
   if (lock.lost || !has_lock) return false;
   left_behind_ = all_descendants(getpid());
-  const bool is_kept = start_keeper(context, lock, claim, file_.is_inherited());
+  const bool is_kept = start_keeper(context, lock, claim, true);
   job.reset();
   if (!is_kept && is_host_only()) return warn("cannot start the keeper");
   if (!is_kept) {

@@ -139,10 +139,11 @@ void CallerStderr::write(std::vector<pid_t> processes, std::function<void()> wri
        original = original_, path = log_path_, info = log_info_, harmless] {
         Shared file = open_stderr(processes, inherited);
         if (!file && kept && reaches_somebody(*kept)) file = kept;  // the stop may have ended a tee(1)
-        if (Fd log = file ? Fd() : open_log(path, info)) file = std::make_shared<const Fd>(std::move(log));
         if (!file && inherited) file = if_writable(inherited);
         if (!file && original) file = std::make_shared<const Fd>(original->open(k_for_messages));
-        const Fd log = file && reaches_somebody(*file) ? Fd() : open_system_log();
+        const bool is_heard = file && reaches_somebody(*file);
+        Fd log = is_heard ? Fd() : open_log(path, info);
+        if (!is_heard && !log) log = open_system_log();
         if ((!log && !file) || dup2(log ? log.get() : file->get(), STDERR_FILENO) < 0) return file;
         write();
         detach_stdio(harmless);

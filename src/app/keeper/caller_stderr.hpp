@@ -24,7 +24,7 @@ class CallerStderr {
 
   // Calls `write` with descriptor 2 pointing at the current standard error of the first reachable process in
   // `processes`. With `keep`, that file stays open, and later calls write to it if they reach no process. The
-  // next choices are the file that follow() has noted, the inherited standard error and the system log.
+  // next choices are the inherited standard error, the file that follow() has noted, and the system log.
   // Without these, `write` is not called. Afterwards descriptor 2 points at /dev/null again, or at `harmless`
   // if /dev/null cannot be opened. If a thread can be started, returns by `deadline` even if a file system
   // hangs; that thread may then still call `write` later.

@@ -139,7 +139,7 @@ def test_other_releases_that_were_meant_for_the_end_of_the_script(on_local):
 
 
 def test_the_last_warning_reaches_a_log_that_the_script_has_opened_after_acquire(on_local):
-    script = shells.start(on_local, 'eval "$(klock acquire n)"; exec 2>>log; sleep 1000 & echo $!; read -r x; exit 1')
+    script = shells.start(on_local, 'eval "$(klock acquire n 2>/dev/null)"; exec 2>>log; sleep 1000 & echo $!; read -r x; exit 1')
     worker = int(wait_until(lambda: script.out, 10, "the worker runs"))
     assert holds_for(lambda: script.status is None, 1 + 0.2 * SLOW), "the keeper looks once a second"
     assert shells.finish(script) == 1

@@ -2,6 +2,7 @@
 // The part of FlockInvocation that hands the hold to a keeper, for as long as other processes have the file.
 #include "app/flock/flock_invocation.hpp"
 #include "app/flock/flock_keeper.hpp"
+#include "app/run/plan.hpp"
 #include "holder/hold_environment.hpp"
 #include "holder/hold_label.hpp"
 #include "proc/process_kind.hpp"

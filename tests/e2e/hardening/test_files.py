@@ -19,7 +19,7 @@ FULL_LOG = f"{HERE} n true; truncate -s 2M here/events.log"
 
 # Who, what he runs, the file that `look` looks at, its owner, its mode.
 MADE = {
-    "access.cpp": [
+    "access.cpp change_owner.cpp": [
         ("nobody", f"{GROUP} n true; look", "group/new", NOBODY, 0o2775),
         ("nobody", "klock run n true; look", STATE, NOBODY, 0o700),
     ],
@@ -70,7 +70,7 @@ IN_THE_WAY = {
     "lock_file.cpp file_ownership.cpp": [("here/klock:n.lock", f"! {HERE} n true")],
     "outcome_file.cpp": [("here/o.abcdef", "klock run --outcome-file here/o n true")],
     "cross_user_lock.cpp reservation_links.cpp": [(f"{ALL}/notes", "klock run --min-hold 1ms n true; klock list")],
-    "caller_stderr.cpp": [],  # it has no path: see scripts/test_keeper_messages.py
+    "caller_stderr.cpp": [],  # it creates no file: see scripts/test_keeper_messages.py
 }
 
 KINDS = {

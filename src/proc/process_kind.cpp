@@ -107,16 +107,19 @@ bool is_keeper(const ProcessFacts& process) {
   return process.name == k_keeper_name && process.only_forked && !is_shell(process);
 }
 
+bool is_guard(const ProcessFacts& process) {
+  return process.name == k_guard_name && process.only_forked && !is_shell(process);
+}
+
 std::vector<ProcessFacts> outside_inner_runs(std::vector<ProcessFacts> processes,
                                              bool (*is_unrelated)(pid_t)) {
   std::set<pid_t> inner;
   for (const ProcessFacts& one : processes) {
-    if (!is_klock(one) && one.name != k_guard_name && !is_keeper(one)) continue;
+    if (!is_klock(one) && !is_guard(one) && !is_keeper(one)) continue;
     inner.insert(one.pid);
-    if (is_unrelated != nullptr && is_unrelated(one.name == k_guard_name ? one.parent : one.pid)) continue;
+    if (is_unrelated != nullptr && is_unrelated(is_guard(one) ? one.parent : one.pid)) continue;
     // The real flock(1) has no guard between itself and its command.
-    if (is_klock(one) && std::ranges::count(all_children(one.pid), k_guard_name, &ProcessFacts::name) == 0)
-      continue;
+    if (is_klock(one) && std::ranges::none_of(all_children(one.pid), is_guard)) continue;
     for (const ProcessFacts& descendant : all_descendants(one.pid)) inner.insert(descendant.pid);
   }
   std::erase_if(processes, [&](const ProcessFacts& one) { return inner.contains(one.pid); });

@@ -39,7 +39,8 @@ bool is_under_nohup(const ProcessFacts& child, const ProcessFacts& ancestor);
 // Whether the process is named "klock" or "flock", or has the same name as our own process. A "flock" may be
 // a link to klock, or the real flock(1).
 bool is_klock(const ProcessFacts& process);
-// False for a program or script that merely has the name of a keeper.
+// False for a program or script that merely has the name of a guard or keeper.
+bool is_guard(const ProcessFacts& process);
 bool is_keeper(const ProcessFacts& process);
 
 // Leaves out each klock, guard and keeper, and their descendants, as those have a hold of their own. The

@@ -64,9 +64,8 @@ OrphanSearch::Found OrphanSearch::search(Instant since, const Test& is_ours, con
   const auto is_wanted = [&](const ProcessFacts& orphan) {
     const std::vector<std::string> words = words_after_exec(orphan, limit);
     // All guards have the same command line.
-    const bool is_fork = orphan.only_forked && orphan.name != k_guard_name &&
-                         command_lines_.contains(words) && words != reaper.words() &&
-                         !has_only_other_tags(orphan.pid);
+    const bool is_fork = orphan.only_forked && !is_guard(orphan) && command_lines_.contains(words) &&
+                         words != reaper.words() && !has_only_other_tags(orphan.pid);
     return is_fork || (is_ours && is_ours(orphan));
   };
   std::set<pid_t> seen;

@@ -32,7 +32,7 @@ constexpr Duration k_clock_tick = std::chrono::milliseconds(10);  // see Process
 // A step that keeps forking has another pid by the end of the search. klock's own processes have locks to
 // release.
 void kill_at_once(const ProcessFacts& orphan) {
-  if (orphan.name != k_guard_name && !is_keeper(orphan) && !is_klock(orphan)) kill(orphan.pid, SIGKILL);
+  if (!is_guard(orphan) && !is_keeper(orphan) && !is_klock(orphan)) kill(orphan.pid, SIGKILL);
 }
 
 }  // namespace
@@ -100,9 +100,9 @@ void ProcessStop::search(bool thorough) {
 void ProcessStop::add_descendants() {
   for (std::size_t i = 0; i < members_.size(); ++i) {  // NOLINT(modernize-loop-convert): the list grows
     const Member parent = members_[i];
-    const bool of_inner_run = parent.of_inner_run || parent.facts.name == k_guard_name;
+    const bool of_inner_run = parent.of_inner_run || is_guard(parent.facts);
     for (ProcessFacts& child : all_children(parent.facts.pid)) {
-      if (child.name == k_guard_name) members_[i].is_inner_run = true;
+      if (is_guard(child)) members_[i].is_inner_run = true;
       if (!plan_.spares_daemons || getsid(child.pid) == getsid(parent.facts.pid) ||
           stays_work_of(parent.facts, child))
         add({std::move(child), parent.of_trap, of_inner_run});
@@ -156,8 +156,8 @@ void ProcessStop::send_kills(Instant limit) {
     if (now < due) continue;
     // A nested run releases its own locks once its command is dead, so it gets some extra time. The nested
     // run's guard is never killed, because it releases those locks if the nested run is killed.
-    const bool releases = member.facts.name == k_guard_name ||
-                          (member.is_inner_run && now < std::min(due + k_inner_release_time, limit));
+    const bool releases =
+        is_guard(member.facts) || (member.is_inner_run && now < std::min(due + k_inner_release_time, limit));
     if (releases)
       kill(member.facts.pid, SIGCONT);
     else

@@ -33,7 +33,7 @@ std::vector<ProcessFacts> survivors_since(Instant since) {
   for (ProcessFacts& again : all_descendants(getpid())) found.push_back(std::move(again));
   std::erase_if(found, [&](const ProcessFacts& one) {
     const bool is_older = one.state != 0 && one.started + k_start_rounding < since;
-    return is_older || one.name == k_guard_name || is_keeper(one) || has_ended(one);
+    return is_older || is_guard(one) || is_keeper(one) || has_ended(one);
   });
   return found;
 }

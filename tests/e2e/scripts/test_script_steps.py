@@ -594,3 +594,10 @@ def test_a_stop_ends_an_orphan_under_nohup_whose_output_the_script_waits_for(on_
     step = int(wait_until(lambda: script.out, what="the step runs"))
     assert holds_for(lambda: alive(step), 0.1), "it is older than the stop"
     assert on_local.run("force-release", "--yes", "n").status == 0 and not alive(step)
+
+
+def test_a_step_with_the_name_of_a_guard_is_killed(on_redis):
+    script = start(on_redis, "cp /bin/sleep lock-guard; (trap '' TERM; exec ./lock-guard 1000) & echo $! >step.pid; wait", f"--ttl {1.5 * SLOW}")
+    step = pid_in(on_redis, "step.pid")
+    script.await_rest()
+    assert on_redis.run("force-release", "--yes", "n").status == 0 and not alive(step)

@@ -283,10 +283,12 @@ def test_the_caller_of_fd_hears_of_a_loss_since_the_last_renewal(on_redis, redis
 @pytest.mark.parametrize("target", ["--fd 9", "f"])
 @pytest.mark.parametrize("has_rival, status", [(True, 79), (False, 0)])
 def test_a_command_that_leaves_its_file_locked_learns_of_a_late_loss(on_redis, client, target, has_rival, status):
-    job = script_up(on_redis, f"exec 9>f; klock flock --ttl 1h --on-gone reclaim {target} sh -c "
-                              "'until [ -e go ]; do sleep 0.02; done & echo up; read -r x; :'; exit")
+    job = script_up(on_redis, f"exec 9>f; exec klock flock --ttl 1h --on-gone reclaim {target} sh -c "
+                              "'until [ -e go ]; do sleep 0.02; done & echo up; read -r x; :'")
+    job.send(signal.SIGSTOP)  # or klock's first look at its hold might reclaim it before the rival
     client.flushall()
     assert not has_rival or on_redis.run("run", name_of(on_redis), "true").status == 0
+    job.send(signal.SIGCONT)
     ended = shells.finish(job)
     on_redis.let("go")
     assert (ended, "was lost" in job.err) == (status, has_rival)

@@ -107,6 +107,25 @@ def test_a_dropped_table_frees_no_lock(on_postgres, postgres, table):
     assert on_postgres.run("run", "-n", "n", "true").status == 75
 
 
+def test_a_renamed_table_of_entries_is_an_outage_and_frees_no_lock(on_postgres, postgres):
+    holder = on_postgres.hold("n", "--ttl", f"{5 * SLOW}s")
+    postgres.psql("ALTER TABLE klock.entries RENAME TO away")
+    for words in ["run", "-n", "--if-unavailable", "run", "n", "echo", "ran"], ["status", "n"]:
+        done = on_postgres.run(*words)
+        assert (done.status, done.out) == (69, "") and "klock.entries is missing" in done.err
+    assert "klock.entries is missing" in on_postgres.run("doctor").out
+    wait_until(lambda: "klock.entries is missing" in holder.err, what="a renewal has failed")
+    postgres.psql("ALTER TABLE klock.away RENAME TO entries")
+    wait_until(lambda: "renewed again" in holder.err, what="the holder has survived")
+
+
+def test_the_administrator_s_script_replaces_a_dropped_table_of_entries(on_postgres, postgres):
+    assert on_postgres.run("run", "n", "true").status == 0
+    postgres.psql("DROP TABLE klock.entries")
+    postgres.psql(on_postgres.run("doctor", "--sql").out)
+    assert on_postgres.run("run", "n", "true").status == 0
+
+
 @pytest.mark.parametrize("encoding", ["UTF8", "LATIN1", "EUC_JP"])
 def test_names_and_messages_stay_text(postgres, make_klock, encoding):
     postgres.psql(f"CREATE DATABASE other OWNER app ENCODING '{encoding}' TEMPLATE template0")

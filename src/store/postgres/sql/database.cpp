@@ -67,6 +67,17 @@ constexpr char k_connection_limit[] =
     "(SELECT nullif(rolconnlimit, -1) FROM pg_roles WHERE rolname = session_user), "
     "(SELECT nullif(datconnlimit, -1) FROM pg_database WHERE datname = current_database()))";
 
+// The holds may be in a table that somebody has renamed for a moment. An empty table in its place would free
+// their locks.
+constexpr char k_lacks_only_entries[] =
+    "(SELECT array_agg(relname::text) = '{locks}' FROM pg_class "
+    "WHERE relnamespace = to_regnamespace('klock') AND relname IN ('locks', 'entries'))";
+
+Unexpected<Error> missing_entries() {
+  return failure(ErrorKind::not_ready, "the table klock.entries is missing, so the holds are unknown",
+                 "put the table back, or run the SQL of klock doctor --sql while no job runs");
+}
+
 // No grant helps against a policy.
 void advise_on_rights(Error& refusal) {
   const bool is_policy = refusal.what.find("row-level security") != std::string::npos;
@@ -213,13 +224,14 @@ Result<Snapshot> Database::read(const Statement& query, Limits limits, Answer si
   if (connection_.sqlstate() == k_forbidden) advise_on_rights(snapshot.error());
   if (connection_.sqlstate() == k_no_such_column) KLOCK_CHECK(check_version(limits));
   if (connection_.sqlstate() != k_no_such_table) return snapshot;
-  const std::string exist =
-      "to_regclass('klock.entries') IS NOT NULL, to_regclass('klock.version') IS NOT NULL";
+  const std::string exist = "to_regclass('klock.entries') IS NOT NULL, " + std::string(k_lacks_only_entries) +
+                            ", to_regclass('klock.version') IS NOT NULL";
   KLOCK_TRY(results, run({{facts_with("0, " + exist)}}, true, limits));
   const Row& facts = results.back().at(0);
   KLOCK_CHECK(check_server(facts));
   const Snapshot nothing{{}, Time(number_at(facts, now_us)), sent_, BootClock::now()};
   if (facts.back() == "t") KLOCK_CHECK(check_version(limits));
+  if (facts.at(schema_version + 2) == "t") return missing_entries();
   lacks_schema_ = facts.at(schema_version + 1) != "t";
   if (lacks_schema_) return nothing;
   // Another client has just created the schema, or somebody has dropped one of its tables.
@@ -247,10 +259,12 @@ Status Database::check_version(Limits limits) {
 Status Database::create_schema(Limits limits) {
   const Statement look{
       "SELECT to_regnamespace('klock') IS NULL, nullif(pg_get_userbyid(datdba), current_user), " +
-      std::string(k_publishes_new_tables) + " FROM pg_database WHERE datname = current_database()"};
+      std::string(k_publishes_new_tables) + ", " + k_lacks_only_entries +
+      " FROM pg_database WHERE datname = current_database()"};
   KLOCK_TRY(found, run({look}, true, limits));
   const Row& facts = found.back().at(0);
   if (facts.at(2) == "t") return failure(ErrorKind::refused, k_published, k_published_hint);
+  if (facts.at(3) == "t") return missing_entries();
   const std::string_view schema = facts.at(0) == "t" ? k_create_schema : std::string_view();
   // The owner of the database makes its backups, and pg_dump fails at a schema that it may not read.
   const std::string grants = facts.at(1).empty() ? "" : grants_for(facts.at(1));

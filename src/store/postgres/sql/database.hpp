@@ -36,7 +36,8 @@ class Database {
  public:
   explicit Database(const MadeTarget& target) : target_(target), connection_(target.value_or(nullptr)) {}
 
-  // Without klock's schema there are no rows, and nothing is created.
+  // Without klock's schema there are no rows, and nothing is created. Errors: not_ready if the schema has
+  // lost its table of entries.
   Result<Snapshot> read(const Statement& query, Limits limits, Answer size = Answer::small);
   // Precondition: a read has succeeded, which checks the server and the schema. Errors: refused if the schema
   // is missing and this user may not create it.

@@ -79,6 +79,27 @@ def test_a_pooler_neither_breaks_exclusion_nor_keeps_anything(make_pgbouncer, po
     assert "SET LOCAL" in log and "LISTEN" not in log and "PREPARE" not in log
 
 
+def test_a_session_that_another_client_of_the_pool_has_left_read_only(make_pgbouncer, postgres, make_klock):
+    pooler = make_pgbouncer(postgres, {"default_pool_size": 1})
+    klock = make_klock(pooler.url)
+
+    def through_pool(sql):
+        return klock.start_program(str(postgres.programs / "psql"), "-XqAtc", sql, pooler.url)
+
+    assert through_pool("SET default_transaction_read_only = on").wait() == 0
+    holder = klock.hold("n", "--ttl", f"{2 * SLOW}s")
+    expiry = "SELECT expires_us FROM klock.entries"
+    first = postgres.psql(expiry)
+    wait_until(lambda: postgres.psql(expiry) > first, what="a renewal")
+    assert klock.run("run", "-n", "n", "true").status == 75 and holder.err == ""
+    assert "DANGER" not in klock.run("doctor").out
+    setting = through_pool("SHOW transaction_read_only")
+    assert (setting.wait(), setting.out) == (0, "on\n")
+    postgres.set("default_transaction_read_only", "on")
+    wait_until(lambda: "read-only" in holder.err, what="the holder respects the administrator's setting")
+    assert klock.run("run", "other", "true").status == 69
+
+
 def test_nobody_is_notified_unless_somebody_waits(on_postgres, postgres):
     postgres.set("log_statement", "all")
     assert on_postgres.run("run", "n", "true").status == 0

@@ -21,13 +21,11 @@ Finding fine(std::string what) {
   return {Severity::ok, "", std::move(what)};
 }
 
-constexpr char k_role_sql[] = "SELECT pg_is_in_recovery(), current_setting('transaction_read_only')";
-
 Verdict judge_role(const Row& row) {
   if (row[0] == "t")
     return Finding{Severity::danger, "", "a standby, which gives no locks",
                    "give the primary's address, or all hosts with commas between them"};
-  if (row[1] == "on")
+  if (row[1] == "t")
     return Finding{Severity::danger, "", "transactions are read-only, so no lock can be taken",
                    "turn default_transaction_read_only off for this user and database"};
   return fine("a primary that accepts writes");
@@ -253,7 +251,7 @@ constexpr std::pair<std::string_view, std::string_view> k_other_products[] = {
 }  // namespace
 
 std::vector<CatalogueCheck> catalogue_checks() {
-  return {{"role", k_role_sql, 2, judge_role},
+  return {{"role", std::string("SELECT pg_is_in_recovery(), ") + k_is_set_up_read_only, 2, judge_role},
           {"persistence", "SHOW fsync", 1, judge_fsync},
           {"replication", k_replication_sql, 6, judge_replication},
           {"standby clock", k_standby_clock_sql, 1, judge_standby_clock},

@@ -49,12 +49,7 @@ enum Fact : std::size_t {
   most_connections  // only in the first read
 };
 
-std::string facts_with(std::string_view version) {
-  return std::string("SELECT ") + k_now_us + ", " + k_is_read_only +
-         ", pg_backend_pid(), current_setting('server_version_num'), " + std::string(version);
-}
-
-constexpr std::string_view k_stored_version = "(SELECT max(version) FROM klock.version)";
+constexpr char k_stored_version[] = "(SELECT max(version) FROM klock.version)";
 
 // Unlike a plain query, EXECUTE takes its snapshot before it locks its tables. So a read locks them first:
 // 1. The read takes a snapshot, and waits behind an ALTER TABLE or a TRUNCATE that rewrites the entries.
@@ -104,6 +99,12 @@ std::string plan_name(std::size_t index) {
 
 void Database::allow_stale_reads(std::function<void(const Error&)> on_stale_read) {
   on_stale_read_ = std::move(on_stale_read);
+}
+
+std::string Database::facts_with(std::string_view version) const {
+  return std::string("SELECT ") + k_now_us + ", " +
+         (shares_read_only_sessions_ ? k_is_set_up_read_only : k_is_read_only) +
+         ", pg_backend_pid(), current_setting('server_version_num'), " + std::string(version);
 }
 
 bool Database::may_prepare() const {
@@ -185,9 +186,27 @@ Result<std::vector<Rows>> Database::run(const std::vector<Statement>& statements
   }
 }
 
+// Runs the query for the facts, which end in `version`, and then `others`, in one transaction. Returns the
+// results of these statements alone.
+Result<std::vector<Rows>> Database::run_with_facts(const std::string& version, std::vector<Statement> others,
+                                                   Limits limits) {
+  others.insert(others.begin(), Statement{});
+  for (;;) {
+    others.front() = {facts_with(version)};
+    KLOCK_TRY(results, run(others, true, limits));
+    results.erase(results.begin(), results.end() - static_cast<std::ptrdiff_t>(others.size()));
+    const Row& facts = results.front().at(0);
+    is_pooled_ =
+        connection_.is_open() && connection_.login_facts().backend_pid != number_at(facts, backend_pid);
+    // Another client of the pool may have left this session read-only.
+    if (is_pooled_ && facts.at(is_read_only) == "t" && !std::exchange(shares_read_only_sessions_, true))
+      continue;
+    KLOCK_CHECK(check_server(facts));
+    return results;
+  }
+}
+
 Status Database::check_server(const Row& facts) {
-  is_pooled_ =
-      connection_.is_open() && connection_.login_facts().backend_pid != number_at(facts, backend_pid);
   can_prepare_ = can_prepare_ && number_at(facts, server_version) >= k_first_with_plan_cache_mode;
   if (number_at(facts, schema_version) > k_schema_version)
     return failure(ErrorKind::protocol,
@@ -197,23 +216,20 @@ Status Database::check_server(const Row& facts) {
   if (facts.at(is_read_only) != "t") return {};
   // After a failover the host's name may lead to another server.
   connection_.close();
-  Error stale = meaning_of({k_read_only_state, {}});
-  if (is_pooled_) stale.hint += "; or has another client of the pool left its session read-only?";
+  const Error stale = meaning_of({k_read_only_state, {}});
   if (!on_stale_read_) return Unexpected(stale);
   on_stale_read_(stale);
   return {};
 }
 
 Result<Snapshot> Database::read_unchecked(const Statement& query, Limits limits, Answer size) {
-  const char* const limit = max_connections_ ? "" : k_connection_limit;
+  const std::string limit = max_connections_ ? "" : k_connection_limit;
   std::vector<Statement> statements = size == Answer::large ? through_cursor(query) : std::vector{query};
   if (has_prepared()) statements.insert(statements.begin(), Statement{k_lock_tables});
-  statements.insert(statements.begin(), {facts_with(k_stored_version) + limit});
-  KLOCK_TRY(results, run(statements, true, limits));
-  const Row facts = results.at(results.size() - statements.size()).at(0);
+  KLOCK_TRY(results, run_with_facts(k_stored_version + limit, std::move(statements), limits));
   if (size == Answer::large) results.pop_back();
+  const Row& facts = results.front().at(0);
   if (!max_connections_) max_connections_ = static_cast<std::size_t>(number_at(facts, most_connections));
-  KLOCK_CHECK(check_server(facts));
   lacks_schema_ = false;
   return Snapshot{std::move(results.back()), Time(number_at(facts, now_us)), sent_, BootClock::now()};
 }
@@ -226,9 +242,8 @@ Result<Snapshot> Database::read(const Statement& query, Limits limits, Answer si
   if (connection_.sqlstate() != k_no_such_table) return snapshot;
   const std::string exist = "to_regclass('klock.entries') IS NOT NULL, " + std::string(k_lacks_only_entries) +
                             ", to_regclass('klock.version') IS NOT NULL";
-  KLOCK_TRY(results, run({{facts_with("0, " + exist)}}, true, limits));
-  const Row& facts = results.back().at(0);
-  KLOCK_CHECK(check_server(facts));
+  KLOCK_TRY(results, run_with_facts("0, " + exist, {}, limits));
+  const Row& facts = results.front().at(0);
   const Snapshot nothing{{}, Time(number_at(facts, now_us)), sent_, BootClock::now()};
   if (facts.back() == "t") KLOCK_CHECK(check_version(limits));
   if (facts.at(schema_version + 2) == "t") return missing_entries();
@@ -250,8 +265,15 @@ std::size_t Database::count_sessions(Limits limits) {
 }
 
 Status Database::check_version(Limits limits) {
-  KLOCK_TRY(results, run({{facts_with(k_stored_version)}}, true, limits));
-  return check_server(results.back().at(0));
+  KLOCK_CHECK(run_with_facts(k_stored_version, {}, limits));
+  return {};
+}
+
+// The read before has found the server writable. But a pooler may choose another session for the write, which
+// another client has left read-only.
+std::vector<Statement> Database::as_write(std::vector<Statement> statements) const {
+  if (is_pooled_) statements.insert(statements.begin(), Statement{"SET TRANSACTION READ WRITE"});
+  return statements;
 }
 
 // Simultaneous CREATE ... IF NOT EXISTS commands fail, so the first runs take turns. CREATE SCHEMA needs a
@@ -271,7 +293,7 @@ Status Database::create_schema(Limits limits) {
   // The number is "klock" in ASCII. Reading pg_namespace makes the session notice what was created meanwhile.
   const Statement create{"SELECT pg_advisory_xact_lock(461380281195); SELECT FROM pg_namespace LIMIT 1; " +
                          std::string(schema) + std::string(create_tables()) + grants};
-  auto created = run({create}, true, limits);
+  auto created = run(as_write({create}), true, limits);
   if (created) return {};
   if (connection_.sqlstate() != k_forbidden) return Unexpected(std::move(created).error());
   return failure(ErrorKind::refused, "klock's tables are missing, and this user may not create them",
@@ -291,7 +313,8 @@ Result<Rows> Database::write(const Statement& statement, Commit commit, Limits l
 }
 
 Result<Rows> Database::write_or_create(const Statement& statement, Commit commit, Limits limits) {
-  const std::vector<Statement> statements{{commit == Commit::durable ? k_durable : k_lazy}, statement};
+  const std::vector<Statement> statements =
+      as_write({{commit == Commit::durable ? k_durable : k_lazy}, statement});
   // If the creation fails, another client may have created the tables, so the write is tried all the same.
   const Status created = std::exchange(lacks_schema_, false) ? create_schema(limits) : Status();
   if (!created && is_transient(created.error().kind)) return Unexpected(created.error());

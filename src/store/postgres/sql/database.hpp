@@ -69,9 +69,13 @@ class Database {
   std::size_t count_sessions(Limits limits);
 
  private:
+  std::string facts_with(std::string_view version) const;
   Statement with_plan(Statement statement) const;
+  std::vector<Statement> as_write(std::vector<Statement> statements) const;
   Result<std::vector<Rows>> run_once(std::vector<Statement> statements, Limits limits);
   Result<std::vector<Rows>> run(const std::vector<Statement>& statements, bool may_repeat, Limits limits);
+  Result<std::vector<Rows>> run_with_facts(const std::string& version, std::vector<Statement> others,
+                                           Limits limits);
   Result<Snapshot> read_unchecked(const Statement& query, Limits limits, Answer size);
   Result<Rows> write_or_create(const Statement& statement, Commit commit, Limits limits);
   Status check_server(const Row& facts);
@@ -86,7 +90,8 @@ class Database {
   std::vector<std::string> prepared_;  // the SQL of the session's prepared statements
   bool can_prepare_ = true;
   bool is_pooled_ = false;
-  bool lacks_schema_ = false;  // as the last read has found
+  bool shares_read_only_sessions_ = false;  // a read has met such a session behind a pooler
+  bool lacks_schema_ = false;               // as the last read has found
   std::optional<std::size_t> max_connections_;
   Instant connected_at_{};
   Instant sent_{};

@@ -33,6 +33,11 @@ using Rows = std::vector<Row>;
 // An SQL expression that is true on a standby, and in a session that may not write.
 inline constexpr char k_is_read_only[] =
     "pg_is_in_recovery() OR current_setting('transaction_read_only') = 'on'";
+// Likewise, but false if only a SET in this session forbids writes, as a pooler's previous client may have
+// left behind. It takes longer, and needs the right to read pg_settings.
+inline constexpr char k_is_set_up_read_only[] =
+    "pg_is_in_recovery() OR current_setting('transaction_read_only') = 'on' AND NOT EXISTS (SELECT FROM "
+    "pg_settings WHERE name = 'default_transaction_read_only' AND source = 'session' AND reset_val = 'off')";
 
 // What the login has shown.
 struct LoginFacts {

@@ -64,6 +64,7 @@ constexpr Meaning k_server_errors[] = {
      "is its statement_timeout too short?", true},
     {"57", "", ErrorKind::not_ready, "the server ended the connection", "is it restarting?", true},
     {k_read_only_state, "", ErrorKind::not_ready, k_read_only, k_give_primary},
+    {"0A000", "recovery", ErrorKind::not_ready, k_read_only, k_give_primary},
     {"55000", "recovery", ErrorKind::not_ready, k_read_only, k_give_primary},
     {"55P03", "", ErrorKind::not_ready, "another session keeps klock's tables locked",
      "pg_locks shows which one"},

@@ -128,10 +128,12 @@ class Flock {
 
   Result<ExitResult> lock() {
     KLOCK_TRY(signal, stop_signal(context_.settings));
-    for (;; sleep_until(BootClock::now() + k_time_to_yield, {})) {
+    for (bool passes_queue = false;; sleep_until(BootClock::now() + k_time_to_yield, {})) {
       FlockInvocation invocation(request_, context_, file_, signal, begun_);
+      if (passes_queue) invocation.pass_queue();
       auto end = lock_once(invocation);
       if (!invocation.was_deadlocked()) return end;
+      passes_queue = invocation.passes_queue();
       sigprocmask(SIG_SETMASK, &mask_for_file_, nullptr);
     }
   }

@@ -61,7 +61,7 @@ class Wait {
         return give_up(*busy_);
       }
       if (policy_.is_deadlocked && policy_.is_deadlocked(*busy_)) {
-        end_ = {EventKind::gave_up, "the holder is waiting for it"};
+        end_ = {EventKind::gave_up, "the holder may be waiting for it"};
         return give_up(*busy_);
       }
       if (policy_.on_wait) policy_.on_wait(*busy_);

@@ -61,8 +61,8 @@ struct WaitPolicy {
   // Busy at once. The callback may make Busy::retry_at earlier, in order to be called again at that time.
   std::function<bool(Busy& busy)> is_overdue = {};
 
-  // Like `is_overdue`, but only for a wait that would go on. Returns true if the holder waits for something
-  // that we have.
+  // Like `is_overdue`, but only for a wait that would go on. Returns true if the holder may be waiting
+  // for us.
   std::function<bool(Busy& busy)> is_deadlocked = {};
 };
 

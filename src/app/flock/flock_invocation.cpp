@@ -78,11 +78,9 @@ std::optional<pid_t> FlockInvocation::keeper_of(const FileLock& lock, const Keep
 bool FlockInvocation::has_overdue_holder() {
   if (context_.settings.overdue.value == Duration::zero()) return false;
   LockState state;
-  if (const auto path = file_.path(); path && !path->empty()) {
-    const std::string name = flock_name(*path);
-    const LockName lock{name, context_.settings.prefix.value + name};
-    state = context_.store->inspect(lock, store_deadline(context_.settings), {}).value_or(LockState{});
-  }
+  if (const auto path = file_.path(); path && !path->empty())
+    state = context_.store->inspect(lock_named(flock_name(*path)), store_deadline(context_.settings), {})
+                .value_or(LockState{});
   return overdue_.check(context_, state, request_.mode);
 }
 
@@ -306,7 +304,7 @@ Result<std::optional<int>> FlockInvocation::lock_file() {
   if (request_.close) file_.hide_from_command();  // the file may have been reopened
   adopt_holds_of_callers(keepers);
   adopt_holds_of_pipeline(keepers);
-  passes_queue_ = may_hold_up_writer(keepers);
+  passes_queue_ = passes_queue_ || may_hold_up_writer(keepers);
   name_ = std::move(name);
   path_ = std::move(path);
   return std::nullopt;
@@ -347,7 +345,7 @@ void FlockInvocation::remove_successor_tag() {
 // 1. A job of this host unlocks or replaces its file, and keeps its hold in the store.
 // 2. We get the file, and wait for the store.
 // 3. The job locks the file again, and waits for us.
-bool FlockInvocation::is_deadlocked(Busy& busy) {
+bool FlockInvocation::is_awaited_by_holder(Busy& busy) {
   if (!give_back_ || !lock_ || is_downgrade_ || !busy.holder || (is_shared() && busy.holder->shares) ||
       !is_from_here(busy.holder->who))
     return false;
@@ -355,7 +353,14 @@ bool FlockInvocation::is_deadlocked(Busy& busy) {
   const bool is_due = next_deadlock_check_ && now >= *next_deadlock_check_;
   if (is_due || !next_deadlock_check_) next_deadlock_check_ = now + k_deadlock_poll;
   busy.retry_at = std::min(busy.retry_at, *next_deadlock_check_);
-  return was_deadlocked_ = is_due && is_awaited_below(busy.holder->who.pid, *lock_);
+  return is_due && is_awaited_below(busy.holder->who.pid, *lock_);
+}
+
+bool FlockInvocation::is_deadlocked(Busy& busy) {
+  const bool passes = is_shared() && exclusive_.empty() &&
+                      queued_reader_.should_pass(*context_.store, lock_named(name_), busy);
+  passes_queue_ = passes_queue_ || passes;
+  return was_deadlocked_ = passes || is_awaited_by_holder(busy);
 }
 
 void FlockInvocation::fit(WaitPolicy& policy) {

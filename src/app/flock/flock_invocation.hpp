@@ -5,6 +5,7 @@
 
 #include "app/acquire/overdue.hpp"
 #include "app/context.hpp"
+#include "app/flock/queued_reader.hpp"
 #include "app/requests.hpp"
 #include "app/run/supervisor.hpp"
 #include "flock/flock_file.hpp"
@@ -57,10 +58,11 @@ class FlockInvocation {
   // Limits the wait for the store's lock to the part of -w that the wait for the file has not used up. If
   // is_host_only(), `policy` does not wait at all. This object must outlive `policy`.
   void fit(WaitPolicy& policy);
-  // Whether the wait has ended, as busy, because the store's holder is waiting for our file. The caller then
-  // destroys this object, which unlocks the file, and starts again.
+  // Whether the wait has ended, as busy, because the store's holder may be waiting for us. The caller then
+  // destroys this object, which unlocks the file, and starts again with the same passes_queue().
   bool was_deadlocked() const { return was_deadlocked_; }
   bool passes_queue() const { return passes_queue_; }  // for Claim::passes_queue, after lock_file()
+  void pass_queue() { passes_queue_ = true; }
   // Like LockStore::acquire(), for an invocation without a command. This object must outlive the result.
   std::unique_ptr<Acquisition> acquire(LockStore& store, const Claim& claim);
   // Like flock(1), prints only if verbose output was asked for, but warns of a writer that has interrupted a
@@ -101,6 +103,7 @@ class FlockInvocation {
   bool is_shared() const { return request_.mode == Mode::shared; }
   std::string place() const { return context_.store->describe() + " " + context_.settings.prefix.value; }
   std::string fallback_place() const { return place() + " unavailable"; }
+  LockName lock_named(const std::string& name) const { return {name, context_.settings.prefix.value + name}; }
   std::optional<pid_t> keeper_of(const FileLock& lock, const Keepers& keepers) const;
   Result<std::optional<int>> await_file();
   Result<std::optional<int>> await_busy_file();
@@ -112,6 +115,7 @@ class FlockInvocation {
   void put_successor_tag(const Holder& holder);
   void remove_successor_tag();
   bool has_overdue_holder();
+  bool is_awaited_by_holder(Busy& busy);
   bool is_deadlocked(Busy& busy);
   bool follow_lock();
   bool is_left_to_others(bool was_stopped);
@@ -141,6 +145,7 @@ class FlockInvocation {
   std::optional<ByteRange> successor_tag_;  // set only while we wait for the store
   std::vector<Token> exclusive_;            // for a deferred downgrade: the tokens of the exclusive hold
   Overdue overdue_;
+  QueuedReader queued_reader_;
   std::optional<Instant> next_deadlock_check_;
   bool was_deadlocked_ = false;
   bool give_back_ = false;

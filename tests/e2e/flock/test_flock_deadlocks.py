@@ -6,7 +6,7 @@ import pytest
 from support import shells
 from support.flock import await_free, in_queue, in_store, name_of, script_up
 from support.mounts import need_mount_namespace
-from support.proc import wait_until
+from support.proc import holds_for, wait_until
 
 PAUSE = "echo up; until [ -e go ]; do sleep 0.02; done"
 WORK = "echo again; cat"
@@ -72,3 +72,33 @@ def test_a_try_does_not_wait_beside_a_waiter_on_the_same_descriptor(on_redis):
     assert wait_until(lambda: script.out, what="the second line has given up") == "1\n"
     other_host.popen.terminate()
     assert (script.wait(), script.err) == (0, "")
+
+
+def queue_reader_behind_writer(klock, line):
+    """Returns a reader that holds, a writer of another host that waits, and `line`, which waits behind that writer."""
+    first = script_up(klock, "klock flock -s f sh -c 'echo up; cat'")
+    (writer,) = klock.queue(name_of(klock), 1)
+    second = shells.start(klock, line)
+    wait_until(lambda: in_queue(klock) == 2, what="the second reader waits")
+    return first, writer, second
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize("line", ["klock flock -s f echo in", "exec 9>f; klock flock -s 9 && echo in"])
+@pytest.mark.parametrize("server", ["on_redis", "on_postgres"])
+def test_a_service_that_a_reader_may_have_asked_passes_the_writer(request, server, line):
+    klock = request.getfixturevalue(server)
+    first, writer, service = queue_reader_behind_writer(klock, line)
+    assert holds_for(lambda: service.out == "", 1)
+    assert (service.wait(30), service.out, service.err, writer.status) == (0, "in\n", "", None)
+    assert shells.finish(first) == 0 and writer.wait() == 0
+
+
+@pytest.mark.deep
+def test_readers_that_have_passed_do_not_starve_the_writer(on_redis):
+    first, writer, second = queue_reader_behind_writer(on_redis, "klock flock -s f sh -c 'echo in; cat'")
+    wait_until(lambda: second.out, 30, "the second reader has passed")
+    assert shells.finish(first) == 0
+    third = shells.start(on_redis, "klock flock -s f echo in")
+    assert holds_for(lambda: third.out == "", 12)
+    assert shells.finish(second) == 0 and (writer.wait(), third.wait(), third.out) == (0, 0, "in\n")

@@ -80,14 +80,18 @@ Result<int> release_hold(const ScriptHold& held) {
   if (held.token.fallback == Fallback::unlocked)
     for (const ProcessHandle& keeper : end_keepers(held.token.token.id()))
       await_keeper(keeper, held.token.token.id(), held);
-  // An error of the confirmation is ignored, because the release reports a lasting error too. Both share one
-  // deadline then.
+  // The release is tried even if the confirmation fails. Both share one deadline then.
   Instant deadline = store_deadline(held.context.settings);
-  if (const auto state = held.hold->confirm(deadline, {})) {
+  const auto state = held.hold->confirm(deadline, {});
+  if (state) {
     if (release_through_keeper(held, *state)) return k_exit_ok;
     deadline = store_deadline(held.context.settings);
   }
-  KLOCK_TRY(released, held.hold->release({EventKind::gave_up, "klock release"}, deadline, {}));
+  const bool is_late = BootClock::now() >= deadline;
+  auto outcome = held.hold->release({EventKind::gave_up, "klock release"}, deadline, {});
+  // A request that had no time says nothing about the cause.
+  if (!outcome && is_late) KLOCK_CHECK(state);
+  KLOCK_TRY(released, std::move(outcome));
   if (released.status == Released::done) return k_exit_ok;
   if (const auto still = held.hold->confirm(store_deadline(held.context.settings), {});
       still && std::holds_alternative<Renewed>(*still))

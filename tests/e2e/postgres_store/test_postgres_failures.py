@@ -196,6 +196,14 @@ def test_a_server_that_waits_for_its_standby_is_not_unreachable(postgres, on_pos
     assert (done.status, done.out) == (69, "") and "synchronous standby" in done.err
 
 
+@pytest.mark.parametrize("subcommand", ["check", "renew", "release"])
+def test_a_script_is_told_that_the_standby_is_away(postgres, on_postgres, subcommand):
+    token = re.search(r"KLOCK_TOKEN='?(\w+)", on_postgres.run("acquire", "--for", "1h", "n").out)[1]
+    postgres.set("synchronous_standby_names", "away")
+    done = on_postgres.run(subcommand, "--store-timeout", f"{SLOW}s", "n", env={"KLOCK_TOKEN": token})
+    assert done.status == 69 and "synchronous standby" in done.err
+
+
 @pytest.mark.parametrize("kind", ["standby", "standby without tables", "read-only"])
 def test_a_server_that_may_be_out_of_date_gives_no_lock(postgres, on_postgres, make_standby, make_klock, kind):
     if kind != "standby without tables":

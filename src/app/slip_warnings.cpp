@@ -8,6 +8,7 @@
 #include "flock/file_name.hpp"
 #include "flock/own_lock.hpp"
 #include "output/message.hpp"
+#include "proc/mounts.hpp"
 #include "store/open.hpp"
 #include "util/environment.hpp"
 #include "util/files/base_name.hpp"
@@ -219,6 +220,16 @@ std::vector<std::string> names_in_list(const std::string& name) {
   return names;
 }
 
+// Whether the store is in the /tmp or /var/tmp that systemd has made for our service alone.
+bool is_in_private_tmp(const StoreUrl& url) {
+  const auto* const local = std::get_if<LocalUrl>(&url);
+  if (local == nullptr || variable_text("INVOCATION_ID").empty()) return false;
+  std::string path = local->directory;
+  if (!path.starts_with("/tmp") && !path.starts_with("/var/tmp")) return false;
+  while (!path.empty() && access(path.c_str(), F_OK) != 0) path.resize(path.rfind('/'));
+  return mount_of(path).value_or(Mount{}).root.find("/systemd-private-") != path.npos;
+}
+
 void warn_of_empty_commands(const RunRequest& request, const Context& context) {
   const auto warn = [&](const std::string& what, const std::string& hint) {
     context.say.tell(about(request.name, "warning: " + what, {}, hint));
@@ -280,6 +291,9 @@ void warn_of_slips_in_name(const std::string& name, const std::optional<std::str
     warn("this store may not list a key of more than 1,000 bytes", "give --key to status and wait too");
   if (has_braced_variable(name))
     warn("the name contains a variable that was not expanded", "it is taken as it stands");
+  if (!flock_path(name) && is_in_private_tmp(context.settings.url))
+    warn("with PrivateTmp, " + context.store->describe() + " excludes nobody outside of this service",
+         "use the default store, or a directory outside of /tmp and /var/tmp");
 }
 
 void warn_of_prefixed_name(const std::string& name, const Context& context) {

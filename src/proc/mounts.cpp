@@ -26,7 +26,7 @@ std::optional<Mount> mount_of(const std::string& path) {
     const auto dash = std::find(words.begin(), words.end(), "-");
     if (words.end() - dash > 2)
       return Mount{makedev(leading_number<unsigned>(words[2]), number_after<unsigned>(words[2], ":")),
-                   dash[1]};
+                   dash[1], words[3]};
   }
   return std::nullopt;
 }

@@ -13,6 +13,7 @@ namespace klock {
 struct Mount {
   dev_t device = 0;  // on btrfs and overlayfs this differs from the device that stat(2) reports
   std::string type;  // the type of file system, such as "ext4" or "fuse.sshfs"
+  std::string root;  // the directory of the file system that is mounted; escaped as in that file
 };
 
 // The mount that `path` leads to; nullopt: there is no such file, or /proc does not tell.

@@ -7,6 +7,7 @@ import pathlib
 
 import pytest
 from support.hosts import become
+from support.mounts import after_mounts
 from support.runner import NOBODY
 from test_cross_user_locks import end, gets, shell
 
@@ -78,3 +79,13 @@ def test_the_hardened_unit(host):
         assert (done.status, done.out, done.err) == (0, printed, "")
     assert "released" in inside.run("log", name).out
     assert os.listdir(host.path(private)) == ["klock"]
+
+
+@pytest.mark.parametrize("source, directory, warns", [("systemd-private-1f-job.service-Ab", "/var/tmp/locks", True),
+                                                      ("systemd-private-1f-job.service-Ab", "{}/locks", False),
+                                                      ("shared", "/var/tmp/locks", False)])
+def test_a_store_in_the_private_tmp_of_a_service_gets_a_warning(on_local, tmp_path, source, directory, warns):
+    (tmp_path / source / "tmp").mkdir(parents=True)
+    run = on_local.start_program(*after_mounts(f"mount --bind {tmp_path / source}/tmp /var/tmp"), on_local.path, "run", "--url",
+                                 "local:" + directory.format(tmp_path), "n", "true", env={"INVOCATION_ID": "1f"})
+    assert (run.wait(), "PrivateTmp" in run.err, bool(run.err)) == (0, warns, warns)

@@ -28,7 +28,7 @@ Duration renewal_timeout(Duration ttl) {
 }
 
 // In the worst case a try is under way when the store comes back. That try sends its first packet again after
-// half of its timeout. If the try fails, the next one follows after a pause.
+// half of its timeout. If the try fails, or the Renewer cuts it short, the next one follows after a pause.
 Duration time_to_reconnect(Duration ttl) {
   return renewal_timeout(ttl) / 2 + k_longest_renewal_pause;
 }

@@ -155,7 +155,11 @@ void Renewer::run() {
 // last try. The second half of the lease is kept for the quick tries on which survivable_outage() counts.
 Instant Renewer::end_of_try(Instant now) const {
   const Instant patient = std::min(now + 2 * answer_time_, lease_.deadline - ttl_ / 2);
-  return std::min(lease_.deadline, std::max(now + renewal_timeout(ttl_), patient));
+  const Instant end = std::min(lease_.deadline, std::max(now + renewal_timeout(ttl_), patient));
+  // A connection from the time of the outage may never answer, even if a proxy has accepted it. So a new try
+  // begins once the longest outage is over that the work is to survive.
+  const Instant last_chance = lease_.deadline - stop_margin_ - time_to_reconnect(ttl_);
+  return in_trouble_ && now < last_chance ? std::min(end, last_chance) : end;
 }
 
 // Renews once and reports the outcome. Returns false when renewing should end.

@@ -53,6 +53,9 @@ class Renewer {
   // When the first renewal is due, so that the thread must be running by then; k_never if there is no lease.
   Instant first_due() const;
 
+  // Says how long before the end of the lease the work is stopped. Call it before start().
+  void set_stop_margin(Duration margin) { stop_margin_ = margin; }
+
   // Reports only Lost and StopAsked. Call it before start().
   void report_ends_only() { ends_only_ = true; }
 
@@ -102,6 +105,7 @@ class Renewer {
   const Duration ttl_;
   const std::function<void(Instant)> on_extended_;
   const WhenAsked when_asked_;
+  Duration stop_margin_{};
   bool ends_only_ = false;
   bool started_ = false;
   bool asked_ = false;

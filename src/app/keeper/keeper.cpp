@@ -60,7 +60,9 @@ class Keeper {
               deadline_.store(deadline);
               guard_.extend(deadline);
             },
-            Renewer::WhenAsked::go_on) {}
+            Renewer::WhenAsked::go_on) {
+    renewer_.set_stop_margin(stop_margin());
+  }
 
   Status prepare() {
     KLOCK_CHECK(check_calls_for_waiting());

@@ -59,6 +59,7 @@ Supervisor::Supervisor(Job& job, LockSet& locks, SignalReader& signals, const Se
         *lock.hold, lock.lease, settings.ttl.value, [this, i](Instant deadline) { extend(i, deadline); },
         Renewer::WhenAsked::go_on));
     renewers_[i]->use_thread(*lock.thread);
+    renewers_[i]->set_stop_margin(kill_after_within_lease(settings));
     renewing_from_ =
         std::min({renewing_from_, renewers_[i]->first_due(), lock.lease.acquired_at + k_settled});
   }

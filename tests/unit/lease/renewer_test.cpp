@@ -109,6 +109,24 @@ TEST_F(SlowRenewal, OnlyAServerThatIsThereGetsMoreTimeAfterASlowTry) {
   }
 }
 
+TEST_F(SlowRenewal, ANewTryBeginsAfterTheLongestOutageThatTheWorkSurvives) {
+  constexpr Duration k_long_ttl = 1h;
+  constexpr Duration k_stop_margin = 5min;
+  Instant limit;
+  session.renewals = {away, [&](Instant deadline, Interrupt) {
+                        limit = deadline;
+                        return Gone{};
+                      }};
+  const Instant now = BootClock::now();
+  const Instant end_of_outage = now + renewal_timeout(k_long_ttl) - 1s;
+  const Lease lease{now, end_of_outage + time_to_reconnect(k_long_ttl) + k_stop_margin, 1};
+  Renewer renewer(session, lease, k_long_ttl, [](Instant) {});
+  renewer.set_stop_margin(k_stop_margin);
+  ASSERT_TRUE(renewer.start());
+  ASSERT_FALSE(events_until<Lost>(renewer).empty());
+  EXPECT_EQ(limit, end_of_outage);
+}
+
 TEST_F(RenewerTest, TroubleThatPassesIsNotReportedToWhomOnlyTheEndMatters) {
   session.renewals = {renewed, away, renewed, [](Instant, Interrupt) { return Gone{}; }};
   const Instant now = BootClock::now();

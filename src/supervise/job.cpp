@@ -200,6 +200,12 @@ void Job::keep_open(const std::vector<int>& hold_fds) const {
   if (!impl_->write_message({GuardMessageKind::wake, 0}, hold_fds)) impl_->sent_files.store(0);
 }
 
+bool Job::suspend_by_terminal() {
+  if (impl_->shares_group || !impl_->hand_over_terminal()) return false;
+  impl_->pass_on(SIGTSTP);
+  return true;
+}
+
 void Job::forward(const signalfd_siginfo& info) {
   Impl& impl = *impl_;
   const int signal = static_cast<int>(info.ssi_signo);

@@ -153,6 +153,11 @@ class Job {
   // sent it to that group too. A signal from before start() is kept, and passed on right after the start.
   void forward(const signalfd_siginfo& info);
 
+  // For a SIGTSTP to the klock process. A shell's `fg` gives the terminal to a running job without a signal,
+  // so Ctrl-Z misses a command that was started in the background. In that case this gives the command the
+  // terminal and the signal, and returns true.
+  bool suspend_by_terminal();
+
   // Asks the guard to stop the command, and returns at once. The guard sends the stop signal and CONT, and
   // KILL after `kill_after`. Only the first cause is kept.
   void stop(StopCause cause);

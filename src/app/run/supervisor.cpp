@@ -67,8 +67,7 @@ Supervisor::Supervisor(Job& job, LockSet& locks, SignalReader& signals, const Se
 
 Status Supervisor::prepare() {
   // If Suspension::open() fails, Ctrl-Z still suspends klock, but without the warning about the lease.
-  if (std::any_of(locks_.begin(), locks_.end(), [](auto& lock) { return lock.lease.deadline != k_never; }))
-    if (auto suspension = Suspension::open()) suspension_.emplace(*std::move(suspension));
+  if (auto suspension = Suspension::open()) suspension_.emplace(*std::move(suspension));
   for (const auto& renewer : renewers_) {
     auto reserved = renewer->reserve();
     if (reserved) continue;
@@ -92,12 +91,7 @@ Result<JobOutcome> Supervisor::run(bool warned) {
     if (poll_or_fail(fds, poll_timeout(next_due())) < 0)
       return system_failure("cannot wait for the command", errno);
     if (fds[0].revents != 0) on_signals();
-    if (fds[2].revents != 0) {
-      // SIGTSTP stays pending while we print the warning, so that an early SIGCONT still cancels the
-      // suspension.
-      tell_suspension();
-      obey_pending(SIGTSTP);
-    }
+    if (fds[2].revents != 0) on_suspension();
     if (std::any_of(fds.begin() + 5, fds.end(), [](const pollfd& fd) { return fd.revents != 0; }))
       on_renewal_events();
     if (fds[1].revents != 0) {
@@ -198,6 +192,14 @@ void Supervisor::tell_overlap() {
   if (!end_.stop_refused || lost == locks_.end() || !std::exchange(may_tell_overlap_, false)) return;
   tell_when_writable(lost->name, "the lock is lost, and the command still runs",
                      "the next holder may run at the same time");
+}
+
+void Supervisor::on_suspension() {
+  // The job suspends us in turn, once the command is suspended.
+  if (job_.suspend_by_terminal()) return static_cast<void>(suspension_->take());
+  // SIGTSTP stays pending while we print the warning, so that an early SIGCONT still cancels the suspension.
+  tell_suspension();
+  obey_pending(SIGTSTP);
 }
 
 void Supervisor::tell_suspension() const {

@@ -76,6 +76,7 @@ class Supervisor {
   void tell_when_writable(const std::string& name, const std::string& what, const std::string& hint);
   void flush_messages(bool may_block = false);
   void tell_overlap();
+  void on_suspension();
   void tell_suspension() const;
   void on_signals();
   void on_renewal_events();

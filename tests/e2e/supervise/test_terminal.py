@@ -171,6 +171,22 @@ def test_ctrl_z_suspends_both_and_fg_resumes_them(store, shell):  # C14
     tty.expect_exact("status 130")
 
 
+def test_ctrl_z_reaches_a_command_that_was_brought_to_the_front(store, shell):
+    tty = shell(store)
+    tty.sendline(f"{store.path} run n -- sleep 1000 &")
+    sleeps(store)
+    klock = klock_under(tty.pid)
+    both = klock, command_of(klock)
+    for _ in range(2):
+        tty.sendline("fg")
+        wait_until(lambda: os.tcgetpgrp(tty.child_fd) in both and all(process(one).state == "S" for one in both), what="in front")
+        tty.send("\x1a")
+        tty.expect_exact("Stopped")
+        wait_until(lambda: all(process(one).state == "T" for one in both), what="both stopped")
+    tty.sendline("kill %1")
+    wait_until(lambda: store.is_free("n"), what="the job has ended")
+
+
 def test_background_command_reads_the_terminal_once_in_front(store, shell):
     tty = shell(store)
     tty.sendline(f"{store.path} run n -- cat &")

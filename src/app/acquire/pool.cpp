@@ -181,17 +181,27 @@ class Pool::Waiter final : public Acquisition {
     return std::nullopt;
   }
 
-  // Tries the items that look free. It polls again after each miss, because rivals go through the same list.
+  // Tries the items that look free. Rivals go through the same list, so it polls again after a miss, but not
+  // before the misses have taken as long as a poll.
   End take_free_item(bool enqueue) {
     std::vector<int> tries(pool_.items_.size());
+    std::set<std::size_t> missed;  // since the last poll
+    Instant next_poll{};
     for (int polls = 0;;) {
-      KLOCK_CHECK(poll());
-      if (const auto item = next_to_try(tries, enqueue)) {
+      auto item = BootClock::now() < next_poll ? next_to_try(tries, missed, enqueue) : std::nullopt;
+      if (!item) {
+        KLOCK_CHECK(poll());
+        next_poll = BootClock::now() + poll_time_;
+        missed.clear();
+        item = next_to_try(tries, missed, enqueue);
+      }
+      if (item) {
         // Only a place in a queue can show that the item is free because the store has lost data.
         if (claim_.reclaim && !places_.empty() && !leaves_time_to_reclaim())
           if (End end = ask(places_.front(), true); !end || *end) return end;
         if (leaves_time_to_reclaim()) return std::nullopt;
         ++tries[*item];
+        missed.insert(*item);
         trial_ = place_at(*item);
         if (End end = ask_trial(enqueue); !end || *end) return end;
         continue;
@@ -202,7 +212,8 @@ class Pool::Waiter final : public Acquisition {
     }
   }
 
-  std::optional<std::size_t> next_to_try(const std::vector<int>& tries, bool enqueue) const {
+  std::optional<std::size_t> next_to_try(const std::vector<int>& tries, const std::set<std::size_t>& missed,
+                                         bool enqueue) const {
     const std::vector<LockState>& states = pool_.states_;
     // Of several items that our callers hold, we join the one that they took last.
     for (auto token = claim_.ancestors.rbegin(); token != claim_.ancestors.rend() && !has_asked_; ++token)
@@ -219,7 +230,7 @@ class Pool::Waiter final : public Acquisition {
       if (enqueue && joins_every_queue() && !state.waiters.empty()) continue;
       const int most = state.waiters.empty() && !is_blind_ ? k_tries_per_item : 1;
       if ((state.occupancy == Occupancy::free || has_room(state, claim_)) && tries[item] < most &&
-          !has_place(item))
+          !has_place(item) && !missed.contains(item))
         return item;
     }
     return std::nullopt;

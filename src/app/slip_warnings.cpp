@@ -111,10 +111,10 @@ bool is_mark_too_short(int days, const Setting<Duration>& ttl) {
 
 // A number without a unit is seconds. Beside the key of a day or a week, a small number is meant as days or
 // hours.
-bool lacks_unit_of_mark(const std::string& key, const RunRequest& request) {
-  const auto ttl = request.flags.find("once-ttl");
-  return ttl != request.flags.end() &&
-         to_number<int>(ttl->second.value).value_or(k_most_days + 1) <= k_most_days &&
+bool lacks_unit_of_mark(const std::string& key, const RunRequest& request, const Setting<Duration>& ttl) {
+  const auto typed = request.flags.find("once-ttl");
+  const bool is_number = typed == request.flags.end() || to_number<int>(typed->second.value).has_value();
+  return is_number && ttl.value <= std::chrono::seconds(k_most_days) &&
          std::ranges::any_of(std::array{"*20[2-9][0-9]?[01][0-9]?[0-3][0-9]",
                                         "*20[2-9][0-9][01][0-9][0-3][0-9]", "*20[2-9][0-9]*W[0-5][0-9]"},
                              [&](const char* date) { return fnmatch(date, key.c_str(), 0) == 0; });
@@ -259,8 +259,9 @@ void warn_of_slips_in_once(const std::string& key, const RunRequest& request, co
   if (lacks_its_value(key))
     warn("the key of --once '" + key + "' seems to lack a value, and so never changes",
          "is a variable empty?");
-  if (lacks_unit_of_mark(key, request))
-    warn("--once-ttl has no unit, so the mark of '" + key + "' ends after " + format_duration(ttl.value),
+  if (lacks_unit_of_mark(key, request, ttl))
+    warn(std::string(ttl.from_file() ? "once-ttl is in seconds" : "--once-ttl has no unit") +
+             ", so the mark of '" + key + "' ends after " + format_duration(ttl.value),
          "add a unit, such as d for days");
   else if (const int days = days_named_by(key); is_mark_too_short(days, ttl))
     warn("the mark of --once may end before the period of '" + key + "' does",

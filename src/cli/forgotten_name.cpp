@@ -67,7 +67,8 @@ bool begins_with_argument(const ParsedWords& words) {
 bool follows_a_stray_word(const ParsedWords& words) {
   const std::vector<std::string>& command = words.command;
   // sync(1) would accept the script as a file to flush.
-  if (!words.has_double_dash && command.size() > 1 && command[0] == "sync") return is_script(command[1]);
+  if (!words.has_double_dash && command.size() > 1 && command[0] == "sync" && is_script(command[1]))
+    return true;
   if (!words.has_word_before_double_dash()) return false;
   const std::string_view program = base_name(command[0]);
   if (is_wrapper(program) || is_interpreter(program) || has_item("tini, dumb-init, shellcheck", program))

@@ -79,9 +79,9 @@ bool is_in_others_home(const std::string& path) {
 }
 
 // ProtectHome=yes covers a home with an empty directory without any rights, in which root finds no file.
-bool is_home_covered() {
+bool is_covered(const std::string& home) {
   struct stat info {};
-  return stat(variable_text("HOME").c_str(), &info) == 0 && (info.st_mode & ACCESSPERMS) == 0;
+  return stat(home.c_str(), &info) == 0 && (info.st_mode & ACCESSPERMS) == 0;
 }
 
 Status add_named_file(const Setting<std::string>& path, RawValues& values) {
@@ -301,9 +301,12 @@ std::string why_user_file_is_skipped(const RawValues& values) {
   if (url == values.end() && is_dangling(wanted.substr(0, wanted.rfind("/klock/")) + '/'))
     return "a symbolic link on the way to " + wanted +
            " leads nowhere, so the store is this host; restore its target, or remove the link";
-  std::string own = variable_text("HOME") + k_file_in_home;
-  if (own == wanted || access(own.c_str(), F_OK) != 0) own = account_of(geteuid()).home + k_file_in_home;
-  if (own == wanted && url == values.end() && (is_in_others_home(own) || is_home_covered()))
+  std::string home = variable_text("HOME");
+  if (home + k_file_in_home == wanted || access((home + k_file_in_home).c_str(), F_OK) != 0)
+    home = account_of(geteuid()).home;
+  const std::string own = home + k_file_in_home;
+  if ((own == wanted || wanted.empty()) && url == values.end() &&
+      (is_in_others_home(own) || is_covered(home)))
     return "this user may not look for " + own +
            ", so the store is this host; set KLOCK_URL, if only to local:";
   if (own == wanted || access(own.c_str(), F_OK) != 0) return {};

@@ -539,4 +539,12 @@ def test_a_parameter_of_a_local_url_gets_a_warning(make_klock, tmp_path):
 
 def test_a_stray_word_before_the_name_sync_gets_a_warning(on_local):
     assert "'3' was taken as the lock's name" in on_local.run("run", "-n", "3", "sync", "/bin/true").err
+    assert "'0' was taken as the lock's name" in on_local.run("run", "-n", "0", "sync", "--", "/bin/true").err
     assert on_local.run("run", "-n", "3", "--", "sync", "/bin/true").err == ""
+
+
+@pytest.mark.parametrize("value, warns", [("7", True), ('"7d"', False), ("604800", False)])
+def test_a_small_number_as_once_ttl_in_the_file_gets_a_warning(on_local, tmp_path, value, warns):
+    (tmp_path / "settings.toml").write_text(f"once-ttl = {value}\n")
+    done = on_local.run("run", "--config", str(tmp_path / "settings.toml"), "--once", "2026-12-29", "n", "true")
+    assert (done.status, "ends after 7s" in done.err, bool(done.err)) == (0, warns, warns)

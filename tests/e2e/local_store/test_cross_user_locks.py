@@ -378,8 +378,9 @@ def test_a_dangling_link_for_all_configuration_is_named(host):
 @pytest.mark.parametrize("user, uid", [("nobody", 65534), ("root", 0)])
 def test_a_home_that_a_sandbox_has_closed_is_named(host, user, uid):
     shell(host.root, f"echo '{user}:x:{uid}:{uid}::/var/lib/work/home:/bin/sh' >passwd; mount --bind passwd /etc/passwd; mkdir -m 0 home")
-    for url, is_told in ("", True), ("local:", False):
-        run = getattr(host, user).start_program("env", "HOME=/var/lib/work/home", f"KLOCK_URL={url}", "klock", "run", "n", "true")
+    cases = [("HOME=/var/lib/work/home", "", True), ("HOME=/var/lib/work/home", "local:", False), ("-uHOME", "", True), ("-uHOME", "local:", False)]
+    for home, url, is_told in cases:
+        run = getattr(host, user).start_program("env", "-uXDG_CONFIG_HOME", home, f"KLOCK_URL={url}", "klock", "run", "n", "true")
         assert (run.wait(), "may not look for /var/lib/work/home/.config" in run.err, bool(run.err)) == (0, is_told, is_told)
 
 

@@ -4,6 +4,7 @@
 #include "flock/file_name.hpp"
 #include "flock/file_tags.hpp"
 #include "flock/lock_probe.hpp"
+#include "util/files/same_inode.hpp"
 #include "util/signal_set.hpp"
 
 #include <fcntl.h>
@@ -170,7 +171,7 @@ Result<std::string> FlockFile::path() const {
   if (length <= 0) return real_path(path_);
   std::string found(buffer.data(), static_cast<std::size_t>(length));
   constexpr std::string_view k_removed = " (deleted)";
-  if (found.ends_with(k_removed) && access(found.c_str(), F_OK) != 0)
+  if (found.ends_with(k_removed) && !is_same_inode(found, proc_path()))
     found.resize(found.size() - k_removed.size());
   return found.starts_with('/') ? found : std::string();
 }

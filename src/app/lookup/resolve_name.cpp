@@ -3,6 +3,7 @@
 
 #include "app/lookup/flock_state.hpp"
 #include "app/slip_warnings.hpp"
+#include "flock/file_name.hpp"
 #include "output/escape.hpp"
 #include "output/shell_quote.hpp"
 
@@ -38,7 +39,8 @@ Result<std::vector<LockState>> under_other_keys(const Context& context, const Lo
 
 Result<std::optional<LockState>> held_file_of(const Context& context, const LockName& lock, Instant deadline,
                                               Interrupt interrupt) {
-  const auto file = file_lock_for(context.settings.prefix.value, lock.as_typed());
+  const auto file =
+      file_lock_for(context.settings.prefix.value, flock_path(lock.as_typed()).value_or(lock.as_typed()));
   if (!file || file->key == lock.key) return std::nullopt;
   auto state = inspect_file(*context.store, *file, deadline, interrupt);
   // A refusal counts as "not held", because this user's rights may be limited to some keys.

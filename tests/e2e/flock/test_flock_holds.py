@@ -357,3 +357,15 @@ def test_status_does_not_read_the_descriptors_of_each_reader_for_each_other_read
     traced.wait(60)
     assert all(str(reader.pid) in traced.out for reader in readers)
     assert 0 < max(traced.err.count(f'"/proc/{reader.pid}/fd/"') for reader in readers) < len(readers) / 2
+
+
+def test_a_removed_file_keeps_its_name_beside_a_file_that_is_named_like_its_link(on_redis):
+    script = script_up(on_redis, "touch 'f (deleted)'; exec 9>f; rm f; klock flock 9; echo up; read -r line; :")
+    assert in_store(on_redis) == [name_of(on_redis)] and shells.finish(script) == 0
+
+
+def test_the_name_of_a_file_may_have_a_symbolic_link_for_status_and_wait(on_redis, tmp_path):
+    (tmp_path / "link").symlink_to(name_of(on_redis).removeprefix("flock:").removesuffix("/f"))
+    on_redis.hold(name_of(on_redis))
+    name = f"flock:{tmp_path}/link/f"
+    assert "held" in on_redis.run("status", name).out and on_redis.run("wait", "-w", "0", name).status != 0

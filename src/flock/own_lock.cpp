@@ -45,9 +45,9 @@ bool only_waits_for(const ProcessFacts& parent, pid_t child) {
 
 }  // namespace
 
-std::vector<FileLock> locks_of_callers() {
-  std::vector<FileLock> locks = locks_of_process(getpid());
-  for (const ProcessFacts& ancestor : ancestor_processes())
+std::vector<FileLock> locks_of_callers(pid_t pid) {
+  std::vector<FileLock> locks = locks_of_process(pid);
+  for (const ProcessFacts& ancestor : ancestors_from(pid == getpid() ? getppid() : parent_of(pid)))
     for (FileLock& lock : locks_of_process(ancestor.pid))
       if (std::find(locks.begin(), locks.end(), lock) == locks.end()) locks.push_back(std::move(lock));
   return locks;

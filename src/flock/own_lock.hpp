@@ -5,12 +5,14 @@
 
 #include "proc/file_locks.hpp"
 
+#include <unistd.h>
+
 #include <vector>
 
 namespace klock {
 
-// The flock(2) locks that this process and its ancestors have, as far as we may see them.
-std::vector<FileLock> locks_of_callers();
+// The flock(2) locks that the process `pid` and its ancestors have, as far as we may see them.
+std::vector<FileLock> locks_of_callers(pid_t pid = getpid());
 
 // Whether `lock` cannot end before this process does: only we and our ancestors have its descriptor, and
 // every ancestor up to the outermost one with the lock is asleep, has only one child, and appears to wait for

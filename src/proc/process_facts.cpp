@@ -58,9 +58,13 @@ std::optional<ProcessFacts> facts_of(pid_t pid) {
 }
 
 std::vector<ProcessFacts> ancestor_processes() {
+  return ancestors_from(getppid());
+}
+
+std::vector<ProcessFacts> ancestors_from(pid_t parent) {
   std::vector<ProcessFacts> ancestors;
   if (!is_our_proc()) return ancestors;
-  for (auto next = facts_of(getppid()); next; next = facts_of(next->parent)) {
+  for (auto next = facts_of(parent); next; next = facts_of(next->parent)) {
     // If the supposed parent is younger than its child, the real parent has just ended and another process
     // has got its pid.
     if (!ancestors.empty() && next->started > ancestors.back().started) break;

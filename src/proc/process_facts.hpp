@@ -45,6 +45,8 @@ std::optional<ProcessFacts> facts_of(pid_t pid);
 // Our parent, its parent, and so on, as far as /proc shows them. Empty if /proc belongs to another pid
 // namespace.
 std::vector<ProcessFacts> ancestor_processes();
+// Likewise for another process, whose parent is `parent`.
+std::vector<ProcessFacts> ancestors_from(pid_t parent);
 
 std::vector<ProcessFacts> child_processes(const ProcessFacts& parent);
 // Like child_processes(), but includes the children that /proc hides (hidepid). Of a hidden child only the

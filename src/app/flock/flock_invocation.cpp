@@ -8,6 +8,7 @@
 #include "app/run/plan.hpp"
 #include "app/slip_warnings.hpp"
 #include "app/waiting.hpp"
+#include "flock/descriptor_turn.hpp"
 #include "flock/file_name.hpp"
 #include "flock/file_tags.hpp"
 #include "flock/own_lock.hpp"
@@ -23,6 +24,7 @@
 
 #include <algorithm>
 #include <cstdio>
+#include <set>
 #include <thread>
 
 namespace klock {
@@ -49,6 +51,22 @@ bool is_being_taken(const FileLock& lock) {
   const auto locker = is_our_proc() ? facts_of(lock.locker) : std::nullopt;
   if (!locker || locker->state == 'Z' || !is_klock(*locker)) return false;
   return !is_our_caller(lock.locker);
+}
+
+// Whether klock has taken one of `locks` on another file than that of `ours`. The locks of other programs do
+// not count: cron, for one, locks its pid file.
+bool has_other_file_of_klock(const std::vector<FileLock>& locks, const FileLock& ours) {
+  std::set<pid_t> lockers;
+  for (const FileLock& lock : locks)
+    if (!lock.is_on_file_of(ours)) lockers.insert(lock.locker);
+  return std::ranges::any_of(lockers, [](pid_t pid) { return !shown_values(pid, "KLOCK_NAME").empty(); });
+}
+
+// Whether a reader waits for the file of `ours` while its caller holds another file.
+bool blocks_nested_reader(const FileLock& ours) {
+  return std::ranges::any_of(locks_on(ours.file).value_or(std::vector<FileLock>()), [&](auto& other) {
+    return other.waits && other.shared && has_other_file_of_klock(locks_of_callers(other.locker), ours);
+  });
 }
 
 }  // namespace
@@ -121,16 +139,38 @@ Result<std::optional<int>> FlockInvocation::await_busy_file() {
 Result<std::optional<int>> FlockInvocation::await_file() {
   const auto before = file_.is_inherited() ? lock_of_descriptor(0, fd()) : std::nullopt;
   const auto locked = file_.lock(is_shared(), begun_);
+  lock_ = lock_of_descriptor(0, fd());
+  turn_.reset();
   // A change of mode ends the descriptor's previous lock, even if the new lock is not granted.
   if (before && before->shared != is_shared()) await_keeper_of(*before);
   is_downgrade_ |= before && !before->shared && is_shared();
   KLOCK_CHECK(locked);
-  if (!*locked) {
-    KLOCK_TRY(busy, await_busy_file());
-    if (busy) return busy;
+  if (*locked) return std::nullopt;
+  KLOCK_TRY(busy, await_busy_file());
+  if (!busy) lock_ = lock_of_descriptor(0, fd());
+  return busy;
+}
+
+// Whether to stop waiting for another klock that is locking our descriptor. That klock's first attempt stands
+// in for ours. It tags the descriptor once it has found the store busy.
+bool FlockInvocation::gives_up_on_taker() const {
+  const Instant now = BootClock::now();
+  return now >= limit_ && (now >= begun_ + context_.settings.store_timeout.value || has_successor_tag(fd()));
+}
+
+// Takes the turn at an inherited descriptor, once no other klock is taking its lock in the other mode. A
+// change of mode would take the lock from under that klock. Returns false if the time is up.
+bool FlockInvocation::await_turn() {
+  if (!file_.is_inherited() || is_host_only()) return true;
+  for (Backoff pauses(std::chrono::milliseconds(1), std::chrono::milliseconds(100));;) {
+    turn_ = await_descriptor_turn(fd());
+    const auto lock = lock_of_descriptor(0, fd());
+    if (!lock || lock->shared == is_shared() || lock->locker == pid_in_proc() || !is_being_taken(*lock))
+      return true;
+    turn_.reset();
+    if (gives_up_on_taker()) return false;
+    sleep_until(BootClock::now() + pauses.next(), {});
   }
-  lock_ = lock_of_descriptor(0, fd());
-  return std::nullopt;
 }
 
 // Like await_file(), but also waits for another klock that is just locking the same descriptor.
@@ -144,11 +184,9 @@ Result<std::optional<int>> FlockInvocation::await_descriptor() {
     if (give_back_) break;
     // Read the lock a second time: a klock that has just failed has unlocked the descriptor.
     if (!is_being_taken(*lock_) && lock_ == lock_of_descriptor(0, fd())) break;
-    // That klock's first attempt stands in for ours. It tags the descriptor once it has found the store busy.
-    const Instant now = BootClock::now();
-    if (now >= limit_ && (now >= begun_ + context_.settings.store_timeout.value || has_successor_tag(fd())))
-      return report_busy_file();
+    if (gives_up_on_taker()) return report_busy_file();
     sleep_until(BootClock::now() + pauses.next(), {});
+    if (!await_turn()) return report_busy_file();
   }
   return std::nullopt;
 }
@@ -198,15 +236,12 @@ void FlockInvocation::adopt_holds_of_callers(const Keepers& keepers) const {
 // of this file wants. A wrong guess only passes a writer, as every reader of flock(2) does.
 bool FlockInvocation::may_hold_up_writer(const Keepers& keepers) const {
   if (!lock_ || !is_shared() || is_host_only()) return false;
-  // The locks of other programs on other files do not count: cron, for one, locks its pid file.
-  const auto may_be_awaited = [this](const FileLock& lock) {
-    if (lock.is_on_file_of(*lock_)) return lock != *lock_;
-    return !shown_values(lock.locker, "KLOCK_NAME").empty();
-  };
+  const std::vector<FileLock> locks = locks_of_callers();
+  const auto is_other_reader = [this](auto& lock) { return lock.is_on_file_of(*lock_) && lock != *lock_; };
   const auto may_be_reader = [&](const ProcessFacts& caller) {
     return (is_klock(caller) || (is_shell(caller) && !keepers.is_empty())) && caller.is_hidden();
   };
-  return std::ranges::any_of(locks_of_callers(), may_be_awaited) ||
+  return std::ranges::any_of(locks, is_other_reader) || has_other_file_of_klock(locks, *lock_) ||
          std::ranges::any_of(ancestor_processes(), may_be_reader);
 }
 
@@ -256,9 +291,10 @@ Result<bool> FlockInvocation::defer_downgrade() {
 Status FlockInvocation::downgrade_file(Instant limit) {
   is_downgrade_ = give_back_ = true;
   const auto locked = file_.lock(true, {});
+  lock_ = lock_of_descriptor(0, fd());
+  turn_.reset();
   Keepers(name_).settle(true, {}, limit);
   KLOCK_CHECK(locked);
-  lock_ = lock_of_descriptor(0, fd());
   if (*locked && lock_) return {};
   return failure(ErrorKind::system, "the file's lock was lost on the way from exclusive to shared",
                  "keep the exclusive lock on this file system");
@@ -281,6 +317,7 @@ void FlockInvocation::warn_of_dropped_hold() const {
 
 Result<std::optional<int>> FlockInvocation::lock_file() {
   warn_of_dropped_hold();
+  if (!await_turn()) return report_busy_file();
   KLOCK_TRY(is_deferred, defer_downgrade());
   if (is_deferred) return std::nullopt;
   // The holder may rename the file while we wait, and other hosts go by the name that the script has opened.
@@ -345,15 +382,19 @@ void FlockInvocation::remove_successor_tag() {
 // 1. A job of this host unlocks or replaces its file, and keeps its hold in the store.
 // 2. We get the file, and wait for the store.
 // 3. The job locks the file again, and waits for us.
+// Or a reader of another host holds the lock, and waits for a second file. A job of this host has that file,
+// and waits for ours as a reader.
 bool FlockInvocation::is_awaited_by_holder(Busy& busy) {
-  if (!give_back_ || !lock_ || is_downgrade_ || !busy.holder || (is_shared() && busy.holder->shares) ||
-      !is_from_here(busy.holder->who))
+  if (!give_back_ || !lock_ || is_downgrade_ || !busy.holder || (is_shared() && busy.holder->shares))
     return false;
+  const bool is_here = is_from_here(busy.holder->who);
+  if (!is_here && !busy.holder->shares) return false;
   const Instant now = BootClock::now();
   const bool is_due = next_deadlock_check_ && now >= *next_deadlock_check_;
   if (is_due || !next_deadlock_check_) next_deadlock_check_ = now + k_deadlock_poll;
   busy.retry_at = std::min(busy.retry_at, *next_deadlock_check_);
-  return is_due && is_awaited_below(busy.holder->who.pid, *lock_);
+  return is_due && ((is_here && is_awaited_below(busy.holder->who.pid, *lock_)) ||
+                    (busy.holder->shares && blocks_nested_reader(*lock_)));
 }
 
 bool FlockInvocation::is_deadlocked(Busy& busy) {

@@ -105,6 +105,8 @@ class FlockInvocation {
   std::string fallback_place() const { return place() + " unavailable"; }
   LockName lock_named(const std::string& name) const { return {name, context_.settings.prefix.value + name}; }
   std::optional<pid_t> keeper_of(const FileLock& lock, const Keepers& keepers) const;
+  bool gives_up_on_taker() const;
+  bool await_turn();
   Result<std::optional<int>> await_file();
   Result<std::optional<int>> await_busy_file();
   Result<std::optional<int>> await_descriptor();
@@ -144,6 +146,7 @@ class FlockInvocation {
   std::vector<ProcessFacts> left_behind_;   // see LockedFile::Options
   std::optional<ByteRange> successor_tag_;  // set only while we wait for the store
   std::vector<Token> exclusive_;            // for a deferred downgrade: the tokens of the exclusive hold
+  Fd turn_;                                 // from await_turn() until the next change of the file's lock
   Overdue overdue_;
   QueuedReader queued_reader_;
   std::optional<Instant> next_deadlock_check_;

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Lines of `klock flock` that would wait for ever if the store and the file knew nothing of each other."""
+import json
 import signal
 
 import pytest
@@ -102,3 +103,26 @@ def test_readers_that_have_passed_do_not_starve_the_writer(on_redis):
     third = shells.start(on_redis, "klock flock -s f echo in")
     assert holds_for(lambda: third.out == "", 12)
     assert shells.finish(second) == 0 and (writer.wait(), third.wait(), third.out) == (0, 0, "in\n")
+
+
+def test_a_writer_that_waits_for_the_store_lets_a_nested_reader_have_the_file(on_redis):
+    other_host = on_redis.hold(name_of(on_redis), "-s")
+    reader = script_up(on_redis, f"klock flock -s g sh -c '{PAUSE}; klock flock -s f echo in'")
+    writer = shells.start(on_redis, "klock flock f echo ran")
+    wait_until(lambda: in_queue(on_redis) == 1, what="the writer has the file")
+    on_redis.let("go")
+    assert (reader.wait(), reader.out, reader.err, writer.out) == (0, "up\nin\n", "", "")
+    other_host.send(signal.SIGTERM)
+    assert (writer.wait(), writer.out, writer.err) == (0, "ran\n", "")
+
+
+@pytest.mark.parametrize("first, modes", [("klock flock -x 9", "-s -s -s -s"), (":", "-s -x"), ("klock flock -s 9", "-x -x -x")])
+def test_workers_that_lock_one_descriptor_at_once_agree_with_the_store(on_redis, first, modes):
+    workers = f'for mode in {modes}; do klock flock $mode 9 & all="$all $!"; done; for one in $all; do wait $one || exit; done'
+    for _ in range(6):
+        script = script_up(on_redis, f"exec 9>f; {first}; {workers}; echo up $(grep FLOCK /proc/$$/fdinfo/9); read -r line; :")
+        in_file = "shared" if "READ" in script.out else "exclusive"
+        wait_until(lambda mode=in_file: [lock["mode"] for lock in json.loads(on_redis.run("list", "--json").out)] == [mode],
+                   what="the store has the mode of the file")
+        assert (shells.finish(script), script.err) == (0, "")
+        await_free(on_redis)

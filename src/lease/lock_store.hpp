@@ -61,6 +61,7 @@ struct EvictionResult {
 
 // How much of a queue a store reads. `brief` tells whether anybody waits, and whether anybody waits for an
 // exclusive hold: only Waiter::mode is sure to be set, and the list may end at the first exclusive waiter.
+// The local store then also leaves out joined runs of other users, and programs that lock its files.
 enum class QueueDetail { full, brief };
 
 // One thread at a time may use a store. Its acquisitions and holds are independent of each other, and may

@@ -23,7 +23,7 @@ def growth(bench, report):
 
 
 def crowd(bench, report):
-    """Short jobs that all start at once, and run four at a time."""
+    """Short jobs that all start at once, and run four or eight at a time."""
     def cost(store, options, count):
         jobs = [bench.start(*bench.run_klock(store, "crowd", *options.split()), "sleep", "0.02") for _ in range(count)]
         return sum(map(cpu_to_success, jobs))
@@ -31,7 +31,7 @@ def crowd(bench, report):
     few, rounds = (3, 1) if bench.quick else (15, 3)
     rows = []
     for store in bench.urls:
-        for options in "--slots 4", "--one-of 0-3":
+        for options in "--slots 4", "--one-of 0-3", "--one-of 0-7":
             samples = [[cost(store, options, count) for count in (few, 10 * few)] for _ in range(rounds)]
             less, more = map(statistics.median, zip(*samples))
             rows.append([f"{store}, {options}", less, more, more / less])

@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <map>
 #include <new>
 #include <numeric>
 #include <set>
@@ -226,14 +227,25 @@ class Pool::Waiter final : public Acquisition {
     for (std::size_t step = 0; step < states.size(); ++step) {
       const std::size_t item = (first + step) % states.size();
       const LockState& state = states[item];
-      // A free item with waiters is worth one try, as they may be frozen, unless we join them anyway.
-      if (enqueue && joins_every_queue() && !state.waiters.empty()) continue;
+      if (enqueue && !state.waiters.empty() && !may_have_frozen_waiters(item)) continue;
       const int most = state.waiters.empty() && !is_blind_ ? k_tries_per_item : 1;
-      if ((state.occupancy == Occupancy::free || has_room(state, claim_)) && tries[item] < most &&
-          !has_place(item) && !missed.contains(item))
-        return item;
+      if (is_open(state) && tries[item] < most && !has_place(item) && !missed.contains(item)) return item;
     }
     return std::nullopt;
+  }
+
+  bool is_open(const LockState& state) const {
+    return state.occupancy == Occupancy::free || has_room(state, claim_);
+  }
+
+  // An open item with waiters is worth one try if they may be frozen, unless we join them anyway. Mostly it
+  // is just changing hands, and the tries of a crowd would delay that until all items look open. So the
+  // further back we are, the longer we have to see it open.
+  bool may_have_frozen_waiters(std::size_t item) const {
+    const auto since = open_since_.find(item);
+    if (joins_every_queue() || places_.empty() || since == open_since_.end()) return false;
+    return BootClock::now() >=
+           since->second + k_pool_poll * static_cast<Duration::rep>(front().busy.ahead + 1);
   }
 
   // An item in whose queue we wait wakes us by itself, and its state is as long as its queue. So the further
@@ -254,6 +266,10 @@ class Pool::Waiter final : public Acquisition {
   // Keeps the state of an item, and notes whether the item has changed hands.
   void note_state(std::size_t item, LockState state) {
     const bool has_moved = !places_.empty() && holder_id(state) != holder_id(pool_.states_[item]);
+    if (is_open(state))
+      open_since_.emplace(item, BootClock::now());
+    else
+      open_since_.erase(item);
     pool_.states_[item] = std::move(state);
     if (!has_moved) return;
     const auto place = std::ranges::find(places_, item, &Place::item);
@@ -327,6 +343,7 @@ class Pool::Waiter final : public Acquisition {
   std::optional<Place> trial_;  // an item that we try without joining its queue
   std::unique_ptr<Acquisition> winner_;
   std::optional<std::size_t> missed_;  // an item that has changed hands while we were not in its queue
+  std::map<std::size_t, Instant> open_since_;  // the items that each poll since then has found open
   Duration patience_ = k_first_patience;
   Duration poll_time_{};  // how long the last poll took
   Instant polled_all_at_{};

@@ -138,14 +138,20 @@ Result<std::vector<LockState>> LocalStore::inspect_each(const std::vector<LockNa
 Result<LockState> LocalStore::read_state(const LockName& lock, QueueDetail detail) const {
   const std::string file_name = lock_file_name(lock.key);
   CrossUserLock cross_user(directory_->cross_user(), file_name);
-  if (auto ours = inspect_lock(*directory_, lock, detail); ours && has_every_hold(*ours, cross_user))
-    return ours;
+  const auto is_complete = [&](const LockState& ours) {
+    // No other hold stands beside an exclusive one, and a pool's poll has no use for its guests.
+    const bool is_alone =
+        ours.mode == Mode::exclusive && !ours.holders.empty() && !ours.holders.front().id.empty();
+    return (detail == QueueDetail::brief && is_alone) || has_every_hold(ours, cross_user);
+  };
+  if (auto ours = inspect_lock(*directory_, lock, detail); ours && is_complete(*ours)) return ours;
   // Read the cross-user holds before our own file, so that a hold of ours that is just beginning is shown
   // with all its details.
-  KLOCK_TRY(holds, holds_of(cross_user));
+  KLOCK_TRY(holds, holds_of(cross_user,
+                            detail == QueueDetail::full ? OtherPrograms::named : OtherPrograms::ignored));
   KLOCK_TRY(state, inspect_lock(*directory_, lock, detail));
   add_holds(state, holds);
-  if (state.occupancy == Occupancy::free) {
+  if (state.occupancy == Occupancy::free && detail == QueueDetail::full) {
     collect_garbage(*directory_, file_name);
     cross_user.tidy();
   }

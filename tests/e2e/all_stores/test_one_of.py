@@ -292,3 +292,14 @@ def test_an_item_that_the_caller_has_taken_out_of_service_is_not_joined(anywhere
     assert holds_for(lambda: script.status is None, 0.3)
     let_go(other)
     assert (script.wait(), script.out, script.err) == (0, "1\n", "")
+
+
+@on("local", "redis", "postgres")
+def test_a_frozen_waiter_does_not_keep_an_item_of_a_large_pool_from_its_waiters(anywhere):
+    holders = [anywhere.hold(f"gpu:{item}") for item in range(5)]
+    run = queued(anywhere, "0-4")
+    (frozen,) = anywhere.queue("gpu:4", 1)
+    frozen.send(signal.SIGSTOP)
+    let_go(holders[4])
+    assert item_of(run) == "4"
+    frozen.send(signal.SIGKILL)

@@ -55,12 +55,12 @@ std::uint32_t pid_namespace_of(const ProcessInfo& who) {
   return leading_number<std::uint32_t>(std::string_view(who.origin).substr(who.origin.find('[') + 1));
 }
 
-Result<std::vector<PublicHold>> holds_of(CrossUserLock& lock) {
+Result<std::vector<PublicHold>> holds_of(CrossUserLock& lock, OtherPrograms others) {
   KLOCK_TRY(all, lock.public_holds());
   // Reading /proc/locks delays every lock of the system for milliseconds, so do it only if the file is
   // locked.
   const auto is_locked = [&] { return !lock.has_room({}).value_or(true); };
-  if (all.empty() && is_locked()) {
+  if (all.empty() && others == OtherPrograms::named && is_locked()) {
     all = flock_holders(lock.path());
     // /proc/locks leaves out processes in another container.
     if (all.empty() && is_locked()) all.push_back({.id = {}, .uid = k_unknown_user});

@@ -19,7 +19,11 @@ std::uint32_t pid_namespace_of(const ProcessInfo& who);
 // The holders to show, each hold once. If klock has no hold there but the file is locked, returns instead the
 // other programs that /proc/locks names, or one unknown holder if it names none; all of these have an empty
 // id. Errors: system.
-Result<std::vector<PublicHold>> holds_of(CrossUserLock& lock);
+//
+// A crowd must not look for other programs. A klock that is just taking the lock looks like such a program,
+// and each reading of /proc/locks delays that klock, so that still more of the crowd see it.
+enum class OtherPrograms { named, ignored };
+Result<std::vector<PublicHold>> holds_of(CrossUserLock& lock, OtherPrograms others = OtherPrograms::named);
 
 Holder as_holder(const PublicHold& public_hold);
 

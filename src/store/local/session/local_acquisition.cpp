@@ -66,6 +66,7 @@ std::unique_ptr<Hold> LocalAcquisition::take_hold() {
 
 Result<Attempt> LocalAcquisition::attempt(bool enqueue, Instant deadline, Interrupt interrupt) {
   if (lease()) return *lease();
+  goes_on_waiting_ = enqueue;
   KLOCK_TRY(completed, admission_.is_completed());
   if (completed) return outcome();
   Result<Attempt> result = place_.ticket ? advance(deadline, interrupt) : enter(enqueue, deadline, interrupt);

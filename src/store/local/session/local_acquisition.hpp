@@ -2,6 +2,7 @@
 // Takes a lock of the local store: at once if it is free, and otherwise through the queue in its lock file.
 #pragma once
 
+#include "store/local/cross_user/other_users.hpp"
 #include "store/local/session/admission.hpp"
 #include "store/local/session/queue_place.hpp"
 
@@ -42,11 +43,12 @@ class LocalAcquisition final : public Acquisition {
 
   // local_acquisition_busy.cpp
   Result<Busy> describe_busy(LockFile& file);
-  void name_other_user(Busy& busy);
+  void name_other_user(Busy& busy, OtherPrograms others);
 
   const std::shared_ptr<const LocalClaim> local_;
   Admission admission_;
   QueuePlace place_;
+  bool goes_on_waiting_ = false;  // the `enqueue` of the current attempt
 };
 
 }  // namespace klock

@@ -34,20 +34,22 @@ Result<Busy> LocalAcquisition::describe_busy(LockFile& file) {
     if (const auto record = read_hold(file, kept.front())) busy.holder = to_holder(record);
   }
   if (!busy.holder && local_->claim.mode == Mode::slots) name_reserved_slot(file, busy);
-  if (!busy.holder) name_other_user(busy);
   const Ticket mine = place_.ticket.value_or(LockFile::k_ticket_limit);
   KLOCK_TRY(before, file.tickets_before(mine));
   KLOCK_TRY(holder, file.holder_ticket());
   busy.ahead = before.size();
   if (holder && std::binary_search(before.begin(), before.end(), *holder)) --busy.ahead;
+  if (!busy.holder)
+    name_other_user(busy,
+                    busy.ahead == 0 || !goes_on_waiting_ ? OtherPrograms::named : OtherPrograms::ignored);
   place_.ahead = before.size();
   place_.behind_holder = place_.ahead > 0 && busy.ahead == 0;
   if (place_.file) place_.watch_front(before);
   return busy;
 }
 
-void LocalAcquisition::name_other_user(Busy& busy) {
-  const auto holds = holds_of(cross_user());
+void LocalAcquisition::name_other_user(Busy& busy, OtherPrograms others) {
+  const auto holds = holds_of(cross_user(), others);
   if (!holds || holds->empty()) return;
   const auto runs =
       std::find_if(holds->begin(), holds->end(), [](const PublicHold& one) { return !one.cooldown; });

@@ -11,6 +11,8 @@
 namespace klock {
 namespace {
 
+constexpr char k_doubtful_mark[] = "the mark of --once may be missing: see 'klock once show'";
+
 constexpr Duration k_unleased_time = std::chrono::seconds(5);
 constexpr Duration k_confirm_time = std::chrono::seconds(1);
 
@@ -64,7 +66,8 @@ std::optional<Release::End> Release::release(HeldLock& lock, const HoldEnd& how,
   if (now >= lock.lease.deadline) {
     constexpr char k_ended[] = "the lease ended by itself before the release";
     lock.hold->release_as_lost(k_ended);
-    return complete ? unconfirmed(lock, complete, k_ended) : ends(End::unknown, k_ended);
+    if (complete) context_.say.tell(about(lock.name, k_ended, context_.store->describe(), k_doubtful_mark));
+    return complete ? End::unknown : ends(End::unknown, k_ended);
   }
   const Instant limit = lock.lease.deadline == k_never ? now + k_unleased_time : lock.lease.deadline;
   const Instant deadline = std::min(until, limit);
@@ -98,9 +101,7 @@ std::optional<Release::End> Release::release(HeldLock& lock, const HoldEnd& how,
 
 Release::End Release::unconfirmed(const HeldLock& lock, bool complete, const std::string& why) const {
   std::string hint = lock.lease.deadline == k_never ? "" : "the lease ends by itself";
-  if (complete)
-    hint += std::string(hint.empty() ? "" : ", but ") +
-            "the mark of --once may be missing: see 'klock once show'";
+  if (complete) hint += std::string(hint.empty() ? "" : ", but ") + k_doubtful_mark;
   context_.say.tell(about(lock.name, why, context_.store->describe(), hint));
   return End::unknown;
 }

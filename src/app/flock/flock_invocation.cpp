@@ -259,6 +259,12 @@ void FlockInvocation::adopt_holds_of_pipeline(const Keepers& keepers) const {
     }
 }
 
+void FlockInvocation::avoid_waiting_for_ourselves(const Keepers& keepers) {
+  adopt_holds_of_callers(keepers);
+  adopt_holds_of_pipeline(keepers);
+  passes_queue_ = passes_queue_ || may_hold_up_writer(keepers);
+}
+
 // A change of mode stays with the name of the descriptor's hold, even if the file has been renamed since.
 Result<std::string> FlockInvocation::path_of_descriptor() const {
   const auto lock = is_host_only() ? std::nullopt : lock_of_descriptor(0, fd());
@@ -339,9 +345,7 @@ Result<std::optional<int>> FlockInvocation::lock_file() {
   KLOCK_TRY(lost, await_old_keepers(keepers));
   if (lost) return lost;
   if (request_.close) file_.hide_from_command();  // the file may have been reopened
-  adopt_holds_of_callers(keepers);
-  adopt_holds_of_pipeline(keepers);
-  passes_queue_ = passes_queue_ || may_hold_up_writer(keepers);
+  avoid_waiting_for_ourselves(keepers);
   name_ = std::move(name);
   path_ = std::move(path);
   return std::nullopt;

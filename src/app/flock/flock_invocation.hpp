@@ -114,6 +114,7 @@ class FlockInvocation {
   void adopt_holds_of_callers(const Keepers& keepers) const;
   bool may_hold_up_writer(const Keepers& keepers) const;
   void adopt_holds_of_pipeline(const Keepers& keepers) const;
+  void avoid_waiting_for_ourselves(const Keepers& keepers);
   void put_successor_tag(const Holder& holder);
   void remove_successor_tag();
   bool has_overdue_holder();

@@ -39,8 +39,6 @@ constexpr Duration k_longest_step_back = std::chrono::seconds(2);
 // Even after the time of -w is over, the keeper of the previous holder gets this long for its release.
 constexpr Duration k_least_keeper_time = std::chrono::milliseconds(500);
 
-constexpr Duration k_deadlock_poll = std::chrono::seconds(1);
-
 bool is_our_caller(pid_t pid) {
   return std::ranges::any_of(ancestor_processes(), [pid](const ProcessFacts& one) { return one.pid == pid; });
 }
@@ -393,12 +391,8 @@ bool FlockInvocation::is_awaited_by_holder(Busy& busy) {
     return false;
   const bool is_here = is_from_here(busy.holder->who);
   if (!is_here && !busy.holder->shares) return false;
-  const Instant now = BootClock::now();
-  const bool is_due = next_deadlock_check_ && now >= *next_deadlock_check_;
-  if (is_due || !next_deadlock_check_) next_deadlock_check_ = now + k_deadlock_poll;
-  busy.retry_at = std::min(busy.retry_at, *next_deadlock_check_);
-  return is_due && ((is_here && is_awaited_below(busy.holder->who.pid, *lock_)) ||
-                    (busy.holder->shares && blocks_nested_reader(*lock_)));
+  return deadlock_check_.is_due(busy) && ((is_here && is_awaited_below(busy.holder->who.pid, *lock_)) ||
+                                          (busy.holder->shares && blocks_nested_reader(*lock_)));
 }
 
 bool FlockInvocation::is_deadlocked(Busy& busy) {

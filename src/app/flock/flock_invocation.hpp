@@ -5,6 +5,7 @@
 
 #include "app/acquire/overdue.hpp"
 #include "app/context.hpp"
+#include "app/flock/periodic_check.hpp"
 #include "app/flock/queued_reader.hpp"
 #include "app/requests.hpp"
 #include "app/run/supervisor.hpp"
@@ -150,7 +151,7 @@ class FlockInvocation {
   Fd turn_;                                 // from await_turn() until the next change of the file's lock
   Overdue overdue_;
   QueuedReader queued_reader_;
-  std::optional<Instant> next_deadlock_check_;
+  PeriodicCheck deadlock_check_{std::chrono::seconds(1)};
   bool was_deadlocked_ = false;
   bool give_back_ = false;
   bool passes_queue_ = false;

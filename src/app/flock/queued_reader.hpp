@@ -8,6 +8,7 @@
 // only while a hold from before the writer lasts. Readers that pass therefore cannot starve the writer.
 #pragma once
 
+#include "app/flock/periodic_check.hpp"
 #include "lease/lock_store.hpp"
 
 namespace klock {
@@ -20,7 +21,7 @@ class QueuedReader {
   bool should_pass(LockStore& store, const LockName& lock, Busy& busy);
 
  private:
-  std::optional<Instant> next_check_;
+  PeriodicCheck check_{std::chrono::seconds(10)};
 };
 
 }  // namespace klock

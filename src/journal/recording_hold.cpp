@@ -140,9 +140,10 @@ bool RecordingHold::lacks_end(Instant deadline, Interrupt interrupt) const {
 // Returns the hold that we have joined if it still exists. Always nullopt if the store logs events itself.
 std::optional<Holder> RecordingHold::joined_hold(Instant deadline, Interrupt interrupt) const {
   if (joined_id_.empty() || recorder_->store().capabilities().logs_events) return std::nullopt;
-  auto state = recorder_->store().inspect(claim_.lock, deadline, interrupt);
-  if (!state) return std::nullopt;
-  for (Holder& holder : state->holders)
+  // The brief state spares a look at each of the other joined runs.
+  auto states = recorder_->store().inspect_each({claim_.lock}, deadline, interrupt);
+  if (!states) return std::nullopt;
+  for (Holder& holder : states->front().holders)
     if (holder.id == joined_id_) return std::move(holder);
   return std::nullopt;
 }

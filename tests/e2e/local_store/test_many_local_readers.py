@@ -126,3 +126,12 @@ def test_a_lock_file_full_of_rubbish(on_local, local_directory):
     assert len(on_local.state("n")["holders"]) == 1
     assert on_local.run("force-release", "--yes", "n").status == 0
     assert not (local_directory / "klock:n.lock").exists()
+
+
+def test_a_nested_run_does_not_read_the_tags_of_the_other_nested_runs(host):
+    script = "for i in $(seq 40); do klock run n sh -c 'echo in; exec sleep 1000' & done; " \
+             "read -r line; strace -o trace -e trace=fcntl klock run n true; wc -l <trace; kill 0"
+    run = host.root.start("run", "n", "-c", script, stdin=-1, env={"ASAN_OPTIONS": "detect_leaks=0"})
+    wait_until(lambda: run.out.count("in") == 40, what="all have joined")
+    run.popen.stdin.close()
+    assert int(wait_until(lambda: run.out.replace("in", "").strip(), what="one more has run")) < 120

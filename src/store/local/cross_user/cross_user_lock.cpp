@@ -200,6 +200,13 @@ Result<CrossUserLock::Try> CrossUserLock::try_take(PublicHold& me) {
 Result<CrossUserLock::Try> CrossUserLock::try_enter(PublicHold& me) {
   // If a new reader would be admitted, there is no need to search for our hold among all the others.
   if (me.mode == Mode::shared && try_take(me) == Try::in) return Try::in;
+  // Nor is there if another run has searched already. The second look counts: once our tag is up, no rival
+  // can come in when that run leaves.
+  if (me.mode == Mode::exclusive && is_confirmed(file_.get(), me.fence)) {
+    lock_file(me.mode);  // succeeds only if the holder has left
+    KLOCK_CHECK(put_tag(me));
+    return is_confirmed(file_.get(), me.fence) ? Try::in : Try::unsettled;
+  }
   const auto is_same_hold = [&](const PublicHold& other) { return other.fence == me.fence; };
   const std::vector<PublicHold> before = read_holds();
   const auto has_our_place = [&](const PublicHold& other) {
@@ -249,7 +256,9 @@ Result<bool> CrossUserLock::take(PublicHold me) {
 }
 
 Result<bool> CrossUserLock::enter(PublicHold me) {
-  return retry_until_settled(std::move(me), &CrossUserLock::try_enter);
+  auto in = retry_until_settled(std::move(me), &CrossUserLock::try_enter);
+  if (me_ && me_->mode == Mode::exclusive) confirm_hold(file_.get(), me_->fence);
+  return in;
 }
 
 bool CrossUserLock::has_vanished() const {

@@ -37,6 +37,11 @@ ByteRange values_of(Detail detail, off_t id) {
   return {k_details_at + (tag << k_value_bits), off_t{1} << k_value_bits};
 }
 
+ByteRange confirmation_of(std::uint64_t fence) {
+  constexpr std::uint64_t k_offsets = std::uint64_t{1} << (k_tag_bits + k_value_bits);
+  return {values_of(Detail::joined, 0).start + static_cast<off_t>(fence % k_offsets), 1};
+}
+
 bool is_any_locked(int fd, ByteRange range) {
   std::optional<ForeignLock> found;
   return find_lock(fd, range, ByteLock::exclusive, found) != 0 || found.has_value();
@@ -139,6 +144,14 @@ std::optional<PublicHold> any_holder_tag(int fd, Mode mode) {
 
 bool has_joined_tag(int fd) {
   return is_any_locked(fd, {values_of(Detail::joined, 0).start, off_t{1} << (k_tag_bits + k_value_bits)});
+}
+
+void confirm_hold(int fd, std::uint64_t fence) {
+  try_lock_bytes(fd, confirmation_of(fence), ByteLock::shared);
+}
+
+bool is_confirmed(int fd, std::uint64_t fence) {
+  return some_locked_byte(fd, confirmation_of(fence)).has_value();
 }
 
 std::vector<PublicHold> all_holder_tags(int fd) {

@@ -24,6 +24,9 @@ namespace klock {
 //
 //   1 | kind of detail (3 bits) | start of the hold id (27) | value (32)
 //
+// A process that has joined an exclusive hold, and has found no rival, confirms that hold with one more byte.
+// That byte lies among the details of the kind `joined`, at the offset of the hold's fence.
+//
 // Nothing blocks, and no function sees the holder tag of `fd` itself. A holder tag can be forged.
 
 // Returns 0 or an errno.
@@ -37,6 +40,10 @@ bool has_conflicting_tag(int fd, const PublicHold& public_hold);
 std::optional<PublicHold> any_holder_tag(int fd, Mode mode);
 // Whether any holder tag belongs to a run that has joined a hold. This takes one query.
 bool has_joined_tag(int fd);
+
+// Vouches that the exclusive hold with this fence has no rival, for as long as the holder tag of `fd` lasts.
+void confirm_hold(int fd, std::uint64_t fence);
+bool is_confirmed(int fd, std::uint64_t fence);
 
 std::vector<PublicHold> all_holder_tags(int fd);
 // The ids of all holder tags. This needs about a fifth of the kernel queries of all_holder_tags().

@@ -43,10 +43,13 @@ class CrossUserLockTest : public testing::Test {
     count(1);
     EXPECT_TRUE(joiner.enter(as_temporary_joiner(me)).value());
     holder.leave();
-    std::this_thread::yield();
-    EXPECT_FALSE(joiner.has_vanished());
-    count(-1);
+    CrossUserLock last = lock();
+    EXPECT_TRUE(last.enter(as_temporary_joiner(me)).value());
     joiner.leave();
+    std::this_thread::yield();
+    EXPECT_FALSE(last.has_vanished());
+    count(-1);
+    last.leave();
   }
 
   std::string directory_ = testing::TempDir() + "klock-common-XXXXXX";
@@ -139,6 +142,14 @@ TEST_F(CrossUserLockTest, AnotherProgramsByteLockHidesNoHolderBesideIt) {
   ASSERT_EQ(tags.size(), 1U);
   EXPECT_EQ(tags[0].fence, 7U);
   EXPECT_TRUE(any_holder_tag(file().get(), Mode::exclusive));
+}
+
+TEST_F(CrossUserLockTest, AnUnconfirmedTagOfTheSameHoldLetsNobodyPastARival) {
+  CrossUserLock rival = lock();
+  ASSERT_TRUE(rival.take(public_hold(2)).value());
+  const Fd trying = file();
+  ASSERT_EQ(put_holder_tag(trying.get(), as_temporary_joiner(public_hold(1))), 0);
+  EXPECT_FALSE(lock().enter(as_temporary_joiner(public_hold(1))).value());
 }
 
 TEST_F(CrossUserLockTest, NobodyIsAdmittedBesideAConflictingHold) {

@@ -54,8 +54,10 @@ bool may_lead_to(const std::string& link, ino_t inode) {
 // A line is "1: FLOCK ADVISORY WRITE 4711 00:1a:5 0 EOF"; a waiter's has "->" after the number.
 std::vector<FileLock> parse_file_locks(std::string_view text) {
   std::vector<FileLock> locks;
-  for (const std::string& line : split_at(text, '\n')) {
-    const std::vector<std::string> words = split_at(line, ' ');
+  // Most lines of a busy host are byte locks, which are not worth splitting.
+  for (std::size_t at = text.find("FLOCK"); at != text.npos; at = text.find("FLOCK", text.find('\n', at))) {
+    const std::size_t start = text.rfind('\n', at) + 1;
+    const std::vector<std::string> words = split_at(text.substr(start, text.find('\n', at) - start), ' ');
     const auto kind = std::find(words.begin(), words.end(), "FLOCK");
     if (kind == words.begin() || words.end() - kind < 5) continue;
     locks.push_back({kind[4], leading_number<pid_t>(kind[3]), kind[2] == "READ", kind[-1] == "->"});

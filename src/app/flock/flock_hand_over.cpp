@@ -25,21 +25,31 @@ namespace {
 constexpr Duration k_time_to_confirm = std::chrono::seconds(1);
 constexpr Duration k_wake_interval = std::chrono::milliseconds(100);
 
-// Returns the outermost process, from `shell` up through its parents, that has the same locked descriptor
-// `fd`. A subshell or wrapper may have called us for a script that has opened the descriptor. A script whose
-// descriptors are hidden from us may be that script, and so counts.
-pid_t outermost_user(pid_t shell, int fd) {
-  const auto lock = shell != 0 ? lock_of_descriptor(shell, fd) : std::nullopt;
-  for (auto parent = facts_of(lock ? parent_of(shell) : 0); parent; parent = facts_of(parent->parent)) {
-    const bool is_hidden = parent->is_hidden();
-    if (is_hidden && is_wrapper(*parent)) continue;
-    if (is_hidden ? !is_shell(*parent) || is_interactive_shell(*parent)
-                  : lock_of_descriptor(parent->pid, fd) != lock)
-      break;
-    shell = parent->pid;
-    if (is_hidden) break;
+// Whether `caller` has `lock`, most likely at the descriptor `fd`, or may have it unseen.
+bool may_have_lock(const ProcessFacts& caller, const FileLock& lock, int fd) {
+  if (caller.is_hidden()) return is_shell(caller) && !is_interactive_shell(caller);
+  return lock_of_descriptor(caller.pid, fd) == lock ||
+         std::ranges::count(users_of(lock.file, caller.pid, Descriptors::low), lock, &FileLockUser::lock) > 0;
+}
+
+// Returns `shell` and those of its ancestors for which it may have locked the descriptor `fd`, innermost
+// first. A subshell or helper may have called us for a script that has opened the descriptor.
+std::vector<ProcessFacts> takers_from(pid_t shell, int fd) {
+  if (shell == 0) return {};
+  std::vector<ProcessFacts> takers{facts_of(shell).value_or(ProcessFacts{.pid = shell, .name = {}})};
+  const auto lock = lock_of_descriptor(shell, fd);
+  for (pid_t pid = lock ? takers.back().parent : 0; pid != 0;) {
+    const auto caller = facts_of(pid);
+    // hidepid leaves only the process session to tell a script from the daemon that has started the job.
+    if (!caller && pid != 1 && getsid(pid) == getsid(shell)) takers.push_back({.pid = pid, .name = {}});
+    if (!caller) break;
+    pid = caller->parent;
+    if (caller->is_hidden() && is_wrapper(*caller)) continue;
+    if (!may_have_lock(*caller, *lock, fd)) break;
+    takers.push_back(*caller);
+    if (caller->is_hidden()) break;
   }
-  return shell;
+  return takers;
 }
 
 // Whether the store denies the hold, which it may have lost since the last renewal. An outage is no denial.
@@ -76,7 +86,7 @@ Error FlockInvocation::become_keeper_of(const Context& context, HeldLock& lock, 
         "klock can neither rely on /proc/locks nor open the file, so the lock may end early for other hosts",
         context.store->describe(), "make the file readable for this user"));
   const bool is_unknown = (shell == 0 || !is_our_proc()) && file_.is_inherited();
-  LockedFile work({watch, socket, is_unknown ? std::nullopt : std::optional(outermost_user(shell, fd())),
+  LockedFile work({watch, socket, is_unknown ? std::nullopt : std::optional(takers_from(shell, fd())),
                    left_behind_, stop_signal_, kill_after_within_lease(context.settings), is_host_only()});
   // A nested klock reads these variables.
   const Fd shown = show_variables({"KLOCK_NAME=" + name_, "KLOCK_HELD=" + held_tokens({token}),

@@ -20,8 +20,9 @@ constexpr Duration k_rest_of_exit_trap = std::chrono::milliseconds(500);
 
 // A taker whose descriptors are hidden may merely have started the script, as another user.
 pid_t visible_script(const LockedFile::Options& options) {
-  const pid_t taker = options.taker.value_or(0);
-  return facts_of(taker).value_or(ProcessFacts{}).is_hidden() ? options.watch.user() : taker;
+  if (!options.takers || options.takers->empty()) return 0;
+  const ProcessFacts& taker = options.takers->back();
+  return taker.is_hidden() ? options.watch.user() : taker.pid;
 }
 
 // Whether /proc shows that the klock process `run` holds a plain name, and so does not keep our file's lock.
@@ -56,28 +57,28 @@ std::vector<ProcessFacts> hidden_among(std::vector<ProcessFacts> processes) {
 LockedFile::LockedFile(const Options& options)
     : watch_(options.watch),
       socket_(options.socket),
+      takers_(options.takers),
       left_behind_(options.left_behind),
       signal_(options.signal),
       grace_(options.grace),
       is_host_only_(options.is_host_only),
       likely_orphans_(visible_script(options)) {
-  if (!options.taker) return;
-  knows_taker_ = true;
-  if (*options.taker == 0) return;
-  if (const pid_t pid = likely_orphans_.shell(); pid != 0 && pid != *options.taker)
+  if (!takers_ || takers_->empty()) return;
+  const pid_t outermost = takers_->back().pid;
+  if (const pid_t pid = likely_orphans_.shell(); pid != 0 && pid != outermost)
     if (auto script = ProcessHandle::open(pid)) script_.emplace(*std::move(script));
-  if (auto taker = ProcessHandle::open(*options.taker))
-    taker_.emplace(*std::move(taker));
-  else
-    knows_taker_ = taker.error().kind == ErrorKind::usage;  // there is no such process
+  if (auto taker = ProcessHandle::open(outermost)) taker_.emplace(*std::move(taker));
 }
 
-// Whether both are true: the process for which the file was locked has ended, and the file was removed or
+// Whether both are true: the processes for which the file was locked have ended, and the file was removed or
 // replaced. A script may remove its lock file when it ends, so that a service which has inherited the
 // descriptor does not keep the next run out.
 bool LockedFile::is_abandoned() const {
-  return knows_taker_ && (!taker_ || taker_->has_ended()) && watch_.file().has_lost_name() &&
-         (!caller_ || has_ended(*caller_));
+  // Unlike /proc, the handle shows the end of a hidden zombie.
+  const auto is_gone = [this](const ProcessFacts& one) {
+    return taker_ && taker_->pid() == one.pid ? taker_->has_ended() : has_ended(one);
+  };
+  return takers_ && std::all_of(takers_->rbegin(), takers_->rend(), is_gone) && watch_.file().has_lost_name();
 }
 
 Instant LockedFile::next_check() const {

@@ -28,8 +28,9 @@ class LockedFile final : public KeptWork {
   struct Options {
     LockWatch& watch;
     KeeperSocket& socket;
-    // The process for which the file was locked. 0 means that it has ended, nullopt that it is unknown.
-    std::optional<pid_t> taker;
+    // The processes for which the file was locked, innermost first. An empty list means that they have
+    // ended, nullopt that they are unknown.
+    std::optional<std::vector<ProcessFacts>> takers;
     std::vector<ProcessFacts> left_behind;  // by the command; /proc may come to hide their descriptors
     int signal;                             // the first signal of a stop
     Duration grace;
@@ -63,11 +64,9 @@ class LockedFile final : public KeptWork {
 
   LockWatch& watch_;
   KeeperSocket& socket_;
-  const std::optional<ProcessFacts> caller_ =
-      facts_of(watch_.user());  // the taker, or a worker that it has started
-  std::optional<ProcessHandle> taker_;
+  const std::optional<std::vector<ProcessFacts>> takers_;
+  std::optional<ProcessHandle> taker_;   // the outermost of them
   std::optional<ProcessHandle> script_;  // set only if that is not the taker
-  bool knows_taker_ = false;             // if true, an empty `taker_` means that the process has ended
   // A stop checks the lock with its thorough searches. While its processes are dying, each check would search
   // for a new user.
   bool is_stopping_ = false;

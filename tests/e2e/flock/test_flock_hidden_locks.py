@@ -517,9 +517,12 @@ if KERNEL >= (6, 15):  # an older kernel forgets the status of a shell that has 
 
 
 @pytest.mark.usefixtures("hidden_cat")
-def test_a_replaced_file_stays_held_for_a_script_that_has_locked_it_as_another_user(on_redis, tmp_path):
+@pytest.mark.parametrize("hidepid", [False, True])
+def test_a_replaced_file_stays_held_for_a_script_that_has_locked_it_as_another_user(on_redis, tmp_path, hidepid):
     line = f"{OTHER_USER} sh -c '{tmp_path}/klock-binary flock 9; :'"
+    on_redis.through = after_mounts("mount -t proc -o hidepid=2 none /proc") if hidepid else []
     script = script_up(on_redis, f"exec 9>f; {line}; touch g; mv g f; echo up; read x; :")
+    on_redis.through = []
     assert holds_for(lambda: in_store(on_redis), 1.5) and shells.finish(script) == 0
     await_free(on_redis)
 

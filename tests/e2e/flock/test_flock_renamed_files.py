@@ -2,7 +2,7 @@
 """The hold in the store of a file that is renamed or replaced while a script works under its lock."""
 import pytest
 from support import shells
-from support.flock import in_store, name_of, script_up
+from support.flock import await_free, in_store, name_of, script_up
 from support.proc import holds_for, wait_until
 
 
@@ -28,3 +28,18 @@ def test_a_rename_to_the_name_of_a_lock_file_gets_a_warning(on_redis):
     wait_until(lambda: "job.pid, which other hosts can still lock" in script.err, what="the keeper has warned")
     assert holds_for(lambda: script.err.count("warning") == 1, 0.6) and shells.finish(script) == 0
     wait_until(lambda: not in_store(on_redis), what="released")
+
+
+HELPER = "sh -c 'klock flock 9; :'"
+PYTHON = "import os, subprocess, sys; f = open('f', 'w'); subprocess.run('klock flock 0; :', shell=True, stdin=f); " \
+         "os.unlink('f'); print('up', flush=True); sys.stdin.read()"
+
+
+@pytest.mark.parametrize("text", [f'/usr/bin/python3 -c "{PYTHON}"; :',
+                                  f"exec 9>f 7<&0; ({HELPER}; rm f; cat <&7; :) & until [ ! -e f ]; do sleep 0.02; done; echo up"],
+                         ids=["other descriptor", "subshell"])
+def test_the_hold_of_a_removed_file_lasts_while_any_caller_of_the_helper_lives(on_redis, text):
+    script = script_up(on_redis, text)
+    assert holds_for(lambda: in_store(on_redis), 1.2)
+    shells.finish(script)
+    await_free(on_redis)

@@ -78,6 +78,18 @@ Unexpected<Error> cannot_open(int code) {
                  code == ENOENT ? "does its directory exist?" : "");
 }
 
+// Where readlink(2) is denied, real_path() leaves the links in, and other hosts would lock another name.
+Result<std::string> resolve(const std::string& typed) {
+  const std::string path = real_path(typed);
+  bool is_real =
+      path.starts_with('/') && (path + "/").find("/../") == path.npos && is_same_inode(path, typed);
+  for (std::string start = path; is_real && !start.empty(); start.resize(start.rfind('/')))
+    if (struct stat info{}; lstat(start.c_str(), &info) == 0) is_real = !S_ISLNK(info.st_mode);
+  if (is_real) return path;
+  return failure(ErrorKind::system, "cannot find the file's real path, which names its lock",
+                 "allow readlink(2), or give the real path");
+}
+
 }  // namespace
 
 Result<FlockFile> FlockFile::open(const std::string& path) {
@@ -168,7 +180,7 @@ Result<std::string> FlockFile::path() const {
   std::array<char, PATH_MAX> buffer;
   const ssize_t length = readlink(proc_path().c_str(), buffer.data(), buffer.size());
   if (length <= 0 && is_inherited()) return system_failure("cannot find the file's path in /proc", errno);
-  if (length <= 0) return real_path(path_);
+  if (length <= 0) return resolve(path_);
   std::string found(buffer.data(), static_cast<std::size_t>(length));
   constexpr std::string_view k_removed = " (deleted)";
   if (found.ends_with(k_removed) && !is_same_inode(found, proc_path()))

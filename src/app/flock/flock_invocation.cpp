@@ -60,10 +60,12 @@ bool has_other_file_of_klock(const std::vector<FileLock>& locks, const FileLock&
   return std::ranges::any_of(lockers, [](pid_t pid) { return !shown_values(pid, "KLOCK_NAME").empty(); });
 }
 
-// Whether a reader waits for the file of `ours` while its caller holds another file.
-bool blocks_nested_reader(const FileLock& ours) {
+// Whether a reader waits for the file of `ours`. Unless `any` reader counts, its caller must hold another
+// file.
+bool blocks_reader(const FileLock& ours, bool any) {
   return std::ranges::any_of(locks_on(ours.file).value_or(std::vector<FileLock>()), [&](auto& other) {
-    return other.waits && other.shared && has_other_file_of_klock(locks_of_callers(other.locker), ours);
+    return other.waits && other.shared &&
+           (any || has_other_file_of_klock(locks_of_callers(other.locker), ours));
   });
 }
 
@@ -334,8 +336,9 @@ Result<std::optional<int>> FlockInvocation::lock_file() {
     return failure(ErrorKind::system, "/proc does not show the file's lock, so its end would go unnoticed",
                    "use klock flock FILE COMMAND");
   }
-  KLOCK_TRY(path, file_.is_inherited() ? std::move(opened_as) : file_.path());
-  if (path.empty()) return std::nullopt;
+  auto found = file_.is_inherited() ? std::move(opened_as) : file_.path();
+  if (found ? found->empty() : is_host_only()) return std::nullopt;
+  KLOCK_TRY(path, std::move(found));
   std::string name = flock_name(path);
   const Keepers keepers(name);
   if (!give_back_ && keeper_of(*lock_, keepers)) return std::nullopt;
@@ -384,15 +387,17 @@ void FlockInvocation::remove_successor_tag() {
 // 1. A job of this host unlocks or replaces its file, and keeps its hold in the store.
 // 2. We get the file, and wait for the store.
 // 3. The job locks the file again, and waits for us.
-// Or a reader of another host holds the lock, and waits for a second file. A job of this host has that file,
-// and waits for ours as a reader.
+// Or a reader of another host holds the lock, and waits for a reader of this host, which waits for our file.
+// That is likely if the second reader has another file, and after a long wait (see queued_reader.hpp).
 bool FlockInvocation::is_awaited_by_holder(Busy& busy) {
   if (!give_back_ || !lock_ || is_downgrade_ || !busy.holder || (is_shared() && busy.holder->shares))
     return false;
   const bool is_here = is_from_here(busy.holder->who);
   if (!is_here && !busy.holder->shares) return false;
-  return deadlock_check_.is_due(busy) && ((is_here && is_awaited_below(busy.holder->who.pid, *lock_)) ||
-                                          (busy.holder->shares && blocks_nested_reader(*lock_)));
+  const bool has_waited_long = long_wait_check_.is_due(busy);
+  if (!deadlock_check_.is_due(busy) && !has_waited_long) return false;
+  return (is_here && is_awaited_below(busy.holder->who.pid, *lock_)) ||
+         (busy.holder->shares && blocks_reader(*lock_, has_waited_long));
 }
 
 bool FlockInvocation::is_deadlocked(Busy& busy) {

@@ -152,6 +152,7 @@ class FlockInvocation {
   Overdue overdue_;
   QueuedReader queued_reader_;
   PeriodicCheck deadlock_check_{std::chrono::seconds(1)};
+  PeriodicCheck long_wait_check_{k_long_wait};
   bool was_deadlocked_ = false;
   bool give_back_ = false;
   bool passes_queue_ = false;

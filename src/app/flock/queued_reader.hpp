@@ -13,6 +13,8 @@
 
 namespace klock {
 
+inline constexpr Duration k_long_wait = std::chrono::seconds(10);
+
 // For one thread at a time.
 class QueuedReader {
  public:
@@ -21,7 +23,7 @@ class QueuedReader {
   bool should_pass(LockStore& store, const LockName& lock, Busy& busy);
 
  private:
-  PeriodicCheck check_{std::chrono::seconds(10)};
+  PeriodicCheck check_{k_long_wait};
 };
 
 }  // namespace klock

@@ -116,6 +116,18 @@ def test_a_writer_that_waits_for_the_store_lets_a_nested_reader_have_the_file(on
     assert (writer.wait(), writer.out, writer.err) == (0, "ran\n", "")
 
 
+@pytest.mark.deep
+def test_a_service_on_the_host_of_a_waiting_writer_gets_the_file(on_redis):
+    other_host = on_redis.hold(name_of(on_redis), "-s")
+    writer = shells.start(on_redis, "klock flock f echo ran")
+    wait_until(lambda: in_queue(on_redis) == 1, what="the writer has the file")
+    service = shells.start(on_redis, "klock flock -s f echo in")
+    assert holds_for(lambda: service.out == "", 2)
+    assert (service.wait(30), service.out, service.err, writer.out) == (0, "in\n", "", "")
+    other_host.send(signal.SIGTERM)
+    assert (writer.wait(), writer.out, writer.err) == (0, "ran\n", "")
+
+
 @pytest.mark.parametrize("first, modes", [("klock flock -x 9", "-s -s -s -s"), (":", "-s -x"), ("klock flock -s 9", "-x -x -x")])
 def test_workers_that_lock_one_descriptor_at_once_agree_with_the_store(on_redis, first, modes):
     workers = f'for mode in {modes}; do klock flock $mode 9 & all="$all $!"; done; for one in $all; do wait $one || exit; done'

@@ -151,3 +151,13 @@ def test_a_poll_that_lacks_memory_is_repeated_after_a_pause(on_local):
     assert (traced.wait(), traced.err) == (0, "")
     with open(f"{on_local.directory}/calls", encoding="ascii") as calls:
         assert "tv_nsec=10000000}" in calls.read()
+
+
+def test_a_link_that_cannot_be_read_does_not_become_another_lock(on_redis, deny):
+    assert shells.run(on_redis, "mkdir -p d/e; ln -s d/e link").status == 0
+    on_redis.through = [deny("readlinkat" if platform.machine() == "aarch64" else "readlink", "EPERM")]
+    for path in "link/f", "link/../f":
+        done = on_redis.run("flock", path, "echo", "ran")
+        assert (done.status, done.out, "real path" in done.err) == (71, "", True)
+    assert on_redis.run("flock", "d/f", "printenv", "KLOCK_NAME").out.endswith("/d/f\n")
+    assert on_redis.run("flock", "--url", "local:", "link/f", "echo", "ran").out == "ran\n"

@@ -68,6 +68,18 @@ bool is_recurring(std::string key) {
   });
 }
 
+// Whether `key` is the present hour, time of day or day of the month, and its mark was made at the same hour
+// of an earlier day, or on the same day of an earlier month. Until then such a key looks like any number.
+bool has_come_round(const std::string& key, std::int64_t marked_ms) {
+  const std::string now = local_time(wall_ms());  // 2026-11-29 17:53:00
+  const std::string then = local_time(marked_ms);
+  if (now.empty() || then.empty()) return false;
+  const std::string hour = now.substr(11, 2);
+  if (key == hour || key == hour + now.substr(14, 2))
+    if (then.compare(11, 2, hour) == 0 && then.compare(0, 10, now, 0, 10) != 0) return true;
+  return key == now.substr(8, 2) && then.compare(8, 2, key) == 0 && then.compare(0, 7, now, 0, 7) != 0;
+}
+
 // Whether `key` ends in a word for a missing value, or lacks its last part. A key
 // with a digit has probably kept its date.
 bool lacks_its_value(const std::string& key) {
@@ -339,13 +351,18 @@ void warn_of_busy_items(const std::string& name, const Context& context) {
 }
 
 void warn_of_outdated_mark(const std::string& name, const Marker& mark, const Context& context) {
-  if (has_item("today, now, date, true, yes", mark.key) && mark.since_wall_ms != 0 &&
-      Milliseconds(wall_ms() - mark.since_wall_ms) > k_age_of_earlier_day &&
-      context.settings.once_ttl.origin != Origin::flag)
+  if (mark.since_wall_ms == 0 || context.settings.once_ttl.origin == Origin::flag) return;
+  const auto warn = [&](const char* why) {
     context.say.tell(about(name,
-                           "warning: skipped, as the key of --once '" + mark.key +
-                               "' never changes, and was marked at " + local_time(mark.since_wall_ms),
+                           "warning: skipped, as the key of --once '" + mark.key + "' " + why +
+                               ", and was marked at " + local_time(mark.since_wall_ms),
                            {}, "use a date, as in $(date +%F)"));
+  };
+  if (has_item("today, now, date, true, yes", mark.key) &&
+      Milliseconds(wall_ms() - mark.since_wall_ms) > k_age_of_earlier_day)
+    warn("never changes");
+  else if (has_come_round(mark.key, mark.since_wall_ms))
+    warn("has come round again");
 }
 
 void warn_of_slips_in_path(const std::string& path, const Context& context) {

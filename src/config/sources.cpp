@@ -8,7 +8,10 @@
 #include "util/account.hpp"
 #include "util/environment.hpp"
 
+#include <linux/magic.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -78,10 +81,17 @@ bool is_in_others_home(const std::string& path) {
          errno == EACCES && stat(home, &info) == 0 && info.st_uid != geteuid();
 }
 
-// ProtectHome=yes covers a home with an empty directory without any rights, in which root finds no file.
-bool is_covered(const std::string& home) {
+// Whether a sandbox hides the missing file `path`. ProtectHome=yes and InaccessiblePaths cover a directory
+// with an empty one without any rights, in which root finds no file. ProtectHome=tmpfs uses a read-only
+// tmpfs.
+bool is_covered(std::string path) {
   struct stat info {};
-  return stat(home.c_str(), &info) == 0 && (info.st_mode & ACCESSPERMS) == 0;
+  while (path.starts_with('/') && stat(path.c_str(), &info) != 0) path.resize(path.rfind('/'));
+  if (!path.starts_with('/')) return false;
+  struct statfs mount {};
+  return (info.st_mode & ACCESSPERMS) == 0 ||
+         ((path == "/home" || path == "/root") && statfs(path.c_str(), &mount) == 0 &&
+          mount.f_type == TMPFS_MAGIC && (mount.f_flags & ST_RDONLY) != 0);
 }
 
 Status add_named_file(const Setting<std::string>& path, RawValues& values) {
@@ -305,10 +315,13 @@ std::string why_user_file_is_skipped(const RawValues& values) {
   if (home + k_file_in_home == wanted || access((home + k_file_in_home).c_str(), F_OK) != 0)
     home = account_of(geteuid()).home;
   const std::string own = home + k_file_in_home;
-  if ((own == wanted || wanted.empty()) && url == values.end() &&
-      (is_in_others_home(own) || is_covered(home)))
-    return "this user may not look for " + own +
+  const auto out_of_reach = [](const std::string& path) {
+    return "this user may not look for " + path +
            ", so the store is this host; set KLOCK_URL, if only to local:";
+  };
+  if (url == values.end() && is_covered(k_system_file)) return out_of_reach(k_system_file);
+  if (url == values.end() && (own == wanted || wanted.empty()) && (is_in_others_home(own) || is_covered(own)))
+    return out_of_reach(own);
   if (own == wanted || access(own.c_str(), F_OK) != 0) return {};
   if (RawValues skipped; url != values.end() &&
                          add_file(own, Origin::user_file, Need::optional, ErrorKind::config, "", skipped) &&

@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: MIT
 """Names and keys whose slip shows only beside what the store has."""
+import calendar
+import time
+
 import pytest
 from support import shells
 from support.flock import name_of
@@ -32,6 +35,15 @@ def test_a_word_for_the_date_warns_when_it_skips_the_next_day(store, wrong_clock
     assert [(done.out, done.err) for done in (store.run(*words), store.run(*words))] == [("ran\n", ""), ("", "")]
     later = store.run(*words, env=wrong_clock(86400))
     assert (later.status, later.out, "never changes" in later.err) == (0, "", warns)
+
+
+@pytest.mark.parametrize("key, days, warns", [("03", 1, True), ("0300", 1, True), ("10", 28, True), ("10", 1, False), ("04", 1, False)])
+def test_a_number_from_the_clock_warns_when_it_comes_round_again(on_local, wrong_clock, key, days, warns):
+    first = calendar.timegm((time.gmtime().tm_year // 4 * 4 + 5, 2, 10, 3, 0, 5))
+    runs = [on_local.run("run", "--once", key, "n", "echo", "ran", env={**wrong_clock(first + later - int(time.time())), "TZ": "UTC"})
+            for later in (0, 10, days * 86400)]
+    assert [(done.out, done.err) for done in runs[:2]] == [("ran\n", ""), ("", "")]
+    assert (runs[2].out, "has come round again" in runs[2].err) == ("", warns)
 
 
 def test_the_mark_of_a_week_that_is_too_short(on_local):

@@ -384,6 +384,15 @@ def test_a_home_that_a_sandbox_has_closed_is_named(host, user, uid):
         assert (run.wait(), "may not look for /var/lib/work/home/.config" in run.err, bool(run.err)) == (0, is_told, is_told)
 
 
+@pytest.mark.parametrize("mount, hidden", [("-o ro none /home", "/home/job/.config"), ("-o ro,mode=0 none /etc/klock", "/etc/klock"),
+                                           ("none /home", None)])
+def test_a_directory_that_a_sandbox_has_covered_is_named(host, mount, hidden):
+    shell(host.root, "mkdir upper scratch; mount -t overlay -o lowerdir=/etc,upperdir=upper,workdir=scratch none /etc; mkdir -p /etc/klock; "
+                     f"echo 'root:x:0:0::/home/job:/bin/sh' >/etc/passwd; mount -t tmpfs {mount}")
+    run = host.root.start_program("env", "-uXDG_CONFIG_HOME", "HOME=/home/job", "KLOCK_URL=", "klock", "run", "n", "true")
+    assert (run.wait(), f"may not look for {hidden}" in run.err, bool(run.err)) == (0, bool(hidden), bool(hidden))
+
+
 def test_a_file_that_is_skipped_for_want_of_home_is_named(host):
     shell(host.root, "echo 'nobody:x:65534:65534::/var/lib/work:/bin/sh' >passwd; mount --bind passwd /etc/passwd")
     without_home = ["env", "-u", "HOME", "klock", "run", "n", "true"]

@@ -3,9 +3,11 @@
 
 #include "holder/identity.hpp"
 #include "journal/recording_store.hpp"
+#include "proc/mounts.hpp"
 #include "store/open.hpp"
 #include "store/unlocked_store.hpp"
 #include "supervise/signals.hpp"
+#include "util/environment.hpp"
 #include "util/exit_status.hpp"
 
 #include <unistd.h>
@@ -38,6 +40,16 @@ std::unique_ptr<LockStore> open_recorded_store(const StoreUrl& url, const Settin
                         [say](const Error& error) { say.explain(about({}, error, {})); }});
 }
 
+// Whether the store is in the /tmp or /var/tmp that systemd has made for our service alone.
+bool is_in_private_tmp(const StoreUrl& url) {
+  const auto* const local = std::get_if<LocalUrl>(&url);
+  if (local == nullptr || variable_text("INVOCATION_ID").empty()) return false;
+  std::string path = local->directory;
+  if (!path.starts_with("/tmp") && !path.starts_with("/var/tmp")) return false;
+  while (!path.empty() && access(path.c_str(), F_OK) != 0) path.resize(path.rfind('/'));
+  return mount_of(path).value_or(Mount{}).root.find("/systemd-private-") != path.npos;
+}
+
 }  // namespace
 
 Result<Context> open_context(const RawValues& flags, std::string_view subcommand) {
@@ -47,6 +59,11 @@ Result<Context> open_context(const RawValues& flags, std::string_view subcommand
   for (const std::string& warning : settings.warnings) context.say.tell(about({}, warning, {}, {}));
   if (context.say.verbose()) context.settings_list = SettingsList(describe_settings(settings, subcommand));
   context.store = open_recorded_store(settings.url, settings, context.say);
+  // With klock flock the file excludes, wherever the store is.
+  if (subcommand != "flock" && is_in_private_tmp(settings.url))
+    context.say.tell(about({}, "warning: with PrivateTmp, the store excludes nobody outside of this service",
+                           context.store->describe(),
+                           "use the default store, or a directory outside of /tmp and /var/tmp"));
   context.settings = std::move(settings);
   return context;
 }

@@ -1,36 +1,26 @@
 // SPDX-License-Identifier: MIT
 #include "app/slip_warnings.hpp"
 
-#include "config/values/duration.hpp"
+#include "app/once_warnings.hpp"
 #include "config/values/item_list.hpp"
 #include "config/values/option.hpp"
 #include "config/values/stray_character.hpp"
 #include "flock/file_name.hpp"
 #include "flock/own_lock.hpp"
 #include "output/message.hpp"
-#include "proc/mounts.hpp"
-#include "store/open.hpp"
 #include "util/environment.hpp"
 #include "util/files/base_name.hpp"
-#include "util/text/number.hpp"
 #include "util/text/split.hpp"
-#include "util/text/wall_time.hpp"
 
 #include <fnmatch.h>
 #include <unistd.h>
 
 #include <algorithm>
-#include <array>
-#include <cctype>
-#include <ctime>
 
 namespace klock {
 namespace {
 
 constexpr std::size_t k_longest_listed_key = 1000;
-// A daily job comes again this soon after its end, if it takes half a day.
-constexpr Duration k_age_of_earlier_day = std::chrono::hours(12);
-constexpr int k_most_days = 366;
 // A store that is slow or away must not delay the run for the sake of a warning.
 constexpr Duration k_time_for_warning = std::chrono::milliseconds(250);
 
@@ -38,98 +28,6 @@ constexpr Duration k_time_for_warning = std::chrono::milliseconds(250);
 // variables.
 bool has_braced_variable(const std::string& name) {
   return name.find("${") != std::string::npos || name.find("{{") != std::string::npos;
-}
-
-// A key may also be part of a URL, in which %F0 is a byte.
-bool has_date_format(const std::string& key) {
-  const std::size_t day = key.find("%F");
-  return key.starts_with('%') || key.starts_with("+%") || key.find("%Y") != key.npos ||
-         key.find("YYYY") != key.npos ||
-         (day != key.npos && std::isxdigit(static_cast<unsigned char>(key[day + 2])) == 0);
-}
-
-// The limit on the length keeps a commit id such as "0000012d" out.
-bool is_period(const std::string& key) {
-  return has_item("hourly, daily, nightly, weekly, monthly, quarterly, yearly",
-                  key.substr(key.starts_with('@') ? 1 : 0)) ||
-         (key.size() <= 6 && parse_duration(key) &&
-          std::isalpha(static_cast<unsigned char>(key.back())) != 0);
-}
-
-// Whether `key` is a time of day or a day of the week, which comes round again within the life of a mark.
-bool is_recurring(std::string key) {
-  // A name may stand in front, but a digit there is probably the date.
-  if (const std::size_t at = key.find_last_of("-_/"); at < key.find_first_of("0123456789"))
-    key.erase(0, at + 1);
-  return std::ranges::any_of(std::array{"%a", "%H:%M", "%H:%M:%S"}, [&](const char* format) {
-    tm time{};
-    const char* const end = strptime(key.c_str(), format, &time);
-    return end != nullptr && *end == '\0';
-  });
-}
-
-// Whether `key` is the present hour, time of day or day of the month, and its mark was made at the same hour
-// of an earlier day, or on the same day of an earlier month. Until then such a key looks like any number.
-bool has_come_round(const std::string& key, std::int64_t marked_ms) {
-  const std::string now = local_time(wall_ms());  // 2026-11-29 17:53:00
-  const std::string then = local_time(marked_ms);
-  if (now.empty() || then.empty()) return false;
-  const std::string hour = now.substr(11, 2);
-  if (key == hour || key == hour + now.substr(14, 2))
-    if (then.compare(11, 2, hour) == 0 && then.compare(0, 10, now, 0, 10) != 0) return true;
-  return key == now.substr(8, 2) && then.compare(8, 2, key) == 0 && then.compare(0, 7, now, 0, 7) != 0;
-}
-
-// Whether `key` ends in a word for a missing value, or lacks its last part. A key
-// with a digit has probably kept its date.
-bool lacks_its_value(const std::string& key) {
-  const std::string last = key.substr(key.find_last_of("-_:/") + 1);
-  return key.find_first_of("0123456789") == key.npos && !key.starts_with('-') &&
-         (last.empty() || is_word_for_nothing(last));
-}
-
-// The most days of the period that the end of `key` names, if that is a week or longer; otherwise 0.
-int days_named_by(const std::string& key) {
-  constexpr std::pair<const char*, int> k_periods[] = {{"*[!0-9]20[2-9][0-9][-/_.][01][0-9]", 31},
-                                                       {"*[!0-9]20[2-9][0-9]0[1-9]", 31},
-                                                       {"*[!0-9]20[2-9][0-9]1[0-2]", 31},
-                                                       {"*[!0-9][!0-9][01][0-9][-/_.]20[2-9][0-9]", 31},
-                                                       {"*20[2-9][0-9]*W[0-5][0-9]", 7},
-                                                       {"*20[2-9][0-9]*Q[1-4]", 92},
-                                                       {"*[!a-z]Q[1-4][-/_]20[2-9][0-9]", 92},
-                                                       {"*20[2-9][0-9]-H[12]", 184},
-                                                       {"*FY20[23][0-9]", 365},
-                                                       {"  20[23][0-9]", 365}};
-  if (fnmatch("*20[2-9][0-9][01][0-9][0-3][0-9]*", key.c_str(), 0) == 0)
-    return 0;  // a day, perhaps with a time
-  // The spaces let a pattern say "no digit before this" at the start of the key too.
-  for (const auto& [pattern, days] : k_periods)
-    if (fnmatch(pattern, ("  " + key).c_str(), FNM_CASEFOLD) == 0) return days;
-  for (const char* format : {"%B", "%B%Y", "%B-%Y", "%B_%Y", "%Y%B", "%Y-%B", "%Y_%B"}) {
-    tm month{};
-    month.tm_year = 120;  // a smaller number than 2020 is a day, as in Dec-23
-    const char* const end = strptime(key.c_str(), format, &month);
-    if (end != nullptr && *end == '\0' && month.tm_year >= 120) return 31;
-  }
-  return 0;
-}
-
-// A few days on the command line are on purpose, for a job that is only tried at the start of its period.
-bool is_mark_too_short(int days, const Setting<Duration>& ttl) {
-  const bool is_on_purpose =
-      ttl.origin == Origin::flag && ttl.value >= std::chrono::days(1) && ttl.value < std::chrono::days(28);
-  return ttl.value < std::chrono::days(days) && !is_on_purpose;
-}
-
-// A number without a unit is seconds. Beside the key of a day or a week, a small number is meant as days or
-// hours.
-bool lacks_unit_of_mark(const std::string& key, const RunRequest& request, const Setting<Duration>& ttl) {
-  const auto typed = request.flags.find("once-ttl");
-  const bool is_number = typed == request.flags.end() || to_number<int>(typed->second.value).has_value();
-  return is_number && ttl.value <= std::chrono::seconds(k_most_days) &&
-         std::ranges::any_of(std::array{"*20[2-9][0-9]?[01][0-9]?[0-3][0-9]",
-                                        "*20[2-9][0-9][01][0-9][0-3][0-9]", "*20[2-9][0-9]*W[0-5][0-9]"},
-                             [&](const char* date) { return fnmatch(date, key.c_str(), 0) == 0; });
 }
 
 // Whether the shell finds no command in `text`, and so succeeds: the text is only a variable that it lacks.
@@ -232,16 +130,6 @@ std::vector<std::string> names_in_list(const std::string& name) {
   return names;
 }
 
-// Whether the store is in the /tmp or /var/tmp that systemd has made for our service alone.
-bool is_in_private_tmp(const StoreUrl& url) {
-  const auto* const local = std::get_if<LocalUrl>(&url);
-  if (local == nullptr || variable_text("INVOCATION_ID").empty()) return false;
-  std::string path = local->directory;
-  if (!path.starts_with("/tmp") && !path.starts_with("/var/tmp")) return false;
-  while (!path.empty() && access(path.c_str(), F_OK) != 0) path.resize(path.rfind('/'));
-  return mount_of(path).value_or(Mount{}).root.find("/systemd-private-") != path.npos;
-}
-
 void warn_of_empty_commands(const RunRequest& request, const Context& context) {
   const auto warn = [&](const std::string& what, const std::string& hint) {
     context.say.tell(about(request.name, "warning: " + what, {}, hint));
@@ -256,36 +144,6 @@ void warn_of_empty_commands(const RunRequest& request, const Context& context) {
   if (lacks_operands(request.unless.value_or("")))
     warn("an operand is an empty variable, so the check of --unless always succeeds",
          "set and export the variable");
-}
-
-void warn_of_slips_in_once(const std::string& key, const RunRequest& request, const Context& context) {
-  const auto warn = [&](const std::string& what, const std::string& hint) {
-    context.say.tell(about(request.name, "warning: " + what, {}, hint));
-  };
-  const Setting<Duration>& ttl = context.settings.once_ttl;
-  if (has_date_format(key))
-    warn("the key of --once '" + key + "' is a format, and so never changes", "use $(date +FORMAT)");
-  if (has_item("yesterday, HEAD, {date}, #{date}, <date>", key) || fnmatch("$[1-9]", key.c_str(), 0) == 0 ||
-      fnmatch("@[A-Z]*@", key.c_str(), 0) == 0)
-    warn("--once takes '" + key + "' as a key that never changes", "give the value that it stands for");
-  if (lacks_its_value(key))
-    warn("the key of --once '" + key + "' seems to lack a value, and so never changes",
-         "is a variable empty?");
-  if (lacks_unit_of_mark(key, request, ttl))
-    warn(std::string(ttl.from_file() ? "once-ttl is in seconds" : "--once-ttl has no unit") +
-             ", so the mark of '" + key + "' ends after " + format_duration(ttl.value),
-         "add a unit, such as d for days");
-  else if (const int days = days_named_by(key); is_mark_too_short(days, ttl))
-    warn("the mark of --once may end before the period of '" + key + "' does",
-         "give --once-ttl " + std::to_string(days) + "d");
-  if (is_period(key) && ttl.origin != Origin::flag)
-    warn("--once takes '" + key + "' as a key that never changes, and not as a period",
-         "use a date, as in $(date +%F), or --min-hold");
-  if (is_recurring(key) && !ttl.given())
-    warn("the key of --once '" + key + "' comes round again while its mark lasts", "add the date to it");
-  if (const std::string path = unread_markers(context.settings.url); !path.empty())
-    warn("the marks in " + path + " do not count, as HOME or XDG_STATE_HOME leads elsewhere",
-         "give all runs the same variables, or remove that directory");
 }
 
 }  // namespace
@@ -304,9 +162,6 @@ void warn_of_slips_in_name(const std::string& name, const std::optional<std::str
     warn("this store may not list a key of more than 1,000 bytes", "give --key to status and wait too");
   if (has_braced_variable(name))
     warn("the name contains a variable that was not expanded", "it is taken as it stands");
-  if (!flock_path(name) && is_in_private_tmp(context.settings.url))
-    warn("with PrivateTmp, " + context.store->describe() + " excludes nobody outside of this service",
-         "use the default store, or a directory outside of /tmp and /var/tmp");
 }
 
 void warn_of_prefixed_name(const std::string& name, const Context& context) {
@@ -348,21 +203,6 @@ void warn_of_busy_items(const std::string& name, const Context& context) {
   const auto items = context.store->list(name + ":*", deadline, {});
   if (items && !items->empty() && !item_used_instead_of(name, context).empty())
     warn(items->front().lock.name);
-}
-
-void warn_of_outdated_mark(const std::string& name, const Marker& mark, const Context& context) {
-  if (mark.since_wall_ms == 0 || context.settings.once_ttl.origin == Origin::flag) return;
-  const auto warn = [&](const char* why) {
-    context.say.tell(about(name,
-                           "warning: skipped, as the key of --once '" + mark.key + "' " + why +
-                               ", and was marked at " + local_time(mark.since_wall_ms),
-                           {}, "use a date, as in $(date +%F)"));
-  };
-  if (has_item("today, now, date, true, yes", mark.key) &&
-      Milliseconds(wall_ms() - mark.since_wall_ms) > k_age_of_earlier_day)
-    warn("never changes");
-  else if (has_come_round(mark.key, mark.since_wall_ms))
-    warn("has come round again");
 }
 
 void warn_of_slips_in_path(const std::string& path, const Context& context) {

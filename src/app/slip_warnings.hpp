@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 // Warns of values in a request that are valid, but almost surely not what the user has meant. No value is
 // corrected, because other hosts may have the same slip. Slips in the order of the words are found by
-// cli/forgotten_name.hpp, and those in the URL and the prefix by load_settings().
+// cli/forgotten_name.hpp, and those in the URL and the prefix by load_settings(). See also once_warnings.hpp.
 #pragma once
 
 #include "app/context.hpp"
@@ -24,8 +24,6 @@ void warn_of_similar_lock(const std::string& name, bool is_maintenance, const Co
 void warn_of_several_names(const AcquireRequest& request, const Context& context);
 // Likewise for `wait`, once it has found the name free. Takes 750 ms at most.
 void warn_of_busy_items(const std::string& name, const Context& context);
-// For a run that `mark` has made skip its work.
-void warn_of_outdated_mark(const std::string& name, const Marker& mark, const Context& context);
 // For the file of `klock flock`.
 void warn_of_slips_in_path(const std::string& path, const Context& context);
 

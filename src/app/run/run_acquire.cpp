@@ -3,8 +3,8 @@
 #include "app/acquire/newest_wins.hpp"
 #include "app/acquire/overdue.hpp"
 #include "app/compat/legacy_keys.hpp"
+#include "app/once_warnings.hpp"
 #include "app/run/run.hpp"
-#include "app/slip_warnings.hpp"
 #include "app/wait_progress.hpp"
 #include "app/waiting.hpp"
 

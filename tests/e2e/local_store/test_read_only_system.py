@@ -86,6 +86,8 @@ def test_the_hardened_unit(host):
                                                       ("shared", "/var/tmp/locks", False)])
 def test_a_store_in_the_private_tmp_of_a_service_gets_a_warning(on_local, tmp_path, source, directory, warns):
     (tmp_path / source / "tmp").mkdir(parents=True)
-    run = on_local.start_program(*after_mounts(f"mount --bind {tmp_path / source}/tmp /var/tmp"), on_local.path, "run", "--url",
-                                 "local:" + directory.format(tmp_path), "n", "true", env={"INVOCATION_ID": "1f"})
-    assert (run.wait(), "PrivateTmp" in run.err, bool(run.err)) == (0, warns, warns)
+    on_local.through = after_mounts(f"mount --bind {tmp_path / source}/tmp /var/tmp")
+    env = {"INVOCATION_ID": "1f", "KLOCK_URL": "local:" + directory.format(tmp_path)}
+    for words, count in (("run", "--also", "m", "n", "true"), warns), (("list",), warns), (("flock", "f", "true"), 0):
+        done = on_local.run(*words, env=env)
+        assert (done.status, done.err.count("PrivateTmp"), done.err.count("\n")) == (0, count, count)

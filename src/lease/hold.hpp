@@ -83,6 +83,7 @@ struct ReleaseResult {
   // The hold was missing, and `status` is done only because an earlier try, whose reply was lost, may have
   // ended the hold.
   bool is_assumed = false;
+  bool reclaimed = false;  // the store had forgotten the hold, which was restored first (Claim::reclaim)
 };
 
 // One hold in a store. It comes from Acquisition::take_hold(), or from LockStore::attach() for a process that

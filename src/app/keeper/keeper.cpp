@@ -334,6 +334,7 @@ class Keeper {
     });
     if (!released) return;
     verify_release(*options_.context.store, hold, how, tries > 1, *released);
+    if (released->reclaimed) on(Reclaimed{});
     const bool was_gone = released->status == Released::gone || released->status == Released::not_mine;
     // Do not warn if the release has found a stop request: then somebody has ended the hold on purpose.
     if (was_gone && !released->stop && !stop_ && options_.context.store->capabilities().leases)

@@ -3,6 +3,7 @@
 #include "app/acquire/newest_wins.hpp"
 #include "app/acquire/release_rounds.hpp"
 #include "app/acquire/repeated_release.hpp"
+#include "app/lease_advice.hpp"
 #include "app/run/run.hpp"
 
 #include <algorithm>
@@ -80,6 +81,8 @@ std::optional<Release::End> Release::release(HeldLock& lock, const HoldEnd& how,
       return unconfirmed(lock, complete, trouble);
     }
     verify_release(*context_.store, {claim_of(lock), lock.lease, begun_}, how, !trouble.empty(), *released);
+    if (released->reclaimed)
+      context_.say.tell(about(lock.name, k_reclaimed_text, context_.store->describe(), {}));
     if (const Status& marked = released->marker; !marked)
       context_.say.tell(
           about(lock.name, "the command succeeded, but the mark of --once is missing: " + marked.error().what,

@@ -368,6 +368,10 @@ Result<ReleaseResult> RedlockSession::release(const HoldEnd& end, Instant deadli
   for (std::size_t i = 0; i < answers.size(); ++i)
     if (answers[i] && (*results)[i].stop) stop = (*results)[i].stop;
   const Ballot assumed = count(answers, [&](Released, std::size_t i) { return (*results)[i].is_assumed; });
+  const Ballot restored = count(answers, [&](Released, std::size_t i) { return (*results)[i].reclaimed; });
+  const Ballot kept = count(answers, [&](Released one, std::size_t i) {
+    return one == Released::done && !(*results)[i].reclaimed;
+  });
   const auto released = judge_release(answers);
   if (!released) return no_quorum_of(names_, answers);
   ours_.assign(names_.size(), false);
@@ -375,7 +379,8 @@ Result<ReleaseResult> RedlockSession::release(const HoldEnd& end, Instant deadli
   holding_ = joined_ = asked_ = false;
   return ReleaseResult{.status = *released,
                        .stop = std::move(stop),
-                       .is_assumed = *released == Released::done && assumed.yes > 0};
+                       .is_assumed = *released == Released::done && assumed.yes > 0,
+                       .reclaimed = restored.yes > 0 && kept.yes < quorum_of(answers.size())};
 }
 
 Status RedlockSession::set_command_started(bool started) {

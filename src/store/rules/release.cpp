@@ -39,6 +39,7 @@ class ReleaseRule {
     // A hold that the store has forgotten is restored first, so that it ends with its marker and cooldown.
     const bool reclaims = claim_.reclaim && !in_doubt && end_.kind != EventKind::lost;
     const MissingHold missing = sweep_as_holder(draft_, caller_, reclaims);
+    reply_.result.reclaimed = missing.restored;
     if (missing.is_unlogged && (missing.has_expired || !in_doubt)) log_loss(draft_, caller_, end_.reason);
     // The new version defeats a change that is still on its way.
     if (in_doubt) draft_.edit_header();

@@ -166,6 +166,7 @@ ReleaseResult KernelHold::end_hold() {
   if (stop) result.stop = stop->request;
   const bool removed = stop && stop->removed;
   const bool current = in_place || (!removed && reclaim());
+  result.reclaimed = current && !in_place && !state_.joined;
   bool cooling = !state_.joined && reserved_until(*file, state_.record, state_.index);
   // The record could not be written earlier. Try again, as the command may have made room on the disk.
   if (cooling && !state_.lease->unwritten.empty()) cooling = set_command_started(true).has_value();

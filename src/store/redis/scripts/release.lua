@@ -21,6 +21,7 @@
 --   14  when this release was sent; see revoke_releases() in common.lua
 -- Replies, where `request` is the stop request for the hold, if there is one:
 --   {'done'[, request]}      released
+--   {'done', request or '', 'reclaimed'}  released, after the hold was restored
 --   {'gone'[, request]}      the token holds nothing that it could release
 --   {'not_mine'[, request]}  somebody else holds the lock exclusively
 --   {..., '', 'unlogged'}    as the last two, but without a trace of the hold; only the caller knows whether that is a loss
@@ -46,8 +47,10 @@ local place, holder = place_of(token), holder_of(token)
 -- The server may have forgotten the hold since its last renewal. We restore it, so that it ends like any other hold, with its
 -- marker and cooldown.
 local reclaims = not ancestor and (ARGV[2] == '1' or ARGV[2] == '3') and ARGV[7] ~= 'lost'
-if reclaims and not (place and holder) and may_restore(token, ARGV[9], ARGV[10]) then
-  if whose == 'joined' then return {'done'} end  -- the holder that we joined restores the hold
+local restores = reclaims and not (place and holder) and may_restore(token, ARGV[9], ARGV[10])
+local function done(request) return restores and {'done', request or '', 'reclaimed'} or {'done', request} end
+if restores then
+  if whose == 'joined' then return done() end  -- the holder that we joined restores the hold
   holder = {fence = ARGV[9], mode = ARGV[10], state = ARGV[12], details = ARGV[11]}
   restore(token, holder, TURN)
   if ARGV[2] == '1' then log('reclaimed', token, holder) end
@@ -107,7 +110,7 @@ if place and holder and #joiners > 0 then
   note_lease(token, last - now, '2')
   mark()
   if whose == 'other' then tell_released() end
-  return {'done', request}
+  return done(request)
 end
 if not place and (holder or ARGV[7] == 'lost') then
   log_loss(token, ARGV[9], {mode = ARGV[10], fence = ARGV[9], details = ARGV[11]}, ARGV[8])
@@ -126,7 +129,7 @@ if held == 'one' and not place then
 end
 
 if place then
-  if holder and holder.state == '1' then return {'done'} end
+  if holder and holder.state == '1' then return done() end
   redis.call('HDEL', REQUESTS, id_of(token))
   -- Start the cooldown if some of --min-hold is left, unless the hold was asked to stop.
   if not request and holder and holder.since + holder.min_hold > now then
@@ -139,7 +142,7 @@ if place then
     note_in_index(rest)
     mark()
     call_waiters(0, rest)
-    return {'done'}
+    return done()
   end
 end
 
@@ -154,4 +157,4 @@ if fence then redis.call('SET', FENCE, text(fence + 1), 'PX', '86400000') end
 if whose == 'other' and place then tell_released() end
 hand_over()
 forget_in_index()
-return place and {'done', request} or without_hold('gone')
+return place and done(request) or without_hold('gone')

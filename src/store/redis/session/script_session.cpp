@@ -372,6 +372,7 @@ Io<ReleaseResult> ScriptSession::release_once(const HoldEnd& end, Instant deadli
   }
   ReleaseResult result;
   if (auto stored = parse_request(answer.text_at(1))) result.stop = std::move(stored->request);
+  result.reclaimed = answer.text_at(2) == "reclaimed";
   // If the release was sent twice, the first copy may have ended the hold. So "gone" and "not_mine" mean a
   // loss only after a single try.
   if (answer.text_at(0) == "done") return result;

@@ -447,7 +447,9 @@ Io<ReleaseResult> TransactionSession::release_once(Instant deadline, Interrupt i
     release_sent_ = retry;
     if (!again.answers.empty()) {
       log_start(EventKind::reclaimed, interrupt);
-      return release_once(deadline, interrupt);
+      KLOCK_TRY(released, release_once(deadline, interrupt));
+      released.reclaimed = true;
+      return released;
     }
   }
   if (is_of_another() && over) return ReleaseResult{Released::gone};

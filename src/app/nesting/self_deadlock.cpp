@@ -5,6 +5,7 @@
 #include "app/nesting/tokens.hpp"
 #include "flock/keeper_socket.hpp"
 #include "holder/hold_label.hpp"
+#include "holder/identity.hpp"
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
 #include "util/exit_status.hpp"
@@ -45,6 +46,23 @@ bool is_left_behind(const std::vector<ProcessFacts>& ancestors, const ProcessFac
   const std::vector<std::string> words = holder.words();
   return getsid(ours) != getsid(guard->pid) && !children.empty() && children.front() != ours &&
          std::find(words.begin(), words.end(), "--tree") == words.end();
+}
+
+// Whether we belong to a daemon that the script of `holder` has started, such as a restarted cron. The daemon
+// has inherited the token, but a job to which it gives a clean environment is no work of the script.
+bool is_job_of_daemon(const std::vector<ProcessFacts>& ancestors, const Holder& holder) {
+  const auto is_holder_or_run = [&](const ProcessFacts& one) {
+    return one.pid == holder.who.pid ||
+           (is_guard(one) && shown_values(one.parent, "KLOCK_HELD").find(holder.id) != std::string::npos);
+  };
+  if (holder.who.pid == 0 || !is_from_here(holder.who) || std::ranges::any_of(ancestors, is_holder_or_run))
+    return false;
+  const auto adopter = std::find_if(ancestors.begin() + 1, ancestors.end(),
+                                    [](const ProcessFacts& one) { return one.pid == 1 || is_init(one); });
+  if (adopter == ancestors.end()) return false;
+  const pid_t daemon = (adopter - 1)->pid;
+  const pid_t session = getsid(holder.who.pid);
+  return session >= 0 && getsid(daemon) != session && runs_under_hold(daemon, holder.id);
 }
 
 // Whether `holder` has released already; false if we do not have its token, or the store does not answer. The
@@ -118,6 +136,7 @@ bool SelfDeadlockCheck::can_join(const Context& context, const LockState& state)
   return std::any_of(state.holders.begin(), state.holders.end(), [&](const Holder& holder) {
     const auto fits = [&](const KnownToken& one) { return one.token.id() == holder.id; };
     return std::any_of(lost_tokens_->begin(), lost_tokens_->end(), fits) &&
+           !is_job_of_daemon(ancestors(), holder) &&
            !is_contender(context, facts_of(holder.who.pid).value_or(ProcessFacts{}), false);
   });
 }

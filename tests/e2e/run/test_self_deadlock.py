@@ -93,6 +93,13 @@ def test_a_nested_run_without_tokens_finds_it_busy_but_does_not_hang(store):
     assert shells.run(store, f"klock run n -- {DROPPED} klock run n true").status == 0
 
 
+@pytest.mark.parametrize("start, status", [("setsid -f", "75"), ("touch go; setsid -w", "0"), ("sh -c '\"$@\" &' sh", "0")])
+def test_a_daemon_of_a_script_is_a_stranger(store, start, status):
+    daemon = f"{UNTIL_GO}; {CLEAN} klock run -n n true; echo $? >status"
+    script = f'eval "$(klock acquire n)"; {start} sh -c "$DAEMON"; touch go; until test -s status; do sleep 0.02; done; cat status'
+    assert shells.run(store, script, env={"DAEMON": daemon}).out.strip() == status
+
+
 @pytest.mark.parametrize("tree, status", [("", "75"), ("--tree", "0")])
 def test_a_daemon_of_the_run_is_a_stranger_unless_it_is_waited_for(store, tree, status):
     daemon = f"{UNTIL_GO}; {CLEAN} klock run -n n true; echo $? >status"

@@ -130,6 +130,14 @@ std::vector<std::string> names_in_list(const std::string& name) {
   return names;
 }
 
+// Whether `path` is below the target of a link `current` into `releases`, as deployment tools make it.
+bool is_in_current_release(const std::string& path) {
+  const std::size_t at = path.find("/releases/");
+  if (at == path.npos) return false;
+  const std::string current = real_path(path.substr(0, at) + "/current") + '/';
+  return current.size() > at && current.find("/releases/") == at && path.starts_with(current);
+}
+
 void warn_of_empty_commands(const RunRequest& request, const Context& context) {
   const auto warn = [&](const std::string& what, const std::string& hint) {
     context.say.tell(about(request.name, "warning: " + what, {}, hint));
@@ -215,6 +223,9 @@ void warn_of_slips_in_path(const std::string& path, const Context& context) {
   if (fnmatch("*/..2???_??_??_*", path.c_str(), 0) == 0)
     context.say.tell(about(path, "warning: this real path differs in each pod, and so does the lock", {},
                            "lock a file outside of the volume, or use klock run"));
+  if (is_in_current_release(path))
+    context.say.tell(about(path, "warning: this real path changes with each deployment, and so does the lock",
+                           {}, "lock a file outside of the releases, or use klock run"));
   if (accident.empty()) return;
   context.say.tell(
       about(path, "warning: the path " + accident + ", so its lock differs from that of the plain path", {},

@@ -214,6 +214,8 @@ class Flock {
     invocation.warn_of_foreign_join(claim, lock.lease);
     fallback_->tell_fallback();
     fallback_->log_fallback();
+    // The keeper could not say that the audit file is not writable.
+    if (!context_.settings.audit_file.value.empty()) lock.hold->do_deferred_work();
     invocation.on_acquired();
     if (!fallback_->is_locked()) return ExitResult{k_exit_ok};
     return Unexpected(invocation.become_keeper_of(fallback_->context(), lock, claim, shell_.pid, ready_));

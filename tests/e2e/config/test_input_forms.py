@@ -532,6 +532,15 @@ def test_a_lock_file_in_a_volume_of_kubernetes_gets_a_warning(on_redis):
     assert done.status == 0 and "differs in each pod" in done.err
 
 
+@pytest.mark.parametrize("path, warns", [("current/f", True), ("releases/1/f", False), ("f", False)])
+def test_a_lock_file_in_the_current_release_gets_a_warning(on_redis, path, warns):
+    for release in "1", "12":
+        os.makedirs(f"{on_redis.directory}/releases/{release}")
+    os.symlink("releases/12", f"{on_redis.directory}/current")
+    done = on_redis.run("flock", path, "true")
+    assert (done.status, "changes with each deployment" in done.err, bool(done.err)) == (0, warns, warns)
+
+
 def test_a_parameter_of_a_local_url_gets_a_warning(make_klock, tmp_path):
     done = make_klock(f"local:{tmp_path}/locks?ttl=2m").run("run", "n", "true")
     assert done.status == 0 and "has a parameter in its path" in done.err

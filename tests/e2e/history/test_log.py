@@ -10,6 +10,7 @@ import subprocess
 import time
 
 import pytest
+from support import shells
 from support.proc import SLOW, alive, guard_of, wait_until, wipe_out
 
 EXPIRY = {"timeout": 20}
@@ -532,3 +533,8 @@ def test_a_command_that_is_cut_in_an_event_ends_in_dots(store, tmp_path, word):
     assert store.run("run", "--audit-file", audit, "--record-command", "full", "n", "true", word).status == 0
     for text in audit.read_text(), store.run("log", "--json").out:
         assert json.loads(text.splitlines()[0])["command"].endswith("...")
+
+
+def test_a_locked_descriptor_tells_of_an_audit_file_that_cannot_be_written(store):
+    done = shells.run(store, """echo 'audit-file = "/missing/audit"' >job.toml; exec 9>f; KLOCK_CONFIG=job.toml klock flock 9""")
+    assert (done.status, done.err.count("cannot write the audit file")) == (0, 1)

@@ -3,6 +3,7 @@
 
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
+#include "proc/script_source.hpp"
 #include "supervise/process_group.hpp"
 #include "supervise/signals.hpp"
 #include "supervise/spawn.hpp"
@@ -38,7 +39,7 @@ Leftover leftover_of(pid_t zombie, int status, bool leads_group, bool had_handle
   const auto command = is_our_proc() ? facts_of(zombie) : std::nullopt;
   if (!command) return Leftover::none;
   if (leads_group && command->name == "setsid") return Leftover::forked_by_setsid;
-  if (status == k_status_of_timeout) return Leftover::missed;
+  if (is_interruption(status)) return Leftover::missed;
   if (status != 0) return command->ignores(SIGHUP) ? Leftover::after_immune_failure : Leftover::after_failure;
   return had_handler || has_trap_for_term(*command) ? Leftover::after_trap : Leftover::after_success;
 }
@@ -54,7 +55,8 @@ constexpr Duration k_duplicate_window = milliseconds(1000);
 constexpr Duration k_time_for_keepers = std::chrono::seconds(1);
 
 // When the guard looks for the command's handler of SIGTERM, counted from the start.
-constexpr std::array<Duration, 2> k_handler_looks{std::chrono::seconds(1), std::chrono::seconds(10)};
+constexpr std::array<Duration, 3> k_handler_looks{milliseconds(250), std::chrono::seconds(1),
+                                                  std::chrono::seconds(10)};
 
 int wait_status(const siginfo_t& info) {
   if (info.si_code == CLD_EXITED) return (info.si_status & 0xff) << 8;
@@ -395,11 +397,13 @@ Instant Guard::next_handler_look() const {
   return started_at_ + k_handler_looks.at(handler_looks_);
 }
 
-// Python, Perl and some traps remove the handler before they exit, so the zombie does not show it.
+// Python, Perl and some traps remove the handler before they exit, so the zombie does not show it. ksh, and
+// bash with a trap for EXIT, catch all signals, so only their text shows a trap for TERM.
 void Guard::look_for_handler() {
   ++handler_looks_;
   const auto command = is_our_proc() ? facts_of(command_) : std::nullopt;
-  had_handler_ = command && has_trap_for_term(*command);
+  had_handler_ =
+      command && (has_trap_for_term(*command) || (command->catches(SIGTERM) && text_traps_term(*command)));
 }
 
 void Guard::collect() {

@@ -2,15 +2,12 @@
 #include "app/script/script_text.hpp"
 
 #include "config/values/option.hpp"
-#include "flock/file_name.hpp"
 #include "proc/process_kind.hpp"
-#include "proc/procfs.hpp"
+#include "proc/script_source.hpp"
 #include "util/files/base_name.hpp"
-#include "util/small_file.hpp"
 #include "util/text/split.hpp"
 
 #include <fnmatch.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -28,27 +25,6 @@ int count_of(const std::string& part, const std::string& text) {
   int count = 0;
   for (std::size_t at = text.find(part); at != text.npos; at = text.find(part, at + 1)) ++count;
   return count;
-}
-
-// A script may have changed its directory. bash keeps the file open as descriptor 255, and dash as 10.
-std::string script_path(const ProcessFacts& shell, const std::string& operand) {
-  if (operand.starts_with('/')) return operand;
-  for (const char* descriptor : {"fd/255", "fd/10"})
-    if (std::string path = real_path(in_proc(shell.only_forked ? shell.parent : shell.pid, descriptor));
-        base_name(path) == base_name(operand))
-      return path;
-  return shell.path("cwd/") + operand;
-}
-
-// The text of -c, or else of the script if that is a short regular file.
-std::string commands_of(const ProcessFacts& shell) {
-  constexpr off_t k_longest_script = 65536;
-  const ShellCall call = call_of(shell);
-  if (call.has('c')) return call.operand;
-  const std::string path = script_path(shell, call.operand);
-  struct stat info {};
-  if (stat(path.c_str(), &info) != 0 || !S_ISREG(info.st_mode) || info.st_size > k_longest_script) return {};
-  return read_small_file(path, k_longest_script);
 }
 
 // Whether a simple command only evaluates or reports. The numbers are what is left of `>&2`, and any other
@@ -114,18 +90,6 @@ bool is_body_in_parentheses(const std::string& text, std::size_t call) {
 
 constexpr char k_release[] = "klock release ";
 
-// The part of each line that begins with `trap`, up to the next such word.
-std::vector<std::string> traps_in(const std::string& text) {
-  std::vector<std::string> traps;
-  for (const std::string& line : split_at(text, '\n'))
-    for (std::size_t at = line.find("trap "); at < line.find('#');) {
-      const std::size_t next = line.find("trap ", at + 1);
-      traps.push_back(line.substr(at, next - at));
-      at = next;
-    }
-  return traps;
-}
-
 // What follows the first command of a text, apart from commands that only tidy up.
 enum class Sequel { work, exit, closing_brace, nothing };
 
@@ -189,8 +153,7 @@ bool only_acquires(const ProcessFacts& process) {
   return call.has('c') && call.operand.find(" acquire ") != std::string::npos && is_one_command(call.operand);
 }
 
-ScriptText::ScriptText(ProcessFacts shell)
-    : shell_(std::move(shell)), text_(is_shell(shell_) ? commands_of(shell_) : "") {}
+ScriptText::ScriptText(ProcessFacts shell) : shell_(std::move(shell)), text_(commands_of(shell_)) {}
 
 bool ScriptText::ends_with_acquire() const {
   std::string text = text_;
@@ -262,11 +225,6 @@ bool ScriptText::is_idle_subshell() const {
   }
   // Bare parentheses may be meant to try the lock. A script that exits without the lock relies on it.
   return text_.compare(end, 9, ") || exit") == 0 || is_body_in_parentheses(text_, call);
-}
-
-bool ScriptText::traps_term() const {
-  return std::ranges::any_of(traps_in(text_),
-                             [](const std::string& trap) { return count_of("TERM", trap) > 0; });
 }
 
 }  // namespace klock

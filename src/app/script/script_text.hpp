@@ -35,8 +35,6 @@ class ScriptText {
   // Guesses whether the shell is a subshell that does no work after it has acquired, as in `take_lock | tee
   // log` or `list | while read name; do ACQUIRE; done`.
   bool is_idle_subshell() const;
-  // Guesses whether the script sets a trap for SIGTERM.
-  bool traps_term() const;
 
  private:
   ProcessFacts shell_;

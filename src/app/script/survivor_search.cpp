@@ -3,10 +3,10 @@
 
 #include "app/keeper/search_turn.hpp"
 #include "app/nesting/hold_places.hpp"
-#include "app/script/script_text.hpp"
 #include "holder/hold_label.hpp"
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
+#include "proc/script_source.hpp"
 
 #include <unistd.h>
 
@@ -37,7 +37,7 @@ SurvivorSearch::SurvivorSearch(pid_t shell, std::string hold_id, std::vector<Pro
   const auto facts = facts_of(shell);
   if (!facts) return;
   input_ = pipe_at(facts->path("fd/0"));
-  text_traps_term_ = ScriptText(*facts).traps_term();
+  text_traps_term_ = text_traps_term(*facts);
   std::ranges::copy_if(earlier_, std::back_inserter(coprocesses_), [&](const ProcessFacts& child) {
     // A program's own forks are its pool of workers.
     return feeds(*facts, child) || (child.only_forked && !is_shell(*facts) && child.name == facts->name);

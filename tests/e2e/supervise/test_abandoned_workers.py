@@ -314,3 +314,17 @@ def test_the_logger_of_a_failed_script_is_not_named_and_hides_no_worker(on_local
         file.write(f"{ACQUIRE} exec {loggers}; {worker} sleep {0.2 * SLOW}; exit 1")
     job = shells.run(on_local, "bash job 2>&1 | cat; kill $(cat pid)")
     assert ("(sleep) goes on" in job.out, job.out.count("\n")) == (has_worker, int(has_worker))
+
+
+@pytest.mark.parametrize("traps, is_named", [("EXIT TERM", True), ("EXIT", False)])
+def test_run_reads_a_trap_for_term_beside_one_for_exit_from_the_text(on_local, traps, is_named):
+    job, worker = start_job(on_local, "exec klock run n bash job 3>&1", f"trap true {traps}; {WORKER} & read -r x; true")
+    assert holds_for(lambda: job.status is None, SLOW)
+    status = shells.finish(job)
+    os.kill(worker, signal.SIGKILL)
+    assert (status, f"process {worker} (" in job.err) == (0, is_named)
+
+
+def test_a_silent_step_in_another_session_is_named_after_an_interrupt(on_local):
+    step = "setsid -w sh -c 'sleep 1000 & echo $! >&3' >/dev/null 2>&1"
+    end_named(*start_job(on_local, "exec klock run n sh job 3>&1", f"{step}; exit 130"))

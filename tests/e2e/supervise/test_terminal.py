@@ -279,7 +279,7 @@ def test_a_hang_up_ends_a_step_in_another_group_before_the_release(on_local, she
 
 
 @pytest.mark.parametrize("text, goes_on", [("sleep 1000 & wait", True), ("sleep 1000; :", False),
-                                           ("setsid -fw sleep 1000", True), ("setsid -fw sleep 1000 2>/dev/null", False)])
+                                           ("setsid -fw sleep 1000", True), ("setsid -fw sleep 1000 2>/dev/null", True)])
 def test_ctrl_c_names_a_step_that_it_has_not_reached(on_local, shell, text, goes_on):
     tty = shell(on_local)
     tty.sendline(f"{on_local.path} run n sh -c '{text}'")

@@ -10,9 +10,7 @@
 
 #include <algorithm>
 #include <array>
-#include <cerrno>
 #include <climits>
-#include <csignal>
 #include <cstring>
 
 namespace klock {
@@ -162,8 +160,10 @@ std::vector<ProcessFacts> LockWatch::known_users() const {
 
 bool LockWatch::has_unkept_lock() const {
   const auto now = user_.pid != 0 ? lock_of_descriptor(user_.pid, user_.fd) : std::nullopt;
-  return now && now->is_on_file_of(lock_) && !is_same_lock(lock_, now) &&
-         (now->locker == 0 || (kill(now->locker, 0) != 0 && errno == ESRCH)) && !Keepers().ask_about(*now);
+  if (!now || !now->is_on_file_of(lock_) || is_same_lock(lock_, now)) return false;
+  // flock(1) may be just about to end.
+  const bool has_locker = now->locker != 0 && !those_that_live_on({{.pid = now->locker, .name = {}}}).empty();
+  return !has_locker && lock_of_descriptor(user_.pid, user_.fd) && !Keepers().ask_about(*now);
 }
 
 bool LockWatch::tags_show_end() const {

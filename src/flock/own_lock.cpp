@@ -53,6 +53,16 @@ std::vector<FileLock> locks_of_callers(pid_t pid) {
   return locks;
 }
 
+bool is_our_caller(pid_t pid) {
+  return std::ranges::any_of(ancestor_processes(), [pid](const ProcessFacts& one) { return one.pid == pid; });
+}
+
+bool is_being_taken(const FileLock& lock) {
+  const auto locker = is_our_proc() ? facts_of(lock.locker) : std::nullopt;
+  if (!locker || locker->state == 'Z' || !is_klock(*locker)) return false;
+  return !is_our_caller(lock.locker);
+}
+
 bool outlasts_us(const FileLock& lock) {
   const auto has_lock = [&](pid_t pid) {
     const std::vector<FileLock> locks = locks_of_process(pid);

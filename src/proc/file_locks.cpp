@@ -96,9 +96,8 @@ std::optional<FileLock> lock_of_descriptor(pid_t pid, int fd) {
   return std::move(locks.front());
 }
 
-bool is_seen_unlocked(int fd) {
-  const std::string text = descriptor_info(0, fd);
-  return !text.empty() && parse_file_locks(text).empty();
+bool is_descriptor_shown(int fd) {
+  return !descriptor_info(0, fd).empty();
 }
 
 bool is_unlocked_with_byte(const FileLockUser& user, off_t byte) {

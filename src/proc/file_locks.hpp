@@ -60,8 +60,8 @@ std::optional<std::vector<FileLock>> locks_on(const std::string& file);
 // is no lock, or we may not inspect the process. Takes microseconds.
 std::optional<FileLock> lock_of_descriptor(pid_t pid, int fd);
 
-// Whether /proc shows our descriptor `fd`, and shows it without a lock.
-bool is_seen_unlocked(int fd);
+// Whether /proc shows our descriptor `fd`, and so would show its lock.
+bool is_descriptor_shown(int fd);
 
 // Whether the descriptor of `user` is seen to have a byte lock that starts at `byte`, but no flock(2) lock.
 bool is_unlocked_with_byte(const FileLockUser& user, off_t byte);

@@ -3,6 +3,7 @@
 #include "app/flock/flock_invocation.hpp"
 #include "app/flock/flock_keeper.hpp"
 #include "app/run/plan.hpp"
+#include "flock/own_lock.hpp"
 #include "holder/hold_environment.hpp"
 #include "holder/hold_label.hpp"
 #include "proc/process_kind.hpp"
@@ -71,7 +72,12 @@ bool is_denied(HeldLock& lock, const Claim& claim) {
 Error FlockInvocation::become_keeper_of(const Context& context, HeldLock& lock, const Claim& claim,
                                         pid_t shell, const Fd& ready) {
   const Token& token = claim.token;
-  LockWatch watch(file_.proc_path(), path_, {shell, fd(), lock_.value_or(FileLock{})}, {place(), token.id()},
+  // Without a likely user the keeper would search all processes of the host.
+  const auto heir = std::ranges::find_if(left_behind_, [this](const ProcessFacts& one) {
+    return !is_guard(one) && lock_of_descriptor(one.pid, fd()) == lock_;
+  });
+  const pid_t user = shell == 0 && heir != left_behind_.end() ? heir->pid : shell;
+  LockWatch watch(file_.proc_path(), path_, {user, fd(), lock_.value_or(FileLock{})}, {place(), token.id()},
                   std::exchange(probe_, std::nullopt));
   const bool is_fallback = context.store->describe() != context_.store->describe();
   KeeperSocket socket(name_, watch.lock(), is_fallback ? fallback_place() : place(), token.id());
@@ -106,11 +112,13 @@ Error FlockInvocation::become_keeper_of(const Context& context, HeldLock& lock, 
 
 // Returns whether our descriptor still has a lock, for which the hold stands from now on. That lock may
 // differ from the one that we took: the command may have called plain flock(1), and a container forgets a
-// dead locker.
+// dead locker. But if another klock is just taking that lock, it gets a hold of its own, and may wait for
+// ours.
 bool FlockInvocation::follow_lock() {
   const auto now = lock_of_descriptor(0, fd());
-  if (now) lock_ = now;
-  return now.has_value();
+  if (!now || (now != lock_ && is_being_taken(*now))) return false;
+  lock_ = now;
+  return true;
 }
 
 bool FlockInvocation::may_keep_lock(const ProcessFacts& process) const {
@@ -210,7 +218,7 @@ bool FlockInvocation::hand_over(const Context& context, HeldLock& lock, const Cl
                            "other hosts can take the lock while the file is still locked here"));
     return false;
   };
-  if (!lock_ || (!has_lock && !is_seen_unlocked(fd()))) {
+  if (!lock_ || (!has_lock && !is_descriptor_shown(fd()))) {
     file_.close();
     const bool is_locked = context.store->capabilities().leases && LockProbe(path_).is_locked(true) != false;
     return is_locked && warn("the command has left a process behind, and a keeper needs /proc");

@@ -39,18 +39,6 @@ constexpr Duration k_longest_step_back = std::chrono::seconds(2);
 // Even after the time of -w is over, the keeper of the previous holder gets this long for its release.
 constexpr Duration k_least_keeper_time = std::chrono::milliseconds(500);
 
-bool is_our_caller(pid_t pid) {
-  return std::ranges::any_of(ancestor_processes(), [pid](const ProcessFacts& one) { return one.pid == pid; });
-}
-
-// Whether `lock` was taken by another klock that is still running and is not our ancestor. We assume that
-// such a klock has yet to get the store's lock and hand it to a keeper.
-bool is_being_taken(const FileLock& lock) {
-  const auto locker = is_our_proc() ? facts_of(lock.locker) : std::nullopt;
-  if (!locker || locker->state == 'Z' || !is_klock(*locker)) return false;
-  return !is_our_caller(lock.locker);
-}
-
 // Whether klock has taken one of `locks` on another file than that of `ours`. The locks of other programs do
 // not count: cron, for one, locks its pid file.
 bool has_other_file_of_klock(const std::vector<FileLock>& locks, const FileLock& ours) {

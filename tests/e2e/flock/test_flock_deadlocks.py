@@ -138,3 +138,13 @@ def test_workers_that_lock_one_descriptor_at_once_agree_with_the_store(on_redis,
                    what="the store has the mode of the file")
         assert (shells.finish(script), script.err) == (0, "")
         await_free(on_redis)
+
+
+def test_a_command_does_not_leave_its_hold_to_a_line_that_waits_for_it(on_redis):
+    script = shells.start(on_redis, f"exec 9>f; klock flock --fd 9 sh -c '{PAUSE}' & read -r x; klock flock -u 9; klock flock 9 && echo in; wait")
+    wait_until(lambda: script.out, what="the command runs")
+    script.popen.stdin.close()
+    wait_until(lambda: in_queue(on_redis) == 1, what="the line waits")
+    on_redis.let("go")
+    assert (script.wait(), script.out, script.err) == (0, "up\nin\n", "")
+    await_free(on_redis)

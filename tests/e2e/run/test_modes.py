@@ -96,6 +96,15 @@ def test_room_in_the_queue(store):
     assert waiter.wait() == 0 and waiter.out == "mine\n"
 
 
+def test_a_frozen_waiter_does_not_keep_the_queue_full(on_redis):
+    words = "run", "--ttl", "10m", "--max-waiters", "1", "-w", "0.1", "n", "true"
+    on_redis.hold("n", "--ttl", "10m")
+    (waiter,) = on_redis.queue("n", 1, options=("--ttl", "10m"))
+    assert holds_for(lambda: "waiting already" in on_redis.run(*words).err, 2)
+    waiter.send(signal.SIGSTOP)
+    wait_until(lambda: "waiting already" not in on_redis.run(*words).err, 5, "a newcomer may wait")
+
+
 def test_nobody_may_wait(store):
     assert store.run("run", "--max-waiters", "0", "n", "--", "echo", "ran").out == "ran\n", "a free lock is no queue"
     store.hold("n")

@@ -152,14 +152,19 @@ local function is_connected(other)
 end
 
 -- Whether the queue has no room for us: we are not in it yet, and at least `most` others are (nil: no limit).
--- Waiters that are dead or disconnected do not count.
+-- Waiters that are dead or disconnected do not count. Nor do those that have not answered an earlier newcomer, as when their
+-- host has died and has left the connection open.
 local function is_full(most)
   if not most or redis.call('ZSCORE', QUEUE, token) then return false end
   if redis.call('ZCARD', QUEUE) < most then return false end
   local waiting = 0
   for _, other in ipairs(redis.call('ZRANGE', QUEUE, '0', '-1')) do
     if waiting >= most then break end
-    if is_connected(other) then waiting = waiting + 1 end
+    local waiter = is_connected(other) and waiter_of(other)
+    if waiter and not is_silent(waiter) then
+      waiting = waiting + 1
+      if waiting <= CALLED then ask_for_sign(other, waiter) end
+    end
   end
   return waiting >= most
 end

@@ -91,3 +91,11 @@ def test_a_store_in_the_private_tmp_of_a_service_gets_a_warning(on_local, tmp_pa
     for words, count in (("run", "--also", "m", "n", "true"), warns), (("list",), warns), (("flock", "f", "true"), 0):
         done = on_local.run(*words, env=env)
         assert (done.status, done.err.count("PrivateTmp"), done.err.count("\n")) == (0, count, count)
+
+
+@pytest.mark.parametrize("variables, warns", [([("INVOCATION_ID", "1f")], True), ([], False)], ids=["service", "container"])
+def test_a_service_that_cannot_create_the_common_directory_is_told(host, variables, warns):
+    shell(host.root, f"install -d -m 700 -o {NOBODY} runtime")
+    runtime = "/var/lib/work/runtime"
+    done = service(host, NOBODY, runtime, env=[("XDG_RUNTIME_DIR", runtime), *variables]).run("run", "n", "true")
+    assert (done.status, "other users are not excluded" in done.err, bool(done.err)) == (0, warns, warns)

@@ -5,6 +5,7 @@
 #include "store/local/directory/lock_directory.hpp"
 #include "store/local/lockfile/holder_table.hpp"
 #include "util/backoff.hpp"
+#include "util/environment.hpp"
 #include "util/interrupt.hpp"
 #include "util/random.hpp"
 
@@ -78,6 +79,9 @@ Status CrossUserLock::open(Want want) {
   if (want == Want::existing && file_ && leads_to(AT_FDCWD, path_, file_)) return {};
   file_.reset();
   directory_ = open_cross_user_directory(AT_FDCWD, directory_path_, want);
+  // A container is read-only as a rule and has no other users, but a service shares its host with some.
+  if (!directory_ && want == Want::make && errno == EROFS && !variable_text("INVOCATION_ID").empty())
+    denial_ = EROFS;
   if (!directory_) return is_closed_to_us(errno) ? Status() : cross_user_failure(directory_path_, errno);
   file_ = open_cross_user_file(directory_.get(), name_, want);
   if (want == Want::make) denial_ = !file_ && (errno == EROFS || errno == EACCES) ? errno : 0;

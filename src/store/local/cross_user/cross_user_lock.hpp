@@ -38,8 +38,8 @@ class CrossUserLock {
   CrossUserLock(std::string directory, const std::string& file_name);
 
   const std::string& path() const { return path_; }
-  // If the last take() found the directory but could not use it, our hold excludes no other user. Returns the
-  // errno of that failure, or 0.
+  // If the last take() found the directory but could not use it, or a service could not make it, our hold
+  // excludes no other user. Returns the errno of that failure, or 0.
   int denial() const { return denial_; }
   // Our lock lasts until leave(), or until the last copy of this descriptor is closed. -1: we hold nothing.
   int fd() const { return me_ ? file_.get() : -1; }

@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cctype>
 
 namespace klock {
 namespace {
@@ -138,6 +139,21 @@ bool is_in_current_release(const std::string& path) {
   return current.size() > at && current.find("/releases/") == at && path.starts_with(current);
 }
 
+// Whether `name` is like "backup-$HOST" with an empty variable, or with a program's word for a missing value.
+bool lacks_last_part(const std::string& name) {
+  const std::size_t at = name.find_last_of("-:");
+  return at != name.npos && at > 1 && std::isalnum(static_cast<unsigned char>(name[at - 1])) != 0 &&
+         (at + 1 == name.size() || is_word_for_nothing(name.substr(at + 1)));
+}
+
+// Whether the item's variable is a whole argument or an option's value, which no shell will expand.
+bool has_literal_item(const std::vector<std::string>& command) {
+  return std::ranges::any_of(command, [](const std::string& word) {
+    return word.find(' ') == word.npos &&
+           has_item("$KLOCK_ITEM, ${KLOCK_ITEM}", word.substr(word.find('=') + 1));
+  });
+}
+
 void warn_of_empty_commands(const RunRequest& request, const Context& context) {
   const auto warn = [&](const std::string& what, const std::string& hint) {
     context.say.tell(about(request.name, "warning: " + what, {}, hint));
@@ -168,6 +184,11 @@ void warn_of_slips_in_name(const std::string& name, const std::optional<std::str
     warn("the value of --key " + stray + ", which is part of it", "remove it on all hosts at once");
   if (key && key->size() > k_longest_listed_key && context.store->capabilities().host_only)
     warn("this store may not list a key of more than 1,000 bytes", "give --key to status and wait too");
+  // A dash at the start is that of an option, and a name with spaces is a text.
+  if (!key && has_typographic_dash(name) && !begins_with_typographic_dash(name) &&
+      name.find(' ') == name.npos)
+    warn("the name has a typographic dash, so its lock differs from that with a hyphen",
+         "retype it on all hosts at once");
   if (has_braced_variable(name))
     warn("the name contains a variable that was not expanded", "it is taken as it stands");
 }
@@ -247,6 +268,12 @@ void warn_of_slips_in_options(const RunRequest& request, const Context& context)
     check("the name", request.name);
   if (request.name.ends_with(":*"))
     warn("this is taken as one name, and not as a pattern", "add each further lock with --also");
+  if (request.items.empty() && !request.key && !flock_path(request.name) && lacks_last_part(request.name))
+    warn("the name seems to lack its last part, so the lock may differ from that of other starts",
+         "is a variable empty?");
+  if (!request.items.empty() && has_literal_item(request.command))
+    warn("the command gets '$KLOCK_ITEM' as it stands, and not the item",
+         "give the command to a shell, with -c");
   warn_of_empty_commands(request, context);
   if (request.once) check("the key of --once", *request.once);
   if (request.once) warn_of_slips_in_once(*request.once, request, context);

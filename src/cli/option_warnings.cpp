@@ -7,6 +7,8 @@
 #include "output/message.hpp"
 #include "util/text/number.hpp"
 
+#include <fnmatch.h>
+
 #include <algorithm>
 #include <cctype>
 #include <cstdlib>
@@ -70,6 +72,15 @@ void warn_of_months(const ParsedWords& words) {
       warn(given.written() + " " + given.value + " is taken as months; minutes need a T, as in PT5M");
 }
 
+void warn_of_times(const ParsedWords& words) {
+  for (const GivenOption& given : words.options)
+    if (given.option->value.noun == "duration" &&
+        (fnmatch("0[0-9][0-5][0-9]", given.value.c_str(), 0) == 0 ||
+         fnmatch("20[2-9][0-9][01][0-9][0-3][0-9]", given.value.c_str(), 0) == 0))
+      warn(given.written() + " " + given.value +
+           " is taken as seconds, and not as a time or a date; give a length such as 6h");
+}
+
 void warn_of_count(const ParsedWords& words) {
   const std::string list = value_of(words, "one-of").value_or("");
   if (to_number<unsigned>(list).value_or(0) > 1)
@@ -100,6 +111,7 @@ void warn_of_options(const ParsedWords& words) {
   warn_of_stray_unit(words);
   warn_of_swallowed_option(words);
   warn_of_months(words);
+  warn_of_times(words);
   warn_of_count(words);
   warn_of_unread_variables(words);
 }

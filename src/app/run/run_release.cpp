@@ -35,6 +35,7 @@ class Release {
 
  private:
   End unconfirmed(const HeldLock& lock, bool complete, const std::string& why) const;
+  void tell_remarks(const HeldLock& lock, const ReleaseResult& released, int signal) const;
   bool gives_up();
   const Claim& claim_of(const HeldLock& lock) const {
     return *std::find_if(claims_.begin(), claims_.end() - 1,
@@ -81,25 +82,30 @@ std::optional<Release::End> Release::release(HeldLock& lock, const HoldEnd& how,
       return unconfirmed(lock, complete, trouble);
     }
     verify_release(*context_.store, {claim_of(lock), lock.lease, begun_}, how, !trouble.empty(), *released);
-    if (released->reclaimed)
-      context_.say.tell(about(lock.name, k_reclaimed_text, context_.store->describe(), {}));
-    if (const Status& marked = released->marker; !marked)
-      context_.say.tell(
-          about(lock.name, "the command succeeded, but the mark of --once is missing: " + marked.error().what,
-                context_.store->describe(), "the next run will do the work again"));
-    // Only the user knows whether a graceful end means that the work is done.
-    if (complete && released->marker && released->status == Released::done && job.asked_to_end != 0)
-      context_.say.tell(about(lock.name,
-                              "the command has exited with 0 after SIG" + signal_name(job.asked_to_end) +
-                                  ", so --once counts its work as completed",
-                              context_.store->describe(),
-                              "if the work is unfinished, remove the mark with 'klock once clear'"));
+    tell_remarks(lock, *released, complete ? job.asked_to_end : 0);
     if (released->stop) job.record_stop_request(lock.name, *released->stop);
     if (released->status == Released::done && lock.lease.joined) return ends(End::kept, "left to its holder");
     if (released->status == Released::done) return ends(End::free, "released");
     if (released->status != Released::interrupted) return ends(End::not_ours, "not released");
     if (gives_up()) return unconfirmed(lock, complete, "interrupted before the release was confirmed");
   }
+}
+
+// `signal` has asked a command to end whose work is marked as completed; otherwise it is 0.
+void Release::tell_remarks(const HeldLock& lock, const ReleaseResult& released, int signal) const {
+  if (released.reclaimed)
+    context_.say.tell(about(lock.name, k_reclaimed_text, context_.store->describe(), {}));
+  if (const Status& marked = released.marker; !marked)
+    context_.say.tell(
+        about(lock.name, "the command succeeded, but the mark of --once is missing: " + marked.error().what,
+              context_.store->describe(), "the next run will do the work again"));
+  // Only the user knows whether a graceful end means that the work is done.
+  if (released.marker && released.status == Released::done && signal != 0)
+    context_.say.tell(about(lock.name,
+                            "the command has exited with 0 after SIG" + signal_name(signal) +
+                                ", so --once counts its work as completed",
+                            context_.store->describe(),
+                            "if the work is unfinished, remove the mark with 'klock once clear'"));
 }
 
 Release::End Release::unconfirmed(const HeldLock& lock, bool complete, const std::string& why) const {

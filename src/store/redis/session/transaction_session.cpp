@@ -447,9 +447,8 @@ Io<ReleaseResult> TransactionSession::release_once(Instant deadline, Interrupt i
     release_sent_ = retry;
     if (!again.answers.empty()) {
       log_start(EventKind::reclaimed, interrupt);
-      KLOCK_TRY(released, release_once(deadline, interrupt));
-      released.reclaimed = true;
-      return released;
+      was_restored_by_release_ = true;
+      return release_once(deadline, interrupt);
     }
   }
   if (is_of_another() && over) return ReleaseResult{Released::gone};
@@ -483,7 +482,10 @@ Result<ReleaseResult> TransactionSession::release(const HoldEnd& end, Instant de
     return ReleaseResult{Released::gone};
   }
   auto released = release_with_retry([&] { return release_once(deadline, interrupt); }, deadline, interrupt);
-  if (released && released->status != Released::interrupted) release_sent_ = false;
+  if (released && released->status != Released::interrupted) {
+    release_sent_ = false;
+    released->reclaimed = std::exchange(was_restored_by_release_, false);
+  }
   return released;
 }
 

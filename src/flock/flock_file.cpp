@@ -81,8 +81,9 @@ Unexpected<Error> cannot_open(int code) {
 // Where readlink(2) is denied, real_path() leaves the links in, and other hosts would lock another name.
 Result<std::string> resolve(const std::string& typed) {
   const std::string path = real_path(typed);
-  bool is_real =
-      path.starts_with('/') && (path + "/").find("/../") == path.npos && is_same_inode(path, typed);
+  // A file that has been removed cannot be compared, and keeps its name.
+  const bool is_other_file = access(typed.c_str(), F_OK) == 0 && !is_same_inode(path, typed);
+  bool is_real = path.starts_with('/') && (path + "/").find("/../") == path.npos && !is_other_file;
   for (std::string start = path; is_real && !start.empty(); start.resize(start.rfind('/')))
     if (struct stat info{}; lstat(start.c_str(), &info) == 0) is_real = !S_ISLNK(info.st_mode);
   if (is_real) return path;

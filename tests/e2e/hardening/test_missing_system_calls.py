@@ -161,3 +161,13 @@ def test_a_link_that_cannot_be_read_does_not_become_another_lock(on_redis, deny)
         assert (done.status, done.out, "real path" in done.err) == (71, "", True)
     assert on_redis.run("flock", "d/f", "printenv", "KLOCK_NAME").out.endswith("/d/f\n")
     assert on_redis.run("flock", "--url", "local:", "link/f", "echo", "ran").out == "ran\n"
+
+
+def test_a_waiter_whose_directory_is_removed_runs_without_readlink(on_redis, deny):
+    first = script_up(on_redis, "mkdir d; flock d/f sh -c 'echo up; cat; rm -r d'")
+    on_redis.through = [deny("readlinkat" if platform.machine() == "aarch64" else "readlink", "EPERM")]
+    second = on_redis.start("flock", "d/f", "echo", "ran")
+    on_redis.through = []
+    wait_until(lambda: on_redis.waiters("d/f") == 1, what="it waits")
+    shells.finish(first)
+    assert (second.wait(), second.out, second.err) == (0, "ran\n", "")

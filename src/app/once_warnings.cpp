@@ -54,7 +54,8 @@ bool is_recurring(std::string key) {
 // Whether `key` is the present hour, time of day or day of the month, and its mark was made at the same hour
 // of an earlier day, or on the same day of an earlier month. Until then such a key looks like any number.
 bool has_come_round(const std::string& key, std::int64_t marked_ms) {
-  const std::string now = local_time(wall_ms());  // 2026-11-29 17:53:00
+  if (key.size() != 2 && key.size() != 4) return false;  // saves reading the time zone for each skipped run
+  const std::string now = local_time(wall_ms());         // 2026-11-29 17:53:00
   const std::string then = local_time(marked_ms);
   if (now.empty() || then.empty()) return false;
   const std::string hour = now.substr(11, 2);

@@ -136,7 +136,7 @@ bool is_in_current_release(const std::string& path) {
   const std::size_t at = path.find("/releases/");
   if (at == path.npos) return false;
   const std::string current = real_path(path.substr(0, at) + "/current") + '/';
-  return current.size() > at && current.find("/releases/") == at && path.starts_with(current);
+  return current.find("/releases/") == at && path.starts_with(current);
 }
 
 // Whether `name` is like "backup-$HOST" with an empty variable, or with a program's word for a missing value.

@@ -10,7 +10,6 @@
 
 #include <algorithm>
 #include <array>
-#include <climits>
 #include <cstring>
 
 namespace klock {
@@ -143,10 +142,7 @@ bool LockWatch::has_known_user() const {
 }
 
 std::string LockWatch::path_at_user() const {
-  std::array<char, PATH_MAX> path;
-  const ssize_t size =
-      readlink(in_proc(user_.pid, "fd/" + std::to_string(user_.fd)).c_str(), path.data(), path.size());
-  return {path.data(), size > 0 ? static_cast<std::size_t>(size) : 0};
+  return link_target(in_proc(user_.pid, "fd/" + std::to_string(user_.fd)));
 }
 
 std::vector<ProcessFacts> LockWatch::known_users() const {

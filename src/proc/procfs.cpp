@@ -15,6 +15,7 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
+#include <climits>
 #include <cstdlib>
 
 namespace klock {
@@ -29,6 +30,12 @@ const std::string& boot_id() {
 
 std::string in_proc(pid_t pid, std::string_view file) {
   return "/proc/" + std::to_string(pid) + "/" + std::string(file);
+}
+
+std::string link_target(const std::string& link) {
+  std::array<char, PATH_MAX> target;
+  const ssize_t size = readlink(link.c_str(), target.data(), target.size());
+  return {target.data(), size > 0 ? static_cast<std::size_t>(size) : 0};
 }
 
 pid_t pid_in_proc() {

@@ -21,6 +21,9 @@ inline constexpr const char* k_keeper_name = "klock-keeper";
 // Returns "/proc/PID/FILE" for the given `pid` and `file`.
 std::string in_proc(pid_t pid, std::string_view file);
 
+// What a link of /proc, such as that of a descriptor, shows; empty on failure. Does not touch the target.
+std::string link_target(const std::string& link);
+
 // The kernel's id for the current boot; empty if /proc does not tell. It is read only once.
 const std::string& boot_id();
 

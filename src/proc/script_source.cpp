@@ -8,11 +8,8 @@
 #include "util/text/split.hpp"
 
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include <algorithm>
-#include <array>
-#include <climits>
 
 namespace klock {
 namespace {
@@ -22,10 +19,8 @@ std::string script_path(const ProcessFacts& shell, const std::string& operand) {
   if (operand.starts_with('/')) return operand;
   for (const char* descriptor : {"fd/255", "fd/10"}) {
     std::string link = in_proc(shell.only_forked ? shell.parent : shell.pid, descriptor);
-    std::array<char, PATH_MAX> target{};
-    if (readlink(link.c_str(), target.data(), target.size() - 1) > 0 &&
-        base_name(target.data()) == base_name(operand))
-      return link;
+    const std::string target = link_target(link);
+    if (!target.empty() && base_name(target) == base_name(operand)) return link;
   }
   return shell.path("cwd/") + operand;
 }

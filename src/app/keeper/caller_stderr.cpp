@@ -20,8 +20,6 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include <array>
-#include <climits>
 #include <cstdlib>
 #include <future>
 
@@ -169,11 +167,9 @@ void CallerStderr::keep_pipe_of(pid_t process) {
 
 void CallerStderr::follow(pid_t process) {
   if (process == 0 || !is_our_proc()) return;
-  std::array<char, PATH_MAX> path{};
-  if (readlink(in_proc(process, "fd/2").c_str(), path.data(), path.size() - 1) <= 0 ||
-      log_path_ == path.data())
-    return;
-  log_path_ = path.data();
+  const std::string path = link_target(in_proc(process, "fd/2"));
+  if (path.empty() || log_path_ == path) return;
+  log_path_ = path;
   log_info_ = path[0] == '/' ? read_small_file(in_proc(process, "fdinfo/2"), 256) : "";
 }
 

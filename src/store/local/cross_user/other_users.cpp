@@ -11,8 +11,6 @@
 #include <sys/stat.h>
 
 #include <algorithm>
-#include <array>
-#include <climits>
 #include <map>
 #include <set>
 
@@ -140,9 +138,7 @@ std::set<std::string> directories_of(const PublicHold& hold, const std::string& 
   for (const pid_t pid : all_processes()) {
     if (user_of(pid) != hold.uid) continue;
     any_descriptor(pid, [&](const std::string& link) {
-      std::array<char, PATH_MAX> buffer;
-      const ssize_t length = readlink(link.c_str(), buffer.data(), buffer.size());
-      const std::string target(buffer.data(), length > 0 ? static_cast<std::size_t>(length) : 0);
+      const std::string target = link_target(link);
       if (target.ends_with(ending)) found.insert(target.substr(0, target.size() - ending.size()));
       return false;
     });

@@ -18,24 +18,30 @@ namespace {
 std::string script_path(const ProcessFacts& shell, const std::string& operand) {
   if (operand.starts_with('/')) return operand;
   for (const char* descriptor : {"fd/255", "fd/10"}) {
-    std::string link = in_proc(shell.only_forked ? shell.parent : shell.pid, descriptor);
-    const std::string target = link_target(link);
-    if (!target.empty() && base_name(target) == base_name(operand)) return link;
+    std::string target = link_target(in_proc(shell.only_forked ? shell.parent : shell.pid, descriptor));
+    if (!target.empty() && base_name(target) == base_name(operand)) return target;
   }
-  return shell.path("cwd/") + operand;
+  const std::string directory = link_target(shell.path("cwd"));
+  return (directory.empty() ? shell.path("cwd") : directory) + '/' + operand;
 }
 
 }  // namespace
 
-std::string commands_of(const ProcessFacts& shell) {
-  constexpr off_t k_longest_script = 65536;
-  if (!is_shell(shell)) return {};
+ScriptSource::ScriptSource(const ProcessFacts& shell) {
+  if (!is_shell(shell)) return;
   const ShellCall call = call_of(shell);
-  if (call.has('c')) return call.operand;
-  const std::string path = script_path(shell, call.operand);
+  if (call.has('c'))
+    text_ = call.operand;
+  else
+    path_ = script_path(shell, call.operand);
+}
+
+std::string ScriptSource::read() const {
+  constexpr off_t k_longest_script = 65536;
+  if (path_.empty()) return text_;
   struct stat info {};
-  if (stat(path.c_str(), &info) != 0 || !S_ISREG(info.st_mode) || info.st_size > k_longest_script) return {};
-  return read_small_file(path, k_longest_script);
+  if (stat(path_.c_str(), &info) != 0 || !S_ISREG(info.st_mode) || info.st_size > k_longest_script) return {};
+  return read_small_file(path_, k_longest_script);
 }
 
 std::vector<std::string> traps_in(const std::string& text) {
@@ -49,8 +55,8 @@ std::vector<std::string> traps_in(const std::string& text) {
   return traps;
 }
 
-bool text_traps_term(const ProcessFacts& shell) {
-  return std::ranges::any_of(traps_in(commands_of(shell)),
+bool traps_term(const std::string& text) {
+  return std::ranges::any_of(traps_in(text),
                              [](const std::string& trap) { return trap.find("TERM") != trap.npos; });
 }
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// Reads the commands that a shell runs. Blocks if the script is on a file system that hangs.
+// Reads the commands that a shell runs.
 #pragma once
 
 #include "proc/process_facts.hpp"
@@ -9,14 +9,26 @@
 
 namespace klock {
 
-// The text of -c, or else of the script if that is a short regular file. Empty if there is no such text, or
-// the process is not a living shell.
-std::string commands_of(const ProcessFacts& shell);
+// Where a shell has its commands from. The source can still be read after the shell has ended.
+class ScriptSource {
+ public:
+  ScriptSource() = default;
+  // Reads only /proc. The source is empty if the process is not a living shell.
+  explicit ScriptSource(const ProcessFacts& shell);
+
+  // The text of -c, or else of the script if that is a short regular file; otherwise "". Blocks if the script
+  // is on a file system that hangs.
+  std::string read() const;
+
+ private:
+  std::string text_;
+  std::string path_;
+};
 
 // The part of each line of `text` that begins with `trap`, up to the next such word.
 std::vector<std::string> traps_in(const std::string& text);
 
-// Guesses from commands_of() whether the shell sets a trap for SIGTERM.
-bool text_traps_term(const ProcessFacts& shell);
+// Guesses whether the script `text` sets a trap for SIGTERM.
+bool traps_term(const std::string& text);
 
 }  // namespace klock

@@ -79,6 +79,7 @@ struct CommandState {
   Instant started_at_{};
   std::size_t handler_looks_ = 0;
   bool had_handler_ = false;
+  ScriptSource script_;         // of a command that catches SIGTERM
   bool was_signalled_ = false;  // even the trap for a harmless signal ends a script's `wait`
   bool command_dead_ = false;
   int status_ = 0;
@@ -121,6 +122,7 @@ class Guard : private CommandState {
   void supervise_command();
   Instant next_handler_look() const;
   void look_for_handler();
+  bool may_have_ended_in_trap() const;
   void collect();
   void on_child(const siginfo_t& info);
   void end_interrupted_steps();
@@ -402,8 +404,15 @@ Instant Guard::next_handler_look() const {
 void Guard::look_for_handler() {
   ++handler_looks_;
   const auto command = is_our_proc() ? facts_of(command_) : std::nullopt;
-  had_handler_ =
-      command && (has_trap_for_term(*command) || (command->catches(SIGTERM) && text_traps_term(*command)));
+  had_handler_ = command && has_trap_for_term(*command);
+  script_ = command && command->catches(SIGTERM) ? ScriptSource(*command) : ScriptSource();
+}
+
+// The outage that ends the lease may also hang the script's file system. So the script is read only after
+// its end, and only if nothing has to be stopped.
+bool Guard::may_have_ended_in_trap() const {
+  if (had_handler_ || was_signalled_) return true;
+  return status_ == 0 && cause_ == StopCause::none && traps_term(script_.read());
 }
 
 void Guard::collect() {
@@ -432,7 +441,7 @@ void Guard::on_child(const siginfo_t& info) {
   command_dead_ = true;
   end_interrupted_steps();
   if (!options_.tree && has_living_child())
-    leftover_ = leftover_of(command_, status_, own_group_, had_handler_ || was_signalled_);
+    leftover_ = leftover_of(command_, status_, own_group_, may_have_ended_in_trap());
   if (keep_leader_) return;
   reap(command_);
   group_.forget_command();

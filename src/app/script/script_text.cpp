@@ -153,7 +153,7 @@ bool only_acquires(const ProcessFacts& process) {
   return call.has('c') && call.operand.find(" acquire ") != std::string::npos && is_one_command(call.operand);
 }
 
-ScriptText::ScriptText(ProcessFacts shell) : shell_(std::move(shell)), text_(commands_of(shell_)) {}
+ScriptText::ScriptText(ProcessFacts shell) : shell_(std::move(shell)), text_(ScriptSource(shell_).read()) {}
 
 bool ScriptText::ends_with_acquire() const {
   std::string text = text_;

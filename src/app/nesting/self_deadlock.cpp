@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <csignal>
 #include <cstdlib>
 
 namespace klock {
@@ -48,6 +49,15 @@ bool is_left_behind(const std::vector<ProcessFacts>& ancestors, const ProcessFac
          std::find(words.begin(), words.end(), "--tree") == words.end();
 }
 
+// Whether `orphan` has left the session of the script of `holder`. A hold without a process names no script.
+// There a daemon is known by a session that nobody else leads, and nohup(1) marks work that outlasts a login.
+bool has_left_script(const ProcessFacts& orphan, const Holder& holder) {
+  const pid_t session = getsid(orphan.pid);
+  if (holder.who.pid == 0) return !orphan.ignores(SIGHUP) && (session == orphan.pid || getsid(session) < 0);
+  const pid_t of_script = is_from_here(holder.who) ? getsid(holder.who.pid) : -1;
+  return of_script >= 0 && session != of_script;
+}
+
 // Whether we belong to a daemon that the script of `holder` has started, such as a restarted cron. The daemon
 // has inherited the token, but a job to which it gives a clean environment is no work of the script.
 bool is_job_of_daemon(const std::vector<ProcessFacts>& ancestors, const Holder& holder) {
@@ -55,14 +65,12 @@ bool is_job_of_daemon(const std::vector<ProcessFacts>& ancestors, const Holder& 
     return one.pid == holder.who.pid ||
            (is_guard(one) && shown_values(one.parent, "KLOCK_HELD").find(holder.id) != std::string::npos);
   };
-  if (holder.who.pid == 0 || !is_from_here(holder.who) || std::ranges::any_of(ancestors, is_holder_or_run))
-    return false;
+  if (std::ranges::any_of(ancestors, is_holder_or_run)) return false;
   const auto adopter = std::find_if(ancestors.begin() + 1, ancestors.end(),
                                     [](const ProcessFacts& one) { return one.pid == 1 || is_init(one); });
   if (adopter == ancestors.end()) return false;
-  const pid_t daemon = (adopter - 1)->pid;
-  const pid_t session = getsid(holder.who.pid);
-  return session >= 0 && getsid(daemon) != session && runs_under_hold(daemon, holder.id);
+  const ProcessFacts& daemon = *(adopter - 1);
+  return has_left_script(daemon, holder) && runs_under_hold(daemon.pid, holder.id);
 }
 
 // Whether `holder` has released already; false if we do not have its token, or the store does not answer. The

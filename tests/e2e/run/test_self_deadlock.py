@@ -100,6 +100,15 @@ def test_a_daemon_of_a_script_is_a_stranger(store, start, status):
     assert shells.run(store, script, env={"DAEMON": daemon}).out.strip() == status
 
 
+@pytest.mark.parametrize("start, status", [("setsid -f", "75"), ("setsid -w sh -c '\"$@\" &' sh", "75"),
+                                           ("setsid -f nohup", "0"), ("sh -c '\"$@\" &' sh", "0")])
+def test_a_daemon_that_is_started_during_maintenance_is_a_stranger(store, start, status):
+    daemon = f"{UNTIL_GO}; {CLEAN} klock run -n n true; echo $? >status"
+    script = f'eval "$(klock acquire --for 1h n)"; {start} sh -c "$DAEMON"; touch go'
+    script += "; until test -s status; do sleep 0.02; done; cat status"
+    assert shells.run(store, script, env={"DAEMON": daemon}).out.strip() == status
+
+
 @pytest.mark.parametrize("tree, status", [("", "75"), ("--tree", "0")])
 def test_a_daemon_of_the_run_is_a_stranger_unless_it_is_waited_for(store, tree, status):
     daemon = f"{UNTIL_GO}; {CLEAN} klock run -n n true; echo $? >status"

@@ -10,6 +10,7 @@
 #include "output/message.hpp"
 #include "util/environment.hpp"
 #include "util/files/base_name.hpp"
+#include "util/text/join.hpp"
 #include "util/text/split.hpp"
 
 #include <fnmatch.h>
@@ -53,6 +54,23 @@ bool lacks_operands(const std::string& check) {
     return is_missing_variable(is_quoted ? word.substr(1, word.size() - 2) : word);
   });
   return words.size() == 2 && has_item("=, -d, -e, -f, -n, -r, -s", words[1]);
+}
+
+// Whether the check of --unless is a `pgrep -f` that finds klock, whose own command line contains the check
+// and the command. A pattern such as `[j]ob` avoids only the check.
+bool check_finds_klock(const RunRequest& request) {
+  const std::string check = request.unless.value_or("");
+  const std::vector<std::string> words = split_at(check.substr(0, check.find('>')), ' ');
+  if (words.size() < 3 || words[0] != "pgrep" || !has_item("-f, -af, -fa, -fl, --full", words[1]) ||
+      words[2].starts_with('-') || check.find_first_of("^$|;") != check.npos ||
+      check.find("&&") != check.npos)
+    return false;
+  std::string pattern = words[2];
+  if (pattern.find('[') == pattern.npos) return true;
+  std::erase_if(pattern,
+                [](char one) { return std::string_view("[]'\"").find(one) != std::string_view::npos; });
+  return words.size() == 3 &&
+         request.shell_command.value_or(join(request.command, " ")).find(pattern) != check.npos;
 }
 
 // Whether a process other than our callers has a flock(2) lock on the file.
@@ -154,7 +172,7 @@ bool has_literal_item(const std::vector<std::string>& command) {
   });
 }
 
-void warn_of_empty_commands(const RunRequest& request, const Context& context) {
+void warn_of_slips_in_commands(const RunRequest& request, const Context& context) {
   const auto warn = [&](const std::string& what, const std::string& hint) {
     context.say.tell(about(request.name, "warning: " + what, {}, hint));
   };
@@ -168,6 +186,9 @@ void warn_of_empty_commands(const RunRequest& request, const Context& context) {
   if (lacks_operands(request.unless.value_or("")))
     warn("an operand is an empty variable, so the check of --unless always succeeds",
          "set and export the variable");
+  if (check_finds_klock(request))
+    warn("pgrep -f also finds klock's own command line, so the check of --unless always succeeds",
+         "use pgrep -x, or begin the pattern with ^");
 }
 
 }  // namespace
@@ -274,7 +295,7 @@ void warn_of_slips_in_options(const RunRequest& request, const Context& context)
   if (!request.items.empty() && has_literal_item(request.command))
     warn("the command gets '$KLOCK_ITEM' as it stands, and not the item",
          "give the command to a shell, with -c");
-  warn_of_empty_commands(request, context);
+  warn_of_slips_in_commands(request, context);
   if (request.once) check("the key of --once", *request.once);
   if (request.once) warn_of_slips_in_once(*request.once, request, context);
   if (request.key) check("the value of --key", *request.key);

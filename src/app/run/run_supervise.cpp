@@ -2,6 +2,7 @@
 // The step of a run that starts the command and waits for its end.
 #include "app/nesting/hold_places.hpp"
 #include "app/nesting/inherited_fence.hpp"
+#include "app/nesting/joined_slots.hpp"
 #include "app/run/run.hpp"
 #include "app/run/supervisor.hpp"
 #include "app/run/survivors.hpp"
@@ -111,6 +112,12 @@ Result<Work> run_check_and_command(Run& run, bool can_lose_lock) {
 Result<Work> supervise_work(Run& run, bool can_lose_lock) {
   run.signals.watch_all();
   report_acquisition(run);
+  const std::optional<Fd> counted = count_joined_run(run.plan.claims.front(), run.locks->lease());
+  if (!counted)
+    run.tell(
+        run.request.name,
+        "warning: more runs than --slots allows have joined their caller's hold, and work at the same time",
+        "give the inner runs a name of their own");
   run.fence = fence_for_command(run.context(), run.plan.claims.front(), run.request.key, run.locks->lease());
   auto work = run_check_and_command(run, can_lose_lock);
   if (!work) {

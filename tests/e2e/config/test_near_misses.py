@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Names and keys whose slip shows only beside what the store has."""
 import calendar
+import secrets
 import time
 
 import pytest
@@ -54,6 +55,14 @@ def test_the_mark_of_a_week_that_is_too_short(on_local):
                                           ('[ -f "$OUT" ]', False), ('[ "$A" = yes ]', False), ("A=/ && test -d $A", False)])
 def test_a_check_without_operands(on_local, check, warns):
     assert ("always succeeds" in on_local.run("run", "--unless", check, "n", "true").err) == warns
+
+
+@pytest.mark.parametrize("check, finds_klock", [("pgrep -f xID", True), ("pgrep -f '[x]ID'", True), ("pgrep -af yID", True),
+                                                ("pgrep -f '[y]ID'", False), ("pgrep -f ^xID", False), ("pgrep -x xID", False)])
+def test_a_check_that_finds_klock_itself(on_local, check, finds_klock):
+    word = secrets.token_hex(6)
+    done = on_local.run("run", "--unless", check.replace("ID", word) + " >/dev/null", "n", "echo", "x" + word)
+    assert (done.out == "", "finds klock's own command line" in done.err) == (finds_klock, finds_klock)
 
 
 def test_a_database_that_depends_on_the_account(make_klock, postgres):

@@ -29,6 +29,21 @@ def test_verbose_says_that_it_joins(nested):
     assert "joins the hold of an ancestor" in store.run("run", "n", "--", "sh", "-c", f"{run} -v n -- true").err
 
 
+@pytest.mark.parametrize("outer", [[], ["--slots", "2"]])
+@pytest.mark.parametrize("workers, warnings", [(2, 0), (4, 2)])
+def test_joined_runs_beyond_their_slots_are_warned_of(nested, outer, workers, warnings):
+    store, run = nested
+    work = f"touch began.$$; until test $(ls began.* | wc -l) = {workers}; do sleep 0.02; done"
+    done = store.run("run", *outer, "n", "-c", f"seq {workers} | xargs -P0 -n1 {run} --slots 2 n sh -c '{work}'")
+    assert (done.status, done.err.count("more runs than --slots allows"), done.err.count("\n")) == (0, warnings, warnings)
+
+
+def test_joined_runs_in_a_row_keep_to_their_slots(nested):
+    store, run = nested
+    done = store.run("run", "n", "-c", f"seq 3 | xargs -n1 {run} --slots 1 n true")
+    assert (done.status, done.err) == (0, "")
+
+
 def test_the_outer_run_keeps_the_lock(nested):
     store, run = nested
     holder = store.start("run", "n", "--", "sh", "-c", f"{run} n -- true; echo joined; exec sleep 1000")

@@ -50,6 +50,19 @@ def test_a_message_into_a_file_system_that_hangs_does_not_hold_up_a_stop(mount, 
     assert script.wait() == 143
 
 
+def test_a_script_on_a_file_system_that_hangs_does_not_hold_up_the_guard(mount, on_local, tmp_path):
+    view, on_local.through = mount("bindfs", "-o", "attr_timeout=0,entry_timeout=0", "lower")
+    server = int(on_local.through[1].removeprefix("--target="))
+    (tmp_path / "lower/job").write_text(f"trap true EXIT; sleep 1000 & echo $!; kill -STOP {server}; wait\n")
+    job = on_local.start("run", "--max-hold", "2s", "n", "bash", f"{view}/job")
+    try:
+        step = int(wait_until(lambda: job.out, what="the step runs"))
+        wait_until(lambda: not alive(step), what="the step is stopped")
+    finally:
+        os.kill(server, signal.SIGCONT)
+    assert job.wait() == 124
+
+
 def test_a_second_view_of_files_is_refused(mount, make_klock, tmp_path):
     view, enter = mount("bindfs", "lower")
     for directory in (view, f"{view}/new"):

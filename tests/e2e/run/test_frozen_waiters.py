@@ -115,6 +115,15 @@ def test_frozen_ones_at_the_end_of_a_long_queue(store):
     row.thaw()
 
 
+def test_a_waiter_far_back_between_frozen_ones_keeps_its_turn(on_local):
+    """It sleeps until the ninth waiter before it leaves, or the one just before it. Both are frozen."""
+    holder = on_local.hold("n")
+    row = Row(on_local, "x" * 72 + "X" + "x" * 7 + "Xxx")
+    let_go(holder)
+    assert row.await_running() == row.running
+    row.thaw()
+
+
 def test_another_program_releases(on_redis, client):
     client.set("klock:n", "theirs")
     row = Row(on_redis, "Xx")

@@ -2,8 +2,11 @@
 #include "store/local/lockfile/waiter_timeout.hpp"
 
 #include "proc/procfs.hpp"
+#include "util/files/abstract_socket.hpp"
 #include "util/small_file.hpp"
 
+#include <sys/socket.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -23,6 +26,13 @@ constexpr std::size_t k_far_behind = 16;
 Duration time_to_answer(const WaitRecord& wait, std::size_t tickets_ahead, const std::string& origin) {
   if (tickets_ahead <= k_near || is_known_to_be_stopped(wait, origin)) return k_waiter_timeout;
   return far_slice(tickets_ahead) + k_waiter_timeout;
+}
+
+std::string overtaking_address(const LockFile& file, Ticket waiter) {
+  struct stat info {};
+  fstat(file.fd(), &info);
+  return "klock-overtaken/" + std::to_string(info.st_dev) + ":" + std::to_string(info.st_ino) + "/" +
+         std::to_string(waiter);
 }
 
 }  // namespace
@@ -91,8 +101,14 @@ void record_overtaken(LockFile& file, const std::vector<Ticket>& waiters) {
     wait->overtaken = true;
     wait->offered_ns = 0;
     (void)write_wait(file, *wait);
+    if (const Fd listener = connect_abstract(overtaking_address(file, ticket), SOCK_DGRAM))
+      send(listener.get(), "!", 1, MSG_NOSIGNAL);
   }
   file.touch();  // wakes the overtaken waiters that are running
+}
+
+Fd listen_for_overtaking(const LockFile& file, Ticket waiter) {
+  return bind_abstract(overtaking_address(file, waiter), SOCK_DGRAM);
 }
 
 void show_alive(LockFile& file, Ticket mine) {

@@ -55,6 +55,10 @@ Duration total_timeout(const LockFile& file, const std::vector<Ticket>& waiters,
 // Records that the timeouts of `waiters` have run out, so that nobody waits for them again.
 void record_overtaken(LockFile& file, const std::vector<Ticket>& waiters);
 
+// Returns a socket that becomes readable when `waiter` is overtaken, which unlocks no byte. The socket is not
+// open if sockets are denied or another process listens already. Other network namespaces are not heard.
+Fd listen_for_overtaking(const LockFile& file, Ticket waiter);
+
 // Shows that we are running, by clearing the offer and the `overtaken` flag in our own record.
 void show_alive(LockFile& file, Ticket mine);
 

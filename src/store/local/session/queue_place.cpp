@@ -55,17 +55,27 @@ void QueuePlace::leave() {
 void QueuePlace::abandon_watches() {
   if (watch) watch->abandon();
   if (front_watch) front_watch->abandon();
+  front_notice.reset();
 }
 
 void QueuePlace::watch_front(const std::vector<Ticket>& before) {
   if (front_watch || before.size() <= k_near) return;
   const Ticket last_far = before[before.size() - k_near - 1];
   front_watch = ByteWatch::start(file, LockFile::ticket_byte(last_far), ByteWatch::For::learn);
+  // We listen before we read the record, or an overtaking between the two would be missed.
+  front_notice = listen_for_overtaking(*file, last_far);
+  const auto wait = read_wait(*file, last_far);
+  front_overtaken = wait && wait->overtaken;
+}
+
+bool QueuePlace::is_near() const {
+  return ahead <= k_near || front_overtaken;
 }
 
 // Updates our position after the waiter that `front_watch` waited for has been served, or has given up.
 Status QueuePlace::move_up() {
   const bool failed = std::exchange(front_watch, nullptr)->failed();
+  front_notice.reset();
   if (failed) return {};
   KLOCK_TRY(before, file->tickets_before(*ticket));
   ahead = before.size();
@@ -99,7 +109,7 @@ Instant QueuePlace::next_check() const {
   const Instant now = BootClock::now();
   if (move_at != k_never) return now + k_near_slice;
   if (ahead == 0) return now + events.poll_interval();
-  if (ahead <= k_near && !behind_holder) return std::min(now + k_near_slice, overtake_at);
+  if (is_near() && !behind_holder) return std::min(now + k_near_slice, overtake_at);
   return std::min(now + far_slice(ahead), overtake_at);
 }
 
@@ -170,7 +180,7 @@ Result<Wake> QueuePlace::sleep(const LocalClaim& local, CrossUserLock& cross_use
                                Interrupt interrupt) {
   // The first check comes after the watches are set, or a change just before them would be missed. A waiter
   // far back has no inotify watch, and keeps its pace even through the many short waits of --one-of.
-  for (bool must_check = file && (ahead <= k_near || BootClock::now() >= check_at);;) {
+  for (bool must_check = file && (is_near() || BootClock::now() >= check_at);;) {
     if (std::exchange(must_check, false)) {
       KLOCK_TRY(moving, must_move());
       KLOCK_TRY(may_go, moving ? Result<bool>(true) : may_overtake(local, cross_user));
@@ -179,9 +189,10 @@ Result<Wake> QueuePlace::sleep(const LocalClaim& local, CrossUserLock& cross_use
     }
     check_at = file ? std::min(check_at, next_check()) : k_never;
     const Instant slice = std::min(until, check_at);
-    std::array<pollfd, 4> fds{
+    std::array<pollfd, 5> fds{
         pollfd{interrupt.fd, POLLIN, 0}, pollfd{watch ? watch->event_fd() : -1, POLLIN, 0},
-        pollfd{events.fd(), POLLIN, 0}, pollfd{front_watch ? front_watch->event_fd() : -1, POLLIN, 0}};
+        pollfd{events.fd(), POLLIN, 0}, pollfd{front_watch ? front_watch->event_fd() : -1, POLLIN, 0},
+        pollfd{front_notice.get(), POLLIN, 0}};
     if (poll_or_exit(fds, poll_timeout(slice)) > 0) {
       if (fds[0].revents != 0) return Wake::interrupted;
       if (fds[1].revents != 0) return Wake::changed;
@@ -191,6 +202,10 @@ Result<Wake> QueuePlace::sleep(const LocalClaim& local, CrossUserLock& cross_use
       // that reads the cross-user file causes that event.
       if ((changes & ~std::uint32_t{IN_CLOSE_NOWRITE}) != 0) return Wake::changed;
       must_check = changes != 0;
+      if (fds[4].revents != 0) {
+        front_notice.reset();
+        front_overtaken = true;
+      }
       if (fds[3].revents != 0) KLOCK_CHECK(move_up());
     }
     const Instant now = BootClock::now();

@@ -19,11 +19,13 @@ struct QueuePlace {
   std::optional<Ticket> ticket;            // nullopt: we are not in the queue
   std::shared_ptr<ByteWatch> watch;        // wakes us when the byte that we wait for is free
   std::shared_ptr<ByteWatch> front_watch;  // far back in the queue: wakes us when we get near the front
+  Fd front_notice;                         // readable if the waiter of `front_watch` is overtaken instead
   FileEvents events;
-  std::size_t ahead = 0;       // tickets before ours at the last check, including the holder's
-  bool behind_holder = false;  // the only ticket before ours is the holder's
-  bool cooldown = false;       // we are first, and wait for a reservation, which has no byte to sleep on
-  bool no_room = false;        // we are first, and wait for a slot or for another user
+  std::size_t ahead = 0;         // tickets before ours at the last check, including the holder's
+  bool behind_holder = false;    // the only ticket before ours is the holder's
+  bool front_overtaken = false;  // the waiter of `front_watch` was overtaken, so we are near the front
+  bool cooldown = false;         // we are first, and wait for a reservation, which has no byte to sleep on
+  bool no_room = false;          // we are first, and wait for a slot or for another user
 
   std::vector<Ticket> idle;                        // waiters ahead of us that have not taken the free lock
   Instant idle_since{};                            // when the lock became free for the `idle` waiters
@@ -52,6 +54,7 @@ struct QueuePlace {
  private:
   bool awaits_reclaim();
   Status move_up();
+  bool is_near() const;
   Instant next_check() const;
   Result<bool> may_overtake(const LocalClaim& local, CrossUserLock& cross_user);
   Result<Wake> sleep(const LocalClaim& local, CrossUserLock& cross_user, Instant until, Interrupt interrupt);

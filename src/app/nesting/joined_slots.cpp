@@ -12,9 +12,12 @@ namespace klock {
 
 std::optional<Fd> count_joined_run(const Claim& claim, const Lease& lease) {
   if (!lease.joined || claim.mode != Mode::slots) return Fd();
-  const std::string hold = "klock-joined/" + sha1_hex(claim.lock.key + " " + std::to_string(lease.fence));
+  // Only runs with the same callers count together, as a run within a joined run is part of that run's work.
+  std::string callers = claim.lock.key;
+  for (const Token& token : claim.ancestors) callers += " " + token.id();
+  const std::string address = "klock-joined/" + sha1_hex(callers);
   for (std::size_t slot = 0; slot < claim.slots; ++slot) {
-    Fd counted = bind_abstract(hold + '/' + std::to_string(slot), SOCK_STREAM);
+    Fd counted = bind_abstract(address + '/' + std::to_string(slot), SOCK_STREAM);
     if (counted || errno != EADDRINUSE) return counted;
   }
   return std::nullopt;

@@ -72,6 +72,7 @@ class LockWatch {
   const FileReference& file() const { return file_; }
   const FileLock& lock() const { return lock_; }
   pid_t user() const { return user_.pid; }  // the process that was last seen to have the lock; 0: none
+  Instant user_seen_at() const { return user_seen_at_; }
 
  private:
   bool was_closed();

@@ -17,6 +17,7 @@ namespace klock {
 namespace {
 
 constexpr Duration k_rest_of_exit_trap = std::chrono::milliseconds(500);
+constexpr Duration k_longest_unseen_user = std::chrono::seconds(1);  // more than the pause between two checks
 
 // A taker whose descriptors are hidden may merely have started the script, as another user.
 pid_t visible_script(const LockedFile::Options& options) {
@@ -210,6 +211,13 @@ std::vector<pid_t> LockedFile::listeners() const {
   std::vector<pid_t> processes = visible_users();
   if (taker_ && !taker_->has_ended()) processes.push_back(taker_->pid());
   return processes;
+}
+
+// A process that we cannot see may be the pipe's reader, and keep the file until the pipe is closed.
+pid_t LockedFile::listener_to_keep(bool can_lose_hold) const {
+  const bool has_unseen_user =
+      !has_ended_ && BootClock::now() > watch_.user_seen_at() + k_longest_unseen_user;
+  return can_lose_hold && !has_unseen_user ? watch_.user() : 0;
 }
 
 // Closes the sockets before the exit: a process that has used inotify takes milliseconds to exit, and nobody

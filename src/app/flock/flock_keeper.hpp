@@ -51,6 +51,7 @@ class LockedFile final : public KeptWork {
   bool goes_on_unseen() override { return watch_.check() != LockWatch::Seen::ended; }
   std::optional<Warning> last_warning(const std::optional<ProcessStop>& stop) const override;
   std::vector<pid_t> listeners() const override;
+  pid_t listener_to_keep(bool can_lose_hold) const override;
   pid_t main_process() const override { return watch_.user(); }
   std::optional<GuardedWork> for_guard(bool has_lease) override;
   void close() override;

@@ -177,4 +177,12 @@ void CallerStderr::forget_unless_used_by(pid_t process) {
   if (inherited_ && !is_stderr_of(process, *inherited_)) inherited_.reset();
 }
 
+void CallerStderr::forget_once_closed_by(pid_t process) {
+  if (!inherited_ || !is_our_proc() || is_stderr_of(process, *inherited_)) return;
+  const std::string ours = link_target("/proc/self/fd/" + std::to_string(inherited_->get()));
+  if (any_descriptor(process, [&](const std::string& link) { return link_target(link) == ours; })) return;
+  if (const auto facts = facts_of(process); facts && !facts->is_exiting && !facts->is_hidden())
+    inherited_.reset();
+}
+
 }  // namespace klock

@@ -76,9 +76,6 @@ class Keeper {
   }
 
   [[noreturn]] void run(const Fd& ready) {
-    // Close our copy of the inherited standard error unless the main process uses it. The loop below repeats
-    // this check only if the main process changes or is unknown, because a shell may redirect its standard
-    // error temporarily.
     if (first_process_ != 0) stderr_.forget_unless_used_by(first_process_);
     become_keeper(timer_.get(), [this] { start_guard(); });
     // EPIPE is no failure: if the caller has died, the loop below notices that as the end of the work.
@@ -97,10 +94,9 @@ class Keeper {
       if (ended_ == nullptr) ended_ = work_.end(stop_.has_value());
       if (ended_ == nullptr) stderr_.follow(work_.main_process());
       if (ended_ != nullptr && !stop_ && work_.was_cut_short()) stop(ended_);
-      if (!stop_) stderr_.keep_pipe_of(work_.listener_to_keep());
+      if (!stop_) stderr_.keep_pipe_of(work_.listener_to_keep(options_.lease.deadline != k_never));
       if (ended_ != nullptr && !stop_) release_and_exit(ended_);
-      if (const pid_t process = work_.main_process(); !stop_ && (process == 0 || process != first_process_))
-        stderr_.forget_unless_used_by(process);
+      if (!stop_) let_go_of_stderr();
       if (const auto warning = stop_ ? std::nullopt : work_.take_warning())
         tell(warning->what, warning->hint);
       if (is_terminated) on_terminate();
@@ -134,6 +130,15 @@ class Keeper {
                   .stops = stops_when_lost(),
                   .stop_margin = stop_margin(),
                   .kill_margin = kill_margin()});
+  }
+
+  // The reader of the inherited standard error must not wait for us longer than for the work. A shell that
+  // redirects its standard error for a while keeps the file at another descriptor.
+  void let_go_of_stderr() {
+    if (const pid_t process = work_.main_process(); process != 0 && process == first_process_)
+      stderr_.forget_once_closed_by(process);
+    else
+      stderr_.forget_unless_used_by(process);
   }
 
   // Blocks until there is something to do. Returns true if SIGTERM has arrived.
@@ -330,6 +335,7 @@ class Keeper {
     release_in_rounds(1, limit, [&](std::size_t, Instant until) {
       ++tries;
       released = options_.hold.release(how, std::min(until, limit), {});
+      if (!released && !stop_) stderr_.keep_pipe_of(0);  // further rounds may take many seconds
       return !needs_another_round(released, until, limit);
     });
     if (!released) return;
@@ -360,7 +366,6 @@ class Keeper {
     const bool may_leave_steps = stop_ || work_.may_have_left_work();
     const bool warns_first = request_ || (may_leave_steps && !is_release_awaited_ && !lost_ && !expired_);
     if (warns_first) why += warn_of_survivors();
-    if (warns_first && !stop_) stderr_.keep_pipe_of(0);  // the release may take seconds
     guard_.dismiss();
     renewer_.stop();
     const Instant now = BootClock::now();
@@ -376,6 +381,7 @@ class Keeper {
       release(why, limit);
     hold_label_.reset();  // `klock release` waits for this
     work_.close();
+    if (!stop_) stderr_.keep_pipe_of(0);
     if (!warns_first) warn_of_survivors();
     _exit(0);
   }

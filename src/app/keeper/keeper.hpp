@@ -71,9 +71,10 @@ class KeptWork {
   // The processes whose standard error may get the keeper's messages, the preferred one first. The keeper has
   // no standard error of its own, because a pipe that it kept open would keep the pipe's reader waiting.
   virtual std::vector<pid_t> listeners() const = 0;
-  // The process whose standard error, a pipe, the keeper has to keep open, or 0. last_warning() may come to
-  // name a process that does not have that pipe, and so would not keep the pipe's reader listening.
-  virtual pid_t listener_to_keep() const { return 0; }
+  // The process whose standard error, if that is a pipe, the keeper has to keep open, or 0. Otherwise the
+  // pipe's reader leaves when the work ends, and misses the last messages: that the release has found the
+  // hold lost, or that a process without that pipe goes on.
+  virtual pid_t listener_to_keep(bool can_lose_hold) const = 0;
   // The process that may still use the standard error that the keeper has inherited; 0: none is known.
   virtual pid_t main_process() const = 0;
   // What the keeper's guard needs, or nullopt if the work stays protected without its keeper. The result

@@ -132,7 +132,7 @@ class Script final : public KeptWork {
     for (const ProcessFacts& step : steps_.to_stop()) pids.push_back(step.pid);
     return pids;
   }
-  pid_t listener_to_keep() const override { return steps_.listener_to_keep(); }
+  pid_t listener_to_keep(bool can_lose_hold) const override { return steps_.listener_to_keep(can_lose_hold); }
   pid_t main_process() const override { return shell_.pid(); }
   std::optional<GuardedWork> for_guard(bool /*has_lease*/) override {
     return GuardedWork{.fds = {shell_.fd(), notices_.fd()},

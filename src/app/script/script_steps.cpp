@@ -92,15 +92,16 @@ bool ScriptSteps::was_shell_killed() const {
   return fatal_signal(status_.value_or(0)) != 0;
 }
 
-pid_t ScriptSteps::listener_to_keep() const {
-  return immune_.empty() && (!is_shell_gone_ || status_.value_or(0) != 0) ? listener_to_keep_ : 0;
+pid_t ScriptSteps::listener_to_keep(bool can_lose_hold) const {
+  const bool may_name_step = listener_.has_redirected_step && (!is_shell_gone_ || status_.value_or(0) != 0);
+  return immune_.empty() && (can_lose_hold || may_name_step) ? listener_.pid : 0;
 }
 
 bool ScriptSteps::may_have_left_work() const {
   const auto is_left = [this](const ProcessFacts& step) {
     return !may_outlive_hold(step) && !has_ended(step);
   };
-  return is_shell_gone_ && (was_shell_killed() || listener_to_keep() != 0 || survivors_.has_tails() ||
+  return is_shell_gone_ && (was_shell_killed() || listener_to_keep(false) != 0 || survivors_.has_tails() ||
                             (status_.value_or(0) != 0 && std::ranges::any_of(all_at_last_check_, is_left)));
 }
 
@@ -410,12 +411,13 @@ std::vector<ProcessFacts> ScriptSteps::descendants_of_steps(const std::vector<Pr
   return below;
 }
 
-// Returns the shell if its standard error is a pipe, and a step writes its errors elsewhere. After `exec 2>
-// >(tee log)` the logger stands in for the shell, because a logger cannot end while we keep its input open.
-pid_t ScriptSteps::find_listener_to_keep(const std::vector<ProcessFacts>& steps,
-                                         const std::vector<ProcessFacts>& below) const {
-  const ino_t errors = steps.empty() || is_interactive_ ? 0 : pipe_at(last_shell_.path("fd/2"));
-  if (errors == 0) return 0;
+// Finds the shell if its standard error is a pipe. After `exec 2> >(tee log)` the logger stands in for the
+// shell, because a logger cannot end while we keep its input open.
+ScriptSteps::Listener ScriptSteps::find_listener(const std::vector<ProcessFacts>& steps,
+                                                 const std::vector<ProcessFacts>& below) const {
+  if (steps.empty()) return {.pid = listener_.pid};
+  const ino_t errors = is_interactive_ ? 0 : pipe_at(last_shell_.path("fd/2"));
+  if (errors == 0) return {};
   const auto logger = std::ranges::find_if(steps, [&](const ProcessFacts& one) {
     return !is_earlier(one) && pipe_at(one.path("fd/0")) == errors;
   });
@@ -425,8 +427,8 @@ pid_t ScriptSteps::find_listener_to_keep(const std::vector<ProcessFacts>& steps,
            !is_same_inode(step.path("fd/2"), listener.path("fd/2")) && !has_ended(step) &&
            getsid(step.pid) == session_;
   };
-  return std::ranges::any_of(steps, is_redirected) || std::ranges::any_of(below, is_redirected) ? listener.pid
-                                                                                                : 0;
+  return {listener.pid,
+          std::ranges::any_of(steps, is_redirected) || std::ranges::any_of(below, is_redirected)};
 }
 
 // Groups children of the shell into jobs, each with the processes that it waits for.
@@ -474,14 +476,14 @@ void ScriptSteps::record() {
   std::vector<ProcessFacts> below = descendants_of_steps(before);
   auto jobs = whole_jobs_of(awaited);
   std::vector<ProcessFacts> read = steps_that_feed_the_shell(before);
-  const pid_t listener = find_listener_to_keep(before, below);
+  const Listener listener = find_listener(before, below);
   std::vector<ProcessFacts> attached = survivors_.attached_among(before, last_shell_);
   if (activity_of(last_shell_) != activity && may_be_ending()) return;
   // A dying shell loses its descriptors and children before it counts as ended.
   if (facts_of(shell_.pid()).value_or(last_shell_).is_exiting || shell_.has_ended()) return;
   note_read_steps(std::move(read), now);
   survivors_.record(last_shell_, std::move(attached), awaited);
-  listener_to_keep_ = listener;
+  listener_ = listener;
   below_at_last_check_ = std::move(below);
   awaited_jobs_ = std::move(jobs);
   awaited_.clear();

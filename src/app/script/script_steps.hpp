@@ -52,8 +52,8 @@ class ScriptSteps {
   void await_end_of_trap() const;
   // See SurvivorSearch::find(). Finds nothing while the shell lives.
   std::vector<ProcessFacts> survivors(bool was_stopped) const;
-  // See KeptWork. It goes by the last record(), and is 0 once the shell has succeeded.
-  pid_t listener_to_keep() const;
+  // See KeptWork. It goes by record(), and is 0 before the first step.
+  pid_t listener_to_keep(bool can_lose_hold) const;
   // Recognises a young orphan as a step. The result refers to this object.
   OrphanSearch::Test owns_orphan() const;
   void untag_shell() const { survivors_.untag_shell(); }  // call it at the end of the hold
@@ -71,8 +71,13 @@ class ScriptSteps {
   bool has_a_job_ended() const;
   bool is_caller_the_reaper() const;
   void find_interrupted(const std::vector<ProcessFacts>& now);
-  pid_t find_listener_to_keep(const std::vector<ProcessFacts>& steps,
-                              const std::vector<ProcessFacts>& below) const;
+  struct Listener {
+    pid_t pid = 0;
+    bool has_redirected_step =
+        false;  // a step writes its errors elsewhere, and so does not keep the pipe open
+  };
+  Listener find_listener(const std::vector<ProcessFacts>& steps,
+                         const std::vector<ProcessFacts>& below) const;
   std::vector<ProcessFacts> steps_that_feed_the_shell(std::vector<ProcessFacts> steps) const;
   std::vector<std::vector<ProcessFacts>> whole_jobs_of(const std::vector<ProcessFacts>& awaited) const;
   std::vector<ProcessFacts> descendants_of_steps(const std::vector<ProcessFacts>& steps) const;
@@ -112,7 +117,7 @@ class ScriptSteps {
   bool is_shell_gone_ = false;
   bool is_interactive_ = false;
   bool is_releasing_ = false;
-  pid_t listener_to_keep_ = 0;
+  Listener listener_;
 };
 
 }  // namespace klock

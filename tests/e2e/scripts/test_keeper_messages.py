@@ -37,6 +37,28 @@ def test_a_socket_gets_the_message(force):
         assert b"forced the release" in ours.recv(4096)
 
 
+@pytest.mark.parametrize("line", ['eval "$(klock acquire --ttl 2m n)"', "exec 9>n; klock flock --ttl 2m 9"])
+def test_the_reader_of_a_pipe_hears_of_a_loss_that_only_the_release_finds(on_redis, client, line):
+    script = shells.start(on_redis, f"({line}; echo up; head -n 1; true) 2>&1 | cat; echo closed")
+    wait_until(lambda: "up" in script.out, what="held")
+    keeper = shells.keeper(on_redis)
+    wait_until(lambda: "pipe:" in subprocess.run(["ls", "-l", f"/proc/{keeper}/fd"], capture_output=True, text=True).stdout,
+               what="the keeper has the pipe")
+    client.flushdb()
+    assert shells.finish(script) == 0
+    assert re.search("lost.*\nclosed\n$", script.out), script.out
+
+
+def test_the_reader_of_a_socket_does_not_wait_for_a_script_that_has_closed_it(on_redis):
+    ours, theirs = socket.socketpair()
+    with ours:
+        script = shells.start(on_redis, "exec 9>n; klock flock 9; exec 2>&-; echo up; read -r x; true", stderr=theirs)
+        theirs.close()
+        ours.settimeout(10 * SLOW)
+        assert ours.recv(4096) == b""
+    assert shells.finish(script) == 0
+
+
 def test_a_file_that_is_open_for_reading_stays_as_it_is(force, tmp_path):
     file = tmp_path / "file"
     file.write_text("precious\n")

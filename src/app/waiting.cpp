@@ -1,7 +1,11 @@
 // SPDX-License-Identifier: MIT
 #include "app/waiting.hpp"
 
+#include "holder/hold_label.hpp"
+#include "holder/identity.hpp"
 #include "output/human_time.hpp"
+#include "proc/process_kind.hpp"
+#include "proc/procfs.hpp"
 #include "util/exit_status.hpp"
 
 #include <algorithm>
@@ -11,6 +15,7 @@ namespace klock {
 namespace {
 
 constexpr Duration k_reconnect = std::chrono::seconds(30);
+constexpr Duration k_time_for_release = std::chrono::seconds(1);
 
 std::string time_left(const Busy& busy) {
   if (!busy.holder || !busy.holder->expires_in) return {};
@@ -28,6 +33,17 @@ std::string busy_text(const Busy& busy) {
   return busy.ahead > 0 ? "busy: earlier waiters come first" : "busy";
 }
 
+// A keeper releases only after its script has ended. Whoever has waited for the script expects a free lock.
+bool await_keeper_of_ended_script(const Busy& busy) {
+  if (!busy.holder || !is_from_here(busy.holder->who) ||
+      !has_ended({.pid = busy.holder->who.pid, .name = {}}))
+    return false;
+  const Instant limit = BootClock::now() + k_time_for_release;
+  for (const pid_t keeper : all_keepers())
+    if (has_hold_label(keeper, busy.holder->id)) return await_end_of_label(keeper, busy.holder->id, limit);
+  return false;
+}
+
 }  // namespace
 
 WaitPolicy wait_policy(const Settings& settings, Instant begun) {
@@ -38,6 +54,7 @@ WaitPolicy wait_policy(const Settings& settings, Instant begun) {
   policy.first_contact = settings.store_timeout.value;
   policy.reconnect = std::max(k_reconnect, settings.ttl.value);
   policy.waits_for_store = settings.if_unavailable.value == IfUnavailable::wait;
+  policy.await_release = await_keeper_of_ended_script;
   return policy;
 }
 

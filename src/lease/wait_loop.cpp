@@ -49,7 +49,9 @@ class Wait {
       if (const auto* lease = std::get_if<Lease>(&*attempt)) return AcquireResult(*lease);
       if (std::holds_alternative<Interrupted>(*attempt)) return give_up(Interrupted{});
       if (auto* done = std::get_if<Completed>(&*attempt)) return give_up(std::move(*done));
+      const bool is_first = !busy_;
       busy_ = std::get<Busy>(std::move(*attempt));
+      if (is_first && has_awaited_release()) continue;
       pauses_.restart();
       const bool overdue = is_overdue();
       if (!policy_.wait || busy_->full) {
@@ -73,6 +75,9 @@ class Wait {
   using End = std::optional<Result<AcquireResult>>;
 
   bool is_own() const { return policy_.is_own && policy_.is_own(*busy_); }
+  bool has_awaited_release() const {
+    return !policy_.wait && policy_.await_release && policy_.await_release(*busy_);
+  }
   bool is_overdue() { return policy_.is_overdue && policy_.is_overdue(*busy_); }
 
   Result<AcquireResult> give_up(AcquireResult outcome) {

@@ -61,6 +61,10 @@ struct WaitPolicy {
   // Busy at once. The callback may make Busy::retry_at earlier, in order to be called again at that time.
   std::function<bool(Busy& busy)> is_overdue = {};
 
+  // Called once, if the lock is busy and `wait` is false. Returns true after it has waited for a release that
+  // was under way; the attempt is then repeated.
+  std::function<bool(const Busy& busy)> await_release = {};
+
   // Like `is_overdue`, but only for a wait that would go on. Returns true if the holder may be waiting
   // for us.
   std::function<bool(Busy& busy)> is_deadlocked = {};

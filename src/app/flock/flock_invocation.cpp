@@ -401,6 +401,7 @@ void FlockInvocation::fit(WaitPolicy& policy) {
     if (busy.holder) put_successor_tag(*busy.holder);
     warn_of_lost_downgrade();
   };
+  policy.await_release = nullptr;  // await_old_keepers() has done that
   policy.limit = limit_;
   policy.wait = policy.limit != begun_ && !is_host_only();
   if (!policy.wait || limit_ != k_never) policy.is_own = nullptr;

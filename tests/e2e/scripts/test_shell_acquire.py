@@ -275,3 +275,21 @@ def test_quiet_and_verbose(store):
 def test_the_option_shell_takes_the_name_of_a_posix_shell(on_local, shell):
     script = shells.run(on_local, f'eval "$(klock acquire --shell {shell} n)"; klock check n', shell)
     assert (script.status, script.err) == (0, "")
+
+
+def test_a_try_after_the_end_of_a_script_waits_for_its_keeper(on_redis):
+    def count_of_refusals():
+        return on_redis.run("log", "n").out.count("timed_out")
+
+    def gets_the_lock():
+        script = shells.hold(on_redis, "--ttl 2m n")
+        keeper, refusals = shells.keeper(on_redis), count_of_refusals()
+        os.kill(keeper, signal.SIGSTOP)
+        assert shells.finish(script) == 0
+        run = on_redis.start("run", "-n", "n", "true")
+        wait_until(lambda: count_of_refusals() > refusals, what="the first attempt has failed")
+        os.kill(keeper, signal.SIGCONT)
+        wait_until(lambda: not shells.keepers(on_redis), what="the keeper has ended")
+        return run.wait() == 0
+
+    wait_until(gets_the_lock, timeout=20, what="the keeper is continued within the second that the run waits")

@@ -11,9 +11,10 @@
 
 namespace klock {
 
-// Counts this run for as long as the result is open. Returns nullopt if `claim.slots` runs of this network
-// namespace are counted already. A run that has not joined, has no slots, or may not use sockets is not
-// counted, and gets a closed descriptor. Does not block.
+// Counts this run for as long as the result is open. Returns nullopt if the caller's hold has no room left:
+// a slot has room for one run, and an exclusive hold for `claim.slots`. Only this network namespace counts. A
+// run that has not joined, has no slots, or may not use sockets is not counted, and gets a closed descriptor.
+// Does not block.
 std::optional<Fd> count_joined_run(const Claim& claim, const Lease& lease);
 
 }  // namespace klock

@@ -114,10 +114,9 @@ Result<Work> supervise_work(Run& run, bool can_lose_lock) {
   report_acquisition(run);
   const std::optional<Fd> counted = count_joined_run(run.plan.claims.front(), run.locks->lease());
   if (!counted)
-    run.tell(
-        run.request.name,
-        "warning: more runs than --slots allows have joined their caller's hold, and work at the same time",
-        "give the inner runs a name of their own");
+    run.tell(run.request.name,
+             "warning: this run has joined its caller's hold beside others, so --slots does not limit them",
+             "give the inner runs a name of their own");
   run.fence = fence_for_command(run.context(), run.plan.claims.front(), run.request.key, run.locks->lease());
   auto work = run_check_and_command(run, can_lose_lock);
   if (!work) {

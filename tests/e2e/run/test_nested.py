@@ -29,13 +29,12 @@ def test_verbose_says_that_it_joins(nested):
     assert "joins the hold of an ancestor" in store.run("run", "n", "--", "sh", "-c", f"{run} -v n -- true").err
 
 
-@pytest.mark.parametrize("outer", [[], ["--slots", "2"]])
-@pytest.mark.parametrize("workers, warnings", [(2, 0), (4, 2)])
+@pytest.mark.parametrize("outer, workers, warnings", [([], 2, 0), ([], 4, 2), (["--slots", "2"], 1, 0), (["--slots", "2"], 2, 1)])
 def test_joined_runs_beyond_their_slots_are_warned_of(nested, outer, workers, warnings):
     store, run = nested
     work = f"touch began.$$; until test $(ls began.* | wc -l) = {workers}; do sleep 0.02; done"
     done = store.run("run", *outer, "n", "-c", f"seq {workers} | xargs -P0 -n1 {run} --slots 2 n sh -c '{work}'")
-    assert (done.status, done.err.count("more runs than --slots allows"), done.err.count("\n")) == (0, warnings, warnings)
+    assert (done.status, done.err.count("--slots does not limit them"), done.err.count("\n")) == (0, warnings, warnings)
 
 
 def test_joined_runs_in_a_row_keep_to_their_slots(nested):

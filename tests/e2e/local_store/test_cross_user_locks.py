@@ -444,3 +444,10 @@ def test_a_request_that_cannot_reach_a_nested_run_is_an_error(host):
     forced = host.daemon.run("force-release", "--yes", "-w", "1", "n")
     assert forced.status == 77 and "as root" in forced.err and guest.status is None
     assert host.root.run("force-release", "--yes", "n").status == 0 and guest.wait() == 79
+
+
+def test_root_of_a_user_namespace_leaves_roots_directory_to_root(host):
+    host.nobody.through += ["unshare", "--map-root-user"]
+    assert host.nobody.hold("n") and not host.path("/run/lock/klock").exists()
+    assert host.root.run("run", "other", "true").status == 0
+    assert host.root.run("run", "-n", "n", "true").status == 75

@@ -3,9 +3,11 @@
 
 #include "store/local/directory/cross_user_directory.hpp"
 #include "util/files/may_access.hpp"
+#include "util/small_file.hpp"
 #include "util/text/digest.hpp"
 #include "util/text/number.hpp"
 #include "util/text/percent.hpp"
+#include "util/text/split.hpp"
 
 #include <sys/stat.h>
 #include <sys/vfs.h>
@@ -40,9 +42,21 @@ std::optional<std::string> runtime_directory(uid_t uid) {
   return std::string(runtime) + "/klock";
 }
 
+// Root of a user namespace that shares the host's /run/lock is an ordinary user there. If it made root's
+// directory, the host's root would have to refuse that directory.
+uid_t user_of_lock_place() {
+  struct stat place {};
+  if (geteuid() != 0 || stat(k_lock_place, &place) != 0 || place.st_uid == 0) return geteuid();
+  for (const std::string& line : split_at(read_small_file("/proc/self/uid_map", 4096), '\n'))
+    if (const auto inner_and_outer = split_at(line, ' ');
+        inner_and_outer.size() > 1 && inner_and_outer[0] == "0")
+      return leading_number<uid_t>(inner_and_outer[1]);
+  return 0;
+}
+
 std::string default_directory() {
-  const uid_t uid = geteuid();
-  if (auto runtime = runtime_directory(uid)) return *std::move(runtime);
+  if (auto runtime = runtime_directory(geteuid())) return *std::move(runtime);
+  const uid_t uid = user_of_lock_place();
   const std::string id = std::to_string(uid);
   const std::string own = uid == 0 ? k_roots : k_users + id;
   // On Fedora and Alpine, users may not write to /run/lock. For a sandboxed service /run/lock is read-only,

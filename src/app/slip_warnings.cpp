@@ -8,6 +8,7 @@
 #include "flock/file_name.hpp"
 #include "flock/own_lock.hpp"
 #include "output/message.hpp"
+#include "proc/procfs.hpp"
 #include "util/environment.hpp"
 #include "util/files/base_name.hpp"
 #include "util/text/join.hpp"
@@ -157,6 +158,24 @@ bool is_in_current_release(const std::string& path) {
   return current.find("/releases/") == at && path.starts_with(current);
 }
 
+// Whether `path` is below a directory such as `app-1.2` or `app_blue`, to which a link `app` beside it leads.
+bool is_in_linked_version(const std::string& path) {
+  for (std::size_t at = path.find_first_of("-_"); at != path.npos; at = path.find_first_of("-_", at + 1)) {
+    const std::size_t end = path.find('/', at);
+    const std::string link = path.substr(0, at);
+    if (end != path.npos && !link_target(link).empty() && real_path(link) == path.substr(0, end)) return true;
+  }
+  return false;
+}
+
+// Whether another host has taken the lock of a file in /var/lock or /var/run under its usual real path in
+// /run.
+bool is_used_below_run(const std::string& path, const Context& context) {
+  if (!path.starts_with("/var/lock/") && !path.starts_with("/var/run/")) return false;
+  const std::string usual = flock_name((path.starts_with("/var/run/") ? "" : "/run") + path.substr(4));
+  return is_known_to_be_held(usual, context) || std::ranges::count(names_of_jobs(usual, context), usual) > 0;
+}
+
 // Whether `name` is like "backup-$HOST" with an empty variable, or with a program's word for a missing value.
 bool lacks_last_part(const std::string& name) {
   const std::size_t at = name.find_last_of("-:");
@@ -170,6 +189,15 @@ bool has_literal_item(const std::vector<std::string>& command) {
     return word.find(' ') == word.npos &&
            has_item("$KLOCK_ITEM, ${KLOCK_ITEM}", word.substr(word.find('=') + 1));
   });
+}
+
+// Whether the command begins with an empty assignment, as is left of "GPU=$KLOCK_ITEM ./job" in double
+// quotes.
+bool has_lost_item(const RunRequest& request) {
+  const std::string text = request.shell_command.value_or(join(request.command, " "));
+  const std::vector<std::string> words = split_at(text, ' ');
+  const std::size_t first = !words.empty() && words.front() == "env" ? 1 : 0;
+  return words.size() > first && words[first].ends_with('=') && text.find("KLOCK_") == text.npos;
 }
 
 void warn_of_slips_in_commands(const RunRequest& request, const Context& context) {
@@ -265,9 +293,12 @@ void warn_of_slips_in_path(const std::string& path, const Context& context) {
   if (fnmatch("*/..2???_??_??_*", path.c_str(), 0) == 0)
     context.say.tell(about(path, "warning: this real path differs in each pod, and so does the lock", {},
                            "lock a file outside of the volume, or use klock run"));
-  if (is_in_current_release(path))
+  if (is_in_current_release(path) || is_in_linked_version(path))
     context.say.tell(about(path, "warning: this real path changes with each deployment, and so does the lock",
                            {}, "lock a file outside of the releases, or use klock run"));
+  if (is_used_below_run(path, context))
+    context.say.tell(about(path, "warning: on other hosts this path leads into /run, which is another lock",
+                           context.store->describe(), "name the file by its path in /run on all hosts"));
   if (accident.empty()) return;
   context.say.tell(
       about(path, "warning: the path " + accident + ", so its lock differs from that of the plain path", {},
@@ -289,9 +320,15 @@ void warn_of_slips_in_options(const RunRequest& request, const Context& context)
     check("the name", request.name);
   if (request.name.ends_with(":*"))
     warn("this is taken as one name, and not as a pattern", "add each further lock with --also");
-  if (request.items.empty() && !request.key && !flock_path(request.name) && lacks_last_part(request.name))
-    warn("the name seems to lack its last part, so the lock may differ from that of other starts",
-         "is a variable empty?");
+  if (!request.items.empty() && has_lost_item(request))
+    warn("the command sets a variable to nothing, and does not use $KLOCK_ITEM",
+         "has the calling shell expanded it? Give -c a text in single quotes");
+  std::vector<std::string> names = request.also;
+  if (request.items.empty() && !flock_path(request.name)) names.push_back(request.key.value_or(request.name));
+  for (const std::string& name : names)
+    if (lacks_last_part(name) || name.starts_with(':'))
+      warn("'" + name + "' seems to lack a part, so the lock may differ from that of other starts",
+           "is a variable empty?");
   if (!request.items.empty() && has_literal_item(request.command))
     warn("the command gets '$KLOCK_ITEM' as it stands, and not the item",
          "give the command to a shell, with -c");

@@ -193,7 +193,9 @@ def test_a_slip_in_an_option_gets_a_warning(on_local, words, warning):
     ("-m hello world true -- /bin/true", "'world' was taken"), ("job-${ENV} true", "not expanded"),
     ("job-$ENV true", "not expanded"), ("n --nonblock true -- job", "takes no value"), ("-w 5 day -- true", ""),
     ("n --tree true ./job", "takes no value"), ("nice /bin/true", "'nice' was taken"), ("nice -- /bin/true", ""), ("a$b true", ""),
-    ("db\u2011backup true", "typographic dash"), ("backup- true", "lack its last part"), ("deploy:null true", "lack its last part"), ("c++- true", ""), ("--ttl 3600 n true", ""),
+    ("db\u2011backup true", "typographic dash"), ("backup- true", "lack a part"), ("deploy:null true", "lack a part"),
+    (":import true", "lack a part"), ("--key lock: n true", "lack a part"), ("--also account: n true", "lack a part"),
+    ("c++- true", ""), ("--ttl 3600 n true", ""), ("--one-of 0-3 n env GPU= true", "single quotes"), ("n env GPU= true", ""),
     ("--one-of 0-3 n true --gpu=$KLOCK_ITEM", "as it stands"), ("n true $KLOCK_ITEM", ""),
     ("--one-of rack1-3,rack1-4 n true", ""), ("--one-of us-east-1,ec2-1 n true", ""),
     ("n env -- /bin/true", ""), ("n true -- file", ""), ("min -- true -- /bin/true", ""),
@@ -535,11 +537,15 @@ def test_a_lock_file_in_a_volume_of_kubernetes_gets_a_warning(on_redis):
     assert done.status == 0 and "differs in each pod" in done.err
 
 
-@pytest.mark.parametrize("path, warns", [("current/f", True), ("releases/1/f", False), ("f", False)])
+@pytest.mark.parametrize("path, warns", [("current/f", True), ("releases/1/f", False), ("f", False),
+                                         ("my-app/f", True), ("my-app-1.1/f", False)])
 def test_a_lock_file_in_the_current_release_gets_a_warning(on_redis, path, warns):
     for release in "1", "12":
         os.makedirs(f"{on_redis.directory}/releases/{release}")
     os.symlink("releases/12", f"{on_redis.directory}/current")
+    for version in "1.1", "1.2":
+        os.mkdir(f"{on_redis.directory}/my-app-{version}")
+    os.symlink("my-app-1.2", f"{on_redis.directory}/my-app")
     done = on_redis.run("flock", path, "true")
     assert (done.status, "changes with each deployment" in done.err, bool(done.err)) == (0, warns, warns)
 

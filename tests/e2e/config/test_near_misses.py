@@ -7,6 +7,7 @@ import time
 import pytest
 from support import shells
 from support.flock import name_of
+from support.mounts import after_mounts
 
 
 def test_the_path_of_a_file_that_only_another_host_has(on_redis):
@@ -98,3 +99,17 @@ def test_maintenance_of_a_relative_lock_file(on_redis):
 def test_a_nested_run_whose_caller_has_unset_the_prefix(on_redis, unset, warns):
     done = shells.run(on_redis, f"KLOCK_PREFIX=stage: klock run n -c 'unset {unset}; klock run -n n true'")
     assert (done.status, "still uses the store and prefix of its caller" in done.err) == (0, warns)
+
+
+def test_a_host_whose_var_lock_is_a_directory_hears_of_the_other_hosts(on_redis):
+    def warns():
+        on_redis.through = after_mounts("mount -t tmpfs none /var && mkdir /var/lock")
+        done = on_redis.run("flock", "/var/lock/job", "true")
+        on_redis.through = []
+        assert done.status == 0
+        return "leads into /run" in done.err
+
+    assert not warns()
+    on_redis.through = after_mounts("mount -t tmpfs none /run/lock")
+    assert on_redis.run("flock", "/run/lock/job", "true").status == 0
+    assert warns()

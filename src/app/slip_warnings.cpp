@@ -12,6 +12,7 @@
 #include "util/environment.hpp"
 #include "util/files/base_name.hpp"
 #include "util/text/join.hpp"
+#include "util/text/number.hpp"
 #include "util/text/split.hpp"
 
 #include <fnmatch.h>
@@ -200,6 +201,14 @@ bool has_lost_item(const RunRequest& request) {
   return words.size() > first && words[first].ends_with('=') && text.find("KLOCK_") == text.npos;
 }
 
+void warn_of_missing_part(const std::string& text, const std::string& name, const Context& context) {
+  if (lacks_last_part(text) || text.starts_with(':'))
+    context.say.tell(about(
+        name,
+        "warning: '" + text + "' seems to lack a part, so the lock may differ from that of other starts", {},
+        "is a variable empty?"));
+}
+
 void warn_of_slips_in_commands(const RunRequest& request, const Context& context) {
   const auto warn = [&](const std::string& what, const std::string& hint) {
     context.say.tell(about(request.name, "warning: " + what, {}, hint));
@@ -256,6 +265,18 @@ void warn_of_similar_lock(const std::string& name, bool is_maintenance, const Co
   if ((name.starts_with("./") || name.starts_with("../")) && isatty(STDERR_FILENO) != 0)
     context.say.tell(about(name, "warning: this is only a name, so another path to the file is another lock",
                            {}, "choose a fixed name, or use klock flock"));
+}
+
+void warn_of_other_lock_meant(const LockRequest& request, bool is_maintenance, const Context& context) {
+  if (request.items.empty() && !flock_path(request.name))
+    warn_of_missing_part(request.key.value_or(request.name), request.name, context);
+  if (!request.key) return warn_of_similar_lock(request.name, is_maintenance, context);
+  const Capabilities& store = context.store->capabilities();
+  if (store.host_only && request.key->starts_with('/'))
+    warn_of_lock_file(*request.key, is_maintenance, context);
+  if (store.has_advisory_locks && to_number<std::int64_t>(*request.key))
+    context.say.tell(about(request.name, "warning: --key does not exclude the advisory lock of that number",
+                           context.store->describe(), "let the other program use klock too"));
 }
 
 void warn_of_several_names(const AcquireRequest& request, const Context& context) {
@@ -323,12 +344,7 @@ void warn_of_slips_in_options(const RunRequest& request, const Context& context)
   if (!request.items.empty() && has_lost_item(request))
     warn("the command sets a variable to nothing, and does not use $KLOCK_ITEM",
          "has the calling shell expanded it? Give -c a text in single quotes");
-  std::vector<std::string> names = request.also;
-  if (request.items.empty() && !flock_path(request.name)) names.push_back(request.key.value_or(request.name));
-  for (const std::string& name : names)
-    if (lacks_last_part(name) || name.starts_with(':'))
-      warn("'" + name + "' seems to lack a part, so the lock may differ from that of other starts",
-           "is a variable empty?");
+  for (const std::string& name : request.also) warn_of_missing_part(name, request.name, context);
   if (!request.items.empty() && has_literal_item(request.command))
     warn("the command gets '$KLOCK_ITEM' as it stands, and not the item",
          "give the command to a shell, with -c");

@@ -19,6 +19,9 @@ void warn_of_prefixed_name(const std::string& name, const Context& context);
 // For `run` and `acquire`, whose name may be meant as such a key, or as a file of `klock flock`. If the name
 // looks like either, this may ask the store, which takes a second at most.
 void warn_of_similar_lock(const std::string& name, bool is_maintenance, const Context& context);
+// For the request of `run` and `acquire`: the same, and what else suggests that its name or key means another
+// lock.
+void warn_of_other_lock_meant(const LockRequest& request, bool is_maintenance, const Context& context);
 // For `acquire --for`, whose name may be meant as a list, or as all items of a pool. Reads the log, for 500
 // ms at most.
 void warn_of_several_names(const AcquireRequest& request, const Context& context);

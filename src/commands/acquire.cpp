@@ -347,7 +347,7 @@ ExitResult acquire_for_shell(const AcquireRequest& request) {
   if (!shell) return fail(shell.error());
   const auto context = open_context(request.flags, "acquire");
   if (!context) return fail(context.error());
-  if (!request.key) warn_of_similar_lock(request.name, request.maintenance.has_value(), *context);
+  warn_of_other_lock_meant(request, request.maintenance.has_value(), *context);
   ShellAcquisition acquisition(request, *context, *signals, *shell);
   const auto end = acquisition.run();
   if (end && end->status == k_exit_ok) {

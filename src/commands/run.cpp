@@ -57,7 +57,7 @@ int run(const RunRequest& request) {
   if (!signals) return report_failure(request.flags, request.name, signals.error());
   const auto context = open_context(request.flags, "run");
   if (!context) return conclude_without_settings(request, context.error());
-  if (!request.key) warn_of_similar_lock(request.name, false, *context);
+  warn_of_other_lock_meant(request, false, *context);
   for (const std::string& name : request.also) warn_of_similar_lock(name, false, *context);
   const RunOutcome outcome = perform_run(request, *context, *signals, run_steps);
   context->settings_list.show();

@@ -21,16 +21,26 @@ bool is_one_command(std::string_view text) {
                               [&](const char* separator) { return text.find(separator) != text.npos; });
 }
 
+// Whether the text ends with the command or block after the `||` at `at`. True if `at` is npos.
+bool only_handles_failure(const std::string& text, std::size_t at) {
+  std::string rest = text.substr(std::min(at, text.size()));
+  rest.erase(rest.find_last_not_of(" ;\n") + 1);
+  return is_one_command(rest) || (rest.starts_with("|| {") && rest.find('}') == rest.size() - 1);
+}
+
 int count_of(const std::string& part, const std::string& text) {
   int count = 0;
   for (std::size_t at = text.find(part); at != text.npos; at = text.find(part, at + 1)) ++count;
   return count;
 }
 
-// Whether a simple command only evaluates or reports. The numbers are what is left of `>&2`, and any other
-// redirection writes a file.
+// Whether a simple command only evaluates, assigns or reports. The numbers are what is left of `>&2`, and any
+// other redirection writes a file.
 bool is_no_work(const std::string& command) {
-  return has_item("{, }, 1, 2, eval, exit, return, echo, log, die", command.substr(0, command.find(' '))) &&
+  const std::string word = command.substr(0, command.find(' '));
+  const bool only_assigns = (word == "export" || (word == command && word.find('=') != word.npos)) &&
+                            command.find_first_of("(`") == command.npos;
+  return (only_assigns || has_item("{, }, 1, 2, eval, exit, return, echo, printf, log, die", word)) &&
          command.find('>') >= command.size() - 1;
 }
 
@@ -159,7 +169,9 @@ bool ScriptText::ends_with_acquire() const {
   std::string text = text_;
   text.erase(text.find_last_not_of(" ;\n") + 1);
   const std::size_t call = text.find(" acquire ");
-  return call != text.npos && is_one_command(std::string_view(text).substr(call));
+  const std::size_t on_failure = text.find("||", call);
+  return call != text.npos && is_one_command(text.substr(call, on_failure - call)) &&
+         only_handles_failure(text, on_failure);
 }
 
 bool ScriptText::only_retries_acquire() const {
@@ -188,10 +200,7 @@ bool ScriptText::ends_with_evaluated_acquire() const {
   if (on_failure == text_.npos && !is_recipe) return false;
   std::string line = text_.substr(call, on_failure - call);
   if (const std::size_t eval = line.find("&& eval "); eval != line.npos) line.erase(eval, 2);
-  std::string rest = text_.substr(std::min(on_failure, text_.size()));
-  rest.erase(rest.find_last_not_of(" ;\n") + 1);
-  return is_one_command(line) &&
-         (is_one_command(rest) || (rest.starts_with("|| {") && rest.find('}') == rest.size() - 1));
+  return is_one_command(line) && only_handles_failure(text_, on_failure);
 }
 
 bool ScriptText::ends_in_forking_setsid() const {

@@ -17,6 +17,7 @@ namespace {
 
 constexpr Capabilities k_capabilities{
     .name = "PostgreSQL",
+    .has_advisory_locks = true,
     .no_replicas = "PostgreSQL does not need it: name a synchronous standby in synchronous_standby_names"};
 constexpr std::size_t k_all_events = INT32_MAX;
 

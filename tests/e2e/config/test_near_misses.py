@@ -8,6 +8,7 @@ import pytest
 from support import shells
 from support.flock import name_of
 from support.mounts import after_mounts
+from support.proc import wait_until
 
 
 def test_the_path_of_a_file_that_only_another_host_has(on_redis):
@@ -113,3 +114,16 @@ def test_a_host_whose_var_lock_is_a_directory_hears_of_the_other_hosts(on_redis)
     on_redis.through = after_mounts("mount -t tmpfs none /run/lock")
     assert on_redis.run("flock", "/run/lock/job", "true").status == 0
     assert warns()
+
+
+def test_a_key_that_stands_for_a_lock_of_another_kind(on_postgres, on_local):
+    assert "advisory lock" in on_postgres.run("run", "--key", "4711", "n", "true").err
+    assert on_local.run("run", "--key", "4711", "n", "true").err == ""
+    holder = shells.start(on_local, "flock f sh -c 'echo up; exec cat'")
+    wait_until(lambda: "up" in holder.out, what="the file is locked")
+    assert "to lock the file, use klock flock" in on_local.run("run", "--key", f"{on_local.directory}/f", "n", "true").err
+    assert shells.finish(holder) == 0
+
+
+def test_acquire_warns_of_a_name_that_lacks_a_part(on_local):
+    assert "lack a part" in shells.run(on_local, 'eval "$(klock acquire "backup-$UNSET")"; :').err

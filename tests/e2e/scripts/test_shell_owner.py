@@ -156,7 +156,9 @@ def test_a_shell_that_only_acquires_gets_a_warning(on_local):
     assert "the hold ends at once" in done.err
 
 
-@pytest.mark.parametrize("text, warns", [("cd . && klock acquire n", True), ("set -e\nklock acquire n\n", True), ("klock acquire n\n:", False)])
+@pytest.mark.parametrize("text, warns", [("cd . && klock acquire n", True), ("set -e\nklock acquire n\n", True), ("klock acquire n\n:", False),
+                                         ("klock acquire n || { echo busy >&2; exit 1; }", True),
+                                         ("klock acquire n || { exit 1; }\n:", False)])
 def test_a_wrapper_that_a_program_reads_gets_a_warning(on_local, text, warns):
     with open(f"{on_local.directory}/take", "w") as file:
         file.write(text)
@@ -167,6 +169,7 @@ def test_a_wrapper_that_a_program_reads_gets_a_warning(on_local, text, warns):
 @pytest.mark.parametrize("rest, call, warns", [
     ("exit", "take 2>&1 | tee log >&2", True), ("exit", "(take) || exit", True), ("exit\n  echo held", "x=$(take)", True),
     ("{ echo busy >&2; exit 1; }", "take|cat", True), ("exit", "take || exit", False), ("exit", "(take; date) | cat", False),
+    ("exit\n  printf held", "take | cat", True), ("exit\n  LOCKED=1", "take | cat", True), ("exit\n  x=$(date)", "take | cat", False),
     ("exit", "(take && date)", False), ("exit; date", "take | cat", False), ("exit; echo 1 >>count", "(take)", False)])
 def test_a_function_that_only_acquires_in_a_subshell_gets_a_warning(on_local, rest, call, warns):
     done = shells.run(on_local, f'take() {{\n  lock=$(klock acquire n) && eval "$lock" || {rest}\n}}\n{call}\n:')

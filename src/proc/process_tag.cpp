@@ -64,6 +64,11 @@ bool ProcessTag::is_on(pid_t pid) const {
   return number_ != 0 && shift_of_tag(limit_on_locks(pid), number_).has_value();
 }
 
+bool ProcessTag::has_other_tag(pid_t pid) const {
+  const std::uint64_t limit = number_ != 0 ? limit_on_locks(pid) : 0;
+  return limit >> k_bits_of_all_tags == 1 && !shift_of_tag(limit, number_);
+}
+
 std::vector<std::uint64_t> tags_of(pid_t pid) {
   const std::uint64_t limit = limit_on_locks(pid);
   std::vector<std::uint64_t> tags;

@@ -22,6 +22,8 @@ class ProcessTag {
   // Takes the tag off that process. The descendants that it has by now keep the tag.
   void remove() const;
   bool is_on(pid_t pid) const;
+  // Whether the process has tags, but not this one. False if our own process could not be tagged.
+  bool has_other_tag(pid_t pid) const;
 
  private:
   pid_t pid_;

@@ -57,6 +57,8 @@ class LikelyOrphans {
   std::vector<ProcessFacts> tagged_in_session() const;  // cheaper, and without a guess
   // Whether `orphan` has the tag, and was not started as a service, with setsid(1) or nohup(1).
   bool is_worker(const ProcessFacts& orphan) const;
+  // Whether the tags show that the process does not descend from the shell. Far cheaper than facts_of().
+  bool is_of_other_script(pid_t pid) const { return tag_.has_other_tag(pid); }
   pid_t shell() const { return shell_.pid; }  // 0 if /proc does not show the shell
   void untag_shell() const { tag_.remove(); }
 

@@ -79,7 +79,9 @@ class Script final : public KeptWork {
   bool may_have_left_work() const override { return steps_.may_have_left_work(); }
   bool prepare_release(const std::function<void()>& answer) override {
     note_end_of_step();
-    return steps_.prepare_release(answer);
+    if (steps_.prepare_release(answer)) return true;
+    steps_.await_tails();
+    return false;
   }
   bool may_release() const override { return true; }
   bool is_ending() const override {

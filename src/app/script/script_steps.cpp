@@ -350,6 +350,18 @@ std::vector<ProcessFacts> ScriptSteps::to_stop(bool thorough) const {
   return found;
 }
 
+void ScriptSteps::await_tails() {
+  if (is_interactive_ || is_shell_gone_) return;
+  std::vector<ProcessFacts> steps = children();
+  // The release itself is no tail, nor is a step that has inherited the input of the shell's loop.
+  const ino_t input = pipe_at(last_shell_.path("fd/0"));
+  std::erase_if(steps, [&](const ProcessFacts& one) {
+    return is_earlier(one) || is_klock(one) || pipe_at(one.path("fd/0")) == input;
+  });
+  survivors_.find_tails(last_shell_, std::move(steps));
+  static_cast<void>(survivors_.lasting_tails(last_shell_));
+}
+
 void ScriptSteps::await_end_of_trap() const {
   const Instant begun = BootClock::now();
   if (shell_.has_ended()) return;
@@ -482,7 +494,7 @@ void ScriptSteps::record() {
   // A dying shell loses its descriptors and children before it counts as ended.
   if (facts_of(shell_.pid()).value_or(last_shell_).is_exiting || shell_.has_ended()) return;
   note_read_steps(std::move(read), now);
-  survivors_.record(last_shell_, std::move(attached), awaited);
+  survivors_.record(std::move(attached), awaited);
   listener_ = listener;
   below_at_last_check_ = std::move(below);
   awaited_jobs_ = std::move(jobs);

@@ -47,6 +47,8 @@ class ScriptSteps {
   // The living processes with which a stop begins.
   // Only a `thorough` search reads the orphans of the whole host.
   std::vector<ProcessFacts> to_stop(bool thorough = true) const;
+  // Before a release by the living shell, waits up to two seconds for the tail of its last pipeline.
+  void await_tails();
   // After a release beside living steps, waits up to a second for the shell to end. Only its status tells
   // that the release came from a trap for a fatal signal.
   void await_end_of_trap() const;

@@ -53,13 +53,9 @@ std::vector<ProcessFacts> SurvivorSearch::attached_among(std::vector<ProcessFact
   return steps;
 }
 
-void SurvivorSearch::record(const ProcessFacts& shell, std::vector<ProcessFacts> attached,
-                            const std::vector<ProcessFacts>& awaited) {
+void SurvivorSearch::record(std::vector<ProcessFacts> attached, const std::vector<ProcessFacts>& awaited) {
   attached_ = std::move(attached);
   likely_orphans_.follow_shell();
-  for (const std::size_t fd : {1U, 2U})
-    if (const ino_t pipe = pipe_at(shell.path("fd/" + std::to_string(fd))); pipe != 0)
-      outputs_.at(fd - 1) = pipe;
   // A shell that waits without any step waits for a process from before the hold, and has probably given it
   // work.
   if (!std::ranges::all_of(awaited, [this](const ProcessFacts& one) { return is_earlier(one); })) return;
@@ -67,12 +63,17 @@ void SurvivorSearch::record(const ProcessFacts& shell, std::vector<ProcessFacts>
     if (!only_sleeps(one) && !is_one_of(coprocesses_, one)) coprocesses_.push_back(one);
 }
 
-void SurvivorSearch::find_tails(const ProcessFacts& shell) {
-  tails_ = outside_inner_runs(likely_orphans_.tagged_in_session());
-  std::erase_if(tails_, [&](const ProcessFacts& one) {
-    return std::ranges::count(outputs_, pipe_at(one.path("fd/0"))) > 0 ||
-           !is_unfinished_tail(one, shell, input_);
-  });
+void SurvivorSearch::find_tails(const ProcessFacts& shell, std::vector<ProcessFacts> children) {
+  std::ranges::move(likely_orphans_.tagged_in_session(), std::back_inserter(children));
+  tails_ = outside_inner_runs(std::move(children));
+  std::erase_if(tails_, [&](const ProcessFacts& one) { return !is_unfinished_tail(one, shell, input_); });
+}
+
+std::vector<ProcessFacts> SurvivorSearch::lasting_tails(const ProcessFacts& shell) const {
+  const auto is_detached = [&](const ProcessFacts& one) {
+    return getsid(one.pid) != session_ || is_under_nohup(one, shell);
+  };
+  return lasting_workers([this] { return tails_; }, is_detached, k_time_for_tail);
 }
 
 // An idle coprocess ends with its input, so one that lives on is still at the script's work. Any other
@@ -96,7 +97,9 @@ std::vector<ProcessFacts> SurvivorSearch::candidates(const ScriptEnd& end) const
   std::ranges::move(likely_orphans_.find(), std::back_inserter(found));
   std::ranges::remove_copy_if(end.descendants, std::back_inserter(found), has_ended);
   for (const pid_t pid : all_processes()) {
-    const auto one = !end.has_succeeded() || getsid(pid) == session_ ? facts_of(pid) : std::nullopt;
+    const bool may_be_ours =
+        (!end.has_succeeded() || getsid(pid) == session_) && !likely_orphans_.is_of_other_script(pid);
+    const auto one = may_be_ours ? facts_of(pid) : std::nullopt;
     if (one && one->started >= end.shell.started && runs_under_hold(pid, hold_id_)) found.push_back(*one);
   }
   found = outside_inner_runs(std::move(found), holds_only_other_locks);
@@ -107,11 +110,7 @@ std::vector<ProcessFacts> SurvivorSearch::candidates(const ScriptEnd& end) const
 
 std::vector<ProcessFacts> SurvivorSearch::find(const ScriptEnd& end) const {
   const bool has_succeeded = end.has_succeeded();
-  const auto is_detached = [&](const ProcessFacts& one) {
-    return getsid(one.pid) != session_ || is_under_nohup(one, end.shell);
-  };
-  if (auto tails = lasting_workers([this] { return tails_; }, is_detached, k_time_for_tail); !tails.empty())
-    return tails;
+  if (auto tails = lasting_tails(end.shell); !tails.empty()) return tails;
   // With a trap for EXIT, bash catches all signals, so only the script's text shows a trap for TERM.
   const bool may_have_trapped =
       has_trap_for_term(end.shell) || (text_traps_term_ && end.shell.catches(SIGTERM));

@@ -7,7 +7,6 @@
 #include "proc/process_facts.hpp"
 #include "supervise/signals.hpp"
 
-#include <array>
 #include <string>
 #include <vector>
 
@@ -34,12 +33,14 @@ class SurvivorSearch {
   // The steps in the foreground that have left the session, but kept the shell's output.
   std::vector<ProcessFacts> attached_among(std::vector<ProcessFacts> steps, const ProcessFacts& shell) const;
   // Call it regularly while the shell lives, with those steps and the children that the shell is waiting for.
-  void record(const ProcessFacts& shell, std::vector<ProcessFacts> attached,
-              const std::vector<ProcessFacts>& awaited);
+  void record(std::vector<ProcessFacts> attached, const std::vector<ProcessFacts>& awaited);
   // These steps count as unfinished even if the shell seems to have succeeded.
   void set_doubtful(std::vector<ProcessFacts> steps) { doubtful_ = std::move(steps); }
-  // Call it when the shell seems to have succeeded. See is_unfinished_tail(); a logger does not count.
-  void find_tails(const ProcessFacts& shell);
+  // Call it when the shell seems to have succeeded, or releases and still has `children`. See
+  // is_unfinished_tail().
+  void find_tails(const ProcessFacts& shell, std::vector<ProcessFacts> children = {});
+  // Waits up to two seconds for those processes, and returns the rest.
+  std::vector<ProcessFacts> lasting_tails(const ProcessFacts& shell) const;
   bool has_tails() const { return !tails_.empty(); }
 
   // Gives the processes k_time_to_end, and tails k_time_for_tail. Reads all of /proc, unless the shell has
@@ -60,8 +61,7 @@ class SurvivorSearch {
   std::vector<ProcessFacts> attached_;
   std::vector<ProcessFacts> doubtful_;
   std::vector<ProcessFacts> tails_;
-  ino_t input_ = 0;                 // the shell's standard input at the start, if that is a pipe
-  std::array<ino_t, 2> outputs_{};  // the last pipes that were its standard output and error
+  ino_t input_ = 0;  // the shell's standard input at the start, if that is a pipe
   LikelyOrphans likely_orphans_;
   bool text_traps_term_ = false;
 };

@@ -32,3 +32,18 @@ def test_acquire_does_not_read_the_descriptors_of_unrelated_scripts(on_local):
         status=$?; kill $!; exit $status""")
     assert script.status == 0 and f"/proc/{script.pid}/fd" in script.err
     assert f"/proc/{script.out.strip()}/" not in script.err
+
+
+def test_a_stop_does_not_read_the_environments_of_other_scripts(on_local):
+    script = shells.start(on_local, "ASAN_OPTIONS=detect_leaks=0 strace -f -o calls -e trace=openat"
+                          " bash -c 'eval \"$(klock acquire n)\"; echo up; read -r x'; :")
+    wait_until(lambda: "up" in script.out, what="held")
+    before = set(shells.keepers(on_local))
+    other = shells.hold(on_local, "other")
+    (keeper,) = set(shells.keepers(on_local)) - before
+    assert on_local.run("force-release", "--yes", "n").status == 0 and script.wait() == 0
+    with open(f"{on_local.directory}/calls", encoding="utf-8") as file:
+        calls = file.read()
+    assert '"/proc/1/stat"' in calls, "the keeper has searched all processes"
+    assert not any(f"/proc/{pid}/environ" in calls for pid in (other.pid, keeper))
+    assert shells.finish(other) == 0

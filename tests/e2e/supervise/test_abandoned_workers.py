@@ -306,6 +306,18 @@ def test_the_tail_of_a_pipeline_keeps_the_lock_of_a_script_briefly_and_is_then_n
     end_named(*start_job(on_local, FORMS[1], f"echo | tee >(exec {WORKER}) >/dev/null"))
 
 
+@pytest.mark.parametrize("pipeline", ["echo | tee >(TAIL)", "{ echo; } > >(TAIL)"])
+def test_a_release_waits_for_the_tail_of_a_pipeline(on_local, pipeline):
+    text = pipeline.replace("TAIL", "cat; touch read; sleep 0.5; touch finished")
+    script = shells.run(on_local, ACQUIRE + text + "; until test -e read; do sleep 0.02; done; klock release n && test -e finished")
+    assert (script.status, script.err) == (0, "")
+
+
+def test_the_reader_of_a_scripts_own_output_keeps_the_lock_briefly(on_local):
+    script = shells.run(on_local, ACQUIRE + f"exec > >(cat; sleep 0.3; touch finished); echo; sleep {0.2 * SLOW}; :")
+    assert (on_local.run("run", "n", "test", "-e", "finished").status, script.err) == (0, "")
+
+
 @pytest.mark.parametrize("loggers", ["> >(tee log) 2>&1", "> >(tee log) 2> >(tee errors)"])
 @pytest.mark.parametrize("has_worker", [False, True])
 def test_the_logger_of_a_failed_script_is_not_named_and_hides_no_worker(on_local, loggers, has_worker):

@@ -4,8 +4,7 @@
 #include "holder/hold_label.hpp"
 #include "holder/identity.hpp"
 #include "output/human_time.hpp"
-#include "proc/process_kind.hpp"
-#include "proc/procfs.hpp"
+#include "proc/process_facts.hpp"
 #include "util/exit_status.hpp"
 
 #include <algorithm>

@@ -72,7 +72,8 @@ class LockWatch {
   const FileReference& file() const { return file_; }
   const FileLock& lock() const { return lock_; }
   pid_t user() const { return user_.pid; }  // the process that was last seen to have the lock; 0: none
-  Instant user_seen_at() const { return user_seen_at_; }
+  // The `likely_user`, if that process did have the lock; otherwise nullptr.
+  const ProcessHandle* first_user() const { return first_user_ ? &*first_user_ : nullptr; }
 
  private:
   bool was_closed();

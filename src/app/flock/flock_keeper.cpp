@@ -17,7 +17,6 @@ namespace klock {
 namespace {
 
 constexpr Duration k_rest_of_exit_trap = std::chrono::milliseconds(500);
-constexpr Duration k_longest_unseen_user = std::chrono::seconds(1);  // more than the pause between two checks
 
 // A taker whose descriptors are hidden may merely have started the script, as another user.
 pid_t visible_script(const LockedFile::Options& options) {
@@ -82,6 +81,11 @@ bool LockedFile::is_abandoned() const {
   return takers_ && std::all_of(takers_->rbegin(), takers_->rend(), is_gone) && watch_.file().has_lost_name();
 }
 
+std::array<int, 3> LockedFile::fds() const {
+  if (is_stopping_) return {socket_.fd(), -1, -1};
+  return {socket_.fd(), watch_.fd(), listener_ != nullptr ? listener_->fd() : -1};
+}
+
 Instant LockedFile::next_check() const {
   if (has_ended_) return BootClock::now();
   return is_stopping_ ? k_never : watch_.next_check();
@@ -92,12 +96,15 @@ const char* LockedFile::end(bool is_stopping) {
   likely_orphans_.follow_shell();
   question_ = socket_.take_question();
   auto seen = LockWatch::Seen::held;
-  if (question_)
+  const bool has_listener_ended = listener_ != nullptr && listener_->has_ended();
+  if (question_ || (has_listener_ended && !is_stopping))
     seen = watch_.check();
   else if (!is_stopping)
     seen = watch_.check_if_due();
   has_ended_ |= seen == LockWatch::Seen::ended;
   if (has_ended_) return "the file was closed or unlocked";
+  // The reader of the listener's pipe may have the file too, and cannot end while the keeper has that pipe.
+  if (has_listener_ended) listener_ = nullptr;
   if (is_abandoned()) return "the file was removed, and the process that locked it has ended";
   if (question_ && !is_stopping) KeeperSocket::answer_held(question_, seen == LockWatch::Seen::held);
   question_.reset();
@@ -213,11 +220,8 @@ std::vector<pid_t> LockedFile::listeners() const {
   return processes;
 }
 
-// A process that we cannot see may be the pipe's reader, and keep the file until the pipe is closed.
 pid_t LockedFile::listener_to_keep(bool can_lose_hold) const {
-  const bool has_unseen_user =
-      !has_ended_ && BootClock::now() > watch_.user_seen_at() + k_longest_unseen_user;
-  return can_lose_hold && !has_unseen_user ? watch_.user() : 0;
+  return can_lose_hold && listener_ != nullptr ? listener_->pid() : 0;
 }
 
 // Closes the sockets before the exit: a process that has used inotify takes milliseconds to exit, and nobody

@@ -39,7 +39,7 @@ class LockedFile final : public KeptWork {
 
   explicit LockedFile(const Options& options);
 
-  std::array<int, 2> fds() const override { return {socket_.fd(), is_stopping_ ? -1 : watch_.fd()}; }
+  std::array<int, 3> fds() const override;
   Instant next_check() const override;
   const char* end(bool is_stopping) override;
   std::optional<Warning> take_warning() override;
@@ -77,6 +77,8 @@ class LockedFile final : public KeptWork {
   const Duration grace_;
   const bool is_host_only_;
   LikelyOrphans likely_orphans_;  // of the script
+  // The process whose error pipe we keep, until the lock outlasts it. A hold of this host cannot be lost.
+  const ProcessHandle* listener_ = is_host_only_ ? nullptr : watch_.first_user();
   bool has_told_new_name_ = false;
   bool was_asked_ = false;       // a klock has waited for the release
   bool may_be_in_trap_ = false;  // a script with a trap has unlocked beside a step

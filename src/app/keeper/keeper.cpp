@@ -146,10 +146,11 @@ class Keeper {
     const bool goes_on = ended_ == nullptr;
     arm_timer(timer_.get(),
               std::min({start_at_, stop_time(), tend_at_, goes_on ? work_.next_check() : k_never}));
-    const std::array<int, 2> work = goes_on ? work_.fds() : std::array{-1, -1};
-    std::array<pollfd, 6> fds{pollfd{terminate_.get(), POLLIN, 0}, pollfd{renewer_.event_fd(), POLLIN, 0},
+    const std::array<int, 3> work = goes_on ? work_.fds() : std::array{-1, -1, -1};
+    std::array<pollfd, 7> fds{pollfd{terminate_.get(), POLLIN, 0}, pollfd{renewer_.event_fd(), POLLIN, 0},
                               pollfd{timer_.get(), POLLIN, 0},     pollfd{work[0], POLLIN, 0},
-                              pollfd{work[1], POLLIN, 0},          pollfd{guard_.fd(), POLLIN, 0}};
+                              pollfd{work[1], POLLIN, 0},          pollfd{work[2], POLLIN, 0},
+                              pollfd{guard_.fd(), POLLIN, 0}};
     poll_or_exit(fds, -1);
     if (fds.back().revents != 0) on_guard_gone();
     return fds[0].revents != 0;

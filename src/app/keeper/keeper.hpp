@@ -27,7 +27,7 @@ class KeptWork {
 
   // The keeper sleeps on these descriptors (-1: none). It calls end() when one of them is readable, and at
   // next_check() at the latest.
-  virtual std::array<int, 2> fds() const = 0;
+  virtual std::array<int, 3> fds() const = 0;
   virtual Instant next_check() const = 0;
   // Returns why the work has ended, for the log, or nullptr while the work goes on. `is_stopping` says that
   // the keeper is stopping the work.
@@ -68,8 +68,8 @@ class KeptWork {
   // go on.
   virtual std::optional<Warning> last_warning(const std::optional<ProcessStop>& stop) const = 0;
 
-  // The processes whose standard error may get the keeper's messages, the preferred one first. The keeper has
-  // no standard error of its own, because a pipe that it kept open would keep the pipe's reader waiting.
+  // The processes whose standard error may get the keeper's messages, the preferred one first. The keeper
+  // does not keep its own standard error, because the reader of a pipe would wait for it.
   virtual std::vector<pid_t> listeners() const = 0;
   // The process whose standard error, if that is a pipe, the keeper has to keep open, or 0. Otherwise the
   // pipe's reader leaves when the work ends, and misses the last messages: that the release has found the

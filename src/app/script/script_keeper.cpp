@@ -52,9 +52,9 @@ class Script final : public KeptWork {
         steps_(shell, options.claim.token.id()),
         notices_(*options.context.store, options.claim.lock, options.claim.token) {}
 
-  std::array<int, 2> fds() const override {
-    if (steps_.is_shell_gone()) return {-1, -1};
-    return {shell_.fd(), socket_ || !step_ ? socket_.get() : step_->fd()};
+  std::array<int, 3> fds() const override {
+    if (steps_.is_shell_gone()) return {-1, -1, -1};
+    return {shell_.fd(), socket_ || !step_ ? socket_.get() : step_->fd(), -1};
   }
   Instant next_check() const override { return std::min(shell_.look(), next_check_); }
 

@@ -75,8 +75,7 @@ class ScriptSteps {
   void find_interrupted(const std::vector<ProcessFacts>& now);
   struct Listener {
     pid_t pid = 0;
-    bool has_redirected_step =
-        false;  // a step writes its errors elsewhere, and so does not keep the pipe open
+    bool has_redirected_step = false;  // a step writes its errors elsewhere
   };
   Listener find_listener(const std::vector<ProcessFacts>& steps,
                          const std::vector<ProcessFacts>& below) const;

@@ -29,6 +29,12 @@ def force(request, on_local):
     return run
 
 
+def await_pipe_in_keeper(klock):
+    listing = ["ls", "-l", f"/proc/{shells.keeper(klock)}/fd"]
+    wait_until(lambda: re.search("l-wx.*pipe:", subprocess.run(listing, capture_output=True, text=True).stdout),
+               what="the keeper has the pipe")
+
+
 def test_a_socket_gets_the_message(force):
     ours, theirs = socket.socketpair()
     with ours:
@@ -41,12 +47,17 @@ def test_a_socket_gets_the_message(force):
 def test_the_reader_of_a_pipe_hears_of_a_loss_that_only_the_release_finds(on_redis, client, line):
     script = shells.start(on_redis, f"({line}; echo up; head -n 1; true) 2>&1 | cat; echo closed")
     wait_until(lambda: "up" in script.out, what="held")
-    keeper = shells.keeper(on_redis)
-    wait_until(lambda: "pipe:" in subprocess.run(["ls", "-l", f"/proc/{keeper}/fd"], capture_output=True, text=True).stdout,
-               what="the keeper has the pipe")
+    await_pipe_in_keeper(on_redis)
     client.flushdb()
     assert shells.finish(script) == 0
     assert re.search("lost.*\nclosed\n$", script.out), script.out
+
+
+def test_a_logger_that_has_the_file_does_not_wait_for_the_keeper(on_redis):
+    script = script_up(on_redis, "exec 9>n; klock flock 9; exec 2> >(cat >log); echo up; read -r x; true")
+    await_pipe_in_keeper(on_redis)
+    assert shells.finish(script) == 0
+    wait_until(lambda: not on_redis.leftovers(), what="the logger and the keeper have ended")
 
 
 def test_the_reader_of_a_socket_does_not_wait_for_a_script_that_has_closed_it(on_redis):

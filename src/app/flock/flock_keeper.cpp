@@ -63,6 +63,7 @@ LockedFile::LockedFile(const Options& options)
       grace_(options.grace),
       is_host_only_(options.is_host_only),
       likely_orphans_(visible_script(options)) {
+  if (!is_host_only_ && pipe_at(in_proc(watch_.user(), "fd/2")) != 0) listener_ = watch_.first_user();
   if (!takers_ || takers_->empty()) return;
   const pid_t outermost = takers_->back().pid;
   if (const pid_t pid = likely_orphans_.shell(); pid != 0 && pid != outermost)

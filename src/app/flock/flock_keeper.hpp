@@ -77,8 +77,8 @@ class LockedFile final : public KeptWork {
   const Duration grace_;
   const bool is_host_only_;
   LikelyOrphans likely_orphans_;  // of the script
-  // The process whose error pipe we keep, until the lock outlasts it. A hold of this host cannot be lost.
-  const ProcessHandle* listener_ = is_host_only_ ? nullptr : watch_.first_user();
+  // The process whose error pipe we keep, until the lock outlasts it.
+  const ProcessHandle* listener_ = nullptr;
   bool has_told_new_name_ = false;
   bool was_asked_ = false;       // a klock has waited for the release
   bool may_be_in_trap_ = false;  // a script with a trap has unlocked beside a step

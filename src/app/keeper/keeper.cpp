@@ -147,12 +147,12 @@ class Keeper {
     arm_timer(timer_.get(),
               std::min({start_at_, stop_time(), tend_at_, goes_on ? work_.next_check() : k_never}));
     const std::array<int, 3> work = goes_on ? work_.fds() : std::array{-1, -1, -1};
-    std::array<pollfd, 7> fds{pollfd{terminate_.get(), POLLIN, 0}, pollfd{renewer_.event_fd(), POLLIN, 0},
-                              pollfd{timer_.get(), POLLIN, 0},     pollfd{work[0], POLLIN, 0},
-                              pollfd{work[1], POLLIN, 0},          pollfd{work[2], POLLIN, 0},
-                              pollfd{guard_.fd(), POLLIN, 0}};
+    std::vector<pollfd> fds{{terminate_.get(), POLLIN, 0}, {guard_.fd(), POLLIN, 0}};
+    // poll(2) refuses more entries than the limit of open files, even unused ones.
+    for (const int fd : {renewer_.event_fd(), timer_.get(), work[0], work[1], work[2]})
+      if (fd >= 0) fds.push_back({fd, POLLIN, 0});
     poll_or_exit(fds, -1);
-    if (fds.back().revents != 0) on_guard_gone();
+    if (fds[1].revents != 0) on_guard_gone();
     return fds[0].revents != 0;
   }
 

@@ -54,7 +54,7 @@ def test_the_reader_of_a_pipe_hears_of_a_loss_that_only_the_release_finds(on_red
 
 
 def test_a_logger_that_has_the_file_does_not_wait_for_the_keeper(on_redis):
-    script = script_up(on_redis, "exec 9>n; klock flock 9; exec 2> >(cat >log); echo up; read -r x; true")
+    script = script_up(on_redis, "exec 9>n; exec 2> >(cat >log); klock flock 9; echo up; read -r x; true")
     await_pipe_in_keeper(on_redis)
     assert shells.finish(script) == 0
     wait_until(lambda: not on_redis.leftovers(), what="the logger and the keeper have ended")

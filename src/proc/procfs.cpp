@@ -61,6 +61,15 @@ bool is_initial_pid_namespace() {
   return stat("/proc/self/ns/pid", &info) == 0 && info.st_ino == k_initial;
 }
 
+std::vector<UserRange> mapped_users() {
+  std::vector<UserRange> ranges;
+  for (const std::string& line : split_at(read_small_file("/proc/self/uid_map", std::size_t{1} << 20), '\n'))
+    if (const std::vector<std::string> words = split_at(line, ' '); words.size() == 3)
+      ranges.push_back({leading_number<uid_t>(words[0]), leading_number<uid_t>(words[1]),
+                        leading_number<uid_t>(words[2])});
+  return ranges;
+}
+
 pid_t parent_of(pid_t pid) {
   const std::string stat = read_small_file(in_proc(pid, "stat"), 1024);
   // The name may contain anything: the fields begin after the last parenthesis, with the state.

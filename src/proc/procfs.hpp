@@ -41,6 +41,15 @@ bool shares_namespace(pid_t pid, const char* kind);
 // Whether this is the pid namespace of the host, and not that of a container. False if /proc does not tell.
 bool is_initial_pid_namespace();
 
+// A run of user ids of our user namespace, and the id of its first one in the namespace above.
+struct UserRange {
+  uid_t inner;
+  uid_t outer;
+  uid_t count;
+};
+// Empty if /proc does not tell.
+std::vector<UserRange> mapped_users();
+
 // Returns the pid of the parent, or 0 if there is no such process or /proc does not show its parent.
 pid_t parent_of(pid_t pid);
 

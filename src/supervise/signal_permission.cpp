@@ -31,22 +31,11 @@ std::string proc_path(pid_t pid) {
   return "/proc/" + std::to_string(pid);
 }
 
-std::vector<long long> numbers_in(const std::string& path) {
-  const std::string text = read_small_file(path, std::size_t{1} << 20);
-  std::vector<long long> numbers;
-  char* end = nullptr;
-  for (const char* at = text.c_str();; at = end) {
-    const long long number = std::strtoll(at, &end, 10);
-    if (end == at) return numbers;
-    numbers.push_back(number);
-  }
-}
-
 // Whether our user namespace maps this user id. Also true if the map cannot be read.
 bool is_mapped(uid_t user) {
-  const auto map = numbers_in("/proc/self/uid_map");  // triples: first inner uid, first outer uid, count
-  for (std::size_t i = 0; i + 2 < map.size(); i += 3)
-    if (user >= map[i] && user < map[i] + map[i + 2]) return true;
+  const std::vector<UserRange> map = mapped_users();
+  for (const UserRange& range : map)
+    if (user >= range.inner && user - range.inner < range.count) return true;
   return map.empty();
 }
 

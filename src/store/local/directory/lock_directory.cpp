@@ -1,13 +1,12 @@
 // SPDX-License-Identifier: MIT
 #include "store/local/directory/lock_directory.hpp"
 
+#include "proc/procfs.hpp"
 #include "store/local/directory/cross_user_directory.hpp"
 #include "util/files/may_access.hpp"
-#include "util/small_file.hpp"
 #include "util/text/digest.hpp"
 #include "util/text/number.hpp"
 #include "util/text/percent.hpp"
-#include "util/text/split.hpp"
 
 #include <sys/stat.h>
 #include <sys/vfs.h>
@@ -47,10 +46,8 @@ std::optional<std::string> runtime_directory(uid_t uid) {
 uid_t user_of_lock_place() {
   struct stat place {};
   if (geteuid() != 0 || stat(k_lock_place, &place) != 0 || place.st_uid == 0) return geteuid();
-  for (const std::string& line : split_at(read_small_file("/proc/self/uid_map", 4096), '\n'))
-    if (const auto inner_and_outer = split_at(line, ' ');
-        inner_and_outer.size() > 1 && inner_and_outer[0] == "0")
-      return leading_number<uid_t>(inner_and_outer[1]);
+  for (const UserRange& range : mapped_users())
+    if (range.inner == 0) return range.outer;
   return 0;
 }
 

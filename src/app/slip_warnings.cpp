@@ -58,6 +58,10 @@ bool lacks_operands(const std::string& check) {
   return words.size() == 2 && has_item("=, -d, -e, -f, -n, -r, -s", words[1]);
 }
 
+std::string command_text(const RunRequest& request) {
+  return request.shell_command.value_or(join(request.command, " "));
+}
+
 // Whether the check of --unless is a `pgrep -f` that finds klock, whose own command line contains the check
 // and the command. A pattern such as `[j]ob` avoids only the check.
 bool check_finds_klock(const RunRequest& request) {
@@ -71,8 +75,7 @@ bool check_finds_klock(const RunRequest& request) {
   if (pattern.find('[') == pattern.npos) return true;
   std::erase_if(pattern,
                 [](char one) { return std::string_view("[]'\"").find(one) != std::string_view::npos; });
-  return words.size() == 3 &&
-         request.shell_command.value_or(join(request.command, " ")).find(pattern) != check.npos;
+  return words.size() == 3 && command_text(request).find(pattern) != check.npos;
 }
 
 // Whether a process other than our callers has a flock(2) lock on the file.
@@ -104,6 +107,10 @@ std::vector<std::string> names_of_jobs(const std::string& start, const Context& 
   return names;
 }
 
+bool was_taken_by_job(const std::string& name, const Context& context) {
+  return std::ranges::count(names_of_jobs(name, context), name) > 0;
+}
+
 // Returns a lock NAME:ITEM from the log, if no job in the log has used NAME itself; otherwise "".
 std::string item_used_instead_of(const std::string& name, const Context& context) {
   const std::vector<std::string> items = names_of_jobs(name + ':', context);
@@ -119,10 +126,8 @@ void warn_of_lock_file(const std::string& name, bool is_maintenance, const Conte
   const std::string files = flock_name(real_path(named.value_or(name)));
   const bool is_host_only = context.store->capabilities().host_only;
   if (files == name && !is_host_only) return;
-  const bool means_file =
-      named ||
-      (is_maintenance && (is_file || std::ranges::count(names_of_jobs(files, context), files) > 0)) ||
-      is_known_to_be_held(files, context);
+  const bool means_file = named || (is_maintenance && (is_file || was_taken_by_job(files, context))) ||
+                          is_known_to_be_held(files, context);
   if (means_file && is_host_only)
     context.say.tell(about(
         name,
@@ -174,7 +179,7 @@ bool is_in_linked_version(const std::string& path) {
 bool is_used_below_run(const std::string& path, const Context& context) {
   if (!path.starts_with("/var/lock/") && !path.starts_with("/var/run/")) return false;
   const std::string usual = flock_name((path.starts_with("/var/run/") ? "" : "/run") + path.substr(4));
-  return is_known_to_be_held(usual, context) || std::ranges::count(names_of_jobs(usual, context), usual) > 0;
+  return is_known_to_be_held(usual, context) || was_taken_by_job(usual, context);
 }
 
 // Whether `name` is like "backup-$HOST" with an empty variable, or with a program's word for a missing value.
@@ -195,7 +200,7 @@ bool has_literal_item(const std::vector<std::string>& command) {
 // Whether the command begins with an empty assignment, as is left of "GPU=$KLOCK_ITEM ./job" in double
 // quotes.
 bool has_lost_item(const RunRequest& request) {
-  const std::string text = request.shell_command.value_or(join(request.command, " "));
+  const std::string text = command_text(request);
   const std::vector<std::string> words = split_at(text, ' ');
   const std::size_t first = !words.empty() && words.front() == "env" ? 1 : 0;
   return words.size() > first && words[first].ends_with('=') && text.find("KLOCK_") == text.npos;

@@ -29,9 +29,9 @@ def force(request, on_local):
     return run
 
 
-def await_pipe_in_keeper(klock):
+def await_pipe_in_keeper(klock, pipe="pipe:"):
     listing = ["ls", "-l", f"/proc/{shells.keeper(klock)}/fd"]
-    wait_until(lambda: re.search("l-wx.*pipe:", subprocess.run(listing, capture_output=True, text=True).stdout),
+    wait_until(lambda: re.search(f"l-wx.*{re.escape(pipe)}", subprocess.run(listing, capture_output=True, text=True).stdout),
                what="the keeper has the pipe")
 
 
@@ -100,10 +100,7 @@ def start_with_pipe(klock, then):
     """Returns a script whose standard error is a pipe, once its keeper has that pipe open, and the pid of its worker."""
     script = shells.start(klock, "exec 2> >(cat >&2; echo closed >&2); " + REDIRECTED + then)
     worker = int(wait_until(lambda: script.out, 10, "the worker runs"))
-    pipe = os.readlink(f"/proc/{script.pid}/fd/2")
-    listing = ["ls", "-l", f"/proc/{shells.keeper(klock)}/fd"]
-    wait_until(lambda: re.search(f"l-wx.*{re.escape(pipe)}", subprocess.run(listing, capture_output=True, text=True).stdout),
-               what="the keeper has the pipe")
+    await_pipe_in_keeper(klock, os.readlink(f"/proc/{script.pid}/fd/2"))
     script.popen.stdin.close()
     return script, worker
 

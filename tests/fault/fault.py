@@ -14,6 +14,7 @@ The contenders call `klock run`, or are scripts with `klock acquire` and a step,
 them would run without the lock. That is for the store `distant`, whose server has latency and no faults. `pools` use
 --one-of, and `newest` use --latest and --replace, which a Redlock refuses."""
 import argparse
+import json
 import os
 import shutil
 import signal
@@ -52,6 +53,7 @@ CONTENDERS = {"runs": (plan.steps, faults.WEIGHTS), "scripts": (plan.script_step
               "hurried": (plan.hurried_steps, faults.WEIGHTS), "pools": (plan.pool_steps, faults.WEIGHTS),
               "newest": (plan.newest_steps, faults.WEIGHTS)}
 PATIENCE = 20  # seconds, for klocks to end by themselves
+LONGEST_SLEEP = 12  # seconds from the look of a waiter far back until its next look is overdue
 
 
 class Test:
@@ -145,13 +147,22 @@ class Test:
                 done = self._klock.start_program(*self._klock_of(host), "run", "--wait", "10", name, "--", "true")
                 if done.wait(20) != 0:
                     found.append(self._violation("stuck", f"{name} can't be taken: {done.status} {done.err}"))
-        listed = self._klock.run("list", "--json").out.strip()
-        if listed not in ("", "[]"):
+        if listed := self._listed():
             found.append(self._violation("left", f"klock list shows {listed}"))
         left = self._store.leftovers()
         if left:
             found.append(self._violation("left", f"in the store: {left}"))
         return found
+
+    def _listed(self):
+        """A sleeping waiter that could not leave the queue, or whose leaving a crash has undone, is listed until its next look
+        is overdue. It keeps nobody out meanwhile."""
+        end = time.monotonic() + (LONGEST_SLEEP if self._store.awake_waiters else 0)
+        while True:
+            locks = json.loads(self._klock.run("list", "--json").out.strip() or "[]")
+            if not locks or any(lock["holders"] for lock in locks) or time.monotonic() >= end:
+                return locks
+            time.sleep(0.2)
 
     def end(self):
         for pulse in self._pulses:

@@ -159,6 +159,20 @@ def test_only_a_waiter_that_is_far_back_may_be_passed_in_its_sleep():
     assert found(*passed_behind(8, 3000), awake) == ["idle", "order"], "its sleep is over"
 
 
+def test_waiters_for_a_pool_are_ahead_in_the_queue_of_an_item_that_they_do_not_get():
+    def named(name, lines):
+        return [line.replace(" n ", f" {name} ") for line in lines]
+
+    def behind_waiters_of(pool):
+        holder, *ahead, sleeper, passer = passed_behind(8, 1200)
+        lines = ["awake 0 8", *named("n:1", holder + sleeper + passer), *named(f"{pool}:0", hold("c30.0", "x", 0, 10, 995, 4))]
+        for number, (start, *rest) in enumerate(ahead, 1):
+            lines += [*named(pool, [start]), f"items 0 c{number}.0 2", *named(f"{pool}:0", rest)]
+        return lines
+    assert found(behind_waiters_of("n")) == []
+    assert found(behind_waiters_of("other")) == ["order"]
+
+
 def test_users_share_the_lock_but_neither_fences_nor_queue():
     other = ["user 0 c1.0 65534"]
     assert found(hold("c0.0", "x", 0, 10, 30, 5), hold("c1.0", "x", 0, 20, 40, 6), other) == ["exclusion"]

@@ -116,13 +116,13 @@ def fence(journal, a, b):
 
 def may_sleep(journal, hold, when):
     """Section 3: "those further back keep their places, and may be passed while they sleep". Whether `hold` has had so many
-    waiters ahead of it that it may still be asleep at `when`."""
+    waiters ahead of it that it may still be asleep at `when`. A waiter for a pool is ahead whichever item it gets."""
     if not journal.awake_waiters:
         return False
     arrival = hold.start + queued(journal)
     arrival += 5 * stalled(journal, hold.start, arrival + PROMPT)
     ends = sorted((other.begin or other.exit + (OVERDUE if (other.status or 0) < 0 else 0) for other in journal.holds.values()
-                   if other is not hold and other.name == hold.name and other.start < arrival), reverse=True)
+                   if other is not hold and hold.name in (other.name, *other.items) and other.start < arrival), reverse=True)
     # A look that found `ahead` others in the queue came before the first of them left.
     sleeps = [(look + ahead * SLEEP, look) for ahead, look in enumerate(ends, 1)
               if ahead >= journal.awake_waiters and look > hold.start]

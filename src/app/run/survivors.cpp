@@ -2,6 +2,7 @@
 #include "app/run/survivors.hpp"
 
 #include "app/nesting/hold_places.hpp"
+#include "proc/background_workers.hpp"
 #include "proc/process_kind.hpp"
 #include "proc/procfs.hpp"
 #include "util/files/same_inode.hpp"
@@ -69,11 +70,14 @@ std::optional<Warning> warn_of_unfinished(Leftover leftover, const Plan& plan, I
     return found;
   };
   const ProcessFacts self = facts_of(getpid()).value_or(ProcessFacts{});
-  const Duration time = leftover == Leftover::after_success
-                            ? std::min(k_time_for_tail, (deadline - BootClock::now()) / 2)
-                            : k_time_to_end;
-  const std::vector<ProcessFacts> left = lasting_workers(
-      search, [&](const ProcessFacts& one) { return is_meant_to_go_on(one, leftover, self); }, time);
+  const bool has_succeeded = leftover == Leftover::after_success;
+  const auto time_for_tail = [&] { return std::min(k_time_for_tail, (deadline - BootClock::now()) / 2); };
+  std::vector<ProcessFacts> left = lasting_workers(
+      search, [&](const ProcessFacts& one) { return is_meant_to_go_on(one, leftover, self); },
+      has_succeeded ? time_for_tail() : k_time_to_end);
+  // A worker of `klock flock` inherits the file, unless the user has closed it on purpose.
+  if (left.empty() && has_succeeded && !plan.keeps_lock)
+    left = BackgroundWorkers(self).lasting(search, time_for_tail());
   if (left.empty()) return std::nullopt;
   return warn_of_remaining(left);
 }

@@ -101,8 +101,9 @@ bool ScriptSteps::may_have_left_work() const {
   const auto is_left = [this](const ProcessFacts& step) {
     return !may_outlive_hold(step) && !has_ended(step);
   };
-  return is_shell_gone_ && (was_shell_killed() || listener_to_keep(false) != 0 || survivors_.has_tails() ||
-                            (status_.value_or(0) != 0 && std::ranges::any_of(all_at_last_check_, is_left)));
+  return is_shell_gone_ &&
+         (was_shell_killed() || listener_to_keep(false) != 0 || survivors_.has_tails_or_workers() ||
+          (status_.value_or(0) != 0 && std::ranges::any_of(all_at_last_check_, is_left)));
 }
 
 bool ScriptSteps::prepare_release(const std::function<void()>& answer) {
@@ -213,7 +214,10 @@ void ScriptSteps::on_shell_end() {
   if (has_a_job_ended()) awaited_.clear();
   status_ = is_interactive_ ? 0 : shell_.wait_status();  // a person who closes a terminal interrupts no work
   if (!status_) survivors_.set_doubtful(doubtful_steps());
-  if (status_.value_or(0) == 0 && !is_interactive_) survivors_.find_tails(last_shell_);
+  if (status_.value_or(0) == 0 && !is_interactive_) {
+    survivors_.find_tails(last_shell_);
+    survivors_.find_workers();
+  }
   if (may_have_been_interrupted(last_shell_, status_.value_or(0)))
     awaited_.insert(awaited_.end(), read_steps_.begin(), read_steps_.end());
   if (was_shell_killed()) {

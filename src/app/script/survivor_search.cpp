@@ -37,6 +37,7 @@ SurvivorSearch::SurvivorSearch(pid_t shell, std::string hold_id, std::vector<Pro
   const auto facts = facts_of(shell);
   if (!facts) return;
   input_ = pipe_at(facts->path("fd/0"));
+  background_.emplace(*facts);
   text_traps_term_ = traps_term(ScriptSource(*facts).read());
   std::ranges::copy_if(earlier_, std::back_inserter(coprocesses_), [&](const ProcessFacts& child) {
     // A program's own forks are its pool of workers.
@@ -56,6 +57,7 @@ std::vector<ProcessFacts> SurvivorSearch::attached_among(std::vector<ProcessFact
 void SurvivorSearch::record(std::vector<ProcessFacts> attached, const std::vector<ProcessFacts>& awaited) {
   attached_ = std::move(attached);
   likely_orphans_.follow_shell();
+  if (background_) background_->follow_starter();
   // A shell that waits without any step waits for a process from before the hold, and has probably given it
   // work.
   if (!std::ranges::all_of(awaited, [this](const ProcessFacts& one) { return is_earlier(one); })) return;
@@ -74,6 +76,12 @@ std::vector<ProcessFacts> SurvivorSearch::lasting_tails(const ProcessFacts& shel
     return getsid(one.pid) != session_ || is_under_nohup(one, shell);
   };
   return lasting_workers([this] { return tails_; }, is_detached, k_time_for_tail);
+}
+
+void SurvivorSearch::find_workers() {
+  if (!background_) return;
+  workers_ = outside_inner_runs(likely_orphans_.tagged_in_session(), holds_only_other_locks);
+  std::erase_if(workers_, [this](const ProcessFacts& one) { return !background_->has(one); });
 }
 
 // An idle coprocess ends with its input, so one that lives on is still at the script's work. Any other
@@ -114,8 +122,11 @@ std::vector<ProcessFacts> SurvivorSearch::find(const ScriptEnd& end) const {
   // With a trap for EXIT, bash catches all signals, so only the script's text shows a trap for TERM.
   const bool may_have_trapped =
       has_trap_for_term(end.shell) || (text_traps_term_ && end.shell.catches(SIGTERM));
-  if (has_succeeded && (end.is_interactive || !may_have_trapped))
-    return those_that_live_on(outside_inner_runs(doubtful_));
+  if (has_succeeded && (end.is_interactive || !may_have_trapped)) {
+    std::vector<ProcessFacts> left = those_that_live_on(outside_inner_runs(doubtful_));
+    return left.empty() && background_ ? background_->lasting([this] { return workers_; }, k_time_for_tail)
+                                       : left;
+  }
   const SearchTurn turn(end.was_stopped ? BootClock::now() + k_longest_wait_for_turn : Instant());
   const auto search = [&] { return candidates(end); };
   return lasting_workers(search, [&](const ProcessFacts& one) {

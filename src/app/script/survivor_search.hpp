@@ -4,9 +4,11 @@
 #pragma once
 
 #include "app/keeper/orphan_search.hpp"
+#include "proc/background_workers.hpp"
 #include "proc/process_facts.hpp"
 #include "supervise/signals.hpp"
 
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -41,7 +43,9 @@ class SurvivorSearch {
   void find_tails(const ProcessFacts& shell, std::vector<ProcessFacts> children = {});
   // Waits up to two seconds for those processes, and returns the rest.
   std::vector<ProcessFacts> lasting_tails(const ProcessFacts& shell) const;
-  bool has_tails() const { return !tails_.empty(); }
+  // Call it when the shell has ended, and seems to have succeeded.
+  void find_workers();
+  bool has_tails_or_workers() const { return !tails_.empty() || !workers_.empty(); }
 
   // Gives the processes k_time_to_end, and tails k_time_for_tail. Reads all of /proc, unless the shell has
   // ended normally and without a trap for TERM.
@@ -61,7 +65,9 @@ class SurvivorSearch {
   std::vector<ProcessFacts> attached_;
   std::vector<ProcessFacts> doubtful_;
   std::vector<ProcessFacts> tails_;
-  ino_t input_ = 0;  // the shell's standard input at the start, if that is a pipe
+  std::vector<ProcessFacts> workers_;
+  std::optional<BackgroundWorkers> background_;  // if /proc shows the shell
+  ino_t input_ = 0;                              // the shell's standard input at the start, if that is a pipe
   LikelyOrphans likely_orphans_;
   bool text_traps_term_ = false;
 };

@@ -117,6 +117,6 @@ def test_a_released_hold_is_forgotten_at_once(every_store):
 
 @pytest.mark.parametrize("options", ["--url $R", "--prefix p:", "--key k", ""])
 def test_a_run_that_starts_after_the_end_of_its_caller_warns_of_the_other_lock(on_local, redis, options):
-    inner = "until [ -e go ]; do sleep 0.02; done; klock run n true"
+    inner = 'trap "" HUP; until [ -e go ]; do sleep 0.02; done; klock run n true'
     done = shells.run(on_local, f"{{ klock run {options} n -c '({inner}) &'; touch go; }} | cat", env={"R": redis.url})
     assert "the calling run has ended" in done.err if options else done.err == ""

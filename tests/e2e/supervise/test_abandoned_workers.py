@@ -191,7 +191,7 @@ def test_the_tail_of_a_pipeline_is_awaited_briefly_and_then_named(on_local):
 
 
 def test_a_logger_that_a_service_still_writes_to_is_not_named(on_local):
-    job, service = start_job(on_local, FORMS[0], f"exec > >(cat); {WORKER} &")
+    job, service = start_job(on_local, FORMS[0], f"exec > >(cat) 2>&1; {WORKER} &")
     status = job.wait()
     os.kill(service, signal.SIGKILL)
     assert (status, job.err) == (0, "")
@@ -330,7 +330,7 @@ def test_the_logger_of_a_failed_script_is_not_named_and_hides_no_worker(on_local
 
 @pytest.mark.parametrize("traps, is_named", [("EXIT TERM", True), ("EXIT", False)])
 def test_run_reads_a_trap_for_term_beside_one_for_exit_from_the_text(on_local, traps, is_named):
-    job, worker = start_job(on_local, "exec klock run n bash job 3>&1", f"trap true {traps}; {WORKER} & read -r x; true")
+    job, worker = start_job(on_local, "exec klock run n bash job 3>&1", f"trap true {traps}; {WORKER} >log 2>&1 & read -r x; true")
     assert holds_for(lambda: job.status is None, SLOW)
     status = shells.finish(job)
     os.kill(worker, signal.SIGKILL)
@@ -340,3 +340,23 @@ def test_run_reads_a_trap_for_term_beside_one_for_exit_from_the_text(on_local, t
 def test_a_silent_step_in_another_session_is_named_after_an_interrupt(on_local):
     step = "setsid -w sh -c 'sleep 1000 & echo $! >&3' >/dev/null 2>&1"
     end_named(*start_job(on_local, "exec klock run n sh job 3>&1", f"{step}; exit 130"))
+
+
+@pytest.mark.parametrize("form", FORMS[:2], ids=["run", "acquire"])
+@pytest.mark.parametrize("text", [f"echo a | while read -r file; do {WORKER} & done; wait",
+                                  f"mkfifo p; {{ cat; exec {WORKER}; }} <p & echo -n >p",
+                                  f"{WORKER} >log &"], ids=["loop", "fifo", "errors only"])
+def test_the_worker_that_a_successful_job_has_not_waited_for_is_named(on_local, form, text):
+    job, worker = start_job(on_local, form, text)
+    end_named(job, worker)
+    assert job.wait() == 0
+
+
+@pytest.mark.parametrize("form", FORMS[:2], ids=["run", "acquire"])
+@pytest.mark.parametrize("text", [f"{WORKER} >log 2>&1 &", f"nohup {WORKER} &", f"setsid {WORKER} &", "sleep 1000 & echo $!"])
+def test_the_service_of_a_successful_job_is_not_named(on_local, form, text):
+    job, service = start_job(on_local, form, text)
+    status = job.wait()
+    wait_until(lambda: not shells.keepers(on_local), what="no keeper is left")
+    os.kill(service, signal.SIGKILL)
+    assert (status, job.err) == (0, "")

@@ -5,6 +5,7 @@
 #include "config/values/item_list.hpp"
 #include "config/values/option.hpp"
 #include "config/values/stray_character.hpp"
+#include "flock/deployment_link.hpp"
 #include "flock/file_name.hpp"
 #include "flock/own_lock.hpp"
 #include "output/message.hpp"
@@ -156,24 +157,6 @@ std::vector<std::string> names_in_list(const std::string& name) {
   return names;
 }
 
-// Whether `path` is below the target of a link `current` into `releases`, as deployment tools make it.
-bool is_in_current_release(const std::string& path) {
-  const std::size_t at = path.find("/releases/");
-  if (at == path.npos) return false;
-  const std::string current = real_path(path.substr(0, at) + "/current") + '/';
-  return current.find("/releases/") == at && path.starts_with(current);
-}
-
-// Whether `path` is below a directory such as `app-1.2` or `app_blue`, to which a link `app` beside it leads.
-bool is_in_linked_version(const std::string& path) {
-  for (std::size_t at = path.find_first_of("-_"); at != path.npos; at = path.find_first_of("-_", at + 1)) {
-    const std::size_t end = path.find('/', at);
-    const std::string link = path.substr(0, at);
-    if (end != path.npos && !link_target(link).empty() && real_path(link) == path.substr(0, end)) return true;
-  }
-  return false;
-}
-
 // Whether another host has taken the lock of a file in /var/lock or /var/run under its usual real path in
 // /run.
 bool is_used_below_run(const std::string& path, const Context& context) {
@@ -309,7 +292,7 @@ void warn_of_busy_items(const std::string& name, const Context& context) {
     warn(items->front().lock.name);
 }
 
-void warn_of_slips_in_path(const std::string& path, const Context& context) {
+void warn_of_slips_in_path(const std::string& path, const Context& context, const std::string& typed) {
   const std::string accident = path.find(" #") != path.npos ? "contains a comment" : stray_character(path);
   if (has_braced_variable(path))
     context.say.tell(about(path, "warning: the path contains a variable that was not expanded", {},
@@ -319,7 +302,7 @@ void warn_of_slips_in_path(const std::string& path, const Context& context) {
   if (fnmatch("*/..2???_??_??_*", path.c_str(), 0) == 0)
     context.say.tell(about(path, "warning: this real path differs in each pod, and so does the lock", {},
                            "lock a file outside of the volume, or use klock run"));
-  if (is_in_current_release(path) || is_in_linked_version(path))
+  if (is_below_deployment_link(path, typed))
     context.say.tell(about(path, "warning: this real path changes with each deployment, and so does the lock",
                            {}, "lock a file outside of the releases, or use klock run"));
   if (is_used_below_run(path, context))

@@ -27,7 +27,7 @@ void warn_of_other_lock_meant(const LockRequest& request, bool is_maintenance, c
 void warn_of_several_names(const AcquireRequest& request, const Context& context);
 // Likewise for `wait`, once it has found the name free. Takes 750 ms at most.
 void warn_of_busy_items(const std::string& name, const Context& context);
-// For the file of `klock flock`.
-void warn_of_slips_in_path(const std::string& path, const Context& context);
+// For the real `path` of the file of `klock flock`. `typed` is the path as the user wrote it, if any.
+void warn_of_slips_in_path(const std::string& path, const Context& context, const std::string& typed = {});
 
 }  // namespace klock

@@ -330,7 +330,7 @@ Result<std::optional<int>> FlockInvocation::lock_file() {
   std::string name = flock_name(path);
   const Keepers keepers(name);
   if (!give_back_ && keeper_of(*lock_, keepers)) return std::nullopt;
-  warn_of_slips_in_path(path, context_);
+  warn_of_slips_in_path(path, context_, request_.fd ? "" : request_.name);
   KLOCK_TRY(lost, await_old_keepers(keepers));
   if (lost) return lost;
   if (request_.close) file_.hide_from_command();  // the file may have been reopened

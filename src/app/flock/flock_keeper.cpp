@@ -6,6 +6,7 @@
 #include "holder/hold_label.hpp"
 #include "proc/process_kind.hpp"
 #include "supervise/signals.hpp"
+#include "util/files/base_name.hpp"
 #include "util/interrupt.hpp"
 
 #include <poll.h>
@@ -106,7 +107,12 @@ const char* LockedFile::end(bool is_stopping) {
   if (has_ended_) return "the file was closed or unlocked";
   // The reader of the listener's pipe may have the file too, and cannot end while the keeper has that pipe.
   if (has_listener_ended) listener_ = nullptr;
-  if (is_abandoned()) return "the file was removed, and the process that locked it has ended";
+  if (is_abandoned()) {
+    // A rotation gives the file another name. A directory that was moved aside may come back.
+    const std::string now = watch_.has_known_user() ? watch_.path_at_user() : "";
+    if (base_name(now) == base_name(watch_.file().path())) moved_to_ = now;
+    return "the file was removed, and the process that locked it has ended";
+  }
   if (question_ && !is_stopping) KeeperSocket::answer_held(question_, seen == LockWatch::Seen::held);
   question_.reset();
   return nullptr;
@@ -170,6 +176,10 @@ bool LockedFile::may_have_left_work() const {
 }
 
 std::optional<Warning> LockedFile::last_warning(const std::optional<ProcessStop>& stop) const {
+  if (!moved_to_.empty() && !stop && !is_host_only_)
+    return Warning{"the file was moved to " + moved_to_ +
+                       ", so other hosts can take the lock now, even if the file comes back",
+                   "lock a file that stays in its place"};
   if (const int status = stop || is_host_only_ ? 0 : script_status(); stop || status != 0) {
     const SearchTurn turn(BootClock::now() + k_longest_wait_for_turn);
     const auto search = [&] {

@@ -79,6 +79,7 @@ class LockedFile final : public KeptWork {
   LikelyOrphans likely_orphans_;  // of the script
   // The process whose error pipe we keep, until the lock outlasts it.
   const ProcessHandle* listener_ = nullptr;
+  std::string moved_to_;  // the file's path, if a move to another directory has ended the hold
   bool has_told_new_name_ = false;
   bool was_asked_ = false;       // a klock has waited for the release
   bool may_be_in_trap_ = false;  // a script with a trap has unlocked beside a step

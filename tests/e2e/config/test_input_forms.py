@@ -550,6 +550,15 @@ def test_a_lock_file_in_the_current_release_gets_a_warning(on_redis, path, warns
     assert (done.status, "changes with each deployment" in done.err, bool(done.err)) == (0, warns, warns)
 
 
+@pytest.mark.parametrize("line", ["klock flock LINK/f true", "cd LINK; klock flock f true"])
+@pytest.mark.parametrize("link, target, warns", [
+    ("current", "any", True), ("live", "releases/42", True), ("repo", ".worktrees/3f9a01c", True), ("www", "blue", True),
+    ("tomcat", "apache-tomcat-9.0.80", True), ("data", "disks/nvme0n1", False), ("current", ".", False)])
+def test_a_link_that_leads_into_a_release_gets_a_warning(on_redis, line, link, target, warns):
+    done = shells.run(on_redis, f"mkdir -p {target}; ln -s {target} {link}; " + line.replace("LINK", link))
+    assert (done.status, "changes with each deployment" in done.err, bool(done.err)) == (0, warns, warns)
+
+
 def test_a_parameter_of_a_local_url_gets_a_warning(make_klock, tmp_path):
     done = make_klock(f"local:{tmp_path}/locks?ttl=2m").run("run", "n", "true")
     assert done.status == 0 and "has a parameter in its path" in done.err

@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: MIT
 """The hold in the store of a file that is renamed or replaced while a script works under its lock."""
+import os
+import signal
+
 import pytest
 from support import shells
 from support.flock import await_free, in_store, name_of, script_up
@@ -43,3 +46,11 @@ def test_the_hold_of_a_removed_file_lasts_while_any_caller_of_the_helper_lives(o
     assert holds_for(lambda: in_store(on_redis), 1.2)
     shells.finish(script)
     await_free(on_redis)
+
+
+@pytest.mark.parametrize("move, warns", [("mv app old", True), ("mv app/f app/f.1", False), ("rm -r app", False)])
+def test_a_worker_is_told_if_a_move_of_the_directory_ends_its_hold(on_redis, move, warns):
+    job = shells.run(on_redis, f"mkdir app; klock flock app/f sh -c 'sleep 1000 & echo $!'; {move}")
+    wait_until(lambda: not shells.keepers(on_redis), what="the hold has ended")
+    os.kill(int(job.out), signal.SIGKILL)
+    assert ("/old/f, so other hosts can take the lock now" in job.err, bool(job.err)) == (warns, warns)

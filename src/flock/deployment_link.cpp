@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: MIT
+#include "flock/deployment_link.hpp"
+
+#include "flock/file_name.hpp"
+#include "proc/procfs.hpp"
+#include "util/environment.hpp"
+#include "util/files/same_inode.hpp"
+#include "util/text/split.hpp"
+
+#include <fnmatch.h>
+
+#include <algorithm>
+
+namespace klock {
+namespace {
+
+constexpr std::size_t k_shortest_commit_id = 7;
+
+// Whether `link` is a symbolic link to a directory above `real`, but below the link's own directory.
+bool leads_down_to(const std::string& link, const std::string& real) {
+  if (link_target(link).empty()) return false;
+  const std::string target = real_path(link) + '/';
+  return real.starts_with(target) && target.size() > link.rfind('/') + 1;
+}
+
+// Looks for a link `current` beside any directory of the path, and for a link `app` beside a directory such
+// as `app-1.2` or `app_blue`.
+bool has_link_beside(const std::string& real) {
+  const std::size_t file = real.rfind('/');
+  for (std::size_t at = real.find_first_of("/-_", 1); at < file; at = real.find_first_of("/-_", at + 1))
+    if (leads_down_to(real.substr(0, at) + (real[at] == '/' ? "/current" : ""), real)) return true;
+  return false;
+}
+
+// A disk such as `nvme0n1` or `12` has a number too, but keeps it.
+bool is_release_name(const std::string& name) {
+  const bool is_commit_or_date =
+      name.size() >= k_shortest_commit_id && name.find_first_not_of("0123456789abcdef") == name.npos;
+  return is_commit_or_date || fnmatch("*[0-9].[0-9]*", name.c_str(), 0) == 0 || name == "releases" ||
+         name == "blue" || name == "green";
+}
+
+// After `cd /srv/app/current`, only the shell's PWD still has the link.
+std::string absolute_as_typed(const std::string& typed) {
+  if (typed.starts_with('/')) return typed;
+  const std::string directory = variable_text("PWD");
+  return (is_same_inode(directory, ".") ? directory : real_path(".")) + '/' + typed;
+}
+
+// Whether a link has brought the name of a release into the path. A link to the file itself may be a program,
+// such as `python3` for `python3.11`, or a descriptor in /dev/fd, and so does not count.
+bool has_gained_release_name(const std::string& typed) {
+  const std::string path = absolute_as_typed(typed);
+  const std::string directory = path.substr(0, path.rfind('/') + 1);
+  const std::vector<std::string> given = split_at(directory, '/');
+  return std::ranges::any_of(split_at(real_path(directory), '/'), [&](const std::string& name) {
+    return is_release_name(name) && std::ranges::count(given, name) == 0;
+  });
+}
+
+}  // namespace
+
+bool is_below_deployment_link(const std::string& real, const std::string& typed) {
+  return has_link_beside(real) || (!typed.empty() && typed != real && has_gained_release_name(typed));
+}
+
+}  // namespace klock

@@ -90,6 +90,7 @@ struct Claim {
   // For Mode::shared, in a store with leases: an exclusive hold that lasts only for one joined run, our
   // ancestor, becomes a shared hold.
   bool downgrades = false;
+  std::size_t earlier_locks = 0;  // how many locks of --also this process takes before this one
   ProcessInfo who;
   std::string group = {};  // for the statistics; empty: derived from the name
 };

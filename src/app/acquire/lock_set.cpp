@@ -105,7 +105,8 @@ LockSet::LockSet(Acquirer acquirer, std::vector<Claim> claims)
   const std::string first = claims_.front().lock.key;
   std::sort(claims_.begin(), claims_.end(),
             [](const Claim& a, const Claim& b) { return a.lock.key < b.lock.key; });
-  for (const Claim& claim : claims_) {
+  for (Claim& claim : claims_) {
+    claim.earlier_locks = locks_.size();
     if (claim.lock.key == first) first_ = locks_.size();
     locks_.push_back({claim.lock.as_typed()});
     acquisitions_.push_back(acquirer_(claim));

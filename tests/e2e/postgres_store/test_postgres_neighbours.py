@@ -293,6 +293,15 @@ def test_a_distant_client_takes_and_releases_a_lock_that_near_ones_keep_changing
     assert [run.wait() for run in near] == [0, 0] and (done.status, done.err) == (0, "")
 
 
+def test_runs_with_more_locks_than_the_role_has_connections(on_postgres, postgres):
+    postgres.psql("ALTER ROLE app CONNECTION LIMIT 18")
+    holders = [on_postgres.hold(name, "--ttl", f"{3 * SLOW}s", *(f"--also={name}{number:02}" for number in range(20))) for name in "ab"]
+    wait_until(lambda: postgres.sessions() <= 10, what="a third of the limit for one run, and a sixth for the other")
+    assert holds_for(lambda: all(holder.status is None for holder in holders), 3 * SLOW), "all leases are renewed"
+    assert on_postgres.run("force-release", "--yes", "b19").status == 0 and holders[1].wait() == 79
+    assert on_postgres.is_free("b") and not on_postgres.is_free("a19")
+
+
 def test_the_holders_of_many_locks_leave_connections_free(on_postgres, postgres):
     postgres.psql("ALTER ROLE app CONNECTION LIMIT 9")
     holders = [on_postgres.hold(f"n{number}", "--ttl", f"{3 * SLOW}s") for number in range(12)]

@@ -106,7 +106,11 @@ Result<Attempt> Session::attempt(bool enqueue, Instant deadline, Interrupt inter
     if (lease->deadline <= lease->acquired_at + (lease->joined ? Duration() : caller_.claim.ttl / 2))
       continue;
     tries_.in_doubt = false;
-    if (caller_.claim.detached) backend_->disconnect();
+    // Each lock of a run has a connection of its own, and a few runs with many locks must not fill the store.
+    if (caller_.claim.earlier_locks > backend_->kept_connections() / 2 &&
+        backend_->is_crowded({deadline, interrupt}))
+      is_crowded_ = true;
+    if (caller_.claim.detached || is_crowded_ == true) backend_->disconnect();
     return reply;
   }
 }
